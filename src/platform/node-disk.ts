@@ -113,8 +113,13 @@ export class NodeSyncDisk implements SyncDisk {
     // Without the option `recursive`: with it Node never returns on a file system that refuses
     // names with ENOENT, as /proc does.
     attempt('make directory', directory, () => {
-      const found = fs.statSync(directory, { throwIfNoEntry: false });
-      if (found?.isDirectory() !== true) fs.mkdirSync(directory, DIRECTORY_MODE);
+      const exists = (): boolean => fs.statSync(directory, { throwIfNoEntry: false })?.isDirectory() === true;
+      try {
+        if (!exists()) fs.mkdirSync(directory, DIRECTORY_MODE);
+      } catch (error) {
+        // Nodes that start together may make the parent of their data directories at the same time.
+        if (!exists()) throw error;
+      }
     });
   }
 

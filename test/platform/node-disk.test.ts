@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
-import { NodeDisk } from '../../src/platform/node-disk.js';
+import { NodeDisk, NodeSyncDisk } from '../../src/platform/node-disk.js';
 
 test('while the process has no descriptor left, a file and a directory are opened later', async (t) => {
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'cairn-disk-'));
@@ -22,4 +22,18 @@ test('while the process has no descriptor left, a file and a directory are opene
   await file.close();
   await disk.syncDirectory(directory);
   assert.equal(refusals, 6);
+});
+
+test('a directory that another process makes at the same moment is no error, but a file with its name is', (t) => {
+  const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'cairn-disk-'));
+  t.after(() => fs.rmSync(directory, { recursive: true }));
+  fs.writeFileSync(path.join(directory, 'file'), '');
+  assert.throws(() => new NodeSyncDisk().makeDirectory(path.join(directory, 'file')), { code: 'EEXIST' });
+  const { mkdirSync } = fs;
+  t.mock.method(fs, 'mkdirSync', (name: string) => {
+    mkdirSync(name);
+    mkdirSync(name);
+  });
+  new NodeSyncDisk().makeDirectory(path.join(directory, 'shared'));
+  assert.ok(fs.statSync(path.join(directory, 'shared')).isDirectory());
 });
