@@ -65,7 +65,8 @@ test('a revision that the backup does not have is refused with the times that it
     await assert.rejects(planRestore(place, target), (error: Error & { code: string }) => {
       assert.equal(error.code, 'history_gone');
       assert.ok(error.message.includes(spans), error.message);
-      const advice = target === 16_384_001 ? '; it is not copied yet: wait a minute, or take the newest' : '';
+      const advice =
+        target === 16_384_001 ? '; it is not copied yet: try again in a minute, or name one of these times' : '';
       return error.message.endsWith(`revision ${target}${advice}`);
     });
   }
