@@ -36,6 +36,10 @@ for (const file of readdirSync(proto).filter((entry) => entry.endsWith('.proto')
   await run(pbts, ['--out', types, script]);
   // 64-bit fields are always numbers (see Uint53Reader), also when the library `long` is installed.
   edit(script, '$util.Long ? $util.Long.fromBits(0,0,true) : 0', '0');
+  // The setter of a oneof deletes all other members, which takes longer than the rest of the
+  // decoding. It is needed only if the message may have another member already.
+  edit(script, 'let end, message', 'let hasMember = _target != null, end, message');
+  edit(script, /message\.\w+ = "\w+";/g, 'if (hasMember) $& hasMember = true;');
   edit(types, 'import Long = require("long");\n', '');
 }
 for (const outputDir of process.argv.slice(2)) {

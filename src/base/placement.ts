@@ -18,7 +18,7 @@ export function partitionOf(
   partitionCount: number,
 ): number {
   const hash = placementHash(key, start, length, keyHash);
-  return Math.floor((hash * partitionCount) / HASH_SPACE);
+  return ((hash * partitionCount) / HASH_SPACE) | 0;
 }
 
 function placementHash(key: Uint8Array, start: number, length: number, keyHash: number): number {

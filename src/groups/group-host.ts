@@ -8,7 +8,7 @@ import type { Revision } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
 import { isDirectoryOf, type ConfigChange, type DataDirectory } from '../raft/configuration.js';
 import type { MemberId } from '../raft/entry.js';
-import type { AppendReject, AppendReply, HeartbeatReply, Message } from '../raft/message.js';
+import type { AppendMessage, Message, TailMessage } from '../raft/message.js';
 import type { Raft } from '../raft/raft.js';
 import type { ConfigProposal, ConfigRefusal } from '../raft/ready.js';
 import type { Group } from './group.js';
@@ -68,10 +68,10 @@ export interface GroupHostOptions {
 
 /**
  * Drives the Raft cores of all groups of the node. During a loop turn it passes messages and writes
- * to the cores. At the end of the turn it asks each changed core what to do (`ready()`), sends the
- * messages, and writes what must be durable into one log record for all groups. When the record is
- * durable, the cores say which entries are committed. These are applied in order, and their writes
- * are answered. The steps are in `host/`.
+ * to the cores. It asks each changed core what to do (`ready()`) when messages have come, when
+ * something is durable, and at the end of the turn. Committed entries are applied in order, and their
+ * writes are answered. At the end of the turn the messages leave, and what must be durable goes into
+ * one log record for all groups. The steps are in `host/`.
  */
 export class GroupHost {
   /** By partition, including those that have no replica here. */
@@ -183,6 +183,7 @@ export class GroupHost {
   /** Takes Raft messages that a peer sent. */
   receive(from: DataDirectory, messages: readonly Message[]): void {
     if (this.#stopped || this.missingMembers.length > 0) return;
+    let heardClock = -1;
     for (const message of messages) {
       const group = this.#byId.get(message.group);
       if (group === undefined) continue;
@@ -193,14 +194,33 @@ export class GroupHost {
       // Drops messages that don't come from the data directory of their sender (rules
       // later-term-steps-down and one-member-one-directory).
       if (!isDirectoryOf(group.raft.configuration.member(message.from) ?? from, from)) continue;
-      if (message.type === 'append' && this.#isBehind) continue;
-      if (message.type === 'timeout_now' && !this.#mayLead) continue;
+      const { type } = message;
+      if (type === 'append' && this.#isBehind) continue;
+      if (type === 'timeout_now' && !this.#mayLead) continue;
       this.#loop.nodes.heard(group, message.from, from);
-      if ('commit' in message && message.commit > group.heardCommit) group.heardCommit = message.commit;
-      if (isAnswerToLeader(message)) this.clusterClocks.heard(from.nodeId, message.clock);
-      group.raft.step('entries' in message ? this.#memory.own(group, message) : message);
+      if (type === 'append' || type === 'commit' || type === 'heartbeat') {
+        if (message.commit > group.heardCommit) group.heardCommit = message.commit;
+      } else if (type === 'append_reply' || type === 'heartbeat_reply' || type === 'append_reject') {
+        // Each answer to a leader carries the wall clock of its sender. Those of a frame mostly have the same.
+        if (message.clock !== heardClock) this.clusterClocks.heard(from.nodeId, (heardClock = message.clock));
+      }
+      group.raft.step(type === 'append' || type === 'tail' ? this.#withOwnEntries(group, message) : message);
       this.#loop.turns.schedule(group);
     }
+    this.#loop.hearCores();
+  }
+
+  /** The transport is about to send. If this turn has something for other nodes, it goes with that. */
+  beforeSending(): void {
+    this.#loop.turns.endNow();
+  }
+
+  #withOwnEntries(owner: Group, message: AppendMessage | TailMessage): Message {
+    const entries = this.#memory.own(owner, message.entries);
+    if (message.type === 'tail') return { ...message, entries };
+    // Not a spread: its result would have another shape for V8 than other appends.
+    const { type, group, from, to, term, prevIndex, prevTerm, commit } = message;
+    return { type, group, from, to, term, prevIndex, prevTerm, commit, entries };
   }
 
   /** Whether this node has no room for more entries. Leaders send them again. */
@@ -431,9 +451,4 @@ export class GroupHost {
     this.#ticking.close();
     this.#deadlines.close();
   }
-}
-
-/** Each answer to a leader carries the wall clock of its sender. */
-function isAnswerToLeader(message: Message): message is AppendReply | AppendReject | HeartbeatReply {
-  return message.type === 'append_reply' || message.type === 'heartbeat_reply' || message.type === 'append_reject';
 }

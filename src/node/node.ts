@@ -422,6 +422,7 @@ function listen(
 ): Promise<void> {
   return peers.listen({
     onMessages: (from, messages) => host.receive(from, messages),
+    beforeSending: () => host.beforeSending(),
     onBulk: (_from, header, stream) => host.receiveBulk(header, stream),
     onPeerUp: (peer) => {
       logger.info({ peer }, 'peer connected');

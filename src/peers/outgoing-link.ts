@@ -214,14 +214,15 @@ export class OutgoingLink implements SocketOwner, Flushable {
       return;
     }
     const { limits } = this.#host;
-    if (message.type === 'heartbeat' || message.type === 'heartbeat_reply') {
+    const { type } = message;
+    if (type === 'heartbeat' || type === 'heartbeat_reply') {
       if (this.#room(limits.maxQueuedBytes) < MAX_ROW_BYTES) {
         this.#overflow();
         return;
       }
       this.#heartbeats.add(message);
     } else {
-      const room = this.#room('entries' in message ? this.#bulkyLimit : limits.maxQueuedBytes);
+      const room = this.#room(type === 'append' || type === 'tail' ? this.#bulkyLimit : limits.maxQueuedBytes);
       const frame = this.#queue.isEmpty || !isUrgent(message) ? this.#frame : this.#urgent;
       const isFull = detour('peers-queue-full');
       if (isFull || !writeMessage(frame, message, Math.min(room, limits.maxFrameBytes / 2))) {
@@ -230,7 +231,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
       }
     }
     this.#host.counters.sentMessages++;
-    if (message.type === 'commit') this.#wakeLater();
+    if (type === 'commit') this.#wakeLater();
     else this.#wakeOrFlush();
   }
 

@@ -29,7 +29,7 @@ export type Ask = <Question, Answer>(
   timeoutMs: number,
 ) => Promise<Answer>;
 
-/** Rejects with a CairnError, which the other node gets; anything else ends the process. */
+/** Throws or rejects with a CairnError, which the other node gets; anything else ends the process. */
 export type Handler<Question, Answer> = (question: Question, from: string, timeoutMs: number) => Promise<Answer>;
 
 /** Bytes that the users of the question read and write themselves. */
@@ -71,25 +71,29 @@ export interface WireAnswer {
 
 /** The questions that a node answers. */
 export class Questions {
-  readonly #handlers = new Map<number, (question: ReceivedQuestion, from: string) => Promise<Uint8Array>>();
+  readonly #handlers = new Map<number, (question: ReceivedQuestion, from: string) => Promise<WireAnswer>>();
 
   serve<Question, Answer>(rpc: Rpc<Question, Answer>, handler: Handler<Question, Answer>): void {
-    this.#handlers.set(rpc.number, async ({ body, timeoutMs }, from) =>
-      rpc.answer.encode(await handler(rpc.question.decode(body), from, timeoutMs)),
-    );
+    this.#handlers.set(rpc.number, async ({ body, timeoutMs }, from) => {
+      try {
+        const answer = await handler(rpc.question.decode(body), from, timeoutMs);
+        return { body: rpc.answer.encode(answer), status: peerWire.AnswerStatus.ANSWERED };
+      } catch (error) {
+        if (!(error instanceof CairnError)) throw error;
+        return failed(error);
+      }
+    });
   }
 
   /** Rejects only with what must end the process. */
-  async answer(question: ReceivedQuestion, from: string): Promise<WireAnswer> {
-    try {
-      const handler = this.#handlers.get(question.rpc);
-      if (handler === undefined) {
-        throw new CairnError('not_implemented', `this node does not know question ${question.rpc} of node ${from}`);
-      }
-      return { body: await handler(question, from), status: peerWire.AnswerStatus.ANSWERED };
-    } catch (error) {
-      if (!(error instanceof CairnError)) throw error;
-      return { body: encodeError(error), status: peerWire.AnswerStatus.FAILED };
-    }
+  answer(question: ReceivedQuestion, from: string): Promise<WireAnswer> {
+    const handler = this.#handlers.get(question.rpc);
+    if (handler !== undefined) return handler(question, from);
+    const text = `this node does not know question ${question.rpc} of node ${from}`;
+    return Promise.resolve(failed(new CairnError('not_implemented', text)));
   }
+}
+
+function failed(error: CairnError): WireAnswer {
+  return { body: encodeError(error), status: peerWire.AnswerStatus.FAILED };
 }

@@ -66,6 +66,8 @@ export interface PeerListeners {
    * to it, so they may be kept.
    */
   readonly onMessages: (from: DataDirectory, messages: Message[]) => void;
+  /** Called at the end of a loop turn, before its frames leave. What is sent now shares them. */
+  readonly beforeSending?: () => void;
   /** The answer to a question failed with what must end the process. */
   readonly onFatal: (error: Error) => void;
   /** Messages to this node are sent from now on. The other direction may still be down. */
@@ -407,8 +409,14 @@ export class PeerTransport implements IncomingHost {
   }
 
   wake(link: Flushable): void {
-    if (this.#awake.push(link) === 1) this.clock.defer(() => this.flush());
+    if (this.#awake.push(link) === 1) this.clock.defer(this.#endTurn);
   }
+
+  readonly #endTurn = (): void => {
+    if (this.#awake.length === 0) return;
+    this.#listeners?.beforeSending?.();
+    this.flush();
+  };
 
   messages(from: PeerIdentity, messages: Message[]): void {
     this.#listeners!.onMessages(from, messages);

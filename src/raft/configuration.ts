@@ -58,7 +58,9 @@ export class Configuration {
   }
 
   member(id: MemberId): Member | undefined {
-    return this.members.find((member) => member.id === id);
+    const { members } = this;
+    for (let i = 0; i < members.length; i++) if (members[i]!.id === id) return members[i];
+    return undefined;
   }
 
   has(id: MemberId): boolean {

@@ -20,13 +20,16 @@ export interface ConfigurationAt {
 export class Membership {
   /** Ascending by index; the last one is in force. */
   #history: ConfigurationAt[];
+  /** That of the last one. Each message asks for it several times. */
+  #current: Configuration;
 
   constructor(start: ConfigurationAt) {
     this.#history = [start];
+    this.#current = start.configuration;
   }
 
   get current(): Configuration {
-    return this.#history[this.#history.length - 1]!.configuration;
+    return this.#current;
   }
 
   get currentIndex(): number {
@@ -40,12 +43,14 @@ export class Membership {
 
   append(entry: Entry): void {
     assert(entry.index > this.currentIndex, 'configuration entries come in index order');
-    this.#history.push({ index: entry.index, configuration: decodeConfiguration(entry.data) });
+    this.#current = decodeConfiguration(entry.data);
+    this.#history.push({ index: entry.index, configuration: this.#current });
   }
 
   truncateFrom(index: number): void {
     if (bugPlanted('raft-configuration-kept')) return;
     while (this.currentIndex >= index && this.#history.length > 1) this.#history.pop();
+    this.#current = this.#history.at(-1)!.configuration;
     assert(this.currentIndex < index, 'a configuration below the commit index stays');
   }
 
@@ -56,6 +61,7 @@ export class Membership {
 
   reset(start: ConfigurationAt): void {
     this.#history = [start];
+    this.#current = start.configuration;
   }
 
   /**

@@ -14,11 +14,16 @@ export class TermRuns {
   #firsts: number[] = [];
   #terms: number[] = [];
   #lastIndex: number;
+  /** Copies of the last run, which nearly all calls ask about. Without a run it begins at the base. */
+  #lastFirst: number;
+  #lastTerm: number;
 
   constructor(baseIndex: number, baseTerm: number) {
     this.#baseIndex = baseIndex;
     this.#baseTerm = baseTerm;
     this.#lastIndex = baseIndex;
+    this.#lastFirst = baseIndex;
+    this.#lastTerm = baseTerm;
   }
 
   get baseIndex(): number {
@@ -30,7 +35,7 @@ export class TermRuns {
   }
 
   get lastTerm(): number {
-    return this.#terms.length === 0 ? this.#baseTerm : this.#terms[this.#terms.length - 1]!;
+    return this.#lastTerm;
   }
 
   /** Adds the indexes behind the last one, up to `lastIndex`, all of one term. */
@@ -39,18 +44,18 @@ export class TermRuns {
       throw new AssertionFailure(`a log grows: from ${this.#lastIndex} to ${lastIndex}`);
     if (!(term >= this.lastTerm))
       throw new AssertionFailure(`terms in a log never descend: ${term} behind ${this.lastTerm}`);
-    if (this.#terms.length === 0 || term !== this.lastTerm) {
+    if (this.#lastFirst === this.#baseIndex || term !== this.lastTerm) {
       this.#firsts.push(this.#lastIndex + 1);
       this.#terms.push(term);
+      this.#copyLastRun();
     }
     this.#lastIndex = lastIndex;
   }
 
-  /**
-   * The term at `index`, or UNKNOWN_TERM. Searches from the newest run, which most calls ask about.
-   */
+  /** The term at `index`, or UNKNOWN_TERM. */
   at(index: number): number {
     if (index > this.#lastIndex || index < this.#baseIndex) return UNKNOWN_TERM;
+    if (index >= this.#lastFirst) return this.#lastTerm;
     for (let i = this.#firsts.length - 1; i >= 0; i--) if (index >= this.#firsts[i]!) return this.#terms[i]!;
     return this.#baseTerm;
   }
@@ -79,6 +84,7 @@ export class TermRuns {
       this.#terms.pop();
     }
     this.#lastIndex = index - 1;
+    this.#copyLastRun();
   }
 
   /** Drops the indexes up to `index`, which becomes the base. */
@@ -94,5 +100,11 @@ export class TermRuns {
     if (this.#firsts.length > 0 && this.#firsts[0]! <= index) this.#firsts[0] = index + 1;
     this.#baseIndex = index;
     this.#baseTerm = term;
+    this.#copyLastRun();
+  }
+
+  #copyLastRun(): void {
+    this.#lastFirst = this.#firsts.at(-1) ?? this.#baseIndex;
+    this.#lastTerm = this.#terms.at(-1) ?? this.#baseTerm;
   }
 }

@@ -30,6 +30,7 @@ export function encodeCommandFrame(id: number, command: Command): Uint8Array {
     return encodeRequestFrame({ id, idempotencyKey, fingerprint, user: user ?? null, ...commandFields(command) });
   }
   const session = retry === undefined ? null : writeNameOf(retry);
+  if (command.kind === 'txn') return encodeRequestFrame({ id, session, user: user ?? null, txn: txnFields(command) });
   if (command.kind !== 'put' || user !== undefined || !isPlainPut(command)) {
     return encodeRequestFrame({ id, session, user: user ?? null, ...commandFields(command) });
   }
@@ -54,20 +55,18 @@ function commandFields(command: Command): CommandFields {
 }
 
 /** The fields of the response to a command that took effect. */
-export function answerFields(
-  kind: Command['kind'],
-  { revision, deleted = false, results = [], ...answer }: Answer,
-): ResponseFields {
+export function answerFields(kind: Command['kind'], answer: Answer, id = 0): ResponseFields {
+  const { revision } = answer;
   switch (kind) {
     case 'put':
     case 'patch':
-      return { put: { revision } };
+      return { id, put: { revision } };
     case 'delete':
-      return { delete: { revision, deleted } };
+      return { id, delete: { revision, deleted: answer.deleted ?? false } };
     case 'batch':
-      return { batch: { results: results.map(resultFields) } };
+      return { id, batch: { results: (answer.results ?? []).map(resultFields) } };
     case 'txn':
-      return { txn: txnAnswerFields({ revision, results, ...answer }) };
+      return { id, txn: txnAnswerFields(answer) };
   }
 }
 

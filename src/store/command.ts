@@ -93,6 +93,8 @@ export interface Txn extends Repeatable {
   readonly success: readonly TxnOperation[];
   /** Carried out when one does not. */
   readonly failure: readonly TxnOperation[];
+  /** Its bytes are copies already. */
+  readonly isOwn?: true;
 }
 
 export type CompareOperator = '=' | '!=' | '<' | '<=' | '>' | '>=';
@@ -201,8 +203,13 @@ export function plainPut(key: Key, value: Uint8Array, retry: Retry | null = null
 export function ownCommand(command: Command): Command {
   if (command.kind === 'batch') return { ...command, operations: command.operations.map(own) };
   if (command.kind !== 'txn') return own(command);
-  const { compares, success, failure } = command;
-  return { ...command, compares: compares.map(ownCompare), success: success.map(own), failure: failure.map(own) };
+  if (command.isOwn === true) return command;
+  const { retry, user } = command;
+  const compares = command.compares.map(ownCompare);
+  const [success, failure] = [command.success.map(own), command.failure.map(own)];
+  const txn: Txn = { kind: 'txn', compares, success, failure, isOwn: true };
+  if (retry === undefined) return user === undefined ? txn : { user, ...txn };
+  return user === undefined ? { retry, ...txn } : { retry, user, ...txn };
 }
 
 /** Into memory that small values share: an array of its own costs 0.8 us. Commands don't live long. */
@@ -230,7 +237,9 @@ export function commandBytes(command: Command): number {
 }
 
 function sumOf<T>(list: readonly T[], sizeOf: (each: T) => number): number {
-  return list.reduce((sum, each) => sum + sizeOf(each), 0);
+  let sum = 0;
+  for (const each of list) sum += sizeOf(each);
+  return sum;
 }
 
 function operationBytes(operation: Put | Delete | Patch | TxnOperation): number {
@@ -251,7 +260,23 @@ export function batchAnswer(results: readonly Outcome[]): Answer {
 
 /** All keys that a transaction names, in their order. */
 export function keysOf({ compares, success, failure }: Txn): Key[] {
-  return [...compares, ...success, ...failure].map(({ key }) => key);
+  const keys: Key[] = [];
+  for (const { key } of compares) keys.push(key);
+  for (const { key } of success) keys.push(key);
+  for (const { key } of failure) keys.push(key);
+  return keys;
+}
+
+/** Whether all keys of a transaction are in this partition. */
+export function isWithin({ compares, success, failure }: Txn, partition: number): boolean {
+  for (const { key } of compares) if (key.partition !== partition) return false;
+  for (const { key } of success) if (key.partition !== partition) return false;
+  for (const { key } of failure) if (key.partition !== partition) return false;
+  return true;
+}
+
+export function isGet({ kind }: TxnOperation): boolean {
+  return kind === 'get';
 }
 
 /**

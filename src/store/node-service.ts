@@ -32,12 +32,11 @@ import type {
   VersionsOptions,
   VersionsPage,
 } from './service.js';
-import { keysOf, ownCommand, type Command, type Done, type Txn } from './command.js';
+import { isWithin, ownCommand, type Command, type Done, type Txn } from './command.js';
 import { problemOf } from './evaluate.js';
 import type { WriteLimits } from './write-limits.js';
 import { placeKey, type Key } from './key.js';
 import type { OpenLock } from './transactions/open-record.js';
-import { keyName } from './transactions/open-records.js';
 import type { Transactions } from './transactions/transactions.js';
 import { Writer } from './writer.js';
 import { shownVersion } from './reads/read-version.js';
@@ -227,7 +226,7 @@ export class NodeService implements LocalService {
     const isKey = (locked: Uint8Array): boolean => compareBytes(locked, key) === 0;
     const passing = gate.pass([group], now, isKey, LATEST, LOCK_PATIENCE_MS);
     if (passing === null || (await succeedsWithin(this.#clock, passing, LOCK_PATIENCE_MS))) return null;
-    return records.isRead(partition) ? records.holderOf(partition, keyName(key)) : NOT_KNOWN;
+    return records.isRead(partition) ? records.holderOf(partition, key) : NOT_KNOWN;
   }
 
   /** What was read from a locked key was true when the lock was taken. */
@@ -236,7 +235,7 @@ export class NodeService implements LocalService {
   }
 
   write(partition: number, command: Command, done: Done): CairnError | null {
-    const isWide = command.kind === 'txn' && keysOf(command).some((key) => key.partition !== partition);
+    const isWide = command.kind === 'txn' && !isWithin(command, partition);
     if (!isWide || this.#transactions === null) return this.#writer.write(partition, command, done);
     const group = this.#groups[partition]!;
     const refusal = this.#host.refusalFor(group) ?? problemOf(command, this.#limits);

@@ -11,24 +11,24 @@ const NO_BYTES = new Uint8Array(0);
 
 export function operationFields(operation: Put | Delete | Patch): OperationFields {
   const key = operation.key.bytes;
-  const condition = conditionField(operation.condition);
-  if (operation.kind === 'delete') return { delete: { key, ...condition } };
+  const condition = conditionFields(operation.condition);
+  if (operation.kind === 'delete') return { delete: { key, condition } };
   if (operation.kind === 'patch') {
     const { patch, expiry } = operation;
     const format = operation.format === 'merge' ? wire.PatchFormat.MERGE : wire.PatchFormat.JSON;
-    return { patch: { key, patch, format, ...(expiry && { ttlSeconds: expiry.ttlSeconds }), ...condition } };
+    return { patch: { key, patch, format, ttlSeconds: expiry?.ttlSeconds ?? null, condition } };
   }
   const { value, contentType, expiry } = operation;
   const { ttlSeconds: fractionalTtlSeconds, expiresAtMs } = expiry;
-  return { put: { key, value, contentType, fractionalTtlSeconds, expiresAtMs, ...condition } };
+  return { put: { key, value, contentType, fractionalTtlSeconds, expiresAtMs, condition } };
 }
 
-function conditionField(condition: Condition | null): { condition?: ConditionFields } {
-  if (condition === null) return {};
+function conditionFields(condition: Condition | null): ConditionFields | null {
+  if (condition === null) return null;
   // An empty list would arrive as no list at all. This condition holds for no key either.
-  if (condition.revisions?.length === 0) return { condition: { exists: true, absent: true } };
+  if (condition.revisions?.length === 0) return { exists: true, absent: true };
   const { revisions = [], exists = false, absent = false, unchangedSince = 0 } = condition;
-  return { condition: { revisions: [...revisions], exists, absent, unchangedSince } };
+  return { revisions: [...revisions], exists, absent, unchangedSince };
 }
 
 /** JSON is stored without a content type. Clients may name it all the same. */

@@ -2,6 +2,7 @@ import { AssertionFailure } from '../base/assert.js';
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { crashPoint } from '../base/places.js';
+import { SmallMap } from '../base/small-map.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Engine } from '../engine/engine.js';
 import { LATEST, spaceOf, type Revision } from '../lsm/row-key.js';
@@ -17,6 +18,7 @@ import { PatchTurns } from './patch-turns.js';
 import { Retries } from './retries/retries.js';
 import type { KnownSchemas } from './schemas/known-schemas.js';
 import type { Work } from './step.js';
+import { ATTEMPTS, type Attempt } from './transactions/attempt.js';
 import { EndStep } from './transactions/end-step.js';
 import { keyLocked, type LeaderLocks } from './transactions/leader-locks.js';
 import { WaitingEnds, type WaitingEnd } from './transactions/waiting-ends.js';
@@ -177,11 +179,12 @@ export class Writer {
     const waiting = this.ends.take(group.partition);
     if (waiting.length === 0) return waiting;
     // Several nodes may ask for the end of one lock, and `state` does not show the rows of this entry.
-    const ended = new Set(work instanceof EndStep ? [work.name] : []);
+    const ended = new SmallMap<Attempt, true>(ATTEMPTS);
+    if (work instanceof EndStep) ended.set(work.attempt, true);
     return waiting.filter((end) => {
       const { step } = end;
-      const joins = !ended.has(step.name) && step.join(state, this.#limits, revision, rows);
-      if (joins) ended.add(step.name);
+      const joins = !ended.has(step.attempt) && step.join(state, this.#limits, revision, rows);
+      if (joins) ended.set(step.attempt, true);
       else this.ends.add(group.partition, end);
       return joins;
     });

@@ -31,3 +31,17 @@ test('a long-lived fifo that never empties lets go of what was shifted', () => {
   }
   assert.equal(fifo.length, 1);
 });
+
+test('a fifo keeps the order of what is not removed, wherever its head is', () => {
+  for (let shifted = 0; shifted < 8; shifted++) {
+    const fifo = new Fifo<number>();
+    for (let i = 0; i < 8; i++) fifo.push(i);
+    for (let i = 0; i < shifted; i++) fifo.push(fifo.shift()! + 8);
+    fifo.removeWhere((item) => item % 3 === 0);
+    const expected = Array.from({ length: 8 }, (_, i) => shifted + i).filter((item) => item % 3 !== 0);
+    assert.deepEqual(
+      Array.from({ length: fifo.length }, (_, i) => fifo.at(i)),
+      expected,
+    );
+  }
+});

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { CairnError } from '../../src/base/errors.js';
 import {
+  wire,
   decodeRequest,
   decodeResponse,
   encodeRequestFrame,
@@ -83,4 +84,12 @@ test('an error goes over the wire with its code, message and extra members', () 
   });
   const error = errorFromWire(decodeResponse(frame, FRAME_HEADER_BYTES, frame.length).error!);
   assert.deepEqual([error.code, error.message, error.extra], ['precondition_failed', 'no', extra]);
+});
+
+test('of several members of a oneof only the last one counts', () => {
+  const key = Buffer.from('a');
+  const bodies = [{ put: { key } }, { get: { key } }, { delete: { key } }];
+  const bytes = Buffer.concat(bodies.map((body) => wire.Request.encode(body).finish()));
+  const request = decodeRequest(bytes, 0, bytes.length);
+  assert.deepEqual([request.body, request.put, request.get], ['delete', null, null]);
 });

@@ -88,7 +88,11 @@ export class ForwardedCalls {
    * Takes the bytes of a Request and resolves with those of its Response. What it rejects had no
    * effect.
    */
-  async handle(body: Uint8Array, from: string, timeoutMs: number): Promise<Uint8Array> {
+  handle(body: Uint8Array, from: string, timeoutMs: number): Promise<Uint8Array> {
+    return new Promise((resolve) => this.#begin(body, from, timeoutMs, resolve));
+  }
+
+  #begin(body: Uint8Array, from: string, timeoutMs: number, answer: (response: Uint8Array) => void): void {
     const { length } = body;
     const isFull = this.#calls >= this.#maxCalls || this.#bytes + length > this.#maxBytes;
     if (isFull && this.#calls > 0) {
@@ -105,15 +109,13 @@ export class ForwardedCalls {
     const requests = this.#of(from, request?.user ?? '');
     this.#calls++;
     this.#bytes += length;
-    return new Promise((resolve) => {
-      const call = new ForwardedCall(this.#clock, timeoutMs, this.#logger, (response) => {
-        this.#calls--;
-        this.#bytes -= length;
-        resolve(response);
-      });
-      if (request === null) requests.plainPut(call, body, this.#reader);
-      else dispatch(requests, request, call);
+    const call = new ForwardedCall(this.#clock, timeoutMs, this.#logger, (response) => {
+      this.#calls--;
+      this.#bytes -= length;
+      answer(response);
     });
+    if (request === null) requests.plainPut(call, body, this.#reader);
+    else dispatch(requests, request, call);
   }
 
   /**
@@ -130,7 +132,7 @@ export class ForwardedCalls {
       throw problem ?? new CairnError('unauthenticated', text);
     }
     const isChecked = isEnabled && user !== '' && problem === null;
-    const name = `${nodeId} ${isChecked} ${user}`;
+    const name = user === '' ? nodeId : `${nodeId} ${isChecked} ${user}`;
     let requests = this.#requests.get(name);
     if (requests === undefined) {
       if (this.#requests.size >= MOST_SENDERS) this.#requests.clear();

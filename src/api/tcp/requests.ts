@@ -25,7 +25,7 @@ import { withRetry } from '../../store/retries/idempotency-keys.js';
 import type { StoredVersion } from '../../codec/versions.js';
 import type { ReadOptions } from '../../store/service.js';
 import { inList, lengthProblem } from '../../store/transactions/evaluate-txn.js';
-import { txnOf } from '../../store/transactions/txn-codec.js';
+import { txnOf, type TxnFields } from '../../store/transactions/txn-codec.js';
 import type { TcpLimits } from './limits.js';
 
 /** Returns null for valid JSON. */
@@ -61,7 +61,7 @@ export function valueProblem(length: number, maxValueBytes: number): CairnError 
 export function putProblem(put: PutFields, maxValueBytes: number, checkJson: JsonCheck): CairnError | null {
   const value = put.value ?? NO_BYTES;
   const contentType = storedType(put.contentType);
-  if (contentType.length > MAX_CONTENT_TYPE_BYTES || !PRINTABLE_ASCII.test(contentType)) {
+  if (contentType !== '' && (contentType.length > MAX_CONTENT_TYPE_BYTES || !PRINTABLE_ASCII.test(contentType))) {
     return new CairnError(
       'invalid_request',
       `expected a content type of at most ${MAX_CONTENT_TYPE_BYTES} printable ASCII characters, found ${contentType.length}`,
@@ -187,16 +187,17 @@ export function clientName(bytes: Uint8Array, start: number): string {
   return text;
 }
 
-function onceCommandOf({ batch, patch, txn, ...single }: CommandFields, checks: CommandChecks): CheckedCommand {
+function onceCommandOf(fields: CommandFields, checks: CommandChecks): CheckedCommand {
+  const { batch, patch, txn } = fields;
   if (txn) return { command: checkedTxn(txn, checks), refused: NONE_REFUSED };
   if (batch) return batchOf(batch.operations ?? [], checks);
   if (patch) return { command: checkedPatch(patch, checks), refused: NONE_REFUSED };
-  if (!single.put && !single.delete) {
+  if (!fields.put && !fields.delete) {
     throw new CairnError('invalid_request', 'expected a put, delete, patch, batch or txn, found none of them');
   }
-  const problem = operationProblem(single, checks);
+  const problem = operationProblem(fields, checks);
   if (problem !== null) throw problem;
-  return { command: operationOf(single, checks.partitionCount), refused: NONE_REFUSED };
+  return { command: operationOf(fields, checks.partitionCount), refused: NONE_REFUSED };
 }
 
 function checkedPatch(fields: PatchFields, checks: CommandChecks): Patch {
@@ -218,26 +219,31 @@ function patchProblem(fields: PatchFields, { limits }: CommandChecks): CairnErro
   );
 }
 
-function checkedTxn(fields: NonNullable<Request['txn']>, checks: CommandChecks): Txn {
+function checkedTxn(fields: TxnFields, checks: CommandChecks): Txn {
   const [compare, success, failure] = [fields.compare ?? [], fields.success ?? [], fields.failure ?? []];
   const wrongLength = lengthProblem(compare.length, success.length, failure.length);
   if (wrongLength !== null) throw wrongLength;
   const txn = txnOf(fields, checks.partitionCount);
-  for (const [i, { value }] of compare.entries()) {
+  for (let i = 0; i < compare.length; i++) {
+    const { value } = compare[i]!;
     const problem = value ? checks.checkJson(value, 0, value.length) : null;
     if (problem !== null) throw inList(problem, 'compare', i);
   }
-  for (const [name, operations] of Object.entries({ success, failure })) {
-    for (const [i, { put, patch }] of operations.entries()) {
-      const problem = put
-        ? putProblem(put, checks.limits.maxValueBytes, checks.checkJson)
-        : patch
-          ? patchProblem(patch, checks)
-          : null;
-      if (problem !== null) throw inList(problem, name, i);
-    }
-  }
+  checkOperations('success', success, checks);
+  checkOperations('failure', failure, checks);
   return txn;
+}
+
+function checkOperations(list: string, operations: NonNullable<TxnFields['success']>, checks: CommandChecks): void {
+  for (let i = 0; i < operations.length; i++) {
+    const { put, patch } = operations[i]!;
+    const problem = put
+      ? putProblem(put, checks.limits.maxValueBytes, checks.checkJson)
+      : patch
+        ? patchProblem(patch, checks)
+        : null;
+    if (problem !== null) throw inList(problem, list, i);
+  }
 }
 
 function batchOf(fields: readonly OperationFields[], checks: CommandChecks): CheckedCommand {
@@ -284,14 +290,15 @@ export function tooManyKeys(found: number, most: number): CairnError {
 
 /** The answer to a command that took effect. */
 export function checkedAnswer(
+  id: number,
   kind: Command['kind'],
   refused: CheckedCommand['refused'],
   answer: Answer,
 ): ResponseFields {
-  if (refused.size === 0) return answerFields(kind, answer);
+  if (refused.size === 0) return answerFields(kind, answer, id);
   const outcomes: Outcome[] = [...answer.results!];
   for (const [position, error] of refused) outcomes.splice(position, 0, error);
-  return answerFields(kind, { ...answer, results: outcomes });
+  return answerFields(kind, { ...answer, results: outcomes }, id);
 }
 
 export function versionFields(version: StoredVersion | null): NonNullable<ResponseFields['get']> {

@@ -3,7 +3,7 @@ import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import type { HotRequestReader } from '../../codec/client-hot-codec.js';
 import type { Request, ResponseFields } from '../../codec/client-protocol.js';
-import { homeOf, plainPut, type Command, type Done } from '../../store/command.js';
+import { homeOf, isGet, plainPut, type Command, type Done } from '../../store/command.js';
 import type { CommandFields } from '../../store/command-codec.js';
 import { placeKey } from '../../store/key.js';
 import type { StoredVersion } from '../../codec/versions.js';
@@ -100,7 +100,7 @@ export class UnaryRequests {
     this.#service.write(checked.command, (outcome) => {
       sink.ended(call);
       if (outcome instanceof CairnError) sink.answerError(id, outcome);
-      else sink.answer({ id, ...checkedAnswer(kind, refused, outcome) });
+      else sink.answer(checkedAnswer(id, kind, refused, outcome));
     });
   }
 
@@ -209,7 +209,7 @@ export class UnaryRequests {
 }
 
 function findsValues(command: Command): boolean {
-  return command.kind === 'txn' && [...command.success, ...command.failure].some(({ kind }) => kind === 'get');
+  return command.kind === 'txn' && (command.success.some(isGet) || command.failure.some(isGet));
 }
 
 /** One put under way. Instances are reused, so that a put makes no closure. */

@@ -98,10 +98,11 @@ export class ClusterClocks {
     return Math.max(cap + TRUSTED, now + 2 * AHEAD);
   }
 
-  /** The highest median of all groups. An unknown clock counts as far behind. */
+  /** The highest median of all groups, but at most `#medianOfMost`. An unknown clock counts as far behind. */
   #newMedian(monotonicMs: number): number {
     const own = this.#own.wall - monotonicMs * REVISIONS_PER_MS;
     const distanceOf = (nodeId: string): number => this.#distances.get(nodeId) ?? -Infinity;
+    const most = this.#medianOfMost(monotonicMs, own, distanceOf);
     let highest = -Infinity;
     for (const { raft } of this.#groups) {
       const { configuration, id: self } = raft;
@@ -110,9 +111,10 @@ export class ClusterClocks {
         configuration.soleVoter === self
           ? this.#medianOfNodes(monotonicMs, own, distanceOf)
           : quorumValue(configuration, (id) => (id === self ? own : distanceOf(configuration.member(id)!.nodeId)));
+      if (median >= most) return most;
       highest = Math.max(highest, median);
     }
-    return Math.min(highest, this.#medianOfMost(monotonicMs, own, distanceOf));
+    return highest;
   }
 
   /**

@@ -1,5 +1,5 @@
 import { copyInto } from '../../base/bytes.js';
-import type { AppendMessage, TailMessage } from '../../raft/message.js';
+import type { Entry } from '../../raft/entry.js';
 import type { Group } from '../group.js';
 import { PayloadSlabs } from '../payload-slabs.js';
 
@@ -27,17 +27,15 @@ export class EntryMemory {
    * Copies received entries. They are views of a network chunk that holds much else, and are kept
    * for long.
    */
-  own(group: Group, message: AppendMessage | TailMessage): AppendMessage | TailMessage {
-    if (message.entries.length === 0) return message;
+  own(group: Group, entries: readonly Entry[]): readonly Entry[] {
     const slabs = this.of(group);
-    const entries = message.entries.map((entry) => {
-      const { length } = entry.data;
+    return entries.map(({ term, index, kind, revision, data }) => {
+      const { length } = data;
       const at = slabs.reserve(length);
       const { bytes } = slabs;
       slabs.take(length);
-      copyInto(bytes, at, entry.data);
-      return { ...entry, data: new Uint8Array(bytes.buffer, bytes.byteOffset + at, length) };
+      copyInto(bytes, at, data);
+      return { term, index, kind, revision, data: bytes.subarray(at, at + length) };
     });
-    return { ...message, entries };
   }
 }

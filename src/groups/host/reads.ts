@@ -21,7 +21,7 @@ export interface ReadsOptions {
 }
 
 /**
- * Linearizable reads. They pass a ReadIndex round, one for all reads of a group in a loop turn, and
+ * Linearizable reads. They pass a ReadIndex round, one for all reads of a group since its last `ready()`, and
  * wait until its index is applied.
  */
 export class Reads {

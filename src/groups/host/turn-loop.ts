@@ -33,7 +33,7 @@ export interface TurnLoopOptions {
 }
 
 /**
- * Calls `ready()` of the cores at the end of a loop turn, and again when something is durable, and
+ * Calls `ready()` of the cores at the end of a loop turn, and before when something is durable or received, and
  * does what they say.
  */
 export class TurnLoop {
@@ -53,7 +53,7 @@ export class TurnLoop {
     const turns = new TurnSchedule(engine, clock, () => this.endTurn());
     const nodes = new MemberNodes(groups, options.directory);
     const bounds = new ClockBounds(revisionClock, log, clock, turns);
-    const persisting = new Persisting(log, bounds, turns, () => this.#hearCores());
+    const persisting = new Persisting(log, bounds, turns, () => this.hearCores());
     const applying = new Applying(groups, engine, clock);
     this.#transport = transport;
     this.turns = turns;
@@ -104,12 +104,12 @@ export class TurnLoop {
   }
 
   /**
-   * Called as soon as something is durable: entries may be committed now, and acknowledgements may
-   * leave.
+   * Called as soon as something is durable or messages have come, as entries may be committed now. What
+   * follows from them, such as answers and further entries, then leaves with the same frames at the
+   * end of the turn.
    */
-  #hearCores(): void {
+  hearCores(): void {
     this.#collect();
-    this.#transport.flush();
     this.applying.run();
   }
 

@@ -16,6 +16,10 @@ export class TurnSchedule {
   /** Groups whose cores may have changed. */
   #groups: Group[] = [];
   #isComing = false;
+  /** The end that is coming is that of this loop turn. */
+  #isDeferred = false;
+  /** Deferred calls for turns that `endNow` has ended. */
+  #obsolete = 0;
   /** The log record must be sealed, even if no core has changed. */
   sealNeeded = false;
   startedMs = 0;
@@ -45,12 +49,28 @@ export class TurnSchedule {
     this.#isComing = true;
     this.startedMs = this.#clock.monotonicMs();
     if (this.#engine.pressure === 'slow') this.#clock.setTimer(SLOW_SEAL_DELAY_MS, this.#endTurn);
-    else this.#clock.defer(this.#endTurn);
+    else {
+      this.#isDeferred = true;
+      this.#clock.defer(this.#deferred);
+    }
+  }
+
+  readonly #deferred = (): void => {
+    if (this.#obsolete > 0) this.#obsolete--;
+    else this.#endTurn();
+  };
+
+  /** Ends the turn now if it is about to end. */
+  endNow(): void {
+    if (!this.#isDeferred) return;
+    this.#obsolete++;
+    this.#endTurn();
   }
 
   /** The turn ends now. From here on, requests are for the next end. */
   begin(): void {
     this.#isComing = false;
+    this.#isDeferred = false;
   }
 
   /** Rises each time all scheduled cores have been asked. */

@@ -17,7 +17,7 @@ import type { RunReads } from './runs/run-reads.js';
 import { TableReads } from './table-reads.js';
 import type { MultiGetResult, Scan, ScanOptions } from '../service.js';
 import type { Gate } from '../transactions/lock-gate.js';
-import { keyName } from '../transactions/open-records.js';
+import { keyName } from '../key.js';
 
 export interface InstantReadsOptions {
   readonly groups: readonly Group[];

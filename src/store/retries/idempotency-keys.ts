@@ -8,8 +8,8 @@ import { ROW_OVERHEAD_BYTES } from '../../groups/rows.js';
 import { recordPayloadStart } from '../../lsm/record.js';
 import { RETRIES } from '../../lsm/row-key.js';
 import { encodeCommandFrame, isPlainPut } from '../command-codec.js';
-import type { Command, KeyedCall, Outcome } from '../command.js';
-import type { Key } from '../key.js';
+import { plainPut, type Command, type KeyedCall, type Outcome } from '../command.js';
+import { systemKey, type Key } from '../key.js';
 import { NOT_HERE, type NeedsFetch, type State, type Version } from '../state.js';
 import { tooLarge } from '../write-limits.js';
 import { answerBytes, recordedOutcome } from './recorded-answer.js';
@@ -43,8 +43,12 @@ export function withRetry<T extends Command>(command: T, name: string, fingerpri
   }
   const isKnown = fingerprint.length === FINGERPRINT_BYTES;
   const bytes = isKnown ? Uint8Array.from(Buffer.from(fingerprint, 'latin1')) : fingerprintOf(command);
+  const retry: KeyedCall = { by: 'key', name, rowKey, fingerprint: bytes };
+  if (command.kind === 'put' && isPlainPut(command) && command.user === undefined) {
+    return plainPut(command.key, command.value, retry) as T;
+  }
   // V8 takes 1 us for a new property behind a spread, and 0.05 us for one before it.
-  return { retry: { by: 'key', name, rowKey, fingerprint: bytes }, ...command };
+  return { retry, ...command };
 }
 
 /** Null for a name that can't be used. */
@@ -59,7 +63,7 @@ function rowKeyOf(name: string, user: string): Key | null {
     if (code < 0x20 || code > 0x7e) return null;
     bytes[prefix.length + i] = code;
   }
-  return keyOf(bytes);
+  return systemKey(bytes);
 }
 
 /** The same for the same request, whatever node and protocol it comes through. */
@@ -197,13 +201,9 @@ function countKey(hour: number): Key {
   let key = countKeys.get(hour);
   if (key === undefined) {
     if (countKeys.size > 4 * KEPT_HOURS) countKeys.clear();
-    countKeys.set(hour, (key = keyOf(Buffer.from(`count/${hour}`))));
+    countKeys.set(hour, (key = systemKey(Buffer.from(`count/${hour}`))));
   }
   return key;
-}
-
-function keyOf(bytes: Uint8Array): Key {
-  return { bytes, hash: xxHash32(bytes, 0, bytes.length), partition: -1 };
 }
 
 function countIn({ bytes, recordStart, recordLength }: Version): number {

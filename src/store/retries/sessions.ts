@@ -1,6 +1,5 @@
 import { readUint53, writeUint53 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import { xxHash32 } from '../../base/hash.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { crashPoint } from '../../base/places.js';
 import { errorToWire, wire } from '../../codec/client-protocol.js';
@@ -9,7 +8,7 @@ import { REVISIONS_PER_MS } from '../../groups/revision-clock.js';
 import { recordPayloadStart } from '../../lsm/record.js';
 import { RETRIES } from '../../lsm/row-key.js';
 import type { Command, Outcome, SessionCall } from '../command.js';
-import type { Key } from '../key.js';
+import { systemKey, type Key } from '../key.js';
 import { NOT_HERE, type NeedsFetch, type State } from '../state.js';
 import { answerBytes, recordedOutcome } from './recorded-answer.js';
 import type { Evaluation } from './retries.js';
@@ -123,7 +122,7 @@ export class Sessions {
       const bytes = Buffer.alloc(PREFIX.length + name.length + SLOT_BYTES);
       bytes.write(PREFIX + name, 'latin1');
       bytes.writeUInt16BE(slot, bytes.length - SLOT_BYTES);
-      keys[slot] = key = { bytes, hash: xxHash32(bytes, 0, bytes.length), partition: -1 };
+      keys[slot] = key = systemKey(bytes);
     }
     return key;
   }

@@ -1,5 +1,4 @@
 import { CairnError, CorruptionError, type Violation } from '../../base/errors.js';
-import { xxHash32 } from '../../base/hash.js';
 import type { Logger } from '../../base/logger.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Group } from '../../groups/group.js';
@@ -7,7 +6,7 @@ import type { RowWriter } from '../../groups/rows.js';
 import { recordPayloadStart } from '../../lsm/record.js';
 import { CLUSTER_DATA } from '../../lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
-import type { Key } from '../key.js';
+import { systemKey, type Key } from '../key.js';
 import { NOT_HERE, type NeedsFetch, type State, type Version } from '../state.js';
 import type { LongChecks } from './long-checks.js';
 import { ruleFor, rulesOf, type PrefixRule } from './prefix-rule.js';
@@ -15,7 +14,7 @@ import type { SchemaSet } from './schema-set.js';
 
 /** In each partition: the epoch of the schemas that its writes are checked with, in digits. */
 const NAME = Buffer.from('schemas');
-const ADOPTED: Key = { bytes: NAME, hash: xxHash32(NAME, 0, NAME.length), partition: 0 };
+const ADOPTED: Key = systemKey(NAME);
 /** Values that do not fit are logged at most so often. */
 const LOG_EVERY_MS = 1000;
 

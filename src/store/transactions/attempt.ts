@@ -1,3 +1,4 @@
+import type { KeyIdentity } from '../../base/small-map.js';
 import type { Revision } from '../../lsm/row-key.js';
 
 /**
@@ -11,14 +12,15 @@ export interface Attempt {
   readonly number: number;
 }
 
-export function nameOf({ home, term, number }: Attempt): string {
-  return `${home}.${term}.${number}`;
+export function isSameAttempt(a: Attempt, b: Attempt): boolean {
+  return a.number === b.number && a.home === b.home && a.term === b.term;
 }
 
-export function attemptNamed(name: string): Attempt {
-  const [home, term, number] = name.split('.').map(Number);
-  return { home: home!, term: term!, number: number! };
-}
+/** For a `SmallMap` by attempt. */
+export const ATTEMPTS: KeyIdentity<Attempt> = {
+  isSame: isSameAttempt,
+  nameOf: ({ home, term, number }) => `${home}.${term}.${number}`,
+};
 
 /** Stays the same when a transaction is tried again, so that it becomes the oldest some time. */
 export interface Age {

@@ -1,3 +1,4 @@
+import { assert } from '../../base/assert.js';
 import { CairnError, isVerdict } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { crashPoint } from '../../base/places.js';
@@ -10,7 +11,7 @@ import type { Random } from '../../ports/random.js';
 import { commandBytes, type Done, type Outcome, type Retry, type Txn } from '../command.js';
 import type { Writer } from '../writer.js';
 import { AnswerStep, NOT_ANSWERED } from './answer-step.js';
-import { nameOf, type Age, type Attempt } from './attempt.js';
+import { isSameAttempt, type Age, type Attempt } from './attempt.js';
 import { DecideStep, type LockedTxnPart } from './decide-step.js';
 import type { Committed } from './end-step.js';
 import { LiveAttempt } from './live-attempt.js';
@@ -49,7 +50,9 @@ export interface CoordinatorOptions {
  */
 export class Coordinator {
   readonly #options: CoordinatorOptions;
-  readonly #live = new Map<string, LiveAttempt>();
+  /** By the number of the attempt. */
+  readonly #live = new Map<number, LiveAttempt>();
+  readonly #latestTrusted = (): Revision => this.#options.host.latestTrusted;
   #lastNumber = 0;
   #runningBytes = 0;
   /** Since the start. */
@@ -92,15 +95,15 @@ export class Coordinator {
    */
   async outcomeOf(attempt: Attempt, instant: Revision): Promise<AttemptOutcome> {
     const { host, records } = this.#options;
-    const name = nameOf(attempt);
     for (;;) {
       const group = host.groups[attempt.home];
       if (group === undefined) throw new CairnError('protocol_error', `there is no partition ${attempt.home}`);
       const isLeader = group.isServing && group.raft.term >= attempt.term;
       if ((!isLeader && !bugPlanted('txn-earlier-leader-answers')) || !records.isRead(attempt.home)) return 'not-known';
-      const decision = records.of(attempt.home).decisions.get(name);
+      const decision = records.of(attempt.home).decisions.get(attempt);
       if (decision !== undefined) return { revision: decision.revision, succeeded: decision.read().succeeded };
-      const live = this.#live.get(name);
+      const numbered = this.#live.get(attempt.number);
+      const live = numbered !== undefined && isSameAttempt(numbered.attempt, attempt) ? numbered : undefined;
       if (live?.isOpen === true) {
         if (!bugPlanted('txn-question-binds-nothing')) live.above = Math.max(live.above, instant);
         return 'open';
@@ -124,10 +127,12 @@ export class Coordinator {
       const before = await this.#answerOf(group, txn, txn.retry, null);
       if (before !== NOT_ANSWERED) return before;
     }
-    const [home, ...others] = partsOf(txn);
+    const parts = partsOf(txn);
+    const others = parts.slice(1);
+    assert(others.length > 0, 'a coordinated transaction has keys outside of its home');
     const age = { instant: host.now(), home: group.partition, number: ++this.#lastNumber };
     for (let longestMs = FIRST_PAUSE_MS; ; longestMs = Math.min(2 * longestMs, LAST_PAUSE_MS)) {
-      const outcome = await this.#attempt(group, txn, home!, others, age, deadlineMs);
+      const outcome = await this.#attempt(group, txn, parts[0]!, others, age, deadlineMs);
       if (!(outcome instanceof CairnError) || isVerdict(outcome.code) || isUnknown(outcome)) return outcome;
       // Nothing was written now, but perhaps by an earlier request with the same key.
       if (txn.retry?.by === 'key') {
@@ -158,8 +163,7 @@ export class Coordinator {
     this.attempts++;
     const attempt = { home: group.partition, term: group.raft.term, number: ++this.#lastNumber };
     const live = new LiveAttempt(attempt, age);
-    const name = nameOf(attempt);
-    this.#live.set(name, live);
+    this.#live.set(attempt.number, live);
     try {
       const locked = await this.#lockAll(live, others, deadlineMs);
       crashPoint('txn-locked');
@@ -169,7 +173,7 @@ export class Coordinator {
           : await this.#decide(group, txn, live, home, locked, deadlineMs);
       // It can't be decided any more, so the others may be told.
       live.end();
-      this.#live.delete(name);
+      this.#live.delete(attempt.number);
       // An answer without a decision is that of an earlier request with the same idempotency key.
       if (!(outcome instanceof CairnError) && live.decision !== null) {
         crashPoint('txn-committed');
@@ -182,12 +186,12 @@ export class Coordinator {
       return outcome;
     } finally {
       live.end();
-      this.#live.delete(name);
+      this.#live.delete(attempt.number);
     }
   }
 
   /** Locks the keys in all other partitions, or returns the first error. */
-  async #lockAll(
+  #lockAll(
     live: LiveAttempt,
     others: readonly TxnPart[],
     deadlineMs: number,
@@ -195,24 +199,35 @@ export class Coordinator {
     const { participants, clock } = this.#options;
     // Also when all wait for others, the request has to end in time.
     const untilMs = Math.min(deadlineMs, clock.monotonicMs() + LOCK_MS);
-    const locking = others.map(async (part): Promise<LockedTxnPart> => {
-      return { locked: await participants.lock(live, part, untilMs), ...part };
+    return new Promise((resolve, reject) => {
+      const all: LockedTxnPart[] = [];
+      let missing = others.length;
+      let hasFailed = false;
+      const refused = (part: TxnPart, error: unknown): void => {
+        if (!(error instanceof CairnError)) {
+          reject(error);
+          return;
+        }
+        // Before anybody is told that it is over.
+        live.end();
+        if (isUnknown(error)) this.#tell(live.attempt, null, [part]);
+        if (hasFailed) return;
+        hasFailed = true;
+        all.forEach((each) => this.#tell(live.attempt, null, [each.part]));
+        const hasNoAnswer = isUnknown(error) || error.code === 'unavailable';
+        resolve(hasNoAnswer ? keyLocked(`a partition of the transaction did not answer (${error.message})`) : error);
+      };
+      others.forEach((part, i) => {
+        participants.lock(live, part, untilMs).then(
+          (locked) => {
+            all[i] = { part, locked };
+            if (hasFailed) this.#tell(live.attempt, null, [part]);
+            else if (--missing === 0) resolve(all);
+          },
+          (error: unknown) => refused(part, error),
+        );
+      });
     });
-    try {
-      return await Promise.all(locking);
-    } catch (error) {
-      if (!(error instanceof CairnError)) throw error;
-      live.end();
-      // Some may get their locks only now.
-      for (const [i, each] of locking.entries()) {
-        const tell = (): void => this.#tell(live.attempt, null, [others[i]!]);
-        each.then(tell, (reason: unknown) => {
-          if (reason instanceof CairnError && isUnknown(reason)) tell();
-        });
-      }
-      const hasNoAnswer = isUnknown(error) || error.code === 'unavailable';
-      return hasNoAnswer ? keyLocked(`a partition of the transaction did not answer (${error.message})`) : error;
-    }
   }
 
   /** Another partition has refused a transaction, which may have come before. */
@@ -239,7 +254,7 @@ export class Coordinator {
     others: readonly LockedTxnPart[],
     deadlineMs: number,
   ): Promise<Outcome> {
-    const { writer, clock, host } = this.#options;
+    const { writer, clock, participants } = this.#options;
     return new Promise((resolve) => {
       const patienceMs = Math.max(0, deadlineMs - clock.monotonicMs());
       const step = new DecideStep({
@@ -249,7 +264,8 @@ export class Coordinator {
         home,
         others,
         patienceMs,
-        latestTrusted: () => host.latestTrusted,
+        latestTrusted: this.#latestTrusted,
+        forgettable: participants.forgettable,
         retries: writer.retries,
       });
       const refusal = writer.write(group.partition, step, resolve);

@@ -14,15 +14,22 @@ import type { Age } from './attempt.js';
 import { tooFarAhead } from './end-step.js';
 import { Effort } from './effort.js';
 import { isInMemory, runAll } from './evaluate-txn.js';
+import { deleteDecisions } from './forget-step.js';
+import type { Forgettable } from './forgettable.js';
 import { keyLocked } from './leader-locks.js';
 import type { LiveAttempt } from './live-attempt.js';
 import type { LockedPart } from './lock-step.js';
 import { encodeDecision, recordKey } from './records.js';
+import { typed } from './rpcs.js';
 import { inWhole, type TxnPart } from './txn-parts.js';
 import { answerOf, TxnView, writeChanges, type OperationResult } from './txn-view.js';
 
+/** The deletion of a decision takes no more. */
+const DELETION_BYTES = 100;
+
 /** A part whose keys are locked. */
-export interface LockedTxnPart extends TxnPart {
+export interface LockedTxnPart {
+  readonly part: TxnPart;
   readonly locked: LockedPart;
 }
 
@@ -37,6 +44,8 @@ export interface DecideStepOptions {
   readonly group: Group;
   /** The whole transaction. */
   readonly txn: Txn;
+  /** The entry deletes those of the home if it has room. */
+  readonly forgettable: Forgettable;
 }
 
 /**
@@ -50,6 +59,8 @@ export class DecideStep implements Step {
   readonly patienceMs: number;
   readonly #options: DecideStepOptions;
   #succeeded = false;
+  /** The last evaluation has deleted earlier decisions. */
+  #forgets = false;
 
   constructor(options: DecideStepOptions) {
     this.#options = options;
@@ -78,7 +89,7 @@ export class DecideStep implements Step {
   }
 
   evaluate(state: State, limits: WriteLimits, revision: Revision, rows: RowWriter): Outcome | NeedsFetch {
-    const { retries, group, txn, others } = this.#options;
+    const { retries, group, txn, others, forgettable } = this.#options;
     const hasOlderSchemas = others.some(({ locked }) => locked.schemaEpoch < state.schemaEpoch);
     if (hasOlderSchemas && !bugPlanted('schema-lock-outlives-set')) {
       return keyLocked('the schemas have changed since a partition has checked its values');
@@ -87,8 +98,14 @@ export class DecideStep implements Step {
     const before = retry === undefined ? null : retries.answerOf(txn, retry, group, state);
     if (before !== null) return before;
     const outcome = this.#evaluate(state, limits, revision, rows);
-    if (retry === undefined || outcome === 'needs-fetch') return outcome;
-    return retries.record(txn, retry, outcome, { group, state, limits, revision, rows });
+    if (outcome === 'needs-fetch') return outcome;
+    const answer =
+      retry === undefined ? outcome : retries.record(txn, retry, outcome, { group, state, limits, revision, rows });
+    const earlier = forgettable.of(group.partition);
+    // Half of the entry stays free for what the writer adds.
+    this.#forgets = rows.count > 0 && 2 * (rows.length + earlier.length * DELETION_BYTES) <= limits.maxEntryBytes;
+    if (this.#forgets) deleteDecisions(earlier, rows);
+    return answer;
   }
 
   #evaluate(state: State, limits: WriteLimits, revision: Revision, rows: RowWriter): Outcome | NeedsFetch {
@@ -100,18 +117,20 @@ export class DecideStep implements Step {
       const holdsHere = view.meets(home.txn.compares);
       const succeeded = holdsHere && others.every(({ locked }) => locked.holds);
       const branch = succeeded ? 'success' : 'failure';
-      for (const part of others) {
-        const { problem } = part.locked[branch];
+      for (const { part, locked } of others) {
+        const { problem } = locked[branch];
         if (problem !== null) return inWhole(problem, part);
       }
       for (const { locked } of others) effort.take(locked[branch].results);
       const results: Answer[] = [];
-      const take = (places: readonly number[], found: readonly OperationResult[]): void =>
-        places.forEach((place, i) => (results[place] = answerOf(found[i]!, revision)));
-      take(home.places[branch], runAll(home.txn, succeeded, view));
-      for (const { places, locked } of others) take(places[branch], locked[branch].results);
+      const take = ({ places, txn }: TxnPart, found: readonly OperationResult[]): void => {
+        const operations = txn[branch];
+        places[branch].forEach((place, i) => (results[place] = answerOf(typed(found[i]!, operations[i]!), revision)));
+      };
+      take(home, runAll(home.txn, succeeded, view));
+      for (const { part, locked } of others) take(part, locked[branch].results);
       writeChanges(view.changes, state, revision, rows, limits.maxEntryBytes);
-      const partitions = others.map(({ partition }) => partition);
+      const partitions = others.map(({ part }) => part.partition);
       rows.put(
         TRANSACTIONS,
         recordKey('decision', home.partition, live.attempt),
@@ -129,6 +148,8 @@ export class DecideStep implements Step {
 
   appended(revision: Revision): void {
     crashPoint('txn-decided');
-    this.#options.live.decides({ revision, succeeded: this.#succeeded });
+    const { live, forgettable, group } = this.#options;
+    if (this.#forgets) forgettable.clear(group.partition);
+    live.decides({ revision, succeeded: this.#succeeded });
   }
 }

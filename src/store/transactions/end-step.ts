@@ -10,7 +10,7 @@ import { NOT_HERE, type NeedsFetch, type State, type Version } from '../state.js
 import type { WriteLimits } from '../write-limits.js';
 import type { Key } from '../key.js';
 import type { Step } from '../step.js';
-import { nameOf, type Attempt } from './attempt.js';
+import type { Attempt } from './attempt.js';
 import type { LeaderLocks } from './leader-locks.js';
 import { decodeLockRecord, recordKey } from './records.js';
 import { writeChanges } from './txn-view.js';
@@ -42,8 +42,7 @@ export interface EndStepOptions {
  */
 export class EndStep implements Step {
   readonly kind = 'step';
-  /** Of the attempt. */
-  readonly name: string;
+  readonly attempt: Attempt;
   readonly above: Revision;
   readonly keys = [];
   readonly age = null;
@@ -53,7 +52,7 @@ export class EndStep implements Step {
 
   constructor(options: EndStepOptions) {
     this.#options = options;
-    this.name = nameOf(options.attempt);
+    this.attempt = options.attempt;
     this.above = options.committed?.revision ?? 0;
     this.#key = recordKey('lock', options.group.partition, options.attempt);
   }

@@ -40,9 +40,10 @@ export function evaluateTxn(
  * nothing of its key.
  */
 export function isInMemory({ compares, success, failure }: Txn, state: State): boolean {
-  const operations = [...success, ...failure].filter(({ kind }) => kind !== 'put');
   let isWhole = true;
-  for (const { key } of [...compares, ...operations]) if (state.read(key) === NOT_HERE) isWhole = false;
+  for (const { key } of compares) if (state.read(key) === NOT_HERE) isWhole = false;
+  for (const { kind, key } of success) if (kind !== 'put' && state.read(key) === NOT_HERE) isWhole = false;
+  for (const { kind, key } of failure) if (kind !== 'put' && state.read(key) === NOT_HERE) isWhole = false;
   return isWhole;
 }
 
@@ -93,7 +94,8 @@ export function txnProblem(txn: Txn, limits: WriteLimits): CairnError | null {
   if (bytes > MAX_TXN_BYTES) {
     return new CairnError('too_large', `expected a transaction of at most ${MAX_TXN_BYTES} bytes, found ${bytes}`);
   }
-  for (const [i, compare] of compares.entries()) {
+  for (let i = 0; i < compares.length; i++) {
+    const compare = compares[i]!;
     const problem = keyProblem(compare.key) ?? (compare.target === 'value' ? pathProblem(compare.path) : null);
     if (problem !== null) return inList(problem, 'compare', i);
   }
@@ -101,7 +103,8 @@ export function txnProblem(txn: Txn, limits: WriteLimits): CairnError | null {
 }
 
 function listProblem(name: string, operations: readonly TxnOperation[], limits: WriteLimits): CairnError | null {
-  for (const [i, operation] of operations.entries()) {
+  for (let i = 0; i < operations.length; i++) {
+    const operation = operations[i]!;
     const problem = operationProblem(operation, limits) ?? incrementProblem(operation);
     if (problem !== null) return inList(problem, name, i);
   }

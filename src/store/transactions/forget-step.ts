@@ -14,11 +14,9 @@ export class ForgetStep implements Step {
   readonly keys = [];
   readonly age = null;
   readonly patienceMs = 0;
-  readonly #home: number;
   readonly #attempts: readonly Attempt[];
 
-  constructor(home: number, attempts: readonly Attempt[]) {
-    this.#home = home;
+  constructor(attempts: readonly Attempt[]) {
     this.#attempts = attempts;
   }
 
@@ -27,9 +25,13 @@ export class ForgetStep implements Step {
   }
 
   evaluate(_state: State, _limits: WriteLimits, revision: Revision, rows: RowWriter): Outcome {
-    for (const attempt of this.#attempts) rows.delete(TRANSACTIONS, recordKey('decision', this.#home, attempt));
+    deleteDecisions(this.#attempts, rows);
     return { revision };
   }
 
   appended(): void {}
+}
+
+export function deleteDecisions(attempts: readonly Attempt[], rows: RowWriter): void {
+  for (const attempt of attempts) rows.delete(TRANSACTIONS, recordKey('decision', attempt.home, attempt));
 }

@@ -1,13 +1,14 @@
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
+import { SmallMap } from '../../base/small-map.js';
 import type { Group } from '../../groups/group.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { commandBytes, keysOf, type Done } from '../command.js';
-import type { Key } from '../key.js';
+import { KEY_BYTES, type Key } from '../key.js';
 import type { Work } from '../step.js';
-import { isYounger, nameOf, type Age, type Attempt } from './attempt.js';
+import { ATTEMPTS, isYounger, type Age, type Attempt } from './attempt.js';
 import type { OpenLock } from './open-record.js';
-import { keyName, type OpenRecords } from './open-records.js';
+import type { OpenRecords } from './open-records.js';
 
 export type Verdict = 'free' | 'wait' | 'refuse';
 
@@ -31,25 +32,25 @@ export interface LeaderLocksOptions {
 }
 
 /** A lock whose entry is in this leader's log and not applied. */
-interface AppendedLock extends Pick<OpenLock, 'age' | 'endingTerm'> {
-  /** Of the attempt. */
-  readonly name: string;
-  readonly keys: readonly string[];
+interface AppendedLock extends Pick<OpenLock, 'attempt' | 'age' | 'endingTerm'> {
+  readonly keys: readonly Key[];
   /** In which the entry was appended. */
   readonly term: number;
 }
 
 /** What this node knows of one partition as its leader. */
 class PartitionLocks {
-  readonly appended = new Map<string, AppendedLock>();
-  readonly byKey = new Map<string, AppendedLock>();
+  readonly appended = new SmallMap<Attempt, AppendedLock>(ATTEMPTS);
+  readonly byKey = new SmallMap<Uint8Array, AppendedLock>(KEY_BYTES);
   /** In the order in which they came. */
   waiting: Waiting[] = [];
   isResuming = false;
+  /** There are appended locks, or writes that wait. */
+  isUsed = false;
 
   forget(lock: AppendedLock): void {
-    this.appended.delete(lock.name);
-    for (const key of lock.keys) if (this.byKey.get(key) === lock) this.byKey.delete(key);
+    this.appended.delete(lock.attempt);
+    for (const { bytes } of lock.keys) if (this.byKey.get(bytes) === lock) this.byKey.delete(bytes);
   }
 }
 
@@ -66,8 +67,9 @@ const RESUMED_AT_ONCE = 128;
  */
 export class LeaderLocks {
   readonly #options: LeaderLocksOptions;
-  /** Only partitions that have something. */
-  readonly #partitions = new Map<number, PartitionLocks>();
+  /** By partition, from its first lock on. */
+  readonly #partitions: (PartitionLocks | undefined)[] = [];
+  #usedCount = 0;
   #waitingBytes = 0;
   /** Writes that wait now. */
   waitingCount = 0;
@@ -84,17 +86,20 @@ export class LeaderLocks {
 
   /** False if there is nothing to judge, here and in all other partitions. */
   get isUsed(): boolean {
-    return this.#options.records.lockCount > 0 || this.#partitions.size > 0;
+    return this.#options.records.lockCount > 0 || this.#usedCount > 0;
   }
 
   /** Whether writes of the partition may have to wait. */
   isLocked(partition: number): boolean {
-    return this.isUsed && (this.#options.records.of(partition).locks.size > 0 || this.#partitions.has(partition));
+    return (
+      this.isUsed &&
+      (this.#options.records.of(partition).locks.size > 0 || this.#partitions[partition]?.isUsed === true)
+    );
   }
 
   /** Since when writes wait in the partition; Infinity if none does. */
   oldestWaitMs(partition: number): number {
-    return this.#partitions.get(partition)?.waiting[0]?.sinceMs ?? Infinity;
+    return this.#partitions[partition]?.waiting[0]?.sinceMs ?? Infinity;
   }
 
   /** Whether the work may take place now. Call it in the same synchronous step as its evaluation. */
@@ -102,7 +107,7 @@ export class LeaderLocks {
     const { keys, age } = claimOf(work);
     let verdict: Verdict = 'free';
     for (const { bytes } of keys) {
-      const holder = this.#holderOf(group, keyName(bytes));
+      const holder = this.#holderOf(group, bytes);
       if (holder === null) continue;
       // A transaction waits only for younger ones, so nobody waits in a circle.
       const mayWait = age === null || isYounger(holder, age) || bugPlanted('txn-waits-in-a-circle');
@@ -113,10 +118,10 @@ export class LeaderLocks {
   }
 
   /** The age of the transaction that has the key, or null. */
-  #holderOf({ partition, raft }: Group, name: string): Age | null {
-    const lock = this.#options.records.holderOf(partition, name);
+  #holderOf({ partition, raft }: Group, key: Uint8Array): Age | null {
+    const lock = this.#options.records.holderOf(partition, key);
     if (lock !== null && !isEnding(lock, raft.term)) return lock.age;
-    const appended = this.#partitions.get(partition)?.byKey.get(name);
+    const appended = this.#partitions[partition]?.byKey.get(key);
     // A leader of a later term has applied the entry, or it is lost.
     if (appended === undefined || appended.term !== raft.term) return null;
     return isEnding(appended, raft.term) ? null : appended.age;
@@ -127,11 +132,10 @@ export class LeaderLocks {
    * that the outcome is unknown: the entry may still commit.
    */
   appended({ partition, raft }: Group, attempt: Attempt, age: Age, keys: readonly Key[]): void {
-    const names = keys.map(({ bytes }) => keyName(bytes));
-    const lock = { name: nameOf(attempt), age, keys: names, term: raft.term, endingTerm: 0 };
-    const own = this.#of(partition);
-    own.appended.set(lock.name, lock);
-    for (const key of names) own.byKey.set(key, lock);
+    const lock = { attempt, age, keys, term: raft.term, endingTerm: 0 };
+    const own = this.#use(partition);
+    own.appended.set(attempt, lock);
+    for (const { bytes } of keys) own.byKey.set(bytes, lock);
   }
 
   /**
@@ -140,9 +144,8 @@ export class LeaderLocks {
    */
   ending(group: Group, attempt: Attempt): void {
     const { partition, raft } = group;
-    const name = nameOf(attempt);
     const lock =
-      this.#options.records.of(partition).locks.get(name) ?? this.#partitions.get(partition)?.appended.get(name);
+      this.#options.records.of(partition).locks.get(attempt) ?? this.#partitions[partition]?.appended.get(attempt);
     if (lock === undefined) return;
     lock.endingTerm = raft.term;
     this.#wake(group);
@@ -150,11 +153,14 @@ export class LeaderLocks {
 
   /** Entries have changed the locks of the partition, or it got another leader. */
   changed(group: Group): void {
-    const own = this.#partitions.get(group.partition);
-    if (own === undefined) return;
+    const own = this.#partitions[group.partition];
+    if (own?.isUsed !== true) return;
     const { locks } = this.#options.records.of(group.partition);
-    for (const lock of own.appended.values()) {
-      if (locks.has(lock.name) || lock.term !== group.raft.term) own.forget(lock);
+    const appended = own.appended.values;
+    // Backward, as the last one takes the place of one that is forgotten.
+    for (let i = appended.length - 1; i >= 0; i--) {
+      const lock = appended[i]!;
+      if (locks.has(lock.attempt) || lock.term !== group.raft.term) own.forget(lock);
     }
     this.#wake(group);
   }
@@ -186,7 +192,7 @@ export class LeaderLocks {
       done(keyLocked(`other transactions have kept the key locked for ${waitedMs} ms`));
     });
     const waiting: Waiting = { group, work, done, sinceMs: beganMs, bytes, timer, isOver: false };
-    const { waiting: all } = this.#of(group.partition);
+    const { waiting: all } = this.#use(group.partition);
     let place = all.length;
     while (place > 0 && all[place - 1]!.sinceMs > beganMs) place--;
     all.splice(place, 0, waiting);
@@ -206,8 +212,15 @@ export class LeaderLocks {
 
   /** Judges those who wait in the partition again, a part of them in each loop turn. */
   #wake(group: Group): void {
-    const own = this.#partitions.get(group.partition);
-    if (own === undefined || own.isResuming) return;
+    const own = this.#partitions[group.partition];
+    if (own?.isUsed !== true || own.isResuming) return;
+    if (own.waiting.length > 0) this.#resumeSome(group, own);
+    if (own.waiting.length + own.appended.size > 0 || !own.isUsed) return;
+    own.isUsed = false;
+    this.#usedCount--;
+  }
+
+  #resumeSome(group: Group, own: PartitionLocks): void {
     const waiting = own.waiting.filter(({ isOver }) => !isOver);
     own.waiting = waiting;
     let resumed = 0;
@@ -228,12 +241,12 @@ export class LeaderLocks {
       this.resume(group, work, done, sinceMs);
     }
     own.waiting = own.waiting.filter(({ isOver }) => !isOver);
-    if (own.waiting.length + own.appended.size === 0) this.#partitions.delete(group.partition);
   }
 
-  #of(partition: number): PartitionLocks {
-    let own = this.#partitions.get(partition);
-    if (own === undefined) this.#partitions.set(partition, (own = new PartitionLocks()));
+  #use(partition: number): PartitionLocks {
+    const own = (this.#partitions[partition] ??= new PartitionLocks());
+    if (!own.isUsed) this.#usedCount++;
+    own.isUsed = true;
     return own;
   }
 }

@@ -4,7 +4,7 @@ import { crashPoint } from '../../base/places.js';
 import type { Group } from '../../groups/group.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
-import { nameOf, type Attempt } from './attempt.js';
+import type { Attempt } from './attempt.js';
 import type { OpenRecords } from './open-records.js';
 import type { Outcomes } from './outcomes.js';
 import type { AttemptOutcome, EndQuestion } from './rpcs.js';
@@ -67,7 +67,7 @@ export class LockGate {
   #meet(groups: readonly Group[], shown: Revision, isWanted: (key: Uint8Array) => boolean): MetLock[] {
     const met: MetLock[] = [];
     for (const { partition } of groups) {
-      for (const { attempt, revision, keys } of this.#options.records.of(partition).locks.values()) {
+      for (const { attempt, revision, keys } of this.#options.records.of(partition).locks.values) {
         if (revision <= shown && keys.some(isWanted)) met.push({ partition, attempt });
       }
     }
@@ -107,11 +107,10 @@ export class LockGate {
     deadlineMs: number,
   ): Promise<void> {
     const { records, outcomes, end } = this.#options;
-    const name = nameOf(attempt);
     let outcome = first;
     let isEnding = false;
     // While a snapshot's locks are being read, this one may be among them.
-    while (!records.isRead(partition) || records.of(partition).locks.has(name)) {
+    while (!records.isRead(partition) || records.of(partition).locks.has(attempt)) {
       if (!isEnding) {
         if (outcome === 'open' || (typeof outcome === 'object' && outcome.revision > shown)) return;
         // An attempt that is over may have been committed and forgotten, so the rows must tell.

@@ -1,20 +1,21 @@
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { crashPoint } from '../../base/places.js';
+import { SmallMap } from '../../base/small-map.js';
 import type { Group } from '../../groups/group.js';
 import { ROW_OVERHEAD_BYTES, type RowWriter } from '../../groups/rows.js';
-import { TRANSACTIONS, type Revision } from '../../lsm/row-key.js';
+import { LATEST, TRANSACTIONS, type Revision } from '../../lsm/row-key.js';
 import { keysOf, type Outcome, type Txn } from '../command.js';
 import { expiryOf } from '../content.js';
 import { tooLarge, type WriteLimits } from '../write-limits.js';
 import type { NeedsFetch, State } from '../state.js';
-import type { Key } from '../key.js';
+import { KEY_BYTES, type Key } from '../key.js';
 import type { Step } from '../step.js';
 import type { Age, Attempt } from './attempt.js';
 import { Effort, MAX_PART_BYTES_LOOKED_AT } from './effort.js';
 import { isInMemory, runAll } from './evaluate-txn.js';
 import type { LeaderLocks } from './leader-locks.js';
-import { keyName, type OpenRecords } from './open-records.js';
+import type { OpenRecords } from './open-records.js';
 import { decodeLockRecord, encodeLockRecord, recordKey } from './records.js';
 import { changesBytes, TxnView, type Change, type OperationResult } from './txn-view.js';
 
@@ -42,7 +43,13 @@ export interface LockedPart {
   readonly failure: FoundBranch;
 }
 
-const NOTHING: FoundBranch & { readonly changes: readonly Change[] } = { problem: null, results: [], changes: [] };
+interface EvaluatedBranch extends FoundBranch {
+  readonly changes: readonly Change[];
+  /** As in `LockedPart`. */
+  readonly ends: Revision;
+}
+
+const NOTHING: EvaluatedBranch = { problem: null, results: [], changes: [], ends: LATEST };
 
 export interface LockStepOptions {
   readonly group: Group;
@@ -66,17 +73,18 @@ export class LockStep implements Step {
   readonly age: Age;
   readonly patienceMs: number;
   /** Set by `evaluate`. */
-  found: Omit<LockedPart, 'revision'> | null = null;
+  found: LockedPart | null = null;
   /** Called when the entry is in the log. */
-  onAppended: (revision: Revision) => void = () => undefined;
+  onAppended: (() => void) | null = null;
   readonly #options: LockStepOptions;
 
   constructor(options: LockStepOptions) {
     this.#options = options;
     this.age = options.age;
     this.patienceMs = options.patienceMs;
-    const names = new Map(keysOf(options.txn).map((key) => [keyName(key.bytes), key]));
-    this.keys = [...names.values()];
+    const keys = new SmallMap<Uint8Array, Key>(KEY_BYTES);
+    for (const key of keysOf(options.txn)) keys.set(key.bytes, key);
+    this.keys = keys.values;
   }
 
   refusal(): CairnError | null {
@@ -94,25 +102,15 @@ export class LockStep implements Step {
     const compared = TxnView.over(state, limits, effort);
     try {
       const isHolding = compared.meets(txn.compares);
-      let { ends } = compared;
-      const branch = (succeeded: boolean): typeof NOTHING => {
-        const view = TxnView.over(state, limits, effort.fork());
-        try {
-          const results = runAll(txn, succeeded, view);
-          ends = Math.min(ends, view.ends);
-          return { problem: null, results, changes: view.changes };
-        } catch (error) {
-          if (!(error instanceof CairnError)) throw error;
-          return { problem: error, results: [], changes: [] };
-        }
-      };
       // If a comparison fails here, the other list is certain.
-      const success = isHolding ? branch(true) : NOTHING;
-      const failure = branch(false);
-      const keys = this.#lockedKeys([...success.changes, ...failure.changes]).map(({ bytes }) => bytes);
-      const lasting = ({ changes }: typeof NOTHING): readonly Change[] =>
-        state.clockLag === 0 ? changes : changes.map((change) => withEnd(change, revision, state.clockLag));
-      const record = encodeLockRecord({ age, keys, success: lasting(success), failure: lasting(failure) });
+      const success = isHolding ? tryBranch(txn, true, state, limits, effort) : NOTHING;
+      const failure = tryBranch(txn, false, state, limits, effort);
+      const record = encodeLockRecord({
+        age,
+        keys: this.#lockedKeys(success, failure).map(({ bytes }) => bytes),
+        success: lasting(success.changes, revision, state.clockLag),
+        failure: lasting(failure.changes, revision, state.clockLag),
+      });
       const key = recordKey('lock', group.partition, attempt);
       // Both this entry and the one that ends the lock must fit, or the lock would stay for ever.
       const own = ROW_OVERHEAD_BYTES + key.bytes.length;
@@ -121,7 +119,8 @@ export class LockStep implements Step {
       // A row that can't be read would end every replica.
       decodeLockRecord(record, 1);
       rows.put(TRANSACTIONS, key, record, 0, '');
-      this.found = { holds: isHolding, ends, schemaEpoch: state.schemaEpoch, success, failure };
+      const ends = Math.min(compared.ends, success.ends, failure.ends);
+      this.found = { revision, holds: isHolding, ends, schemaEpoch: state.schemaEpoch, success, failure };
       return { revision };
     } catch (error) {
       if (error instanceof CairnError) return error;
@@ -129,16 +128,34 @@ export class LockStep implements Step {
     }
   }
 
-  appended(revision: Revision): void {
+  appended(): void {
     crashPoint('txn-lock-appended');
     const { locks, group, attempt, age } = this.#options;
     locks.appended(group, attempt, age, this.keys);
-    this.onAppended(revision);
+    this.onAppended?.();
   }
 
-  #lockedKeys(changes: readonly Change[]): readonly Key[] {
-    return bugPlanted('txn-compared-key-not-locked') ? changes.map(({ key }) => key) : this.keys;
+  #lockedKeys(success: EvaluatedBranch, failure: EvaluatedBranch): readonly Key[] {
+    if (!bugPlanted('txn-compared-key-not-locked')) return this.keys;
+    return [...success.changes, ...failure.changes].map(({ key }) => key);
   }
+}
+
+/** What one of the lists would do. */
+function tryBranch(txn: Txn, succeeded: boolean, state: State, limits: WriteLimits, effort: Effort): EvaluatedBranch {
+  if ((succeeded ? txn.success : txn.failure).length === 0) return NOTHING;
+  const view = TxnView.over(state, limits, effort.fork());
+  try {
+    const results = runAll(txn, succeeded, view);
+    return { problem: null, results, changes: view.changes, ends: view.ends };
+  } catch (error) {
+    if (!(error instanceof CairnError)) throw error;
+    return { problem: error, results: [], changes: [], ends: LATEST };
+  }
+}
+
+function lasting(changes: readonly Change[], revision: Revision, clockLag: Revision): readonly Change[] {
+  return clockLag === 0 ? changes : changes.map((change) => withEnd(change, revision, clockLag));
 }
 
 /** The clock may have caught up when the lock ends. Then a ttl that counts from the decision would be over. */

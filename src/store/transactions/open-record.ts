@@ -1,5 +1,5 @@
 import type { Revision } from '../../lsm/row-key.js';
-import { attemptNamed, type Age, type Attempt } from './attempt.js';
+import type { Age, Attempt } from './attempt.js';
 import { decodeDecision, decodeLockClaim, type DecisionRecord, type LockClaim } from './records.js';
 
 // Rows of the namespace TRANSACTIONS that are not deleted yet. Every replica has them in memory, and
@@ -7,26 +7,26 @@ import { decodeDecision, decodeLockClaim, type DecisionRecord, type LockClaim } 
 
 /** Keys that an attempt keeps from others in one partition. */
 export class OpenLock {
+  readonly attempt: Attempt;
   /** Of the lock's entry. */
   readonly revision: Revision;
   /** When this node has heard of it. */
   readonly sinceMs: number;
   /** The term in which this node has appended its end, as leader; 0 if it has not. */
   endingTerm = 0;
-  readonly #name: string;
+  /** This node is asking the home what became of the attempt. */
+  isAskedAbout = false;
+  /** Its keys are in the index of `OpenRecords`. */
+  isIndexed = false;
   readonly #row: Uint8Array;
   #claim: LockClaim | null = null;
 
-  /** `name`: that of the attempt. The bytes of `row` must not change. */
-  constructor(name: string, row: Uint8Array, revision: Revision, sinceMs: number) {
-    this.#name = name;
+  /** The bytes of `row` must not change. */
+  constructor(attempt: Attempt, row: Uint8Array, revision: Revision, sinceMs: number) {
+    this.attempt = attempt;
     this.#row = row;
     this.revision = revision;
     this.sinceMs = sinceMs;
-  }
-
-  get attempt(): Attempt {
-    return attemptNamed(this.#name);
   }
 
   get age(): Age {
@@ -44,22 +44,19 @@ export class OpenLock {
 
 /** A committed transaction whose locks elsewhere may still be there. */
 export class OpenDecision {
+  readonly attempt: Attempt;
   /** Of the transaction. */
   readonly revision: Revision;
-  readonly sinceMs: number;
-  readonly #name: string;
+  /** When this node has heard of it, or has last told its partitions. Infinity while it tells them. */
+  toldMs: number;
   readonly #row: Uint8Array;
 
   /** As for `OpenLock`. */
-  constructor(name: string, row: Uint8Array, revision: Revision, sinceMs: number) {
-    this.#name = name;
+  constructor(attempt: Attempt, row: Uint8Array, revision: Revision, sinceMs: number) {
+    this.attempt = attempt;
     this.#row = row;
     this.revision = revision;
-    this.sinceMs = sinceMs;
-  }
-
-  get attempt(): Attempt {
-    return attemptNamed(this.#name);
+    this.toldMs = sinceMs;
   }
 
   read(): DecisionRecord {

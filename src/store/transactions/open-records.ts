@@ -1,6 +1,7 @@
 import { copyBytes } from '../../base/bytes.js';
 import type { Logger } from '../../base/logger.js';
 import { bugPlanted } from '../../base/mutations.js';
+import { SmallMap } from '../../base/small-map.js';
 import type { Engine } from '../../engine/engine.js';
 import type { Group } from '../../groups/group.js';
 import { RowReader } from '../../groups/rows.js';
@@ -9,20 +10,25 @@ import { LATEST, spaceOf, TRANSACTIONS, type Revision } from '../../lsm/row-key.
 import { sleep } from '../../ports/attempts.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Entry } from '../../raft/entry.js';
+import { KEY_BYTES, keyName } from '../key.js';
+import { ATTEMPTS, type Attempt } from './attempt.js';
 import { OpenDecision, OpenLock } from './open-record.js';
+import { attemptOfRecord, kindOfRecord, type RecordKind } from './records.js';
+
+type ByAttempt<T> = Pick<SmallMap<Attempt, T>, 'size' | 'values' | 'has' | 'get'>;
 
 /** The locks and decisions of one partition. */
 export interface PartitionRecords {
-  readonly locks: ReadonlyMap<string, OpenLock>;
-  readonly decisions: ReadonlyMap<string, OpenDecision>;
+  readonly locks: ByAttempt<OpenLock>;
+  readonly decisions: ByAttempt<OpenDecision>;
 }
 
 interface Records extends PartitionRecords {
-  readonly locks: Map<string, OpenLock>;
-  readonly byKey: Map<string, OpenLock>;
-  /** Locks that are not in `byKey` yet. On followers nearly all end before somebody asks. */
-  readonly unindexed: Set<OpenLock>;
-  readonly decisions: Map<string, OpenDecision>;
+  readonly locks: SmallMap<Attempt, OpenLock>;
+  readonly byKey: SmallMap<Uint8Array, OpenLock>;
+  /** How many locks are not in `byKey` yet. On followers nearly all end before somebody asks. */
+  unindexedCount: number;
+  readonly decisions: SmallMap<Attempt, OpenDecision>;
   /** While the rows are read from the engine: the row keys that entries have changed since. */
   changed: Set<string> | null;
   /** Called when something has changed. */
@@ -60,10 +66,10 @@ export class OpenRecords {
   private constructor(options: OpenRecordsOptions) {
     this.#options = options;
     this.#records = options.groups.map(() => ({
-      locks: new Map<string, OpenLock>(),
-      byKey: new Map<string, OpenLock>(),
-      unindexed: new Set<OpenLock>(),
-      decisions: new Map<string, OpenDecision>(),
+      locks: new SmallMap<Attempt, OpenLock>(ATTEMPTS),
+      byKey: new SmallMap<Uint8Array, OpenLock>(KEY_BYTES),
+      unindexedCount: 0,
+      decisions: new SmallMap<Attempt, OpenDecision>(ATTEMPTS),
       changed: null,
       waiting: new Set<() => void>(),
     }));
@@ -75,7 +81,7 @@ export class OpenRecords {
     let [keys, sinceMs] = [0, nowMs];
     for (const [partition, { locks }] of this.#records.entries()) {
       keys += this.lockedKeyCount(partition);
-      for (const lock of locks.values()) sinceMs = Math.min(sinceMs, lock.sinceMs);
+      for (const lock of locks.values) sinceMs = Math.min(sinceMs, lock.sinceMs);
     }
     return { keys, oldestMs: nowMs - sinceMs };
   }
@@ -107,20 +113,27 @@ export class OpenRecords {
     return this.#records[partition]!.changed === null;
   }
 
-  /** The lock that has this key, or null. `name` is that of `keyName`. */
-  holderOf(partition: number, name: string): OpenLock | null {
-    return this.#byKey(partition).get(name) ?? null;
+  /** The lock that has this key, or null. */
+  holderOf(partition: number, key: Uint8Array): OpenLock | null {
+    return this.#byKey(partition).get(key) ?? null;
   }
 
   lockedKeyCount(partition: number): number {
     return this.#byKey(partition).size;
   }
 
-  #byKey(partition: number): ReadonlyMap<string, OpenLock> {
-    const { byKey, unindexed } = this.#records[partition]!;
-    if (unindexed.size === 0) return byKey;
-    for (const lock of unindexed) for (const key of lock.keys) byKey.set(keyName(key), lock);
-    unindexed.clear();
+  #byKey(partition: number): Records['byKey'] {
+    const records = this.#records[partition]!;
+    const { byKey } = records;
+    const locks = records.locks.values;
+    // New locks are mostly at the end.
+    for (let i = locks.length - 1; records.unindexedCount > 0; i--) {
+      const lock = locks[i]!;
+      if (lock.isIndexed) continue;
+      for (const key of lock.keys) byKey.set(key, lock);
+      lock.isIndexed = true;
+      records.unindexedCount--;
+    }
     return byKey;
   }
 
@@ -139,12 +152,13 @@ export class OpenRecords {
     while (rows.next()) {
       if (rows.namespace !== TRANSACTIONS) continue;
       const { bytes, keyStart, keyLength, recordStart, recordLength } = rows;
-      const key = textOf(bytes, keyStart, keyLength);
-      records.changed?.add(key);
-      if (isTombstone(bytes, recordStart)) this.#remove(records, key);
+      records.changed?.add(keyName(bytes.subarray(keyStart, keyStart + keyLength)));
+      const kind = kindOfRecord(bytes, keyStart);
+      const attempt = attemptOfRecord(bytes, keyStart, keyLength);
+      if (isTombstone(bytes, recordStart)) this.#remove(records, kind, attempt);
       else {
         const payload = recordPayloadStart(bytes, recordStart, recordLength);
-        this.#add(records, key, bytes.subarray(payload, recordStart + recordLength), rows.revision);
+        this.#add(records, kind, attempt, bytes.subarray(payload, recordStart + recordLength), rows.revision);
       }
     }
     this.#changed(group);
@@ -157,7 +171,7 @@ export class OpenRecords {
     this.decisionCount -= records.decisions.size;
     records.locks.clear();
     records.byKey.clear();
-    records.unindexed.clear();
+    records.unindexedCount = 0;
     records.decisions.clear();
     if (!bugPlanted('txn-lock-after-snapshot-lost')) await this.#read(group);
   }
@@ -198,11 +212,12 @@ export class OpenRecords {
       while (!cursor.seekToFirst()) await cursor.load();
       while (cursor.valid && isCurrent()) {
         const { value, valueStart, valueLength, revision } = cursor;
-        const key = textOf(cursor.key, cursor.keyStart, cursor.keyLength);
-        if (!changed.has(key)) {
+        const { key, keyStart, keyLength } = cursor;
+        if (!changed.has(keyName(key.subarray(keyStart, keyStart + keyLength)))) {
           const payload = recordPayloadStart(value, valueStart, valueLength);
           const row = copyBytes(value, payload, valueStart + valueLength - payload);
-          this.#add(this.#records[group.partition]!, key, row, revision);
+          const attempt = attemptOfRecord(key, keyStart, keyLength);
+          this.#add(this.#records[group.partition]!, kindOfRecord(key, keyStart), attempt, row, revision);
         }
         while (!cursor.next()) await cursor.load();
       }
@@ -211,33 +226,31 @@ export class OpenRecords {
     }
   }
 
-  #add({ locks, unindexed, decisions }: Records, key: string, row: Uint8Array, revision: Revision): void {
-    const name = attemptIn(key);
-    if (locks.has(name) || decisions.has(name)) return;
+  #add(records: Records, kind: RecordKind, attempt: Attempt, row: Uint8Array, revision: Revision): void {
+    const { locks, decisions } = records;
+    if ((kind === 'lock' ? locks : decisions).has(attempt)) return;
     const sinceMs = this.#options.clock.monotonicMs();
-    if (isOfDecision(key)) {
-      decisions.set(name, new OpenDecision(name, row, revision, sinceMs));
+    if (kind === 'decision') {
+      decisions.set(attempt, new OpenDecision(attempt, row, revision, sinceMs));
       this.decisionCount++;
       return;
     }
-    const lock = new OpenLock(name, row, revision, sinceMs);
-    locks.set(name, lock);
-    unindexed.add(lock);
+    locks.set(attempt, new OpenLock(attempt, row, revision, sinceMs));
+    records.unindexedCount++;
     this.lockCount++;
   }
 
-  #remove({ locks, byKey, unindexed, decisions }: Records, key: string): void {
-    const name = attemptIn(key);
-    if (isOfDecision(key)) {
-      if (decisions.delete(name)) this.decisionCount--;
+  #remove(records: Records, kind: RecordKind, attempt: Attempt): void {
+    if (kind === 'decision') {
+      if (records.decisions.delete(attempt) !== undefined) this.decisionCount--;
       return;
     }
-    const lock = locks.get(name);
+    const lock = records.locks.delete(attempt);
     if (lock === undefined) return;
-    locks.delete(name);
     this.lockCount--;
-    if (unindexed.delete(lock)) return;
-    for (const each of lock.keys) if (byKey.get(keyName(each)) === lock) byKey.delete(keyName(each));
+    const { byKey } = records;
+    if (!lock.isIndexed) records.unindexedCount--;
+    else for (const key of lock.keys) if (byKey.get(key) === lock) byKey.delete(key);
   }
 
   #changed(group: Group): void {
@@ -251,23 +264,4 @@ export class OpenRecords {
     }
     this.onChanged(partition);
   }
-}
-
-// The keys of rows: see records.ts.
-
-function isOfDecision(key: string): boolean {
-  return key.startsWith('decision');
-}
-
-function attemptIn(key: string): string {
-  return key.slice(key.lastIndexOf('/') + 1);
-}
-
-/** A key as text, for maps. */
-export function keyName(key: Uint8Array): string {
-  return textOf(key, 0, key.length);
-}
-
-function textOf(bytes: Uint8Array, start: number, length: number): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset + start, length).toString('latin1');
 }

@@ -4,12 +4,12 @@ import type { Logger } from '../../base/logger.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import type { Group } from '../../groups/group.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import { ownCommand, type Done, type Txn } from '../command.js';
-import type { Step } from '../step.js';
+import type { Done, Txn } from '../command.js';
 import type { Writer } from '../writer.js';
-import { nameOf, type Attempt } from './attempt.js';
+import type { Attempt } from './attempt.js';
 import { EndStep, type Committed } from './end-step.js';
 import { ForgetStep } from './forget-step.js';
+import { Forgettable } from './forgettable.js';
 import type { LeaderCalls } from './leader-calls.js';
 import type { LeaderLocks } from './leader-locks.js';
 import type { LiveAttempt } from './live-attempt.js';
@@ -17,14 +17,19 @@ import { LockStep, type LockedPart } from './lock-step.js';
 import type { OpenDecision, OpenLock } from './open-record.js';
 import type { OpenRecords } from './open-records.js';
 import type { Outcomes } from './outcomes.js';
-import { END_LOCK, LOCK, typed, type EndQuestion, type LockQuestion } from './rpcs.js';
+import { END_LOCK, LOCK, type EndQuestion, type LockQuestion } from './rpcs.js';
 import { txnFields, txnOf } from './txn-codec.js';
 import type { TxnPart } from './txn-parts.js';
 
 /** How often locks and decisions are looked at, while there are some. */
 const LOOK_EVERY_MS = 20;
-/** Then the end of a lock waits no longer for an entry to share. */
-const LONGEST_WAIT_MS = 10;
+/**
+ * The end of a lock waits for an entry to share, this many times as long as the lock is old. So it
+ * waits longer on busy nodes, where transactions take long anyway and each entry counts.
+ */
+const WAITS_PER_AGE = 3;
+const SHORTEST_WAIT_MS = 10;
+const LONGEST_WAIT_MS = 50;
 /** The home has told its partitions long before. */
 const OLD_LOCK_MS = 100;
 /** The same when a write waits for the lock. */
@@ -32,8 +37,8 @@ const OLD_WAIT_MS = 20;
 /** Then its partitions are told of a decision again. */
 const OLD_DECISION_MS = 1_000;
 const TELL_MS = 5_000;
-/** One entry then deletes all decisions of a partition that are not needed. */
-const FORGET_EVERY_MS = 500;
+/** Decisions that are not needed get an entry of their own if no other decision has deleted them by then. */
+const FORGET_AFTER_MS = 500;
 /** A write that waits for a lock is answered before its client has given it up. */
 const PATIENCE_SHARE = 0.8;
 
@@ -54,12 +59,8 @@ export interface ParticipantsOptions {
  * old decisions again (rule no-lock-stays).
  */
 export class Participants {
+  readonly forgettable = new Forgettable();
   readonly #options: ParticipantsOptions;
-  /** Locks and decisions that are being ended or told of, by partition and attempt. */
-  readonly #busy = new Set<string>();
-  /** By home: decisions that no partition needs any more, by attempt. */
-  readonly #forgettable = new Map<number, Map<string, Attempt>>();
-  #forgottenMs = 0;
   /** Null while there is nothing to look at. */
   #timer: Timer | null = null;
   #isClosed = false;
@@ -77,99 +78,101 @@ export class Participants {
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
-    this.#endLocks(Infinity);
+    const { host, writer } = this.#options;
+    for (const group of host.groups) writer.endLocks(group);
   }
 
   // --- For the coordinator.
 
   /** Locks the keys of a part. Rejects with `key_locked` if an older transaction has one. */
-  async lock({ attempt, age }: LiveAttempt, part: TxnPart, deadlineMs: number): Promise<LockedPart> {
-    const { partition, txn } = part;
+  lock({ attempt, age }: LiveAttempt, { partition, txn }: TxnPart, deadlineMs: number): Promise<LockedPart> {
+    const { calls, clock } = this.#options;
     const question = { partition, attempt, age, txn: txnFields(txn) };
-    const lockHere = (): Promise<LockedPart> =>
-      this.#lockHere(question, txn, deadlineMs - this.#options.clock.monotonicMs());
-    const locked = await this.#options.calls.ask(partition, LOCK, question, lockHere, deadlineMs);
-    return { ...locked, success: typed(locked.success, txn.success), failure: typed(locked.failure, txn.failure) };
+    const lockHere = (): Promise<LockedPart> => this.#lockHere(question, txn, deadlineMs - clock.monotonicMs());
+    return calls.ask(partition, LOCK, question, lockHere, deadlineMs);
   }
 
   /** Tells partitions what became of an attempt. Null: it is over. */
   tell(attempt: Attempt, committed: Committed | null, partitions: readonly number[]): void {
-    const place = `${attempt.home}/${nameOf(attempt)}`;
-    if (committed !== null) this.#busy.add(place);
-    void Promise.all(partitions.map((partition) => this.end({ partition, attempt, committed, canWait: true })))
-      .then((told) => {
-        const isNeeded = !told.every(Boolean) && !bugPlanted('txn-forgotten-early');
-        if (committed === null || isNeeded) return;
-        const forgettable = this.#forgettable.get(attempt.home) ?? new Map<string, Attempt>();
-        this.#forgettable.set(attempt.home, forgettable.set(nameOf(attempt), attempt));
-      })
-      .finally(() => this.#busy.delete(place));
+    const { records, clock } = this.#options;
+    const decision = committed === null ? undefined : records.of(attempt.home).decisions.get(attempt);
+    if (decision !== undefined) decision.toldMs = Infinity;
+    let waiting = partitions.length;
+    let isNeeded = false;
+    const told = (hasEnded: boolean): void => {
+      isNeeded ||= !hasEnded && !bugPlanted('txn-forgotten-early');
+      if (--waiting > 0 || committed === null) return;
+      const nowMs = clock.monotonicMs();
+      if (decision !== undefined) decision.toldMs = nowMs;
+      if (!isNeeded) this.forgettable.add(attempt, nowMs);
+    };
+    for (const partition of partitions) void this.end({ partition, attempt, committed, canWait: true }).then(told);
   }
 
   /** Has the leader of a partition end a lock. False if it could not be reached. */
-  async end(question: EndQuestion): Promise<boolean> {
+  end(question: EndQuestion): Promise<boolean> {
     const { calls, clock, logger } = this.#options;
-    const deadlineMs = clock.monotonicMs() + TELL_MS;
-    try {
-      await calls.ask(question.partition, END_LOCK, question, (local) => this.answerEnd(local), deadlineMs);
-      return true;
-    } catch (error) {
-      if (!(error instanceof CairnError)) throw error;
-      logger.debug({ partition: question.partition, reason: error.message }, 'a lock could not be ended yet');
-      return false;
-    }
+    return calls.ask(question.partition, END_LOCK, question, this.#answerEnd, clock.monotonicMs() + TELL_MS).then(
+      () => true,
+      (error: unknown) => {
+        if (!(error instanceof CairnError)) throw error;
+        logger.debug({ partition: question.partition, reason: error.message }, 'a lock could not be ended yet');
+        return false;
+      },
+    );
   }
 
   // --- Answers, also to other nodes.
 
-  /** Rejects with `key_locked`, or with what is wrong with this part of the transaction. */
-  async answerLock(question: LockQuestion, timeoutMs: number): Promise<LockedPart> {
-    const txn = txnOf(question.txn, this.#options.host.groups.length);
-    return this.#lockHere(question, ownCommand(txn) as Txn, timeoutMs);
+  /** Fails with `key_locked`, or with what is wrong with this part of the transaction. */
+  answerLock(question: LockQuestion, timeoutMs: number): Promise<LockedPart> {
+    return this.#lockHere(question, txnOf(question.txn, this.#options.host.groups.length), timeoutMs);
   }
 
-  async #lockHere(
-    { partition, attempt, age }: Omit<LockQuestion, 'txn'>,
-    txn: Txn,
-    timeoutMs: number,
-  ): Promise<LockedPart> {
-    const { records, locks, host } = this.#options;
-    this.#checkPartition(partition);
-    const step = new LockStep({
-      group: host.groups[partition]!,
-      attempt,
-      age,
-      txn,
-      patienceMs: Math.max(0, timeoutMs * PATIENCE_SHARE),
-      records,
-      locks,
+  #lockHere({ partition, attempt, age }: LockQuestion, txn: Txn, timeoutMs: number): Promise<LockedPart> {
+    return new Promise((resolve, reject) => {
+      const { records, locks, host, writer } = this.#options;
+      this.#checkPartition(partition);
+      const patienceMs = Math.max(0, timeoutMs * PATIENCE_SHARE);
+      const step = new LockStep({ group: host.groups[partition]!, attempt, age, txn, patienceMs, records, locks });
+      if (bugPlanted('txn-lock-counts-early')) step.onAppended = () => resolve(step.found!);
+      const done: Done = (outcome) => (outcome instanceof CairnError ? reject(outcome) : resolve(step.found!));
+      const refusal = writer.write(partition, step, done);
+      if (refusal !== null) reject(refusal);
     });
-    const appended = new Promise<number>((resolve) => (step.onAppended = resolve));
-    const written = this.#write(partition, step);
-    const revision = await (bugPlanted('txn-lock-counts-early') ? Promise.race([written, appended]) : written);
-    return { revision, ...step.found! };
   }
 
-  async answerEnd({ partition, attempt, committed, canWait }: EndQuestion): Promise<null> {
-    const { host, locks, writer, clock } = this.#options;
+  answerEnd(question: EndQuestion): Promise<null> {
+    return new Promise((resolve, reject) => {
+      const refusal = this.#beginEnd(question, (outcome) =>
+        outcome instanceof CairnError ? reject(outcome) : resolve(null),
+      );
+      if (refusal !== null) reject(refusal);
+    });
+  }
+
+  readonly #answerEnd = (question: EndQuestion): Promise<null> => this.answerEnd(question);
+  readonly #latestTrusted = (): number => this.#options.host.latestTrusted;
+
+  /** As `Writer.write`. */
+  #beginEnd({ partition, attempt, committed, canWait }: EndQuestion, done: Done): CairnError | null {
+    const { host, locks, records, writer, clock } = this.#options;
     this.#checkPartition(partition);
     const group = host.groups[partition]!;
-    const partitionCount = host.groups.length;
-    const latestTrusted = (): number => host.latestTrusted;
-    const step = new EndStep({ group, attempt, committed, partitionCount, latestTrusted, locks });
     const refusal = host.refusalFor(group);
-    if (refusal !== null) throw refusal;
+    if (refusal !== null) return refusal;
+    const partitionCount = host.groups.length;
+    const step = new EndStep({ group, attempt, committed, partitionCount, latestTrusted: this.#latestTrusted, locks });
     if (!canWait || locks.oldestWaitMs(partition) < Infinity) {
       // The same end may be among them.
       writer.endLocks(group);
-      await this.#write(partition, step);
-      return null;
+      return writer.write(partition, step, done);
     }
-    await settled((done) => {
-      writer.ends.add(partition, { step, done, sinceMs: clock.monotonicMs() });
-      this.#lookLater();
-      return null;
-    });
+    const nowMs = clock.monotonicMs();
+    const ageMs = nowMs - (records.of(partition).locks.get(attempt)?.sinceMs ?? nowMs);
+    const waitMs = Math.min(LONGEST_WAIT_MS, Math.max(SHORTEST_WAIT_MS, WAITS_PER_AGE * ageMs));
+    writer.ends.add(partition, { step, done, dueMs: nowMs + waitMs });
+    this.#lookLater();
     return null;
   }
 
@@ -181,17 +184,12 @@ export class Participants {
     if (!records.isRead(partition)) throw new CairnError('not_ready', 'the locks of the partition are being read');
   }
 
-  /** Resolves with the revision when the step's entry is applied. */
-  #write(partition: number, step: Step): Promise<number> {
-    return settled((done) => this.#options.writer.write(partition, step, done));
-  }
-
   // --- Old locks and decisions.
 
   #lookLater(): void {
     const { records, locks, clock, writer } = this.#options;
-    const isIdle = !locks.isUsed && records.decisionCount === 0 && writer.ends.isEmpty;
-    if (this.#timer !== null || this.#isClosed || isIdle) return;
+    if (this.#timer !== null || this.#isClosed) return;
+    if (!locks.isUsed && records.decisionCount === 0 && writer.ends.isEmpty) return;
     this.#timer = clock.setTimer(LOOK_EVERY_MS, () => {
       this.#timer = null;
       this.#lookAtAll();
@@ -200,42 +198,34 @@ export class Participants {
   }
 
   #lookAtAll(): void {
-    const { locks, host, clock } = this.#options;
-    this.#endLocks(clock.monotonicMs() - LONGEST_WAIT_MS);
+    const { locks, host, writer, clock } = this.#options;
+    const nowMs = clock.monotonicMs();
     for (const group of host.groups) {
-      if (locks.isLocked(group.partition)) locks.changed(group);
-      if (group.isServing) this.#look(group);
+      const { partition } = group;
+      if (writer.ends.isDue(partition, nowMs)) writer.endLocks(group);
+      locks.changed(group);
+      if (group.isServing) this.#look(group, nowMs);
+      if (nowMs - this.forgettable.sinceMs(partition) >= FORGET_AFTER_MS) this.#forget(partition);
     }
-    const nowMs = clock.monotonicMs();
-    if (nowMs - this.#forgottenMs < FORGET_EVERY_MS) return;
-    this.#forgottenMs = nowMs;
-    for (const home of this.#forgettable.keys()) this.#forget(home);
   }
 
-  /** Ends the locks whose ends have waited since `latestMs` or longer. */
-  #endLocks(latestMs: number): void {
-    const { host, writer } = this.#options;
-    for (const partition of writer.ends.partitionsSince(latestMs)) writer.endLocks(host.groups[partition]!);
-  }
-
-  #look(group: Group): void {
-    const { records, locks, clock } = this.#options;
-    const { partition } = group;
-    const nowMs = clock.monotonicMs();
+  #look({ partition, raft }: Group, nowMs: number): void {
+    const { records, locks, writer } = this.#options;
     const isWaitedFor = nowMs - locks.oldestWaitMs(partition) >= OLD_WAIT_MS;
-    for (const lock of records.of(partition).locks.values()) {
+    for (const lock of records.of(partition).locks.values) {
       const isOld = nowMs - lock.sinceMs >= (isWaitedFor ? OLD_WAIT_MS : OLD_LOCK_MS);
-      if (isOld && !bugPlanted('txn-orphan-lock-stays')) this.#askAbout(partition, lock);
+      if (!isOld || lock.isAskedAbout || bugPlanted('txn-orphan-lock-stays')) continue;
+      const isEnding = lock.endingTerm === raft.term || writer.ends.has(partition, lock.attempt);
+      if (!isEnding) this.#askAbout(partition, lock);
     }
-    for (const decision of records.of(partition).decisions.values()) {
-      if (nowMs - decision.sinceMs >= OLD_DECISION_MS) this.#tellAgain(decision);
+    for (const decision of records.of(partition).decisions.values) {
+      if (nowMs - decision.toldMs >= OLD_DECISION_MS) this.#tellAgain(decision);
     }
   }
 
-  #askAbout(partition: number, { attempt }: OpenLock): void {
-    const place = `${partition}/${nameOf(attempt)}`;
-    if (this.#busy.has(place)) return;
-    this.#busy.add(place);
+  #askAbout(partition: number, lock: OpenLock): void {
+    const { attempt } = lock;
+    lock.isAskedAbout = true;
     void this.#options.outcomes
       .of([attempt], 0, 'leader')
       .then(async ([outcome]) => {
@@ -245,36 +235,19 @@ export class Participants {
       .catch((error: unknown) => {
         if (!(error instanceof CairnError)) throw error;
       })
-      .finally(() => this.#busy.delete(place));
+      .finally(() => (lock.isAskedAbout = false));
   }
 
   #tellAgain(decision: OpenDecision): void {
     const { attempt, revision } = decision;
-    const isToldOf = this.#busy.has(`${attempt.home}/${nameOf(attempt)}`);
-    const isForgettable = this.#forgettable.get(attempt.home)?.has(nameOf(attempt)) === true;
-    if (isToldOf || isForgettable) return;
     const { succeeded, partitions } = decision.read();
     this.tell(attempt, { revision, succeeded }, partitions);
   }
 
   /** One entry deletes all decisions that no lock needs. */
   #forget(home: number): void {
-    const attempts = [...this.#forgettable.get(home)!.values()];
-    this.#forgettable.delete(home);
-    void this.#write(home, new ForgetStep(home, attempts)).catch((error: unknown) => {
-      // The decisions are told of again.
-      if (!(error instanceof CairnError)) throw error;
-    });
+    const step = new ForgetStep(this.forgettable.of(home));
+    this.forgettable.clear(home);
+    this.#options.writer.write(home, step, () => undefined);
   }
-}
-
-/** Resolves with the revision of a write, or rejects with why it failed. `begin`: as `Writer.write`. */
-function settled(begin: (done: Done) => CairnError | null): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const refusal = begin((outcome) => {
-      if (outcome instanceof CairnError) reject(outcome);
-      else resolve(outcome.revision);
-    });
-    if (refusal !== null) reject(refusal);
-  });
 }

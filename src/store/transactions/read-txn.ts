@@ -1,9 +1,9 @@
 import { revisionAtMs } from '../../groups/revision-clock.js';
-import { keysOf, ownCommand, type Answer, type Txn } from '../command.js';
+import { homeOf, isGet, isWithin, keysOf, ownCommand, type Answer, type Txn } from '../command.js';
+import { keyName } from '../key.js';
 import type { StoredVersion } from '../../codec/versions.js';
 import type { MultiGetResult, ReadOptions } from '../service.js';
 import { runAll, txnProblem } from './evaluate-txn.js';
-import { keyName } from './open-records.js';
 import { Effort } from './effort.js';
 import { answerOf, TxnView, type FoundContent } from './txn-view.js';
 
@@ -14,9 +14,7 @@ const KEYS_AT_ONCE = 64;
 export function readsPartitions(txn: Txn): boolean {
   // The answer to a request with an idempotency key is written.
   if (txn.retry !== undefined) return false;
-  const isReading = [...txn.success, ...txn.failure].every(({ kind }) => kind === 'get');
-  const [first, ...others] = keysOf(txn);
-  return isReading && others.some(({ partition }) => partition !== first!.partition);
+  return txn.success.every(isGet) && txn.failure.every(isGet) && !isWithin(txn, homeOf(txn));
 }
 
 /** Carries out a transaction that only reads, at one instant. It locks nothing. */
@@ -43,11 +41,7 @@ export async function readTxn(
     result.versions.forEach((version, i) => found.set(some[i]![0], version === null ? null : contentOf(version)));
     for (const version of result.versions) effort.look(version?.value.length ?? 0);
   }
-  const view = new TxnView(
-    ({ bytes: key }) => found.get(keyName(key)) ?? null,
-    () => null,
-    0,
-  );
+  const view = new TxnView({ find: ({ bytes }) => found.get(keyName(bytes)) ?? null, violation: () => null }, 0);
   const succeeded = view.meets(txn.compares);
   const results = runAll(txn, succeeded, view).map((result) => answerOf(result, revision));
   return { revision, succeeded, results };

@@ -1,4 +1,3 @@
-import { xxHash32 } from '../../base/hash.js';
 import {
   decodePeerMessage,
   peerWire,
@@ -6,12 +5,11 @@ import {
   type ContentFields,
   type LockedChangeFields,
 } from '../../codec/peer-protocol.js';
-import type { RowKey } from '../../groups/rows.js';
 import { MAX_REVISION, revisionAtMs } from '../../groups/revision-clock.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { Content } from '../content.js';
-import { placeKey, type Key } from '../key.js';
-import { nameOf, type Age, type Attempt } from './attempt.js';
+import { placeKey, systemKey, type Key } from '../key.js';
+import type { Age, Attempt } from './attempt.js';
 import type { Change, FoundContent } from './txn-view.js';
 
 /**
@@ -21,7 +19,8 @@ import type { Change, FoundContent } from './txn-view.js';
  *   decision/<home>/<attempt>    an attempt that was committed; the row's revision is that of the
  *                                transaction
  *
- * The partition makes the keys of all partitions different, so one scan can read them together.
+ * An attempt is `<home>.<term>.<number>`. The partition makes the keys of all partitions different,
+ * so one scan can read them together.
  */
 export type RecordKind = 'lock' | 'decision';
 
@@ -41,9 +40,52 @@ export interface DecisionRecord {
   readonly partitions: readonly number[];
 }
 
-export function recordKey(kind: RecordKind, partition: number, attempt: Attempt): RowKey & Key {
-  const bytes = Buffer.from(`${kind}/${partition}/${nameOf(attempt)}`);
-  return { bytes, hash: xxHash32(bytes, 0, bytes.length), partition };
+const SLASH = 0x2f;
+const DOT = 0x2e;
+const ZERO = 0x30;
+/** Room for the longest key. */
+const scratch = new Uint8Array(80);
+
+/** Written digit by digit: through a string it takes several times as long. */
+export function recordKey(kind: RecordKind, partition: number, { home, term, number }: Attempt): Key {
+  for (let i = 0; i < kind.length; i++) scratch[i] = kind.charCodeAt(i);
+  let at = writeDecimal(kind.length, SLASH, partition);
+  at = writeDecimal(at, SLASH, home);
+  at = writeDecimal(at, DOT, term);
+  at = writeDecimal(at, DOT, number);
+  const bytes = new Uint8Array(at);
+  for (let i = 0; i < at; i++) bytes[i] = scratch[i]!;
+  return systemKey(bytes);
+}
+
+/** Returns the offset behind the digits. */
+function writeDecimal(at: number, separator: number, value: number): number {
+  scratch[at] = separator;
+  let end = at + 2;
+  for (let rest = value; rest >= 10; rest = Math.floor(rest / 10)) end++;
+  for (let i = end - 1, rest = value; i > at; i--, rest = Math.floor(rest / 10)) scratch[i] = ZERO + (rest % 10);
+  return end;
+}
+
+/** Of the key of a row that begins at `start`. */
+export function kindOfRecord(bytes: Uint8Array, start: number): RecordKind {
+  return bytes[start] === 'd'.charCodeAt(0) ? 'decision' : 'lock';
+}
+
+/** The attempt that the key of a row names. */
+export function attemptOfRecord(bytes: Uint8Array, start: number, length: number): Attempt {
+  // The last three numbers.
+  let [home, term, number] = [0, 0, 0];
+  for (let i = start; i < start + length; i++) {
+    const digit = bytes[i]! - ZERO;
+    if (digit >= 0 && digit <= 9) number = number * 10 + digit;
+    else {
+      home = term;
+      term = number;
+      number = 0;
+    }
+  }
+  return { home, term, number };
 }
 
 export function encodeLockRecord({ age, keys, success, failure }: LockRecord): Uint8Array {
@@ -72,7 +114,7 @@ export function decodeLockClaim(bytes: Uint8Array): LockClaim {
 }
 
 function changeFields({ key, content }: Change): LockedChangeFields {
-  return { key: key.bytes, ...(content === null ? {} : { content: contentFields(content) }) };
+  return { key: key.bytes, content: content === null ? null : contentFields(content) };
 }
 
 export function contentFields(

@@ -9,7 +9,7 @@ import type { Committed } from './end-step.js';
 import type { FoundBranch, LockedPart } from './lock-step.js';
 import { ageOf, contentFields, contentOf } from './records.js';
 import type { TxnFields } from './txn-codec.js';
-import type { OperationResult } from './txn-view.js';
+import { WRITTEN, type OperationResult } from './txn-view.js';
 
 // What nodes ask each other for transactions over several partitions.
 
@@ -48,11 +48,12 @@ export interface EndQuestion {
 export const LOCK: Rpc<LockQuestion, LockedPart> = {
   number: peerWire.Rpc.LOCK,
   question: {
-    encode: ({ txn, ...question }) =>
-      peerWire.LockRequest.encode({ txn: wire.Txn.encode(txn).finish(), ...question }).finish(),
+    encode: ({ partition, attempt, age, txn }) =>
+      peerWire.LockRequest.encode({ partition, attempt, age, txn: wire.Txn.encode(txn).finish() }).finish(),
     decode: (bytes) => {
       const { partition, attempt, age, txn } = decodePeerMessage(peerWire.LockRequest, bytes);
-      return { partition, attempt: attemptOf(attempt), age: ageOf(age), txn: decodeTxnFields(txn) };
+      // A copy, as a view would keep all that came with it in memory while the transaction waits.
+      return { partition, attempt: attemptOf(attempt), age: ageOf(age), txn: decodeTxnFields(Buffer.from(txn)) };
     },
   },
   answer: {
@@ -117,7 +118,13 @@ export const END_LOCK: Rpc<EndQuestion, null> = {
   number: peerWire.Rpc.END_LOCK,
   question: {
     encode: ({ partition, attempt, committed, canWait }) =>
-      peerWire.EndRequest.encode({ partition, attempt, canWait, ...committed }).finish(),
+      peerWire.EndRequest.encode({
+        partition,
+        attempt,
+        canWait,
+        revision: committed?.revision ?? 0,
+        succeeded: committed?.succeeded ?? false,
+      }).finish(),
     decode: (bytes) => {
       const { partition, attempt, revision, succeeded, canWait } = decodePeerMessage(peerWire.EndRequest, bytes);
       const committed = revision === 0 ? null : { revision, succeeded };
@@ -134,7 +141,7 @@ function attemptOf(fields: AttemptFields | null | undefined): Attempt {
 
 function branchFields({ problem, results }: FoundBranch): FoundBranchFields {
   return {
-    ...(problem === null ? {} : { error: encodeError(problem) }),
+    error: problem === null ? null : encodeError(problem),
     results: results.map((result) => {
       if (result.kind !== 'found') return { deleted: result.kind === 'deleted' && result.deleted };
       return result.found === null ? {} : { found: contentFields(result.found, result.found.revision) };
@@ -151,15 +158,8 @@ function branchOf({ error, results }: FoundBranchFields): FoundBranch {
   };
 }
 
-/** Gives results that have travelled the kinds of their operations. */
-export function typed({ problem, results }: FoundBranch, operations: readonly TxnOperation[]): FoundBranch {
-  return {
-    problem,
-    results: results.map((result, i): OperationResult => {
-      const { kind } = operations[i]!;
-      if (kind === 'get' || kind === 'increment')
-        return result.kind === 'found' ? result : { kind: 'found', found: null };
-      return kind === 'delete' ? result : { kind: 'written' };
-    }),
-  };
+/** Gives a result that may have travelled the kind of its operation. */
+export function typed(result: OperationResult, { kind }: TxnOperation): OperationResult {
+  if (kind === 'get' || kind === 'increment') return result.kind === 'found' ? result : { kind: 'found', found: null };
+  return kind === 'delete' ? result : WRITTEN;
 }

@@ -74,9 +74,7 @@ export class Transactions {
     }
     if (this.records.lockCount === 0) return [];
     const homes = groups.flatMap(({ partition }) =>
-      [...this.records.of(partition).locks.values()].flatMap((lock) =>
-        lock.revision <= revision ? [lock.attempt.home] : [],
-      ),
+      this.records.of(partition).locks.values.flatMap((lock) => (lock.revision <= revision ? [lock.attempt.home] : [])),
     );
     return [...new Set(homes)];
   }

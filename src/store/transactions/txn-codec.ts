@@ -42,13 +42,16 @@ function txnOperationFields(operation: TxnOperation): OperationFields {
 
 /** Throws `invalid_request` for what this version can't read. Byte fields are views. */
 export function txnOf({ compare, success, failure }: TxnFields, partitionCount: number): Txn {
-  const place = (bytes: Uint8Array | null | undefined): Key => placeKey(bytes ?? NO_BYTES, partitionCount);
   return {
     kind: 'txn',
-    compares: (compare ?? []).map((fields, i) => compareOf(place(fields.key), fields, i)),
-    success: (success ?? []).map((fields, i) => operationOf(place, fields, `success[${i}]`)),
-    failure: (failure ?? []).map((fields, i) => operationOf(place, fields, `failure[${i}]`)),
+    compares: (compare ?? []).map((fields, i) => compareOf(place(fields.key, partitionCount), fields, i)),
+    success: (success ?? []).map((fields, i) => operationOf(fields, partitionCount, 'success', i)),
+    failure: (failure ?? []).map((fields, i) => operationOf(fields, partitionCount, 'failure', i)),
   };
+}
+
+function place(bytes: Uint8Array | null | undefined, partitionCount: number): Key {
+  return placeKey(bytes ?? NO_BYTES, partitionCount);
 }
 
 function compareOf(key: Key, { operator: number, revision, exists, value, path }: CompareFields, i: number): Compare {
@@ -60,22 +63,20 @@ function compareOf(key: Key, { operator: number, revision, exists, value, path }
   throw unknown(`compare[${i}]: expected a revision, a value, or exists with the operator EQUAL; found none of them`);
 }
 
-function operationOf(
-  place: (bytes: Uint8Array | null | undefined) => Key,
-  { put, delete: deletion, get, patch, increment }: OperationFields,
-  where: string,
-): TxnOperation {
+function operationOf(fields: OperationFields, partitionCount: number, list: string, i: number): TxnOperation {
+  const { put, delete: deletion, get, patch, increment } = fields;
   if (put?.condition || deletion?.condition || patch?.condition) {
-    throw unknown(`${where}: expected no condition, found one: conditions belong into compare`);
+    throw unknown(`${list}[${i}]: expected no condition, found one: conditions belong into compare`);
   }
-  if (put) return { ...putOf(place(put.key), put), condition: null };
-  if (deletion) return { kind: 'delete', key: place(deletion.key), condition: null };
-  if (patch) return { ...patchOf(place(patch.key), patch), condition: null };
-  if (increment) {
-    return { kind: 'increment', key: place(increment.key), path: increment.path ?? '', by: increment.by ?? 0 };
-  }
-  if (get && !get.at && !get.consistency) return { kind: 'get', key: place(get.key) };
-  throw unknown(`${where}: expected a put, delete, patch, increment, or a get of a key alone; found none of them`);
+  const key = place((put ?? deletion ?? patch ?? increment ?? get)?.key, partitionCount);
+  // Without a condition, as checked above.
+  if (put) return putOf(key, put) as TxnOperation;
+  if (patch) return patchOf(key, patch) as TxnOperation;
+  if (deletion) return { kind: 'delete', key, condition: null };
+  if (increment) return { kind: 'increment', key, path: increment.path ?? '', by: increment.by ?? 0 };
+  if (get && !get.at && !get.consistency) return { kind: 'get', key };
+  const expected = 'expected a put, delete, patch, increment, or a get of a key alone';
+  throw unknown(`${list}[${i}]: ${expected}; found none of them`);
 }
 
 function unknown(message: string): CairnError {
@@ -90,7 +91,7 @@ export function txnAnswerFields({ revision, succeeded, results = [] }: Answer): 
       // Only a batch has errors among its results.
       if (result instanceof CairnError) throw result;
       const { deleted, found } = result;
-      return { revision: result.revision, deleted: deleted === true, ...(found ? { found } : {}) };
+      return { revision: result.revision, deleted: deleted === true, found: found ?? null };
     }),
   };
 }

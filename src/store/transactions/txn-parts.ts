@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import { homeOf, keysOf, type Txn, type TxnOperation } from '../command.js';
+import { homeOf, type Compare, type Txn, type TxnOperation } from '../command.js';
 
 /** What a transaction does in one partition. */
 export interface TxnPart {
@@ -9,22 +9,42 @@ export interface TxnPart {
   readonly places: { readonly success: readonly number[]; readonly failure: readonly number[] };
 }
 
+interface GrowingPart extends TxnPart {
+  readonly txn: Txn & { readonly compares: Compare[] } & Record<List, TxnOperation[]>;
+  readonly places: Record<List, number[]>;
+}
+
+type List = 'success' | 'failure';
+
 /** Splits a transaction by partition. The first part is that of its home. */
 export function partsOf(whole: Txn): readonly TxnPart[] {
-  const { compares, success, failure } = whole;
-  const partitions = new Set([homeOf(whole), ...keysOf(whole).map(({ partition }) => partition)]);
-  return Array.from(partitions, (partition) => {
-    const placesIn = (list: readonly TxnOperation[]): number[] =>
-      list.flatMap(({ key }, place) => (key.partition === partition ? [place] : []));
-    const places = { success: placesIn(success), failure: placesIn(failure) };
-    const txn: Txn = {
-      kind: 'txn',
-      compares: compares.filter(({ key }) => key.partition === partition),
-      success: places.success.map((place) => success[place]!),
-      failure: places.failure.map((place) => failure[place]!),
-    };
-    return { partition, txn, places };
-  });
+  const parts = [emptyPart(homeOf(whole))];
+  for (const compare of whole.compares) partIn(parts, compare.key.partition).txn.compares.push(compare);
+  addOperations(parts, 'success', whole.success);
+  addOperations(parts, 'failure', whole.failure);
+  return parts;
+}
+
+function addOperations(parts: GrowingPart[], list: List, operations: readonly TxnOperation[]): void {
+  for (let place = 0; place < operations.length; place++) {
+    const operation = operations[place]!;
+    const { txn, places } = partIn(parts, operation.key.partition);
+    txn[list].push(operation);
+    places[list].push(place);
+  }
+}
+
+/** Adds the part if it is the first key of its partition. */
+function partIn(parts: GrowingPart[], partition: number): GrowingPart {
+  for (const part of parts) if (part.partition === partition) return part;
+  const part = emptyPart(partition);
+  parts.push(part);
+  return part;
+}
+
+function emptyPart(partition: number): GrowingPart {
+  const txn: GrowingPart['txn'] = { kind: 'txn', compares: [], success: [], failure: [] };
+  return { partition, txn, places: { success: [], failure: [] } };
 }
 
 /** Gives an error of a part the place that the operation has in the whole transaction. */

@@ -1,14 +1,22 @@
 import type { CairnError } from '../../base/errors.js';
 import { copyBytes } from '../../base/bytes.js';
+import { SmallMap } from '../../base/small-map.js';
 import { LATEST, USER_DATA, type Revision } from '../../lsm/row-key.js';
 import { revisionToMs } from '../../groups/revision-clock.js';
 import { ROW_OVERHEAD_BYTES, type RowWriter } from '../../groups/rows.js';
 import { isNever, type Answer, type Compare, type TxnOperation } from '../command.js';
 import { contentOf, expiryOf, patchedContent, type Content } from '../content.js';
-import { deletePlace, MOST_DELETED_BYTES, mostValueBytes, placeOf, writeValue } from '../expiry-rows.js';
+import {
+  deletePlace,
+  MOST_DELETED_BYTES,
+  mostValueBytes,
+  placeOf,
+  writeValue,
+  type ValueToStore,
+} from '../expiry-rows.js';
 import { tooLarge, type WriteLimits } from '../write-limits.js';
 import type { State } from '../state.js';
-import type { Key } from '../key.js';
+import { KEY_BYTES, type Key } from '../key.js';
 import { holds } from './compare.js';
 import { Effort } from './effort.js';
 import { incremented } from './increment.js';
@@ -31,41 +39,61 @@ export type OperationResult =
   | { readonly kind: 'deleted'; readonly deleted: boolean }
   | { readonly kind: 'found'; readonly found: FoundContent | null };
 
-/** What is stored under a key. The value is valid until the next call. */
-type Find = (key: Key) => FoundContent | null;
-/** As `State.violation`. */
-type Check = State['violation'];
+/** A change, and whether it brings a new value, which has to fit its schema. */
+interface ViewChange extends Change {
+  readonly isNew: boolean;
+}
+
+/** The keys of a partition before a transaction. */
+export interface Stored {
+  /** The value is valid until the next call. */
+  find(key: Key): FoundContent | null;
+  readonly violation: State['violation'];
+}
+
+class StoredInState implements Stored {
+  readonly #state: State;
+
+  constructor(state: State) {
+    this.#state = state;
+  }
+
+  find(key: Key): FoundContent | null {
+    const version = this.#state.read(key);
+    if (version === null) return null;
+    const { value, contentType, expiry, expiresAt } = contentOf(version);
+    return { value, contentType, expiry, expiresAt, revision: version.revision };
+  }
+
+  violation(key: Key, value: ValueToStore): CairnError | null {
+    return this.#state.violation(key, value);
+  }
+}
+
+export const WRITTEN: OperationResult = { kind: 'written' };
 
 /** One partition as a transaction finds it: its state, and above it what the transaction has changed. */
 export class TxnView {
   /** The earliest expiry among the values that were found. Until then the findings hold. */
   ends: Revision = LATEST;
-  readonly #find: Find;
-  readonly #check: Check;
+  readonly #stored: Stored;
   readonly #maxValueBytes: number;
   readonly #effort: Effort;
-  readonly #changes = new Map<string, Change>();
-  /** Keys with a new value. */
-  readonly #unchecked = new Set<string>();
+  readonly #changes = new SmallMap<Uint8Array, ViewChange>(KEY_BYTES);
 
-  constructor(find: Find, check: Check, maxValueBytes: number, effort: Effort = new Effort()) {
-    this.#find = find;
-    this.#check = check;
+  constructor(stored: Stored, maxValueBytes: number, effort: Effort = new Effort()) {
+    this.#stored = stored;
     this.#maxValueBytes = maxValueBytes;
     this.#effort = effort;
   }
 
   /** Over the state of a partition. No key that is read may be missing in it. */
   static over(state: State, { maxValueBytes }: WriteLimits, effort?: Effort): TxnView {
-    const find = (key: Key): FoundContent | null => {
-      const version = state.read(key);
-      return version === null ? null : { revision: version.revision, ...contentOf(version) };
-    };
-    return new TxnView(find, (key, value) => state.violation(key, value), maxValueBytes, effort);
+    return new TxnView(new StoredInState(state), maxValueBytes, effort);
   }
 
   get changes(): readonly Change[] {
-    return [...this.#changes.values()];
+    return this.#changes.values;
   }
 
   /** Returns a copy, or null for an absent key. Throws `too_large`. */
@@ -81,18 +109,19 @@ export class TxnView {
    * and does not count towards the limit.
    */
   peek(key: Key): FoundContent | null {
-    const change = this.#changes.get(nameOf(key));
+    const change = this.#changes.get(key.bytes);
     if (change !== undefined) return change.content === null ? null : { ...change.content, revision: 0 };
-    const found = this.#find(key);
+    const found = this.#stored.find(key);
     if (found !== null && found.expiresAt !== 0 && found.expiresAt < this.ends) this.ends = found.expiresAt;
     return found;
   }
 
   /** Whether all comparisons hold. */
   meets(compares: readonly Compare[]): boolean {
-    return compares.every((compare) =>
-      holds(compare, compare.target === 'value' ? this.find(compare.key) : this.peek(compare.key)),
-    );
+    for (const compare of compares) {
+      if (!holds(compare, compare.target === 'value' ? this.find(compare.key) : this.peek(compare.key))) return false;
+    }
+    return true;
   }
 
   /** Throws the error for which the whole transaction must be refused. */
@@ -104,7 +133,7 @@ export class TxnView {
       case 'put': {
         const { value, contentType, expiry } = operation;
         this.#store(key, { value, contentType, expiry, expiresAt: 0 });
-        return { kind: 'written' };
+        return WRITTEN;
       }
       case 'delete': {
         const deleted = this.peek(key) !== null;
@@ -119,7 +148,7 @@ export class TxnView {
         // A patch that only renews the expiry leaves the value as it is.
         if (after.value === before?.value) this.#change(key, after);
         else this.#store(key, after);
-        return { kind: 'written' };
+        return WRITTEN;
       }
       case 'increment': {
         const before = this.find(key);
@@ -134,22 +163,21 @@ export class TxnView {
 
   /** The value is checked when all operations have run. */
   #store(key: Key, content: Content): void {
-    this.#unchecked.add(nameOf(key));
-    this.#change(key, content);
+    this.#changes.set(key.bytes, { key, content, isNew: true });
   }
 
   /** The first value that the transaction leaves, and that does not fit its schema. */
   violation(): { readonly key: Key; readonly error: CairnError } | null {
-    for (const name of this.#unchecked) {
-      const { key, content } = this.#changes.get(name)!;
-      const error = content === null ? null : this.#check(key, content);
+    for (const { key, content, isNew } of this.#changes.values) {
+      const error = content === null || !isNew ? null : this.#stored.violation(key, content);
       if (error !== null) return { key, error };
     }
     return null;
   }
 
   #change(key: Key, content: Content | null): void {
-    this.#changes.set(nameOf(key), { key, content });
+    const isNew = this.#changes.get(key.bytes)?.isNew === true;
+    this.#changes.set(key.bytes, { key, content, isNew });
   }
 }
 
@@ -159,10 +187,6 @@ export class TxnView {
  */
 function withExpiryOf(before: Content | null, content: Content): Content {
   return content.expiry === null && before !== null ? { ...content, expiry: before.expiry } : content;
-}
-
-function nameOf({ bytes }: Key): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 }
 
 /**
@@ -190,12 +214,13 @@ export function writeChanges(
 
 /** The most bytes that the rows of these changes take. */
 export function changesBytes(changes: readonly Change[]): number {
-  return changes.reduce((sum, { key, content }) => {
-    if (content === null) return sum + ROW_OVERHEAD_BYTES + key.bytes.length + MOST_DELETED_BYTES;
-    return (
-      sum + mostValueBytes(key, content, content.expiry === null ? content.expiresAt !== 0 : !isNever(content.expiry))
-    );
-  }, 0);
+  let sum = 0;
+  for (const { key, content } of changes) {
+    if (content === null) sum += ROW_OVERHEAD_BYTES + key.bytes.length + MOST_DELETED_BYTES;
+    else
+      sum += mostValueBytes(key, content, content.expiry === null ? content.expiresAt !== 0 : !isNever(content.expiry));
+  }
+  return sum;
 }
 
 /** `revision` is the transaction's. */

@@ -1,11 +1,13 @@
 import type { Done } from '../command.js';
+import { isSameAttempt, type Attempt } from './attempt.js';
 import type { EndStep } from './end-step.js';
 
 /** The end of a lock that can wait for an entry to share. */
 export interface WaitingEnd {
   readonly step: EndStep;
   readonly done: Done;
-  readonly sinceMs: number;
+  /** Then it waits no longer. */
+  readonly dueMs: number;
 }
 
 const NONE: readonly WaitingEnd[] = [];
@@ -16,28 +18,35 @@ const NONE: readonly WaitingEnd[] = [];
  * the writer gives them one.
  */
 export class WaitingEnds {
-  readonly #byPartition = new Map<number, WaitingEnd[]>();
+  readonly #byPartition: (WaitingEnd[] | undefined)[] = [];
+  #count = 0;
 
   get isEmpty(): boolean {
-    return this.#byPartition.size === 0;
+    return this.#count === 0;
   }
 
   add(partition: number, end: WaitingEnd): void {
-    const waiting = this.#byPartition.get(partition);
-    if (waiting === undefined) this.#byPartition.set(partition, [end]);
+    const waiting = this.#byPartition[partition];
+    if (waiting === undefined) this.#byPartition[partition] = [end];
     else waiting.push(end);
+    this.#count++;
   }
 
   /** Removes those of the partition. */
   take(partition: number): readonly WaitingEnd[] {
-    if (this.isEmpty) return NONE;
-    const waiting = this.#byPartition.get(partition) ?? NONE;
-    this.#byPartition.delete(partition);
+    const waiting = this.isEmpty ? undefined : this.#byPartition[partition];
+    if (waiting === undefined) return NONE;
+    this.#byPartition[partition] = undefined;
+    this.#count -= waiting.length;
     return waiting;
   }
 
-  /** Partitions in which one has waited since `latestMs` or longer. */
-  partitionsSince(latestMs: number): readonly number[] {
-    return [...this.#byPartition].flatMap(([partition, [first]]) => (first!.sinceMs <= latestMs ? [partition] : []));
+  has(partition: number, attempt: Attempt): boolean {
+    return this.#byPartition[partition]?.some(({ step }) => isSameAttempt(step.attempt, attempt)) === true;
+  }
+
+  /** Whether one in the partition is due at `nowMs`. */
+  isDue(partition: number, nowMs: number): boolean {
+    return this.#byPartition[partition]?.some(({ dueMs }) => dueMs <= nowMs) === true;
   }
 }

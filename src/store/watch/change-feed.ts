@@ -1,4 +1,3 @@
-import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Engine } from '../../engine/engine.js';
@@ -13,7 +12,6 @@ import type { Entry } from '../../raft/entry.js';
 import { readPlace } from '../expiry-rows.js';
 import type { CompleteIndexes, Instants } from '../instants/instants.js';
 import type { OpenRecords } from '../transactions/open-records.js';
-import { kindOfRecord, type Change } from './change.js';
 import type { RecentChanges } from './recent-changes.js';
 import type { StoredChanges } from './stored-changes.js';
 
@@ -119,6 +117,8 @@ export class ChangeFeed {
   readonly #rows = new RowReader();
   /** The newest change that somebody waits for. */
   #wanted: Revision = 0;
+  /** The newest change that somebody needs, but not at once. */
+  #wantedLater: Revision = 0;
   /** The newest change of a partition without a replica here. The clock of its leader may be ahead of this one. */
   #newestElsewhere: Revision = 0;
   #startedMs = -Infinity;
@@ -196,7 +196,7 @@ export class ChangeFeed {
   horizon(partitions: readonly number[]): Revision {
     const { host } = this.#options;
     const applied = partitions.map((partition) => host.groups[partition]!.appliedRevision);
-    return Math.max(host.now(), this.#wanted, this.#newestElsewhere, ...applied);
+    return Math.max(host.now(), this.#wanted, this.#wantedLater, this.#newestElsewhere, ...applied);
   }
 
   /** A replica that has applied this index shows all changes of the partition up to `upTo`. */
@@ -224,6 +224,11 @@ export class ChangeFeed {
     this.#soon();
   }
 
+  /** As `want`, but the next round comes no sooner for it. */
+  wantLater(revision: Revision): void {
+    if (revision > this.#wantedLater) this.#wantedLater = revision;
+  }
+
   // --- What the replicas here apply.
 
   #applied(group: Group, { kind, data, revision }: Entry): void {
@@ -240,14 +245,10 @@ export class ChangeFeed {
   }
 
   /** The row at which the reader stands. */
-  #changed({ partition, raft }: Group, entryRevision: Revision): void {
-    const { bytes, keyStart, keyLength, recordStart, recordLength } = this.#rows;
+  #changed({ partition }: Group, entryRevision: Revision): void {
+    const { bytes, keyStart, keyLength } = this.#rows;
     const revision = bugPlanted('watch-entry-revision') ? entryRevision : this.#rows.revision;
-    const kind = kindOfRecord(bytes, recordStart, revision);
-    const view = { bytes, keyStart, keyLength, recordStart, recordLength };
-    // Alone, all partitions share the memory of their entries, and one change would keep much of it.
-    const own = raft.configuration.members.length === 1 ? copyOf(view) : view;
-    this.#options.recent.add({ kind, revision, partition, ...own, place: null });
+    this.#options.recent.add(partition, revision, this.#rows);
     this.#options.onChange(bytes, keyStart, keyLength, revision);
   }
 
@@ -339,7 +340,7 @@ export class ChangeFeed {
 
   async #round(part: readonly Followed[]): Promise<void> {
     this.rounds++;
-    const upTo = Math.max(this.#options.host.now(), this.#wanted, this.#newestElsewhere);
+    const upTo = Math.max(this.#options.host.now(), this.#wanted, this.#wantedLater, this.#newestElsewhere);
     let isBehind = false;
     try {
       isBehind = await this.#settle(part, upTo);
@@ -404,7 +405,7 @@ export class ChangeFeed {
     if (bugPlanted('watch-passes-lock')) return LATEST;
     if (!records.isRead(partition)) return 0;
     let lowest = LATEST;
-    for (const { revision } of records.of(partition).locks.values()) lowest = Math.min(lowest, revision - 1);
+    for (const { revision } of records.of(partition).locks.values) lowest = Math.min(lowest, revision - 1);
     return lowest;
   }
 
@@ -495,14 +496,6 @@ export class ChangeFeed {
     followed.advancedMs = this.#clock.monotonicMs();
     if (followed.expiriesFrom === LATEST) followed.expiriesFrom = upTo;
   }
-}
-
-type RowView = Pick<Change, 'bytes' | 'keyStart' | 'keyLength' | 'recordStart' | 'recordLength'>;
-
-/** The record of a row is directly behind its key. */
-function copyOf({ bytes, keyStart, keyLength, recordStart, recordLength }: RowView): RowView {
-  const copy = copyBytes(bytes, keyStart, recordStart + recordLength - keyStart);
-  return { bytes: copy, keyStart: 0, keyLength, recordStart: recordStart - keyStart, recordLength };
 }
 
 /** The replica here did not see all that expired. */

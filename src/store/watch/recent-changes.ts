@@ -1,19 +1,53 @@
+import { readUint32, writeUint32 } from '../../base/bytes.js';
 import type { KeyRange } from '../../base/key-ranges.js';
-import { isInRanges, type Change, type ChangeList } from './change.js';
+import { PayloadSlabs } from '../../groups/payload-slabs.js';
+import type { RowReader } from '../../groups/rows.js';
 import type { Revision } from '../../lsm/row-key.js';
+import { isInRanges, kindOfRecord, type Change, type ChangeList } from './change.js';
 
-/** For all partitions together. About what a change takes beside its bytes. */
+/** For all partitions together. */
 const MAX_BYTES = 64 << 20;
-const OBJECT_BYTES = 128;
+/** A change in a slab begins with the lengths of its key and its record. Both follow. */
+const HEAD_BYTES = 8;
+/** About what a change takes in the lists of its partition. */
+const LISTED_BYTES = 40;
+const SLAB_BYTES = 16 << 10;
 /** A list ends after so many changes, also if few of them are wanted. */
 const MOST_LOOKED_AT = 20_000;
 
-interface Recent {
+/** The record follows the key. */
+export type ChangedRow = Pick<RowReader, 'bytes' | 'keyStart' | 'keyLength' | 'recordLength'>;
+
+/**
+ * The changes of one partition, by revision. They are no objects, as the garbage collector would have to
+ * move and visit hundreds of thousands while a backup runs.
+ */
+class Recent {
   /** All changes above this revision are here. */
   from: Revision;
-  /** By revision. */
-  readonly changes: Change[];
-  bytes: number;
+  bytes = 0;
+  readonly revisions: Revision[] = [];
+  /** For each revision: in which slab its change is, and where. */
+  readonly slabs: Uint8Array[] = [];
+  readonly starts: number[] = [];
+  readonly memory = new PayloadSlabs(SLAB_BYTES);
+
+  constructor(from: Revision) {
+    this.from = from;
+  }
+
+  /** The index of the first change above `revision`. */
+  firstAbove(revision: Revision): number {
+    const { revisions } = this;
+    let low = 0;
+    let high = revisions.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (revisions[middle]! <= revision) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
 }
 
 export interface RecentRequest {
@@ -42,7 +76,7 @@ export class RecentChanges {
   /** The caller adds each change of the partition above `from`. Forgets what was here. */
   begin(partition: number, from: Revision): void {
     this.end(partition);
-    this.#partitions[partition] = { from, changes: [], bytes: 0 };
+    this.#partitions[partition] = new Recent(from);
   }
 
   end(partition: number): void {
@@ -56,45 +90,55 @@ export class RecentChanges {
     return recent !== undefined && recent.from <= after;
   }
 
-  add(change: Change): void {
-    const recent = this.#partitions[change.partition]!;
-    const { changes } = recent;
-    let at = changes.length;
+  /** Copies the row. */
+  add(partition: number, revision: Revision, { bytes, keyStart, keyLength, recordLength }: ChangedRow): void {
+    const recent = this.#partitions[partition]!;
+    const { revisions, slabs, starts, memory } = recent;
+    const length = keyLength + recordLength;
+    const start = memory.reserve(HEAD_BYTES + length);
+    const slab = memory.bytes;
+    memory.take(HEAD_BYTES + length);
+    writeUint32(slab, start, keyLength);
+    writeUint32(slab, start + 4, recordLength);
+    slab.set(bytes.subarray(keyStart, keyStart + length), start + HEAD_BYTES);
     // What a transaction over several partitions has written comes with a later entry.
-    while (at > 0 && changes[at - 1]!.revision > change.revision) at--;
-    if (at === changes.length) changes.push(change);
-    else changes.splice(at, 0, change);
-    const bytes = bytesOf(change);
-    recent.bytes += bytes;
-    this.#bytes += bytes;
+    let at = revisions.length;
+    for (; at > 0 && revisions[at - 1]! > revision; at--) {
+      revisions[at] = revisions[at - 1]!;
+      slabs[at] = slabs[at - 1]!;
+      starts[at] = starts[at - 1]!;
+    }
+    revisions[at] = revision;
+    slabs[at] = slab;
+    starts[at] = start;
+    this.#count(recent, HEAD_BYTES + length + LISTED_BYTES);
     while (this.#bytes > this.#maxBytes) this.#dropSome();
   }
 
   /** Each partition must have all changes above `after`. */
   read(partitions: readonly number[], request: RecentRequest): ChangeList {
     const { ranges, after, upTo, mostChanges, maxBytes } = request;
-    const heads = partitions.map((partition) => {
-      const { changes } = this.#partitions[partition]!;
-      return { changes, next: firstAbove(changes, after) };
-    });
+    // By the place of the partition in `partitions`: the index of its next change, and its revision.
+    const nexts = partitions.map((partition) => this.#partitions[partition]!.firstAbove(after));
+    const heads = partitions.map((partition, i) => this.#partitions[partition]!.revisions[nexts[i]!] ?? Infinity);
     const found: Change[] = [];
     let bytes = 0;
-    for (let lookedAt = 0; ;) {
-      let revision = Infinity;
-      for (const { changes, next } of heads) revision = Math.min(revision, changes[next]?.revision ?? Infinity);
+    for (let lookedAt = 0, last = after; ; lookedAt++) {
+      const place = placeOfLowest(heads);
+      const revision = heads[place] ?? Infinity;
       if (revision > upTo) return { changes: found, to: upTo, within: null };
-      if (found.length >= mostChanges || bytes >= maxBytes || lookedAt >= MOST_LOOKED_AT) {
-        return { changes: found, to: revision - 1, within: null };
-      }
-      for (const head of heads) {
-        for (; head.changes[head.next]?.revision === revision; head.next++) {
-          const change = head.changes[head.next]!;
-          lookedAt++;
-          if (!isInRanges(ranges, change.bytes, change.keyStart, change.keyLength)) continue;
-          found.push(change);
-          bytes += change.keyLength + change.recordLength;
-        }
-      }
+      const isFull = found.length >= mostChanges || bytes >= maxBytes || lookedAt >= MOST_LOOKED_AT;
+      if (isFull && revision > last) return { changes: found, to: revision - 1, within: null };
+      last = revision;
+      const partition = partitions[place]!;
+      const { revisions, slabs, starts } = this.#partitions[partition]!;
+      const next = nexts[place]!;
+      nexts[place] = next + 1;
+      heads[place] = next + 1 < revisions.length ? revisions[next + 1]! : Infinity;
+      const change = changeAt(slabs[next]!, starts[next]!, partition, revision);
+      if (!isInRanges(ranges, change.bytes, change.keyStart, change.keyLength)) continue;
+      found.push(change);
+      bytes += change.keyLength + change.recordLength;
     }
   }
 
@@ -103,28 +147,38 @@ export class RecentChanges {
     let largest: Recent | undefined;
     for (const recent of this.#partitions) if (recent && recent.bytes > (largest?.bytes ?? 0)) largest = recent;
     if (largest === undefined) return;
-    const { changes } = largest;
-    largest.from = changes[changes.length >> 3]!.revision;
-    for (const change of changes.splice(0, firstAbove(changes, largest.from))) {
-      const bytes = bytesOf(change);
-      largest.bytes -= bytes;
-      this.#bytes -= bytes;
+    const { revisions, slabs, starts } = largest;
+    largest.from = revisions[revisions.length >> 3]!;
+    const count = largest.firstAbove(largest.from);
+    for (let i = 0; i < count; i++) {
+      const length = readUint32(slabs[i]!, starts[i]!) + readUint32(slabs[i]!, starts[i]! + 4);
+      this.#count(largest, -(HEAD_BYTES + length + LISTED_BYTES));
     }
+    for (const list of [revisions, slabs, starts]) list.splice(0, count);
+  }
+
+  #count(recent: Recent, bytes: number): void {
+    recent.bytes += bytes;
+    this.#bytes += bytes;
   }
 }
 
-function bytesOf({ keyLength, recordLength }: Change): number {
-  return keyLength + recordLength + OBJECT_BYTES;
+/** Of equal ones the first. */
+function placeOfLowest(values: readonly number[]): number {
+  let place = 0;
+  for (let i = 1, lowest = values[0]!; i < values.length; i++) {
+    if (values[i]! >= lowest) continue;
+    lowest = values[i]!;
+    place = i;
+  }
+  return place;
 }
 
-/** The index of the first change above `revision`. */
-function firstAbove(changes: readonly Change[], revision: Revision): number {
-  let low = 0;
-  let high = changes.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (changes[middle]!.revision <= revision) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+function changeAt(bytes: Uint8Array, start: number, partition: number, revision: Revision): Change {
+  const keyStart = start + HEAD_BYTES;
+  const keyLength = readUint32(bytes, start);
+  const recordStart = keyStart + keyLength;
+  const recordLength = readUint32(bytes, start + 4);
+  const kind = kindOfRecord(bytes, recordStart, revision);
+  return { kind, revision, partition, bytes, keyStart, keyLength, recordStart, recordLength, place: null };
 }

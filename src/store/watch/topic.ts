@@ -22,8 +22,10 @@ export class Topic {
   readonly ranges: readonly KeyRange[];
   readonly partitions: readonly number[];
   readonly withPrevious: boolean;
-  /** As in ChangesRequest. */
-  readonly maxBytes: number;
+  /** As in WatchOptions. */
+  readonly isBulk: boolean;
+  /** Of a bulk topic: changes that no round was begun for. */
+  gathered = 0;
   watches = 0;
   /** A key has changed, up to the revision `newest`. All changes up to `after` were published. */
   isMarked = false;
@@ -39,14 +41,14 @@ export class Topic {
   constructor(
     clock: Pick<Clock, 'defer'>,
     name: string,
-    { ranges, partitions, withPrevious, maxBytes }: Pick<Topic, 'ranges' | 'partitions' | 'withPrevious' | 'maxBytes'>,
+    { ranges, partitions, withPrevious, isBulk }: Pick<Topic, 'ranges' | 'partitions' | 'withPrevious' | 'isBulk'>,
   ) {
     this.#clock = clock;
     this.name = name;
     this.ranges = ranges;
     this.partitions = partitions;
     this.withPrevious = withPrevious;
-    this.maxBytes = maxBytes;
+    this.isBulk = isBulk;
   }
 
   publish(list: ChangeList): void {

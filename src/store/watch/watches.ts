@@ -33,7 +33,10 @@ export interface WatchOptions {
   /** Begin with the state of the keys. `since` must be 0. */
   readonly withState: boolean;
   readonly withPrevious: boolean;
-  /** Takes much memory and catches up faster: old changes are read in one pass over all, for each list. */
+  /**
+   * For a copy of all changes. It takes much memory and catches up faster: old changes are read in one pass
+   * over all, for each list. New ones come up to 200 ms later, several hundred at a time.
+   */
   readonly isBulk?: boolean;
   /** As in a command. */
   readonly user?: string;
@@ -56,6 +59,8 @@ const MOST_WATCHES = 100_000;
 /** Of the changes that are read at once. */
 const MAX_BYTES = 1 << 20;
 const BULK_BYTES = 32 << 20;
+/** So many changes are worth a round for a bulk watch. More would keep the event loop for too long at once. */
+const BULK_CHANGES = 256;
 /** Each watch looks at the time once in so many sweeps, to tell its progress. */
 const SWEEP_MS = 50;
 const SWEEPS = 18;
@@ -164,11 +169,10 @@ export class Watches implements WatchHost {
   }
 
   #join(ranges: readonly KeyRange[], withPrevious: boolean, isBulk: boolean): Topic {
-    const maxBytes = isBulk ? BULK_BYTES : MAX_BYTES;
-    const name = `${withPrevious} ${maxBytes} ${ranges.map(nameOf).join(' ')}`;
+    const name = `${withPrevious} ${isBulk} ${ranges.map(nameOf).join(' ')}`;
     let topic = this.#topics.get(name);
     if (topic === undefined) {
-      topic = new Topic(this.clock, name, { ranges, partitions: this.#partitionsOf(ranges), withPrevious, maxBytes });
+      topic = new Topic(this.clock, name, { ranges, partitions: this.#partitionsOf(ranges), withPrevious, isBulk });
       if (!this.#keys.add(topic)) {
         throw new CairnError(
           'overloaded',
@@ -229,7 +233,8 @@ export class Watches implements WatchHost {
   }
 
   read(topic: Topic, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList> {
-    const { ranges, partitions, withPrevious, maxBytes } = topic;
+    const { ranges, partitions, withPrevious } = topic;
+    const maxBytes = topic.isBulk ? BULK_BYTES : MAX_BYTES;
     const from = bugPlanted('watch-since-included') ? after - 1 : after;
     const request = { ranges, partitions, withPrevious, after: from, within, upTo, maxBytes };
     return this.reader.read(request, (partition) => this.feed.indexOf(partition));
@@ -255,7 +260,11 @@ export class Watches implements WatchHost {
       this.#marked.add(topic);
     }
     if (revision > topic.newest) topic.newest = revision;
-    this.feed.want(revision);
+    if (topic.isBulk && ++topic.gathered < BULK_CHANGES) this.feed.wantLater(revision);
+    else {
+      topic.gathered = 0;
+      this.feed.want(revision);
+    }
   }
 
   #advanced(): void {

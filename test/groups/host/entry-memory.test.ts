@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EntryMemory } from '../../../src/groups/host/entry-memory.js';
 import { initialConfiguration } from '../../../src/raft/configuration.js';
-import type { AppendMessage } from '../../../src/raft/message.js';
+import type { Entry } from '../../../src/raft/entry.js';
 import type { Group } from '../../../src/groups/group.js';
 
 const FIRST = groupOf(3);
@@ -13,11 +13,8 @@ function groupOf(members: number): Group {
   return { raft: { configuration } } as Partial<Group> as Group;
 }
 
-function append(...payloads: readonly Uint8Array[]): AppendMessage {
-  const entries = payloads.map(
-    (data, i) => ({ term: 1, index: i + 1, kind: 'normal', revision: i + 1, data }) as const,
-  );
-  return { type: 'append', group: 1, from: 1, to: 2, term: 1, prevIndex: 0, prevTerm: 0, commit: 0, entries };
+function entriesOf(...payloads: readonly Uint8Array[]): Entry[] {
+  return payloads.map((data, i) => ({ term: 1, index: i + 1, kind: 'normal', revision: i + 1, data }));
 }
 
 test('received entries keep their bytes when the chunk that they came in is gone', () => {
@@ -25,9 +22,9 @@ test('received entries keep their bytes when the chunk that they came in is gone
   const chunk = new Uint8Array(4000).map((_, i) => i % 251);
   const parts = [chunk.subarray(7, 107), chunk.subarray(107, 107), chunk.subarray(200, 3900), chunk.subarray(110, 130)];
   const expected = parts.map((part) => [...part]);
-  const { entries } = memory.own(FIRST, append(...parts));
+  const entries = memory.own(FIRST, entriesOf(...parts));
   chunk.fill(0);
-  memory.own(FIRST, append(chunk.subarray(0, 100)));
+  memory.own(FIRST, entriesOf(chunk.subarray(0, 100)));
   assert.deepEqual(
     entries.map(({ data }) => [...data]),
     expected,
@@ -36,11 +33,11 @@ test('received entries keep their bytes when the chunk that they came in is gone
 
 test('in a cluster the entries of a quiet group keep no memory of others, and little of their own', () => {
   const memory = new EntryMemory();
-  const quiet = memory.own(FIRST, append(new Uint8Array(100))).entries[0]!;
-  const busy = memory.own(SECOND, append(new Uint8Array(100))).entries[0]!;
+  const quiet = memory.own(FIRST, entriesOf(new Uint8Array(100)))[0]!;
+  const busy = memory.own(SECOND, entriesOf(new Uint8Array(100)))[0]!;
   assert.notEqual(quiet.data.buffer, busy.data.buffer);
   assert.ok(quiet.data.buffer.byteLength <= 8192);
-  const large = memory.own(FIRST, append(new Uint8Array(5000))).entries[0]!;
+  const large = memory.own(FIRST, entriesOf(new Uint8Array(5000)))[0]!;
   assert.equal(large.data.buffer.byteLength, 5000);
 });
 

@@ -21,6 +21,9 @@ export interface ConnectionWorld {
   forget(connection: SimConnection): void;
 }
 
+/** As in Node.js. */
+const MOST_READ_BYTES = 64 << 10;
+
 function ignore(): void {}
 
 /**
@@ -201,12 +204,26 @@ export class SimConnection implements Connection {
         this.#hasSeenEnd = true;
         this.onEnd();
       } else {
-        this.other.#out.taken(item.length);
-        this.onData(item);
+        const chunk = this.#joinedWithNext(item);
+        this.other.#out.taken(chunk.length);
+        this.onData(chunk);
       }
     }
     this.#closeWhenDone();
     this.other.#closeWhenDone();
+  }
+
+  /** A read gives all that has come meanwhile, for example while the process stood still. */
+  #joinedWithNext(first: Uint8Array): Uint8Array {
+    const chunks = [first];
+    let bytes = first.length;
+    for (let next = this.#arrived[0]; next instanceof Uint8Array; next = this.#arrived[0]) {
+      bytes += next.length;
+      if (bytes > MOST_READ_BYTES) break;
+      chunks.push(next);
+      this.#arrived.shift();
+    }
+    return chunks.length === 1 ? first : new Uint8Array(Buffer.concat(chunks));
   }
 
   /** Both directions ended and everything was delivered. */

@@ -116,7 +116,11 @@ test('Rule retries-meet-their-record: a transaction that another partition would
   const world = await SessionWorld.begun(6);
   const [home] = world.keysOf(0, 1);
   const keys = world.keysOf(1, 300);
-  for (const [i, key] of keys.entries()) await world.store(key, 'x'.repeat(13_998), name(i + 1, false, 4));
+  for (const [i, key] of keys.entries()) {
+    // The simulated log is small, and may have no room for a moment.
+    const store = (): Promise<Outcome> => world.store(key, 'x'.repeat(13_998), name(i + 1, false, 4));
+    while (codeOf(await store()) === 'overloaded') await world.scheduler.runFor(10);
+  }
   for (const key of [home!, keys[0]!]) await world.store(key, 'short', name(1, false, 5));
   const compares = [home!, ...keys].map((key) => {
     const { key: placed } = putOf(PARTITIONS, key, '');

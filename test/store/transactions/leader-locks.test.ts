@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
 import type { Group } from '../../../src/groups/group.js';
 import { plainPut, type Put } from '../../../src/store/command.js';
-import { placeKey } from '../../../src/store/key.js';
+import { keyName, placeKey } from '../../../src/store/key.js';
 import { LeaderLocks } from '../../../src/store/transactions/leader-locks.js';
-import { keyName, type OpenRecords } from '../../../src/store/transactions/open-records.js';
+import type { OpenRecords } from '../../../src/store/transactions/open-records.js';
 import { SimMachine } from '../../sim/sim-machine.js';
 
 const key = placeKey(Buffer.from('hot'), 1);
@@ -25,7 +25,7 @@ function lockedWorld(): {
     lockCount: 1,
     unreadCount: 0,
     of: () => ({ locks: byKey }),
-    holderOf: (_: number, name: string) => byKey.get(name) ?? null,
+    holderOf: (_: number, bytes: Uint8Array) => byKey.get(keyName(bytes)) ?? null,
   };
   const locks = new LeaderLocks({
     records: records as unknown as OpenRecords,

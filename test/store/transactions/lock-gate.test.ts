@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Group } from '../../../src/groups/group.js';
+import { SmallMap } from '../../../src/base/small-map.js';
+import { ATTEMPTS, type Attempt } from '../../../src/store/transactions/attempt.js';
 import { LockGate } from '../../../src/store/transactions/lock-gate.js';
 import type { OpenRecords } from '../../../src/store/transactions/open-records.js';
 import type { Outcomes } from '../../../src/store/transactions/outcomes.js';
@@ -10,7 +12,8 @@ import { SimMachine } from '../../sim/sim-machine.js';
 test('Rule readers-ask-about-locks: a reader waits while a snapshot replaces the locks that it has met', async () => {
   const { clock, scheduler } = SimMachine.first(new Prng(1));
   const lock = { attempt: { home: 1, term: 1, number: 1 }, revision: 5, keys: [Buffer.from('a')] };
-  const locks = new Map([['1.1.1', lock]]);
+  const locks = new SmallMap<Attempt, typeof lock>(ATTEMPTS);
+  locks.set(lock.attempt, lock);
   const partition = { locks, decisions: new Map() };
   const records = {
     lockCount: 1,
@@ -35,7 +38,7 @@ test('Rule readers-ask-about-locks: a reader waits while a snapshot replaces the
   locks.clear();
   await scheduler.runFor(100);
   assert.equal(hasPassed, false);
-  locks.set('1.1.1', lock);
+  locks.set(lock.attempt, lock);
   records.unreadCount = 0;
   await scheduler.runFor(100);
   assert.equal(hasPassed, false);

@@ -12,7 +12,7 @@ import type { OpenLock } from '../../../src/store/transactions/open-record.js';
 import { versionsOf, type History } from '../versions-of.js';
 import { put, write, type Written } from '../writing.js';
 import type { Host } from '../../sim/cluster/sim-cluster.js';
-import { answered, PARTITIONS, TxnWorld } from './txn-world.js';
+import { answered, PARTITIONS, txnOf, TxnWorld } from './txn-world.js';
 
 afterEach(() => {
   plantMutations([]);
@@ -103,7 +103,7 @@ test('Rule outcomes-are-final: an attempt that was called open is decided above 
   let told: unknown = null;
   at('txn-locked', () => {
     const locks = other.running!.node.transactions.records;
-    const lock = [0, 1, 2, 3, 4, 5, 6, 7].flatMap((partition) => [...locks.of(partition).locks.values()])[0]!;
+    const lock = [0, 1, 2, 3, 4, 5, 6, 7].flatMap((partition) => [...locks.of(partition).locks.values])[0]!;
     void coordinator.outcomeOf(lock.attempt, far).then((outcome) => (told = outcome));
   });
   const { revision } = answered(await world.run(world.txn(home, { put: { [keys[0]]: 1, [keys[1]]: 1 } })));
@@ -124,7 +124,11 @@ test('Rule locked-before-decided: when a transaction is decided, its locks elsew
 /** How many locks are left some time after the home's leader has died between lock and decision. */
 async function locksOfDeadCoordinator(seed: number): Promise<number> {
   const { world, keys, home, other } = await twoLeaders(seed);
-  at('txn-locked', () => world.scheduler.schedule(0, () => world.cluster.kill(home, 'exit')));
+  at('txn-locked', () => {
+    // The decision must not leave with the frames of this turn.
+    world.cutOff(home);
+    world.scheduler.schedule(0, () => world.cluster.kill(home, 'exit'));
+  });
   void world.txn(home, { put: { [keys[0]]: 'new', [keys[1]]: 'new' } });
   await world.until('the coordinator is dead', () => home.running === null);
   await world.scheduler.runFor(8_000);
@@ -205,7 +209,7 @@ test('an entry ends a lock once, also if several nodes have asked for that', asy
   for (const next of ['put', 'end'] as const) {
     const txn = answered(await world.run(world.txn(home, { put: { [keys[0]]: 'new', [keys[1]]: 'new' } })));
     await world.until('the end of the lock waits', () => !writer.ends.isEmpty);
-    const [{ attempt }] = [...records.of(partition).locks.values()] as [OpenLock];
+    const [{ attempt }] = [...records.of(partition).locks.values] as [OpenLock];
     const committed = { revision: txn.revision, succeeded: true };
     const again = participants.answerEnd({ partition, attempt, committed, canWait: true });
     if (next === 'put') await world.run(put(world.serviceOf(other), neighbour, '"put"'));
@@ -272,7 +276,7 @@ test('Rule outcomes-are-final: only the leader of the home says what became of a
   const ask = (node: Host): void => {
     const { coordinator, records } = node.running!.node.transactions;
     const { partition } = placeKey(Buffer.from(keys[1]), PARTITIONS);
-    const [lock] = other.running!.node.transactions.records.of(partition).locks.values();
+    const [lock] = other.running!.node.transactions.records.of(partition).locks.values;
     assert.ok(records.isRead(0));
     void coordinator.outcomeOf(lock!.attempt, 0).then((outcome) => told.push(outcome));
   };
@@ -390,5 +394,34 @@ test('Transactions wait for younger ones only: many of the same keys in any orde
   }
   for (const outcome of await world.run(Promise.all(writing))) assert.equal(answered(outcome).succeeded, true);
   await world.settle();
+  world.cluster.stopAll();
+});
+
+test('while transactions go on, the ends of locks and the deletions of decisions need no entries of their own', async () => {
+  const { world, keys, home, other } = await twoLeaders(22);
+  const { partition } = placeKey(Buffer.from(keys[1]), PARTITIONS);
+  const entries = (): number => world.group(home, 0).raft.lastIndex + world.group(other, partition).raft.lastIndex;
+  const before = entries();
+  const count = 200;
+  for (const key of world.keysOf(partition, count)) {
+    answered(await world.run(world.txn(home, { put: { [keys[0]]: 1, [key]: 1 } })));
+    assert.ok(home.running!.node.transactions.records.decisionCount <= 5);
+  }
+  assert.ok(entries() - before <= 2.05 * count, `${entries() - before} entries`);
+  await world.settle();
+  world.cluster.stopAll();
+});
+
+test('Rule no-lock-stays: a decision is deleted also while all later transactions of its home fail', async () => {
+  const { world, keys, home } = await twoLeaders(23);
+  answered(await world.run(world.txn(home, { put: { [keys[0]]: 1, [keys[1]]: 'no number' } })));
+  const put = txnOf({ put: { [keys[0]]: 2 } });
+  const increment = { kind: 'increment', key: placeKey(Buffer.from(keys[1]), PARTITIONS), path: '', by: 1 } as const;
+  for (let i = 0; i < 30; i++) {
+    const outcome = await world.run(write(world.serviceOf(home), { ...put, success: [...put.success, increment] }));
+    assert.ok(outcome instanceof Error);
+    await world.scheduler.runFor(50);
+  }
+  assert.equal(home.running!.node.transactions.records.decisionCount, 0);
   world.cluster.stopAll();
 });

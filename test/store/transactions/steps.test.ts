@@ -12,6 +12,7 @@ import { Retries } from '../../../src/store/retries/retries.js';
 import type { Attempt } from '../../../src/store/transactions/attempt.js';
 import { DecideStep } from '../../../src/store/transactions/decide-step.js';
 import { EndStep, type Committed } from '../../../src/store/transactions/end-step.js';
+import { Forgettable } from '../../../src/store/transactions/forgettable.js';
 import type { LeaderLocks } from '../../../src/store/transactions/leader-locks.js';
 import { LiveAttempt } from '../../../src/store/transactions/live-attempt.js';
 import { LockStep, type LockedPart } from '../../../src/store/transactions/lock-step.js';
@@ -63,10 +64,10 @@ function decide(locked: Partial<LockedPart>): { readonly live: LiveAttempt; read
     failure: branch,
     ...locked,
   };
-  const others = [{ ...other!, locked: found }];
+  const others = [{ part: other!, locked: found }];
   const latestTrusted = (): number => 10_000;
   const given = { group: leading(TERM), txn: TXN, retries: new Retries(), patienceMs: 0, latestTrusted };
-  return { live, step: new DecideStep({ ...given, live, home: home!, others }) };
+  return { live, step: new DecideStep({ ...given, live, home: home!, others, forgettable: new Forgettable() }) };
 }
 
 test('Rule only-live-attempts-decide: neither an attempt that was given up nor one of an earlier term is decided', () => {

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SmallMap } from '../../../src/base/small-map.js';
+import { ATTEMPTS } from '../../../src/store/transactions/attempt.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
 import type { Group } from '../../../src/groups/group.js';
@@ -39,7 +41,7 @@ class World {
         reach: () => Promise.resolve({ get: () => 1 }),
         completeUpTo: () => (isHere ? LATEST : 0),
       },
-      records: { of: () => ({ locks: new Map(), decisions: new Map() }), isRead: () => true },
+      records: { of: () => ({ locks: new SmallMap(ATTEMPTS), decisions: new SmallMap(ATTEMPTS) }), isRead: () => true },
       recent: this.recent,
       stored: { eachExpiring } as unknown as StoredChanges,
       elsewhere: {

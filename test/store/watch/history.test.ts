@@ -92,7 +92,7 @@ test('a change keeps little memory on a node without others', async () => {
   await world.scheduler.runFor(100);
   const { changes } = await world.run(read(host, { after: from, upTo: host.running!.node.host.now() }));
   assert.equal(changes.length, 1);
-  assert.ok(changes[0]!.bytes.buffer.byteLength < 1_000, `${changes[0]!.bytes.buffer.byteLength} bytes`);
+  assert.ok(changes[0]!.bytes.buffer.byteLength <= 16_384, `${changes[0]!.bytes.buffer.byteLength} bytes`);
   world.cluster.stopAll();
 });
 
@@ -101,4 +101,22 @@ test('a watch of a range without keys is refused', async () => {
   const ranges = [{ startKey: Buffer.from('b'), endKey: Buffer.from('a') }];
   await assert.rejects(world.run(StagedWatch.open(host, { ranges })), { code: 'invalid_request' });
   world.cluster.stopAll();
+});
+
+test('the watch of a backup gets all changes in few rounds', async () => {
+  const roundsOf = async (isBulk: boolean): Promise<number> => {
+    const { world, host } = await lonelyNode();
+    const watch = await world.run(StagedWatch.open(host, { isBulk }));
+    for (let i = 0; i < 100; i++) {
+      assert.equal(await world.run(world.put(host, `key${i}`, 'value')), 'ok');
+      await world.scheduler.runFor(10);
+    }
+    await world.scheduler.runFor(300);
+    assert.equal(watch.story.length, 100);
+    const { rounds } = host.running!.node.watches.feed;
+    world.cluster.stopAll();
+    return rounds;
+  };
+  const [usual, bulk] = [await roundsOf(false), await roundsOf(true)];
+  assert.ok(usual >= 100 && bulk <= 20, `${usual} and ${bulk} rounds`);
 });

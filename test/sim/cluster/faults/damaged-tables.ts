@@ -11,6 +11,8 @@ interface FlippedBit {
 
 /** About as long as a block. */
 const BLOCK_BYTES = 4096;
+/** Many faults end sooner than a node starts again, and no client would have read there. */
+const LEAST_DAMAGED_MS = 1_000;
 
 /** Flipped bits in the tables of a disk. */
 export class DamagedTables {
@@ -56,20 +58,34 @@ export class DamagedTables {
  * can't open a table. Later the files are copied from a good disk, or the node is replaced.
  */
 export const damageTables: Inflict = (cluster, prng) => {
-  if (cluster.hasLostDisk || !cluster.hasAllVoters) return null;
+  const isAllowed = (): boolean => !cluster.hasLostDisk && cluster.hasAllVoters;
+  if (!isAllowed()) return null;
   const host = (cluster.damaged ??= prng.pick([...cluster.hosts]));
-  if (host.running === null || host.damagedTables !== null) return null;
-  const damage = new DamagedTables(host.machine.disk, prng);
-  if (damage.count === 0) return null;
-  host.damagedTables = damage;
-  // After a restart no block is in memory.
-  if (prng.chance(0.7)) {
+  const { running } = host;
+  if (running === null || host.damagedTables !== null) return null;
+  const { scheduler } = host.machine;
+  let isOver = false;
+  let damage: DamagedTables | null = null;
+  const flip = (): void => {
+    if (isOver || host.running !== running || host.damagedTables !== null || !isAllowed()) return;
+    damage = new DamagedTables(host.machine.disk, prng);
+    if (damage.count === 0) return;
+    host.damagedTables = damage;
+    // After a restart no block is in memory.
+    if (!prng.chance(0.7)) return;
     cluster.kill(host, 'exit');
     void restart(cluster, host);
-  }
+  };
+  // Otherwise the keys that clients read are in the memtable, and hardly a read meets the damage.
+  running.node.engine.flush().then(
+    () => scheduler.schedule(0, flip),
+    () => undefined,
+  );
   return async () => {
+    await new Promise<void>((resolve) => scheduler.schedule(LEAST_DAMAGED_MS, resolve));
+    isOver = true;
     // Its start was refused, and then the tables were repaired.
-    if (host.damagedTables === null || host.isGone) return;
+    if (damage === null || host.damagedTables !== damage || host.isGone) return;
     if (cluster.changesNodes && prng.chance(0.5) && cluster.isSafeWithout(host)) {
       cluster.hasLostDisk = true;
       cluster.loseDisk(host);

@@ -1,0 +1,93 @@
+/** So many keys are compared one by one. */
+const MOST_COMPARED = 12;
+
+/** How keys that are objects are told apart. */
+export interface KeyIdentity<K> {
+  isSame(a: K, b: K): boolean;
+  /** Equal for the same keys, and different for all others. */
+  nameOf(key: K): string;
+}
+
+/**
+ * A map whose keys are objects that are compared by their contents. It is made for maps that mostly have a
+ * few keys: making and hashing a string for a `Map` costs more than comparing them all. With more
+ * keys it uses such strings.
+ *
+ * Values are in the order in which their keys were added, until one is deleted.
+ */
+export class SmallMap<K, V> {
+  readonly #identity: KeyIdentity<K>;
+  readonly #keys: K[] = [];
+  readonly #values: V[] = [];
+  /** By the names of the keys. Null while there are few. */
+  #places: Map<string, number> | null = null;
+
+  constructor(identity: KeyIdentity<K>) {
+    this.#identity = identity;
+  }
+
+  get size(): number {
+    return this.#keys.length;
+  }
+
+  /** Not a copy: it changes with the map. */
+  get values(): readonly V[] {
+    return this.#values;
+  }
+
+  has(key: K): boolean {
+    return this.#placeOf(key) >= 0;
+  }
+
+  get(key: K): V | undefined {
+    const place = this.#placeOf(key);
+    return place < 0 ? undefined : this.#values[place];
+  }
+
+  /** The contents of `key` must not change while it is in the map. */
+  set(key: K, value: V): void {
+    const place = this.#placeOf(key);
+    if (place >= 0) {
+      this.#values[place] = value;
+      return;
+    }
+    const keys = this.#keys;
+    this.#places?.set(this.#identity.nameOf(key), keys.length);
+    keys.push(key);
+    this.#values.push(value);
+    if (this.#places === null && keys.length > MOST_COMPARED) {
+      this.#places = new Map(keys.map((each, i) => [this.#identity.nameOf(each), i]));
+    }
+  }
+
+  /** Returns the value that the key had. The last value takes its place. */
+  delete(key: K): V | undefined {
+    const place = this.#placeOf(key);
+    if (place < 0) return undefined;
+    const value = this.#values[place];
+    const lastKey = this.#keys.pop()!;
+    const lastValue = this.#values.pop()!;
+    if (this.#keys.length <= MOST_COMPARED / 2) this.#places = null;
+    this.#places?.delete(this.#identity.nameOf(key));
+    if (place < this.#keys.length) {
+      this.#keys[place] = lastKey;
+      this.#values[place] = lastValue;
+      this.#places?.set(this.#identity.nameOf(lastKey), place);
+    }
+    return value;
+  }
+
+  clear(): void {
+    this.#keys.length = 0;
+    this.#values.length = 0;
+    this.#places = null;
+  }
+
+  #placeOf(key: K): number {
+    const identity = this.#identity;
+    if (this.#places !== null) return this.#places.get(identity.nameOf(key)) ?? -1;
+    const keys = this.#keys;
+    for (let i = 0; i < keys.length; i++) if (identity.isSame(keys[i]!, key)) return i;
+    return -1;
+  }
+}
