@@ -5,7 +5,7 @@
  *   cairn-load --port 9090 --op get --connections 50 --pipeline 1 --requests 100000
  *              [--host 127.0.0.1] [--keys 100000] [--value-bytes 100] [--sequential]
  *              [--random-values] [--seconds S] [--no-hello] [--rate R]
- *              [--tags 000,001,... --puts N [--compare] [--hot first|last]]
+ *              [--tags 000,001,... --puts N [--compare] [--hot first|last] [--leaders 0,2,...]]
  *
  * --op             get, put, txn: a transaction, or range: the first 100 of 1,000 keys with a common
  *                  prefix
@@ -20,6 +20,8 @@
  *                  partition
  * --compare        a transaction first compares the revision of each key, which succeeds
  * --hot            all transactions have this key in common, the first or the last
+ * --leaders        for each tag the place in --port of the node that leads its partition. Transactions
+ *                  then go to the leader of their first key, as those of the TypeScript client do
  *
  * Prints one line of JSON. `errors` counts error answers and transactions that did not succeed,
  * `absent` reads that found nothing. `refused` counts transactions that found a key locked for too
@@ -67,6 +69,7 @@ static uint64_t bucket_value(int bucket) {
 
 struct connection {
   int fd;
+  int node; /* the place of its port in --port */
   int in_flight;
   int writable;
   uint8_t *input;
@@ -89,7 +92,8 @@ static uint64_t stop_at;
 static double rate;
 static char *value;
 static const char *tags[MAX_TAGS];
-static int tag_count, put_count = 1, compare;
+static int leaders[MAX_TAGS];
+static int tag_count, leader_count, put_count = 1, compare;
 static enum { NONE, FIRST, LAST } hot;
 static uint64_t random_state = 0x9e3779b97f4a7c15ull;
 
@@ -172,14 +176,14 @@ static uint8_t *put_head(uint8_t *at, uint8_t tag, size_t length) {
 static size_t field_bytes(size_t length) { return 1 + varint_bytes(length) + length; }
 
 /* Keys of a transaction, each in another partition. The hot one has the first tag. */
-static void choose_keys(char chosen[][KEY_BYTES + 1]) {
+static void choose_keys(char chosen[][KEY_BYTES + 1], int node) {
   int places[MAX_PUTS];
   for (int i = 0; i < put_count; i++) {
     int is_hot = (hot == FIRST && i == 0) || (hot == LAST && i == put_count - 1);
     int others = tag_count - (hot != NONE), is_free = 0;
     while (!is_free) {
       places[i] = is_hot ? 0 : (int)(next_random() % (uint64_t)others) + (hot != NONE);
-      is_free = 1;
+      is_free = i > 0 || is_hot || leader_count == 0 || leaders[places[0]] == node;
       for (int j = 0; j < i; j++) is_free &= places[j] != places[i];
     }
     long number = is_hot ? 0 : (long)(next_random() % (uint64_t)keys);
@@ -188,9 +192,9 @@ static void choose_keys(char chosen[][KEY_BYTES + 1]) {
 }
 
 /* The body of a Txn. */
-static uint8_t *put_txn(uint8_t *at, size_t put, size_t operation) {
+static uint8_t *put_txn(uint8_t *at, size_t put, size_t operation, int node) {
   char chosen[MAX_PUTS][KEY_BYTES + 1];
-  choose_keys(chosen);
+  choose_keys(chosen, node);
   for (int i = 0; compare && i < put_count; i++) {
     at = put_head(at, 0x0a, COMPARE_BYTES); /* Txn.compare */
     at = put_head(at, 0x0a, KEY_BYTES);     /* TxnCompare.key */
@@ -219,7 +223,7 @@ static void add_txn(struct connection *c, uint32_t id) {
   uint8_t *at = start + 4;
   *at++ = 0x08; /* Request.id */
   at += put_varint(at, id);
-  at = put_txn(put_head(at, 0x72, body), put, operation); /* Request.txn */
+  at = put_txn(put_head(at, 0x72, body), put, operation, c->node); /* Request.txn */
   put_u32(start, (uint32_t)(at - start - 4));
   c->output_length = (size_t)(at - c->output);
 }
@@ -445,6 +449,9 @@ int main(int argc, char **argv) {
     else if (!strcmp(flag, "--tags")) {
       for (char *one = strtok(strdup(argv[i]), ","); one && tag_count < MAX_TAGS; one = strtok(NULL, ",")) tags[tag_count++] = one;
     }
+    else if (!strcmp(flag, "--leaders")) {
+      for (char *one = strtok(strdup(argv[i]), ","); one && leader_count < MAX_TAGS; one = strtok(NULL, ",")) leaders[leader_count++] = atoi(one);
+    }
     else fail("an unknown flag; the comment at the top of cairn-load.c lists them");
   }
   errno = 0;
@@ -466,12 +473,17 @@ int main(int argc, char **argv) {
     if (getaddrinfo(host, one, &hints, &addresses[ports++]) != 0) fail("the host name is unknown");
   }
   if (ports == 0) fail("--port names none");
+  if (leader_count > 0 && leader_count != tag_count) fail("--leaders needs one node for each tag");
+  for (int i = 0; i < leader_count; i++)
+    if (leaders[i] < 0 || leaders[i] >= ports) fail("--leaders names a node that --port does not have");
   int poll = epoll_create1(0);
   struct connection *all = calloc((size_t)connections, sizeof *all);
   if (poll < 0 || !all) fail("setup");
   for (int i = 0; i < connections; i++) {
     struct connection *c = &all[i];
-    const struct addrinfo *address = addresses[i % ports];
+    /* With --leaders each node gets connections as it has tags. */
+    c->node = leader_count == 0 ? i % ports : hot == FIRST ? leaders[0] : leaders[hot == NONE ? i % tag_count : 1 + i % (tag_count - 1)];
+    const struct addrinfo *address = addresses[c->node];
     c->fd = socket(address->ai_family, SOCK_STREAM, 0);
     if (c->fd < 0 || connect(c->fd, address->ai_addr, address->ai_addrlen) != 0) fail("connect");
     int one = 1;

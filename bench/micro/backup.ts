@@ -1,5 +1,6 @@
 // How fast a backup copies a node's keys, what PUTs notice of it, and how fast a restore is:
 //   node dist/bench/micro/backup.js
+// `npm run bench -- --only backup` measures the time between two such copies.
 import fs from 'node:fs';
 import path from 'node:path';
 import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.js';

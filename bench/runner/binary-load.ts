@@ -43,6 +43,8 @@ export interface TxnLoad {
   readonly compares: boolean;
   /** All transactions put the same key first, or last. */
   readonly hot?: 'first' | 'last';
+  /** By partition: the place in `port` of its leader. Then transactions go to the leader of their first key. */
+  readonly leaders?: readonly number[];
 }
 
 export interface BinaryLoadResult {
@@ -98,10 +100,11 @@ export async function binaryLoad(load: BinaryLoad): Promise<BinaryLoadResult> {
   return result;
 }
 
-function txnArgs({ puts, compares, hot }: TxnLoad): string[] {
+function txnArgs({ puts, compares, hot, leaders }: TxnLoad): string[] {
   return [
     ...['--tags', partitionTags().join(','), '--puts', String(puts)],
     ...(compares ? ['--compare'] : []),
     ...(hot === undefined ? [] : ['--hot', hot]),
+    ...(leaders === undefined ? [] : ['--leaders', leaders.join(',')]),
   ];
 }

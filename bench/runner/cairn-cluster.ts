@@ -13,10 +13,13 @@ const POLL_MS = 200;
 
 interface Status {
   readonly nodes: readonly { readonly id: string; readonly partitionsLed: number }[];
+  readonly partitions: readonly { readonly leader: string | null }[];
 }
 
 export interface CairnCluster {
   readonly nodes: readonly CairnNode[];
+  /** By partition: the place of its leader in `nodes`. The first node stands for a leader that is not known. */
+  leaders(): Promise<readonly number[]>;
   stop(): Promise<void>;
 }
 
@@ -41,10 +44,11 @@ export async function startCairnCluster(
     const answers = await Promise.all(nodes.map(({ managementUrl }) => fetch(`${managementUrl}/readyz`)));
     return answers.every(({ ok }) => ok);
   });
+  const status = async (): Promise<Status> =>
+    (await fetch(`${nodes[0]!.managementUrl}/api/v1/cluster`)).json() as Promise<Status>;
   let led: readonly number[] = [];
   const balanced = async (): Promise<boolean> => {
-    const { nodes: entries } = (await (await fetch(`${nodes[0]!.managementUrl}/api/v1/cluster`)).json()) as Status;
-    led = entries.map(({ partitionsLed }) => partitionsLed);
+    led = (await status()).nodes.map(({ partitionsLed }) => partitionsLed);
     return Math.max(...led) <= MOST_PER_NODE * partitions;
   };
   await until(quick ? 0 : BALANCED_LIMIT_MS, 'spread leaderships', balanced).catch((error: Error) => {
@@ -53,6 +57,7 @@ export async function startCairnCluster(
   say(`three nodes lead ${led.join(', ')} partitions`);
   return {
     nodes,
+    leaders: async () => (await status()).partitions.map(({ leader }) => Math.max(0, NODES.indexOf(leader ?? ''))),
     async stop() {
       for (const { child } of nodes) await child.stop();
     },

@@ -2,9 +2,10 @@ import path from 'node:path';
 import autocannon from 'autocannon';
 import { isInstalled, root, runTool } from './child.js';
 import { KEY_COUNT, valueOf } from './data-set.js';
+import { Unavailable } from './row.js';
 
-/** `RANGE`: a GET of 100 items. */
-type Call = 'GET' | 'PUT' | 'RANGE';
+/** `RANGE`: a GET of 100 items. `KEYED-PUT`: a PUT with an Idempotency-Key, which needs wrk. */
+type Call = 'GET' | 'PUT' | 'KEYED-PUT' | 'RANGE';
 
 /** Requests per second of a closed loop, measured by wrk, or by autocannon if wrk is missing. */
 export async function httpLoad(call: Call, url: string, connections: number, seconds: number): Promise<number> {
@@ -28,6 +29,7 @@ async function wrk(call: Call, url: string, connections: number, seconds: number
 }
 
 async function cannon(call: Call, url: string, connections: number, seconds: number): Promise<number> {
+  if (call === 'KEYED-PUT') throw new Unavailable('a new Idempotency-Key for each request needs wrk, found none');
   const body = call === 'PUT' ? { body: JSON.stringify({ value: valueOf(30) }) } : {};
   const requests = Array.from({ length: 1000 }, (_, i) => ({
     method: call === 'PUT' ? ('PUT' as const) : ('GET' as const),

@@ -1,4 +1,5 @@
 import type { Row } from '../runner/row.js';
+import { backup } from './backup.js';
 import { binaryGetPlain, binaryGetRedis } from './binary-get.js';
 import { binaryPut } from './binary-put.js';
 import { engine } from './engine.js';
@@ -9,6 +10,7 @@ import { loopDelay } from './loop-delay.js';
 import { memory } from './memory.js';
 import { range } from './range.js';
 import { restart } from './restart.js';
+import { retries } from './retries.js';
 import { scaling } from './scaling.js';
 import { tailLatency } from './tail-latency.js';
 import { threeNodes } from './three-nodes.js';
@@ -32,7 +34,9 @@ export const rows: readonly Row[] = [
   memory,
   ...threeNodes,
   ...transactions,
+  ...retries,
   ...watch,
+  backup,
   scaling,
   writeAmplification,
 ];

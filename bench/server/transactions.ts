@@ -7,8 +7,8 @@ import type { Bar, Bench, Figure, Row } from '../runner/row.js';
 import { interleave, ratioFigure } from '../runner/statistics.js';
 
 const CLIENTS = 64;
-/** Time for leaderships to follow the load, and for V8 to compile hot code. */
-const SETTLING_SECONDS = 10;
+/** V8 compiles the last functions after tens of thousands of transactions, and takes a core for that. */
+const SETTLING_TRANSACTIONS = 60_000;
 const RATE_BAR: Bar = { reach: 1, aim: 2, better: 'higher' };
 /** Over two partitions Cairn commits twice in sequence, etcd once. */
 const TIME_BAR: Bar = { reach: 2, aim: 1, better: 'lower' };
@@ -17,6 +17,8 @@ interface Shape extends TxnLoad {
   readonly name: string;
   readonly title: string;
   readonly bar: Bar;
+  /** The client does not know the leaders, so two of three transactions take a hop. */
+  readonly toAnyNode?: true;
 }
 
 /** Compares revisions and writes two keys, as a transfer between two accounts does. */
@@ -33,6 +35,14 @@ const SHAPES: readonly Shape[] = [
   { name: '2', title: 'over 2 partitions', puts: 2, compares: false, bar: RATE_BAR },
   { name: '5', title: 'over 5 partitions', puts: 5, compares: false, bar: RATE_BAR },
   TRANSFER,
+  {
+    name: 'any-node',
+    title: 'over 2 partitions, sent to any node',
+    puts: 2,
+    compares: false,
+    toAnyNode: true,
+    bar: RATE_BAR,
+  },
   {
     name: 'hot-first',
     title: 'over 2 partitions, all with the same first key',
@@ -54,40 +64,52 @@ const SHAPES: readonly Shape[] = [
 
 interface Servers {
   readonly ports: readonly number[];
+  /** As in `CairnCluster`; null for one node. */
+  readonly leaders: (() => Promise<readonly number[]>) | null;
   stop(): Promise<void>;
 }
 
 async function start(bench: Bench, nodes: 1 | 3): Promise<Servers> {
   if (nodes === 1) {
     const { clientPort, child } = await startCairn(bench.folder);
-    return { ports: [clientPort], stop: () => child.stop() };
+    return { ports: [clientPort], leaders: null, stop: () => child.stop() };
   }
   const cluster = await startCairnCluster(bench);
-  return { ports: cluster.nodes.map(({ clientPort }) => clientPort), stop: () => cluster.stop() };
+  return {
+    ports: cluster.nodes.map(({ clientPort }) => clientPort),
+    leaders: cluster.leaders,
+    stop: () => cluster.stop(),
+  };
 }
 
-/** The load generator does not know the leaders: with three nodes most transactions take a hop. */
-function load({ ports }: Servers, txn: TxnLoad, connections: number, seconds: number): Promise<BinaryLoadResult> {
-  return binaryLoad({ op: 'txn', txn, port: ports, connections, pipeline: 1, keys: KEY_COUNT, seconds });
+/** Transactions go to the leader of their first key, as those of the client do. etcd gets its load at its leader too. */
+async function load(
+  { ports, leaders }: Servers,
+  shape: Shape,
+  connections: number,
+  length: { readonly seconds: number } | { readonly requests: number },
+): Promise<BinaryLoadResult> {
+  const txn = leaders === null || shape.toAnyNode === true ? shape : { ...shape, leaders: await leaders() };
+  return binaryLoad({ op: 'txn', txn, port: ports, connections, pipeline: 1, keys: KEY_COUNT, ...length });
 }
 
 async function run(bench: Bench, nodes: 1 | 3): Promise<readonly Figure[]> {
   buildBinaryLoad();
   const etcd = await Etcd.start(bench.folder, nodes);
   const servers = await start(bench, nodes);
-  if (!bench.quick) await load(servers, TRANSFER, CLIENTS, SETTLING_SECONDS);
+  if (!bench.quick) await load(servers, TRANSFER, CLIENTS, { requests: SETTLING_TRANSACTIONS });
   const figures = [...(await rates(bench, nodes, servers, etcd)), ...(await times(bench, nodes, servers, etcd))];
   await Promise.all([servers.stop(), etcd.stop()]);
   return figures;
 }
 
 async function rates(bench: Bench, nodes: 1 | 3, servers: Servers, etcd: Etcd): Promise<Figure[]> {
-  const shapes = bench.quick ? SHAPES.slice(-1) : SHAPES;
+  const shapes = bench.quick ? SHAPES.slice(-1) : SHAPES.filter(({ toAnyNode }) => nodes > 1 || toAnyNode !== true);
   // Some shapes share a peer: h2load always sends the same keys, so all keys of etcd are hot.
   const runs = new Map<string, (seconds: number) => Promise<number>>();
   for (const shape of shapes) {
     runs.set(shape.title, async (seconds) => {
-      const { perSecond, refused } = await load(servers, shape, CLIENTS, seconds);
+      const { perSecond, refused } = await load(servers, shape, CLIENTS, { seconds });
       if (refused > 0) bench.say(`${refused} transactions gave up, as others had the key for too long`);
       return perSecond;
     });
@@ -115,7 +137,7 @@ async function times(bench: Bench, nodes: 1 | 3, servers: Servers, etcd: Etcd): 
     {
       name: 'Cairn, p50 of a single client, us',
       run: async (seconds: number) => {
-        const { p50Ms, p99Ms } = await load(servers, TRANSFER, 1, seconds);
+        const { p50Ms, p99Ms } = await load(servers, TRANSFER, 1, { seconds });
         p99.ours.push(p99Ms * 1000);
         return p50Ms * 1000;
       },
