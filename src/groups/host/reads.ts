@@ -21,8 +21,8 @@ export interface ReadsOptions {
 }
 
 /**
- * Linearizable reads. They pass a ReadIndex round, one for all reads of a group since its last `ready()`, and
- * wait until its index is applied.
+ * Linearizable reads. They pass a ReadIndex round, one for all reads of a group since its last
+ * `ready()`, and wait until its index is applied.
  */
 export class Reads {
   readonly #clock: Clock;

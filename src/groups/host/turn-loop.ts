@@ -33,8 +33,8 @@ export interface TurnLoopOptions {
 }
 
 /**
- * Calls `ready()` of the cores at the end of a loop turn, and before when something is durable or received, and
- * does what they say.
+ * Calls `ready()` of the cores and does what they say: when messages have come, when something is
+ * durable, and at the end of a loop turn.
  */
 export class TurnLoop {
   readonly turns: TurnSchedule;

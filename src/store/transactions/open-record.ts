@@ -14,6 +14,8 @@ export class OpenLock {
   readonly sinceMs: number;
   /** The term in which this node has appended its end, as leader; 0 if it has not. */
   endingTerm = 0;
+  /** Until then its end waits for an entry to share. */
+  endDueMs = -Infinity;
   /** This node is asking the home what became of the attempt. */
   isAskedAbout = false;
   /** Its keys are in the index of `OpenRecords`. */

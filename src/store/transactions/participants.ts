@@ -169,9 +169,12 @@ export class Participants {
       return writer.write(partition, step, done);
     }
     const nowMs = clock.monotonicMs();
-    const ageMs = nowMs - (records.of(partition).locks.get(attempt)?.sinceMs ?? nowMs);
+    const lock = records.of(partition).locks.get(attempt);
+    const ageMs = nowMs - (lock?.sinceMs ?? nowMs);
     const waitMs = Math.min(LONGEST_WAIT_MS, Math.max(SHORTEST_WAIT_MS, WAITS_PER_AGE * ageMs));
-    writer.ends.add(partition, { step, done, dueMs: nowMs + waitMs });
+    const dueMs = nowMs + waitMs;
+    if (lock !== undefined) lock.endDueMs = dueMs;
+    writer.ends.add(partition, { step, done, dueMs });
     this.#lookLater();
     return null;
   }
@@ -210,12 +213,12 @@ export class Participants {
   }
 
   #look({ partition, raft }: Group, nowMs: number): void {
-    const { records, locks, writer } = this.#options;
+    const { records, locks } = this.#options;
     const isWaitedFor = nowMs - locks.oldestWaitMs(partition) >= OLD_WAIT_MS;
     for (const lock of records.of(partition).locks.values) {
       const isOld = nowMs - lock.sinceMs >= (isWaitedFor ? OLD_WAIT_MS : OLD_LOCK_MS);
       if (!isOld || lock.isAskedAbout || bugPlanted('txn-orphan-lock-stays')) continue;
-      const isEnding = lock.endingTerm === raft.term || writer.ends.has(partition, lock.attempt);
+      const isEnding = lock.endingTerm === raft.term || nowMs < lock.endDueMs;
       if (!isEnding) this.#askAbout(partition, lock);
     }
     for (const decision of records.of(partition).decisions.values) {

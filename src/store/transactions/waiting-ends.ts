@@ -1,5 +1,4 @@
 import type { Done } from '../command.js';
-import { isSameAttempt, type Attempt } from './attempt.js';
 import type { EndStep } from './end-step.js';
 
 /** The end of a lock that can wait for an entry to share. */
@@ -39,10 +38,6 @@ export class WaitingEnds {
     this.#byPartition[partition] = undefined;
     this.#count -= waiting.length;
     return waiting;
-  }
-
-  has(partition: number, attempt: Attempt): boolean {
-    return this.#byPartition[partition]?.some(({ step }) => isSameAttempt(step.attempt, attempt)) === true;
   }
 
   /** Whether one in the partition is due at `nowMs`. */
