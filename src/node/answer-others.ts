@@ -21,6 +21,7 @@ import { PART } from '../store/reads/parts/part-reads.js';
 import type { PartServer } from '../store/reads/parts/part-server.js';
 import { RUN } from '../store/reads/runs/run-rpc.js';
 import type { RunServer } from '../store/reads/runs/run-server.js';
+import { CLAIM, type KeyClaims } from '../store/retries/key-claims.js';
 import type { PartitionMap } from '../store/routing/partition-map.js';
 import { CALL } from '../store/routing/routed-call.js';
 import { SCHEMAS } from '../store/schemas/requests.js';
@@ -40,6 +41,7 @@ export interface AnswerParts {
   readonly partServer: PartServer;
   readonly runServer: RunServer;
   readonly transactions: Transactions;
+  readonly claims: KeyClaims;
   readonly watches: Watches;
   readonly schemas: Schemas;
   readonly access: Access;
@@ -65,6 +67,7 @@ export function answerOthers(
     partServer,
     runServer,
     transactions,
+    claims,
     watches,
     schemas,
     access,
@@ -81,6 +84,7 @@ export function answerOthers(
     limits: { maxValueBytes },
   });
   peers.serve(CALL, (call, from, timeoutMs) => calls.handle(call, from, timeoutMs));
+  peers.serve(CLAIM, (claim) => claims.answer(claim));
   peers.serve(INSTANT, (step) => holds.handle(step));
   peers.serve(PART, async (part) => {
     const refusal = partRefusal(access.known, part);

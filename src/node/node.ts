@@ -35,6 +35,7 @@ import { RunReads } from '../store/reads/runs/run-reads.js';
 import { RUN } from '../store/reads/runs/run-rpc.js';
 import { RunServer } from '../store/reads/runs/run-server.js';
 import type { PartitionMap } from '../store/routing/partition-map.js';
+import { KeyClaims } from '../store/retries/key-claims.js';
 import { RoutedService, type RoutedServiceOptions } from '../store/routing/routed-service.js';
 import { KnownSchemas } from '../store/schemas/known-schemas.js';
 import { LongChecks } from '../store/schemas/long-checks.js';
@@ -195,13 +196,21 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
     earlierNodes,
     schemas: knownSchemas,
   });
+  const calls = new LeaderCalls({ map, clock, ask: (...question) => peers.ask(...question) });
+  const claims = new KeyClaims({
+    maxValueBytes: options.maxValueBytes,
+    maxEntryBytes: local.maxEntryBytes,
+    partitionCount: host.groups.length,
+    writer: transactions.writer,
+    calls,
+  });
   const schemas = new Schemas({
     ...options,
     host,
     document,
     known: knownSchemas,
     writer: transactions.writer,
-    calls: new LeaderCalls({ map, clock, ask: (...question) => peers.ask(...question) }),
+    calls,
     ask: (...question) => peers.ask(...question),
     earlierNodes: () => known.nodesBefore(SCHEMAS_MINOR),
   });
@@ -237,6 +246,7 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
   const service = new RoutedService({
     local: localService,
     watches,
+    claims,
     map,
     openStreams: new OpenStreams(access.known),
     ask: (...question) => peers.ask(...question),
@@ -262,6 +272,7 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
     membership,
     peers,
     transactions,
+    claims,
     watches,
     schemas,
     access,

@@ -26,7 +26,7 @@ const MAX_NAME_LENGTH = 255;
 /** So begin the keys of the rows with answers. Those that count them begin with `count/`. */
 const ROW_PREFIX = Buffer.from('key/');
 /** Two hashes in hexadecimal. */
-const FINGERPRINT_BYTES = 16;
+export const FINGERPRINT_BYTES = 16;
 /** A transaction may have read much. */
 const MAX_ANSWER_BYTES = 1 << 20;
 

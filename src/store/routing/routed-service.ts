@@ -8,8 +8,18 @@ import { decodeResponse, type ResponseFields } from '../../codec/client-protocol
 import type { Ask } from '../../peers/rpc.js';
 import type { Clock } from '../../ports/clock.js';
 import { writeParts } from '../batch-parts.js';
-import { homeOf, type Command, type Done } from '../command.js';
+import {
+  commandBytes,
+  homeOf,
+  ownCommand,
+  type Batch,
+  type Command,
+  type Done,
+  type KeyedCall,
+  type Txn,
+} from '../command.js';
 import type { Key } from '../key.js';
+import type { KeyClaims } from '../retries/key-claims.js';
 import type { StoredVersion, VersionView } from '../../codec/versions.js';
 import type {
   LocalService,
@@ -37,6 +47,8 @@ export interface RoutedServiceOptions {
   readonly local: LocalService;
   /** Without it nobody can watch. */
   readonly watches?: Pick<Watches, 'open'>;
+  /** Without it an idempotency key is only known in the partitions of its request. */
+  readonly claims?: Pick<KeyClaims, 'claim'>;
   readonly map: PartitionMap;
   /** Opens ranges and watches for clients without a user. */
   readonly openStreams?: StreamGuard;
@@ -81,6 +93,7 @@ export class RoutedService implements Service {
   triedPartition = 0;
   readonly #local: LocalService;
   readonly #watches: Pick<Watches, 'open'> | null;
+  readonly #claims: Pick<KeyClaims, 'claim'> | null;
   readonly #map: PartitionMap;
   readonly #openStreams: StreamGuard | null;
   readonly #clock: Clock;
@@ -100,6 +113,7 @@ export class RoutedService implements Service {
     this.nodeId = options.local.nodeId;
     this.#local = options.local;
     this.#watches = options.watches ?? null;
+    this.#claims = options.claims ?? null;
     this.#map = options.map;
     this.#openStreams = options.openStreams ?? null;
     this.#clock = options.clock;
@@ -157,6 +171,8 @@ export class RoutedService implements Service {
     if (earlier.length > 0) {
       const text = `idempotency keys need an upgrade of all nodes; missing: ${earlier.join(', ')}`;
       queueMicrotask(() => done(new CairnError('not_implemented', text)));
+    } else if (command.retry?.by === 'key' && (command.kind === 'txn' || command.kind === 'batch')) {
+      this.#claimAndWrite(ownCommand(command) as Txn | Batch, command.retry, done);
     } else if (command.kind === 'txn' && readsPartitions(command)) {
       const reading = readTxn(command, (keys, options) =>
         this.multiGet(keys, {
@@ -164,12 +180,23 @@ export class RoutedService implements Service {
           ...(command.user === undefined ? {} : { user: command.user }),
         }),
       );
-      reading.then(done, (error: unknown) => {
-        if (!(error instanceof CairnError)) throw error;
-        done(error);
-      });
+      reading.then(done, (error: unknown) => done(expected(error)));
     } else if (command.kind !== 'batch') this.#writePart(homeOf(command), command, done);
     else writeParts(command, (partition, part, partDone) => this.#writePart(partition, part, partDone), done);
+  }
+
+  /** Both steps together have the time of one request. */
+  #claimAndWrite(command: Txn | Batch, retry: KeyedCall, done: Done): void {
+    const deadlineMs = this.#deadlineMs();
+    const writePart = (partition: number, part: Command, partDone: Done): void => {
+      if (!this.#map.isAlone) this.#onWrite(partition);
+      const call = new RoutedWrite(partition, deadlineMs, part, partDone);
+      if (this.#hold(call)) this.#attempt(call, this.#map.leaderOf(partition));
+    };
+    this.#bounded(commandBytes(command), async () => this.#claims?.claim(command, retry, deadlineMs)).then(
+      () => (command.kind === 'txn' ? writePart(homeOf(command), command, done) : writeParts(command, writePart, done)),
+      (error: unknown) => done(expected(error)),
+    );
   }
 
   /** All keys of the command are in `partition`. */
@@ -247,13 +274,13 @@ export class RoutedService implements Service {
     return true;
   }
 
-  /** Counts a read of several partitions, which may wait for their leaders. */
-  async #bounded<T>(bytes: number, read: () => Promise<T>): Promise<T> {
+  /** Counts a claim or a read of several partitions, which may wait for leaders. */
+  async #bounded<T>(bytes: number, run: () => Promise<T>): Promise<T> {
     const refusal = this.#noRoom(bytes);
     if (refusal !== null) throw refusal;
     const giveBack = this.#take(bytes);
     try {
-      return await read();
+      return await run();
     } finally {
       giveBack();
     }
@@ -394,6 +421,12 @@ export class RoutedService implements Service {
       extra: { partition: call.partition },
     });
   }
+}
+
+/** Other errors end the process. */
+function expected(error: unknown): CairnError {
+  if (error instanceof CairnError) return error;
+  throw error;
 }
 
 export interface RoutingStats {

@@ -111,6 +111,48 @@ test('a transaction that names its keys in another order is noticed', async () =
   world.cluster.stopAll();
 });
 
+test('Rule one-request-for-a-key: transactions and batches with other keys are refused, on any node and after a failover', async () => {
+  const { world, node } = await started(8);
+  const [first, ...others] = world.keysApart(4) as [string, ...string[]];
+  const send = (command: Command, to: Host): Promise<Outcome> => world.run(write(world.serviceOf(to), once(command)));
+  const answer = await send(txnOf({ put: { [first]: 1 } }), node);
+  assert.equal(codeOf(answer), 'ok');
+  for (const lost of world.nodes) {
+    world.cluster.kill(lost, 'power-loss');
+    await world.until('other nodes lead', () => world.cluster.isWhole);
+    for (const to of world.nodes.filter((each) => each !== lost)) {
+      for (const key of others) {
+        const batch: Command = { kind: 'batch', operations: [putOf(PARTITIONS, key, '1') as never] };
+        assert.equal(codeOf(await send(txnOf({ put: { [key]: 1 } }), to)), 'idempotency_key_reused');
+        assert.equal(codeOf(await send(batch, to)), 'idempotency_key_reused');
+        assert.equal(await world.run(world.get(to, key)), null);
+      }
+      assert.deepEqual(await send(txnOf({ put: { [first]: 1 } }), to), answer);
+    }
+    await world.run(world.cluster.start(lost));
+  }
+  world.cluster.stopAll();
+});
+
+test('Rule one-request-for-a-key: of different transactions that come at once, one is executed', async () => {
+  const { world } = await started(9);
+  const sending = world
+    .keysApart(3)
+    .map((key, i) => write(world.serviceOf(world.nodes[i]!), once(txnOf({ put: { [key]: 1 } }))));
+  const codes = (await world.run(Promise.all(sending))).map(codeOf);
+  assert.deepEqual(codes.toSorted(), ['idempotency_key_reused', 'idempotency_key_reused', 'ok']);
+  world.cluster.stopAll();
+});
+
+test('a transaction that is invalid does not use up its key', async () => {
+  const { world, node } = await started(10);
+  const send = (command: Command): Promise<Outcome> => world.run(write(world.serviceOf(node), once(command)));
+  const tooMany = Object.fromEntries(Array.from({ length: 1001 }, (_, i) => [`k${i}`, i]));
+  assert.equal(codeOf(await send(txnOf({ put: tooMany }))), 'too_large');
+  assert.equal(codeOf(await send(txnOf({ put: { a: 1 } }))), 'ok');
+  world.cluster.stopAll();
+});
+
 test('after a day a key is new again', async () => {
   const { world, node } = await started(6);
   const send = (command: Command): Promise<Outcome> => world.run(write(world.serviceOf(node), command));
