@@ -38,6 +38,8 @@ const CALLS = 1_500;
 const SINGLE_REPLICAS_EVERY = 5;
 /** So many seeds apart, most calls are transactions over several partitions. */
 const WIDE_TRANSACTIONS_EVERY = 4;
+/** So many seeds apart, the ring of the log is as small as it can be. */
+const SMALLEST_RING_EVERY = 7;
 /** Calls to a new leader, some of them before it may answer. */
 const PROBES = 4;
 const PROBE_WITHIN_MS = 12;
@@ -112,7 +114,8 @@ export async function runCluster({ seed, only, untilMs = FAULTS_MS }: RunOptions
   const backupDice = new Prng(BACKUP_SEEDS + seed);
   const place = keepsBackup(seed) ? new SharedPlace({ scheduler, prng: backupDice.fork(), reached }) : null;
   const backups = place === null ? {} : { backups: (machine: SimMachine) => place.of(machine) };
-  const cluster = new SimCluster({ scheduler, prng: prng.fork(), swarm, reached, ...backups });
+  const ring = seed % SMALLEST_RING_EVERY === 0 ? ({ ringBytes: 'smallest' } as const) : {};
+  const cluster = new SimCluster({ scheduler, prng: prng.fork(), swarm, reached, ...ring, ...backups });
   const backingUp =
     place === null ? null : new BackingUp({ cluster, place, scheduler, prng: backupDice, history, reached });
   const { workload: shape } = swarm;

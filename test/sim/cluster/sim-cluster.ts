@@ -109,8 +109,8 @@ export interface SimClusterOptions {
   readonly prng: Prng;
   readonly swarm: Swarm;
   readonly reached: Reached;
-  /** Size of the log's ring. By default it is so small that it is full now and then. */
-  readonly ringBytes?: number;
+  /** Size of the log's ring. The smallest one is full whenever the disk is slow. */
+  readonly ringBytes?: number | 'smallest';
   /** Where the processes on a machine can keep a backup. By default nowhere. */
   readonly backups?: (machine: SimMachine) => NonNullable<NodeOptions['backups']>;
 }
@@ -143,7 +143,7 @@ export class SimCluster {
   readonly #scheduler: Scheduler;
   readonly #prng: Prng;
   readonly #swarm: Swarm;
-  readonly #ringBytes: number;
+  readonly #ringBytes: number | 'smallest';
   readonly #backups: SimClusterOptions['backups'];
   readonly #reached: Reached;
   readonly #watch: RaftWatch;
@@ -330,7 +330,7 @@ export class SimCluster {
           if (limits.snapshotAfterEntries === LEAST_KEPT_ENTRIES) log.readEntries = () => Promise.resolve(null);
           this.#watch.started(groups, log, !host.hasBegun);
         },
-        ringBytes: this.#ringBytes,
+        ringBytes: this.#ringBytes === 'smallest' ? smallestRingBytes(this.#maxEntryBytes) : this.#ringBytes,
         tickMs: 10,
         maxUncommittedBytes: MAX_UNCOMMITTED_BYTES,
         raft: {
@@ -603,4 +603,9 @@ export class SimCluster {
 
 function nameOf(position: number): string {
   return `n${position + 1}`;
+}
+
+/** A ring has room for two entries and what the log itself needs (log/log-options.ts). */
+function smallestRingBytes(maxEntryBytes: number): number {
+  return 4096 * Math.ceil((2.7 * (maxEntryBytes + 2048)) / 4096);
 }
