@@ -5,6 +5,13 @@ import type { Clock, Timer } from '../ports/clock.js';
 const LONGEST_DELAY_MS = 2 ** 31 - 1;
 
 export class NodeClock implements Clock {
+  readonly #keepsAlive: boolean;
+
+  /** `keepsAlive`: the process does not end while a timer runs. A server has its ports for that. */
+  constructor({ keepsAlive = false } = {}) {
+    this.#keepsAlive = keepsAlive;
+  }
+
   wallMs(): number {
     return Date.now();
   }
@@ -14,7 +21,7 @@ export class NodeClock implements Clock {
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
-    return new NodeTimer(delayMs, callback);
+    return new NodeTimer(delayMs, callback, this.#keepsAlive);
   }
 
   defer(callback: () => void): void {
@@ -25,9 +32,11 @@ export class NodeClock implements Clock {
 class NodeTimer implements Timer {
   readonly #dueMs: number;
   readonly #callback: () => void;
+  readonly #keepsAlive: boolean;
   #handle: NodeJS.Timeout;
 
-  constructor(delayMs: number, callback: () => void) {
+  constructor(delayMs: number, callback: () => void, keepsAlive: boolean) {
+    this.#keepsAlive = keepsAlive;
     this.#dueMs = performance.now() + delayMs;
     this.#callback = callback;
     this.#handle = this.#start(delayMs);
@@ -39,7 +48,8 @@ class NodeTimer implements Timer {
 
   #start(delayMs: number): NodeJS.Timeout {
     // Rounded up: setTimeout drops the fraction, and a timer must never be early.
-    return setTimeout(this.#fire, Math.min(Math.ceil(delayMs), LONGEST_DELAY_MS)).unref();
+    const handle = setTimeout(this.#fire, Math.min(Math.ceil(delayMs), LONGEST_DELAY_MS));
+    return this.#keepsAlive ? handle : handle.unref();
   }
 
   readonly #fire = (): void => {

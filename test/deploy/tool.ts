@@ -14,11 +14,16 @@ const PACKAGES = {
   script: 'bsdutils',
   'systemd-analyze': 'systemd',
 } as const;
-export type Tool = keyof typeof PACKAGES;
+/** The same for conda-forge, with what Debian does not have. */
+const CONDA_PACKAGES = { minio: 'minio-server' } as const;
+export type Tool = keyof typeof PACKAGES | keyof typeof CONDA_PACKAGES;
 
 /** What to say instead of a test, or false when the tool is there. */
 export function missing(tool: Tool): string | false {
-  return pathOf(tool) === '' ? `${tool} is not installed (Debian: apt-get install ${PACKAGES[tool]})` : false;
+  if (pathOf(tool) !== '') return false;
+  const source =
+    tool === 'minio' ? `conda-forge: ${CONDA_PACKAGES[tool]}` : `Debian: apt-get install ${PACKAGES[tool]}`;
+  return `${tool} is not installed (${source})`;
 }
 
 /** '' when the tool is not there. */
@@ -60,8 +65,12 @@ export async function startTool(
   tool: Tool,
   args: readonly string[],
   isUp: () => Promise<boolean>,
+  variables: Readonly<Record<string, string>> = {},
 ): Promise<() => string> {
-  const child: ChildProcess = spawn(tool, args, { stdio: ['ignore', 'pipe', 'pipe'], env: toolEnvironment() });
+  const child: ChildProcess = spawn(tool, args, {
+    stdio: ['ignore', 'pipe', 'pipe'],
+    env: { ...toolEnvironment(), ...variables },
+  });
   let output = '';
   child.stdout!.on('data', (chunk: Buffer) => (output += chunk.toString()));
   child.stderr!.on('data', (chunk: Buffer) => (output += chunk.toString()));

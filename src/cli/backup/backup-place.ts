@@ -4,6 +4,7 @@ import { Option, type Command } from 'commander';
 import { MARKER } from '../../backup/names.js';
 import { GzipCompressor } from '../../platform/backup/compressor.js';
 import { openPlace } from '../../platform/backup/open-place.js';
+import { NodeClock } from '../../platform/node-clock.js';
 import { CairnError } from '../../base/errors.js';
 import { UsageError } from '../exit-code.js';
 import type { Terminal } from '../output.js';
@@ -33,8 +34,10 @@ export function openBackup(
   { s3Endpoint, s3Region }: PlaceOptions,
 ): { readonly place: BackupPlace; readonly compressor: Compressor } {
   const settings = { ...(s3Endpoint && { endpoint: s3Endpoint }), ...(s3Region && { region: s3Region }) };
+  // While a request waits to be tried again, nothing else keeps the command running.
+  const clock = new NodeClock({ keepsAlive: true });
   try {
-    return { place: openPlace(address, settings, environment), compressor: new GzipCompressor() };
+    return { place: openPlace(address, settings, environment, clock), compressor: new GzipCompressor() };
   } catch (error) {
     if (error instanceof CairnError) throw new UsageError(error.message, { cause: error });
     throw error;

@@ -2,6 +2,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { CairnError } from '../../base/errors.js';
 import type { BackupPlace } from '../../ports/backup-place.js';
+import type { Clock } from '../../ports/clock.js';
 import { NodeClock } from '../node-clock.js';
 import { NodeRandom } from '../node-random.js';
 import { environmentSettings, profileSettings, type Environment, type S3Settings } from './aws-profile.js';
@@ -20,11 +21,12 @@ export function openPlace(
   address: string,
   settings: S3Settings = {},
   environment: Environment = process.env,
+  clock: Clock = new NodeClock(),
 ): BackupPlace {
-  if (/^s3:\/\//i.test(address)) return openBucket(address, settings, environment);
+  if (/^s3:\/\//i.test(address)) return openBucket(address, settings, environment, clock);
   const unused = SETTINGS.find((name) => settings[name]);
   if (unused !== undefined) throw wrong(`${unused} to be given only with s3://bucket/prefix`, shown(address));
-  return new FolderPlace(folderOf(address), new NodeClock());
+  return new FolderPlace(folderOf(address), clock);
 }
 
 function folderOf(address: string): string {
@@ -39,7 +41,7 @@ function folderOf(address: string): string {
   }
 }
 
-function openBucket(address: string, settings: S3Settings, environment: Environment): S3Place {
+function openBucket(address: string, settings: S3Settings, environment: Environment, clock: Clock): S3Place {
   const [, bucket, rest] = /^s3:\/\/([a-z0-9][a-z0-9._-]{1,61}[a-z0-9])(?:\/([^?#]*))?$/i.exec(address) ?? [];
   if (bucket === undefined) throw wrong('s3://bucket/prefix, with credentials and options apart', shown(address));
   const prefix = (rest ?? '').replaceAll(/^\/+|\/+$/g, '');
@@ -62,7 +64,7 @@ function openBucket(address: string, settings: S3Settings, environment: Environm
     region: first(sources, 'region'),
     credentials: credentialsOf(sources),
     readCredentials: () => credentialsOf(readSources()),
-    clock: new NodeClock(),
+    clock,
     random: new NodeRandom(),
   });
 }

@@ -115,6 +115,8 @@ export class S3Client {
     try {
       const { method, body } = request;
       const { url, headers } = await this.#sign(request);
+      // By default fetch asks for gzip, and MinIO then compresses lists. Not signed, as proxies may change it.
+      headers.set('accept-encoding', 'identity');
       const { signal } = controller;
       const response = await fetch(url, { method, headers, body: body ?? null, redirect: 'manual', signal });
       const expectedBytes = Number(response.headers.get('content-length') ?? Number.NaN);

@@ -10,17 +10,26 @@ export interface PlaceWorld {
   close(): Promise<void>;
 }
 
-/** What every place must do; `name` says which one is tried. */
+type Check = (place: BackupPlace, other: BackupPlace) => Promise<void>;
+
+/** Tests each behaviour in a place of its own. `name` says which kind is tried. */
 export function placeConformance(name: string, make: () => Promise<PlaceWorld>): void {
-  const check = (behaviour: string, body: (place: BackupPlace, other: BackupPlace) => Promise<void>): void =>
+  for (const [behaviour, check] of placeBehaviours()) {
     void test(`${name}: ${behaviour}`, async () => {
       const world = await make();
       try {
-        await body(world.place, world.other);
+        await check(world.place, world.other);
       } finally {
         await world.close();
       }
     });
+  }
+}
+
+/** What every place must do. Each check needs an empty place. */
+export function placeBehaviours(): ReadonlyMap<string, Check> {
+  const behaviours = new Map<string, Check>();
+  const check = (behaviour: string, body: Check): void => void behaviours.set(behaviour, body);
 
   for (const size of [0, 1, 3_000_000]) {
     check(`${size} bytes are read as they were written`, async (place, other) => {
@@ -135,6 +144,7 @@ export function placeConformance(name: string, make: () => Promise<PlaceWorld>):
       await assert.rejects(place.list(prefix), { code: 'invalid_request' });
     assert.deepEqual(await place.list(''), []);
   });
+  return behaviours;
 }
 
 function text(value: string): Uint8Array {

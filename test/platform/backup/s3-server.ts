@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import http, { type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { gzipSync } from 'node:zlib';
 import { expectedSignature, sha256 } from './s3-signature.js';
 
 export type S3Fault =
@@ -81,7 +82,10 @@ export class S3Server {
     if (fault === 'hangs') return this.onHanging();
     const { status, body = '', headers = {} } = faultyAnswer(fault) ?? this.#answer(request, Buffer.concat(chunks));
     if (fault === 'loses-its-answer') return void response.destroy();
-    const bytes = Buffer.from(body);
+    // As MinIO does.
+    const isPacked = body.length > 0 && (request.headers['accept-encoding'] ?? '').includes('gzip');
+    const bytes = isPacked ? gzipSync(body) : Buffer.from(body);
+    if (isPacked) response.setHeader('content-encoding', 'gzip');
     response.writeHead(status, { ...headers, 'content-length': bytes.length });
     if (fault !== 'cuts-its-answer') return void response.end(bytes);
     response.write(bytes.subarray(0, bytes.length / 2), () => response.destroy());

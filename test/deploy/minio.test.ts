@@ -1,0 +1,114 @@
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { AwsClient } from 'aws4fetch';
+import { localPort } from '../../bench/runner/loopback.js';
+import { openPlace } from '../../src/platform/backup/open-place.js';
+import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
+import { startServer } from '../integration/server-process.js';
+import { placeBehaviours } from '../platform/backup/place-conformance.js';
+import { missing, startTool } from './tool.js';
+
+const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
+const KEYS = { accessKeyId: 'cairn-test', secretAccessKey: 'secret/of+the=test' };
+const BUCKET = 'backups';
+const skip = missing('minio');
+
+type Variables = Record<string, string>;
+
+interface Ended {
+  readonly code: unknown;
+  readonly out: string;
+  readonly err: string;
+}
+
+/** In a process of its own, as users run it. */
+function cairn(variables: Variables, ...args: string[]): Promise<Ended> {
+  return new Promise((resolve) => {
+    execFile(process.execPath, [CAIRN, ...args], { env: { ...process.env, ...variables } }, (error, out, err) =>
+      resolve({ code: error?.code ?? 0, out, err }),
+    );
+  });
+}
+
+function storeAt(endpoint: string): Variables {
+  return {
+    AWS_ENDPOINT_URL: endpoint,
+    AWS_ACCESS_KEY_ID: KEYS.accessKeyId,
+    AWS_SECRET_ACCESS_KEY: KEYS.secretAccessKey,
+  };
+}
+
+/** Resolves when the bucket is there. */
+async function startMinio(t: TestContext): Promise<Variables> {
+  const directory = temporaryDirectory(t);
+  const address = `127.0.0.1:${await localPort()}`;
+  const client = new AwsClient({ ...KEYS, service: 's3', region: 'us-east-1', retries: 0 });
+  await startTool(
+    t,
+    'minio',
+    ['server', join(directory, 'data'), '--address', address, '--certs-dir', join(directory, 'certs')],
+    async () => (await client.fetch(`http://${address}/${BUCKET}`, { method: 'PUT' })).ok,
+    {
+      MINIO_ROOT_USER: KEYS.accessKeyId,
+      MINIO_ROOT_PASSWORD: KEYS.secretAccessKey,
+      MINIO_BROWSER: 'off',
+      MINIO_UPDATE: 'off',
+    },
+  );
+  return storeAt(`http://${address}`);
+}
+
+async function startNode(t: TestContext, store: Variables): Promise<Variables> {
+  const node = await startServer(temporaryDirectory(t), [], store);
+  afterwards(t, () => node.stop('SIGKILL'));
+  return {
+    ...store,
+    CAIRN_ENDPOINTS: `127.0.0.1:${node.clientPort}`,
+    CAIRN_HTTP: `127.0.0.1:${node.httpPort}`,
+    CAIRN_MANAGEMENT: `127.0.0.1:${node.managementPort}`,
+  };
+}
+
+test('MinIO does what every place must do', { skip }, async (t) => {
+  const store = await startMinio(t);
+  for (const [behaviour, check] of placeBehaviours()) {
+    const address = `s3://${BUCKET}/${randomUUID()}`;
+    await t.test(behaviour, () => check(openPlace(address, {}, store), openPlace(address, {}, store)));
+  }
+});
+
+test('a backup in MinIO is restored into a new node', { skip }, async (t) => {
+  const store = await startMinio(t);
+  // MinIO would compress a list with such long names.
+  const place = `s3://${BUCKET}/a b+c%20=é/${'long'.repeat(50)}`;
+  const done = async (variables: Variables, ...args: string[]): Promise<string> => {
+    const { code, out, err } = await cairn(variables, ...args);
+    assert.equal(code, 0, err);
+    return out;
+  };
+  const old = await startNode(t, store);
+  await done(old, 'put', 'in-base', '1');
+  await done(old, 'backup', 'start', place);
+  await until('the base is whole', async () => (await cairn(store, 'backup', 'verify', place)).code === 0);
+  await done(old, 'put', 'in-changes', '2');
+  await until('the change is copied', async () => (await done(store, 'backup', 'verify', place)).includes('"count":2'));
+  const fresh = await startNode(t, store);
+  assert.match(await done(fresh, 'restore', place, '--to', 'newest'), /"written":2,/);
+  assert.match(await done(fresh, 'get', 'in-base'), /"value":1,/);
+  assert.match(await done(fresh, 'get', 'in-changes'), /"value":2,/);
+});
+
+test('a command says that the store is away, and ends with the code for that', async () => {
+  const { code, err } = await cairn(
+    storeAt(`http://127.0.0.1:${await localPort()}`),
+    'backup',
+    'list',
+    's3://backups/a',
+  );
+  assert.match(err, /expected an answer from 127\.0\.0\.1:\d+, found .*ECONNREFUSED/);
+  assert.equal(code, 6);
+});
