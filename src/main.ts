@@ -24,6 +24,7 @@ import { DataDirectoryLock } from './platform/data-directory-lock.js';
 import { LogThreadWriter } from './platform/log-thread-writer.js';
 import { Certificates } from './platform/certificates.js';
 import { JwtKeys } from './platform/jwt-keys.js';
+import { keepTicksFast } from './platform/fast-ticks.js';
 import { NodeClock } from './platform/node-clock.js';
 import { NodeDisk } from './platform/node-disk.js';
 import { NodeNetwork } from './platform/node-network.js';
@@ -79,6 +80,7 @@ export async function startNode(
   onRemoved: () => void,
 ): Promise<RunningNode> {
   const startedAtMs = Date.now();
+  keepTicksFast();
   // Throws if none runs here.
   const library = httpLibrary();
   await checkPorts(config);

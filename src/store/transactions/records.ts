@@ -131,14 +131,25 @@ function instantOf(expiresAtMs: number): Revision {
   return Math.max(1, Math.min(Math.floor(revisionAtMs(expiresAtMs)), MAX_REVISION));
 }
 
-export function contentOf({ value, contentType, ttlSeconds, expiresAt, revision }: ContentFields): FoundContent {
-  return {
-    value: value ?? new Uint8Array(0),
-    contentType: contentType ?? '',
-    expiry: ttlSeconds ? { ttlSeconds, expiresAtMs: 0 } : null,
-    expiresAt: expiresAt ?? 0,
-    revision: revision ?? 0,
-  };
+/** A class for the same reason as `HashedKey` in ../key.ts. */
+class DecodedContent implements FoundContent {
+  declare readonly value: Uint8Array;
+  declare readonly contentType: string;
+  declare readonly expiry: FoundContent['expiry'];
+  declare readonly expiresAt: Revision;
+  declare readonly revision: Revision;
+
+  constructor({ value, contentType, ttlSeconds, expiresAt, revision }: ContentFields) {
+    this.value = value ?? new Uint8Array(0);
+    this.contentType = contentType ?? '';
+    this.expiry = ttlSeconds ? { ttlSeconds, expiresAtMs: 0 } : null;
+    this.expiresAt = expiresAt ?? 0;
+    this.revision = revision ?? 0;
+  }
+}
+
+export function contentOf(fields: ContentFields): FoundContent {
+  return new DecodedContent(fields);
 }
 
 export function ageOf(fields: AgeFields | null | undefined): Age {
