@@ -70,7 +70,7 @@ async function list(terminal: Terminal, name: string, options: ListOptions): Pro
     sizes.map(({ time, revision, whole, bytes }) => [
       time,
       String(revision),
-      megabytes(bytes),
+      sizeText(bytes),
       whole ? '' : 'not whole',
     ]),
   ];
@@ -80,7 +80,7 @@ async function list(terminal: Terminal, name: string, options: ListOptions): Pro
   }
   await write(terminal, table(['RESTORABLE FROM', 'TO'], spanRows));
   await write(terminal, `\n${table(['BASE', 'REVISION', 'SIZE', ''], baseRows)}`);
-  await write(terminal, `\n${changes.length} files of changes, ${megabytes(sumOf(changes))}\n`);
+  await write(terminal, `\n${changes.length} files of changes, ${sizeText(sumOf(changes))}\n`);
   if (spans.length === 0) say(terminal, 'nothing can be restored yet: no base is whole');
 }
 
@@ -106,6 +106,6 @@ function sumOf(files: readonly { readonly bytes: number }[]): number {
   return files.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
-function megabytes(bytes: number): string {
-  return `${(bytes / 1e6).toFixed(1)} MB`;
+function sizeText(bytes: number): string {
+  return bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} kB` : `${(bytes / 1e6).toFixed(1)} MB`;
 }

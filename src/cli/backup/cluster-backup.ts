@@ -55,8 +55,9 @@ async function start(terminal: Terminal, place: string, options: StartOptions): 
   // A node has another working directory.
   const address = /^[a-z0-9]+:\/\//i.test(place) ? place : path.resolve(place);
   const wanted = { address, keep, baseEvery, endpoint, region, accessKeyId, secretAccessKey };
-  await show(terminal, options, await callManagement<Status>(options, 'PUT', PATH, wanted));
-  say(terminal, 'the backup has begun; `cairn backup status` says how far it is');
+  const status = await callManagement<Status>(options, 'PUT', PATH, wanted);
+  if (options.output === 'json' || status.state !== 'starting') await show(terminal, options, status);
+  say(terminal, `the backup to ${status.address} has begun; \`cairn backup status\` says how far it is`);
 }
 
 async function show(terminal: Terminal, { output }: ManagementOptions, status: Status): Promise<void> {

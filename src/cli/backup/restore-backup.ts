@@ -102,6 +102,10 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       if (hasSchemas) say(terminal, `would ${change}`);
       if (withUsers) say(terminal, 'would make the users and roles that are missing');
     }
+    const { written, deleted, same, changed, failed } = result;
+    if (prefix !== undefined && written.count + deleted.count + same.count + changed.count + failed === 0) {
+      say(terminal, `no key begins with ${JSON.stringify(prefix)}, neither at that time nor now`);
+    }
     await report(terminal, result, isDry, plan.revision);
   });
 }
