@@ -32,6 +32,8 @@ export interface CopierOptions {
 
 /** Behind a failure the first file comes so much sooner, as its changes have waited already. */
 const WAITED_SHARE = 0.8;
+/** Of lines. New memory for each file would cost the main thread a millisecond for each MB. */
+const KEPT_BYTES = 8 << 20;
 const EVERYTHING = [{ startKey: new Uint8Array(0), endKey: null }];
 
 /** Copies what changes, in files of some seconds. */
@@ -41,7 +43,7 @@ export class ChangeCopier {
   /** Everything up to here is, too: there was nothing to copy behind `copiedUpTo`. */
   seenUpTo: number;
   readonly #options: CopierOptions;
-  readonly #lines = new LineWriter();
+  readonly #lines = new LineWriter(KEPT_BYTES);
   #watch: Watch | null = null;
   #isStopped = false;
 
@@ -76,7 +78,7 @@ export class ChangeCopier {
       isBulk: true,
     });
     this.#watch = watch;
-    this.#lines.take();
+    this.#lines.reset();
     let fileMs = clock.monotonicMs() - WAITED_SHARE * tuning.fileMs;
     let last = 0;
     while (!this.#isStopped) {
@@ -103,8 +105,8 @@ export class ChangeCopier {
     const { place, compressor, clock, tuning } = this.#options;
     if (bugPlanted('backup-end-by-clock')) to = Math.max(to, revisionAtMs(clock.wallMs()));
     if (to <= this.copiedUpTo) return;
-    const bytes = this.#lines.take();
-    const packed = await compressor.gzip(bytes);
+    const packed = await compressor.gzip(this.#lines.view());
+    this.#lines.reset();
     const from = bugPlanted('backup-gap-between-files') ? this.copiedUpTo + 1 : this.copiedUpTo;
     const name = changesName(from, to);
     crashPoint('backup-changes-due');

@@ -17,6 +17,8 @@ import type { StoredChanges } from './stored-changes.js';
 
 /** How often the leaders are asked while nothing changes. Expiries are late by at most this. */
 const IDLE_MS = 200;
+/** The same if all watches are bulk ones. A round over 64 partitions keeps the event loop for a millisecond. */
+const BULK_IDLE_MS = 500;
 /** The shortest time between two rounds. Changes that come meanwhile share the next one. */
 const BUSY_MS = 5;
 /** If a round takes longer, its partitions are asked one by one, as only one may be stuck. */
@@ -121,12 +123,16 @@ export class ChangeFeed {
   #wantedLater: Revision = 0;
   /** The newest change of a partition without a replica here. The clock of its leader may be ahead of this one. */
   #newestElsewhere: Revision = 0;
+  /** How many of those who follow are no bulk watches. */
+  #inAHurry = 0;
   #startedMs = -Infinity;
   #timer: Timer | null = null;
   /** The next round begins in this loop turn, or as soon as it may. */
   #isDue = false;
   #pin: RevisionPin | null = null;
   #isClosed = false;
+  /** A bulk watch needs no changes up to this revision any more. */
+  bulkReadUpTo: Revision = 0;
   /** Since the start. */
   rounds = 0;
 
@@ -145,7 +151,8 @@ export class ChangeFeed {
   }
 
   /** Begins to follow these partitions. `unfollow` is the counterpart. */
-  follow(partitions: readonly number[]): void {
+  follow(partitions: readonly number[], isBulk = false): void {
+    if (!isBulk) this.#inAHurry++;
     const nowMs = this.#clock.monotonicMs();
     for (const partition of partitions) {
       const followed = (this.#followed[partition] ??= this.#begin(partition));
@@ -177,7 +184,8 @@ export class ChangeFeed {
     if (this.#timer === null) this.#later(UNWATCHED_MS);
   }
 
-  unfollow(partitions: readonly number[]): void {
+  unfollow(partitions: readonly number[], isBulk = false): void {
+    if (!isBulk) this.#inAHurry--;
     for (const partition of partitions) {
       const followed = this.#followed[partition]!;
       followed.watches--;
@@ -284,19 +292,24 @@ export class ChangeFeed {
     this.#timer = null;
     const nowMs = this.#clock.monotonicMs();
     this.#startedMs = nowMs;
-    this.#forgetUnwatched(nowMs);
+    this.#forgetUnneeded(nowMs);
     const watched = this.#followed.filter((followed) => followed !== undefined && followed.watches > 0) as Followed[];
     this.#movePin(nowMs);
-    if (watched.length > 0) this.#later(IDLE_MS);
+    if (watched.length > 0) this.#later(this.#inAHurry > 0 ? IDLE_MS : BULK_IDLE_MS);
     else if (this.#followed.some(Boolean)) this.#later(UNWATCHED_MS);
     for (const part of this.#byLeader(watched, nowMs)) void this.#round(part);
   }
 
-  #forgetUnwatched(nowMs: number): void {
+  #forgetUnneeded(nowMs: number): void {
     this.#followed.forEach((followed, partition) => {
-      if (followed === undefined || followed.watches > 0 || nowMs - followed.leftMs < KEPT_MS) return;
-      this.#options.recent.end(partition);
-      this.#followed[partition] = undefined;
+      if (followed === undefined || nowMs - followed.leftMs < KEPT_MS) return;
+      if (followed.watches === 0) {
+        this.#options.recent.end(partition);
+        this.#followed[partition] = undefined;
+      } else if (this.#inAHurry === 0) {
+        // Otherwise a backup would keep 64 MB, and their growth would cause full garbage collections.
+        this.#options.recent.dropUpTo(partition, this.bulkReadUpTo);
+      }
     });
   }
 

@@ -18,6 +18,8 @@ export interface ChangesRequest {
   readonly withPrevious: boolean;
   /** The list ends after about so many bytes, but has whole revisions. */
   readonly maxBytes: number;
+  /** If all changes are in memory here, the list has only a small part of them. */
+  readonly inSlices?: boolean;
 }
 
 /** For each partition the index up to which a replica must have applied to show all up to `upTo`. */
@@ -41,6 +43,10 @@ export interface ChangeReaderOptions {
 
 /** A list of recent changes ends after about so many. */
 const MOST_CHANGES = 1000;
+/** A slice has so many changes, which take a backup some 0.2 ms, */
+const SLICE_CHANGES = 48;
+/** or this share of all that wait. So the reader keeps up, however many are written in a loop turn. */
+const SLICE_SHARE = 1 / 24;
 
 /** Reads the changes of some keys: from memory if they are recent, else from tables or other nodes. */
 export class ChangeReader {
@@ -54,9 +60,11 @@ export class ChangeReader {
   async read(request: ChangesRequest, indexOf: IndexOf): Promise<ChangeList> {
     const { groups, elsewhere } = this.#options;
     const here = request.partitions.filter((partition) => groups[partition]!.appliedIndex >= indexOf(partition));
-    const others = request.partitions.filter((partition) => !here.includes(partition));
+    const others = without(request.partitions, here);
     const lists: Promise<ChangeList>[] = [];
-    if (here.length > 0) lists.push(this.#readHereOrElsewhere({ ...request, partitions: here }, indexOf));
+    // Lists are cut to the shortest one, so other nodes would send the same changes for each slice.
+    const inSlices = request.inSlices === true && others.length === 0;
+    if (here.length > 0) lists.push(this.#readHereOrElsewhere({ ...request, partitions: here, inSlices }, indexOf));
     if (others.length > 0) lists.push(elsewhere.read({ ...request, partitions: others }, indexOf));
     return mergeLists(await Promise.all(lists));
   }
@@ -77,10 +85,14 @@ export class ChangeReader {
     const { partitions, after, within, withPrevious, maxBytes } = request;
     const replicas = partitions.map((partition) => groups[partition]!.replicaId);
     const inMemory = partitions.filter((partition) => recent.hasAllAfter(partition, after));
-    const others = partitions.filter((partition) => !inMemory.includes(partition));
+    const others = without(partitions, inMemory);
     const lists: ChangeList[] = [];
     if (inMemory.length > 0) {
-      lists.push(recent.read(inMemory, { ...request, mostChanges: MOST_CHANGES }));
+      const mostChanges =
+        request.inSlices === true && others.length === 0
+          ? Math.max(SLICE_CHANGES, SLICE_SHARE * recent.countAfter(inMemory, after))
+          : MOST_CHANGES;
+      lists.push(recent.read(inMemory, { mostChanges, ...request }));
     }
     if (others.length > 0) lists.push(await stored.versions(others, request));
     const written = mergeLists(lists);
@@ -93,4 +105,9 @@ export class ChangeReader {
     }
     return result;
   }
+}
+
+/** `some` is a part of `all`, and mostly the whole. */
+function without(all: readonly number[], some: readonly number[]): readonly number[] {
+  return some.length === all.length ? [] : all.filter((partition) => !some.includes(partition));
 }

@@ -90,6 +90,16 @@ export class RecentChanges {
     return recent !== undefined && recent.from <= after;
   }
 
+  /** Each partition must have all changes above `after`. */
+  countAfter(partitions: readonly number[], after: Revision): number {
+    let count = 0;
+    for (const partition of partitions) {
+      const recent = this.#partitions[partition]!;
+      count += recent.revisions.length - recent.firstAbove(after);
+    }
+    return count;
+  }
+
   /** Copies the row. */
   add(partition: number, revision: Revision, { bytes, keyStart, keyLength, recordLength }: ChangedRow): void {
     const recent = this.#partitions[partition]!;
@@ -142,17 +152,26 @@ export class RecentChanges {
     }
   }
 
+  dropUpTo(partition: number, revision: Revision): void {
+    this.#drop(this.#partitions[partition]!, revision);
+  }
+
   /** Drops the oldest eighth of the partition that takes the most. */
   #dropSome(): void {
     let largest: Recent | undefined;
     for (const recent of this.#partitions) if (recent && recent.bytes > (largest?.bytes ?? 0)) largest = recent;
     if (largest === undefined) return;
-    const { revisions, slabs, starts } = largest;
-    largest.from = revisions[revisions.length >> 3]!;
-    const count = largest.firstAbove(largest.from);
+    this.#drop(largest, largest.revisions[largest.revisions.length >> 3]!);
+  }
+
+  #drop(recent: Recent, upTo: Revision): void {
+    const { revisions, slabs, starts } = recent;
+    recent.from = Math.max(recent.from, upTo);
+    const count = recent.firstAbove(upTo);
+    if (count === 0) return;
     for (let i = 0; i < count; i++) {
       const length = readUint32(slabs[i]!, starts[i]!) + readUint32(slabs[i]!, starts[i]! + 4);
-      this.#count(largest, -(HEAD_BYTES + length + LISTED_BYTES));
+      this.#count(recent, -(HEAD_BYTES + length + LISTED_BYTES));
     }
     for (const list of [revisions, slabs, starts]) list.splice(0, count);
   }

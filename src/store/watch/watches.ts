@@ -7,6 +7,7 @@ import type { Engine } from '../../engine/engine.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { Ask } from '../../peers/rpc.js';
+import { sleep } from '../../ports/attempts.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Instants } from '../instants/instants.js';
 import { placeKey } from '../key.js';
@@ -35,7 +36,7 @@ export interface WatchOptions {
   readonly withPrevious: boolean;
   /**
    * For a copy of all changes. It takes much memory and catches up faster: old changes are read in one pass
-   * over all, for each list. New ones come up to 200 ms later, several hundred at a time.
+   * over all, for each list. New ones come up to half a second later, a few at a time.
    */
   readonly isBulk?: boolean;
   /** As in a command. */
@@ -59,8 +60,10 @@ const MOST_WATCHES = 100_000;
 /** Of the changes that are read at once. */
 const MAX_BYTES = 1 << 20;
 const BULK_BYTES = 32 << 20;
-/** So many changes are worth a round for a bulk watch. More would keep the event loop for too long at once. */
-const BULK_CHANGES = 256;
+/** So many changes are worth a round for a bulk watch. */
+const BULK_CHANGES = 1024;
+/** Before each list of a bulk watch. Most requests of clients then meet at most one list. */
+const BULK_PAUSE_MS = 4;
 /** Each watch looks at the time once in so many sweeps, to tell its progress. */
 const SWEEP_MS = 50;
 const SWEEPS = 18;
@@ -72,6 +75,7 @@ export class Watches implements WatchHost {
   readonly clock: Clock;
   readonly reader: ChangeReader;
   readonly feed: ChangeFeed;
+  readonly recent: RecentChanges = new RecentChanges();
   readonly elsewhere: ChangesElsewhere;
   readonly #options: WatchesOptions;
   readonly #pins: InstantPins;
@@ -91,7 +95,7 @@ export class Watches implements WatchHost {
     this.#options = options;
     this.clock = options.clock;
     const { groups } = options.host;
-    const recent = new RecentChanges();
+    const { recent } = this;
     const stored = new StoredChanges({ ...options, groups });
     const elsewhere = new ChangesElsewhere(options);
     this.elsewhere = elsewhere;
@@ -182,7 +186,7 @@ export class Watches implements WatchHost {
       this.#topics.set(name, topic);
     }
     if (topic.watches++ === 0) {
-      this.feed.follow(topic.partitions);
+      this.feed.follow(topic.partitions, isBulk);
       // Changes that were applied before, and are not complete yet, were not marked for it.
       if (!bugPlanted('watch-begins-late')) this.#mark(topic, this.feed.horizon(topic.partitions));
     }
@@ -194,7 +198,7 @@ export class Watches implements WatchHost {
   ended(topic: Topic): void {
     this.#count--;
     if (--topic.watches > 0) return;
-    this.feed.unfollow(topic.partitions);
+    this.feed.unfollow(topic.partitions, topic.isBulk);
     this.#topics.delete(topic.name);
     this.#keys.remove(topic);
     this.#marked.delete(topic);
@@ -233,11 +237,14 @@ export class Watches implements WatchHost {
   }
 
   read(topic: Topic, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList> {
-    const { ranges, partitions, withPrevious } = topic;
-    const maxBytes = topic.isBulk ? BULK_BYTES : MAX_BYTES;
+    const { ranges, partitions, withPrevious, isBulk } = topic;
+    const maxBytes = isBulk ? BULK_BYTES : MAX_BYTES;
     const from = bugPlanted('watch-since-included') ? after - 1 : after;
-    const request = { ranges, partitions, withPrevious, after: from, within, upTo, maxBytes };
-    return this.reader.read(request, (partition) => this.feed.indexOf(partition));
+    const request = { ranges, partitions, withPrevious, after: from, within, upTo, maxBytes, inSlices: isBulk };
+    const read = (): Promise<ChangeList> => this.reader.read(request, (partition) => this.feed.indexOf(partition));
+    if (!isBulk) return read();
+    this.feed.bulkReadUpTo = after;
+    return sleep(this.clock, BULK_PAUSE_MS).then(read);
   }
 
   tells(changes: number): void {
@@ -288,8 +295,8 @@ export class Watches implements WatchHost {
   }
 
   async #readFor(topic: Topic, upTo: Revision): Promise<void> {
-    // At the begin nobody knows yet what came before.
-    if (topic.after === 0) {
+    // At the begin nobody knows yet what came before. A bulk watch reads at its own pace.
+    if (topic.after === 0 || topic.isBulk) {
       topic.skipTo(upTo);
       return;
     }

@@ -23,7 +23,7 @@ async function found(mutation: Mutation, firstSeed: number): Promise<string> {
 // Each run takes long, so these are the bugs that are found at once. docs/simulator.md lists all.
 test('Rule backups-restore-what-was: a backup that lacks or invents something is found', async () => {
   assert.match(await found('backup-expiry-left-out', 20), /^backup: .* expires at 0 ms, expected/);
-  assert.match(await found('backup-base-whole-early', 29), /^backup: .* can not be restored/);
+  assert.match(await found('backup-base-whole-early', 88), /^backup: .* can not be restored/);
 });
 
 test('Rule backups-hide-no-gap: a gap between files is found', async () => {

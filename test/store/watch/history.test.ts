@@ -111,7 +111,7 @@ test('the watch of a backup gets all changes in few rounds', async () => {
       assert.equal(await world.run(world.put(host, `key${i}`, 'value')), 'ok');
       await world.scheduler.runFor(10);
     }
-    await world.scheduler.runFor(300);
+    await world.scheduler.runFor(600);
     assert.equal(watch.story.length, 100);
     const { rounds } = host.running!.node.watches.feed;
     world.cluster.stopAll();
@@ -119,4 +119,22 @@ test('the watch of a backup gets all changes in few rounds', async () => {
   };
   const [usual, bulk] = [await roundsOf(false), await roundsOf(true)];
   assert.ok(usual >= 100 && bulk <= 20, `${usual} and ${bulk} rounds`);
+});
+
+test('what only a backup needs is dropped when it has read it, and what a client may need is kept', async () => {
+  const keptBytes = async (hasClient: boolean): Promise<number> => {
+    const { world, host } = await lonelyNode();
+    const watch = await world.run(StagedWatch.open(host, { isBulk: true }));
+    if (hasClient) await world.run(StagedWatch.open(host, {}));
+    for (const count of [500, 1]) {
+      await world.run(Promise.all(Array.from({ length: count }, (_, i) => world.put(host, `key${i}`, 'value'))));
+      await world.scheduler.runFor(1500);
+    }
+    assert.equal(watch.story.length, 501);
+    const { bytes } = host.running!.node.watches.recent;
+    world.cluster.stopAll();
+    return bytes;
+  };
+  const [alone, withClient] = [await keptBytes(false), await keptBytes(true)];
+  assert.ok(alone < 200 && withClient > 500 * 50, `${alone} and ${withClient} bytes`);
 });
