@@ -203,6 +203,7 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
     partitionCount: host.groups.length,
     writer: transactions.writer,
     calls,
+    clock,
   });
   const schemas = new Schemas({
     ...options,

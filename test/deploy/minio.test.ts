@@ -102,6 +102,13 @@ test('a backup in MinIO is restored into a new node', { skip }, async (t) => {
   assert.match(await done(fresh, 'get', 'in-changes'), /"value":2,/);
 });
 
+test('a wrong secret is an error that does not ask for another try', { skip }, async (t) => {
+  const store = { ...(await startMinio(t)), AWS_SECRET_ACCESS_KEY: 'another secret' };
+  const { code, err } = await cairn(store, 'backup', 'list', `s3://${BUCKET}`);
+  assert.match(err, /expected the secret access key that belongs to the access key id/);
+  assert.equal(code, 1);
+});
+
 test('a command says that the store is away, and ends with the code for that', async () => {
   const { code, err } = await cairn(
     storeAt(`http://127.0.0.1:${await localPort()}`),

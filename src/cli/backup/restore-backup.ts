@@ -104,7 +104,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     }
     const { written, deleted, same, changed, failed } = result;
     if (prefix !== undefined && written.count + deleted.count + same.count + changed.count + failed === 0) {
-      say(terminal, `no key begins with ${JSON.stringify(prefix)}, neither at that time nor now`);
+      say(terminal, `no key begins with ${JSON.stringify(prefix)}, at that time or now`);
     }
     await report(terminal, result, isDry, plan.revision);
   });

@@ -50,6 +50,8 @@ const SLOWEST_BYTES_PER_MS = 100;
 export class S3Client {
   readonly #options: S3ClientOptions;
   readonly #base: string;
+  readonly #isAmazon: boolean;
+  readonly #region: string | undefined;
   readonly #target: S3Target;
   #credentials: S3Credentials;
   readonly #signingKeys = new Map<string, ArrayBuffer>();
@@ -60,6 +62,10 @@ export class S3Client {
     this.#credentials = credentials;
     this.#base =
       endpoint === undefined ? amazonUrl(bucket, region ?? 'us-east-1') : `${endpoint.replace(/\/+$/, '')}/${bucket}`;
+    const { hostname } = new URL(this.#base);
+    this.#isAmazon = /\.amazonaws\.com(\.cn)?$/.test(hostname);
+    // Cloudflare refuses the region that the user may have set for Amazon.
+    this.#region = hostname.endsWith('.r2.cloudflarestorage.com') ? 'auto' : region;
     this.#target = { address, bucket, region: region ?? 'us-east-1', secrets: secretsOf(credentials) };
   }
 
@@ -132,15 +138,19 @@ export class S3Client {
     } catch (error) {
       const found = controller.signal.aborted ? 'none in time' : reasonOf(error);
       const text = `${this.#target.address}: expected an answer from ${new URL(this.#base).host}, found ${found}`;
-      throw new CairnError('unavailable', text, { cause: error });
+      throw new CairnError('unavailable', text, { cause: error, extra: { mayPass: true } });
     } finally {
       timer.cancel();
     }
   }
 
   async #sign({ method, key, query = {}, headers = {}, body }: S3Request): Promise<{ url: URL; headers: Headers }> {
-    const { region, clock } = this.#options;
+    const { clock } = this.#options;
+    const region = this.#region;
     const credentials = this.#credentials;
+    const hash = await sha256(body ?? new Uint8Array(0));
+    // A bucket of Amazon with Object Lock takes no object without such a checksum. Not all other stores know it.
+    const checksum = this.#isAmazon && body !== undefined ? { 'x-amz-checksum-sha256': hash.toString('base64') } : {};
     const path = key === '' ? '' : `/${key.split('/').map(encodeURIComponent).join('/')}`;
     const search = Object.entries(query).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
     const signer = new AwsV4Signer({
@@ -153,9 +163,10 @@ export class S3Client {
       datetime: new Date(clock.wallMs()).toISOString().replaceAll(/[:-]|\.\d{3}/g, ''),
       method,
       url: `${this.#base}${path}${search.length === 0 ? '' : `?${search.join('&')}`}`,
-      // Every store checks the body against this. Not all know the checksums of Amazon's newer SDKs.
-      headers: { ...headers, 'x-amz-content-sha256': await sha256(body ?? new Uint8Array(0)) },
+      // Every store checks the body against this.
+      headers: { ...headers, ...checksum, 'x-amz-content-sha256': hash.toString('hex') },
     });
+    this.#target.region = signer.region;
     return await signer.sign();
   }
 }
@@ -172,8 +183,8 @@ function amazonUrl(bucket: string, region: string): string {
 }
 
 /** On libuv's pool. */
-async function sha256(bytes: Uint8Array): Promise<string> {
-  return Buffer.from(await crypto.subtle.digest('SHA-256', bytes)).toString('hex');
+async function sha256(bytes: Uint8Array): Promise<Buffer> {
+  return Buffer.from(await crypto.subtle.digest('SHA-256', bytes));
 }
 
 /** `fetch` says only that it failed. Its cause says why. */

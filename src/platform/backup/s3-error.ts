@@ -6,7 +6,8 @@ export interface S3Target {
   /** For people, such as `s3://bucket/prefix`. */
   readonly address: string;
   readonly bucket: string;
-  readonly region: string;
+  /** For which the requests are signed. */
+  region: string;
   /** Must not appear in any text. */
   readonly secrets: string[];
 }
@@ -28,7 +29,10 @@ export function isPassing(answer: S3Answer): boolean {
   return PASSING_STATUS.has(answer.status) || (answer.status >= 400 && PASSING_CODES.has(errorCode(answer)));
 }
 
-/** `disk_full` or `unavailable`, with what the operator can do about it. `nowMs` is by the clock of this node. */
+/**
+ * `disk_full` or `unavailable`, with what the operator can do about it. `nowMs` is by the clock of this node.
+ * The extra `mayPass` says whether it is worth trying again.
+ */
 export function s3Error(target: S3Target, answer: S3Answer, nowMs: number): CairnError {
   const { status, body } = answer;
   const code = errorCode(answer);
@@ -36,7 +40,7 @@ export function s3Error(target: S3Target, answer: S3Answer, nowMs: number): Cair
   const found = hideSecrets(said.filter((text) => text !== '').join(', '), target.secrets);
   const isFull = status === 507 || /Full|Quota/.test(code);
   const text = `${target.address}: expected ${isFull ? 'free space' : expectation(target, answer, code, nowMs)}, found ${found}`;
-  return new CairnError(isFull ? 'disk_full' : 'unavailable', text);
+  return new CairnError(isFull ? 'disk_full' : 'unavailable', text, { extra: { mayPass: isPassing(answer) } });
 }
 
 function expectation({ bucket, region }: S3Target, answer: S3Answer, code: string, nowMs: number): string {

@@ -80,7 +80,7 @@ export class S3Place implements BackupPlace {
     const headers = { 'if-none-match': '*', [WRITER]: writer };
     const answer = await this.#client.send({ method: 'PUT', key: this.#folder + name, headers, body: bytes });
     if (answer.status === 200) return true;
-    if (answer.status === NOT_IMPLEMENTED) {
+    if (answer.status === NOT_IMPLEMENTED || errorCode(answer) === 'NotImplemented') {
       await this.write(name, bytes);
       return true;
     }

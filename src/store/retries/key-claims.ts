@@ -1,6 +1,8 @@
 import { CairnError } from '../../base/errors.js';
 import { decodePeerMessage, peerWire } from '../../codec/peer-protocol.js';
 import { NOTHING, type Rpc } from '../../peers/rpc.js';
+import { Attempts } from '../../ports/attempts.js';
+import type { Clock } from '../../ports/clock.js';
 import type { Batch, Done, KeyedCall, Txn } from '../command.js';
 import { systemKey } from '../key.js';
 import { txnProblem } from '../transactions/evaluate-txn.js';
@@ -13,6 +15,9 @@ import { FINGERPRINT_BYTES } from './idempotency-keys.js';
 const ROW_PREFIX = Buffer.from('claim/');
 /** More than the longest names of a user and of an idempotency key. */
 const MAX_RECORD_KEY_BYTES = 1024;
+/** A leader that is silent for so long may be gone. Then the next one is asked. */
+const ATTEMPT_MS = 1000;
+const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [5, 50];
 
 export interface Claim {
   readonly recordKey: Uint8Array;
@@ -39,6 +44,7 @@ export interface KeyClaimsOptions extends WriteLimits {
   readonly partitionCount: number;
   readonly writer: Pick<Writer, 'write'>;
   readonly calls: LeaderCalls;
+  readonly clock: Clock;
 }
 
 /**
@@ -56,21 +62,37 @@ export class KeyClaims {
     this.#options = options;
   }
 
-  /** Rejects with `idempotency_key_reused` if another request has the key. */
+  /** Rejects with `idempotency_key_reused` if another request has the key. Resolves only before the deadline. */
   async claim(command: Txn | Batch, { rowKey, fingerprint }: KeyedCall, deadlineMs: number): Promise<void> {
-    // The user may correct such a request, and send it with the same key.
+    // The user may correct such requests, and send them with the same key.
+    if (command.kind === 'batch' && command.operations.length === 0) return;
     const problem = command.kind === 'txn' ? txnProblem(command, this.#options) : null;
     if (problem !== null) throw problem;
-    const claim = { recordKey: rowKey.bytes, fingerprint };
+    const { clock } = this.#options;
+    const attempts = new Attempts(clock, deadlineMs - clock.monotonicMs(), FIRST_PAUSE_MS, LAST_PAUSE_MS);
+    for (;;) {
+      const isClaimed = await this.#attempt({ recordKey: rowKey.bytes, fingerprint }, attempts.leftMs);
+      if (attempts.areOver) break;
+      if (isClaimed) return;
+      await attempts.pause();
+    }
+    const text = 'the Idempotency-Key could not be stored in time, so this attempt was not executed';
+    throw new CairnError('unavailable', `${text}; send the request again with the same key`);
+  }
+
+  /** False if no leader has answered. */
+  async #attempt(claim: Claim, leftMs: number): Promise<boolean> {
+    const { calls, clock } = this.#options;
+    const untilMs = clock.monotonicMs() + Math.min(leftMs, ATTEMPT_MS);
     try {
-      await this.#options.calls.ask(this.#partitionOf(claim), CLAIM, claim, (each) => this.answer(each), deadlineMs);
+      await calls.ask(this.#partitionOf(claim), CLAIM, claim, (each) => this.answer(each), untilMs);
+      return true;
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
       // A leader of an earlier version has no claims. The record still makes the request count once.
-      if (error.code === 'not_implemented') return;
-      if (error.extra?.['outcome'] !== 'unknown') throw error;
-      const text = 'the Idempotency-Key could not be stored in time, and nothing was executed; retry';
-      throw new CairnError('unavailable', text, { cause: error });
+      if (error.code === 'not_implemented') return true;
+      if (error.code === 'unavailable' || error.extra?.['outcome'] === 'unknown') return false;
+      throw error;
     }
   }
 

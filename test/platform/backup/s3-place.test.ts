@@ -205,3 +205,26 @@ test('a bucket of Amazon is named by the host, and by the path if it has dots', 
     'https://minio.int.store.example/minio/p/a',
   ]);
 });
+
+test('Amazon gets a checksum of each object, Cloudflare its own region, and errors name the region that was used', async (t) => {
+  const sent: Headers[] = [];
+  t.mock.method(globalThis, 'fetch', async (_url: URL, { headers }: { headers: Headers }) => {
+    sent.push(headers);
+    const refusal = { status: 403, headers: { 'x-amz-bucket-region': 'eu-central-1' } };
+    return new Response('<Error><Code>AccessDenied</Code></Error>', refusal);
+  });
+  const common = {
+    bucket: 'plain',
+    prefix: '',
+    credentials: CREDENTIALS,
+    clock: new PromptClock(),
+    random: new NodeRandom(),
+  };
+  const writeTo = (options: Partial<S3PlaceOptions>): Promise<void> =>
+    new S3Place({ ...common, ...options }).write('a', Buffer.from('abc'));
+  await assert.rejects(writeTo({ endpoint: 'https://s3.eu-central-1.amazonaws.com' }), /expected the right to list/);
+  await assert.rejects(writeTo({ endpoint: 'https://a.r2.cloudflarestorage.com', region: 'eu-central-1' }));
+  const checksums = sent.map((headers) => headers.get('x-amz-checksum-sha256'));
+  assert.deepEqual(checksums, ['ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0=', null]);
+  assert.match(sent[1]!.get('authorization')!, /\/auto\/s3\//);
+});

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { watchPlaces } from '../../../src/base/places.js';
-import type { Answer, Command, Outcome } from '../../../src/store/command.js';
+import type { Answer, Command, KeyedCall, Outcome } from '../../../src/store/command.js';
 import { withRetry } from '../../../src/store/retries/idempotency-keys.js';
 import type { Host } from '../../sim/cluster/sim-cluster.js';
 import { PARTITIONS, txnOf, TxnWorld } from '../transactions/txn-world.js';
@@ -144,11 +144,30 @@ test('Rule one-request-for-a-key: of different transactions that come at once, o
   world.cluster.stopAll();
 });
 
-test('a transaction that is invalid does not use up its key', async () => {
+test('a claim that is lost with its leader is sent to the next one', async () => {
+  const { world, node } = await started(11);
+  const [key] = world.keysApart(1) as [string];
+  const leadersOf = (name: string): (Host | undefined)[] =>
+    [0, (once(putting(key, ''), name).retry as KeyedCall).rowKey.hash % PARTITIONS].map((each) =>
+      world.cluster.leaderOf(each),
+    );
+  const name = Array.from({ length: 99 }, (_, i) => `k${i}`).find((each) => new Set(leadersOf(each)).size === 2)!;
+  const [home, claimed] = leadersOf(name) as [Host, Host];
+  const txn = once(txnOf({ put: { [key]: 1 } }), name);
+  const first = await world.run(write(world.serviceOf(node), txn));
+  const again = write(world.serviceOf(home), txn);
+  await world.scheduler.runFor(0.05);
+  world.cluster.kill(claimed, 'power-loss');
+  assert.deepEqual(await world.run(again), first);
+  world.cluster.stopAll();
+});
+
+test('an invalid transaction and an empty batch do not use up their key', async () => {
   const { world, node } = await started(10);
   const send = (command: Command): Promise<Outcome> => world.run(write(world.serviceOf(node), once(command)));
   const tooMany = Object.fromEntries(Array.from({ length: 1001 }, (_, i) => [`k${i}`, i]));
   assert.equal(codeOf(await send(txnOf({ put: tooMany }))), 'too_large');
+  assert.equal(codeOf(await send({ kind: 'batch', operations: [] })), 'ok');
   assert.equal(codeOf(await send(txnOf({ put: { a: 1 } }))), 'ok');
   world.cluster.stopAll();
 });
