@@ -12,6 +12,7 @@ import {
   UnavailableError,
   DeadlineError,
 } from '../client/errors.js';
+import { mayComeBack } from './backup/patient-place.js';
 
 /** Scripts rely on these. `cairn --help` lists them, but `lockLost`, which only `cairn lock` has. */
 export const EXIT_CODES = {
@@ -65,7 +66,7 @@ export function exitCodeOf(error: unknown): number {
   if (error instanceof AuthError || error instanceof CredentialsError) return EXIT_CODES.auth;
   if (error instanceof SaidError) return error.exitCode;
   if (error instanceof NotServingError) return EXIT_CODES.unavailable;
-  if (error instanceof CairnError && error.extra?.['mayPass'] === true) return EXIT_CODES.unavailable;
+  if (mayComeBack(error)) return EXIT_CODES.unavailable;
   if (error instanceof UnavailableError || error instanceof DeadlineError) return EXIT_CODES.unavailable;
   if (error instanceof InvalidRequestError) return EXIT_CODES.usage;
   return EXIT_CODES.error;

@@ -2,6 +2,7 @@ import { PastState, type KeySpan } from '../../backup/past-state.js';
 import { settingsAt } from '../../backup/past-settings.js';
 import { clusterOf, planRestore, type RestoreTarget } from '../../backup/restore-plan.js';
 import type { CairnClient } from '../../client/index.js';
+import { NodeClock } from '../../platform/node-clock.js';
 import { successorOfPrefix } from '../../store/reads/user-keys.js';
 import { withClient } from '../connection.js';
 import { beforeEndBySignal } from '../end-signals.js';
@@ -10,6 +11,7 @@ import { keyCell, say, timeOf, write, type Terminal } from '../output.js';
 import { startProgress } from '../progress.js';
 import { openBackup, type PlaceOptions } from './backup-place.js';
 import type { KeyCount } from './careful-writes.js';
+import { mayComeBack, patientPlace } from './patient-place.js';
 import {
   checkSchemaPort,
   checkUsersPort,
@@ -61,7 +63,8 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     say(terminal, `restoring ${source.place.address} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`);
     const span = spanOf(prefix);
     const beganAt = isNew ? null : await revisionNow(client, span.start);
-    const past = await PastState.open(plan, source, span);
+    const place = patientPlace(source.place, new NodeClock({ keepsAlive: true }), (text) => say(terminal, text));
+    const past = await PastState.open(plan, { ...source, place }, span);
     const total = past.span.end === null ? plan.baseCount + past.changed.size : 0;
     const progress = startProgress(terminal, 'restore', total);
     const { clusterId } = await client.connect();
@@ -90,7 +93,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     } catch (error) {
       // Clients go on, and must not write what fits no schema.
       if (hasSchemas && !isDry) await setSchemas(settings, options).catch(() => undefined);
-      if (!(error instanceof NotServingError)) throw error;
+      if (!(error instanceof NotServingError) && !mayComeBack(error)) throw error;
       throw new NotServingError(`${error.message}. ${again}`, { cause: error });
     } finally {
       forgetSignals();

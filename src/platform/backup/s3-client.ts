@@ -191,5 +191,7 @@ async function sha256(bytes: Uint8Array): Promise<Buffer> {
 function reasonOf(error: unknown): string {
   const { message, cause } = error as Error;
   const { code, message: reason } = (cause ?? {}) as NodeJS.ErrnoException;
-  return reason === undefined || reason === '' ? (code ?? message) : reason;
+  if (reason === undefined || reason === '') return code ?? message;
+  const isUntrusted = /UNABLE_TO_(VERIFY|GET_ISSUER)|SELF_SIGNED/.test(code ?? '');
+  return isUntrusted ? `${reason}; set NODE_EXTRA_CA_CERTS to the file of the authority that has signed it` : reason;
 }
