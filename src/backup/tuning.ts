@@ -52,7 +52,6 @@ export const USUAL_TUNING: BackupTuning = {
   onceMs: 60_000,
   mergeMs: 3_600_000,
   mergedBytes: 4 << 20,
-  // A new process waits for both before it writes, and at most 10 s of writes may be missing.
-  beatMs: 2000,
-  stillMs: 5000,
+  beatMs: 5000,
+  stillMs: 8000,
 };
