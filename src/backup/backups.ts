@@ -37,6 +37,8 @@ export interface BackupsOptions
 
 export interface BackupStatus extends Omit<BackupWishes, 'settings'> {
   readonly progress: BackupProgress | null;
+  /** The node that keeps the backup. Null if it has an earlier version. */
+  readonly node: string | null;
 }
 
 const LOOK_MS = 1000;
@@ -51,6 +53,7 @@ export class Backups {
   #run: { readonly epoch: number; readonly run: BackupRun; readonly place: LeasedPlace } | null = null;
   /** The last process that was said to write. */
   #heardWriter: string | null = null;
+  #isAskingForWriter = false;
   /** Why the last run could not go on. It is tried again: the next start or leader may be able to. */
   #failure: { readonly epoch: number; readonly message: string; readonly atMs: number } | null = null;
   readonly #keptHistory: KeptHistory;
@@ -105,14 +108,28 @@ export class Backups {
     const plan = await latestOf(this.#options, this.#options.document);
     if (plan === null || plan.address === '') return null;
     const { address, keep, baseEveryMs } = plan;
-    const { progress } = await this.#ask(async () => ({ kind: 'progress' }));
-    return { address, keep, baseEveryMs, progress };
+    const { progress, node = null } = await this.#ask(async () => ({ kind: 'progress' }));
+    return { address, keep, baseEveryMs, progress, node };
   }
 
   async #copiedUpTo(): Promise<Revision | null> {
     const { writer, copiedUpTo } = await this.#ask(async () => ({ kind: 'progress' }));
     this.#heardWriter = writer ?? this.#heardWriter;
     return copiedUpTo ?? null;
+  }
+
+  /** A node that has heard of the last writer can take over from it without waiting (`LeasedPlace.take`). */
+  async #askForNewWriter(): Promise<void> {
+    const last = this.#options.writers.current?.leases.at(-1)?.writer ?? this.#id;
+    if (!this.#isOn || this.#isAskingForWriter || last === this.#id || last === this.#heardWriter) return;
+    this.#isAskingForWriter = true;
+    try {
+      await this.#copiedUpTo();
+    } catch (error) {
+      // The next look asks again.
+      if (!(error instanceof CairnError)) throw error;
+    }
+    this.#isAskingForWriter = false;
   }
 
   #ask(request: () => Promise<BackupRequest>): Promise<BackupAnswer> {
@@ -126,13 +143,14 @@ export class Backups {
   /** Answers another node, or this one. */
   async handle(request: BackupRequest): Promise<BackupAnswer> {
     if (request.kind === 'progress') {
-      const { host, document } = this.#options;
+      const { nodeId, host, document } = this.#options;
       if (!host.meta.isServing) throw host.notServing(host.meta);
       return {
         epoch: document.current?.epoch ?? 0,
         progress: this.#shownProgress(),
         copiedUpTo: this.#run?.run.copiedUpTo ?? null,
         writer: this.#run?.place.isHeld === true ? this.#id : null,
+        node: nodeId,
       };
     }
     const { plan } = request;
@@ -199,6 +217,8 @@ export class Backups {
     if (this.#isClosed) return;
     const { host, clock } = this.#options;
     const { plan } = this;
+    this.#keptHistory.keep();
+    void this.#askForNewWriter();
     const wanted = host.meta.isServing && this.#isOn ? plan!.epoch : 0;
     if (this.#run !== null && this.#run.epoch !== wanted) {
       this.#run.run.stop();

@@ -51,13 +51,18 @@ export class KeptHistory {
     this.#timer?.cancel();
   }
 
+  /** To be called often: a backup that has just begun needs old versions before the next look. */
+  keep(): void {
+    const { engine, host, tuning, isOn } = this.#options;
+    if (!isOn()) this.#copiedUpTo = 0;
+    const isKept = isOn() && this.hasRoom && !bugPlanted('backup-history-let-go');
+    const oldest = host.now() - tuning.historyMs * REVISIONS_PER_MS;
+    engine.keepFrom(isKept ? Math.max(this.#copiedUpTo, oldest) : Infinity);
+  }
+
   async #look(): Promise<void> {
-    const { engine, host, disk, dataDir, logger, tuning, isOn, copiedUpTo } = this.#options;
-    if (!isOn()) {
-      this.#copiedUpTo = 0;
-      engine.keepFrom(Infinity);
-      return;
-    }
+    const { disk, dataDir, logger, tuning, isOn, copiedUpTo } = this.#options;
+    if (!isOn()) return;
     try {
       this.#copiedUpTo = (await copiedUpTo()) ?? this.#copiedUpTo;
     } catch (error) {
@@ -70,7 +75,6 @@ export class KeptHistory {
       logger.warn({ freeBytes }, 'old versions go before they are in the backup, because the disk is nearly full');
     }
     this.hasRoom = hasRoom;
-    const oldest = host.now() - tuning.historyMs * REVISIONS_PER_MS;
-    engine.keepFrom(hasRoom && !bugPlanted('backup-history-let-go') ? Math.max(this.#copiedUpTo, oldest) : Infinity);
+    this.keep();
   }
 }

@@ -17,6 +17,8 @@ export interface BackupAnswer {
   readonly copiedUpTo?: Revision | null;
   /** As in LeaseOptions; null while it does not write. Earlier versions do not say it. */
   readonly writer?: string | null;
+  /** The id of the node that answers. Earlier versions do not say it. */
+  readonly node?: string;
 }
 
 export const BACKUP: Rpc<BackupRequest, BackupAnswer> = {

@@ -52,6 +52,6 @@ export const USUAL_TUNING: BackupTuning = {
   onceMs: 60_000,
   mergeMs: 3_600_000,
   mergedBytes: 4 << 20,
-  beatMs: 5000,
-  stillMs: 8000,
+  beatMs: 2000,
+  stillMs: 5000,
 };

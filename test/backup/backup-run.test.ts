@@ -424,6 +424,34 @@ test('old versions are kept until they are in the backup', async () => {
   assert.ok((await copiedAfterAbsence({ tuning: { backups: { historyMs: 10_000 } } })).length < all.length);
 });
 
+test('old versions are kept from the first second of a backup', async () => {
+  const kept = await keep({ historyWindowMs: 0 });
+  const { node, backups, pass, lines } = kept;
+  await node.run(backups.set(PLAN));
+  await pass(2000);
+  const begun = node.node.host.now();
+  await node.run(node.put('a', '1'));
+  await node.run(node.put('a', '2'));
+  await pass(100);
+  await node.run(node.node.engine.compact());
+  assert.ok(node.node.engine.keptFrom <= begun);
+  await pass(8000);
+  assert.deepEqual(
+    lines('changes/').map(({ value }) => value),
+    [1, 2],
+  );
+});
+
+test('after a restart, what was written is in the backup within ten seconds', async () => {
+  const before = await keep();
+  await before.node.run(before.backups.set(PLAN));
+  await before.pass(3000);
+  const { node, pass, lines } = await keep({}, before);
+  await node.run(node.put('a', '1'));
+  await pass(10_000);
+  assert.equal(lines('changes/').length, 1);
+});
+
 test('a base is given up when its place is full for too long, and begins anew when there is room', async () => {
   const kept = await keep({ tuning: { backups: { historyMs: 3000 } } });
   const { node, backups, place, pass } = kept;
@@ -650,8 +678,10 @@ test('when a copy has taken over the backup, the original writes nothing to it a
   await original.pass(3000);
   await original.node.run(original.node.put('a', '1'));
   await original.pass(12_000);
-  const copy = await keep({}, original, true);
+  // The copy is made at once, and the original must not renew its lease while the copy starts.
+  const starting = keep({}, original, true);
   original.machine.powerOff();
+  const copy = await starting;
   await copy.pass(20_000);
   await copy.node.run(copy.node.put('a', '2'));
   await copy.pass(12_000);

@@ -75,7 +75,7 @@ test('the next leader writes at once if it has heard of the one before, else whe
   await world.run(world.writer('b', cluster).take(() => false));
   assert.ok(world.nowMs < SECOND, `${world.nowMs}`);
   await world.run(world.writer('c', cluster).take(() => false));
-  assert.ok(world.nowMs > 8 * SECOND && world.nowMs < 15 * SECOND, `${world.nowMs}`);
+  assert.ok(world.nowMs > 5 * SECOND && world.nowMs < 8 * SECOND, `${world.nowMs}`);
 });
 
 test('a place that always answers slowly is taken over too', async () => {

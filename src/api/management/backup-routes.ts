@@ -18,6 +18,7 @@ export interface BackupCalls {
     readonly address: string;
     readonly keep: string;
     readonly baseEveryMs: number;
+    readonly node: string | null;
     readonly progress: {
       readonly state: string;
       readonly restorableUntilMs: number | null;
@@ -59,6 +60,7 @@ export function addBackupRoutes(routes: Routes, backups: BackupCalls): void {
             address: status.address,
             keep: status.keep,
             baseEverySeconds: status.baseEveryMs / 1000,
+            node: status.node,
             ...progress,
             restorableUntil,
           };

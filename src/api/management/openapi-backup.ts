@@ -6,6 +6,7 @@ const status: Schema = object(
     address: { type: ['string', 'null'], description: 'null: there is no backup' },
     keep: string,
     baseEverySeconds: integer,
+    node: { type: ['string', 'null'], description: 'the node that keeps the backup now' },
     state: { enum: ['starting', 'copying', 'following', 'trouble'] },
     restorableUntil: { type: ['string', 'null'], format: 'date-time' },
     copiedKeys: { ...integer, description: 'of the base that is being copied' },

@@ -2,6 +2,7 @@ import path from 'node:path';
 import type { Command } from 'commander';
 import { DEFAULT_KEEP } from '../../backup/keep.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../cluster/call-management.js';
+import { EXIT_CODES, SaidError } from '../exit-code.js';
 import { say, write, type Terminal } from '../output.js';
 import { readToken } from '../token-option.js';
 
@@ -16,6 +17,8 @@ type StartOptions = ManagementOptions & {
 
 interface Status {
   readonly address: string | null;
+  /** Earlier versions do not say it. */
+  readonly node?: string | null;
   readonly state: 'starting' | 'copying' | 'following' | 'trouble';
   readonly restorableUntil: string | null;
   readonly copiedKeys: number;
@@ -38,9 +41,14 @@ export function addClusterBackup(backup: Command, terminal: Terminal): void {
     .option('--access-key-id <id>', 'without it, the nodes take their own environment or ~/.aws')
     .option('--secret-key-file <file>', 'file with the secret of that key')
     .action((place: string, options: StartOptions) => start(terminal, place, options));
-  add('status', 'show up to which second everything can be restored').action(async (options: ManagementOptions) =>
-    show(terminal, options, await callManagement<Status>(options, 'GET', PATH)),
-  );
+  add(
+    'status',
+    'show up to which second everything can be restored; exit code 1 without a backup or with trouble',
+  ).action(async (options: ManagementOptions) => {
+    const status = await callManagement<Status>(options, 'GET', PATH);
+    await show(terminal, options, status);
+    if (status.address === null || status.trouble !== null) throw new SaidError(EXIT_CODES.error);
+  });
   add('stop', 'copy nothing any more; the files stay').action(async (options: ManagementOptions) => {
     const { address } = await callManagement<Status>(options, 'GET', PATH);
     const status = await callManagement<Status>(options, 'DELETE', PATH);
@@ -64,11 +72,12 @@ async function show(terminal: Terminal, { output }: ManagementOptions, status: S
   await write(terminal, `${output === 'json' ? JSON.stringify(status) : describe(status)}\n`);
 }
 
-function describe({ address, state, restorableUntil, copiedKeys, trouble }: Status): string {
+function describe({ address, node, state, restorableUntil, copiedKeys, trouble }: Status): string {
   if (address === null) return 'there is no backup; `cairn backup start` begins one';
   // The node that keeps the backup may have just begun to look at what is there.
   const nothing = state === 'copying' ? 'nothing can be restored yet' : 'it is not known yet what can be restored';
   const reach = restorableUntil === null ? nothing : `everything up to ${restorableUntil} can be restored`;
   const work = state === 'copying' ? `; ${copiedKeys} keys of a new base are copied` : '';
-  return `${address}: ${reach}${work}${trouble === null ? '' : `\ntrouble: ${trouble}`}`;
+  const where = typeof node === 'string' ? ` on node ${node}` : '';
+  return `${address}: ${reach}${work}${trouble === null ? '' : `\ntrouble${where}: ${trouble}`}`;
 }
