@@ -68,6 +68,8 @@ export const MUTATIONS = {
   'cluster-tail-kept': 'replaced entries, and entries that find no quorum, keep their log segments',
   'cluster-damage-forgotten': 'a replica that lost entries to a damaged log votes at once',
   'cluster-recovery-keeps-replaced': 'a start keeps the first of two log entries with the same index',
+  'engine-flush-without-short-lived': 'a flush lacks the locks and decisions that wait in front of the memtable',
+  'engine-snapshot-without-short-lived': 'a snapshot lacks the locks and decisions that wait in front of the memtable',
   'engine-slow-reader-waited-for': 'a snapshot waits without a limit for readers of the data that it replaces',
   'membership-gone-unsettled':
     'a node says that a replica was removed, but it does not lead or the removal is uncommitted',

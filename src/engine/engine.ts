@@ -1,8 +1,19 @@
 import { assert, AssertionFailure } from '../base/assert.js';
 import { copyBytes, equalRanges } from '../base/bytes.js';
 import { SILENT_LOGGER } from '../base/logger.js';
+import { bugPlanted } from '../base/mutations.js';
 import type { Cursor } from '../lsm/cursor.js';
-import { MAX_ROW_KEY_BYTES, makeRowKey, readSpace, SPACE_BYTES, writeSpace, type Revision } from '../lsm/row-key.js';
+import { isTombstone } from '../lsm/record.js';
+import {
+  isShortLived,
+  LATEST,
+  MAX_ROW_KEY_BYTES,
+  makeRowKey,
+  readSpace,
+  SPACE_BYTES,
+  writeSpace,
+  type Revision,
+} from '../lsm/row-key.js';
 import { ABSENT, BLOCKED, FOUND, type FindResult } from '../lsm/table/table-reader.js';
 import { emptyGroupState, type GroupState, type VersionEdit } from '../lsm/version/version-edit.js';
 import type { Version } from '../lsm/version/version.js';
@@ -25,6 +36,7 @@ import { collectStats, type EngineStats } from './engine-stats.js';
 import type { Manifest } from './manifest/manifest.js';
 import { FlushPipeline } from './memtables/flush-pipeline.js';
 import { MemtableSet } from './memtables/memtable-set.js';
+import { ShortLivedRows } from './memtables/short-lived-rows.js';
 import { collectOrphans, openManifest, openTables, TABLES_DIRECTORY } from './open-tree.js';
 import { Hit, lookupTables, PointRead, TableWalk, type FoundRecord, type PointReads } from './point-read.js';
 import type { RowBounds, ScanRange } from './range-cursors.js';
@@ -76,6 +88,7 @@ export class Engine {
   readonly #maxFrozenMemtables: number;
   readonly #manifest: Manifest;
   readonly #memtables: MemtableSet;
+  readonly #shortLived = new ShortLivedRows();
   readonly #cache: BlockCache;
   readonly #store: TableStore;
   readonly #versions: VersionSet;
@@ -289,6 +302,7 @@ export class Engine {
    * entries. Must be closed.
    */
   openReplicaSnapshot(request: ReplicaSnapshotRequest): ReplicaSnapshot {
+    if (!bugPlanted('engine-snapshot-without-short-lived')) this.#storeShortLived();
     return this.#transfers.open(request);
   }
 
@@ -305,8 +319,11 @@ export class Engine {
    * all user keys and records together.
    */
   prepare(bytes: number, count: number): void {
-    if (!this.#memtables.hasRoom(bytes, count)) void this.#rotate(bytes, count);
-    else if (this.#memtables.fill > PREPARE_SPARE_FILL) this.#memtables.prepareSpare();
+    const memtables = this.#memtables;
+    if (!memtables.hasRoom(bytes + this.#shortLived.bytes, count + this.#shortLived.count)) {
+      if (!bugPlanted('engine-flush-without-short-lived')) this.#storeShortLived();
+      if (!memtables.hasRoom(bytes, count)) void this.#rotate(bytes, count);
+    } else if (memtables.fill > PREPARE_SPARE_FILL) memtables.prepareSpare();
   }
 
   /** Adds one version; see Memtable.insert. The entry was prepared, so it fits. */
@@ -321,7 +338,11 @@ export class Engine {
     recordStart: number,
     recordLength: number,
   ): void {
+    const isTaken =
+      isShortLived(space) &&
+      this.#takeShortLived(space, key, keyStart, keyLength, hash, revision, record, recordStart, recordLength);
     this.#blockedAt = -1;
+    if (isTaken) return;
     const fits = this.#memtables.active.memtable.insert(
       space,
       key,
@@ -334,6 +355,35 @@ export class Engine {
       recordLength,
     );
     if (!fits) throw new AssertionFailure(`an insert of ${keyLength} + ${recordLength} bytes that was not prepared`);
+  }
+
+  /** As `insert`. False if the version must go into the memtable. */
+  #takeShortLived(
+    space: number,
+    key: Uint8Array,
+    keyStart: number,
+    keyLength: number,
+    hash: number,
+    revision: Revision,
+    record: Uint8Array,
+    recordStart: number,
+    recordLength: number,
+  ): boolean {
+    const rows = this.#shortLived;
+    const isDelete = isTombstone(record, recordStart);
+    const waiting = rows.find(space, key, keyStart, keyLength, hash);
+    if (waiting !== null) {
+      if (isDelete) rows.remove(waiting);
+      else this.#storeShortLived();
+      return isDelete;
+    }
+    // An older version would come back if this one went without a tombstone.
+    if (isDelete || this.lookup(space, key, keyStart, keyLength, hash, LATEST) !== ABSENT) return false;
+    return rows.add(space, key, keyStart, keyLength, hash, revision, record, recordStart, recordLength);
+  }
+
+  #storeShortLived(): void {
+    this.#shortLived.moveAllTo(this.#memtables.active.memtable);
   }
 
   /** Work in the background brings it back to `none` (rule write-stalls-end). */
@@ -381,6 +431,7 @@ export class Engine {
   lookup(space: number, key: Uint8Array, keyStart: number, keyLength: number, hash: number, at: Revision): FindResult {
     this.#blockedAt = -1;
     if (this.#lookupMemtables(space, key, keyStart, keyLength, hash, at)) return FOUND;
+    if (isShortLived(space) && this.#lookupShortLived(space, key, keyStart, keyLength, hash, at)) return FOUND;
     const row = this.#row;
     const rowLength = SPACE_BYTES + keyLength;
     if (rowLength > MAX_ROW_KEY_BYTES) return ABSENT;
@@ -420,6 +471,7 @@ export class Engine {
 
   /** All versions of all rows; must be closed. */
   cursor(bounds: RowBounds = {}): EngineCursor {
+    this.#storeShortLived();
     return EngineCursor.open(this.#memtables, this.#versions, bounds);
   }
 
@@ -429,6 +481,7 @@ export class Engine {
    * entries (cursor.ts).
    */
   scan(range: ScanRange): Cursor {
+    if (range.spaces.some(isShortLived)) this.#storeShortLived();
     return ScanCursor.open(this.#memtables, this.#versions, range);
   }
 
@@ -480,6 +533,7 @@ export class Engine {
 
   /** Resolves when everything applied so far is in tables. Must not be called within an entry. */
   flush(): Promise<void> {
+    if (!bugPlanted('engine-flush-without-short-lived')) this.#storeShortLived();
     if (this.#memtables.active.memtable.versionCount > 0) return this.#rotate(0, 0);
     return this.#flushes.add(null, this.#options.captureAppliedState());
   }
@@ -552,6 +606,24 @@ export class Engine {
     hit.start = memtable.recordStart(handle);
     hit.length = memtable.recordLength(handle);
     hit.revision = memtable.revisionAt(handle);
+    return true;
+  }
+
+  #lookupShortLived(
+    space: number,
+    key: Uint8Array,
+    keyStart: number,
+    keyLength: number,
+    hash: number,
+    at: Revision,
+  ): boolean {
+    const row = this.#shortLived.find(space, key, keyStart, keyLength, hash);
+    if (row === null || row.revision > at) return false;
+    const { hit } = this;
+    hit.bytes = row.bytes;
+    hit.start = row.keyStart + keyLength;
+    hit.length = row.recordLength;
+    hit.revision = row.revision;
     return true;
   }
 

@@ -2,7 +2,7 @@ import { copyInto, readUint32, readUint53, writeUint32, writeUint53 } from '../b
 import { CorruptionError } from '../base/errors.js';
 import { recordHeaderBytes, TOMBSTONE_RECORD, writeRecordHeader } from '../lsm/record.js';
 import { MAX_USER_KEY_BYTES, type Revision } from '../lsm/row-key.js';
-import { PayloadSlabs } from './payload-slabs.js';
+import { PayloadSlabs } from '../base/payload-slabs.js';
 
 /**
  * The payload of a write entry is a list of rows. Replicas store them as they are, so an entry can

@@ -72,6 +72,11 @@ export function spaceHasHistory(space: number): boolean {
   return space % NAMESPACES !== RETRIES;
 }
 
+/** Whether most rows of the space are deleted soon after they were put. Only their newest state may be read. */
+export function isShortLived(space: number): boolean {
+  return space % NAMESPACES === TRANSACTIONS;
+}
+
 export function makeRowKey(space: number, key: Uint8Array): Uint8Array {
   const rowKey = new Uint8Array(SPACE_BYTES + key.length);
   writeSpace(rowKey, 0, space);

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { xxHash32 } from '../../src/base/hash.js';
 import { NO_DATA, type Entry } from '../../src/raft/entry.js';
 import { USER_DATA } from '../../src/lsm/row-key.js';
-import { PayloadSlabs } from '../../src/groups/payload-slabs.js';
+import { PayloadSlabs } from '../../src/base/payload-slabs.js';
 import { RowWriter } from '../../src/groups/rows.js';
 import { leadingGroup } from './leading-group.js';
 

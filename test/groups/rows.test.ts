@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { CorruptionError } from '../../src/base/errors.js';
-import { PayloadSlabs } from '../../src/groups/payload-slabs.js';
+import { PayloadSlabs } from '../../src/base/payload-slabs.js';
 import { MANY_KEYS, RowReader, RowWriter } from '../../src/groups/rows.js';
 
 const bytes = (maxLength: number): fc.Arbitrary<Uint8Array> => fc.uint8Array({ minLength: 1, maxLength });

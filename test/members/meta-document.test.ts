@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PayloadSlabs } from '../../src/groups/payload-slabs.js';
+import { PayloadSlabs } from '../../src/base/payload-slabs.js';
 import { RowWriter } from '../../src/groups/rows.js';
 import { CLUSTER_DATA, USER_DATA } from '../../src/lsm/row-key.js';
 import { isDocumentInTail } from '../../src/members/meta-document.js';

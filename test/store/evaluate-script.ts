@@ -1,6 +1,6 @@
 import { CairnError } from '../../src/base/errors.js';
 import { isTombstone } from '../../src/lsm/record.js';
-import { PayloadSlabs } from '../../src/groups/payload-slabs.js';
+import { PayloadSlabs } from '../../src/base/payload-slabs.js';
 import { EXPIRIES, USER_DATA } from '../../src/lsm/row-key.js';
 import { REVISIONS_PER_MS, revisionToMs } from '../../src/groups/revision-clock.js';
 import { RowReader, RowWriter } from '../../src/groups/rows.js';

@@ -20,7 +20,7 @@ import { isAbsentAt, isTombstone, recordExpiresAt } from '../../src/lsm/record.j
 import type { Group } from '../../src/groups/group.js';
 import { USER_DATA } from '../../src/lsm/row-key.js';
 import { Retries } from '../../src/store/retries/retries.js';
-import { PayloadSlabs } from '../../src/groups/payload-slabs.js';
+import { PayloadSlabs } from '../../src/base/payload-slabs.js';
 import { REVISION_EPOCH_MS, revisionAtMs } from '../../src/groups/revision-clock.js';
 import { RowReader, RowWriter } from '../../src/groups/rows.js';
 import { batchAnswer, type Command, type Done, type Outcome } from '../../src/store/command.js';

@@ -1,7 +1,7 @@
 import { copyInto } from '../../base/bytes.js';
 import type { Entry } from '../../raft/entry.js';
 import type { Group } from '../group.js';
-import { PayloadSlabs } from '../payload-slabs.js';
+import { PayloadSlabs } from '../../base/payload-slabs.js';
 
 const SHARED_SLAB_BYTES = 256 * 1024;
 const GROUP_SLAB_BYTES = 8 * 1024;

@@ -1,6 +1,6 @@
 import { readUint32, writeUint32 } from '../../base/bytes.js';
 import type { KeyRange } from '../../base/key-ranges.js';
-import { PayloadSlabs } from '../../groups/payload-slabs.js';
+import { PayloadSlabs } from '../../base/payload-slabs.js';
 import type { RowReader } from '../../groups/rows.js';
 import type { Revision } from '../../lsm/row-key.js';
 import { isInRanges, kindOfRecord, type Change, type ChangeList } from './change.js';

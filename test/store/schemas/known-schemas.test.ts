@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import type { Group } from '../../../src/groups/group.js';
-import { PayloadSlabs } from '../../../src/groups/payload-slabs.js';
+import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
 import { RowReader, RowWriter } from '../../../src/groups/rows.js';
 import { KnownSchemas } from '../../../src/store/schemas/known-schemas.js';
 import type { State, Version } from '../../../src/store/state.js';

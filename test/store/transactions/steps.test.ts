@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { REVISIONS_PER_MS } from '../../../src/base/times.js';
 import type { Group } from '../../../src/groups/group.js';
-import { PayloadSlabs } from '../../../src/groups/payload-slabs.js';
+import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
 import { RowReader, RowWriter } from '../../../src/groups/rows.js';
 import { recordExpiresAt } from '../../../src/lsm/record.js';
 import { LATEST, TRANSACTIONS, USER_DATA } from '../../../src/lsm/row-key.js';
