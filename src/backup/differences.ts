@@ -42,14 +42,18 @@ export async function* differences(
       nowRevision = here.value.revision;
       here = await keys.next();
     }
-    yield* difference(item, nowRevision, nowMs);
+    const found = difference(item, nowRevision, nowMs);
+    if (found !== null) yield found;
   }
   for (; here.done !== true; here = await keys.next()) yield* absent(here.value);
-  for await (const item of state.lastChanges()) yield* difference(item, known.get(nameOf(item.key)) ?? 0, nowMs);
+  for await (const item of state.lastChanges()) {
+    const found = difference(item, known.get(nameOf(item.key)) ?? 0, nowMs);
+    if (found !== null) yield found;
+  }
 }
 
-function* difference(item: PastItem, nowRevision: number, nowMs: number): Generator<Difference> {
+function difference(item: PastItem, nowRevision: number, nowMs: number): Difference | null {
   const hasExpired = (item.value?.expiresAt?.getTime() ?? Infinity) <= nowMs;
   const past = hasExpired ? { ...item, value: null } : item;
-  if (past.value !== null || nowRevision !== 0) yield { past, nowRevision };
+  return past.value !== null || nowRevision !== 0 ? { past, nowRevision } : null;
 }

@@ -1,13 +1,19 @@
+import { equalRanges } from '../base/bytes.js';
 import { CairnError } from '../base/errors.js';
 import { timeToMs } from '../base/times.js';
 import type { BatchOperation } from '../client/options.js';
-import { JsonScanner } from '../codec/json-scan.js';
+import { jsonProblem, JsonScanner } from '../codec/json-scan.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../store/command.js';
 import { fromBase64 } from '../codec/base64.js';
 
 const PUT_MEMBERS = ['key', 'keyBase64', 'value', 'valueBase64', 'contentType', 'ttl', 'expiresAt', 'revision'];
 const DELETE_MEMBERS = ['delete', 'deleteBase64', 'revision'];
 const END_MEMBERS = ['done', 'count', 'revision', 'error'];
+
+const BEFORE_KEY = Buffer.from('{"key":"');
+const BEFORE_VALUE = Buffer.from('","value":');
+const BEFORE_REVISION = Buffer.from(',"revision":');
+const [SPACE, QUOTE, ZERO, NINE, BACKSLASH, CLOSING_BRACE] = [0x20, 0x22, 0x30, 0x39, 0x5c, 0x7d];
 
 const scanner = new JsonScanner();
 
@@ -31,6 +37,46 @@ export interface OperationLine {
  * the value. Throws a CairnError.
  */
 export function parseLine(line: Buffer): OperationLine | ExportEnd {
+  return usualPut(line) ?? parseAnyLine(line);
+}
+
+/**
+ * Reads {"key":"a","value":1,"revision":7} with a key of plain ASCII, as nearly all lines of a backup are, without
+ * a map of its members. Null for any other line, also for a wrong one.
+ */
+function usualPut(line: Buffer): OperationLine | null {
+  const end = line.length - 1;
+  if (line[end] !== CLOSING_BRACE || !has(line, 0, BEFORE_KEY)) return null;
+  let keyEnd = BEFORE_KEY.length;
+  while (isPlain(line[keyEnd] ?? 0)) keyEnd++;
+  let digits = end;
+  while (line[digits - 1]! >= ZERO && line[digits - 1]! <= NINE) digits--;
+  const [start, valueEnd] = [keyEnd + BEFORE_VALUE.length, digits - BEFORE_REVISION.length];
+  if (digits === end || line[digits] === ZERO || start >= valueEnd) return null;
+  if (!has(line, keyEnd, BEFORE_VALUE) || !has(line, valueEnd, BEFORE_REVISION)) return null;
+  // Other members behind the value make this no single value.
+  if (line[start]! <= SPACE || line[valueEnd - 1]! <= SPACE || !isOneValue(line, start, valueEnd)) return null;
+  let revision = 0;
+  for (let at = digits; at < end; at++) revision = 10 * revision + (line[at]! - ZERO);
+  if (!Number.isSafeInteger(revision)) return null;
+  const put = line.toString('latin1', BEFORE_KEY.length, keyEnd);
+  return { operation: { put, bytes: line.subarray(start, valueEnd), contentType: 'application/json' }, revision };
+}
+
+function has(line: Buffer, at: number, text: Buffer): boolean {
+  return equalRanges(line, at, text, 0, text.length);
+}
+
+function isPlain(byte: number): boolean {
+  return byte >= SPACE && byte < 0x7f && byte !== QUOTE && byte !== BACKSLASH;
+}
+
+function isOneValue(line: Buffer, start: number, end: number): boolean {
+  return jsonProblem(line, start, end - start) === null;
+}
+
+/** As `parseLine`, without the short cut. */
+export function parseAnyLine(line: Buffer): OperationLine | ExportEnd {
   const members = new Members(line);
   if (members.has('done')) return exportEnd(members);
   const isDelete = members.has('delete') || members.has('deleteBase64');

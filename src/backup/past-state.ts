@@ -104,7 +104,7 @@ export class PastState {
         last = item.key;
         if (isCounted) count++;
         if (end !== null && compareBytes(item.key, end) >= 0) return;
-        if (compareBytes(item.key, start) >= 0 && !this.changed.has(nameOf(item.key))) yield item;
+        if (compareBytes(item.key, start) >= 0 && !this.#hasChanged(item.key)) yield item;
       }
     }
     if (first <= uncounted && count !== baseCount) {
@@ -115,6 +115,10 @@ export class PastState {
         String(count),
       );
     }
+  }
+
+  #hasChanged(key: Buffer): boolean {
+    return this.changed.size > 0 && this.changed.has(nameOf(key));
   }
 
   /** The last change of each key that has changed since the base, in the order of the revisions. */
@@ -183,7 +187,7 @@ function itemOf({ operation, revision }: OperationLine): PastItem {
   if ('delete' in operation) return { key: Buffer.from(operation.delete), revision, value: null };
   if (!('bytes' in operation)) throw new TypeError('expected a line with its bytes');
   const { put, bytes, contentType = '', expiresAt } = operation;
-  const value = { bytes, contentType, ...(expiresAt === undefined ? {} : { expiresAt }) };
+  const value = expiresAt === undefined ? { bytes, contentType } : { bytes, contentType, expiresAt };
   return { key: Buffer.from(put), revision, value };
 }
 

@@ -14,6 +14,8 @@ export interface SenderOptions {
   readonly batchSize: number;
   /** Requests under way. */
   readonly parallel: number;
+  /** No two lines have the same key, so they can be sent in any order. */
+  readonly hasEachKeyOnce?: boolean;
   /** Names the lines that have failed with the same error. By default by their numbers. */
   readonly name?: (lines: readonly Line[]) => string;
   /** How long nodes may take no writes because they have too much to do. Default: 10 minutes. */
@@ -65,9 +67,11 @@ export class OperationSender {
   }
 
   async add(line: Line): Promise<void> {
-    const key = keyOf(line.operation);
-    if (this.#keys.has(key)) await this.#flush();
-    this.#keys.add(key);
+    if (this.#options.hasEachKeyOnce !== true) {
+      const key = keyOf(line.operation);
+      if (this.#keys.has(key)) await this.#flush();
+      this.#keys.add(key);
+    }
     this.#lines.push(line);
     this.#bytes += line.bytes;
     if (this.#lines.length >= this.#options.batchSize || this.#bytes >= REQUEST_BYTES) await this.#flush();

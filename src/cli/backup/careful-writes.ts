@@ -1,5 +1,4 @@
 import { compareBytes } from '../../base/bytes.js';
-import type { Difference } from '../../backup/differences.js';
 import { ClientError, ConflictError } from '../../client/errors.js';
 import type { BatchOperation, BatchResult, CairnClient, Key } from '../../client/index.js';
 
@@ -49,11 +48,9 @@ export class CarefulWrites implements Pick<CairnClient, 'batch'> {
     this.#options = options;
   }
 
-  /** To be passed to `batch`. */
-  operationOf({ past: { key, value }, nowRevision }: Difference): BatchOperation {
-    const operation = value === null ? { delete: key } : { put: key, ...value };
+  /** To be called before `batch`. `nowRevision`: that of the key in the cluster, or 0. */
+  expect(operation: BatchOperation, nowRevision: number): void {
     this.#nowRevisions.set(operation, nowRevision);
-    return operation;
   }
 
   batch(operations: readonly BatchOperation[]): Promise<BatchResult[]> {

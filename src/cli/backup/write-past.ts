@@ -1,6 +1,6 @@
 import { differences, type Difference } from '../../backup/differences.js';
 import type { PastState } from '../../backup/past-state.js';
-import type { CairnClient } from '../../client/index.js';
+import type { BatchOperation, CairnClient } from '../../client/index.js';
 import { NotServingError } from '../exit-code.js';
 import { OperationSender, type Line } from '../operation-sender.js';
 import { keyCell } from '../output.js';
@@ -8,7 +8,7 @@ import type { Progress } from '../progress.js';
 import { CarefulWrites, KeyCount } from './careful-writes.js';
 import { presentKeys } from './present-keys.js';
 
-const LIMITS = { batchSize: 500, parallel: 8 };
+const LIMITS = { batchSize: 500, parallel: 8, hasEachKeyOnce: true };
 /** Of the memory that a key takes in a request beside its value. */
 const KEY_BYTES = 100;
 
@@ -45,14 +45,19 @@ export async function writePast(client: CairnClient, first: Past, options: Write
 
   const sender = new OperationSender(isPlain ? client : careful, { ...LIMITS, name: inWords }, options.say);
   let number = 0;
-  for await (const difference of allDifferences(client, first, beganAt === null)) {
-    progress.update(++number);
-    if (isSameCluster && difference.past.revision === difference.nowRevision) {
-      careful.same.add(difference.past.key);
-      continue;
+  for (let past: Past | null = first; past !== null; past = sender.isStopped ? null : await past.rest()) {
+    const present = beganAt === null ? nothing() : presentKeys(client, past.span);
+    for await (const difference of differences(past, present, Date.now())) {
+      progress.update(++number);
+      if (isSameCluster && difference.past.revision === difference.nowRevision) {
+        careful.same.add(difference.past.key);
+        continue;
+      }
+      const operation = operationOf(difference);
+      if (!isPlain) careful.expect(operation, difference.nowRevision);
+      await sender.add({ number, operation, bytes: bytesOf(difference) });
+      if (sender.isStopped) break;
     }
-    await sender.add({ number, operation: careful.operationOf(difference), bytes: bytesOf(difference) });
-    if (sender.isStopped) break;
   }
   await sender.finish();
   if (sender.isStopped) throw new NotServingError('the restore has stopped');
@@ -61,11 +66,8 @@ export async function writePast(client: CairnClient, first: Past, options: Write
   return { written, deleted, same, changed, failed: sender.failed };
 }
 
-async function* allDifferences(client: CairnClient, first: Past, isNew: boolean): AsyncGenerator<Difference> {
-  for (let past: Past | null = first; past !== null; past = await past.rest()) {
-    const present = isNew ? nothing() : presentKeys(client, past.span);
-    yield* differences(past, present, Date.now());
-  }
+function operationOf({ past: { key, value } }: Difference): BatchOperation {
+  return value === null ? { delete: key } : { put: key, ...value };
 }
 
 async function* nothing(): AsyncGenerator<never> {}
