@@ -9,6 +9,8 @@ import { interleave, ratioFigure } from '../runner/statistics.js';
 const CLIENTS = 64;
 /** V8 compiles the last functions after tens of thousands of transactions, and takes a core for that. */
 const SETTLING_TRANSACTIONS = 60_000;
+/** The rates over two partitions are close to those of etcd, so they take more rounds than others. */
+const MORE_ROUNDS = 3;
 const RATE_BAR: Bar = { reach: 1, aim: 2, better: 'higher' };
 /** Over two partitions Cairn commits twice in sequence, etcd once. */
 const TIME_BAR: Bar = { reach: 2, aim: 1, better: 'lower' };
@@ -98,13 +100,25 @@ async function run(bench: Bench, nodes: 1 | 3): Promise<readonly Figure[]> {
   const etcd = await Etcd.start(bench.folder, nodes);
   const servers = await start(bench, nodes);
   if (!bench.quick) await load(servers, TRANSFER, CLIENTS, { requests: SETTLING_TRANSACTIONS });
-  const figures = [...(await rates(bench, nodes, servers, etcd)), ...(await times(bench, nodes, servers, etcd))];
+  const shapes = bench.quick ? SHAPES.slice(-1) : SHAPES.filter(({ toAnyNode }) => nodes > 1 || toAnyNode !== true);
+  const close = shapes.filter(({ name }) => name === '2' || name === TRANSFER.name);
+  const others = shapes.filter((shape) => !close.includes(shape));
+  const figures = [
+    ...(await rates(bench, nodes, servers, etcd, others)),
+    ...(await rates({ ...bench, rounds: MORE_ROUNDS * bench.rounds }, nodes, servers, etcd, close)),
+    ...(await times(bench, nodes, servers, etcd)),
+  ];
   await Promise.all([servers.stop(), etcd.stop()]);
   return figures;
 }
 
-async function rates(bench: Bench, nodes: 1 | 3, servers: Servers, etcd: Etcd): Promise<Figure[]> {
-  const shapes = bench.quick ? SHAPES.slice(-1) : SHAPES.filter(({ toAnyNode }) => nodes > 1 || toAnyNode !== true);
+async function rates(
+  bench: Bench,
+  nodes: 1 | 3,
+  servers: Servers,
+  etcd: Etcd,
+  shapes: readonly Shape[],
+): Promise<Figure[]> {
   // Some shapes share a peer: h2load always sends the same keys, so all keys of etcd are hot.
   const runs = new Map<string, (seconds: number) => Promise<number>>();
   for (const shape of shapes) {
