@@ -1,4 +1,4 @@
-// How fast a backup copies a node's keys, what PUTs notice of it, and how fast a restore is:
+// How fast a backup copies a node's keys, what PUTs notice of the first copy and of later ones, and how fast a restore is:
 //   node dist/bench/micro/backup.js
 // `npm run bench -- --only backup` measures the time between two such copies.
 import fs from 'node:fs';
@@ -14,6 +14,8 @@ const PER_BATCH = 1000;
 const PUTS_PER_SECOND = 2000;
 const ROUNDS = 3;
 const ROUND_SECONDS = 5;
+const LATER_ROUNDS = 5;
+const LATER_SECONDS = 10;
 const WORDS = 'amber birch cedar delta ember fjord grove haven inlet juniper kestrel lagoon'.split(' ');
 
 /** Text that gzip makes some three times smaller, as it does with most JSON. */
@@ -50,9 +52,9 @@ async function fill({ httpUrl }: CairnNode): Promise<void> {
   await Promise.all([write(), write(), write(), write()]);
 }
 
-async function p99Ms({ clientPort }: CairnNode): Promise<string> {
+async function p99Ms({ clientPort }: CairnNode, seconds = ROUND_SECONDS): Promise<string> {
   const load = { op: 'put', port: clientPort, connections: 16, pipeline: 64, keys: 10_000 } as const;
-  const result = await binaryLoad({ ...load, ratePerSecond: PUTS_PER_SECOND, seconds: ROUND_SECONDS });
+  const result = await binaryLoad({ ...load, ratePerSecond: PUTS_PER_SECOND, seconds });
   return result.p99Ms.toFixed(2);
 }
 
@@ -68,6 +70,25 @@ async function untilWhole(place: string, startedMs: number): Promise<number> {
     if (names.some((name) => fs.existsSync(path.join(bases, name, 'whole.json')))) return performance.now() - startedMs;
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
+}
+
+/** Later bases are copied with pauses for half of the time between them. */
+async function measureLaterBases(node: CairnNode, place: string, management: string): Promise<void> {
+  const until = async (state: string): Promise<void> => {
+    while (!(await (await fetch(`${node.managementUrl}/api/v1/backup`)).text()).includes(`"${state}"`)) {
+      await new Promise((resolve) => setTimeout(resolve, 500));
+    }
+  };
+  fs.mkdirSync(place);
+  await cairn('backup', 'start', place, '--base-every', '1m', '--management', management);
+  for (let round = 0; round < LATER_ROUNDS; round++) {
+    await until('following');
+    const before = await p99Ms(node, LATER_SECONDS);
+    await until('copying');
+    const meanwhile = await p99Ms(node, LATER_SECONDS);
+    process.stdout.write(`PUT p99 ${before} ms before, ${meanwhile} ms while a later base is copied\n`);
+  }
+  await cairn('backup', 'stop', '--management', management);
 }
 
 async function measure(folder: string): Promise<void> {
@@ -96,6 +117,7 @@ async function measure(folder: string): Promise<void> {
     await cairn('backup', 'stop', '--management', management);
   }
   process.stdout.write(`copied with ${Math.round(median(speeds))} MB/s\n`);
+  await measureLaterBases(node, path.join(folder, 'backup-later'), management);
   const other = await startCairn(path.join(folder, 'to'));
   const startedMs = performance.now();
   await cairn(

@@ -205,10 +205,12 @@ export class BackupRun {
   }
 
   async #copyBase(base: BaseCopier): Promise<void> {
-    const { logger, place } = this.#options;
+    const { logger, place, tuning, baseEveryMs } = this.#options;
+    // Without an earlier base nothing new can be restored, so then speed counts most.
+    const gentleMs = this.#hasBase ? Math.min(tuning.gentleMs, baseEveryMs / 2) : 0;
     this.#base = base;
     try {
-      if (!(await base.run())) return;
+      if (!(await base.run(gentleMs))) return;
       // Otherwise the changes follow on an earlier base too.
       if (!this.#hasBase) this.#baseRevision = base.revision;
       this.#hasBase = true;

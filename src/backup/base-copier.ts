@@ -17,6 +17,9 @@ const PAGE_BYTES = 256 << 10;
 const ROOM_BYTES = 9 << 20;
 /** Between pages that the main thread reads, so that requests of clients go on. It takes a third of the time. */
 const SHARE = 2;
+/** A gentle copy pauses so many times as long as it works. So few requests meet it that their p99 hardly changes. */
+const GENTLE_PAUSE = 15;
+const PAUSE_STEP_MS = 200;
 
 /**
  * Copies all keys as they are at one instant, or the rest of them after an interruption. Workers read them from
@@ -63,11 +66,14 @@ export class BaseCopier {
     return this.#tables.revision;
   }
 
-  /** Resolves with whether the base is whole. Rejects with the errors of a scan. */
-  async run(): Promise<boolean> {
+  /**
+   * Resolves with whether the base is whole. Rejects with the errors of a scan. `gentleMs`: for so long it pauses
+   * between parts.
+   */
+  async run(gentleMs: number): Promise<boolean> {
     try {
       if (this.#before !== null) await this.#nameEarlier(this.#before);
-      await this.#copyParts();
+      await this.#copyParts(this.#begunMs + gentleMs);
       if (!bugPlanted('backup-base-whole-early')) await this.#writing;
       return !this.#isStopped && (await this.#finish(this.#parts, this.count));
     } finally {
@@ -86,12 +92,24 @@ export class BaseCopier {
     await this.#untilWritten(() => place.write(earlierName(this.instants), Buffer.from(JSON.stringify({ parts }))));
   }
 
-  async #copyParts(): Promise<void> {
+  async #copyParts(gentleUntilMs: number): Promise<void> {
+    const { clock } = this.#options;
     let next: Uint8Array | null = this.#before === null ? new Uint8Array(0) : keyAfter(this.#before.lastKey);
     while (next !== null && !this.#isStopped) {
+      const startedMs = clock.monotonicMs();
       const part: CopyKeysOutput = (await this.#copyPart(next)) ?? (await this.#scanPart(next));
+      const pauseMs = GENTLE_PAUSE * (clock.monotonicMs() - startedMs);
       if (part.count > 0) await this.#writePart(part);
       next = part.next;
+      if (next !== null) await this.#pauseUntil(Math.min(clock.monotonicMs() + pauseMs, gentleUntilMs));
+    }
+  }
+
+  /** Not while the disk is nearly full, as old versions are kept until the base is whole. */
+  async #pauseUntil(untilMs: number): Promise<void> {
+    const { clock, hasRoom } = this.#options;
+    while (!this.#isStopped && hasRoom() && untilMs - clock.monotonicMs() >= 1) {
+      await sleep(clock, Math.min(PAUSE_STEP_MS, untilMs - clock.monotonicMs()));
     }
   }
 

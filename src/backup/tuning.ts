@@ -10,6 +10,8 @@ export interface BackupTuning {
   readonly partBytes: number;
   /** Keys that are read at once for a base. */
   readonly pageItems: number;
+  /** A base that follows on a whole one is copied with pauses for so long. Old versions stay meanwhile. */
+  readonly gentleMs: number;
   /** Old versions are kept for so long until they are in the backup, */
   readonly historyMs: number;
   /** while so much of the disk is free. */
@@ -42,6 +44,7 @@ export const USUAL_TUNING: BackupTuning = {
   fileBytes: 32 << 20,
   partBytes: 8 << 20,
   pageItems: 1000,
+  gentleMs: 3_600_000,
   historyMs: 86_400_000,
   leastFreeBytes: 5e9,
   historyLookMs: 10_000,

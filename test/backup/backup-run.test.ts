@@ -10,6 +10,7 @@ import { settingsAt } from '../../src/backup/past-settings.js';
 import { PastState } from '../../src/backup/past-state.js';
 import { BACKUP_PLAN } from '../../src/backup/plan.js';
 import { planRestore } from '../../src/backup/restore-plan.js';
+import type { BackupTuning } from '../../src/backup/tuning.js';
 import { plantMutations } from '../../src/base/mutations.js';
 import { revisionToMs } from '../../src/base/times.js';
 import type { NodeOptions } from '../../src/node/node.js';
@@ -450,6 +451,35 @@ test('after a restart, what was written is in the backup within ten seconds', as
   await node.run(node.put('a', '1'));
   await pass(10_000);
   assert.equal(lines('changes/').length, 1);
+});
+
+/** How long the first base takes, and the next one. */
+async function durationsOfBases(tuning: Partial<BackupTuning>): Promise<readonly number[]> {
+  const kept = await keep({ tuning: { backups: { partBytes: 1, ...tuning } } });
+  const { machine, node, backups } = kept;
+  const until = async (isCopying: boolean): Promise<number> => {
+    assert.ok(await machine.scheduler.runUntil(() => (backups.progress?.state === 'copying') === isCopying, 700_000));
+    return machine.scheduler.nowMs;
+  };
+  for (let i = 0; i < 30; i++) await node.run(node.put(`k${i}`, '1'));
+  await node.run(backups.set({ ...PLAN, baseEveryMs: 600_000 }));
+  const [first, firstEnd, next, nextEnd] = [
+    await until(true),
+    await until(false),
+    await until(true),
+    await until(false),
+  ];
+  assert.equal(kept.lines('base/').length, 60);
+  return [firstEnd - first, nextEnd - next];
+}
+
+test('only the first base is copied at full speed, and others when they have taken long or the disk is nearly full', async () => {
+  const [firstMs, gentleMs] = await durationsOfBases({});
+  assert.ok(gentleMs! > 5 * firstMs!, `${firstMs} and ${gentleMs} ms`);
+  for (const tuning of [{ gentleMs: firstMs! }, { leastFreeBytes: Infinity }]) {
+    const [, nextMs] = await durationsOfBases(tuning);
+    assert.ok(nextMs! < 3 * firstMs!, `${firstMs} and ${nextMs} ms`);
+  }
 });
 
 test('a base is given up when its place is full for too long, and begins anew when there is room', async () => {

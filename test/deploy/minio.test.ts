@@ -92,10 +92,13 @@ test('a backup in MinIO is restored into a new node', { skip }, async (t) => {
   };
   const old = await startNode(t, store);
   await done(old, 'put', 'in-base', '1');
+  const without = await cairn(old, 'backup', 'status');
+  assert.deepEqual([without.code, without.out], [1, 'there is no backup; `cairn backup start` begins one\n']);
   await done(old, 'backup', 'start', place);
   await until('the base is whole', async () => (await cairn(store, 'backup', 'verify', place)).code === 0);
   await done(old, 'put', 'in-changes', '2');
   await until('the change is copied', async () => (await done(store, 'backup', 'verify', place)).includes('"count":2'));
+  assert.match(await done(old, 'backup', 'status', '-o', 'json'), /"node":"[^"]+","state":"following"/);
   const fresh = await startNode(t, store);
   assert.match(await done(fresh, 'restore', place, '--to', 'newest'), /"written":2,/);
   assert.match(await done(fresh, 'get', 'in-base'), /"value":1,/);

@@ -30,6 +30,7 @@ export const BACKUP_TUNING: BackupTuning = {
   fileBytes: 20_000,
   partBytes: 1,
   pageItems: 3,
+  gentleMs: 300,
   historyMs: 1000,
   leastFreeBytes: 0,
   historyLookMs: 50,

@@ -1,3 +1,4 @@
+import type { BackupTuning } from '../../../src/backup/tuning.js';
 import { gzipSync } from 'node:zlib';
 import { assert } from '../../../src/base/assert.js';
 import { CairnError, CorruptionError } from '../../../src/base/errors.js';
@@ -113,6 +114,8 @@ export interface SimClusterOptions {
   readonly ringBytes?: number | 'smallest';
   /** Where the processes on a machine can keep a backup. By default nowhere. */
   readonly backups?: (machine: SimMachine) => NonNullable<NodeOptions['backups']>;
+  /** By default tiny times and sizes. */
+  readonly backupTuning?: BackupTuning;
 }
 
 /**
@@ -145,6 +148,7 @@ export class SimCluster {
   readonly #swarm: Swarm;
   readonly #ringBytes: number | 'smallest';
   readonly #backups: SimClusterOptions['backups'];
+  readonly #backupTuning: BackupTuning;
   readonly #reached: Reached;
   readonly #watch: RaftWatch;
   #lastReplaced: string | null = null;
@@ -156,9 +160,10 @@ export class SimCluster {
    */
   probe: (node: string, withinMs?: number) => void = () => {};
 
-  constructor({ scheduler, prng, swarm, reached, ringBytes = 64 * 1024, backups }: SimClusterOptions) {
+  constructor({ scheduler, prng, swarm, reached, ringBytes = 64 * 1024, backups, backupTuning }: SimClusterOptions) {
     this.#ringBytes = ringBytes;
     this.#backups = backups;
+    this.#backupTuning = backupTuning ?? BACKUP_TUNING;
     this.#scheduler = scheduler;
     this.#prng = prng;
     this.#swarm = swarm;
@@ -341,7 +346,7 @@ export class SimCluster {
         peers: this.network.peerLimits,
         // An answer fits in an empty queue, as those to other calls do.
         parts: { pageBytes: Math.ceil(this.#maxEntryBytes / 4) },
-        backups: BACKUP_TUNING,
+        backups: this.#backupTuning,
         routed: { maxCalls: limits.requestsUnderWay },
         carry: (transport) => this.network.carry(machine, transport),
       },

@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { USUAL_TUNING } from '../../../src/backup/tuning.js';
+import { Prng } from '../../../src/base/prng.js';
+import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
+import { MemoryPlace } from '../ports/memory-place.js';
+import { Scheduler } from '../ports/scheduler.js';
+import { Reached } from './reached.js';
+import { spansOf } from './shared-place.js';
+import { SimCluster } from './sim-cluster.js';
+import { drawSwarm } from './swarm.js';
+
+const LIMIT_MS = 60_000;
+const PLAN = { address: '/backup', settings: {}, keep: '7d', baseEveryMs: 86_400_000 };
+
+test('with the usual times, a backup goes on within seconds when its keeper dies, and when all nodes restart', async () => {
+  const prng = new Prng(1);
+  const scheduler = new Scheduler(prng);
+  const plan = { nodes: 3, groups: 3, replicationFactor: 3, hasMessageFaults: false } as const;
+  const swarm = { ...drawSwarm(prng), ...plan, faults: new Set<never>() };
+  const files = new Map<string, Uint8Array>();
+  const cluster = new SimCluster({
+    scheduler,
+    prng,
+    swarm,
+    reached: new Reached(),
+    backups: ({ clock }) => ({ openPlace: () => new MemoryPlace({ files, clock }), compressor: INLINE_COMPRESSOR }),
+    backupTuning: USUAL_TUNING,
+  });
+  /** Writes through this node, and resolves with the time until the write can be restored. */
+  const lagMs = async (name: string): Promise<number> => {
+    const sinceMs = scheduler.nowMs;
+    assert.ok(await scheduler.runUntil(() => [0, 1, 2].every((partition) => cluster.leaderOf(partition)), LIMIT_MS));
+    const answer = await scheduler.run(cluster.client(name).put('key', 'value', null), LIMIT_MS);
+    assert.ok(answer.kind === 'written');
+    assert.ok(await scheduler.runUntil(() => (spansOf(files).at(-1)?.to ?? 0) >= answer.revision, LIMIT_MS));
+    return scheduler.nowMs - sinceMs;
+  };
+  await scheduler.run(cluster.startAll(), LIMIT_MS);
+  assert.ok(await scheduler.runUntil(() => cluster.isWhole, LIMIT_MS));
+  await scheduler.run(cluster.hosts[0]!.running!.node.backups!.set(PLAN), LIMIT_MS);
+  await scheduler.runFor(3000);
+
+  const keeper = cluster.hosts.find(({ running }) => running!.node.backups!.progress !== null)!;
+  const others = cluster.hosts.filter((host) => host !== keeper);
+  cluster.kill(keeper, 'exit');
+  const afterDeathMs = await lagMs(others[0]!.name);
+  assert.ok(afterDeathMs < USUAL_TUNING.stillMs, `${afterDeathMs} ms`);
+
+  for (const host of others) cluster.kill(host, 'exit');
+  await scheduler.run(cluster.startAll(), LIMIT_MS);
+  const afterRestartMs = await lagMs(keeper.name);
+  assert.ok(afterRestartMs < 10_000, `${afterRestartMs} ms`);
+  cluster.stopAll();
+});
