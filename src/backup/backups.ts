@@ -14,8 +14,10 @@ import type { BackupJobs } from './copy-job.js';
 import { DEFAULT_KEEP, parseKeep } from './keep.js';
 import { KeptHistory, type KeptHistoryOptions } from './kept-history.js';
 import { LeasedPlace, refuseCopy } from './leased-place.js';
+import { MARKER } from './names.js';
 import type { BackupPlan, BackupWishes, PlaceSettings } from './plan.js';
 import { BACKUP, type BackupAnswer, type BackupRequest } from './requests.js';
+import { ownerIn } from './restore-plan.js';
 import { isOurs, nextLease, type BackupWriters } from './writers.js';
 
 export interface BackupsOptions
@@ -43,6 +45,8 @@ export interface BackupStatus extends Omit<BackupWishes, 'settings'> {
 
 const LOOK_MS = 1000;
 const ASK_MS = 10_000;
+/** Well below `ASK_MS`. */
+const FIND_MS = 3000;
 const AGAIN_MS = 30_000;
 
 /** The backup of the cluster. The leader of the meta group keeps it up to date, so another node takes over. */
@@ -154,6 +158,10 @@ export class Backups {
       };
     }
     const { plan } = request;
+    if (request.kind === 'find') {
+      await this.#find(plan, request.id);
+      return { epoch: 0, progress: null };
+    }
     const place = plan.address === '' ? null : this.#open(plan);
     const { id, epoch } = await this.#withId(request.epoch);
     if (place !== null) {
@@ -162,12 +170,46 @@ export class Backups {
         await claim(place, { clusterId: this.#options.clusterId, id });
         await refuseCopy(place, (lease) => isOurs(this.#options.writers, lease));
       } catch (error) {
-        if (!(error instanceof CairnError)) throw error;
-        throw new CairnError('backup_refused', error.message, { cause: error });
+        throw asRefusal(error);
       }
+      await this.#mustBeFoundByOthers(plan, id);
     }
     const next = await this.#change(epoch, () => ({ ...plan, id, address: place?.address ?? '' }));
     return { epoch: next.epoch, progress: null };
+  }
+
+  /** Any node may have to take over. One that does not answer is no reason to have no backup. */
+  async #mustBeFoundByOthers(plan: BackupWishes, id: string): Promise<void> {
+    const { nodeId: self, host, ask, logger } = this.#options;
+    const others = host.meta.raft.configuration.members.filter(({ nodeId }) => nodeId !== self);
+    const refusals = await Promise.all(
+      others.map(async ({ nodeId }) => {
+        try {
+          await ask(BACKUP, nodeId, { kind: 'find', id, plan }, FIND_MS);
+        } catch (error) {
+          if (!(error instanceof CairnError)) throw error;
+          if (error.code === 'backup_refused') return [`node ${nodeId}: ${error.message}`];
+          logger.warn({ peer: nodeId, reason: error.message }, 'it is not known whether a node can reach the backup');
+        }
+        return [];
+      }),
+    );
+    const reasons = refusals.flat();
+    if (reasons.length === 0) return;
+    throw new CairnError('backup_refused', `expected a place that all nodes can use; ${reasons.join('; ')}`);
+  }
+
+  /** Rejects with `backup_refused` if this node sees another place at the address than the leader, or none. */
+  async #find(plan: BackupWishes, id: string): Promise<void> {
+    try {
+      const place = this.#open(plan);
+      const marker = await place.read(MARKER);
+      if (marker !== null && ownerIn(marker).id === id) return;
+      const text = `expected the ${MARKER} that another node has written, found ${marker === null ? 'none' : 'another'}`;
+      throw new CairnError('backup_refused', `${place.address}: ${text}. Is it the same folder or store on each node?`);
+    } catch (error) {
+      throw asRefusal(error);
+    }
   }
 
   /** The id is stored before it is written to a place, so that the place stays that of this cluster. */
@@ -200,8 +242,7 @@ export class Backups {
     try {
       return this.#options.openPlace(address, settings);
     } catch (error) {
-      if (!(error instanceof CairnError)) throw error;
-      throw new CairnError('backup_refused', error.message, { cause: error });
+      throw asRefusal(error);
     }
   }
 
@@ -269,6 +310,10 @@ export class Backups {
       failed(error);
     }
   }
+}
+
+function asRefusal(error: unknown): unknown {
+  return error instanceof CairnError ? new CairnError('backup_refused', error.message, { cause: error }) : error;
 }
 
 function randomId(random: Random): string {

@@ -4,10 +4,13 @@ import type { Revision } from '../lsm/row-key.js';
 import type { BackupProgress } from './backup-run.js';
 import type { BackupWishes } from './plan.js';
 
-/** For the leader of the meta group, which keeps the backup up to date. It is JSON, as it is rare. */
+/** For the leader of the meta group, which keeps the backup up to date; `find` is for any node. JSON, as it is rare. */
 export type BackupRequest =
   /** Refused with `not_ready` if the plan has another epoch, so that a request that comes late undoes nothing. */
-  { readonly kind: 'set'; readonly epoch: number; readonly plan: BackupWishes } | { readonly kind: 'progress' };
+  | { readonly kind: 'set'; readonly epoch: number; readonly plan: BackupWishes }
+  | { readonly kind: 'progress' }
+  /** Refused with `backup_refused` if the node does not find the backup with this id. Earlier versions don't know it. */
+  | { readonly kind: 'find'; readonly id: string; readonly plan: BackupWishes };
 
 export interface BackupAnswer {
   readonly epoch: number;
@@ -29,6 +32,7 @@ export const BACKUP: Rpc<BackupRequest, BackupAnswer> = {
 
 function isRequest(request: BackupRequest): boolean {
   if (request.kind === 'progress') return true;
-  const { kind, epoch, plan } = request;
-  return kind === 'set' && Number.isSafeInteger(epoch) && typeof plan?.address === 'string';
+  if (typeof request.plan?.address !== 'string') return false;
+  if (request.kind === 'find') return typeof request.id === 'string';
+  return request.kind === 'set' && Number.isSafeInteger(request.epoch);
 }

@@ -13,20 +13,57 @@ import { drawSwarm } from './swarm.js';
 const LIMIT_MS = 60_000;
 const PLAN = { address: '/backup', settings: {}, keep: '7d', baseEveryMs: 86_400_000 };
 
-test('with the usual times, a backup goes on within seconds when its keeper dies, and when all nodes restart', async () => {
+function keeperOf({ hosts }: SimCluster): SimCluster['hosts'][number] | undefined {
+  return hosts.find(({ running }) => running?.node.host.meta.isServing);
+}
+
+/** Three nodes. `filesOf`: the place as the node with this name sees it. */
+async function start(filesOf: (name: string) => Map<string, Uint8Array>): Promise<[SimCluster, Scheduler]> {
   const prng = new Prng(1);
   const scheduler = new Scheduler(prng);
   const plan = { nodes: 3, groups: 3, replicationFactor: 3, hasMessageFaults: false } as const;
   const swarm = { ...drawSwarm(prng), ...plan, faults: new Set<never>() };
-  const files = new Map<string, Uint8Array>();
-  const cluster = new SimCluster({
+  const cluster: SimCluster = new SimCluster({
     scheduler,
     prng,
     swarm,
     reached: new Reached(),
-    backups: ({ clock }) => ({ openPlace: () => new MemoryPlace({ files, clock }), compressor: INLINE_COMPRESSOR }),
+    backups: (machine) => ({
+      openPlace: () => {
+        const { name } = cluster.hosts.find(({ running }) => running?.machine === machine) ?? { name: '' };
+        return new MemoryPlace({ files: filesOf(name), clock: machine.clock });
+      },
+      compressor: INLINE_COMPRESSOR,
+    }),
     backupTuning: USUAL_TUNING,
   });
+  await scheduler.run(cluster.startAll(), LIMIT_MS);
+  assert.ok(await scheduler.runUntil(() => cluster.isWhole && keeperOf(cluster) !== undefined, LIMIT_MS));
+  return [cluster, scheduler];
+}
+
+test('a place that one node does not share is refused, unless that node is down', async () => {
+  const files = new Map<string, Uint8Array>();
+  let oddName = '';
+  const [cluster, scheduler] = await start((name) => (name === oddName ? new Map<string, Uint8Array>() : files));
+  const leader = keeperOf(cluster)!;
+  const odd = cluster.hosts.find((host) => host !== leader)!;
+  oddName = odd.name;
+  const backups = leader.running!.node.backups!;
+  const message = new RegExp(
+    `all nodes can use; node ${oddName}: memory: expected the cairn-backup.json .* found none`,
+  );
+  await assert.rejects(scheduler.run(backups.set(PLAN), LIMIT_MS), { code: 'backup_refused', message });
+  assert.equal(await scheduler.run(backups.status(), LIMIT_MS), null);
+  cluster.kill(odd, 'exit');
+  await scheduler.run(backups.set(PLAN), LIMIT_MS);
+  assert.equal((await scheduler.run(backups.status(), LIMIT_MS))?.node, leader.name);
+  cluster.stopAll();
+});
+
+test('with the usual times, a backup goes on within seconds when its keeper dies, and when all nodes restart', async () => {
+  const files = new Map<string, Uint8Array>();
+  const [cluster, scheduler] = await start(() => files);
   /** Writes through this node, and resolves with the time until the write can be restored. */
   const lagMs = async (name: string): Promise<number> => {
     const sinceMs = scheduler.nowMs;
@@ -36,12 +73,10 @@ test('with the usual times, a backup goes on within seconds when its keeper dies
     assert.ok(await scheduler.runUntil(() => (spansOf(files).at(-1)?.to ?? 0) >= answer.revision, LIMIT_MS));
     return scheduler.nowMs - sinceMs;
   };
-  await scheduler.run(cluster.startAll(), LIMIT_MS);
-  assert.ok(await scheduler.runUntil(() => cluster.isWhole, LIMIT_MS));
   await scheduler.run(cluster.hosts[0]!.running!.node.backups!.set(PLAN), LIMIT_MS);
   await scheduler.runFor(3000);
 
-  const keeper = cluster.hosts.find(({ running }) => running!.node.backups!.progress !== null)!;
+  const keeper = keeperOf(cluster)!;
   const others = cluster.hosts.filter((host) => host !== keeper);
   cluster.kill(keeper, 'exit');
   const afterDeathMs = await lagMs(others[0]!.name);
