@@ -49,6 +49,7 @@ const TROUBLE_SHOWN_MS = 10_000;
 export class BackupRun {
   readonly #options: BackupRunOptions;
   readonly #settings: SettingsCopier;
+  readonly #startedMs: number;
   #changes: ChangeCopier | null = null;
   #base: BaseCopier | null = null;
   /** The changes follow on a whole base. Otherwise a new one is on its way. */
@@ -67,11 +68,12 @@ export class BackupRun {
 
   constructor(options: BackupRunOptions) {
     this.#options = options;
+    this.#startedMs = options.clock.monotonicMs();
     this.#settings = new SettingsCopier(options.place, options.settings);
   }
 
   get progress(): BackupProgress {
-    const trouble = this.#options.clock.monotonicMs() - this.#troubleMs < TROUBLE_SHOWN_MS ? this.#trouble : null;
+    const trouble = this.#shownTrouble();
     const [changes, reach] = [this.#changes, this.#reach];
     return {
       state:
@@ -82,6 +84,16 @@ export class BackupRun {
     };
   }
 
+  /** A place that hangs gives an error only now and then, and a partition without a majority gives none. */
+  #shownTrouble(): string | null {
+    const { clock, tuning } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (nowMs - this.#troubleMs < TROUBLE_SHOWN_MS) return this.#trouble;
+    const stalledMs = nowMs - (this.#changes?.advancedMs ?? this.#startedMs);
+    if (stalledMs < tuning.stalledMs) return null;
+    return `the backup has stood still for ${Math.round(stalledMs / 1000)} s; its place or a partition does not answer`;
+  }
+
   /** Everything up to this revision can be restored; null for nothing. */
   get #reach(): number | null {
     const changes = this.#changes;
@@ -90,9 +102,9 @@ export class BackupRun {
     return isReached ? changes.copiedUpTo : this.#reachBefore;
   }
 
-  /** All changes up to this revision are in the backup; null if that is not known. */
-  get copiedUpTo(): number | null {
-    return this.#changes?.copiedUpTo ?? null;
+  /** The backup needs no versions that were replaced at or below this revision; null if that is not known. */
+  get neededFrom(): number | null {
+    return this.#changes === null ? null : Math.min(this.#changes.copiedUpTo, this.#base?.revision ?? Infinity);
   }
 
   /** To be called every second, also while the place does not answer. */

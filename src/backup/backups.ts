@@ -152,7 +152,7 @@ export class Backups {
       return {
         epoch: document.current?.epoch ?? 0,
         progress: this.#shownProgress(),
-        copiedUpTo: this.#run?.run.copiedUpTo ?? null,
+        copiedUpTo: this.#run?.run.neededFrom ?? null,
         writer: this.#run?.place.isHeld === true ? this.#id : null,
         node: nodeId,
       };

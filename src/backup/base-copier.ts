@@ -19,6 +19,8 @@ const ROOM_BYTES = 9 << 20;
 const SHARE = 2;
 /** A gentle copy pauses so many times as long as it works. So few requests meet it that their p99 hardly changes. */
 const GENTLE_PAUSE = 15;
+/** Other nodes keep the instant of a reader for a minute after its last request (`kept-revisions.ts`). */
+const LONGEST_PAUSE_MS = 20_000;
 const PAUSE_STEP_MS = 200;
 
 /**
@@ -98,7 +100,7 @@ export class BaseCopier {
     while (next !== null && !this.#isStopped) {
       const startedMs = clock.monotonicMs();
       const part: CopyKeysOutput = (await this.#copyPart(next)) ?? (await this.#scanPart(next));
-      const pauseMs = GENTLE_PAUSE * (clock.monotonicMs() - startedMs);
+      const pauseMs = Math.min(GENTLE_PAUSE * (clock.monotonicMs() - startedMs), LONGEST_PAUSE_MS);
       if (part.count > 0) await this.#writePart(part);
       next = part.next;
       if (next !== null) await this.#pauseUntil(Math.min(clock.monotonicMs() + pauseMs, gentleUntilMs));

@@ -42,6 +42,8 @@ export class ChangeCopier {
   copiedUpTo: number;
   /** Everything up to here is, too: there was nothing to copy behind `copiedUpTo`. */
   seenUpTo: number;
+  /** When it has last read further. */
+  advancedMs: number;
   readonly #options: CopierOptions;
   readonly #lines = new LineWriter(KEPT_BYTES);
   #watch: Watch | null = null;
@@ -50,6 +52,7 @@ export class ChangeCopier {
   constructor(options: CopierOptions, from: number) {
     this.#options = options;
     this.copiedUpTo = this.seenUpTo = from;
+    this.advancedMs = options.clock.monotonicMs();
   }
 
   /** Copies until `stop`. Rejects with `history_gone` if changes are missing: a new base is needed. */
@@ -81,9 +84,11 @@ export class ChangeCopier {
     this.#lines.reset();
     let fileMs = clock.monotonicMs() - WAITED_SHARE * tuning.fileMs;
     let last = 0;
+    let told = this.seenUpTo;
     while (!this.#isStopped) {
       const news = await watch.next();
       if (news === null) return;
+      if (watch.told > told) [told, this.advancedMs] = [watch.told, clock.monotonicMs()];
       if (news.kind === 'changes') {
         for (const change of news.changes) this.#lines.change(change);
         last = news.changes.at(-1)!.revision;

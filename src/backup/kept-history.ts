@@ -19,7 +19,7 @@ export interface KeptHistoryOptions {
   readonly tuning: BackupTuning;
   /** Whether there is a backup. */
   readonly isOn: () => boolean;
-  /** All changes up to this revision are in the backup; null if that is not known. */
+  /** As `BackupRun.neededFrom`, from the node that keeps the backup. */
   readonly copiedUpTo: () => Promise<Revision | null>;
 }
 

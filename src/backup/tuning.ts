@@ -20,6 +20,8 @@ export interface BackupTuning {
   readonly historyLookMs: number;
   /** Until a write to the place that has failed is tried again. */
   readonly pauseMs: number;
+  /** A backup that has not read further for so long has trouble. */
+  readonly stalledMs: number;
   /** Until a run that could not go on begins again. */
   readonly againMs: number;
   /** Until a file that is missing or damaged is read again: only then it counts as lost. Longer than `beatMs`. */
@@ -49,6 +51,7 @@ export const USUAL_TUNING: BackupTuning = {
   leastFreeBytes: 5e9,
   historyLookMs: 10_000,
   pauseMs: 1000,
+  stalledMs: 30_000,
   againMs: 5000,
   doubtMs: 30_000,
   tidyMs: 3_600_000,

@@ -482,6 +482,37 @@ test('only the first base is copied at full speed, and others when they have tak
   }
 });
 
+test('all nodes are told to keep the instant of a base while it is copied', async () => {
+  const kept = await keep({ tuning: { backups: { partBytes: 1 } } });
+  const { node, backups, place, pass } = kept;
+  for (let i = 0; i < 30; i++) await node.run(node.put(`k${i}`, '1'));
+  await node.run(backups.set(PLAN));
+  kept.fault = { slowMs: 1000 };
+  await pass(12_000);
+  await node.run(node.put('later', '1'));
+  await pass(12_000);
+  kept.fault = null;
+  const { progress, copiedUpTo } = await backups.handle({ kind: 'progress' });
+  const [base] = basesOf(await place.list('base/'));
+  assert.ok(changesOf(await place.list('changes/')).at(-1)!.to > base!.revision);
+  assert.deepEqual([progress?.state, copiedUpTo], ['copying', base!.revision]);
+});
+
+test('a backup whose place hangs says so, and an idle one does not', async () => {
+  const kept = await keep();
+  const { node, backups, pass } = kept;
+  await node.run(backups.set(PLAN));
+  await pass(100_000);
+  assert.equal(await troubleOf(kept), null);
+  kept.fault = { slowMs: 60_000 };
+  await node.run(node.put('a', '1'));
+  await pass(40_000);
+  assert.match((await troubleOf(kept)) ?? '', /has stood still for \d\d s/);
+  kept.fault = null;
+  await pass(40_000);
+  assert.equal(await troubleOf(kept), null);
+});
+
 test('a base is given up when its place is full for too long, and begins anew when there is room', async () => {
   const kept = await keep({ tuning: { backups: { historyMs: 3000 } } });
   const { node, backups, place, pass } = kept;

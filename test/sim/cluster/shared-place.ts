@@ -35,6 +35,7 @@ export const BACKUP_TUNING: BackupTuning = {
   leastFreeBytes: 0,
   historyLookMs: 50,
   pauseMs: 50,
+  stalledMs: 3000,
   againMs: 100,
   doubtMs: 200,
   tidyMs: 1000,
