@@ -11,6 +11,7 @@ import {
   type Retry,
 } from '../../src/store/command.js';
 import { placeKey } from '../../src/store/key.js';
+import { withRetry } from '../../src/store/retries/idempotency-keys.js';
 
 /** What tests write to. */
 export type WriteTarget = Pick<Service, 'partitionCount' | 'write'>;
@@ -70,6 +71,14 @@ export function named(target: WriteTarget, { client, slot, sequence, repeated }:
   return {
     partitionCount: target.partitionCount,
     write: (command, done) => target.write({ ...command, retry }, done),
+  };
+}
+
+/** Gives what is written to the target this Idempotency-Key. */
+export function keyed(target: WriteTarget, key: string): WriteTarget {
+  return {
+    partitionCount: target.partitionCount,
+    write: (command, done) => target.write(withRetry(command, key), done),
   };
 }
 

@@ -1,6 +1,7 @@
 import { copyInto, equalRanges } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
+import { bugPlanted } from '../../base/mutations.js';
 import { crc32c } from '../../codec/crc32c.js';
 import type { Group } from '../../groups/group.js';
 import { REVISIONS_PER_MS } from '../../groups/revision-clock.js';
@@ -110,6 +111,7 @@ export class IdempotencyKeys {
 
   /** As `Retries.answerOf`. */
   answerOf(command: Command, retry: KeyedCall, state: State): Outcome | NeedsFetch | null {
+    if (bugPlanted('idempotency-key-not-asked')) return null;
     const version = state.read(retry.rowKey, RETRIES);
     if (version === NOT_HERE) return 'needs-fetch';
     if (version === null) return null;

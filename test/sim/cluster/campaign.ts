@@ -32,6 +32,7 @@ export const MUST_REACH = [
   'batches',
   'scans',
   'scans of the past',
+  'writes repeated with an Idempotency-Key',
   'transaction in several partitions committed',
   'transaction in several partitions refused',
   'transaction in several partitions unknown',

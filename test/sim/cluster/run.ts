@@ -38,6 +38,7 @@ const CALLS = 1_500;
 const SINGLE_REPLICAS_EVERY = 5;
 /** So many seeds apart, most calls are transactions over several partitions. */
 const WIDE_TRANSACTIONS_EVERY = 4;
+const IDEMPOTENCY_KEYS_EVERY = 5;
 /** So many seeds apart, the ring of the log is as small as it can be. */
 const SMALLEST_RING_EVERY = 7;
 /** Calls to a new leader, some of them before it may answer. */
@@ -116,6 +117,8 @@ export async function runCluster({ seed, only, untilMs = FAULTS_MS }: RunOptions
   const backups = place === null ? {} : { backups: (machine: SimMachine) => place.of(machine) };
   const ring = seed % SMALLEST_RING_EVERY === 0 ? ({ ringBytes: 'smallest' } as const) : {};
   const cluster = new SimCluster({ scheduler, prng: prng.fork(), swarm, reached, ...ring, ...backups });
+  // A key belongs to its user, so it does not last when authentication is turned on.
+  cluster.usesIdempotencyKeys = seed % IDEMPOTENCY_KEYS_EVERY === 4 && !changesAccess(seed);
   const backingUp =
     place === null ? null : new BackingUp({ cluster, place, scheduler, prng: backupDice, history, reached });
   const { workload: shape } = swarm;

@@ -3,9 +3,10 @@ import type { Prng } from '../../../src/base/prng.js';
 import type { Service } from '../../../src/store/service.js';
 import type { Condition as StoreCondition } from '../../../src/store/command.js';
 import { placeKey, type Key } from '../../../src/store/key.js';
-import { WriteNames } from '../../../src/client/write-names.js';
+import { WriteNames, type NamedWrite } from '../../../src/client/write-names.js';
 import {
   batch,
+  keyed,
   mergeWhole,
   named,
   put,
@@ -182,7 +183,7 @@ export class SimClient implements ClusterClient {
       else {
         // The call after this one may have the slot when the node gets this.
         const sent = { ...name };
-        const answer = this.#ask(running, (service) => ask(isNamed ? named(service, sent) : service));
+        const answer = this.#ask(running, (service) => ask(isNamed ? this.#withName(service, sent) : service));
         const late = this.#scheduler.sleep(Math.min(leftMs, patienceMs)).then(() => ({ kind: 'unknown' }) as const);
         const outcome = await Promise.race([answer, late]);
         const isOpen = outcome.kind === 'unknown' || (outcome.kind === 'failed' && isUncertain);
@@ -199,6 +200,12 @@ export class SimClient implements ClusterClient {
       }
       await this.#scheduler.sleep(this.#prng.unit() * LONGEST_PAUSE_MS);
     }
+  }
+
+  #withName(service: WriteTarget, name: NamedWrite): WriteTarget {
+    if (!this.#cluster.usesIdempotencyKeys) return named(service, name);
+    if (name.repeated) this.#cluster.reached.count('writes repeated with an Idempotency-Key');
+    return keyed(service, `${Buffer.from(name.client).toString('hex')}-${name.slot}-${name.sequence}`);
   }
 
   /** Comes to the node as this client's user. */

@@ -149,6 +149,8 @@ export class SimCluster {
   readonly #ringBytes: number | 'smallest';
   readonly #backups: SimClusterOptions['backups'];
   readonly #backupTuning: BackupTuning;
+  /** Clients repeat their writes with an Idempotency-Key instead of a session. */
+  usesIdempotencyKeys = false;
   readonly #reached: Reached;
   readonly #watch: RaftWatch;
   #lastReplaced: string | null = null;
