@@ -14,10 +14,9 @@ import type { BackupJobs } from './copy-job.js';
 import { DEFAULT_KEEP, parseKeep } from './keep.js';
 import { KeptHistory, type KeptHistoryOptions } from './kept-history.js';
 import { LeasedPlace, refuseCopy } from './leased-place.js';
-import { MARKER } from './names.js';
+import { PlaceReach } from './place-reach.js';
 import type { BackupPlan, BackupWishes, PlaceSettings } from './plan.js';
 import { BACKUP, type BackupAnswer, type BackupRequest } from './requests.js';
-import { ownerIn } from './restore-plan.js';
 import { isOurs, nextLease, type BackupWriters } from './writers.js';
 
 export interface BackupsOptions
@@ -45,8 +44,6 @@ export interface BackupStatus extends Omit<BackupWishes, 'settings'> {
 
 const LOOK_MS = 1000;
 const ASK_MS = 10_000;
-/** Well below `ASK_MS`. */
-const FIND_MS = 3000;
 const AGAIN_MS = 30_000;
 
 /** The backup of the cluster. The leader of the meta group keeps it up to date, so another node takes over. */
@@ -61,12 +58,16 @@ export class Backups {
   /** Why the last run could not go on. It is tried again: the next start or leader may be able to. */
   #failure: { readonly epoch: number; readonly message: string; readonly atMs: number } | null = null;
   readonly #keptHistory: KeptHistory;
+  readonly #reach: PlaceReach;
+  /** Infinity while this node looks for a better keeper. */
+  #nextHandOverMs = -Infinity;
   #timer: Timer | null = null;
   #isClosed = false;
 
   constructor(options: BackupsOptions) {
     this.#options = options;
     this.#id = randomId(options.random);
+    this.#reach = new PlaceReach(options);
     this.#keptHistory = new KeptHistory({ ...options, isOn: () => this.#isOn, copiedUpTo: () => this.#copiedUpTo() });
   }
 
@@ -159,7 +160,7 @@ export class Backups {
     }
     const { plan } = request;
     if (request.kind === 'find') {
-      await this.#find(plan, request.id);
+      await this.#reach.find(plan, request.id);
       return { epoch: 0, progress: null };
     }
     const place = plan.address === '' ? null : this.#open(plan);
@@ -170,46 +171,12 @@ export class Backups {
         await claim(place, { clusterId: this.#options.clusterId, id });
         await refuseCopy(place, (lease) => isOurs(this.#options.writers, lease));
       } catch (error) {
-        throw asRefusal(error);
+        throw this.#reach.asRefusal(error);
       }
-      await this.#mustBeFoundByOthers(plan, id);
+      await this.#reach.mustBeFoundByOthers(plan, id);
     }
     const next = await this.#change(epoch, () => ({ ...plan, id, address: place?.address ?? '' }));
     return { epoch: next.epoch, progress: null };
-  }
-
-  /** Any node may have to take over. One that does not answer is no reason to have no backup. */
-  async #mustBeFoundByOthers(plan: BackupWishes, id: string): Promise<void> {
-    const { nodeId: self, host, ask, logger } = this.#options;
-    const others = host.meta.raft.configuration.members.filter(({ nodeId }) => nodeId !== self);
-    const refusals = await Promise.all(
-      others.map(async ({ nodeId }) => {
-        try {
-          await ask(BACKUP, nodeId, { kind: 'find', id, plan }, FIND_MS);
-        } catch (error) {
-          if (!(error instanceof CairnError)) throw error;
-          if (error.code === 'backup_refused') return [`node ${nodeId}: ${error.message}`];
-          logger.warn({ peer: nodeId, reason: error.message }, 'it is not known whether a node can reach the backup');
-        }
-        return [];
-      }),
-    );
-    const reasons = refusals.flat();
-    if (reasons.length === 0) return;
-    throw new CairnError('backup_refused', `expected a place that all nodes can use; ${reasons.join('; ')}`);
-  }
-
-  /** Rejects with `backup_refused` if this node sees another place at the address than the leader, or none. */
-  async #find(plan: BackupWishes, id: string): Promise<void> {
-    try {
-      const place = this.#open(plan);
-      const marker = await place.read(MARKER);
-      if (marker !== null && ownerIn(marker).id === id) return;
-      const text = `expected the ${MARKER} that another node has written, found ${marker === null ? 'none' : 'another'}`;
-      throw new CairnError('backup_refused', `${place.address}: ${text}. Is it the same folder or store on each node?`);
-    } catch (error) {
-      throw asRefusal(error);
-    }
   }
 
   /** The id is stored before it is written to a place, so that the place stays that of this cluster. */
@@ -238,11 +205,11 @@ export class Backups {
   }
 
   /** Throws `backup_refused`. */
-  #open({ address, settings }: Pick<BackupPlan, 'address' | 'settings'>): BackupPlace {
+  #open(plan: Pick<BackupPlan, 'address' | 'settings'>): BackupPlace {
     try {
-      return this.#options.openPlace(address, settings);
+      return this.#reach.open(plan);
     } catch (error) {
-      throw asRefusal(error);
+      throw this.#reach.asRefusal(error);
     }
   }
 
@@ -268,7 +235,16 @@ export class Backups {
     const waitsUntilMs = this.#failure?.epoch === wanted ? this.#failure.atMs + AGAIN_MS : -Infinity;
     if (this.#run === null && wanted > 0 && clock.monotonicMs() >= waitsUntilMs) this.#begin(plan!);
     this.#run?.run.noteSettings();
+    if (wanted > 0 && this.#shownProgress().state === 'trouble') void this.#considerHandOver(plan!);
     this.#timer = clock.setTimer(LOOK_MS, () => this.#look());
+  }
+
+  async #considerHandOver(plan: BackupPlan): Promise<void> {
+    const { clock, tuning } = this.#options;
+    if (clock.monotonicMs() < this.#nextHandOverMs) return;
+    this.#nextHandOverMs = Infinity;
+    await this.#reach.handOverIfCutOff(plan, plan.id);
+    this.#nextHandOverMs = clock.monotonicMs() + tuning.againMs;
   }
 
   #begin(plan: BackupPlan): void {
@@ -310,10 +286,6 @@ export class Backups {
       failed(error);
     }
   }
-}
-
-function asRefusal(error: unknown): unknown {
-  return error instanceof CairnError ? new CairnError('backup_refused', error.message, { cause: error }) : error;
 }
 
 function randomId(random: Random): string {

@@ -41,14 +41,13 @@ export function addClusterBackup(backup: Command, terminal: Terminal): void {
     .option('--access-key-id <id>', 'without it, the nodes take their own environment or ~/.aws')
     .option('--secret-key-file <file>', 'file with the secret of that key')
     .action((place: string, options: StartOptions) => start(terminal, place, options));
-  add(
-    'status',
-    'show up to which second everything can be restored; exit code 1 without a backup or with trouble',
-  ).action(async (options: ManagementOptions) => {
-    const status = await callManagement<Status>(options, 'GET', PATH);
-    await show(terminal, options, status);
-    if (status.address === null || status.trouble !== null) throw new SaidError(EXIT_CODES.error);
-  });
+  add('status', 'show up to which second everything can be restored; fails without a backup or with trouble').action(
+    async (options: ManagementOptions) => {
+      const status = await callManagement<Status>(options, 'GET', PATH);
+      await show(terminal, options, status);
+      if (status.address === null || status.trouble !== null) throw new SaidError(EXIT_CODES.error);
+    },
+  );
   add('stop', 'copy nothing any more; the files stay').action(async (options: ManagementOptions) => {
     const { address } = await callManagement<Status>(options, 'GET', PATH);
     const status = await callManagement<Status>(options, 'DELETE', PATH);

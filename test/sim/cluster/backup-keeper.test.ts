@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { USUAL_TUNING } from '../../../src/backup/tuning.js';
 import { Prng } from '../../../src/base/prng.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
-import { MemoryPlace } from '../ports/memory-place.js';
+import { MemoryPlace, type PlaceFault } from '../ports/memory-place.js';
 import { Scheduler } from '../ports/scheduler.js';
 import { Reached } from './reached.js';
 import { spansOf } from './shared-place.js';
@@ -18,7 +18,10 @@ function keeperOf({ hosts }: SimCluster): SimCluster['hosts'][number] | undefine
 }
 
 /** Three nodes. `filesOf`: the place as the node with this name sees it. */
-async function start(filesOf: (name: string) => Map<string, Uint8Array>): Promise<[SimCluster, Scheduler]> {
+async function start(
+  filesOf: (name: string) => Map<string, Uint8Array>,
+  faultOf: (name: string) => PlaceFault | null = () => null,
+): Promise<[SimCluster, Scheduler]> {
   const prng = new Prng(1);
   const scheduler = new Scheduler(prng);
   const plan = { nodes: 3, groups: 3, replicationFactor: 3, hasMessageFaults: false } as const;
@@ -31,7 +34,7 @@ async function start(filesOf: (name: string) => Map<string, Uint8Array>): Promis
     backups: (machine) => ({
       openPlace: () => {
         const { name } = cluster.hosts.find(({ running }) => running?.machine === machine) ?? { name: '' };
-        return new MemoryPlace({ files: filesOf(name), clock: machine.clock });
+        return new MemoryPlace({ files: filesOf(name), clock: machine.clock, fault: () => faultOf(name) });
       },
       compressor: INLINE_COMPRESSOR,
     }),
@@ -59,6 +62,33 @@ test('a place that one node does not share is refused, unless that node is down'
   await scheduler.run(backups.set(PLAN), LIMIT_MS);
   assert.equal((await scheduler.run(backups.status(), LIMIT_MS))?.node, leader.name);
   cluster.stopAll();
+});
+
+test('a keeper that alone is cut off from the place hands the backup over, and stays if all are', async () => {
+  for (const [fault, limitMs] of [
+    ['fails', 10_000],
+    [{ slowMs: 600_000 }, 50_000],
+  ] as const) {
+    const files = new Map<string, Uint8Array>();
+    let isCutOff: (name: string) => boolean = () => false;
+    const [cluster, scheduler] = await start(
+      () => files,
+      (name) => (isCutOff(name) ? fault : null),
+    );
+    const keeper = keeperOf(cluster)!;
+    await scheduler.run(keeper.running!.node.backups!.set(PLAN), LIMIT_MS);
+    await scheduler.runFor(3000);
+    isCutOff = (name) => name === keeper.name;
+    const answer = await scheduler.run(cluster.client(keeper.name).put('key', 'value', null), LIMIT_MS);
+    assert.ok(answer.kind === 'written');
+    assert.ok(await scheduler.runUntil(() => spansOf(files).at(-1)!.to >= answer.revision, limitMs));
+    const { raft } = keeper.running!.node.host.meta;
+    const { term } = raft;
+    isCutOff = () => true;
+    await scheduler.runFor(45_000);
+    assert.equal(raft.term, term);
+    cluster.stopAll();
+  }
 });
 
 test('with the usual times, a backup goes on within seconds when its keeper dies, and when all nodes restart', async () => {
