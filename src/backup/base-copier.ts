@@ -17,7 +17,7 @@ const PAGE_BYTES = 256 << 10;
 const ROOM_BYTES = 9 << 20;
 /** Between pages that the main thread reads, so that requests of clients go on. It takes a third of the time. */
 const SHARE = 2;
-/** A gentle copy pauses so many times as long as it works. So few requests meet it that their p99 hardly changes. */
+/** A gentle copy pauses so many times as long as it works. So few requests meet it. */
 const GENTLE_PAUSE = 15;
 /** Other nodes keep the instant of a reader for a minute after its last request (`kept-revisions.ts`). */
 const LONGEST_PAUSE_MS = 20_000;

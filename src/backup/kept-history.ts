@@ -56,8 +56,7 @@ export class KeptHistory {
     const { engine, host, tuning, isOn } = this.#options;
     if (!isOn()) this.#copiedUpTo = 0;
     const isKept = isOn() && this.hasRoom && !bugPlanted('backup-history-let-go');
-    const oldest = host.now() - tuning.historyMs * REVISIONS_PER_MS;
-    engine.keepFrom(isKept ? Math.max(this.#copiedUpTo, oldest) : Infinity);
+    engine.keepFrom(isKept ? Math.max(this.#copiedUpTo, host.now() - tuning.historyMs * REVISIONS_PER_MS) : Infinity);
   }
 
   async #look(): Promise<void> {

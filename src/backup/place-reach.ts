@@ -70,15 +70,12 @@ export class PlaceReach {
 
   /** Any node may have to take over. One that does not answer is no reason to have no backup. */
   async mustBeFoundByOthers(plan: BackupWishes, id: string): Promise<void> {
+    const { logger } = this.#options;
     const reasons: string[] = [];
     for (const { nodeId: peer, error } of await this.#askOthers(plan, id)) {
       if (error === null) continue;
       if (error.code === 'backup_refused') reasons.push(error.message);
-      else
-        this.#options.logger.warn(
-          { peer, reason: error.message },
-          'it is not known whether a node can reach the backup',
-        );
+      else logger.warn({ peer, reason: error.message }, 'it is not known whether a node can reach the backup');
     }
     if (reasons.length === 0) return;
     throw new CairnError('backup_refused', `expected a place that all nodes can use; ${reasons.join('; ')}`);
