@@ -39,8 +39,8 @@ export class PlaceReach {
   }
 
   /**
-   * Throws `configuration`. Gives the same object for the same place, as each object may leave some calls hanging on
-   * a dead mount, and these keep threads.
+   * Returns the same object for the same place. On a dead mount, the calls of each object block
+   * threads, so new objects would use up all threads. Throws `configuration`.
    */
   open({ address, settings }: Pick<BackupWishes, 'address' | 'settings'>): BackupPlace {
     const name = JSON.stringify([address, settings]);
@@ -54,7 +54,8 @@ export class PlaceReach {
       const place = this.open(plan);
       const marker = await place.read(MARKER);
       if (marker !== null && ownerIn(marker).id === id) return;
-      const text = `expected the ${MARKER} that another node has written, found ${marker === null ? 'none' : 'another'}`;
+      const found = marker === null ? 'none' : 'another';
+      const text = `expected the ${MARKER} that another node has written, found ${found}`;
       throw new CairnError('backup_refused', `${place.address}: ${text}. Is it the same folder or store on each node?`);
     } catch (error) {
       throw this.asRefusal(error);

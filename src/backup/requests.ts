@@ -9,7 +9,10 @@ export type BackupRequest =
   /** Refused with `not_ready` if the plan has another epoch, so that a request that comes late undoes nothing. */
   | { readonly kind: 'set'; readonly epoch: number; readonly plan: BackupWishes }
   | { readonly kind: 'progress' }
-  /** Refused with `backup_refused` if the node does not find the backup with this id. Earlier versions don't know it. */
+  /**
+   * Refused with `backup_refused` if the node does not find the backup with this id. Earlier versions
+   * answer `protocol_error`.
+   */
   | { readonly kind: 'find'; readonly id: string; readonly plan: BackupWishes };
 
 export interface BackupAnswer {
