@@ -10,7 +10,7 @@ import { recordCall, type AuditedCall } from './audited-call.js';
 import { stalenessHeader } from './query.js';
 import type { HttpContext } from './context.js';
 import type { Route } from './routes.js';
-import type { HttpResponse } from './uws.js';
+import type { HttpResponse } from '../../ports/http.js';
 
 /**
  * What it takes to answer one request. A handler that answers at once uses this plain object; one

@@ -4,7 +4,7 @@ import type { KnownAccess } from '../../access/known-access.js';
 import type { AnswerTarget } from './answer.js';
 import { isSameHost } from './browser-guard.js';
 import type { Route } from './routes.js';
-import type { HttpRequest } from './uws.js';
+import type { HttpRequest } from '../../ports/http.js';
 
 /** Header names as bytes: uWebSockets looks them up faster than strings. */
 const [AUTHORIZATION, COOKIE, ORIGIN, HOST] = ['authorization', 'cookie', 'origin', 'host'].map(

@@ -1,6 +1,6 @@
 import { hostName, isLoopback, isPrivate } from '../../base/host-name.js';
 import { CairnError } from '../../base/errors.js';
-import type { HttpRequest, HttpResponse } from './uws.js';
+import type { HttpRequest, HttpResponse } from '../../ports/http.js';
 
 export interface BrowserGuardOptions {
   /** The address that the server listens on. */

@@ -5,7 +5,7 @@ import { writeCondition } from './conditions.js';
 import { Exchange } from './exchange.js';
 import { KEY_OFFSET } from './get.js';
 import type { Route } from './routes.js';
-import type { HttpRequest } from './uws.js';
+import type { HttpRequest } from '../../ports/http.js';
 
 export const DELETE: Route = {
   metric: ROUTE_DELETE,

@@ -8,7 +8,7 @@ import type { Allowance } from '../../access/rate-limits.js';
 import type { AuditedCall } from './audited-call.js';
 import type { Service } from '../../store/service.js';
 import type { HttpContext } from './context.js';
-import type { HttpResponse } from './uws.js';
+import type { HttpResponse } from '../../ports/http.js';
 
 const LARGE_ANSWER_BYTES = 64 << 10;
 

@@ -8,7 +8,7 @@ import { booleanParameter, instantParameter, isStaleRead, stalenessHeader, type 
 import type { Route } from './routes.js';
 import { answerVersions, isVersionsQuery } from './key-versions.js';
 import { viewOf, writeVersion } from './version-answer.js';
-import type { HttpRequest } from './uws.js';
+import type { HttpRequest } from '../../ports/http.js';
 
 export const KEY_OFFSET = '/api/v1/kv/'.length;
 

@@ -9,7 +9,7 @@ import { Exchange } from './exchange.js';
 import { KEY_OFFSET } from './get.js';
 import type { Query } from './query.js';
 import type { Route } from './routes.js';
-import type { HttpRequest } from './uws.js';
+import type { HttpRequest } from '../../ports/http.js';
 import { answerWritten } from './written-answer.js';
 
 const MERGE_PATCH = 'application/merge-patch+json';

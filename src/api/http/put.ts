@@ -11,7 +11,7 @@ import { Exchange } from './exchange.js';
 import { KEY_OFFSET } from './get.js';
 import type { Route } from './routes.js';
 import { parseTtl } from './ttl.js';
-import type { HttpRequest } from './uws.js';
+import type { HttpRequest } from '../../ports/http.js';
 import { answerWritten, type WrittenKey } from './written-answer.js';
 
 /** What a body may have beyond its value: names, braces, the ttl and white space. */

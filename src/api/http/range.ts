@@ -12,7 +12,7 @@ import { RangePage } from './range-page.js';
 import { RANGE_PARAMETERS, readRangeQuery, type RangeRequest } from './range-query.js';
 import { streamRange } from './range-stream.js';
 import type { Route } from './routes.js';
-import type { HttpRequest } from './uws.js';
+import type { HttpRequest } from '../../ports/http.js';
 
 export const RANGE_PATH = '/api/v1/kv/range';
 

@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import type { HttpRequest } from './uws.js';
+import type { HttpRequest } from '../../ports/http.js';
 
 /**
  * The headers that matter on a GET or HEAD. uWebSockets looks a name up in 28 ns when it is given

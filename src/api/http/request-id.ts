@@ -1,5 +1,5 @@
 import type { Random } from '../../ports/random.js';
-import type { HttpRequest } from './uws.js';
+import type { HttpRequest } from '../../ports/http.js';
 
 /** As bytes: uWebSockets looks them up faster than a string. */
 const REQUEST_ID = new TextEncoder().encode('x-request-id').buffer;

@@ -11,7 +11,8 @@ import type { HttpContext } from './context.js';
 import { Exchange } from './exchange.js';
 import { parseQuery, type Query } from './query.js';
 import { headerName } from './request-headers.js';
-import type { App, HttpRequest, HttpResponse, RouteHandler } from './uws.js';
+import type { HttpRequest, HttpResponse, RouteHandler } from '../../ports/http.js';
+import type { App } from './uws.js';
 
 /**
  * One call and what it accepts. `Routes` refuses everything else before the handler runs: ignoring

@@ -14,7 +14,7 @@ import { streamLines } from './line-stream.js';
 import { booleanParameter, type Query } from './query.js';
 import { acceptsNdjson } from './range.js';
 import type { Route, Routes } from './routes.js';
-import type { HttpRequest } from './uws.js';
+import type { HttpRequest } from '../../ports/http.js';
 
 export type SchemaCalls = Pick<Schemas, 'list' | 'set' | 'remove' | 'trial'>;
 

@@ -1,49 +1,8 @@
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
+import type { RouteHandler } from '../../ports/http.js';
 
-/** The part of uWebSockets.js that Cairn uses. Both versions that `load` tries have it. */
-export interface HttpResponse {
-  writeStatus(status: string): HttpResponse;
-  writeHeader(name: string, value: string): HttpResponse;
-  /** Chunked encoding. False when the socket could not take all of it: wait for `onWritable`. */
-  write(chunk: string | Uint8Array): boolean;
-  end(body?: string | Uint8Array, closeConnection?: boolean): HttpResponse;
-  /**
-   * `totalBytes` is the size of the whole body. The second result is true when the response has
-   * ended. Otherwise the socket took the bytes up to `getWriteOffset`, and the caller must send the
-   * rest when `onWritable` runs.
-   */
-  tryEnd(body: string | Uint8Array, totalBytes: number): [boolean, boolean];
-  getWriteOffset(): number;
-  /** Ends without body and Content-Length. With a length uWebSockets 20.30 would not finish. */
-  endWithoutBody(): HttpResponse;
-  close(): HttpResponse;
-  /** 4 bytes for IPv4, 16 for IPv6. Takes 0.6 us. */
-  getRemoteAddress(): ArrayBuffer;
-  onWritable(handler: (offset: number) => boolean): HttpResponse;
-  onAborted(handler: () => void): HttpResponse;
-  /** `chunk` is detached when the handler returns. */
-  onData(handler: (chunk: ArrayBuffer, isLast: boolean) => void): HttpResponse;
-  cork(handler: () => void): HttpResponse;
-}
-
-/** Valid only until the handler returns. */
-export interface HttpRequest {
-  /** '' when there is none. A name in bytes is looked up faster than a string. */
-  getHeader(lowerCaseName: string | ArrayBuffer): string;
-  /** The path as it came, not decoded, without the query. */
-  getUrl(): string;
-  /** A parameter of the route's pattern, counted from 0. */
-  getParameter(index: number): string | undefined;
-  /** Lower case. */
-  getMethod(): string;
-  /** Without the question mark; undefined or '' when there is none. */
-  getQuery(): string | undefined;
-  forEach(callback: (lowerCaseName: string, value: string) => void): void;
-}
-
-export type RouteHandler = (response: HttpResponse, request: HttpRequest) => void;
 type Method = 'get' | 'head' | 'put' | 'post' | 'del' | 'patch' | 'options' | 'any';
 
 declare const listenSocketBrand: unique symbol;

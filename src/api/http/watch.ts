@@ -10,7 +10,7 @@ import { writeChangeEvent, writeMark, writeStateEvent } from './event-writer.js'
 import { Exchange } from './exchange.js';
 import type { Query } from './query.js';
 import type { Route } from './routes.js';
-import type { HttpRequest } from './uws.js';
+import type { HttpRequest } from '../../ports/http.js';
 import { readWatchQuery, WATCH_PARAMETERS, type WatchRequest } from './watch-query.js';
 
 const EVENT_STREAM = 'text/event-stream';

@@ -24,7 +24,7 @@ import { Exchange } from '../http/exchange.js';
 import { decodePercent, keyBytes } from '../http/key.js';
 import type { Query } from '../http/query.js';
 import type { Route, Routes } from '../http/routes.js';
-import type { HttpRequest } from '../http/uws.js';
+import type { HttpRequest } from '../../ports/http.js';
 import { networkOf } from '../client-address.js';
 import { ROUTE_MANAGEMENT } from '../metrics.js';
 import type { BackupCalls } from './backup-routes.js';

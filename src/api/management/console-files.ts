@@ -1,7 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import { writeAnswer, type AnswerTarget } from '../http/answer.js';
 import type { Route, Routes } from '../http/routes.js';
-import type { HttpRequest } from '../http/uws.js';
+import type { HttpRequest } from '../../ports/http.js';
 import { ROUTE_MANAGEMENT } from '../metrics.js';
 
 /** A file of the built console (`src/console/`), compressed when it was built. */

@@ -5,7 +5,7 @@ import { writeAnswer } from '../../../src/api/http/answer.js';
 import { BrowserGuard } from '../../../src/api/http/browser-guard.js';
 import { HttpContext, type HttpContextOptions } from '../../../src/api/http/context.js';
 import { Exchange } from '../../../src/api/http/exchange.js';
-import type { HttpResponse } from '../../../src/api/http/uws.js';
+import type { HttpResponse } from '../../../src/ports/http.js';
 import { Metrics, ROUTE_GET } from '../../../src/api/metrics.js';
 import { NO_SLOW_REQUEST_LOG } from '../../../src/api/slow-requests.js';
 import { MemoryService } from '../../store/memory-service.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { BrowserGuard, type BrowserGuardOptions } from '../../../src/api/http/browser-guard.js';
 import { hostName } from '../../../src/base/host-name.js';
-import type { HttpRequest, HttpResponse } from '../../../src/api/http/uws.js';
+import type { HttpRequest, HttpResponse } from '../../../src/ports/http.js';
 
 const LOOPBACK = [127, 0, 0, 1];
 const ELSEWHERE = [10, 0, 0, 7];
