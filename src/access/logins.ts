@@ -15,21 +15,35 @@ interface Failures {
   untilMs: number;
 }
 
+/** Where the wrong password of one login is counted. */
+interface Counters {
+  /** Its user at its address. */
+  readonly place: string;
+  /** The login waits for these, and makes them wait. */
+  readonly names: readonly string[];
+  /** It only raises the count of this one. */
+  readonly alsoCounted: string | null;
+}
+
 /** So many wrong passwords cost no wait. */
 const FREE_FAILURES = 3;
 const FIRST_WAIT_MS = 250;
-/** Longer than it takes to check a password while others wait too. */
-const CHECK_MS = 1000;
 /** Longer, and a stranger could lock users out. */
 const LONGEST_WAIT_MS = 8000;
-/** Passwords that wait to be checked: each takes some 30 ms. */
-const MOST_WAITING = 32;
+/** Passwords that are being checked: each takes some 30 ms. */
+const MOST_CHECKS = 32;
+/** Logins that wait for earlier ones of their user or address. */
+const MOST_QUEUED = 256;
 const MOST_REMEMBERED = 10_000;
 const MOST_PASSWORD_BYTES = 1024;
-/** No user has a longer one. */
+/** No user with a password has a longer one. */
 const MOST_NAME_LENGTH = 301;
 
-/** Checks passwords. After wrong ones, their user and their address have to wait before the next try. */
+/**
+ * Checks passwords. After wrong ones, their user and their address have to wait before the next try. A check that
+ * is under way may turn out wrong, so only as many run at once as could fail without a wait between them. The others
+ * are queued: they go on if the passwords before them were right, and are refused if those were wrong.
+ */
 export class Logins {
   readonly #access: Pick<Access, 'known' | 'randomText'>;
   readonly #passwords: Passwords;
@@ -37,7 +51,11 @@ export class Logins {
   readonly #failures = new Map<string, Failures>();
   /** From where users have logged in. */
   readonly #places = new Set<string>();
-  #waiting = 0;
+  /** How many checks are under way, by the same names as `#failures`. */
+  readonly #checksOf = new Map<string, number>();
+  #checks = 0;
+  /** Each looks again when a check has ended. */
+  readonly #queued: (() => void)[] = [];
 
   constructor(access: Pick<Access, 'known' | 'randomText'>, passwords: Passwords, clock: Clock) {
     this.#access = access;
@@ -70,44 +88,69 @@ export class Logins {
   async check(name: string, password: string, address: string): Promise<User> {
     // Names are remembered, so long ones would fill the memory.
     if (name.length > MOST_NAME_LENGTH) throw wrongPassword();
+    for (;;) {
+      const counters = this.#countersOf(name, address);
+      this.#mustNotWait(counters.names);
+      if (counters.names.every((each) => this.#hasRoom(each))) return this.#verify(name, password, counters);
+      if (this.#queued.length >= MOST_QUEUED) throw manyLogins();
+      await new Promise<void>((resolve) => this.#queued.push(resolve));
+    }
+  }
+
+  #countersOf(name: string, address: string): Counters {
     // Strangers who guess the password of a user don't keep out the user's own machines.
-    const pair = `${name} from ${address}`;
+    const place = `${name} from ${address}`;
     const guesser = `address ${address}`;
+    if (this.#places.has(place)) return { place, names: [place, guesser], alsoCounted: null };
     // Nor does one who guesses all the time keep out everybody else.
-    const queues = [`user ${name}`, `user ${name} from new addresses`];
-    const queue = queues[this.#failures.has(guesser) ? 0 : 1]!;
-    const names = [this.#places.has(pair) ? pair : queue, guesser];
+    const [ofGuessers, ofOthers] = [`user ${name}`, `user ${name} from new addresses`];
+    return this.#failures.has(guesser)
+      ? { place, names: [ofGuessers, guesser], alsoCounted: ofOthers }
+      : { place, names: [ofOthers, guesser], alsoCounted: ofGuessers };
+  }
+
+  #mustNotWait(names: readonly string[]): void {
     const nowMs = this.#clock.monotonicMs();
-    const waitMs = Math.max(...names.map((each) => (this.#failures.get(each)?.untilMs ?? 0) - nowMs));
-    if (waitMs > 0) {
-      const retryAfter = Math.ceil(waitMs / 1000);
-      const text = `too many wrong passwords for this user or from this address; try again in ${retryAfter} s`;
-      throw new CairnError('rate_limited', text, { extra: { retryAfter } });
-    }
-    if (this.#waiting >= MOST_WAITING) throw new CairnError('overloaded', 'many others are logging in; retry');
+    const waitMs = Math.max(...names.map((each) => (this.#failures.get(each)?.untilMs ?? nowMs) - nowMs));
+    if (waitMs <= 0) return;
+    const retryAfter = Math.ceil(waitMs / 1000);
+    const text = `too many wrong passwords for this user or from this address; try again in ${retryAfter} s`;
+    throw new CairnError('rate_limited', text, { extra: { retryAfter } });
+  }
+
+  #hasRoom(name: string): boolean {
+    const checks = this.#checksOf.get(name) ?? 0;
+    return checks === 0 || checks + (this.#failures.get(name)?.count ?? 0) <= FREE_FAILURES;
+  }
+
+  async #verify(name: string, password: string, { place, names, alsoCounted }: Counters): Promise<User> {
+    if (this.#checks >= MOST_CHECKS) throw manyLogins();
     const user = this.#userOf(name);
-    // After wrong passwords, the next one has to be checked before there is another try.
-    for (const each of names) {
-      const failures = this.#failures.get(each);
-      if (failures !== undefined && failures.count >= FREE_FAILURES) failures.untilMs = nowMs + CHECK_MS;
+    this.#countChecks(names, 1);
+    try {
+      const fits = await this.#passwords.verify(user?.password ?? '', password.slice(0, MOST_PASSWORD_BYTES));
+      if (fits && user !== undefined) {
+        for (const each of names) this.#failures.delete(each);
+        if (this.#places.size >= MOST_REMEMBERED) this.#places.clear();
+        this.#places.add(place);
+        return user;
+      }
+      for (const each of names) this.#failed(each);
+      if (alsoCounted !== null) this.#failed(alsoCounted, false);
+      throw wrongPassword();
+    } finally {
+      this.#countChecks(names, -1);
+      for (const lookAgain of this.#queued.splice(0)) lookAgain();
     }
-    this.#waiting++;
-    const fits = await this.#passwords
-      .verify(user?.password ?? '', password.slice(0, MOST_PASSWORD_BYTES))
-      .finally(() => this.#waiting--);
-    if (fits && user !== undefined) {
-      for (const each of names) this.#failures.delete(each);
-      if (this.#places.size >= MOST_REMEMBERED) this.#places.clear();
-      this.#places.add(pair);
-      return user;
+  }
+
+  #countChecks(names: readonly string[], change: 1 | -1): void {
+    this.#checks += change;
+    for (const name of names) {
+      const checks = (this.#checksOf.get(name) ?? 0) + change;
+      if (checks === 0) this.#checksOf.delete(name);
+      else this.#checksOf.set(name, checks);
     }
-    for (const each of names) this.#failed(each);
-    if (names.includes(queue))
-      this.#failed(
-        queues.find((other) => other !== queue)!,
-        false,
-      );
-    throw wrongPassword();
   }
 
   #failed(name: string, waits = true): void {
@@ -132,6 +175,10 @@ export class Logins {
     }
     return this.#passwords.hash(password);
   }
+}
+
+function manyLogins(): CairnError {
+  return new CairnError('overloaded', 'many others are logging in; retry');
 }
 
 function wrongPassword(): CairnError {

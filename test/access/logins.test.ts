@@ -46,3 +46,32 @@ test('a login counts, whatever random id it gets', async () => {
   const { token } = await new Logins(unlucky, PLAIN_PASSWORDS, access.clock).login('ann', ADMIN_PASSWORD, 'a');
   assert.equal(access.known.identify(token).refusal(), null);
 });
+
+for (const [what, who] of Object.entries<(i: number) => [user: string, address: string]>({
+  'of one user from one address': () => ['ann', 'a'],
+  'of one user from many addresses': (i) => ['ann', `address ${i}`],
+  'of many users from one address': (i) => [`user${i}`, 'a'],
+})) {
+  test(`of thirty wrong passwords at once ${what}, four are checked`, async () => {
+    const { logins, checked } = countedLogins();
+    const codes = await Promise.all(
+      Array.from({ length: 30 }, (_, i) => codeOf(logins.check(who(i)[0], 'wrong', who(i)[1]))),
+    );
+    assert.equal(checked.length, 4);
+    assert.deepEqual(new Set(codes.slice(4)), new Set(['rate_limited']));
+  });
+}
+
+test('many right passwords at once all succeed, also behind wrong ones that cost no wait', async () => {
+  const { logins } = countedLogins();
+  const passwords = Array.from({ length: 200 }, (_, i) => (i < 3 ? 'wrong' : ADMIN_PASSWORD));
+  const codes = await Promise.all(passwords.map((password) => codeOf(logins.check('ann', password, 'a'))));
+  assert.deepEqual(new Set(codes.slice(3)), new Set(['ok']));
+});
+
+test('the queue of logins is bounded, and keeps out nobody else', async () => {
+  const { logins } = countedLogins();
+  const flood = Array.from({ length: 300 }, () => codeOf(logins.check('ann', ADMIN_PASSWORD, 'a')));
+  assert.equal(await codeOf(logins.check('root', ADMIN_PASSWORD, 'b')), 'ok');
+  assert.equal((await Promise.all(flood)).filter((code) => code === 'overloaded').length, 300 - 4 - 256);
+});
