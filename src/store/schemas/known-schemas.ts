@@ -9,6 +9,7 @@ import type { Clock } from '../../ports/clock.js';
 import { systemKey, type Key } from '../key.js';
 import { NOT_HERE, type NeedsFetch, type State, type Version } from '../state.js';
 import type { LongChecks } from './long-checks.js';
+import { loggedViolation } from './logged-violation.js';
 import { ruleFor, rulesOf, type PrefixRule } from './prefix-rule.js';
 import type { SchemaSet } from './schema-set.js';
 
@@ -85,13 +86,13 @@ export class KnownSchemas {
     this.#adopted[partition] = { term: raft.term, epoch: this.epoch };
   }
 
-  /** A value was stored although it does not fit: its schema only warns. */
-  warn({ source: { prefix } }: PrefixRule, key: Uint8Array, [first]: readonly Violation[]): void {
+  /** A value was stored although it does not fit: its schema only warns. The log gets neither key nor value. */
+  warn({ source: { prefix, schema } }: PrefixRule, [first]: readonly Violation[]): void {
     this.warnings++;
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs - this.#loggedMs < LOG_EVERY_MS) return;
     this.#loggedMs = nowMs;
-    const fields = { prefix, key: Buffer.from(key).toString('utf8').slice(0, 200), ...first, warnings: this.warnings };
+    const fields = { prefix, ...loggedViolation(first!, schema), warnings: this.warnings };
     this.#options.logger.warn(fields, 'a value does not fit its schema, which only warns');
   }
 }

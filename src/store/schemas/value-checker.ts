@@ -7,7 +7,6 @@ import { violationError, type PrefixRule } from './prefix-rule.js';
 
 interface Warning {
   readonly rule: PrefixRule;
-  readonly key: Uint8Array;
   readonly violations: readonly Violation[];
 }
 
@@ -52,7 +51,7 @@ export class ValueChecker {
     const violations = found.slice(0, Math.max(1, this.#violationsLeft));
     this.#violationsLeft -= violations.length;
     if (rule.source.mode === 'enforce') return violationError(rule.source.prefix, violations, found.length);
-    this.#warnings.push({ rule, key, violations });
+    this.#warnings.push({ rule, violations });
     return null;
   }
 
@@ -66,6 +65,6 @@ export class ValueChecker {
 
   /** The write is in the log. */
   appended(): void {
-    for (const { rule, key, violations } of this.#warnings) this.#schemas!.warn(rule, key, violations);
+    for (const { rule, violations } of this.#warnings) this.#schemas!.warn(rule, violations);
   }
 }

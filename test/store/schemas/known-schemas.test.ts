@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
+import { SILENT_LOGGER, type LogFields } from '../../../src/base/logger.js';
 import type { Group } from '../../../src/groups/group.js';
 import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
 import { RowReader, RowWriter } from '../../../src/groups/rows.js';
 import { KnownSchemas } from '../../../src/store/schemas/known-schemas.js';
+import { ValueChecker } from '../../../src/store/schemas/value-checker.js';
 import type { State, Version } from '../../../src/store/state.js';
+import { putOf } from '../writing.js';
 import { PLAIN_STATE } from '../plain-state.js';
 
 const leading = (term: number): Group => ({ partition: 0, raft: { term } }) as unknown as Group;
@@ -46,4 +48,24 @@ test('the first entry that newer schemas have checked says so, in each partition
   assert.equal(known.isBehind(group), false);
   known.changed({ epoch: 3, schemas: [] });
   assert.ok(known.isBehind(group));
+});
+
+test('a schema that only warns logs what it expects, and nothing of key and value', () => {
+  const cards = { additionalProperties: { properties: { number: { type: 'integer' } } } };
+  const schema = JSON.stringify({ properties: { cards }, additionalProperties: false });
+  const lines: LogFields[] = [];
+  const logger = { ...SILENT_LOGGER, warn: (fields: LogFields) => void lines.push(fields) };
+  let nowMs = 0;
+  const known = new KnownSchemas({ longChecks: null as never, clock: { monotonicMs: () => (nowMs += 1000) }, logger });
+  known.changed({ epoch: 1, schemas: [{ prefix: 'user/', mode: 'warn', version: 1, schema }] });
+  const checker = new ValueChecker(known);
+  for (const value of ['{"cards":{"secret":{"number":"secret, found secret"}}}', '{"secret":"secret"}']) {
+    const put = putOf(1, 'user/secret', value);
+    checker.begin(1000, null);
+    assert.equal(checker.violation(put.key, put), null);
+    checker.appended();
+  }
+  assert.deepEqual(lines[0], { prefix: 'user/', path: '/cards/*/number', message: 'expected an integer', warnings: 1 });
+  assert.equal(lines[1]!['path'], '/*');
+  assert.doesNotMatch(JSON.stringify(lines), /secret/);
 });
