@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { Agent, createServer, request, type RequestListener, type Server } from 'node:http';
+import { Agent, createServer, request, type IncomingMessage, type RequestListener, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test, { type TestContext } from 'node:test';
 import { afterwards, temporaryDirectory } from '../integration/data-directory.js';
 import { call } from '../integration/http-call.js';
+import { startServer } from '../integration/server-process.js';
 import { NODES } from './deployed-cluster.js';
 import { LOAD_BALANCERS, startLoadBalancer, type NodeAddress } from './load-balancer.js';
 import { missing } from './tool.js';
@@ -95,3 +96,26 @@ for (const kind of LOAD_BALANCERS) {
     assert.ok(status === 503 || status === 504, `with all nodes gone: ${status}`);
   });
 }
+
+test('deploy/: the longest keys pass the load balancers, in paths, queries and the link to the next page', async (t) => {
+  const obstacle = LOAD_BALANCERS.map((kind) => missing(kind)).find((each) => each !== false);
+  if (obstacle !== undefined) return t.skip(obstacle);
+  const node = await startServer(temporaryDirectory(t));
+  afterwards(t, () => node.stop('SIGKILL'));
+  const address = { host: node.host, http: node.httpPort, management: node.managementPort };
+  const nodes = new Map(NODES.map((name) => [name, address]));
+  const prefix = encodeURIComponent('中'.repeat(1365));
+  for (const kind of LOAD_BALANCERS) {
+    const port = await startLoadBalancer(t, kind, nodes, temporaryDirectory(t));
+    const send = async (method: string, path: string, body?: string): Promise<IncomingMessage> => {
+      const headers = { 'content-type': 'application/json' };
+      const sent = request({ host: '127.0.0.1', port, method, path, headers, maxHeaderSize: 64 << 10 }).end(body);
+      const [response] = (await once(sent, 'response')) as [IncomingMessage];
+      assert.equal(response.resume().statusCode, 200, `${kind}: ${method} of ${path.length} bytes`);
+      return response;
+    };
+    for (const last of 'ab') await send('PUT', `/api/v1/kv/${prefix}${last}`, '{"value":1}');
+    const { headers } = await send('GET', `/api/v1/kv/range?prefix=${prefix}&limit=1`);
+    await send('GET', /<(.+)>/.exec(String(headers['link']))![1]!);
+  }
+});

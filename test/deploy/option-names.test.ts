@@ -89,3 +89,17 @@ test('systemd takes deploy/cairn.service', (t) => {
   const { status, output } = runTool('systemd-analyze', ['verify', file], root);
   assert.deepEqual([status, output], [0, '']);
 });
+
+test('deploy/cairn.service lets a node write the folders that the docs name', () => {
+  const unit = read('deploy/cairn.service');
+  const setting = (name: string): string => new RegExp(`^${name}=-?(.+)$`, 'm').exec(unit)?.[1] ?? 'none';
+  const writable = [setting('ReadWritePaths'), `/var/log/${setting('LogsDirectory')}`];
+  const docs = ['backup', 'disasters', 'operate', 'deploy'].map((page) => read(`docs/${page}.md`)).join('\n');
+  const paths = Array.from(docs.matchAll(/(?:backup start|--audit-log) (\/[\w/.-]+)/g), (match) => match[1]!);
+  assert.ok(paths.length >= 2);
+  for (const path of paths)
+    assert.ok(
+      writable.some((folder) => path.startsWith(`${folder}/`)),
+      path,
+    );
+});
