@@ -71,6 +71,8 @@ export interface Config {
   readonly jwtKeys: string;
   readonly jwtIssuer: string;
   readonly jwtAudience: string;
+  /** '': its tokens give no roles. */
+  readonly jwtRolesClaim: string;
   /** For each user, or each address without one; null: none. */
   readonly rateLimit: RateLimit | null;
   /** A file; '' without an audit log. */
@@ -412,6 +414,13 @@ export const OPTIONS = {
     help: 'what "aud" must be in them',
     parse: (text: string) => text,
   },
+  jwtRolesClaim: {
+    flag: 'jwt-roles-claim',
+    placeholder: '<claim>',
+    defaultText: '',
+    help: 'claim in them that names roles of this cluster, which the user then has: roles, or realm_access.roles (default: none)',
+    parse: (text: string) => text,
+  },
   rateLimit: {
     flag: 'rate-limit',
     placeholder: '<requests>',
@@ -549,6 +558,9 @@ function checkAccess(config: Config): void {
   const given = Object.entries(names).find(([, value]) => value !== '');
   if (missing !== undefined && given !== undefined) {
     throw new CairnError('configuration', `--${given[0]}: expected --${missing[0]} too, found none`);
+  }
+  if (config.jwtRolesClaim !== '' && jwtKeys === '') {
+    throw new CairnError('configuration', '--jwt-roles-claim: expected --jwt-keys too, found none');
   }
   const isHere = URL.canParse(jwtKeys) && isLoopback(hostName(new URL(jwtKeys).host));
   const isPlain = /^http:\/\//i.test(jwtKeys) && !isHere;

@@ -3,6 +3,7 @@ import { statfs } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { monitorEventLoopDelay, type IntervalHistogram } from 'node:perf_hooks';
+import type { ForeignIssuer } from './access/foreign-issuer.js';
 import { AuditLog } from './api/audit-log.js';
 import { httpLibrary } from './api/http/uws.js';
 import { LOOP_DELAY_RESOLUTION_MS, Metrics } from './api/metrics.js';
@@ -107,7 +108,7 @@ export async function startNode(
     let running: Node | null = null;
     let clients: ClientPorts | null = null;
     let clientPort = 0;
-    const foreignKeys = config.jwtKeys === '' ? null : await JwtKeys.open(config.jwtKeys, logger);
+    const foreignKeys = config.jwtKeys === '' ? null : await JwtKeys.open(config.jwtKeys, logger, clock);
     if (foreignKeys !== null) open.push(() => foreignKeys.close());
     const node = await openNode({
       ...config,
@@ -120,10 +121,7 @@ export async function startNode(
       access: {
         isForced: !config.insecure && isReachable(config),
         maxAgeMs: config.authMaxAgeMs,
-        foreign:
-          foreignKeys === null
-            ? null
-            : { issuer: config.jwtIssuer, audience: config.jwtAudience, keys: () => foreignKeys.keys },
+        foreign: foreignKeys === null ? null : foreignIssuer(config, foreignKeys),
       },
       about: { version: VERSION, startedAtMs, httpLibrary: library },
       // The process can't end while its threads are loading, so the node connects to others only
@@ -186,6 +184,16 @@ export async function startNode(
     await closeAll();
     throw error;
   }
+}
+
+function foreignIssuer({ jwtIssuer, jwtAudience, jwtRolesClaim }: Config, keys: JwtKeys): ForeignIssuer {
+  return {
+    issuer: jwtIssuer,
+    audience: jwtAudience,
+    ...(jwtRolesClaim !== '' && { rolesClaim: jwtRolesClaim }),
+    keys: () => keys.keys,
+    refresh: () => keys.refresh(),
+  };
 }
 
 function startLoopDelay(): IntervalHistogram {

@@ -95,6 +95,9 @@ const MOST_BYTES = 1 << 20;
 export const LISTED = 't-';
 export const LOGGED_IN = 'l-';
 
+/** `iss` and `sub` of another issuer's token: `https://login.example#ann`. OpenID Connect allows 255 in `sub`. */
+export const FOREIGN_USER_NAME: RegExp = /^[\x21-\x7e]{1,200}#[\x20-\x7e]{1,255}$/;
+
 const NOBODY: AccessSet = { epoch: 0, isEnabled: false, users: [], roles: [], tokens: [], revoked: [], keys: [] };
 
 /** Whether every user may do this: change the own password, and make and revoke the own tokens. */
@@ -269,7 +272,7 @@ function withoutToken(
   return { ...set, users, revoked: ofOthers };
 }
 
-export function rolesOf(set: AccessSet, user: User): readonly Role[] {
+function rolesOf(set: AccessSet, user: User): readonly Role[] {
   return set.roles.filter(({ name }) => user.roles.includes(name));
 }
 

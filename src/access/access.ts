@@ -1,6 +1,7 @@
 import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { bugPlanted } from '../base/mutations.js';
+import { principalOf, rolesField, userField, type Principal } from '../base/principal.js';
 import { revisionToMs } from '../base/times.js';
 import type { GroupHost } from '../groups/group-host.js';
 import { askLeader, latestOf } from '../members/ask-leader.js';
@@ -84,12 +85,13 @@ export class Access {
   }
 
   /** Resolves when it is stored, and all nodes know it or `KNOWN_MS` have passed. */
-  async change(by: string, change: AccessChange): Promise<Stored> {
+  async change(by: Principal, change: AccessChange): Promise<Stored> {
     this.#refuseEarlierNodes();
     if (change.what === 'enabled' && change.isEnabled) await this.#mustAllKnowUsers();
     const { nodeId, host, ask, document } = this.#options;
+    const sender = { by: userField(by)!, roles: rolesField(by) };
     const { epoch } = await askLeader(this.#options, host.meta, '', async (leader) => {
-      const request = { kind: 'change', by, change, epoch: (await document.latest())?.epoch ?? 0 } as const;
+      const request = { kind: 'change', ...sender, change, epoch: (await document.latest())?.epoch ?? 0 } as const;
       return leader === nodeId ? this.handle(request) : ask(ACCESS, leader, request, ASK_MS);
     });
     return { epoch, pending: bugPlanted('access-answered-early') ? [] : await this.#pendingNodes(epoch) };
@@ -136,7 +138,7 @@ export class Access {
   /** Answers another node, or this one. */
   async handle(request: AccessRequest): Promise<AccessAnswer> {
     if (request.kind === 'known') return { epoch: this.known.epoch, ageMs: this.known.ageMs };
-    const { by, change, epoch } = request;
+    const { by, roles, change, epoch } = request;
     const set = await this.#options.document.change((current) => {
       if ((current?.epoch ?? 0) !== epoch) {
         throw new CairnError(
@@ -145,7 +147,7 @@ export class Access {
         );
       }
       // The other node may not have heard that this user has lost its rights.
-      const identity = by === '' ? null : this.known.ofUser(by);
+      const identity = by === '' ? null : this.known.ofUser(principalOf(by, roles));
       const refusal = isOwn(by, change, current) ? identity?.refusal() : identity?.clusterRefusal('admin');
       if (refusal) throw refusal;
       return changed(current, change, this.#nowMs);

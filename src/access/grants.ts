@@ -11,6 +11,7 @@ export interface KeyRange {
 
 /** All that the roles of a user allow together. */
 export class Grants {
+  readonly roles: readonly Role[];
   /** In the order of their keys. They don't touch each other. */
   readonly #ranges: Readonly<Record<KeyRight, readonly KeyRange[]>>;
   readonly #cluster: ReadonlySet<ClusterRight>;
@@ -18,6 +19,7 @@ export class Grants {
   readonly rateLimit: RateLimit | null;
 
   constructor(roles: readonly Role[]) {
+    this.roles = roles;
     const rules = roles.flatMap(({ allow }) => allow);
     const rangesOf = (right: KeyRight): KeyRange[] =>
       joined(

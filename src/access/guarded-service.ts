@@ -37,22 +37,22 @@ export class GuardedCalls<S extends KeyCalls> implements KeyCalls {
 
   async get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
     this.#mustRead(key.bytes);
-    return this.service.get(key, { user: this.identity.user, ...options });
+    return this.service.get(key, { user: this.identity.principal, ...options });
   }
 
   async versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
     this.#mustRead(key.bytes);
-    return this.service.versions(key, { user: this.identity.user, ...options });
+    return this.service.versions(key, { user: this.identity.principal, ...options });
   }
 
   async multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
     for (const key of keys) this.#mustRead(key);
-    return this.service.multiGet(keys, { user: this.identity.user, ...options });
+    return this.service.multiGet(keys, { user: this.identity.principal, ...options });
   }
 
   write(command: Command, done: Done): void {
     const refusal = commandRefusal(this.identity, command);
-    if (refusal === null) this.service.write({ user: this.identity.user, ...command }, done);
+    if (refusal === null) this.service.write({ user: this.identity.principal, ...command }, done);
     else queueMicrotask(() => done(refusal));
   }
 
@@ -89,7 +89,7 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
     const range = { start: options.startKey, end: options.endKey };
     const refusal = this.identity.rangeRefusal('read', range);
     if (refusal !== null) throw refusal;
-    const scan = await this.service.openScan({ user: this.identity.user, ...options });
+    const scan = await this.service.openScan({ user: this.identity.principal, ...options });
     return new GuardedScan(scan, () => this.identity.rangeRefusal('read', range));
   }
 
@@ -103,7 +103,7 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
     };
     const before = refusal();
     if (before !== null) throw before;
-    const watch = await this.service.openWatch({ user: this.identity.user, ...options });
+    const watch = await this.service.openWatch({ user: this.identity.principal, ...options });
     this.identity.follow({ watch, refusal });
     return watch;
   }

@@ -1,13 +1,14 @@
 import { CairnError } from '../base/errors.js';
 import { compareBytes } from '../base/bytes.js';
 import { bugPlanted } from '../base/mutations.js';
+import { principalOf, type Principal } from '../base/principal.js';
 import { successorOfPrefix } from '../store/reads/user-keys.js';
 import type { Service } from '../store/service.js';
 import type { Watch } from '../store/watch/watch.js';
 import type { Grants, KeyRange } from './grants.js';
 import { GuardedService } from './guarded-service.js';
 import type { RateLimit } from './rate-limits.js';
-import type { ClusterRight, KeyRight } from './roles.js';
+import type { ClusterRight, KeyRight, Role } from './roles.js';
 
 const EXPIRED = new CairnError('unauthenticated', 'the token or certificate has expired; log in with a new one');
 const NO_ROLE = ': none of its roles allows it';
@@ -24,6 +25,8 @@ export interface Proof {
   readonly keyId?: string;
   /** Of another issuer: whether one of the keys that it has now has signed the token. */
   readonly isSigned?: () => boolean;
+  /** Names of roles that a token of another issuer gives, beside the stored ones. The cluster may not have them all. */
+  readonly roles?: readonly string[];
 }
 
 /** What an identity depends on. `KnownAccess` has it. */
@@ -49,6 +52,7 @@ export class Identity {
   readonly user: string;
   readonly proof: Proof;
   readonly #source: IdentitySource;
+  #principal: Principal;
   #version = -1;
   #grants: Grants | null = null;
   #refusal: CairnError | null = null;
@@ -56,7 +60,7 @@ export class Identity {
 
   constructor(source: IdentitySource, user: string, proof: Proof) {
     this.#source = source;
-    this.user = user;
+    this.user = this.#principal = user;
     this.proof = proof;
   }
 
@@ -74,10 +78,22 @@ export class Identity {
     this.#refusal = null;
     try {
       this.#grants = this.#source.grantsOf(this.user, this.proof);
+      const given = this.#grants.roles.map(({ name }) => name).filter((name) => this.proof.roles?.includes(name));
+      this.#principal = principalOf(this.user, given.join(' '));
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
       this.#refusal = error;
     }
+  }
+
+  /** What other nodes need to check its rights again. To be read after `refusal`. */
+  get principal(): Principal {
+    return this.#principal;
+  }
+
+  /** Stored ones and those of its token. To be read after `refusal`. */
+  get roles(): readonly Role[] {
+    return this.#grants?.roles ?? [];
   }
 
   /** That of its roles. To be read after `refusal`. */

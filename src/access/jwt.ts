@@ -1,4 +1,5 @@
 import { createPrivateKey, createPublicKey, sign, verify, type JsonWebKey, type KeyObject } from 'node:crypto';
+import { CairnError } from '../base/errors.js';
 
 /** What a token says (RFC 7519), as far as Cairn reads it. */
 export interface Claims {
@@ -27,6 +28,13 @@ const ALGORITHMS = {
   ES256: { hash: 'sha256', options: { dsaEncoding: 'ieee-p1363' } },
   RS256: { hash: 'sha256', options: {} },
 } as const;
+const CLAIM_TYPES: readonly (readonly [name: keyof Claims, type: 'string' | 'number', isRequired: boolean])[] = [
+  ['iss', 'string', true],
+  ['sub', 'string', true],
+  ['exp', 'number', true],
+  ['nbf', 'number', false],
+  ['jti', 'string', false],
+];
 const LEAST_RSA_BITS = 2048;
 const MOST_TOKEN_BYTES = 8 << 10;
 const PART = /^[\w-]+$/;
@@ -52,34 +60,63 @@ function encode(value: object): string {
   return Buffer.from(JSON.stringify(value)).toString('base64url');
 }
 
-export interface Verified {
+/** A token that is well formed. Nothing in it counts before `signerOf` has found its key. */
+export interface Token {
+  readonly algorithm: keyof typeof ALGORITHMS;
+  /** `kid` of its header. */
+  readonly keyId: unknown;
   readonly claims: Claims;
-  /** Of the key that has signed it. */
-  readonly keyId: string;
+  readonly text: string;
+}
+
+/** Throws `unauthenticated` with the reason. */
+export function parseToken(text: string): Token {
+  if (text.length > MOST_TOKEN_BYTES) {
+    throw refusedToken(`expected at most ${MOST_TOKEN_BYTES} bytes, found ${text.length}`);
+  }
+  const parts = text.split('.');
+  const isJwt = parts.length === 3 && parts.every((part) => PART.test(part));
+  const [header, claims] = isJwt ? [decode(parts[0]!), decode(parts[1]!)] : [null, null];
+  // The text may be a password, so the error does not show it.
+  if (header === null || claims === null) throw refusedToken('expected a signed JWT, found something else');
+  const { alg, kid: keyId } = header;
+  if (typeof alg !== 'string' || !Object.hasOwn(ALGORITHMS, alg)) {
+    throw refusedToken(`expected one of ${Object.keys(ALGORITHMS).join(', ')} in "alg", found ${quoted(alg)}`);
+  }
+  // `crit` names what a reader must understand, and this one understands nothing more.
+  if ('crit' in header) throw refusedToken('expected no "crit" in its header, found one');
+  mustBeWhole(claims);
+  return { algorithm: alg as Token['algorithm'], keyId, claims: claims as unknown as Claims, text };
 }
 
 /**
- * Null if none of the keys has signed the token. The caller checks the claims. `namesKey`: the issuer always
- * says which key it is, so the others need not be tried.
+ * The key that has signed the token, or null. `namesKey`: the issuer always says which key it is, so the others
+ * need not be tried.
  */
-export function verified(token: string, keys: readonly VerifyingKey[], namesKey = false): Verified | null {
-  const parts = token.split('.');
-  if (token.length > MOST_TOKEN_BYTES || parts.length !== 3 || !parts.every((part) => PART.test(part))) return null;
-  const [head, body, signature] = parts as [string, string, string];
-  const header = decode(head);
-  // `crit` names what a reader must understand, and this one understands nothing more.
-  if (header === null || 'crit' in header) return null;
-  const signed = Buffer.from(`${head}.${body}`);
-  const bytes = Buffer.from(signature, 'base64url');
+export function signerOf(token: Token, keys: readonly VerifyingKey[], namesKey = false): VerifyingKey | null {
+  const { text, keyId } = token;
+  const end = text.lastIndexOf('.');
+  const signed = Buffer.from(text.slice(0, end));
+  const signature = Buffer.from(text.slice(end + 1), 'base64url');
   const signer = keys.find(({ id, algorithm, key }) => {
-    const isAnyKey = !namesKey && (id === '' || header['kid'] === undefined);
-    if (header['alg'] !== algorithm || (!isAnyKey && header['kid'] !== id)) return false;
+    const isAnyKey = !namesKey && (id === '' || keyId === undefined);
+    if (token.algorithm !== algorithm || (!isAnyKey && keyId !== id)) return false;
     const { hash, options } = ALGORITHMS[algorithm];
-    return verify(hash, signed, { key, ...options }, bytes);
+    return verify(hash, signed, { key, ...options }, signature);
   });
-  const claims = signer === undefined ? null : decode(body);
-  if (signer === undefined || claims === null || !isWhole(claims)) return null;
-  return { claims: claims as unknown as Claims, keyId: signer.id };
+  return signer ?? null;
+}
+
+export function refusedToken(reason: string): CairnError {
+  return new CairnError('unauthenticated', `the token was refused: ${reason}`);
+}
+
+/** A part of a token for an error. Anybody may have written it, so nested values are not followed. */
+export function quoted(value: unknown): string {
+  if (value === undefined) return 'none';
+  const isPlain = (each: unknown): boolean => typeof each !== 'object' || each === null;
+  const isFlat = Array.isArray(value) ? value.every(isPlain) : isPlain(value);
+  return isFlat ? JSON.stringify(value).slice(0, 200) : 'an object';
 }
 
 function decode(part: string): Readonly<Record<string, unknown>> | null {
@@ -91,23 +128,21 @@ function decode(part: string): Readonly<Record<string, unknown>> | null {
   }
 }
 
-function isWhole({ iss, sub, exp, nbf, jti }: Readonly<Record<string, unknown>>): boolean {
-  const isText = (value: unknown): boolean => typeof value === 'string' && value !== '';
-  const isTime = (value: unknown): boolean => typeof value === 'number' && Number.isFinite(value);
-  return (
-    isText(iss) &&
-    isText(sub) &&
-    isTime(exp) &&
-    (nbf === undefined || isTime(nbf)) &&
-    (jti === undefined || isText(jti))
-  );
+function mustBeWhole(claims: Readonly<Record<string, unknown>>): void {
+  for (const [name, type, isRequired] of CLAIM_TYPES) {
+    const value = claims[name];
+    const fits = type === 'string' ? typeof value === 'string' && value !== '' : Number.isFinite(value);
+    if (fits || (value === undefined && !isRequired)) continue;
+    throw refusedToken(`expected a ${type} in the claim "${name}", found ${quoted(value)}`);
+  }
 }
 
-/** The keys of a JWKS (RFC 7517) that can verify tokens here. */
-export function keysOfSet(set: unknown): readonly VerifyingKey[] {
+/** The keys of a JWKS (RFC 7517) that can verify tokens here. Null if it is no JWKS. */
+export function keysOfSet(set: unknown): readonly VerifyingKey[] | null {
   const keys = (set as { keys?: unknown } | null)?.keys;
-  if (!Array.isArray(keys)) return [];
-  return keys.flatMap((jwk: JsonWebKey & { kid?: unknown; alg?: unknown; use?: unknown }) => {
+  if (!Array.isArray(keys)) return null;
+  return keys.flatMap((jwk: (JsonWebKey & { kid?: unknown; alg?: unknown; use?: unknown }) | null) => {
+    if (jwk === null) return [];
     const algorithm = algorithmOf(jwk);
     if (algorithm === null || (jwk.use !== undefined && jwk.use !== 'sig')) return [];
     if (jwk.alg !== undefined && jwk.alg !== algorithm) return [];

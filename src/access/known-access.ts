@@ -1,18 +1,21 @@
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
+import { rolesField, userField, type Principal } from '../base/principal.js';
 import type { Clock } from '../ports/clock.js';
-import { LISTED, rolesOf, type AccessSet } from './access-set.js';
+import { LISTED, type AccessSet, type User } from './access-set.js';
+import { foreignUser, type ForeignIssuer } from './foreign-issuer.js';
 import { Grants } from './grants.js';
 import { Identity, type FollowedWatch, type IdentitySource, type Proof } from './identity.js';
-import { ed25519Keys, signToken, verified, type Claims, type Ed25519Keys, type VerifyingKey } from './jwt.js';
-
-/** Who else may sign tokens: an identity provider of the operator. */
-export interface ForeignIssuer {
-  readonly issuer: string;
-  readonly audience: string;
-  /** They may change while the node runs. */
-  readonly keys: () => readonly VerifyingKey[];
-}
+import {
+  ed25519Keys,
+  parseToken,
+  quoted,
+  refusedToken,
+  signerOf,
+  signToken,
+  type Ed25519Keys,
+  type VerifyingKey,
+} from './jwt.js';
 
 export interface KnownAccessOptions {
   readonly clusterId: string;
@@ -28,8 +31,6 @@ export interface KnownAccessOptions {
 
 /** A verified token is found by its text. A signature takes 0.1 ms to verify. */
 const MOST_TOKENS = 10_000;
-/** Clocks of other issuers may differ from this node's. */
-const CLOCK_ERROR_MS = 60_000;
 
 /** Who may do what, as far as this node knows. It answers at once: requests can't wait. */
 export class KnownAccess implements IdentitySource {
@@ -42,7 +43,8 @@ export class KnownAccess implements IdentitySource {
   #foreignKeys: readonly VerifyingKey[] | null = null;
   readonly #identities = new Map<string, Identity>();
   /** Of users whose requests other nodes have checked. */
-  readonly #users = new Map<string, Identity>();
+  readonly #users = new Map<Principal, Identity>();
+  /** By the names of their roles. */
   readonly #grants = new Map<string, Grants>();
   readonly #watches = new Set<FollowedWatch>();
   /** When the newest set was certainly known here, by the monotonic clock. */
@@ -192,35 +194,27 @@ export class KnownAccess implements IdentitySource {
     return identity;
   }
 
-  #verify(token: string): Identity {
+  #verify(text: string): Identity {
     // The key that has signed it may be newer than what this node knows.
     if (this.#isOld) throw this.#tooOld();
-    if (token === '') throw this.#noToken();
+    if (text === '') throw this.#noToken();
     const { clusterId, foreign } = this.#options;
-    const own = verified(
-      token,
-      this.#keys.map(({ verifying }) => verifying),
-      true,
-    );
-    if (own !== null && own.claims.iss === issuerOf(clusterId) && own.claims.jti !== undefined) {
-      const { sub, jti: tokenId, exp, since } = own.claims;
-      const proof = { tokenId, expiresAtMs: exp * 1000, keyId: own.keyId };
-      return new Identity(this, sub, since === undefined ? proof : { ...proof, since });
+    const token = parseToken(text);
+    const { iss, sub, jti: tokenId, exp, since } = token.claims;
+    if (iss === foreign?.issuer) return new Identity(this, ...foreignUser(foreign, token, this.nowMs));
+    if (iss !== issuerOf(clusterId)) {
+      const expected = `expected a token of this cluster${foreign === null ? '' : ' or of --jwt-issuer'}`;
+      throw refusedToken(`${expected}, found one of ${iss.startsWith(issuerOf('')) ? 'another cluster' : quoted(iss)}`);
     }
-    const claims = foreign === null ? null : (verified(token, foreign.keys())?.claims ?? null);
-    if (claims === null || foreign === null || !isFrom(foreign, claims) || !this.#isTime(claims)) {
-      throw new CairnError('unauthenticated', 'expected a token of this cluster, found another one');
+    const keys = this.#keys.map(({ verifying }) => verifying);
+    const signer = signerOf(token, keys, true);
+    if (signer === null || tokenId === undefined) {
+      throw refusedToken(
+        'expected a signature of a key of this cluster, found another one; the keys may have been replaced',
+      );
     }
-    const { iss, sub, jti = '', exp } = claims;
-    return new Identity(this, `${iss}#${sub}`, {
-      tokenId: jti,
-      expiresAtMs: exp * 1000 + CLOCK_ERROR_MS,
-      isSigned: () => verified(token, foreign.keys()) !== null,
-    });
-  }
-
-  #isTime({ exp, nbf = 0 }: Claims): boolean {
-    return exp * 1000 + CLOCK_ERROR_MS > this.nowMs && nbf * 1000 - CLOCK_ERROR_MS <= this.nowMs;
+    const proof = { tokenId, expiresAtMs: exp * 1000, keyId: signer.id };
+    return new Identity(this, sub, since === undefined ? proof : { ...proof, since });
   }
 
   /** Why the node refuses all requests that need a token, or null. */
@@ -255,34 +249,36 @@ export class KnownAccess implements IdentitySource {
   }
 
   /** A user whom another node has checked. */
-  ofUser(user: string): Identity {
-    let identity = this.#users.get(user);
+  ofUser(principal: Principal): Identity {
+    let identity = this.#users.get(principal);
     if (identity === undefined) {
       if (this.#users.size === MOST_TOKENS) this.#users.clear();
-      identity = new Identity(this, user, { tokenId: '', expiresAtMs: Infinity });
-      this.#users.set(user, identity);
+      const roles = rolesField(principal)?.split(' ');
+      identity = new Identity(this, userField(principal)!, {
+        tokenId: '',
+        expiresAtMs: Infinity,
+        ...(roles && { roles }),
+      });
+      this.#users.set(principal, identity);
     }
     return identity;
   }
 
-  grantsOf(name: string, { tokenId, since, keyId, isSigned }: Proof): Grants {
+  grantsOf(name: string, proof: Proof): Grants {
     const set = this.#set;
     if (this.#isOld) throw this.#tooOld();
     const user = set?.users.find((each) => each.name === name);
-    if (set === null || user === undefined) {
-      throw new CairnError('unauthenticated', `there is no user "${name}" in this cluster`);
+    const roles =
+      set?.roles.filter((role) => user?.roles.includes(role.name) || proof.roles?.includes(role.name)) ?? [];
+    if (set === null || (user === undefined && roles.length === 0)) throw noUser(name, proof);
+    const reason = whyEnded(set, user, proof);
+    if (reason !== null) throw refusedToken(reason);
+    const names = roles.map((role) => role.name).join(' ');
+    let grants = this.#grants.get(names);
+    if (grants === undefined) {
+      if (this.#grants.size === MOST_TOKENS) this.#grants.clear();
+      this.#grants.set(names, (grants = new Grants(roles)));
     }
-    // Another issuer may choose any ids.
-    const isListed = keyId !== undefined && tokenId.startsWith(LISTED);
-    const isKeyGone = (keyId !== undefined && !set.keys.some(({ id }) => id === keyId)) || isSigned?.() === false;
-    const isOtherLogin = since !== undefined && since !== user.since && !bugPlanted('access-old-login-counts');
-    const isRevoked = isListed
-      ? !set.tokens.some((token) => token.id === tokenId && token.user === name)
-      : isOtherLogin || set.revoked.some(({ id }) => id === tokenId);
-    if (isRevoked || isKeyGone)
-      throw new CairnError('unauthenticated', 'the token was revoked, or the password has changed');
-    let grants = this.#grants.get(name);
-    if (grants === undefined) this.#grants.set(name, (grants = new Grants(rolesOf(set, user))));
     return grants;
   }
 
@@ -304,6 +300,22 @@ function issuerOf(clusterId: string): string {
   return `cairn:${clusterId}`;
 }
 
-function isFrom({ issuer, audience }: ForeignIssuer, { iss, aud = [] }: Claims): boolean {
-  return iss === issuer && (aud === audience || (Array.isArray(aud) && aud.includes(audience)));
+function noUser(name: string, { roles }: Proof): CairnError {
+  const claim =
+    roles === undefined ? '' : `, and the token names none of its roles (--jwt-roles-claim): found ${quoted(roles)}`;
+  return new CairnError('unauthenticated', `there is no user "${name}" in this cluster${claim}`);
+}
+
+/** Why a token that was verified does not count any more, or null. */
+function whyEnded(set: AccessSet, user: User | undefined, { tokenId, since, keyId, isSigned }: Proof): string | null {
+  if (isSigned?.() === false) return 'its issuer has withdrawn the key that signed it';
+  if (keyId !== undefined && !set.keys.some(({ id }) => id === keyId)) return 'the keys of the cluster were replaced';
+  // Another issuer may choose any ids.
+  if (keyId !== undefined && tokenId.startsWith(LISTED)) {
+    return set.tokens.some((token) => token.id === tokenId && token.user === user?.name) ? null : 'it was revoked';
+  }
+  if (since !== undefined && since !== user?.since && !bugPlanted('access-old-login-counts')) {
+    return 'the password has changed, or all logins of the user were revoked';
+  }
+  return set.revoked.some(({ id }) => id === tokenId) ? 'it was revoked' : null;
 }

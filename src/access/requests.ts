@@ -13,6 +13,8 @@ export type AccessRequest =
       readonly epoch: number;
       /** Who wants it; '' for a node itself, which has the token of its data directory. */
       readonly by: string;
+      /** The roles that its token adds, as in `Principal`. Earlier versions ignore them. */
+      readonly roles?: string | null;
       readonly change: AccessChange;
     }
   /** Which epoch does the node know, and how new is that? */
@@ -33,7 +35,13 @@ export const ACCESS: Rpc<AccessRequest, AccessAnswer> = {
 
 function isRequest(request: AccessRequest): boolean {
   if (request.kind === 'known') return true;
-  const { kind, epoch, by, change } = request;
+  const { kind, epoch, by, roles, change } = request;
   const isChange = typeof change === 'object' && change !== null && typeof change.what === 'string';
-  return kind === 'change' && Number.isSafeInteger(epoch) && typeof by === 'string' && isChange;
+  return (
+    kind === 'change' &&
+    Number.isSafeInteger(epoch) &&
+    typeof by === 'string' &&
+    typeof (roles ?? '') === 'string' &&
+    isChange
+  );
 }

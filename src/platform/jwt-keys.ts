@@ -1,79 +1,135 @@
-import { readFile } from 'node:fs/promises';
+import { createReadStream } from 'node:fs';
 import { keysOfSet, type VerifyingKey } from '../access/jwt.js';
 import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
+import type { Clock, Timer } from '../ports/clock.js';
 
 const LOOK_EVERY_MS = 60_000;
+/** Anybody can send tokens with unknown keys. They make a node ask the issuer at most so often. */
+const COOLDOWN_MS = 10_000;
 const FETCH_MS = 10_000;
 const MOST_BYTES = 1 << 20;
+const NO_USABLE_KEY = 'expected a JWKS with keys for EdDSA, ES256 or RS256 (2,048 bits or more), found none';
+const ALL_REFUSED = 'no keys of the other issuer: its tokens are refused until there are some';
 
-/** The public keys of another issuer, from a file or a URL. They are read again every minute. */
+type KeysClock = Pick<Clock, 'monotonicMs' | 'setTimer'>;
+
+/**
+ * The public keys of another issuer, from a file or a URL. They are read again every minute, and when a token
+ * names an unknown one. Each JWKS replaces the one before, also if it has no usable key: so an issuer withdraws a
+ * stolen key. Only while there is no JWKS to be had, the last one counts.
+ */
 export class JwtKeys {
   #keys: readonly VerifyingKey[] = [];
-  #timer: NodeJS.Timeout | null = null;
+  /** Of the JWKS that counts. */
+  #text: string | null = null;
+  #timer: Timer | null = null;
+  #isReading = false;
+  /** When the last read for an unknown key ended, by the monotonic clock. */
+  #refreshedMs = -Infinity;
   readonly #source: string;
   readonly #logger: Logger;
+  readonly #clock: KeysClock;
   #isClosed = false;
 
-  private constructor(source: string, logger: Logger) {
+  private constructor(source: string, logger: Logger, clock: KeysClock) {
     this.#source = source;
     this.#logger = logger;
+    this.#clock = clock;
   }
 
   /** Rejects with `configuration` if a file can't be used. A URL may answer later. */
-  static async open(source: string, logger: Logger): Promise<JwtKeys> {
-    const keys = new JwtKeys(source, logger);
+  static async open(source: string, logger: Logger, clock: KeysClock): Promise<JwtKeys> {
+    const keys = new JwtKeys(source, logger, clock);
     try {
-      keys.#keys = await keys.#read();
+      await keys.#read();
+      if (keys.#keys.length === 0) throw new Error(NO_USABLE_KEY);
     } catch (error) {
-      const text = `--jwt-keys ${source}: ${(error as Error).message}`;
+      const text = `--jwt-keys ${source}: ${reasonOf(error)}`;
       if (!isUrl(source)) throw new CairnError('configuration', text, { cause: error });
-      logger.error({ reason: text }, 'no keys of the other issuer: its tokens are refused until there are some');
+      logger.error({ reason: text }, ALL_REFUSED);
     }
     keys.#next();
     return keys;
   }
 
+  /** The same array while the JWKS is the same, as tokens are verified again when it changes. */
   get keys(): readonly VerifyingKey[] {
     return this.#keys;
   }
 
+  /** As `ForeignIssuer.refresh`. */
+  refresh(): boolean {
+    if (!this.#isReading && this.#clock.monotonicMs() - this.#refreshedMs >= COOLDOWN_MS) void this.#look(true);
+    return this.#isReading;
+  }
+
   close(): void {
     this.#isClosed = true;
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#timer?.cancel();
   }
 
   #next(): void {
-    if (this.#isClosed) return;
-    this.#timer = setTimeout(() => void this.#look().then(() => this.#next()), LOOK_EVERY_MS);
-    this.#timer.unref();
+    if (!this.#isClosed) this.#timer = this.#clock.setTimer(LOOK_EVERY_MS, () => void this.#look(false));
   }
 
-  async #look(): Promise<void> {
+  /** One at a time, so that a late answer can't bring a withdrawn key back. */
+  async #look(isRefresh: boolean): Promise<void> {
+    this.#timer?.cancel();
+    this.#isReading = true;
     try {
-      this.#keys = await this.#read();
+      if (await this.#read()) this.#logChange();
     } catch (error) {
-      const fields = { source: this.#source, reason: (error as Error).message };
+      const fields = { source: this.#source, reason: reasonOf(error) };
       this.#logger.warn(fields, "the keys of the other issuer can't be read: the old ones stay");
     }
+    this.#isReading = false;
+    if (isRefresh) this.#refreshedMs = this.#clock.monotonicMs();
+    this.#next();
   }
 
-  async #read(): Promise<readonly VerifyingKey[]> {
-    const text = isUrl(this.#source) ? await fetched(this.#source) : await readFile(this.#source, 'utf8');
-    if (text.length > MOST_BYTES) throw new Error(`expected at most ${MOST_BYTES} bytes, found ${text.length}`);
-    const set = JSON.parse(text) as { readonly keys?: unknown } | null;
-    const keys = keysOfSet(set);
-    // An issuer withdraws a stolen key, also if it has no other one yet.
-    const isWithdrawn = this.#keys.length > 0 && Array.isArray(set?.keys) && set.keys.length === 0;
-    if (keys.length > 0 || isWithdrawn) return keys;
-    throw new Error('expected a JWKS with keys for EdDSA, ES256 or RS256 (2,048 bits or more), found none');
+  #logChange(): void {
+    const source = this.#source;
+    const ids = this.#keys.map(({ id }) => id);
+    if (ids.length > 0) this.#logger.info({ source, ids }, 'the keys of the other issuer have changed');
+    else this.#logger.error({ source, reason: NO_USABLE_KEY }, ALL_REFUSED);
+  }
+
+  /** Whether the JWKS has changed. */
+  async #read(): Promise<boolean> {
+    const source = this.#source;
+    const text = await textOf(isUrl(source) ? await fetched(source) : createReadStream(source));
+    if (text === this.#text) return false;
+    const keys = keysOfSet(JSON.parse(text));
+    if (keys === null) throw new Error('expected a JWKS, found JSON without the list "keys"');
+    this.#keys = keys;
+    this.#text = text;
+    return true;
   }
 }
 
-async function fetched(url: string): Promise<string> {
+async function fetched(url: string): Promise<AsyncIterable<Uint8Array>> {
   const response = await fetch(url, { signal: AbortSignal.timeout(FETCH_MS) });
-  if (!response.ok) throw new Error(`expected status 200, found ${response.status}`);
-  return response.text();
+  if (response.ok && response.body !== null) return response.body;
+  await response.body?.cancel();
+  throw new Error(`expected status 200, found ${response.status}`);
+}
+
+async function textOf(stream: AsyncIterable<Uint8Array>): Promise<string> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of stream) {
+    length += chunk.length;
+    if (length > MOST_BYTES) throw new Error(`expected at most ${MOST_BYTES} bytes, found more`);
+    chunks.push(chunk);
+  }
+  return new TextDecoder().decode(Buffer.concat(chunks));
+}
+
+/** `fetch` says only that it failed, and puts the reason into `cause`. */
+function reasonOf(error: unknown): string {
+  const { message, cause } = error as Error;
+  return cause instanceof Error && cause.message !== '' ? `${message}: ${cause.message}` : message;
 }
 
 function isUrl(source: string): boolean {

@@ -1,4 +1,5 @@
 import { CairnError } from '../base/errors.js';
+import { rolesField, userField } from '../base/principal.js';
 import { requestFrameBytes, writePutFrame, type WriteName } from '../codec/client-hot-codec.js';
 import {
   encodeRequestFrame,
@@ -23,16 +24,18 @@ type ResultFields = NonNullable<NonNullable<ResponseFields['batch']>['results']>
 
 /** A whole frame. */
 export function encodeCommandFrame(id: number, command: Command): Uint8Array {
-  const { retry, user } = command;
+  const { retry } = command;
+  const user = userField(command.user);
+  const roles = rolesField(command.user);
   if (retry?.by === 'key') {
     const { name: idempotencyKey } = retry;
     const fingerprint = Buffer.from(retry.fingerprint).toString('latin1');
-    return encodeRequestFrame({ id, idempotencyKey, fingerprint, user: user ?? null, ...commandFields(command) });
+    return encodeRequestFrame({ id, idempotencyKey, fingerprint, user, roles, ...commandFields(command) });
   }
   const session = retry === undefined ? null : writeNameOf(retry);
-  if (command.kind === 'txn') return encodeRequestFrame({ id, session, user: user ?? null, txn: txnFields(command) });
-  if (command.kind !== 'put' || user !== undefined || !isPlainPut(command)) {
-    return encodeRequestFrame({ id, session, user: user ?? null, ...commandFields(command) });
+  if (command.kind === 'txn') return encodeRequestFrame({ id, session, user, roles, txn: txnFields(command) });
+  if (command.kind !== 'put' || user !== null || !isPlainPut(command)) {
+    return encodeRequestFrame({ id, session, user, roles, ...commandFields(command) });
   }
   const { bytes } = command.key;
   const frame = new Uint8Array(requestFrameBytes(id, bytes.length, command.value.length, session));

@@ -1,3 +1,4 @@
+import { FOREIGN_USER_NAME } from '../../access/access-set.js';
 import type { Identity } from '../../access/identity.js';
 import type { AnswerTarget } from './answer.js';
 import type { HttpRequest } from '../../ports/http.js';
@@ -33,7 +34,9 @@ export function auditedCall(template: string, request: HttpRequest, identity: Id
     const [text, name = ''] = variable;
     const isWholeRest = template.endsWith(text) && (name === 'key' || name === 'prefix');
     const found = isWholeRest ? request.getUrl().slice(variable.index) : (request.getParameter(0) ?? '');
-    names[name] = isWholeRest ? decoded(found) : decoded(found).slice(0, MOST_ID_LENGTH);
+    const whole = decoded(found);
+    // No token has a "#", and names of another issuer's users may differ only at their end.
+    names[name] = isWholeRest || FOREIGN_USER_NAME.test(whole) ? whole : whole.slice(0, MOST_ID_LENGTH);
   }
   for (const part of (request.getQuery() ?? '').split('&')) {
     const end = part.indexOf('=');

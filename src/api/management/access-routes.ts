@@ -1,13 +1,13 @@
 import { CairnError } from '../../base/errors.js';
 import type { Access, Stored } from '../../access/access.js';
 import {
+  FOREIGN_USER_NAME,
   LISTED,
   LOGGED_IN,
   LOGIN_MS,
   MOST_TOKEN_MS,
   mustHave,
   noAdministrator,
-  rolesOf,
   type AccessChange,
   type AccessSet,
 } from '../../access/access-set.js';
@@ -62,8 +62,8 @@ const CLOCKS_MS = 3_600_000;
 const MOST_BODY_BYTES = 64 << 10;
 const WRONG_CURRENT_PASSWORD = 'currentPassword: expected the password that counts until now, found another one';
 const DEFAULT_TOKEN_SECONDS = 90 * 24 * 3600;
-/** Users of another issuer are named by it: `https://login.example#ann`. They have no password here. */
-const USER_NAME = /^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$|^[\x21-\x7e]{1,200}#[\x21-\x7e]{1,100}$/;
+const LOCAL_USER_NAME = /^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$/;
+const USER_NAME = new RegExp(`${LOCAL_USER_NAME.source}|${FOREIGN_USER_NAME.source}`);
 const PASSWORD_HASH = /^\$argon2id\$v=19\$m=(\d{1,6}),t=(\d{1,2}),p=1\$[\w+/]{22,88}\$[\w+/]{43,88}$/;
 const MOST_HASH_KIB = 64 << 10;
 const MOST_HASH_PASSES = 4;
@@ -93,8 +93,7 @@ export function addAccessRoutes(routes: Routes, calls: AccessCalls, backups?: Pi
     handle: (target) =>
       answer(target, async () => {
         const { identity } = target;
-        const { isEnabled, isRequired, hasUsers, epoch, set } = access.known;
-        const user = set?.users.find(({ name }) => name === identity?.user);
+        const { isEnabled, isRequired, hasUsers, epoch } = access.known;
         return {
           body: {
             enabled: isEnabled,
@@ -102,7 +101,7 @@ export function addAccessRoutes(routes: Routes, calls: AccessCalls, backups?: Pi
             initialized: hasUsers,
             epoch,
             user: identity?.user ?? null,
-            ...(set !== null && user !== undefined && { allow: rolesOf(set, user).flatMap(({ allow }) => allow) }),
+            ...(identity !== null && { allow: identity.roles.flatMap(({ allow }) => allow) }),
           },
         };
       }),
@@ -317,7 +316,7 @@ async function init(
   // It may have been used while the body came.
   const kind = kindOf(calls, token);
   const name = textOf(members, 'user')!;
-  if (!USER_NAME.test(name) || name.includes('#')) throw wrong('user', 'letters, digits and ._@-');
+  if (!LOCAL_USER_NAME.test(name)) throw wrong('user', 'letters, digits and ._@-');
   const password = await logins.hash(textOf(members, 'password')!);
   const isReset = kind === 'reset';
   const key = access.newKey();
@@ -371,7 +370,7 @@ function canI({ access }: AccessCalls, target: AnswerTarget, query: Query): void
       const refusal = self?.clusterRefusal('admin') ?? null;
       if (refusal !== null) throw refusal;
     }
-    const identity = name === undefined ? mustBe(self) : access.known.ofUser(name);
+    const identity = name === undefined || name === self?.user ? mustBe(self) : access.known.ofUser(name);
     const right = query.get('right') ?? '';
     const [key, prefix] = [query.get('key'), query.get('prefix')];
     let refusal: CairnError | null;
@@ -400,7 +399,7 @@ async function change(
 ): Promise<Stored> {
   const { identity, address, requestId } = target;
   // Nobody had to say who he is while there were no users. There may be an administrator by now.
-  const user = isInit ? '' : mustBe(identity).user;
+  const user = isInit ? '' : mustBe(identity).principal;
   const by = { user: identity?.user ?? null, address, requestId };
   try {
     const done = await access.change(user, wanted);

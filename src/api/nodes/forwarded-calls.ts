@@ -4,6 +4,7 @@ import { AssertionFailure } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Logger } from '../../base/logger.js';
+import { principalOf, userField, type Principal } from '../../base/principal.js';
 import { HotRequestReader, MAX_PUT_ANSWER_FRAME_BYTES, writePutAnswerFrame } from '../../codec/client-hot-codec.js';
 import {
   decodeRequest,
@@ -55,7 +56,7 @@ const checkedBefore = (): null => null;
 
 /** Answers what other nodes send on because this node leads the partitions, or holds their data. */
 export class ForwardedCalls {
-  readonly #requestsFrom: (nodeId: string, user: string, isChecked: boolean) => UnaryRequests;
+  readonly #requestsFrom: (nodeId: string, user: Principal, isChecked: boolean) => UnaryRequests;
   readonly #access: KnownAccess | null;
   /** By the node that sends them, their user, and whether its rights are checked here too. */
   readonly #requests = new Map<string, UnaryRequests>();
@@ -75,7 +76,7 @@ export class ForwardedCalls {
       const service = new NeverForwards(local, map, (partition) => onWrite?.(partition, nodeId));
       return new UnaryRequests({
         service: access !== undefined && isChecked ? new GuardedCalls(service, access.ofUser(user)) : service,
-        user,
+        user: userField(user)!,
         limits: { ...DEFAULT_TCP_LIMITS, ...limits },
         checkJson: checkedBefore,
       });
@@ -106,7 +107,7 @@ export class ForwardedCalls {
       const known = Object.keys(FORWARDABLE).join(', ');
       throw new CairnError('not_implemented', `expected one of ${known}; found ${request.body ?? 'an unknown kind'}`);
     }
-    const requests = this.#of(from, request?.user ?? '');
+    const requests = this.#of(from, principalOf(request?.user ?? '', request?.roles));
     this.#calls++;
     this.#bytes += length;
     const call = new ForwardedCall(this.#clock, timeoutMs, this.#logger, (response) => {
@@ -123,7 +124,7 @@ export class ForwardedCalls {
    * they have changed. If this one may not know the newest rights, it takes the other's word: otherwise the
    * partitions that it leads would take no writes while it can't hear of a change.
    */
-  #of(nodeId: string, user: string): UnaryRequests {
+  #of(nodeId: string, user: Principal): UnaryRequests {
     const isEnabled = this.#access?.isEnabled === true;
     const problem = this.#access?.problem ?? null;
     if (isEnabled && user === '' && !bugPlanted('access-forwarded-unchecked')) {

@@ -1,4 +1,5 @@
 import { copyBytes } from '../../base/bytes.js';
+import { rolesField, userField } from '../../base/principal.js';
 import { type RequestFields, type ResponseFields, wire } from '../../codec/client-protocol.js';
 import type { StoredVersion } from '../../codec/versions.js';
 import type { LocalService, ReadOptions } from '../service.js';
@@ -29,7 +30,7 @@ export class RoutedGet extends RoutedRead<StoredVersion | null> {
   protected request(): RequestFields {
     const { at, consistency: wanted, user } = this.#options;
     const consistency = wanted === 'stale' ? wire.Consistency.STALE : wire.Consistency.LINEARIZABLE;
-    return { get: { key: this.key.bytes, at, consistency }, user: user ?? null };
+    return { get: { key: this.key.bytes, at, consistency }, user: userField(user), roles: rolesField(user) };
   }
 
   protected read(local: LocalService): Promise<StoredVersion | null> {

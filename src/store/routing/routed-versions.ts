@@ -1,4 +1,5 @@
 import { copyBytes } from '../../base/bytes.js';
+import { rolesField, userField } from '../../base/principal.js';
 import type { RequestFields, ResponseFields } from '../../codec/client-protocol.js';
 import type { Key } from '../key.js';
 import type { LocalService, VersionsOptions, VersionsPage } from '../service.js';
@@ -15,7 +16,7 @@ export class RoutedVersions extends RoutedRead<VersionsPage> {
 
   protected request(): RequestFields {
     const { before, limit, user } = this.#options;
-    return { versions: { key: this.key.bytes, before, limit }, user: user ?? null };
+    return { versions: { key: this.key.bytes, before, limit }, user: userField(user), roles: rolesField(user) };
   }
 
   protected read(local: LocalService): Promise<VersionsPage> {
