@@ -1,17 +1,24 @@
 import type { BinaryClient } from './client.js';
-import { ClientError } from './errors.js';
+import { ClientError, type PutOptions } from './index.js';
 import type { RawEntry } from './results.js';
 
 const JSON_TYPE = 'application/json';
 const TEXT_TYPE = 'text/plain; charset=utf-8';
+const MIN_TTL_SECONDS = 0.001;
+/** 31 years. */
+const MAX_TTL_SECONDS = 1e9;
+
+/** Libraries take any ttl. What is not above 0, or longer than Cairn allows, never expires. */
+export function expiryOf(seconds: number): Pick<PutOptions, 'ttlSeconds'> {
+  return seconds > 0 && seconds <= MAX_TTL_SECONDS ? { ttlSeconds: Math.max(seconds, MIN_TTL_SECONDS) } : {};
+}
 
 /**
  * Stores a text that a library has made of a value. JSON becomes JSON, so that other clients see the
- * value itself. Both come back unchanged. `ttlSeconds` 0: never expires.
+ * value itself. Both come back unchanged.
  */
-export async function putText(client: BinaryClient, key: string, text: string, ttlSeconds: number): Promise<void> {
+export async function putText(client: BinaryClient, key: string, text: string, options: PutOptions): Promise<void> {
   const bytes = Buffer.from(text);
-  const options = ttlSeconds > 0 ? { ttlSeconds } : {};
   if (isJson(text)) {
     try {
       await client.putRaw(key, bytes, { ...options, contentType: JSON_TYPE });

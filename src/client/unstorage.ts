@@ -1,16 +1,17 @@
 /** The published entry `cairn-kv/unstorage`: a driver for unstorage, which Nuxt and Nitro use. */
 import { revisionToMs } from '../base/times.js';
-import { HistoryGoneError } from './errors.js';
-import { CairnClient } from './index.js';
-import type { ClientOptions } from './options.js';
+import { CairnClient, HistoryGoneError } from './index.js';
+import type { ClientOptions, PutOptions } from './options.js';
 import type { RawEntry } from './results.js';
-import { putText, textOf } from './stored-text.js';
+import { expiryOf, putText, textOf } from './stored-text.js';
 
 export interface CairnDriverOptions extends ClientOptions {
   /** All keys of the storage begin with this and a colon. The cluster may have other data. */
   readonly base: string;
   /** In seconds, for items without a ttl of their own. */
   readonly ttl?: number;
+  /** Nitro passes the name by which it has found this driver. */
+  readonly driver?: string;
 }
 
 interface ItemOptions {
@@ -44,13 +45,14 @@ export interface CairnDriver {
  *   const storage = createStorage({ driver: cairnDriver({ endpoints: ['127.0.0.1:9090'], base: 'app' }) });
  */
 export function cairnDriver(options: CairnDriverOptions): CairnDriver {
-  const { base, ttl: usualTtl = 0, ...connection } = options;
+  const { base, ttl: usualTtl, driver: _name, ...connection } = options;
   const prefix = `${String(base ?? '').replace(/:+$/, '')}:`;
   if (prefix === ':') throw new TypeError('options.base: expected the beginning of all keys, found none');
   const client = new CairnClient(connection);
   const disposed = new AbortController();
   const read = (key: string): Promise<RawEntry | null> => client.getRaw(prefix + key);
-  const ttlOf = (item: ItemOptions = {}): number => item.ttl ?? usualTtl;
+  // A ttl that Nitro takes from a variable is text.
+  const expiry = (item?: ItemOptions): PutOptions => expiryOf(Number(item?.ttl ?? usualTtl));
   return {
     name: 'cairn',
     options,
@@ -61,11 +63,10 @@ export function cairnDriver(options: CairnDriverOptions): CairnDriver {
       return entry === null ? null : textOf(entry);
     },
     getItemRaw: async (key) => (await read(key))?.bytes ?? null,
-    setItem: (key, value, item) => putText(client, prefix + key, value, ttlOf(item)),
+    setItem: (key, value, item) => putText(client, prefix + key, value, expiry(item)),
     async setItemRaw(key, value, item) {
-      const ttlSeconds = ttlOf(item);
-      if (typeof value === 'string') await putText(client, prefix + key, value, ttlSeconds);
-      else await client.put(prefix + key, value, ttlSeconds > 0 ? { ttlSeconds } : {});
+      if (typeof value === 'string') await putText(client, prefix + key, value, expiry(item));
+      else await client.put(prefix + key, value, expiry(item));
     },
     async removeItem(key) {
       await client.delete(prefix + key);
@@ -110,7 +111,7 @@ async function watch(
     try {
       const begin = since === undefined ? {} : { since };
       for await (const { type, key } of client.watch({ prefix, keysOnly: true, signal, ...begin })) {
-        onChange(type === 'put' ? 'update' : 'remove', key.slice(prefix.length));
+        tell(onChange, type === 'put' ? 'update' : 'remove', key.slice(prefix.length));
       }
     } catch (error) {
       if (signal.aborted) return;
@@ -122,6 +123,15 @@ async function watch(
   };
   void follow(revision);
   return () => stopped.abort();
+}
+
+/** A listener that throws must not end the watch, which all listeners of the storage share. */
+function tell(onChange: OnChange, ...change: Parameters<OnChange>): void {
+  try {
+    onChange(...change);
+  } catch (error) {
+    process.emitWarning(`cairn-kv: a listener of storage.watch has thrown: ${String(error)}`);
+  }
 }
 
 export default cairnDriver;

@@ -93,3 +93,36 @@ test('a storage that is disposed of ends its watches without a warning', async (
 test('a driver without a base is refused', () => {
   assert.throws(() => cairnDriver({ endpoints: ['127.0.0.1:9090'] } as never), TypeError);
 });
+
+test('the options that Nitro passes are taken, and misspelt ones are refused', async () => {
+  const mount = { driver: 'cairn-kv/unstorage', endpoints: ['127.0.0.1:9090'], base: 'app' };
+  await cairnDriver(mount).dispose();
+  assert.throws(() => cairnDriver({ ...mount, tokn: 'a' } as never), /found "tokn"/);
+});
+
+test('every ttl is taken', async (t) => {
+  const { storage } = await started(t);
+  for (const set of [storage.setItem<number>, storage.setItemRaw<number>]) {
+    for (const ttl of [0, -1, null, undefined, Number.NaN, 1e12, Infinity, 60.0005, '60']) {
+      await set('a', 1, { ttl });
+      const { size, expiresAt } = await storage.getMeta('a');
+      assert.deepEqual([size, expiresAt !== undefined], [1, Math.floor(Number(ttl)) === 60], String(ttl));
+    }
+    await set('a', 1, { ttl: 0.0001 });
+    await until('the item expires', async () => !(await storage.hasItem('a')));
+  }
+});
+
+test('a listener that throws does not end the watch', async (t) => {
+  const { storage, client } = await started(t);
+  const warn = t.mock.method(process, 'emitWarning', () => undefined);
+  const heard: string[] = [];
+  await storage.watch((_, key) => {
+    heard.push(key);
+    if (key === 'x') throw new Error('a mistake');
+  });
+  await client.put('app:x', 1);
+  await client.put('app:y', 1);
+  await until('the next change is told', () => heard.includes('y'));
+  assert.match(String(warn.mock.calls[0]?.arguments[0]), /a listener .* has thrown: Error: a mistake/);
+});
