@@ -1,8 +1,11 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { constants } from 'node:os';
 import { setTimeout as after } from 'node:timers/promises';
+import { newMark, ProcessTree } from './process-tree.js';
 
-const POLL_MS = 20;
+const POLL_MS = 50;
+/** A process without the mark must be seen while its parent lives. */
+const FOLLOW_MS = 1000;
 /** As shells and `env` do. */
 const NOT_FOUND = 127;
 const NOT_EXECUTABLE = 126;
@@ -12,24 +15,33 @@ export function codeOfSignal(signal: NodeJS.Signals): number {
   return 128 + constants.signals[signal];
 }
 
-/** A command that runs for this one. It has the same standard input, output and error. */
+/** A command that runs for this one, with all its processes. It has the same standard input, output and error. */
 export class ChildCommand {
-  /** The exit code. Rejects if the command can't be run. */
+  /** The exit code of its first process. Rejects if the command can't be run. */
   readonly ended: Promise<number>;
   readonly #child: ChildProcess;
+  readonly #tree: ProcessTree;
   readonly #hasTerminal: boolean;
+  readonly #following: NodeJS.Timeout;
+  #killAtMs = Infinity;
 
   /**
-   * `hasTerminal`: the terminal sends Ctrl-C to the command too, and the command can read from it.
-   * Otherwise it gets a process group of its own, so that a signal reaches all its processes.
+   * `hasTerminal`: the command stays in this process group, so it can read from the terminal and gets
+   * its Ctrl-C. Otherwise it gets a session of its own.
    */
   constructor(words: readonly string[], environment: NodeJS.ProcessEnv, hasTerminal: boolean) {
     this.#hasTerminal = hasTerminal;
     const [program = '', ...rest] = words;
-    this.#child = spawn(program, rest, { stdio: 'inherit', env: environment, detached: !hasTerminal });
+    const mark = newMark();
+    const env = { ...environment, [mark]: '1' };
+    this.#child = spawn(program, rest, { stdio: 'inherit', env, detached: !hasTerminal });
+    this.#tree = new ProcessTree(this.#child.pid, mark);
+    this.#following = setInterval(() => this.#tree.find(), FOLLOW_MS).unref();
     this.ended = new Promise((resolve, reject) => {
       this.#child.on('error', (error: NodeJS.ErrnoException) => {
-        if (this.#child.pid === undefined) reject(new CommandError(program, error));
+        if (this.#child.pid !== undefined) return;
+        clearInterval(this.#following);
+        reject(new CommandError(program, error));
       });
       this.#child.on('exit', (code, signal) => resolve(signal === null ? (code ?? 1) : codeOfSignal(signal)));
     });
@@ -37,25 +49,34 @@ export class ChildCommand {
 
   /** Passes on a signal that this process has got. */
   forward(signal: NodeJS.Signals): void {
-    if (signal !== 'SIGINT' || !this.#hasTerminal) this.#send(signal);
+    if (!this.#hasTerminal || signal === 'SIGTERM' || signal === 'SIGHUP') this.#tree.send(signal);
+    else if (signal !== 'SIGINT') this.#child.kill(signal);
   }
 
-  /** Asks the command to end, and ends it by force when the time is over. */
+  /** Waits until no process is left, but not longer than `limitMs`. Resolves with the ids of those that are. */
+  async remainingAfter(limitMs: number): Promise<readonly number[]> {
+    const endMs = performance.now() + limitMs;
+    for (;;) {
+      const pids = this.#tree.find();
+      if (pids.length === 0) clearInterval(this.#following);
+      if (pids.length === 0 || performance.now() >= endMs) return pids;
+      await after(POLL_MS);
+    }
+  }
+
+  /**
+   * Sends SIGTERM to all processes, and SIGKILL when the time is over. Another call can shorten the time.
+   * Resolves when none is left. Those of other users take no signal, and are waited for.
+   */
   async stop(graceMs: number): Promise<void> {
-    const endMs = performance.now() + graceMs;
-    this.#send('SIGTERM');
-    while (this.#send(0) && performance.now() < endMs) await after(POLL_MS);
-    this.#send('SIGKILL');
-  }
-
-  /** False if no process is left that could get it. */
-  #send(signal: NodeJS.Signals | 0): boolean {
-    const { pid } = this.#child;
-    if (pid === undefined) return false;
-    try {
-      return process.kill(this.#hasTerminal ? pid : -pid, signal);
-    } catch {
-      return false;
+    const isFirst = this.#killAtMs === Infinity;
+    this.#killAtMs = Math.min(this.#killAtMs, performance.now() + graceMs);
+    // A suspended process takes SIGTERM only when it goes on.
+    if (isFirst) this.#tree.send('SIGTERM', 'SIGCONT');
+    while ((await this.remainingAfter(0)).length > 0) {
+      const leftMs = this.#killAtMs - performance.now();
+      if (leftMs <= 0) this.#tree.send('SIGKILL');
+      await after(leftMs > 0 ? Math.min(leftMs, POLL_MS) : POLL_MS);
     }
   }
 }

@@ -21,6 +21,10 @@ const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR2'] as const
  * others may get the lock: the client gives it up when a fifth of the ttl is left.
  */
 const GRACE_SHARE = 0.15;
+/** Processes that the command leaves behind get this time to end by themselves, as the end of a pipe does. */
+const LINGER_MS = 1000;
+/** Between their SIGTERM and SIGKILL. */
+const LEFTOVER_GRACE_MS = 5000;
 
 export function defineLock(lock: Command, terminal: Terminal): void {
   lock
@@ -36,9 +40,10 @@ export function defineLock(lock: Command, terminal: Terminal): void {
       `
 At most one command runs at a time for each name, in the whole cluster. The others wait, and run in
 their order. The lock ends with the command, whose exit code is that of cairn lock.
+Processes that the command leaves behind are stopped before the lock is free.
 
-If the lock is lost, for example because no node can be reached, cairn lock sends SIGTERM to the
-command, then SIGKILL. This is done before others get the lock.
+If the lock is lost, for example because no node can be reached, cairn lock sends SIGTERM to all
+processes of the command, then SIGKILL. This is done before others get the lock.
 
 The command finds two variables: CAIRN_LOCK_TOKEN is a number that rises with each holder, and the
 revision of the key CAIRN_LOCK_KEY while the lock is held. A transaction that compares them writes
@@ -64,17 +69,20 @@ async function runLock(terminal: Terminal, name: string, words: readonly string[
     else command.forward(signal);
   };
   const work = async ({ signal, token, key }: HeldLock): Promise<number> => {
+    signal.throwIfAborted();
     const environment = { ...terminal.environment, CAIRN_LOCK_TOKEN: String(token), CAIRN_LOCK_KEY: key };
     const child = new ChildCommand(words, environment, terminal.stdin.isTTY === true);
     command = child;
-    const lost = new Promise<'lost'>((resolve) => signal.addEventListener('abort', () => resolve('lost')));
-    const end = await Promise.race([child.ended, lost]);
-    if (end !== 'lost') return end;
-    say(terminal, `${colour(terminal, 'red', 'error')}: ${messageOf(signal.reason)}; stopping the command`);
-    await child.stop(options.ttl * 1000 * GRACE_SHARE);
-    return EXIT_CODES.lockLost;
+    return supervise(terminal, child, signal, options.ttl * 1000 * GRACE_SHARE);
   };
   for (const signal of FORWARDED) process.on(signal, onSignal);
+  // Ctrl-Z does not reach a command in another session, which would go on while nothing renews the lock.
+  const suspend = (): void => {
+    command?.forward('SIGSTOP');
+    process.kill(process.pid, 'SIGSTOP');
+    command?.forward('SIGCONT');
+  };
+  if (terminal.stdin.isTTY !== true) process.on('SIGTSTP', suspend);
   try {
     const code = await withClient({ ...options, isBulk: true }, (client) =>
       client.lock(
@@ -100,5 +108,24 @@ async function runLock(terminal: Terminal, name: string, words: readonly string[
     throw new SaidError(error.exitCode);
   } finally {
     for (const signal of FORWARDED) process.off(signal, onSignal);
+    process.off('SIGTSTP', suspend);
   }
+}
+
+/** Resolves with the exit code when no process of the command is left. `held` aborts when the lock is lost. */
+async function supervise(terminal: Terminal, child: ChildCommand, held: AbortSignal, graceMs: number): Promise<number> {
+  const lost = new Promise<'lost'>((resolve) => held.addEventListener('abort', () => resolve('lost')));
+  const whole = child.ended.then(async (code) => {
+    const pids = await child.remainingAfter(LINGER_MS);
+    if (pids.length === 0 || held.aborted) return code;
+    const warning = colour(terminal, 'yellow', 'warning');
+    say(terminal, `${warning}: the command has left processes behind; stopping ${pids.join(', ')}`);
+    await child.stop(LEFTOVER_GRACE_MS);
+    return code;
+  });
+  const end = await Promise.race([whole, lost]);
+  if (end !== 'lost') return end;
+  say(terminal, `${colour(terminal, 'red', 'error')}: ${messageOf(held.reason)}; stopping the command`);
+  await child.stop(graceMs);
+  return EXIT_CODES.lockLost;
 }

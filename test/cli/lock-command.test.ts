@@ -1,13 +1,15 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { listProcesses } from '../../src/cli/process-list.js';
 import { CairnClient } from '../../src/client/index.js';
 import { startServer } from '../api/tcp/harness.js';
 import { temporaryDirectory, until } from '../integration/data-directory.js';
+import { CTRL_C, obstacle, onTerminal, type OnTerminal } from './on-terminal.js';
 import { runCli, type Ran } from './run-cli.js';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
@@ -73,7 +75,7 @@ test('a command whose lock is lost is stopped, with all its processes', async (t
   assert.equal(code, 125);
   assert.match(err, /the lock "job" was lost: .*; stopping the command\n$/);
   const pid = Number(readFileSync(file, 'utf8'));
-  await until('no process is left', () => !isAlive(pid));
+  assert.equal(isAlive(pid), false);
 });
 
 test('lock passes signals on to its command', async (t) => {
@@ -86,10 +88,70 @@ test('lock passes signals on to its command', async (t) => {
   assert.deepEqual(await once(cairn, 'exit'), [9, null]);
 });
 
-function isAlive(pid: number): boolean {
-  try {
-    return process.kill(pid, 0);
-  } catch {
-    return false;
+/** Each adds its id to the file in $1: a grandchild, an orphan, one in its own session, and one without variables. */
+const FAMILY = `
+export SLEEPER='echo $$ >> $0; exec sleep 60'
+sh -c 'sh -c "$SLEEPER" $0; true' $1 &
+(sh -c "$SLEEPER" $1 &)
+(setsid sh -c "$SLEEPER" $1 &)
+env -i PATH="$PATH" sh -c "$SLEEPER" $1 &
+`;
+
+/** Starts `cairn lock` with a script, in a terminal or with its input redirected. */
+function lockOnTerminal(t: TestContext, { endpoint, file }: Bench, script: string, redirection = ''): OnTerminal {
+  writeFileSync(`${file}.sh`, script);
+  const lock = `${process.execPath} ${CAIRN} lock job --ttl 3s --endpoints ${endpoint} -- sh ${file}.sh ${file}`;
+  // The shell stays, as the end of the terminal would end the processes that `cairn lock` has missed.
+  return onTerminal(t, `sh -c 'trap : INT; ${lock} ${redirection}; echo "code $?"; read end'`);
+}
+
+function pidsIn(file: string): number[] {
+  return existsSync(file) ? readFileSync(file, 'utf8').split('\n').slice(0, -1).map(Number) : [];
+}
+
+for (const [where, redirection] of [
+  ['in a terminal', ''],
+  ['without a terminal', '< /dev/null'],
+]) {
+  for (const [end, code] of [
+    ['SIGTERM', 143],
+    ['a lost lock', 125],
+    ['the end of the command', 0],
+  ] as const) {
+    test(`${where}, no process is left when the lock is free after ${end}`, async (t) => {
+      if (obstacle !== false) return t.skip(obstacle);
+      const place = await bench(t);
+      const { client, file } = place;
+      const script = `echo $PPID > $1.cairn; ${FAMILY} until [ -e $1.end ]; do sleep 0.05; done`;
+      // In a terminal, only its parent tells of a process without variables.
+      const family = end === 'the end of the command' && redirection === '' ? script.replace('env -i', 'env') : script;
+      const { output } = lockOnTerminal(t, place, family, redirection);
+      await until('all processes run', () => pidsIn(file).length === 4);
+      const pids = pidsIn(file);
+      t.after(() => pids.filter(isAlive).forEach((pid) => process.kill(pid, 'SIGKILL')));
+      if (end === 'SIGTERM') process.kill(pidsIn(`${file}.cairn`)[0]!, 'SIGTERM');
+      else if (end === 'a lost lock') await client.delete('lock:{job}');
+      else writeFileSync(`${file}.end`, '');
+      if (end === 'a lost lock') await until('cairn lock ends', () => output().includes('code '));
+      assert.deepEqual(await client.lock('job', {}, () => pids.filter(isAlive)), []);
+      await until('the exit code', () => /code \d+\n/.test(output()));
+      assert.match(output(), new RegExp(`code ${code}\n`));
+    });
   }
+}
+
+test('a command reads from the terminal, and gets Ctrl-C', async (t) => {
+  if (obstacle !== false) return t.skip(obstacle);
+  const script =
+    'trap "exit 7" INT; echo ready; read name < /dev/tty; echo "hello $name"; while :; do sleep 0.05; done';
+  const { child, output } = lockOnTerminal(t, await bench(t), script);
+  await until('the command runs', () => output().includes('ready'));
+  child.stdin!.write('ann\n');
+  await until('the command has read', () => output().includes('hello ann'));
+  child.stdin!.write(CTRL_C);
+  await until('the command has ended', () => output().includes('code 7'));
+});
+
+function isAlive(pid: number): boolean {
+  return listProcesses().some((each) => each.pid === pid);
 }

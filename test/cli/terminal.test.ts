@@ -1,48 +1,15 @@
 import assert from 'node:assert/strict';
-import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SAME_REQUEST_MS } from '../../src/cli/end-signals.js';
 import { startServer as startMemoryServer } from '../api/tcp/harness.js';
-import { missing } from '../deploy/tool.js';
 import { afterwards, SMALL, temporaryDirectory, until } from '../integration/data-directory.js';
 import { FREE_PORTS, startServer } from '../integration/server-process.js';
-import { projectRoot } from '../tidy/source-tree.js';
-
-const CTRL_C = '\x03';
-/** `script` gives a command a terminal; that of macOS takes other options. */
-const obstacle = process.platform === 'linux' ? missing('script') : 'this test needs the `script` of Linux';
-
-interface OnTerminal {
-  readonly child: ChildProcess;
-  readonly output: () => string;
-  readonly exited: Promise<number | null>;
-}
-
-/**
- * Runs a command line as a person does, in a terminal of its own. Its end closes the terminal,
- * which ends the command. `exec` leaves no shell between the two: dash would take Ctrl-C for
- * itself, and answer 130 whatever the command did.
- */
-function onTerminal(t: TestContext, commandLine: string): OnTerminal {
-  const child = spawn('script', ['-qefc', `exec ${commandLine}`, '/dev/null'], {
-    stdio: ['pipe', 'pipe', 'inherit'],
-    cwd: projectRoot(),
-    env: { ...process.env, NO_COLOR: '1' },
-  });
-  let output = '';
-  child.stdout.on('data', (chunk: Buffer) => (output += chunk.toString().replaceAll('\r', '')));
-  const exited = once(child, 'close').then(([code]) => code as number | null);
-  afterwards(t, () => {
-    child.kill('SIGTERM');
-    return exited;
-  });
-  return { child, output: () => output, exited };
-}
+import { CTRL_C, obstacle, onTerminal } from './on-terminal.js';
 
 test('npm start on a terminal: "ready" with a command that works; one Ctrl-C is a clean end', async (t) => {
   if (obstacle !== false) return t.skip(obstacle);
