@@ -7,6 +7,7 @@
  * - Keyv 6 passes `app::key`, provided that the store has no property `namespace`. It then clears a
  *   namespace through `iterator`, so several Keyv objects can share a store.
  */
+import { NodeClock } from '../platform/node-clock.js';
 import { AuthError, CairnClient, ConflictError, type CallOptions, type RawEntry } from './index.js';
 import { isUnmarkedEnvelope, withMark, withoutMark } from './keyv-envelope.js';
 import type { ClientOptions } from './options.js';
@@ -66,7 +67,7 @@ export class KeyvCairn {
     this.#client = isClient ? connection : new CairnClient({ maxBackoffMs: MAX_BACKOFF_MS, ...connection });
     this.#hasLegacyKeys = legacyKeys;
     const hasOwnLimit = !isClient && (connection.deadlineMs ?? connection.maxAttempts) !== undefined;
-    this.#guard = hasOwnLimit ? null : new OutageGuard(this.#client);
+    this.#guard = hasOwnLimit ? null : new OutageGuard(this.#client, new NodeClock());
   }
 
   /** Each Keyv object calls this once, before it sets its namespace. */

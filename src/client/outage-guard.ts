@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events';
-import { NodeClock } from '../platform/node-clock.js';
+import type { Clock } from '../ports/clock.js';
 import { UnavailableError, type CairnClient, type CallOptions } from './index.js';
 
 const CHECK_MS = 250;
@@ -16,7 +16,7 @@ interface Calls {
  */
 export class OutageGuard {
   readonly #client: CairnClient;
-  readonly #clock = new NodeClock();
+  readonly #clock: Clock;
   #newest = newCalls();
   #earlier: readonly Calls[] = [];
   /** Under way for a whole period. Only these are ended: others may still be served by another connection. */
@@ -26,7 +26,8 @@ export class OutageGuard {
   /** Why the last attempt to connect has failed. */
   #outage: UnavailableError | null = null;
 
-  constructor(client: CairnClient) {
+  constructor(client: CairnClient, clock: Clock) {
+    this.#clock = clock;
     this.#client = client;
   }
 

@@ -57,7 +57,7 @@ const CLIENT_NOT_SEEN_BY: ReadonlySet<string> = new Set([
 /** The composition roots: where the real ports are chosen. */
 const PLATFORM_IMPORTERS = [
   /^src\/main\.ts$/,
-  /^src\/client\/index\.ts$/,
+  /^src\/client\/(?:index|keyv)\.ts$/,
   /^src\/cli\//,
   /^src\/platform\//,
   /^workers\//,
