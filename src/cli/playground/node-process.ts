@@ -43,7 +43,7 @@ export class NodeProcess {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       env: { ...environment, [STOP_WITH_PARENT]: '1' },
     });
-    const log = createWriteStream(logFile, { flags: 'a' });
+    const log = createWriteStream(logFile, { flags: 'a', mode: 0o600 });
     // The log file is a convenience: a full disk must not end the playground.
     log.on('error', () => undefined);
     for (const stream of [this.#child.stdout!, this.#child.stderr!]) {
