@@ -5,6 +5,7 @@ import { addOutputOption, timeoutOption, type OutputOptions } from './connection
 import { messageOf, NotServingError } from './exit-code.js';
 import { positiveNumber, wholeNumber } from './numbers.js';
 import { say, write, type Terminal } from './output.js';
+import { ownSequence } from './terminal-guard.js';
 import { addAccessOptions, type AccessOptions } from './token-option.js';
 
 type Options = OutputOptions &
@@ -66,7 +67,7 @@ Examples:
 
 async function runStatus(terminal: Terminal, options: Options): Promise<void> {
   if (options.watch !== true) return await look(terminal, options, '');
-  const clear = terminal.stdout.isTTY === true ? CLEAR_SCREEN : '';
+  const clear = terminal.stdout.isTTY === true ? ownSequence(terminal.stdout, CLEAR_SCREEN) : '';
   const times = options.times ?? Infinity;
   for (let i = 1; ; i++) {
     try {

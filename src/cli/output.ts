@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { inspect } from 'node:util';
 import { revisionToMs } from '../base/times.js';
 import type { RawEntry } from '../client/index.js';
+import { ownSequence } from './terminal-guard.js';
 
 export const OUTPUT_FORMATS = ['json', 'table', 'raw'] as const;
 export type OutputFormat = (typeof OUTPUT_FORMATS)[number];
@@ -27,7 +28,7 @@ export function colour(terminal: Terminal, name: Colour, text: string, stream: S
   if (stream.isTTY !== true || terminal.environment['NO_COLOR']) return text;
   // Not `styleText`: from Node.js 22 on it asks whether the stdout of the process is a terminal.
   const [begin, end] = inspect.colors[name]!;
-  return `\x1b[${begin}m${text}\x1b[${end}m`;
+  return ownSequence(stream, `\x1b[${begin}m`) + text + ownSequence(stream, `\x1b[${end}m`);
 }
 
 /** Waits until the reader takes more, so that a long range does not fill the memory. */
@@ -77,12 +78,12 @@ export function entryMembers(entry: RawEntry): Record<string, string | undefined
 
 const LONGEST_CELL = 80;
 
-/** Control characters of a stored value must not reach the terminal. */
+/** Text for one line or cell: a dot stands for each control character. */
 export function printable(text: string): string {
   return text.replaceAll(/\p{Cc}/gu, '\u00b7');
 }
 
-/** A key for `-o raw`: its bytes, or on a terminal text that can't change the terminal. */
+/** A key for `-o raw`: its bytes, or on a terminal one line of text. */
 export function rawKey({ stdout }: Terminal, key: Uint8Array): Uint8Array {
   return stdout.isTTY === true ? Buffer.from(printable(keyCell(key))) : key;
 }

@@ -6,6 +6,7 @@ import { AuthError } from '../client/errors.js';
 import { commandName } from './command-name.js';
 import { exitCodeOf, messageOf, SaidError, UsageError } from './exit-code.js';
 import { colour, say, type Terminal } from './output.js';
+import { guardTerminal } from './terminal-guard.js';
 import { takeToken } from './token-option.js';
 
 const MANIFEST = new URL('../../../package.json', import.meta.url);
@@ -273,7 +274,8 @@ function inOrder(commandLine: readonly string[]): string[] {
 }
 
 /** Runs one command line (without node and script); resolves with the exit code. */
-export async function run(commandLine: readonly string[], terminal: Terminal): Promise<number> {
+export async function run(commandLine: readonly string[], streams: Terminal): Promise<number> {
+  const terminal = guardTerminal(streams);
   try {
     const words = inOrder(commandLine);
     const program = await buildProgram(words, terminal);

@@ -1,6 +1,7 @@
 import { Presets, SingleBar } from 'cli-progress';
 import { beforeEndBySignal } from './end-signals.js';
 import type { Terminal } from './output.js';
+import { unguarded } from './terminal-guard.js';
 
 export interface Progress {
   update(done: number): void;
@@ -14,7 +15,7 @@ export function startProgress(terminal: Terminal, label: string, total: number):
   if (terminal.stderr.isTTY !== true) return NO_PROGRESS;
   const format = total === 0 ? `${label} {value}` : `${label} {bar} {percentage}% {value}/{total}`;
   const bar = new SingleBar(
-    { format, stream: terminal.stderr, hideCursor: true, clearOnComplete: true },
+    { format, stream: unguarded(terminal.stderr), hideCursor: true, clearOnComplete: true },
     Presets.shades_classic,
   );
   bar.start(total, 0);
