@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import type { CairnClient, RawEntry, RawKeyVersion } from '../client/index.js';
 import { withClient } from './connection.js';
 import { NotFoundError } from './exit-code.js';
-import { pastInstant } from './instant-option.js';
+import { pastMoment, readAt, type Moment } from './instant-option.js';
 import { jsonLines } from './json-lines.js';
 import { addKeyOptions, keyOf, type KeyOptions } from './key-argument.js';
 import { foldedDiff } from './line-diff.js';
@@ -50,10 +50,10 @@ async function runDiff(
   options: KeyOptions,
 ): Promise<void> {
   const key = keyOf(text, options);
-  const instants = [first, second].flatMap((instant) => (instant === undefined ? [] : pastInstant(instant)));
+  const moments = [first, second].flatMap((moment) => (moment === undefined ? [] : pastMoment(moment)));
   const [before, after] = await withClient(options, async (client) => {
-    if (instants.length === 0) return lastChange(client, key, text);
-    return Promise.all([stateAt(client, key, instants[0]), stateAt(client, key, instants[1])]);
+    if (moments.length === 0) return lastChange(client, key, text);
+    return Promise.all([stateAt(terminal, client, key, moments[0]), stateAt(terminal, client, key, moments[1])]);
   });
   const isRetyped = before.contentType !== after.contentType && before.contentType !== '' && after.contentType !== '';
   const [from, to] = [before, after].map(({ lines, contentType }) => (isRetyped ? [contentType, ...lines] : lines));
@@ -89,10 +89,15 @@ async function lastChange(client: CairnClient, key: Uint8Array, text: string): P
   ];
 }
 
-/** `at`: a revision; undefined for now. */
-async function stateAt(client: CairnClient, key: Uint8Array, at: number | undefined): Promise<State> {
-  const entry = await client.getRaw(key, at === undefined ? {} : { at });
-  return entry === null ? absent(`no key ${at === undefined ? 'now' : timeOf(at)}`) : stateOf(entry);
+/** Without a moment: now. */
+async function stateAt(
+  terminal: Terminal,
+  client: CairnClient,
+  key: Uint8Array,
+  moment: Moment | undefined,
+): Promise<State> {
+  const entry = await client.getRaw(key, await readAt(terminal, moment, (at) => client.getRaw(key, { at })));
+  return entry === null ? absent(`no key ${moment === undefined ? 'now' : timeOf(moment.revision)}`) : stateOf(entry);
 }
 
 function absent(title: string): State {

@@ -71,6 +71,7 @@ async function runExport(terminal: Terminal, prefix: string | undefined, options
   const { output: file } = options;
   const isPacked = options.gzip === true || file?.endsWith('.gz') === true;
   await withClient(options, async (client) => {
+    const keys = await keysOf(terminal, client, prefix, options);
     const target = file === undefined ? null : await FileTarget.open(file);
     const forgetSignals = beforeEndBySignal(() => target?.removeAtOnce());
     const below = target?.stream ?? terminal.stdout;
@@ -79,7 +80,7 @@ async function runExport(terminal: Terminal, prefix: string | undefined, options
     const progress = startProgress(terminal, 'export', 0);
     let count = 0;
     const counted = async function* (): AsyncGenerator<RawRangeItem> {
-      for await (const item of client.rangeRaw(keysOf(prefix, options))) {
+      for await (const item of client.rangeRaw(keys)) {
         progress.update(++count);
         yield item;
       }

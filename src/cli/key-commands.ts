@@ -5,7 +5,7 @@ import type { RawEntry, WriteOptions } from '../client/index.js';
 import { withClient } from './connection.js';
 import { NotFoundError, UsageError } from './exit-code.js';
 import { readAll } from './input.js';
-import { instantOption } from './instant-option.js';
+import { momentOption, readAt, type Moment } from './instant-option.js';
 import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from './key-argument.js';
 import { positiveNumber, ttlOrNever, wholeNumber } from './numbers.js';
 import {
@@ -21,7 +21,7 @@ import {
   type Terminal,
 } from './output.js';
 
-type GetOptions = PrintedKeyOptions & { readonly at?: number; readonly ttl?: true };
+type GetOptions = PrintedKeyOptions & { readonly at?: Moment; readonly ttl?: true };
 type ConditionOptions = PrintedKeyOptions & {
   readonly ifRevision?: number;
   readonly ifExists?: true;
@@ -41,7 +41,7 @@ const JSON_TYPE = 'application/json';
 
 export function defineGet(get: Command, terminal: Terminal): void {
   get
-    .addOption(instantOption('--at', 'read the value as it was then'))
+    .addOption(momentOption('--at', 'read the value as it was then'))
     .addOption(
       new Option('--ttl', 'print the seconds until the key expires instead of its value; 0: never').conflicts('at'),
     )
@@ -189,8 +189,8 @@ function conditions(options: ConditionOptions): WriteOptions {
 
 async function runGet(terminal: Terminal, text: string, options: GetOptions): Promise<void> {
   const key = keyOf(text, options);
-  const entry = await withClient(options, (client) =>
-    client.getRaw(key, options.at === undefined ? {} : { at: options.at }),
+  const entry = await withClient(options, async (client) =>
+    client.getRaw(key, await readAt(terminal, options.at, (at) => client.getRaw(key, { at }))),
   );
   if (entry === null) throw new NotFoundError(`key_not_found: there is nothing under ${JSON.stringify(text)}`);
   if (options.ttl === true) await writeTtl(terminal, key, entry, options.output);

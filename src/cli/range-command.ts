@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import type { CountOptions, ListEntry, RangeOptions, RawRangeItem } from '../client/index.js';
+import type { CairnClient, CountOptions, ListEntry, RangeOptions, RawRangeItem } from '../client/index.js';
 import { withClient } from './connection.js';
 import {
   addConnectionOptions,
@@ -8,7 +8,7 @@ import {
   type OutputOptions,
 } from './connection-options.js';
 import { UsageError } from './exit-code.js';
-import { instantOption } from './instant-option.js';
+import { momentOption, readAt, type Moment } from './instant-option.js';
 import { wholeNumber } from './numbers.js';
 import {
   entryMembers,
@@ -27,7 +27,7 @@ import { printLines, printTable } from './streamed-output.js';
 export type KeysOptions = ConnectionOptions & {
   readonly startKey?: string;
   readonly endKey?: string;
-  readonly at?: number;
+  readonly at?: Moment;
 };
 
 type Options = KeysOptions &
@@ -82,7 +82,7 @@ export function defineList(ls: Command, terminal: Terminal): void {
   ls.option('--delimiter <text>', 'ends the name of a group', '/')
     .addOption(new Option('--limit <count>', 'print at most this many lines').argParser(wholeNumber(1)))
     .option('--reverse', 'print the list backward')
-    .addOption(instantOption('--at', 'list the keys as they were then'))
+    .addOption(momentOption('--at', 'list the keys as they were then'))
     .addHelpText(
       'after',
       `
@@ -100,17 +100,15 @@ Examples:
 }
 
 async function runList(terminal: Terminal, prefix: string | undefined, options: ListCommandOptions): Promise<void> {
-  const { delimiter, limit, reverse, at, output } = options;
+  const { delimiter, limit, reverse, output } = options;
   if (delimiter === '') throw new UsageError('expected a delimiter such as /, found none');
   const wishes = {
     delimiter,
-    ...(prefix === undefined ? {} : { prefix }),
     ...(limit === undefined ? {} : { limit }),
-    ...(at === undefined ? {} : { at }),
     reverse: reverse ?? false,
   };
   await withClient(options, async (client) => {
-    const entries = client.list(wishes);
+    const entries = client.list({ ...(await keysOf(terminal, client, prefix, options)), ...wishes });
     if (output === 'table') {
       await printTable(terminal, ['KEY', 'REVISION'], entries, (entry) => [
         keyCell(entry.keyBytes),
@@ -135,16 +133,24 @@ export function addKeysOptions(command: Command): Command {
   return command
     .option('--start-key <key>', 'first key of the range')
     .option('--end-key <key>', 'end of the range; this key is not part of it')
-    .addOption(instantOption('--at', 'read the range as it was then'));
+    .addOption(momentOption('--at', 'read the range as it was then'));
 }
 
-export function keysOf(prefix: string | undefined, { startKey, endKey, at }: KeysOptions): CountOptions {
-  return {
+export async function keysOf(
+  terminal: Terminal,
+  client: CairnClient,
+  prefix: string | undefined,
+  { startKey, endKey, at: moment }: KeysOptions,
+): Promise<CountOptions> {
+  const keys = {
     ...(prefix === undefined ? {} : { prefix }),
     ...(startKey === undefined ? {} : { startKey }),
     ...(endKey === undefined ? {} : { endKey }),
-    ...(at === undefined ? {} : { at }),
   };
+  const probe = async (at: number): Promise<void> => {
+    for await (const _ of client.rangeKeys({ ...keys, at, limit: 1 })) return;
+  };
+  return { ...keys, ...(await readAt(terminal, moment, probe)) };
 }
 
 async function runCount(
@@ -152,7 +158,9 @@ async function runCount(
   prefix: string | undefined,
   options: KeysOptions & OutputOptions,
 ): Promise<void> {
-  const { count, revision } = await withClient(options, (client) => client.count(keysOf(prefix, options)));
+  const { count, revision } = await withClient(options, async (client) =>
+    client.count(await keysOf(terminal, client, prefix, options)),
+  );
   if (options.output === 'raw') await write(terminal, `${count}\n`);
   else if (options.output === 'json') await write(terminal, `${JSON.stringify({ count, revision })}\n`);
   else await write(terminal, table(['COUNT', 'REVISION'], [[String(count), String(revision)]]));
@@ -160,12 +168,12 @@ async function runCount(
 
 async function runRange(terminal: Terminal, prefix: string | undefined, options: Options): Promise<void> {
   const { limit, reverse, keysOnly, output } = options;
-  const range: RangeOptions = {
-    ...keysOf(prefix, options),
-    ...(limit === undefined ? {} : { limit }),
-    reverse: reverse ?? false,
-  };
   await withClient(options, async (client) => {
+    const range: RangeOptions = {
+      ...(await keysOf(terminal, client, prefix, options)),
+      ...(limit === undefined ? {} : { limit }),
+      reverse: reverse ?? false,
+    };
     const items = keysOnly ? withoutValues(client.rangeKeys(range)) : client.rangeRaw(range);
     if (output === 'table') await printRange(terminal, items, keysOnly ?? false);
     else await printLines(terminal, items, (item) => line(item, output, keysOnly ?? false));

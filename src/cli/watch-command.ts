@@ -4,7 +4,7 @@ import { HistoryGoneError, type CairnClient, type RawWatchEvent, type WatchOptio
 import { withClient } from './connection.js';
 import { onEndSignals } from './end-signals.js';
 import { EXIT_CODES, UsageError } from './exit-code.js';
-import { instantOption, pastInstant } from './instant-option.js';
+import { momentOption, pastInstant, type Moment } from './instant-option.js';
 import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from './key-argument.js';
 import { wholeNumber } from './numbers.js';
 import {
@@ -23,15 +23,9 @@ import {
 } from './output.js';
 import { Standstill } from './standstill.js';
 
-interface Since {
-  readonly revision: number;
-  /** It was given as a revision: whoever goes on from there must not miss anything. */
-  readonly isExact: boolean;
-}
-
 type Options = PrintedKeyOptions & {
   readonly key?: string;
-  readonly since?: Since;
+  readonly since?: Moment;
   readonly until?: number;
   readonly initial?: true;
   readonly previous?: true;
@@ -47,7 +41,7 @@ const LINE_FEED = Buffer.from('\n');
 export function defineWatch(watch: Command, terminal: Terminal): void {
   watch
     .option('--key <key>', 'watch this key only, instead of a prefix')
-    .addOption(instantOption('--since', 'begin in the past').argParser(sinceOf))
+    .addOption(momentOption('--since', 'begin in the past'))
     .addOption(
       new Option('--until <when>', 'end when all changes up to then are printed: now, or as --since').argParser(
         untilOf,
@@ -77,10 +71,6 @@ Examples:
     )
     .action((prefixes: readonly string[], options: Options) => runWatch(terminal, prefixes, options));
   addPrintedKeyOptions(watch, 'table');
-}
-
-function sinceOf(text: string): Since {
-  return { revision: pastInstant(text), isExact: /^\d+$/.test(text) };
 }
 
 function untilOf(text: string): number {
@@ -141,7 +131,7 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
 async function* watchSince(
   client: CairnClient,
   wishes: WatchOptions,
-  since: Since | undefined,
+  since: Moment | undefined,
   terminal: Terminal,
 ): AsyncGenerator<RawWatchEvent, void, undefined> {
   let from = since?.revision ?? 0;

@@ -1,4 +1,6 @@
 import { initialConfiguration, NO_CONFIGURATION, type Configuration } from '../raft/configuration.js';
+import type { GroupHost } from '../groups/group-host.js';
+import type { Revision } from '../lsm/row-key.js';
 import { groupIds } from '../groups/group-ids.js';
 import type { NodeIdentity } from './node-identity.js';
 import { placePartitions } from './ring.js';
@@ -16,6 +18,18 @@ export function birthplaces(
   const ring = members.map((nodeId) => ({ nodeId, weight: 1 }));
   const places = placePartitions(ring, partitions, replicationFactor);
   return [members, ...places.map(({ replicas }) => members.filter((nodeId) => replicas.includes(nodeId)))];
+}
+
+/**
+ * A revision below all that a new store gives, for a founder whose data directory was made at `createdAt`. Partitions
+ * may serve before there is a cluster map, but not before their nodes have met this one. Undefined for a directory of
+ * an earlier version.
+ */
+export function storeBegin(
+  { clusterClocks }: Pick<GroupHost, 'clusterClocks'>,
+  createdAt: Revision | undefined,
+): Revision | undefined {
+  return createdAt === undefined ? undefined : Math.max(0, clusterClocks.bySlowestClock(createdAt) - 1);
 }
 
 /** The first configuration of a group, as this node knows it: an empty one if it has no replica. */

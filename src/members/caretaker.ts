@@ -1,7 +1,9 @@
 import type { Logger } from '../base/logger.js';
+import type { Revision } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
 import type { Directory } from './directory.js';
 import type { GroupHost } from '../groups/group-host.js';
+import { storeBegin } from './birth.js';
 import { firstMap, withState, withoutNode, type ClusterMap, type NodeFacts } from './cluster-map.js';
 import type { MetaDocument } from './meta-document.js';
 
@@ -11,6 +13,8 @@ export interface CaretakerOptions {
   readonly replicationFactor: number;
   readonly deadAfterMs: number;
   readonly founders: () => readonly NodeFacts[] | null;
+  /** As in NodeIdentity. */
+  readonly createdAt: Revision | undefined;
   /** Knows the partitions that have no replica here. */
   readonly directory: Pick<Directory, 'refresh' | 'report'>;
   readonly clock: Clock;
@@ -29,11 +33,12 @@ export class Caretaker {
   }
 
   async look(): Promise<void> {
-    const { host, map } = this.#options;
+    const { host, map, createdAt } = this.#options;
     if (!host.meta.isServing) return;
     if (map.current === null) {
       const founders = this.#options.founders();
-      if (founders !== null) await map.change((current) => (current === null ? firstMap(founders) : null));
+      if (founders === null) return;
+      await map.change((current) => (current === null ? firstMap(founders, storeBegin(host, createdAt)) : null));
       return;
     }
     const seen = map.current;

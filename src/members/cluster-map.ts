@@ -1,4 +1,5 @@
 import { CairnError, CorruptionError } from '../base/errors.js';
+import type { Revision } from '../lsm/row-key.js';
 import type { PeerAddress } from '../peers/host.js';
 import type { DocumentKind } from './meta-document.js';
 
@@ -45,6 +46,11 @@ export interface ClusterMap {
   readonly nodes: readonly MapNode[];
   /** The nodes that were removed last, the newest at the end. */
   readonly removed: readonly RemovedNode[];
+  /**
+   * All revisions of this store are above this one (rule history-has-a-begin). It never changes. Absent if an
+   * earlier version has made the store, or has removed a node from it.
+   */
+  readonly beganAt?: Revision;
 }
 
 const NODE_STATES: readonly NodeState[] = ['active', 'draining', 'leaving', 'lost'];
@@ -53,8 +59,9 @@ export const MOST_WEIGHT = 100;
 /** Older removals are forgotten. Such a node is refused as no member, not as removed. */
 const REMEMBERED_REMOVALS = 100;
 
-export function firstMap(nodes: readonly NodeFacts[]): ClusterMap {
-  return { epoch: 1, nodes: sorted(nodes.map((node) => ({ ...node, weight: 1, state: 'active' }))), removed: [] };
+export function firstMap(nodes: readonly NodeFacts[], beganAt?: Revision): ClusterMap {
+  const active = sorted(nodes.map((node) => ({ ...node, weight: 1, state: 'active' })));
+  return { epoch: 1, nodes: active, removed: [], ...(beganAt !== undefined && { beganAt }) };
 }
 
 export function nodeOf(map: ClusterMap, nodeId: string): MapNode | undefined {
@@ -126,6 +133,7 @@ export function withoutNode(map: ClusterMap, nodeId: string): ClusterMap | null 
   if (node === undefined) return null;
   const removed = [...map.removed, { nodeId, incarnation: node.incarnation }].slice(-REMEMBERED_REMOVALS);
   return {
+    ...map,
     epoch: map.epoch + 1,
     nodes: map.nodes.filter((other) => other !== node),
     removed,
@@ -199,6 +207,7 @@ function decodeMap(bytes: Uint8Array): ClusterMap {
     const map = JSON.parse(text) as ClusterMap;
     const isWhole =
       Number.isSafeInteger(map.epoch) &&
+      Number.isSafeInteger(map.beganAt ?? 0) &&
       map.removed.every(({ nodeId, incarnation }) => typeof nodeId === 'string' && typeof incarnation === 'string') &&
       map.nodes.every(
         ({ nodeId, incarnation, host, port, clientPort, weight, state }) =>

@@ -41,9 +41,9 @@ export interface JoinClusterOptions {
  * the cluster refuses the node, or if nobody answers for a minute.
  */
 export async function joinCluster(options: JoinClusterOptions): Promise<void> {
-  const { nodeId, dataDir, own, known, disk, random, logger } = options;
+  const { nodeId, dataDir, own, known, disk, random, clock, logger } = options;
   const identity =
-    known ?? createIdentity({ nodeId, partitions: 0, replicationFactor: 0, members: [], clusterId: '' }, random);
+    known ?? createIdentity({ nodeId, partitions: 0, replicationFactor: 0, members: [], clusterId: '' }, random, clock);
   if (known === null) writeIdentity(disk, dataDir, identity);
   const { incarnation } = identity;
   const answer = await askUntilAnswered(options, incarnation);

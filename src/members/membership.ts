@@ -1,6 +1,7 @@
 import { bugPlanted } from '../base/mutations.js';
 import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
+import type { Revision } from '../lsm/row-key.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../raft/entry.js';
 import type { Group } from '../groups/group.js';
@@ -53,6 +54,8 @@ export interface MembershipOptions {
   readonly facts: () => NodeFacts;
   /** The founders with their data directories, or null until this node has met all of them. */
   readonly founders: () => readonly NodeFacts[] | null;
+  /** As in NodeIdentity. */
+  readonly createdAt: Revision | undefined;
   readonly isUp: (nodeId: string) => boolean;
   /** As in `CaretakerOptions`. */
   readonly directory: Pick<Directory, 'refresh' | 'report'>;

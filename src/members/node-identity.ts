@@ -1,5 +1,8 @@
 import { CairnError } from '../base/errors.js';
+import { revisionAtMs } from '../base/times.js';
 import { readCheckedJson, replaceCheckedJson } from '../codec/checked-json.js';
+import type { Revision } from '../lsm/row-key.js';
+import type { Clock } from '../ports/clock.js';
 import type { Random } from '../ports/random.js';
 import type { SyncDisk } from '../ports/disk.js';
 import type { Member } from './members.js';
@@ -17,6 +20,8 @@ export interface NodeIdentity {
   readonly clusterId: string;
   /** 32 hex digits, made with the directory. After its disk was wiped, a node has another one. */
   readonly incarnation: string;
+  /** The wall clock when the directory was made. Absent if an earlier version has made it. */
+  readonly createdAt?: Revision;
   readonly partitions: number;
   readonly replicationFactor: number;
   /** The founders of the cluster. Empty in a directory that joined later. */
@@ -98,12 +103,13 @@ function refuseChange(flag: string, stored: number, wished: number, directory: s
   );
 }
 
-export function createIdentity(wishes: IdentityWishes, random: Random): NodeIdentity {
+export function createIdentity(wishes: IdentityWishes, random: Random, clock: Pick<Clock, 'wallMs'>): NodeIdentity {
   return {
     format: DATA_FORMAT,
     nodeId: wishes.nodeId,
     clusterId: wishes.clusterId ?? randomId(random),
     incarnation: randomId(random),
+    createdAt: revisionAtMs(clock.wallMs()),
     partitions: wishes.partitions === 0 ? DEFAULT_PARTITIONS : wishes.partitions,
     replicationFactor: wishes.replicationFactor === 0 ? DEFAULT_REPLICATION_FACTOR : wishes.replicationFactor,
     members: wishes.members ?? [wishes.nodeId],

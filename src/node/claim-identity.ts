@@ -49,7 +49,7 @@ export function readPlace(disk: SyncDisk, wishes: PlaceWishes): NodeIdentity | n
  * of the running one that it joins. Removes what an interrupted first start has left.
  */
 export async function claimIdentity(options: ClaimOptions): Promise<NodeIdentity> {
-  const { dataDir, disk, join, random } = options;
+  const { dataDir, disk, join, random, clock } = options;
   let known = readPlace(disk, options);
   if (join.length > 0 && (known === null || known.clusterId === '')) {
     if (options.own.port === 0) {
@@ -63,7 +63,7 @@ export async function claimIdentity(options: ClaimOptions): Promise<NodeIdentity
   }
   if (known !== null && known.logId !== '') return known;
   removeLeftovers(disk, dataDir, known);
-  const identity = known ?? createIdentity(identityWishes(options), random);
+  const identity = known ?? createIdentity(identityWishes(options), random, clock);
   if (known === null) writeIdentity(disk, dataDir, identity);
   return identity;
 }

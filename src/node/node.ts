@@ -29,6 +29,7 @@ import { InstantHolds } from '../store/instants/instant-holds.js';
 import { INSTANT } from '../store/instants/instant-round.js';
 import { Instants } from '../store/instants/instants.js';
 import { NodeService } from '../store/node-service.js';
+import { HistoryBegin } from '../store/reads/history-begin.js';
 import { PART, PartReads, type PartReadsOptions } from '../store/reads/parts/part-reads.js';
 import { PartServer } from '../store/reads/parts/part-server.js';
 import { RunReads } from '../store/reads/runs/run-reads.js';
@@ -108,6 +109,7 @@ export interface Node extends LocalNode {
   readonly parts: PartReads;
   readonly transactions: Transactions;
   readonly watches: Watches;
+  readonly historyBegin: HistoryBegin;
   readonly schemas: Schemas;
   readonly access: Access;
   readonly backups: Backups | null;
@@ -218,10 +220,19 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
   const membership = await openMembership(options, beginnings);
   const access = await openAccess(options, beginnings);
   const reads = openReads(options, beginnings, transactions);
+  const historyBegin = new HistoryBegin({
+    map: () => membership.map,
+    identity: local.identity,
+    host,
+    engine: local.engine,
+    clock,
+    requestTimeoutMs,
+  });
   const localService = new NodeService({
     ...options,
     ...local,
     ...reads,
+    historyBegin,
     transactions,
     accessProblem: () => access.known.problem,
     status: () =>
@@ -246,7 +257,7 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
   });
   const service = new RoutedService({
     local: localService,
-    watches,
+    watches: { open: async (watch) => watches.open({ ...watch, since: await historyBegin.since(watch.since) }) },
     claims,
     map,
     openStreams: new OpenStreams(access.known),
@@ -300,6 +311,7 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
     ...reads,
     transactions,
     watches,
+    historyBegin,
     schemas,
     access,
     backups,
@@ -417,6 +429,7 @@ async function openMembership(options: NodeOptions, beginnings: Beginnings): Pro
     logger,
     facts,
     founders: () => known.foundersMet(facts()),
+    createdAt: identity.createdAt,
     isUp: (other) => peers.isUp(other),
     directory,
     ask: (other, question, timeoutMs) => peers.ask(MEMBERSHIP, other, question, timeoutMs),

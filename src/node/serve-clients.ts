@@ -102,6 +102,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
   const logins = new Logins(access, options.passwords, clock);
   const common = {
     service,
+    storeBegin: () => node.historyBegin.revision,
     schemas: node.schemas,
     maxValueBytes,
     access: access.known,

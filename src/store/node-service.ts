@@ -16,6 +16,7 @@ import type { RevisionClock } from '../groups/revision-clock.js';
 import { InstantPins } from './reads/instant-pins.js';
 import { succeedsWithin } from '../ports/attempts.js';
 import { Freshness, type Confirmed } from './reads/freshness.js';
+import type { HistoryBegin } from './reads/history-begin.js';
 import { InstantReads } from './reads/instant-reads.js';
 import { listVersions } from './reads/key-versions.js';
 import type { PartReads } from './reads/parts/part-reads.js';
@@ -52,6 +53,8 @@ export interface NodeServiceOptions {
   readonly instants?: Instants;
   readonly parts?: PartReads;
   readonly runs?: RunReads;
+  /** Without it the history reaches back to the floor. */
+  readonly historyBegin?: HistoryBegin;
   /** Without them a node takes only transactions of one partition. */
   readonly transactions?: Transactions;
   readonly clock: Clock;
@@ -94,6 +97,7 @@ export class NodeService implements LocalService {
   readonly #transactions: Transactions | null;
   readonly #instants: InstantPins;
   readonly #instantReads: InstantReads;
+  readonly #historyBegin: HistoryBegin | undefined;
   readonly #freshness: Freshness<Group>;
   readonly #accessProblem: () => CairnError | null;
   readonly #status: () => NodeStatus;
@@ -121,6 +125,7 @@ export class NodeService implements LocalService {
       runs: options.runs ?? null,
       ...(this.#transactions && { gate: this.#transactions.gate }),
     });
+    this.#historyBegin = options.historyBegin;
     this.#freshness = new Freshness(options.host, options.clock);
     this.#accessProblem = options.accessProblem ?? (() => null);
     this.#status = options.status;
@@ -159,12 +164,14 @@ export class NodeService implements LocalService {
     return options.at === 0 ? this.#latest(key, options, shownVersion) : this.#past(key, options.at);
   }
 
-  versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
+  async versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
+    if (options.before > 1) await this.#historyBegin?.check(options.before);
     const group = this.#groups[key.partition]!;
-    return this.#latest(key, LINEARIZABLE, (newest, readAt) => {
+    const page = await this.#latest(key, LINEARIZABLE, (newest, readAt) => {
       const space = spaceOf(group.replicaId, USER_DATA);
       return listVersions(this.#engine, space, key.bytes, { revision: newest?.revision ?? 0, readAt }, options);
     });
+    return { ...page, minRevision: Math.max(page.minRevision, this.#historyBegin?.revision ?? 0) };
   }
 
   async #past({ bytes: key, partition }: Key, at: Revision): Promise<StoredVersion | null> {

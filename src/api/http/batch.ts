@@ -105,7 +105,7 @@ export const BATCH_GET: Route = {
   parameters: new Set(['at', 'consistency']),
   takesBody: true,
   handle(target, _request, query) {
-    const at = instantParameter(query);
+    const at = instantParameter(query, target.context.storeBegin());
     const isStale = isStaleRead(query);
     receiveJson(target, (exchange, body) => {
       read(exchange, readKeys(exchange.context, body), at, isStale).catch((error: unknown) => exchange.fail(error));

@@ -26,6 +26,8 @@ export interface HttpLimits {
 
 export interface HttpContextOptions {
   readonly service: Service;
+  /** As `HistoryBegin.revision`. Default: 0. */
+  readonly storeBegin?: (() => number) | undefined;
   /** Null: the port has no authentication. */
   readonly access?: KnownAccess | null;
   readonly metrics: Metrics;
@@ -50,6 +52,7 @@ const SCRATCH_BYTES = 64 << 10;
 export class HttpContext {
   readonly nodeId: string;
   readonly partitionCount: number;
+  readonly storeBegin: () => number;
   readonly access: KnownAccess | null;
   readonly metrics: Metrics;
   readonly clock: Pick<Clock, 'monotonicMs' | 'defer'>;
@@ -80,6 +83,7 @@ export class HttpContext {
     this.#service = options.service;
     this.nodeId = options.service.nodeId;
     this.partitionCount = options.service.partitionCount;
+    this.storeBegin = options.storeBegin ?? (() => 0);
     this.access = options.access ?? null;
     this.metrics = options.metrics;
     this.clock = options.clock;

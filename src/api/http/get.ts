@@ -40,7 +40,7 @@ function handleGet(target: AnswerTarget, request: HttpRequest, query: Query): vo
       }
       isRaw = booleanParameter(query, 'raw');
       isStale = isStaleRead(query);
-      const at = instantParameter(query);
+      const at = instantParameter(query, target.context.storeBegin());
       if (at !== 0) {
         readLater(new Exchange(target), at, ifNoneMatch, isStale, isRaw);
         return;

@@ -19,6 +19,8 @@ export interface HttpServerOptions extends BrowserGuardOptions, DataCalls {
   /** Default: plain HTTP. */
   readonly tls?: HttpTls | null;
   readonly service: Service;
+  /** As `HistoryBegin.revision`. Default: 0. */
+  readonly storeBegin?: () => number;
   /** Default: nobody has to say who he is. */
   readonly access?: KnownAccess | null;
   readonly metrics: Metrics;
@@ -55,6 +57,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
 export function contextOf(options: HttpServerOptions): HttpContext {
   return new HttpContext({
     service: options.service,
+    storeBegin: options.storeBegin,
     access: options.access ?? null,
     metrics: options.metrics,
     clock: options.clock,

@@ -60,8 +60,11 @@ export function stalenessHeader(isStale: boolean, stalenessMs: number | undefine
   return isStale ? `\r\nX-Cairn-Staleness-Ms: ${stalenessMs ?? 0}` : '';
 }
 
-/** A revision in digits or an RFC 3339 time; 0 when it is not there. */
-export function instantParameter(query: Query, name: 'at' | 'since' = 'at'): Revision {
+/**
+ * A revision in digits or an RFC 3339 time; 0 when it is not there. A time before `storeBegin` shows the empty
+ * store. A revision from then is one of another store, and the service refuses it.
+ */
+export function instantParameter(query: Query, storeBegin: Revision, name: 'at' | 'since' = 'at'): Revision {
   const value = query.get(name);
   if (value === undefined) return 0;
   if (/^\d+$/.test(value)) {
@@ -77,5 +80,5 @@ export function instantParameter(query: Query, name: 'at' | 'since' = 'at'): Rev
   if (Number.isNaN(milliseconds)) {
     throw new CairnError('invalid_request', `${name}: expected a revision or an RFC 3339 time, found "${value}"`);
   }
-  return Math.max(1, revisionAtMs(milliseconds));
+  return Math.max(1, storeBegin, revisionAtMs(milliseconds));
 }

@@ -36,7 +36,7 @@ export interface RangeRequest {
 }
 
 /** Reads and checks the parameters of a range. Throws `invalid_request`, `invalid_cursor`. */
-export function readRangeQuery(query: Query): RangeRequest {
+export function readRangeQuery(query: Query, storeBegin: number): RangeRequest {
   const reverse = booleanParameter(query, 'reverse');
   const countOnly = booleanParameter(query, 'count');
   if (countOnly) refuseWithCount(query);
@@ -54,7 +54,7 @@ export function readRangeQuery(query: Query): RangeRequest {
   const groups = query.has('delimiter') ? { from: prefix.length, delimiter: delimiterOf(query) } : undefined;
   const parameters = cursorParameters(query);
   const isStale = isStaleRead(query);
-  let at = instantParameter(query);
+  let at = instantParameter(query, storeBegin);
   const cursor = query.get('cursor');
   if (cursor !== undefined) {
     const position = decodeCursor(cursor, parameters);

@@ -29,7 +29,7 @@ export function rangeOrKey(queryText: string): Route {
 function handleRange(target: AnswerTarget, request: HttpRequest, query: Query): void {
   const exchange = new Exchange(target);
   try {
-    const range = readRangeQuery(query);
+    const range = readRangeQuery(query, target.context.storeBegin());
     const isStream = !target.headOnly && acceptsNdjson(request.getHeader('accept'));
     const answer = range.scan.countOnly ? answerCount : isStream ? streamRange : answerPage;
     void run(exchange, range, answer);

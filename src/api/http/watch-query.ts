@@ -28,13 +28,18 @@ export interface WatchRequest extends WatchOptions {
  * reconnects; it counts more than `since` and `initial`, which are still in the address. Throws
  * `invalid_request`.
  */
-export function readWatchQuery(query: Query, text: string | undefined, lastEventId: string): WatchRequest {
+export function readWatchQuery(
+  query: Query,
+  text: string | undefined,
+  lastEventId: string,
+  storeBegin: number,
+): WatchRequest {
   const ranges = readRanges(query, allValues(text, 'prefix'));
   const isResumed = lastEventId !== '';
   const initial = booleanParameter(query, 'initial');
   const withPrevious = booleanParameter(query, 'prev');
   const keysOnly = booleanParameter(query, 'keysOnly');
-  const since = instantParameter(isResumed ? new Map([['since', lastEventId]]) : query, 'since');
+  const since = instantParameter(isResumed ? new Map([['since', lastEventId]]) : query, storeBegin, 'since');
   if (initial && query.has('since')) throw expected('since or initial, found both');
   if (withPrevious && keysOnly) throw expected('prev or keysOnly, found both');
   return { ranges, since, withState: initial && !isResumed, withPrevious, keysOnly };

@@ -43,7 +43,12 @@ function progressBytes(revision: number): Uint8Array {
 }
 
 function handleWatch(target: AnswerTarget, request: HttpRequest, query: Query): void {
-  const options = readWatchQuery(query, request.getQuery(), request.getHeader('last-event-id'));
+  const options = readWatchQuery(
+    query,
+    request.getQuery(),
+    request.getHeader('last-event-id'),
+    target.context.storeBegin(),
+  );
   const exchange = new Exchange(target);
   if (target.headOnly) exchange.answer(200, EVENT_STREAM, '');
   else void run(exchange, options);

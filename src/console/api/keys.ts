@@ -129,15 +129,22 @@ function condition(ifRevision: number | undefined): Record<string, string> {
   return ifRevision === 0 ? { 'If-None-Match': '*' } : { 'If-Match': `"${ifRevision}"` };
 }
 
-/** The first revision that can be read. A read before it is refused, and the error names it. */
-export async function historyBegin(target: WatchTarget, signal: AbortSignal): Promise<number> {
+export interface HistoryBegin {
+  /** The first revision that can be read. */
+  readonly revision: number;
+  /** The store began there, so it is the same on all nodes. */
+  readonly isOfStore: boolean;
+}
+
+/** A read before the begin is refused, and the error names it. Revision 1 is not: it stands for the empty store. */
+export async function historyBegin(target: WatchTarget, signal: AbortSignal): Promise<HistoryBegin> {
   const range = 'key' in target ? { startKey: target.key, endKey: `${target.key}\0` } : target;
   try {
-    await request('GET', `${KEYS}range${query({ ...range, limit: 1, keysOnly: true, at: 1 })}`, { signal });
-    return 1;
+    await request('GET', `${KEYS}range${query({ ...range, limit: 1, keysOnly: true, at: 2 })}`, { signal });
+    return { revision: 1, isOfStore: true };
   } catch (error) {
-    const begin = error instanceof ApiError ? error.details['minRevision'] : undefined;
-    if (typeof begin === 'number') return begin;
+    const { minRevision, storeBegin } = error instanceof ApiError ? error.details : {};
+    if (typeof minRevision === 'number') return { revision: minRevision, isOfStore: minRevision === storeBegin };
     throw error;
   }
 }

@@ -78,7 +78,7 @@ export function followActivity(target: WatchTarget): Activity {
   const readBegin = async (): Promise<void> => {
     if (document.hidden || begin.peek() === null) return;
     try {
-      begin.value = await historyBegin(target, stopped.signal);
+      begin.value = (await historyBegin(target, stopped.signal)).revision;
     } catch {
       // The next time is soon enough.
     }
@@ -87,9 +87,9 @@ export function followActivity(target: WatchTarget): Activity {
 
   const start = async (): Promise<void> => {
     try {
-      const first = await historyBegin(target, stopped.signal);
+      const { revision: first, isOfStore } = await historyBegin(target, stopped.signal);
       begin.value = first;
-      follow(Math.min(revisionAt(timeOf(first) + MARGIN_MS), revisionAt(clusterNow() - MARGIN_MS)));
+      follow(isOfStore ? first : Math.min(revisionAt(timeOf(first) + MARGIN_MS), revisionAt(clusterNow() - MARGIN_MS)));
     } catch {
       // Without a history there is nothing to slide through, but changes can still come.
       if (!stopped.signal.aborted) follow();

@@ -89,6 +89,16 @@ export class ClusterClocks {
     return revisionToMs(this.isKnown ? Math.min(this.#own.wall, cap) : this.#own.wall);
   }
 
+  /**
+   * What the slowest wall clock of all nodes showed when this node's showed `past`. That was before this process
+   * began, even if its clock was set back since.
+   */
+  bySlowestClock(past: Revision): Revision {
+    const ownDistance = this.#own.wall - this.#clock.monotonicMs() * REVISIONS_PER_MS;
+    const lag = ownDistance - Math.min(ownDistance, ...this.#distances.values());
+    return Math.floor(Math.min(past, ownDistance + this.#startedMs * REVISIONS_PER_MS) - lag);
+  }
+
   /** The latest instant that another node may make this one rely on. `now` is that of this node. */
   latestTrusted(now: Revision): Revision {
     const cap = this.capAt(this.#clock.monotonicMs());

@@ -5,6 +5,7 @@ import type { Engine } from '../../engine/engine.js';
 import { USER_DATA, type Revision } from '../../lsm/row-key.js';
 import type { Group } from '../../groups/group.js';
 import type { Key } from '../key.js';
+import type { HistoryBegin } from './history-begin.js';
 import { historyGone } from './history-gone.js';
 
 export interface InstantPinsOptions {
@@ -12,6 +13,8 @@ export interface InstantPinsOptions {
   readonly engine: Engine;
   /** Asks the leaders on other nodes. Without it, this node must lead all partitions. */
   readonly instants?: Instants;
+  /** Without it the history reaches back to the floor. */
+  readonly historyBegin?: HistoryBegin;
 }
 
 /** Finds instants for reads of several partitions, and keeps their versions from compaction. */
@@ -19,11 +22,13 @@ export class InstantPins {
   readonly #host: GroupHost;
   readonly #engine: Engine;
   readonly #instants: Instants | null;
+  readonly #historyBegin: HistoryBegin | null;
 
-  constructor({ host, engine, instants }: InstantPinsOptions) {
+  constructor({ host, engine, instants, historyBegin }: InstantPinsOptions) {
     this.#host = host;
     this.#engine = engine;
     this.#instants = instants ?? null;
+    this.#historyBegin = historyBegin ?? null;
   }
 
   /**
@@ -33,6 +38,7 @@ export class InstantPins {
    * `unavailable`.
    */
   async pin(at: Revision, partitions: readonly number[]): Promise<PinnedInstant> {
+    if (at !== 0 && this.#historyBegin !== null) await this.#historyBegin.check(at);
     const instants = this.#leadsAlone(partitions) ? null : this.#othersNeeded(partitions);
     if (at === 0 && instants !== null) return instants.take(partitions);
     let now = this.#host.now();

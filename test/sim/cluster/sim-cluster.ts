@@ -42,7 +42,7 @@ const MAP_BYTES = 2048;
 export const MAX_UNCOMMITTED_BYTES = 1024 * 1024;
 /** The user of clients that must not be refused. */
 export const ADMINISTRATOR = 'root';
-const DATA_DIR = '/data';
+export const DATA_DIR = '/data';
 const PORT = 9091;
 const DEAD_AFTER_MS = 3000;
 /** Of an append, for each entry that one may have. */
