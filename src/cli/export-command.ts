@@ -1,8 +1,3 @@
-import { randomBytes } from 'node:crypto';
-import { once } from 'node:events';
-import { createWriteStream, rmSync } from 'node:fs';
-import { open, rename, rm, stat } from 'node:fs/promises';
-import type { Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { Option, type Command } from 'commander';
@@ -11,7 +6,7 @@ import { addSenderOptions, writeLines, type BatchOptions } from './batch-command
 import { withClient } from './connection.js';
 import { addConnectionOptions } from './connection-options.js';
 import { beforeEndBySignal } from './end-signals.js';
-import { UsageError } from './exit-code.js';
+import { FileTarget } from './file-target.js';
 import { wholeNumber } from './numbers.js';
 import { say, write, type Terminal } from './output.js';
 import { startProgress } from './progress.js';
@@ -105,61 +100,4 @@ async function runExport(terminal: Terminal, prefix: string | undefined, options
     }
     if (file !== undefined) say(terminal, `${count} keys are in ${file}`);
   });
-}
-
-/** A file that gets its name when it is whole, so that an export that fails leaves the last one. */
-class FileTarget {
-  readonly stream: Writable;
-  /** Rejects when the file can't be written. */
-  readonly failed: Promise<never>;
-  readonly #file: string;
-  /** The file itself if it is a pipe or a device. */
-  readonly #part: string;
-
-  private constructor(file: string, part: string) {
-    this.#file = file;
-    this.#part = part;
-    this.stream = createWriteStream(part);
-    this.failed = new Promise((_, reject) => {
-      this.stream.on('error', (error) => reject(cannotWrite(file, error)));
-    });
-    this.failed.catch(() => undefined);
-  }
-
-  static async open(file: string): Promise<FileTarget> {
-    const found = await stat(file).catch(() => null);
-    if (found?.isDirectory() === true) throw new UsageError(`can't write ${JSON.stringify(file)}: it is a directory`);
-    // Another export may write the same file now.
-    const part = `${file}.${randomBytes(4).toString('hex')}.part`;
-    const target = new FileTarget(file, found === null || found.isFile() ? part : file);
-    await Promise.race([once(target.stream, 'open'), target.failed]);
-    return target;
-  }
-
-  async finish(): Promise<void> {
-    this.stream.end();
-    await Promise.race([finished(this.stream), this.failed]);
-    if (this.#part === this.#file) return;
-    const handle = await open(this.#part, 'r+');
-    try {
-      await handle.sync();
-    } finally {
-      await handle.close();
-    }
-    await rename(this.#part, this.#file);
-  }
-
-  async abandon(): Promise<void> {
-    this.stream.destroy();
-    if (this.#part !== this.#file) await rm(this.#part, { force: true });
-  }
-
-  /** For a process that ends. No later export would replace the part, as each has its own. */
-  removeAtOnce(): void {
-    if (this.#part !== this.#file) rmSync(this.#part, { force: true });
-  }
-}
-
-function cannotWrite(file: string, error: Error): UsageError {
-  return new UsageError(`can't write ${JSON.stringify(file)}: ${error.message}`, { cause: error });
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
@@ -186,4 +186,18 @@ test('an export that is ended by a signal leaves no part of a file', async (t) =
   assert.match(readdirSync(directory).join(), /^all\.[0-9a-f]{8}\.part$/);
   child.kill('SIGTERM');
   assert.deepEqual([await once(child, 'exit'), readdirSync(directory)], [[null, 'SIGTERM'], []]);
+});
+
+test('a new export is for its owner only, and one that replaces a file has its mode', async (t) => {
+  const { cairn } = await node(t);
+  const file = path.join(temporaryDirectory(t), 'all.ndjson');
+  const modeOfExport = async (): Promise<number> => {
+    assert.equal((await cairn(['export', '--output', file])).code, 0);
+    return statSync(file).mode & 0o777;
+  };
+  assert.equal(await modeOfExport(), 0o600);
+  for (const mode of [0o640, 0o400]) {
+    chmodSync(file, mode);
+    assert.equal(await modeOfExport(), mode);
+  }
 });
