@@ -1,6 +1,6 @@
 import { CairnError, CorruptionError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
-import { REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../base/times.js';
+import { instantOfTime, revisionAtMs, revisionToMs } from '../base/times.js';
 import type { BackupFile, BackupPlace } from '../ports/backup-place.js';
 import { restorable, type Restorable } from './keep.js';
 import {
@@ -88,7 +88,7 @@ function revisionOf(target: RestoreTarget, spans: readonly Restorable[]): number
   if (target === 'newest') return spans.at(-1)?.to;
   if (typeof target === 'number') return target;
   const first = revisionAtMs(target.timeMs);
-  const last = first + REVISIONS_PER_MS - 1;
+  const last = instantOfTime(target.timeMs);
   const span = spans.findLast(({ from, to }) => from <= last && to >= first);
   return span === undefined ? first : Math.min(span.to, last);
 }

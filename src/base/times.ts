@@ -12,6 +12,14 @@ export function revisionAtMs(wallMs: number): number {
   return Math.max(0, (wallMs - REVISION_EPOCH_MS) * REVISIONS_PER_MS);
 }
 
+/**
+ * The instant that a time names, wherever a user gives one: the last revision of its millisecond. So it
+ * includes every write that is printed with this time. 0 before the epoch.
+ */
+export function instantOfTime(wallMs: number): number {
+  return Math.max(0, revisionAtMs(Math.floor(wallMs) + 1) - 1);
+}
+
 export function revisionToMs(revision: number): number {
   return Math.floor(revision / REVISIONS_PER_MS) + REVISION_EPOCH_MS;
 }

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { durationToMs, revisionAtMs, timeToMs } from '../base/times.js';
+import { durationToMs, instantOfTime, timeToMs } from '../base/times.js';
 import { HistoryGoneError } from '../client/index.js';
 import { say, timeOf, type Terminal } from './output.js';
 
@@ -47,13 +47,13 @@ export async function readAt(
 
 /** A parser for commander. Returns a revision. */
 export function pastInstant(text: string): number {
-  const revision = /^\d+$/.test(text) ? Number(text) : Math.floor(revisionAtMs(momentMs(text)));
+  const revision = /^\d+$/.test(text) ? Number(text) : instantOfTime(momentMs(text));
   // A read takes 0 as "now".
   if (Number.isSafeInteger(revision) && revision > 0) return revision;
   throw new InvalidArgumentError(`expected ${FORMS}; found "${text}"`);
 }
 
 function momentMs(text: string): number {
-  const agoMs = durationToMs(text);
+  const agoMs = text === 'now' ? 0 : durationToMs(text);
   return Number.isNaN(agoMs) ? timeToMs(text) : Date.now() - agoMs;
 }

@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import { revisionAtMs } from '../base/times.js';
+import { instantOfTime } from '../base/times.js';
 import { HistoryGoneError, type CairnClient, type RawWatchEvent, type WatchOptions } from '../client/index.js';
 import { withClient } from './connection.js';
 import { onEndSignals } from './end-signals.js';
@@ -44,7 +44,7 @@ export function defineWatch(watch: Command, terminal: Terminal): void {
     .addOption(momentOption('--since', 'begin in the past'))
     .addOption(
       new Option('--until <when>', 'end when all changes up to then are printed: now, or as --since').argParser(
-        untilOf,
+        pastInstant,
       ),
     )
     .addOption(new Option('--initial', 'print first what the keys have now').conflicts('since'))
@@ -73,14 +73,10 @@ Examples:
   addPrintedKeyOptions(watch, 'table');
 }
 
-function untilOf(text: string): number {
-  return pastInstant(text === 'now' ? '0s' : text);
-}
-
 async function runWatch(terminal: Terminal, prefixes: readonly string[], options: Options): Promise<void> {
   const { key, limit = Infinity, until = Infinity } = options;
   if (key !== undefined && prefixes.length > 0) throw new UsageError('expected a prefix or --key, found both');
-  if (options.since === undefined && options.initial !== true && until <= revisionAtMs(Date.now())) {
+  if (options.since === undefined && options.initial !== true && until <= instantOfTime(Date.now())) {
     throw new UsageError(
       'expected --since with an --until that has passed, found none. ' +
         'Without it a watch begins now, and would print nothing. Try --since 10m',

@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import { revisionAtMs, timeToMs } from '../../base/times.js';
+import { instantOfTime, timeToMs } from '../../base/times.js';
 import type { Revision } from '../../lsm/row-key.js';
 import { decodePercent } from './key.js';
 
@@ -80,5 +80,5 @@ export function instantParameter(query: Query, storeBegin: Revision, name: 'at' 
   if (Number.isNaN(milliseconds)) {
     throw new CairnError('invalid_request', `${name}: expected a revision or an RFC 3339 time, found "${value}"`);
   }
-  return Math.max(1, storeBegin, revisionAtMs(milliseconds));
+  return Math.max(1, storeBegin, instantOfTime(milliseconds));
 }

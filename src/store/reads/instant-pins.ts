@@ -1,9 +1,12 @@
 import { CairnError } from '../../base/errors.js';
+import { instantOfTime, revisionToMs } from '../../base/times.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import type { CompleteIndexes, Instants, PinnedInstant } from '../instants/instants.js';
 import type { Engine } from '../../engine/engine.js';
 import { USER_DATA, type Revision } from '../../lsm/row-key.js';
 import type { Group } from '../../groups/group.js';
+import { sleep } from '../../ports/attempts.js';
+import type { Clock } from '../../ports/clock.js';
 import type { Key } from '../key.js';
 import type { HistoryBegin } from './history-begin.js';
 import { historyGone } from './history-gone.js';
@@ -11,22 +14,28 @@ import { historyGone } from './history-gone.js';
 export interface InstantPinsOptions {
   readonly host: GroupHost;
   readonly engine: Engine;
+  readonly clock: Clock;
   /** Asks the leaders on other nodes. Without it, this node must lead all partitions. */
   readonly instants?: Instants;
   /** Without it the history reaches back to the floor. */
   readonly historyBegin?: HistoryBegin;
 }
 
+/** The "now" of a client ends with its millisecond, and the client's clock may be ahead by this much. */
+const MAX_TIME_AHEAD_MS = 1000;
+
 /** Finds instants for reads of several partitions, and keeps their versions from compaction. */
 export class InstantPins {
   readonly #host: GroupHost;
   readonly #engine: Engine;
+  readonly #clock: Clock;
   readonly #instants: Instants | null;
   readonly #historyBegin: HistoryBegin | null;
 
-  constructor({ host, engine, instants, historyBegin }: InstantPinsOptions) {
+  constructor({ host, engine, clock, instants, historyBegin }: InstantPinsOptions) {
     this.#host = host;
     this.#engine = engine;
+    this.#clock = clock;
     this.#instants = instants ?? null;
     this.#historyBegin = historyBegin ?? null;
   }
@@ -41,13 +50,8 @@ export class InstantPins {
     if (at !== 0 && this.#historyBegin !== null) await this.#historyBegin.check(at);
     const instants = this.#leadsAlone(partitions) ? null : this.#othersNeeded(partitions);
     if (at === 0 && instants !== null) return instants.take(partitions);
-    let now = this.#host.now();
-    if (at > now && instants !== null) now = await instants.latestClock(partitions);
-    if (at > now) {
-      throw new CairnError('invalid_request', `at: revision ${at} is in the future; now is ${now}`, {
-        extra: { currentRevision: now },
-      });
-    }
+    const now = this.#host.now();
+    if (at > now) await this.untilPast('at', at, partitions);
     const revision = at === 0 ? now : at;
     const floor = this.#engine.historyFloor;
     if (revision < floor) throw historyGone(revision, floor);
@@ -59,6 +63,27 @@ export class InstantPins {
       pin.release();
       throw error;
     }
+  }
+
+  /**
+   * Resolves when the instant is not in the future for these partitions. Waits for a time that is about
+   * to come: an earlier instant would miss writes that belong to it. Otherwise rejects with
+   * `invalid_request`, which names the parameter.
+   */
+  async untilPast(name: string, instant: Revision, partitions: readonly number[]): Promise<void> {
+    const latestClock = async (): Promise<Revision> =>
+      this.#leadsAlone(partitions) ? this.#host.now() : this.#othersNeeded(partitions).latestClock(partitions);
+    let now = await latestClock();
+    const aheadMs = revisionToMs(instant) - revisionToMs(now);
+    if (instant > now && instant === instantOfTime(revisionToMs(instant)) && aheadMs <= MAX_TIME_AHEAD_MS) {
+      // The revision clock runs a little slow while it is ahead of the wall clock.
+      await sleep(this.#clock, Math.ceil((aheadMs + 1) * 1.1));
+      now = await latestClock();
+    }
+    if (instant <= now) return;
+    throw new CairnError('invalid_request', `${name}: revision ${instant} is in the future; now is ${now}`, {
+      extra: { currentRevision: now },
+    });
   }
 
   /** The replica here has everything that will ever be below this revision in the partition. */

@@ -127,15 +127,6 @@ test('at= reads an old revision; the future is 400, what has gone is 410 with mi
   }
 });
 
-test('a time in at= is the revision of that millisecond', async (t) => {
-  const { fetch, put } = await startFixture(t);
-  // The revisions of the memory service begin at 4096: one millisecond after the epoch of
-  // revisions.
-  await put('a', 1);
-  assert.equal((await fetch('/api/v1/kv/a?at=2025-01-01T00:00:00.001Z')).status, 404);
-  assert.equal((await fetch('/api/v1/kv/a?at=2025-01-01T00:00:00.002Z')).status, 400);
-});
-
 test('stale reads carry their staleness, linearizable ones do not, other consistencies are 400', async (t) => {
   const { fetch, put } = await startFixture(t);
   await put('a', 1);
