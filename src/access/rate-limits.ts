@@ -6,6 +6,8 @@ const SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60 };
 const LEAST_BURST = 10;
 /** So many keys in one request count as one request. */
 const KEYS_OF_REQUEST = 100;
+/** No request with more keys is executed, so a mistake does not lock its user out for longer. */
+const MOST_COUNTED_KEYS = 10_000;
 /** Of users and of addresses that are remembered. */
 const MOST_REMEMBERED = 10_000;
 
@@ -76,7 +78,7 @@ export class Allowance {
 
   /** Takes more for a request that has many keys. Later requests wait for that. */
   charge(keys: number): void {
-    if (keys > KEYS_OF_REQUEST) this.#left -= Math.min(this.limit.burst, Math.ceil(keys / KEYS_OF_REQUEST) - 1);
+    if (keys > KEYS_OF_REQUEST) this.#left -= Math.ceil(Math.min(keys, MOST_COUNTED_KEYS) / KEYS_OF_REQUEST) - 1;
   }
 
   /** The headers of an answer. */

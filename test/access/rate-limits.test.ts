@@ -64,8 +64,29 @@ test('a request with many keys counts as one for each hundred, and those after i
   allowance.charge(1000);
   assert.match(allowance.headers, /r=0;t=1$/);
   allowance.charge(10_000);
-  assert.notEqual(allowance.take(900), null);
-  assert.equal(allowance.take(1200), null);
+  assert.equal(allowance.take(900)?.extra?.['retryAfter'], 10);
+  assert.notEqual(allowance.take(9900), null);
+  assert.equal(allowance.take(10_100), null);
+});
+
+test('batches of any size get as many keys through as the limit allows', () => {
+  for (const keys of [100, 1000, 10_000]) {
+    const allowance = new RateLimits(RateLimit.parse('10/s')).ofNetwork('a')!;
+    let sent = 0;
+    for (let nowMs = 0; nowMs < 100_000; nowMs += 50) {
+      if (allowance.take(nowMs) !== null) continue;
+      allowance.charge(keys);
+      sent += keys;
+    }
+    assert.ok(sent >= 100_000 && sent <= 101_000 + keys, `${sent} keys in batches of ${keys}`);
+  }
+});
+
+test('a request with more keys than a node executes counts as the largest one', () => {
+  const allowance = new RateLimits(RateLimit.parse('10/s')).ofNetwork('a')!;
+  assert.equal(allowance.take(0), null);
+  allowance.charge(1_000_000);
+  assert.equal(allowance.take(9200), null);
 });
 
 test('of the limits of several roles the highest counts, instead of that of the node', () => {
