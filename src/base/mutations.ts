@@ -94,6 +94,7 @@ export const MUTATIONS = {
   'server-refusal-without-round': 'an answer that appends nothing is sent without a ReadIndex round',
   'server-refusal-before-commit': 'an answer that appends nothing is sent while the state it tells is not committed',
   'idempotency-key-not-asked': 'a write with an Idempotency-Key is executed without a look for its record',
+  'idempotency-write-unclaimed': 'a write of one key is executed without a claim of its Idempotency-Key',
   'session-not-asked': 'a write that a client repeats is carried out again',
   'session-late-write-taken': 'a write takes effect after its client has given it up and written again',
   'session-refusal-forgotten': 'the first attempt of a write takes effect after the second was refused',

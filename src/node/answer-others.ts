@@ -21,7 +21,8 @@ import { PART } from '../store/reads/parts/part-reads.js';
 import type { PartServer } from '../store/reads/parts/part-server.js';
 import { RUN } from '../store/reads/runs/run-rpc.js';
 import type { RunServer } from '../store/reads/runs/run-server.js';
-import { CLAIM, type KeyClaims } from '../store/retries/key-claims.js';
+import { CLAIM, FIND_RECORD, WRITE_CLAIM } from '../store/retries/claim-rpcs.js';
+import type { KeyClaims } from '../store/retries/key-claims.js';
 import type { PartitionMap } from '../store/routing/partition-map.js';
 import { CALL } from '../store/routing/routed-call.js';
 import { SCHEMAS } from '../store/schemas/requests.js';
@@ -84,7 +85,9 @@ export function answerOthers(
     limits: { maxValueBytes },
   });
   peers.serve(CALL, (call, from, timeoutMs) => calls.handle(call, from, timeoutMs));
-  peers.serve(CLAIM, (claim) => claims.answer(claim));
+  peers.serve(CLAIM, claims.answer);
+  peers.serve(WRITE_CLAIM, claims.answer);
+  peers.serve(FIND_RECORD, claims.findRecord);
   peers.serve(INSTANT, (step) => holds.handle(step));
   peers.serve(PART, async (part) => {
     const refusal = partRefusal(access.known, part);

@@ -29,6 +29,8 @@ export interface KeyedCall {
   readonly rowKey: Key;
   /** Of the whole request, before a batch is split: 16 hexadecimal digits. */
   readonly fingerprint: Uint8Array;
+  /** The row is the claim of the key, not the record of a request (key-claims.ts). */
+  readonly isClaim?: true;
 }
 
 /** A write that a client repeats by itself: see Session in proto/client.proto. */

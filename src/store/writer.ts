@@ -42,7 +42,7 @@ export interface WriterOptions extends WriteLimits {
  * and read again if the state has changed since.
  */
 export class Writer {
-  readonly retries = new Retries();
+  readonly retries: Retries;
   readonly ends = new WaitingEnds();
   readonly #host: GroupHost;
   readonly #engine: Engine;
@@ -53,6 +53,7 @@ export class Writer {
   readonly #schemas: KnownSchemas | null;
 
   constructor(options: WriterOptions) {
+    this.retries = new Retries(options.host.groups.length);
     this.#host = options.host;
     this.#engine = options.engine;
     this.#limits = options;
@@ -88,6 +89,19 @@ export class Writer {
     if (refusal !== null) return refusal;
     const outcome = this.#attempt(group, command, null, done, true);
     return outcome === null || outcome instanceof CairnError ? outcome : 'later';
+  }
+
+  /**
+   * On a node alone: makes the command an entry that precedes all later ones in the log, of any partition.
+   * So it is durable when they are, and nobody has to wait for it. False: nothing has happened.
+   */
+  writeAhead(partition: number, command: Command): boolean {
+    const host = this.#host;
+    const group = host.groups[partition]!;
+    if (!host.leadsAlone(group) || host.refusalFor(group) !== null) return false;
+    if (this.#attempt(group, command, null, ignore, true) !== null) return false;
+    host.proposing.persistFirst(group);
+    return true;
   }
 
   /**
@@ -268,6 +282,8 @@ export class Writer {
     else queueMicrotask(() => answer(null));
   }
 }
+
+function ignore(): void {}
 
 /** Whether the work may patch large values. Such work shares the time of a loop turn. */
 function takesLong({ kind }: Work): boolean {

@@ -77,7 +77,7 @@ export class MemoryStore implements Omit<Service, 'write' | 'openWatch'> {
   nowMs = REVISION_EPOCH_MS + 1;
   readonly #histories = new Map<string, History>();
   readonly #systemRows = new Map<string, Version>();
-  readonly #retries = new Retries();
+  readonly #retries = new Retries(PARTITIONS);
   readonly #rows = new RowWriter();
   readonly #reader = new RowReader();
   #revision = 4096;

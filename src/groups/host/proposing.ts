@@ -80,6 +80,14 @@ export class Proposing {
   }
 
   /**
+   * Puts the entries of the group into the log ahead of all that are appended later. Otherwise the groups of
+   * a turn come in any order, and a record of the log may end between two of them.
+   */
+  persistFirst(group: Group): void {
+    this.#options.loop.collectOne(group);
+  }
+
+  /**
    * While compactions are behind, large writes are answered later, so that those who write much wait for
    * the compactions. Otherwise the node would soon have to refuse all writes, also small ones of others.
    */

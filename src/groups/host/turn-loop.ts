@@ -113,6 +113,11 @@ export class TurnLoop {
     this.applying.run();
   }
 
+  /** Does what one core says, ahead of the others. It stays scheduled. */
+  collectOne(group: Group): void {
+    this.#take(group, group.raft.ready());
+  }
+
   /** Calls `ready()` of each scheduled core once. */
   #collect(): void {
     const groups = this.turns.takeGroups();

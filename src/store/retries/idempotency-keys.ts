@@ -3,8 +3,6 @@ import { CairnError } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { crc32c } from '../../codec/crc32c.js';
-import type { Group } from '../../groups/group.js';
-import { REVISIONS_PER_MS } from '../../groups/revision-clock.js';
 import { ROW_OVERHEAD_BYTES } from '../../groups/rows.js';
 import { recordPayloadStart } from '../../lsm/record.js';
 import { RETRIES } from '../../lsm/row-key.js';
@@ -13,19 +11,22 @@ import { plainPut, type Command, type KeyedCall, type Outcome } from '../command
 import { systemKey, type Key } from '../key.js';
 import { NOT_HERE, type NeedsFetch, type State, type Version } from '../state.js';
 import { tooLarge } from '../write-limits.js';
+import { DailyCounts, DAY } from './daily-counts.js';
 import { answerBytes, recordedOutcome } from './recorded-answer.js';
 import type { Evaluation } from './retries.js';
 
-/** How long a repeated request gets the same answer. */
-const HOUR = 3_600_000 * REVISIONS_PER_MS;
-const KEPT_HOURS = 24;
 /** In one partition, within 24 hours. A record takes some 100 bytes. */
 const MAX_RECORDS = 1_000_000;
-/** Every so many records their number is stored, for the next leader. */
-const COUNTED_EVERY = 100;
+/**
+ * The same for claims, which are counted apart. Hashes spread them evenly, and a request has a record for
+ * its claim. So the limit of records is reached first.
+ */
+const MAX_CLAIMS = 2 * MAX_RECORDS;
 const MAX_NAME_LENGTH = 255;
-/** So begin the keys of the rows with answers. Those that count them begin with `count/`. */
+/** So begin the keys of the rows with answers. */
 const ROW_PREFIX = Buffer.from('key/');
+/** So begin the keys of the rows with claims. The key of the request's record follows. */
+const CLAIM_PREFIX = Buffer.from('claim/');
 /** Two hashes in hexadecimal. */
 export const FINGERPRINT_BYTES = 16;
 /** A transaction may have read much. */
@@ -87,41 +88,64 @@ function digitsOf(first: number, second: number): Uint8Array {
   return digits;
 }
 
-/** How many records a partition got in each hour, as its leader knows it. */
-interface Counts {
-  readonly term: number;
-  /** Of the hours before `hour`. */
-  readonly byHour: Map<number, number>;
-  /** The hour of the last record, since the Unix epoch. */
-  hour: number;
-  /** In that hour. */
-  count: number;
-  /** In the hours before it whose records still count. */
-  before: number;
+/** The partition that has the claim of an idempotency key. `rowKey`: that of its record. */
+export function claimPartitionOf(rowKey: Key, partitionCount: number): number {
+  return rowKey.hash % partitionCount;
+}
+
+/** The key of the row with the claim. `recordKey`: that of the record. */
+export function claimKeyOf(recordKey: Uint8Array): Key {
+  const bytes = new Uint8Array(CLAIM_PREFIX.length + recordKey.length);
+  copyInto(bytes, 0, CLAIM_PREFIX);
+  copyInto(bytes, CLAIM_PREFIX.length, recordKey);
+  return systemKey(bytes);
+}
+
+/** Whether the command is a write of one key in the partition of its claim. Its entry then has the claim too. */
+export function bringsOwnClaim(command: Command, { rowKey }: KeyedCall, partitionCount: number): boolean {
+  if (command.kind === 'batch' || command.kind === 'txn') return false;
+  return command.key.partition === claimPartitionOf(rowKey, partitionCount);
+}
+
+/** Whether a record or claim is that of the request with this fingerprint. */
+export function hasFingerprint({ bytes, recordStart, recordLength }: Version, fingerprint: Uint8Array): boolean {
+  return equalRanges(bytes, recordPayloadStart(bytes, recordStart, recordLength), fingerprint, 0, FINGERPRINT_BYTES);
+}
+
+export function keyReused(): CairnError {
+  const text = 'expected a new Idempotency-Key for a new request, found one of another request';
+  return new CairnError('idempotency_key_reused', text);
 }
 
 /**
  * Remembers writes by the idempotency key that a user gave them: a row with the fingerprint of the
  * request and its answer (recorded-answer.ts). Answers that write nothing, such as 412, are recorded
- * too.
+ * too. A claim (key-claims.ts) is such a row under another key.
  */
 export class IdempotencyKeys {
-  /** By partition. */
-  readonly #counts = new Map<number, Counts>();
+  readonly #partitionCount: number;
+  readonly #records = new DailyCounts('count/');
+  readonly #claims = new DailyCounts('claims/');
+  /** Kept, because what was read from disk is found by them. */
+  readonly #ownClaimKeys = new WeakMap<KeyedCall, Key>();
+
+  constructor(partitionCount: number) {
+    this.#partitionCount = partitionCount;
+  }
 
   /** As `Retries.answerOf`. */
   answerOf(command: Command, retry: KeyedCall, state: State): Outcome | NeedsFetch | null {
     if (bugPlanted('idempotency-key-not-asked')) return null;
     const version = state.read(retry.rowKey, RETRIES);
-    if (version === NOT_HERE) return 'needs-fetch';
-    if (version === null) return null;
-    const { bytes, recordStart, recordLength, revision } = version;
-    const start = recordPayloadStart(bytes, recordStart, recordLength);
-    if (!equalRanges(bytes, start, retry.fingerprint, 0, FINGERPRINT_BYTES)) {
-      const text = 'expected a new Idempotency-Key for a new request, found one of another request';
-      return new CairnError('idempotency_key_reused', text);
+    const claimKey = this.#ownClaimKey(command, retry);
+    if (version === null || version === NOT_HERE) {
+      const claim = claimKey === null ? null : state.read(claimKey, RETRIES);
+      if (version === NOT_HERE || claim === NOT_HERE) return 'needs-fetch';
+      return claim === null || hasFingerprint(claim, retry.fingerprint) ? null : keyReused();
     }
-    const answerStart = start + FINGERPRINT_BYTES;
+    if (!hasFingerprint(version, retry.fingerprint)) return keyReused();
+    const { bytes, recordStart, recordLength, revision } = version;
+    const answerStart = recordPayloadStart(bytes, recordStart, recordLength) + FINGERPRINT_BYTES;
     return recordedOutcome(command, bytes, answerStart, recordStart + recordLength - answerStart, revision);
   }
 
@@ -132,87 +156,43 @@ export class IdempotencyKeys {
     outcome: Outcome,
     { group, state, limits, revision, rows }: Evaluation,
   ): CairnError | NeedsFetch | null {
-    const hour = Math.floor(revision / HOUR);
-    const counts = this.#countsOf(group, hour, state);
+    const isClaim = retry.isClaim === true;
+    const counted = isClaim ? this.#claims : this.#records;
+    const counts = counted.of(group, revision, state);
     if (counts === null) return 'needs-fetch';
     const total = counts.before + counts.count;
-    if (total >= MAX_RECORDS) {
+    if (total >= (isClaim ? MAX_CLAIMS : MAX_RECORDS)) {
       rows.clear();
-      const found = `${total} writes with an Idempotency-Key in partition ${group.partition} within a day`;
+      const what = isClaim ? 'claims of' : 'writes with';
+      const found = `${total} ${what} an Idempotency-Key in partition ${group.partition} within a day`;
       return new CairnError('overloaded', `${found} are as many as it remembers; send the request without a key`);
     }
-    const answer = answerBytes(command, outcome, rows.count > 0);
+    const answer = answerBytes(command, outcome, rows.count > 0 || isClaim);
     if (answer.length > MAX_ANSWER_BYTES) {
       rows.clear();
       const expected = `expected an answer of at most ${MAX_ANSWER_BYTES} bytes to a request with an Idempotency-Key`;
       return new CairnError('too_large', `${expected}, found ${answer.length}`);
     }
+    const expiresAt = revision + state.clockLag + DAY;
+    // The limit of records bounds these claims too.
+    const claimKey = this.#ownClaimKey(command, retry);
+    if (claimKey !== null) rows.put(RETRIES, claimKey, retry.fingerprint, expiresAt, '');
     const record = answer.length === 0 ? retry.fingerprint : Buffer.concat([retry.fingerprint, answer]);
     const length = rows.length + record.length + ROW_OVERHEAD_BYTES + retry.rowKey.bytes.length;
     if (length > limits.maxEntryBytes) {
       rows.clear();
       return tooLarge(length, limits.maxEntryBytes);
     }
-    const expiresAt = revision + state.clockLag + KEPT_HOURS * HOUR;
     rows.put(RETRIES, retry.rowKey, record, expiresAt, '');
-    if (++counts.count % COUNTED_EVERY === 0) {
-      rows.put(RETRIES, countKey(hour), Buffer.from(String(counts.count)), expiresAt + HOUR, '');
-    }
+    counted.add(counts, rows, expiresAt);
     return null;
   }
 
-  /** Null: the numbers of the last leader must be read from disk first. */
-  #countsOf({ partition, raft }: Group, hour: number, state: State): Counts | null {
-    const known = this.#counts.get(partition);
-    if (known?.term === raft.term) {
-      if (known.hour !== hour) beginHour(known, hour);
-      return known;
-    }
-    const byHour = new Map<number, number>();
-    let isWhole = true;
-    for (let each = hour - KEPT_HOURS + 1; each <= hour; each++) {
-      const version = state.read(countKey(each), RETRIES);
-      if (version === NOT_HERE) isWhole = false;
-      else if (version !== null) byHour.set(each, countIn(version));
-    }
-    if (!isWhole) return null;
-    const counts = { term: raft.term, byHour, hour: 0, count: 0, before: 0 };
-    beginHour(counts, hour);
-    this.#counts.set(partition, counts);
-    return counts;
+  /** Null unless the entry of the command has to claim the key. */
+  #ownClaimKey(command: Command, retry: KeyedCall): Key | null {
+    if (!bringsOwnClaim(command, retry, this.#partitionCount)) return null;
+    let key = this.#ownClaimKeys.get(retry);
+    if (key === undefined) this.#ownClaimKeys.set(retry, (key = claimKeyOf(retry.rowKey.bytes)));
+    return key;
   }
-}
-
-function beginHour(counts: Counts, hour: number): void {
-  const { byHour } = counts;
-  if (counts.hour > 0) byHour.set(counts.hour, counts.count);
-  counts.hour = hour;
-  counts.count = byHour.get(hour) ?? 0;
-  byHour.delete(hour);
-  counts.before = 0;
-  for (const [each, count] of byHour) {
-    if (each > hour - KEPT_HOURS) counts.before += count;
-    else byHour.delete(each);
-  }
-}
-
-/** Kept, because what was read from disk is found by them. */
-const countKeys = new Map<number, Key>();
-
-function countKey(hour: number): Key {
-  let key = countKeys.get(hour);
-  if (key === undefined) {
-    if (countKeys.size > 4 * KEPT_HOURS) countKeys.clear();
-    countKeys.set(hour, (key = systemKey(Buffer.from(`count/${hour}`))));
-  }
-  return key;
-}
-
-function countIn({ bytes, recordStart, recordLength }: Version): number {
-  const start = recordPayloadStart(bytes, recordStart, recordLength);
-  return Number(textAt(bytes, start, recordStart + recordLength - start));
-}
-
-function textAt({ buffer, byteOffset }: Uint8Array, start: number, length: number): string {
-  return Buffer.from(buffer, byteOffset + start, length).toString('latin1');
 }

@@ -28,8 +28,12 @@ export interface Evaluation {
  * both are there or neither is (rule retries-meet-their-record).
  */
 export class Retries {
-  readonly #keys = new IdempotencyKeys();
+  readonly #keys: IdempotencyKeys;
   readonly #sessions = new Sessions();
+
+  constructor(partitionCount: number) {
+    this.#keys = new IdempotencyKeys(partitionCount);
+  }
 
   /** As `evaluate` for a command. */
   evaluate(command: Command, retry: Retry, evaluation: Evaluation): Outcome | NeedsFetch {

@@ -8,16 +8,7 @@ import { decodeResponse, type ResponseFields } from '../../codec/client-protocol
 import type { Ask } from '../../peers/rpc.js';
 import type { Clock } from '../../ports/clock.js';
 import { writeParts } from '../batch-parts.js';
-import {
-  commandBytes,
-  homeOf,
-  ownCommand,
-  type Batch,
-  type Command,
-  type Done,
-  type KeyedCall,
-  type Txn,
-} from '../command.js';
+import { commandBytes, homeOf, ownCommand, type Command, type Done, type KeyedCall } from '../command.js';
 import type { Key } from '../key.js';
 import type { KeyClaims } from '../retries/key-claims.js';
 import type { StoredVersion, VersionView } from '../../codec/versions.js';
@@ -48,7 +39,7 @@ export interface RoutedServiceOptions {
   /** Without it nobody can watch. */
   readonly watches?: Pick<Watches, 'open'>;
   /** Without it an idempotency key is only known in the partitions of its request. */
-  readonly claims?: Pick<KeyClaims, 'claim'>;
+  readonly claims?: Pick<KeyClaims, 'claim' | 'claimNow'>;
   readonly map: PartitionMap;
   /** Opens ranges and watches for clients without a user. */
   readonly openStreams?: StreamGuard;
@@ -93,7 +84,7 @@ export class RoutedService implements Service {
   triedPartition = 0;
   readonly #local: LocalService;
   readonly #watches: Pick<Watches, 'open'> | null;
-  readonly #claims: Pick<KeyClaims, 'claim'> | null;
+  readonly #claims: Pick<KeyClaims, 'claim' | 'claimNow'> | null;
   readonly #map: PartitionMap;
   readonly #openStreams: StreamGuard | null;
   readonly #clock: Clock;
@@ -171,8 +162,8 @@ export class RoutedService implements Service {
     if (earlier.length > 0) {
       const text = `idempotency keys need an upgrade of all nodes; missing: ${earlier.join(', ')}`;
       queueMicrotask(() => done(new CairnError('not_implemented', text)));
-    } else if (command.retry?.by === 'key' && (command.kind === 'txn' || command.kind === 'batch')) {
-      this.#claimAndWrite(ownCommand(command) as Txn | Batch, command.retry, done);
+    } else if (command.retry?.by === 'key' && this.#claims?.claimNow(command, command.retry) !== true) {
+      this.#claimAndWrite(ownCommand(command), command.retry, done);
     } else if (command.kind === 'txn' && readsPartitions(command)) {
       const reading = readTxn(command, (keys, options) =>
         this.multiGet(keys, {
@@ -186,7 +177,7 @@ export class RoutedService implements Service {
   }
 
   /** Both steps together have the time of one request. */
-  #claimAndWrite(command: Txn | Batch, retry: KeyedCall, done: Done): void {
+  #claimAndWrite(command: Command, retry: KeyedCall, done: Done): void {
     const deadlineMs = this.#deadlineMs();
     const writePart = (partition: number, part: Command, partDone: Done): void => {
       if (!this.#map.isAlone) this.#onWrite(partition);
@@ -194,7 +185,8 @@ export class RoutedService implements Service {
       if (this.#hold(call)) this.#attempt(call, this.#map.leaderOf(partition));
     };
     this.#bounded(commandBytes(command), async () => this.#claims?.claim(command, retry, deadlineMs)).then(
-      () => (command.kind === 'txn' ? writePart(homeOf(command), command, done) : writeParts(command, writePart, done)),
+      () =>
+        command.kind === 'batch' ? writeParts(command, writePart, done) : writePart(homeOf(command), command, done),
       (error: unknown) => done(expected(error)),
     );
   }

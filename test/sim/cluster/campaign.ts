@@ -33,6 +33,7 @@ export const MUST_REACH = [
   'scans',
   'scans of the past',
   'writes repeated with an Idempotency-Key',
+  'reused Idempotency-Keys refused',
   'transaction in several partitions committed',
   'transaction in several partitions refused',
   'transaction in several partitions unknown',

@@ -11,6 +11,7 @@ import { ClientHistory } from './client-history.js';
 import { drawFaultPlan, type PlannedFault } from './fault-plan.js';
 import { DAMAGES, inflict } from './faults.js';
 import { endOutage, outlastsHealing } from './faults/outage.js';
+import { KeyReuse } from './key-reuse.js';
 import { Reached } from './reached.js';
 import { areLevel, checkSameState } from './same-state.js';
 import { ADMINISTRATOR, SimCluster } from './sim-cluster.js';
@@ -66,6 +67,8 @@ const BACKUP_SEEDS = 2 ** 45;
 const BACKUP_SHARE = 0.3;
 /** A backup lacks at most the writes of this time. */
 const BACKED_UP_MS = 10_000;
+/** The same for the client that uses its idempotency keys twice. */
+const KEY_REUSE_SEEDS = 2 ** 46;
 /** The same for clients that watch. */
 const WATCH_SEEDS = 2 ** 42;
 const WATCH_CLIENT = 2000;
@@ -142,9 +145,14 @@ export async function runCluster({ seed, only, untilMs = FAULTS_MS }: RunOptions
     ? new SchemaChanges({ cluster, scheduler, prng: schemaDice, history, reached })
     : null;
   const access = accessOf(seed, { cluster, scheduler, history, reached });
+  // A clock that jumps by a day ends the claims.
+  const keyReuse =
+    cluster.usesIdempotencyKeys && !swarm.faults.has('clock-jump')
+      ? new KeyReuse({ cluster, scheduler, prng: new Prng(KEY_REUSE_SEEDS + seed), reached })
+      : null;
   let failure: Error | null = null;
   try {
-    const others = { watchings, schemas, access, backingUp };
+    const others = { watchings, schemas, access, backingUp, keyReuse };
     await live(scheduler, cluster, workload, swarm, plan, untilMs, reached, history, others);
   } catch (error) {
     failure = error instanceof Error ? error : new Error(String(error));
@@ -224,6 +232,7 @@ interface Others {
   readonly schemas: SchemaChanges | null;
   readonly access: AccessChanges | null;
   readonly backingUp: BackingUp | null;
+  readonly keyReuse: KeyReuse | null;
 }
 
 async function live(
@@ -235,7 +244,7 @@ async function live(
   untilMs: number,
   reached: Reached,
   history: ClientHistory,
-  { watchings, schemas, access, backingUp }: Others,
+  { watchings, schemas, access, backingUp, keyReuse }: Others,
 ): Promise<void> {
   const probes: Promise<void>[] = [];
   cluster.probe = (node, withinMs = PROBE_WITHIN_MS) => {
@@ -258,6 +267,7 @@ async function live(
   schemas?.start();
   access?.start();
   backingUp?.start();
+  keyReuse?.start();
   const watching = Promise.all(watchings.map((each) => each.run()));
   const onProbe = (probe: Promise<void>): void => void probes.push(probe);
   const all = [...plan.faults, ...plan.ambushes];
@@ -301,6 +311,7 @@ async function live(
   workload.stop();
   standing.stop();
   await scheduler.run(running, STUCK_MS);
+  if (keyReuse !== null) await scheduler.run(keyReuse.check(), STUCK_MS);
   // Nobody writes while all is read.
   await scheduler.run(Promise.all(probes), STUCK_MS);
   const final = await scheduler.run(workload.readAll(cluster.client(), 20), STUCK_MS);

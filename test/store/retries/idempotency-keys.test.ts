@@ -1,23 +1,31 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
+import { plantMutations } from '../../../src/base/mutations.js';
 import { watchPlaces } from '../../../src/base/places.js';
+import { REVISIONS_PER_MS } from '../../../src/groups/revision-clock.js';
+import { RETRIES } from '../../../src/lsm/row-key.js';
 import type { Answer, Command, KeyedCall, Outcome } from '../../../src/store/command.js';
-import { withRetry } from '../../../src/store/retries/idempotency-keys.js';
+import { systemKey } from '../../../src/store/key.js';
+import { claimPartitionOf, withRetry } from '../../../src/store/retries/idempotency-keys.js';
+import type { Step } from '../../../src/store/step.js';
 import type { Host } from '../../sim/cluster/sim-cluster.js';
 import { PARTITIONS, txnOf, TxnWorld } from '../transactions/txn-world.js';
 import { deletionOf, putOf, write, type PutWishes } from '../writing.js';
 
 const DAY_MS = 24 * 3_600_000;
 
-afterEach(() => watchPlaces(null));
+afterEach(() => {
+  watchPlaces(null);
+  plantMutations([]);
+});
 
 const once = (command: Command, name = 'k1'): Command => withRetry(command, name);
 const putting = (key: string, value: string, wishes: PutWishes = {}): Command =>
   putOf(PARTITIONS, key, JSON.stringify(value), wishes);
 
-async function started(seed: number): Promise<{ readonly world: TxnWorld; readonly node: Host }> {
-  const world = new TxnWorld(seed);
+async function started(seed: number, nodes: 1 | 3 = 3): Promise<{ readonly world: TxnWorld; readonly node: Host }> {
+  const world = new TxnWorld(seed, nodes);
   await world.start();
   return { world, node: world.nodes[0]! };
 }
@@ -144,6 +152,117 @@ test('Rule one-request-for-a-key: of different transactions that come at once, o
   world.cluster.stopAll();
 });
 
+/** Requests of each kind that store a value under the key, or delete it. */
+function requestsFor(key: string): Command[] {
+  const put = putOf(PARTITIONS, key, '1');
+  return [
+    put,
+    { kind: 'patch', format: 'merge', key: put.key, patch: put.value, expiry: null, condition: null },
+    deletionOf(PARTITIONS, key),
+    { kind: 'batch', operations: [put as never] },
+    txnOf({ put: { [key]: 1 } }),
+  ];
+}
+
+/** An idempotency key whose claim is in the partition. */
+function nameIn(partition: number, begin = 'k'): string {
+  for (let i = 0; ; i++) {
+    const { rowKey } = once(putting('a', ''), `${begin}-${i}`).retry as KeyedCall;
+    if (claimPartitionOf(rowKey, PARTITIONS) === partition) return `${begin}-${i}`;
+  }
+}
+
+for (const nodes of [1, 3] as const) {
+  test(`Rule one-request-for-a-key: on ${nodes} nodes, one of two requests of any kinds is executed`, async () => {
+    const { world, node } = await started(12, nodes);
+    const [a, b] = world.keysApart(2) as [string, string];
+    const other = world.nodes.at(-1)!;
+    let count = 0;
+    // The claim is in the partition of the first request, of the second, or of neither.
+    for (const partition of [0, 1, 2]) {
+      for (const first of requestsFor(a)) {
+        for (const second of requestsFor(b)) {
+          const send = (command: Command, name: string, to: Host): Promise<Outcome> =>
+            write(world.serviceOf(to), once(command, name));
+          const [inTurn, atOnce] = [nameIn(partition, `a${count++}`), nameIn(partition, `b${count}`)];
+          const answer = await world.run(send(first, inTurn, node));
+          assert.equal(codeOf(answer), 'ok');
+          assert.equal(codeOf(await world.run(send(second, inTurn, other))), 'idempotency_key_reused');
+          assert.deepEqual(await world.run(send(first, inTurn, node)), answer);
+          const both = await world.run(Promise.all([send(first, atOnce, node), send(second, atOnce, other)]));
+          assert.deepEqual(both.map(codeOf).toSorted(), ['idempotency_key_reused', 'ok']);
+        }
+      }
+    }
+    world.cluster.stopAll();
+  });
+}
+
+test('Rule one-request-for-a-key: on a node alone a claim precedes its write in one record of the log', async (t) => {
+  const { world, node } = await started(13, 1);
+  const [key] = world.keysApart(1) as [string];
+  const { log, host } = node.running!.node;
+  const reserved = t.mock.method(log, 'reserveEntry');
+  const service = world.serviceOf(node);
+  const sealed = log.statistics.records;
+  // The first write has the partition of the second one scheduled before that of the claim.
+  await world.run(Promise.all([write(service, putting(key, '1')), write(service, once(putting(key, '2'), nameIn(1)))]));
+  const groupIds = (...partitions: number[]): number[] => partitions.map((each) => host.groups[each]!.groupId);
+  const written = (): number[] => reserved.mock.calls.map((call) => call.arguments[0]);
+  assert.deepEqual(written(), groupIds(1, 0, 0));
+  assert.equal(log.statistics.records, sealed + 1);
+  reserved.mock.resetCalls();
+  await world.run(write(service, once(putting(key, '3'), nameIn(0))));
+  assert.deepEqual(written(), groupIds(0), 'a claim in the partition of the write shares its entry');
+  world.cluster.stopAll();
+});
+
+test('writes that an earlier version stored without claims keep their answers', async () => {
+  const { world, node } = await started(14);
+  const [a, b, c] = world.keysApart(3) as [string, string, string];
+  const send = (key: string, value: string): Promise<Outcome> =>
+    world.run(write(world.serviceOf(node), once(putting(key, value), nameIn(5))));
+  plantMutations(['idempotency-write-unclaimed']);
+  const answers = [await send(a, '1'), await send(b, '1')];
+  assert.deepEqual(answers.map(codeOf), ['ok', 'ok']);
+  plantMutations([]);
+  assert.equal(codeOf(await send(a, 'this one claims the key')), 'idempotency_key_reused');
+  assert.deepEqual([await send(a, '1'), await send(b, '1')], answers);
+  assert.equal(codeOf(await send(c, '1')), 'idempotency_key_reused');
+  world.cluster.stopAll();
+});
+
+test('claims do not count among the million records of a partition, and have a limit of their own', async () => {
+  const { world, node } = await started(15, 1);
+  const setCount = (partition: number, prefix: string, count: number): Promise<Outcome> => {
+    const step: Step = {
+      kind: 'step',
+      above: 0,
+      keys: [],
+      age: null,
+      patienceMs: 0,
+      refusal: () => null,
+      evaluate: (_state, _limits, revision, rows) => {
+        const hour = Math.floor(revision / REVISIONS_PER_MS / 3_600_000);
+        rows.put(RETRIES, systemKey(Buffer.from(`${prefix}${hour}`)), Buffer.from(String(count)), 0, '');
+        return { revision };
+      },
+      appended: () => undefined,
+    };
+    return world.run(new Promise((done) => node.running!.node.transactions.writer.write(partition, step, done)));
+  };
+  await setCount(0, 'count/', 999_999);
+  await setCount(2, 'claims/', 2_000_000);
+  const [nearlyFull, other] = world.keysApart(2) as [string, string];
+  let count = 0;
+  const send = async (key: string, claimed: number): Promise<string> =>
+    codeOf(await world.run(write(world.serviceOf(node), once(putting(key, '1'), nameIn(claimed, `n${count++}`)))));
+  assert.deepEqual([await send(other, 0), await send(other, 0), await send(nearlyFull, 0)], ['ok', 'ok', 'ok']);
+  assert.deepEqual([await send(nearlyFull, 1), await send(other, 0)], ['overloaded', 'ok']);
+  assert.equal(await send(other, 2), 'overloaded');
+  world.cluster.stopAll();
+});
+
 test('a claim that is lost with its leader is sent to the next one', async () => {
   const { world, node } = await started(11);
   const [key] = world.keysApart(1) as [string];
@@ -162,11 +281,12 @@ test('a claim that is lost with its leader is sent to the next one', async () =>
   world.cluster.stopAll();
 });
 
-test('an invalid transaction and an empty batch do not use up their key', async () => {
+test('invalid requests and an empty batch do not use up their key', async () => {
   const { world, node } = await started(10);
   const send = (command: Command): Promise<Outcome> => world.run(write(world.serviceOf(node), once(command)));
   const tooMany = Object.fromEntries(Array.from({ length: 1001 }, (_, i) => [`k${i}`, i]));
   assert.equal(codeOf(await send(txnOf({ put: tooMany }))), 'too_large');
+  assert.equal(codeOf(await send(putting('a', 'x'.repeat(2 << 20)))), 'too_large');
   assert.equal(codeOf(await send({ kind: 'batch', operations: [] })), 'ok');
   assert.equal(codeOf(await send(txnOf({ put: { a: 1 } }))), 'ok');
   world.cluster.stopAll();
@@ -192,7 +312,7 @@ test('a name that is no header value is refused before anything is sent', () => 
 test('a write that comes again is answered at once, also while a transaction has its key', async () => {
   const { world, node } = await started(20);
   const [home, other] = world.keysApart(2) as [string, string];
-  const first = await world.run(write(world.serviceOf(node), once(putting(other, 'old'))));
+  const first = await world.run(write(world.serviceOf(node), once(putting(other, 'old'), nameIn(1))));
   const order: string[] = [];
   let again: Promise<Outcome> | null = null;
   watchPlaces({
@@ -200,7 +320,7 @@ test('a write that comes again is answered at once, also while a transaction has
     passed: (place) => {
       if (place === 'txn-committed') order.push('txn');
       if (place !== 'txn-locked' || again !== null) return;
-      again = write(world.serviceOf(node), once(putting(other, 'old')));
+      again = write(world.serviceOf(node), once(putting(other, 'old'), nameIn(1)));
       void again.then(() => order.push('put'));
     },
   });

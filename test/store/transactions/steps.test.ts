@@ -66,7 +66,7 @@ function decide(locked: Partial<LockedPart>): { readonly live: LiveAttempt; read
   };
   const others = [{ part: other!, locked: found }];
   const latestTrusted = (): number => 10_000;
-  const given = { group: leading(TERM), txn: TXN, retries: new Retries(), patienceMs: 0, latestTrusted };
+  const given = { group: leading(TERM), txn: TXN, retries: new Retries(8), patienceMs: 0, latestTrusted };
   return { live, step: new DecideStep({ ...given, live, home: home!, others, forgettable: new Forgettable() }) };
 }
 
