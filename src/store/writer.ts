@@ -16,6 +16,7 @@ import { tooLarge, type WriteLimits } from './write-limits.js';
 import { Fetched, EvaluationState } from './evaluation-state.js';
 import { PatchTurns } from './patch-turns.js';
 import { Retries } from './retries/retries.js';
+import { CheckTurns, type CheckTurn } from './schemas/check-turns.js';
 import type { KnownSchemas } from './schemas/known-schemas.js';
 import type { Work } from './step.js';
 import { ATTEMPTS, type Attempt } from './transactions/attempt.js';
@@ -25,11 +26,14 @@ import { WaitingEnds, type WaitingEnd } from './transactions/waiting-ends.js';
 
 /** After this many reads from disk the command fails, so that it does not loop for ever. */
 const MAX_FETCHES = 16;
+const DEFAULT_PATIENCE_MS = 8000;
 
 export interface WriterOptions extends WriteLimits {
   readonly host: GroupHost;
   readonly engine: Engine;
-  readonly clock: Pick<Clock, 'monotonicMs' | 'defer'>;
+  readonly clock: Pick<Clock, 'monotonicMs' | 'defer' | 'setTimer'>;
+  /** How long a write may wait for the checks of earlier values of its keys. */
+  readonly patienceMs?: number;
   /** Without it no key is ever locked. */
   readonly locks?: LeaderLocks;
   /** Without it no value is checked. */
@@ -49,6 +53,7 @@ export class Writer {
   readonly #limits: WriteLimits;
   readonly #state: EvaluationState;
   readonly #patchTurns: PatchTurns;
+  readonly #checkTurns: CheckTurns;
   readonly #locks: LeaderLocks | null;
   readonly #schemas: KnownSchemas | null;
 
@@ -60,6 +65,7 @@ export class Writer {
     this.#schemas = options.schemas ?? null;
     this.#state = new EvaluationState(options.engine, this.#schemas, options.host);
     this.#patchTurns = new PatchTurns(options.clock);
+    this.#checkTurns = new CheckTurns(options.clock, options.patienceMs ?? DEFAULT_PATIENCE_MS);
     this.#locks = options.locks ?? null;
     if (this.#locks !== null) {
       this.#locks.resume = (group, work, done, sinceMs) => void this.#fetchAndEvaluate(group, work, done, sinceMs);
@@ -72,7 +78,7 @@ export class Writer {
     const isStep = work.kind === 'step';
     const refusal = this.#host.refusalFor(group) ?? (isStep ? null : problemOf(work, this.#limits));
     if (refusal !== null) return refusal;
-    if (!takesLong(work) || this.#patchTurns.hasTime) {
+    if ((!takesLong(work) || this.#patchTurns.hasTime) && !this.#checkTurns.isInDemand(work)) {
       const outcome = this.#attempt(group, work, null, done);
       if (outcome === 'locked') return this.#locks!.wait(group, ownWork(work), done);
       if (outcome !== 'needs-fetch') return outcome;
@@ -83,7 +89,7 @@ export class Writer {
 
   /** As `LocalService.writeNow`. */
   writeNow(partition: number, command: Command, done: Done): CairnError | 'later' | null {
-    if (takesLong(command)) return 'later';
+    if (takesLong(command) || this.#checkTurns.isInDemand(command)) return 'later';
     const group = this.#host.groups[partition]!;
     const refusal = this.#host.refusalFor(group) ?? problemOf(command, this.#limits);
     if (refusal !== null) return refusal;
@@ -221,24 +227,33 @@ export class Writer {
    */
   async #fetchAndEvaluate(group: Group, work: Work, done: Done, waitedSinceMs?: number): Promise<void> {
     let fetched = new Fetched(group);
-    for (let fetches = 0; fetches <= MAX_FETCHES; fetches++) {
-      try {
-        if (fetches > 0) await this.#fetch(group, fetched);
-        if (takesLong(work) && !this.#patchTurns.hasTime) await this.#patchTurns.wait(workBytes(work));
-      } catch (error) {
-        done(asCairnError(error));
-        return;
+    let turn: CheckTurn | null = null;
+    try {
+      for (let fetches = 0; fetches <= MAX_FETCHES; fetches++) {
+        try {
+          const keys = fetches === 0 ? this.#checkTurns.keysInDemand(work) : this.#state.checker.uncheckedKeys;
+          if (keys.length > 0) turn = this.#checkTurns.take(work, keys, turn);
+          // After a wait the keys have other values, so the last evaluation is of no use.
+          if (keys.length > 0 && turn!.begun !== null) await turn!.begun;
+          else if (fetches > 0) await this.#fetch(group, fetched);
+          if (takesLong(work) && !this.#patchTurns.hasTime) await this.#patchTurns.wait(workBytes(work));
+        } catch (error) {
+          done(asCairnError(error));
+          return;
+        }
+        const refusal = this.#host.refusalFor(group) ?? this.#attempt(group, work, fetched, done);
+        if (refusal === null) return;
+        const failure = refusal === 'locked' ? this.#locks!.wait(group, work, done, waitedSinceMs) : refusal;
+        if (failure !== 'needs-fetch') {
+          if (failure !== null) done(failure);
+          return;
+        }
+        if (fetched.lastRevision !== group.lastRevision) fetched = new Fetched(group, fetched.checked);
       }
-      const refusal = this.#host.refusalFor(group) ?? this.#attempt(group, work, fetched, done);
-      if (refusal === null) return;
-      const failure = refusal === 'locked' ? this.#locks!.wait(group, work, done, waitedSinceMs) : refusal;
-      if (failure !== 'needs-fetch') {
-        if (failure !== null) done(failure);
-        return;
-      }
-      if (fetched.lastRevision !== group.lastRevision) fetched = new Fetched(group, fetched.checked);
+      done(new CairnError('overloaded', 'the keys change faster than they can be read from the disk; retry'));
+    } finally {
+      this.#checkTurns.leave(turn);
     }
-    done(new CairnError('overloaded', 'the keys change faster than they can be read from the disk; retry'));
   }
 
   /** Reads the keys that the last evaluation missed, and has the values checked that it did not check. */

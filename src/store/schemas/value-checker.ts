@@ -17,6 +17,8 @@ const MOST_VIOLATIONS = 100;
 export class ValueChecker {
   /** Values that a worker must check first. */
   unchecked: LongCheck[] = [];
+  /** Their keys. */
+  uncheckedKeys: Uint8Array[] = [];
   readonly #schemas: KnownSchemas | null;
   #checked: CheckedValues | null = null;
   #stepsLeft = 0;
@@ -37,7 +39,10 @@ export class ValueChecker {
     this.#checked = checked;
     this.#stepsLeft = mostSteps;
     this.#violationsLeft = MOST_VIOLATIONS;
-    if (this.unchecked.length > 0) this.unchecked = [];
+    if (this.unchecked.length > 0) {
+      this.unchecked = [];
+      this.uncheckedKeys = [];
+    }
     if (this.#warnings.length > 0) this.#warnings = [];
   }
 
@@ -46,7 +51,10 @@ export class ValueChecker {
     const rule = this.#schemas?.ruleFor(key) ?? null;
     if (rule === null) return null;
     const found = this.#check(rule, value);
-    if (found === null) this.unchecked.push({ rule, value: value.value });
+    if (found === null) {
+      this.unchecked.push({ rule, value: value.value });
+      this.uncheckedKeys.push(key);
+    }
     if (found === null || found.length === 0) return null;
     const violations = found.slice(0, Math.max(1, this.#violationsLeft));
     this.#violationsLeft -= violations.length;

@@ -261,7 +261,7 @@ export function keyLocked(why: string): CairnError {
 }
 
 /** The keys that must be free, and the age of the transaction that wants them. */
-function claimOf(work: Work): { readonly keys: readonly Key[]; readonly age: Age | null } {
+export function claimOf(work: Work): { readonly keys: readonly Key[]; readonly age: Age | null } {
   switch (work.kind) {
     case 'step':
       return work;

@@ -34,7 +34,7 @@ export interface TransactionsOptions extends WriteLimits {
   readonly schemas: KnownSchemas;
 }
 
-/** A write waits for a lock no longer than this share of the request timeout. */
+/** A write waits for a lock, or for its turn, no longer than this share of the request timeout. */
 const PATIENCE_SHARE = 0.8;
 
 /** Everything on this node that transactions over several partitions need. */
@@ -50,8 +50,9 @@ export class Transactions {
   private constructor(options: TransactionsOptions, records: OpenRecords) {
     const { clock, requestTimeoutMs } = options;
     this.records = records;
-    this.locks = new LeaderLocks({ records, clock, patienceMs: requestTimeoutMs * PATIENCE_SHARE });
-    this.writer = new Writer({ ...options, locks: this.locks });
+    const patienceMs = requestTimeoutMs * PATIENCE_SHARE;
+    this.locks = new LeaderLocks({ records, clock, patienceMs });
+    this.writer = new Writer({ ...options, locks: this.locks, patienceMs });
     this.outcomes = new Outcomes({
       ...options,
       local: (attempt, instant) => this.coordinator.outcomeOf(attempt, instant),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import type { Outcome, TxnOperation } from '../../../src/store/command.js';
+import type { Command, Outcome, Patch, TxnOperation } from '../../../src/store/command.js';
 import { withRetry } from '../../../src/store/retries/idempotency-keys.js';
 import type { SchemaMode } from '../../../src/store/schemas/schema-set.js';
 import type { SchemaChange } from '../../../src/store/schemas/schemas.js';
@@ -13,6 +13,10 @@ import { batch, putOf, putOperation, write } from '../writing.js';
 afterEach(() => plantMutations([]));
 
 const NUMBERS = { type: 'object', required: ['n'], properties: { n: { type: 'integer', minimum: 0 } } };
+
+/** With this schema, this list takes more steps than the main thread allows any write. */
+const SLOW = { list: { items: { allOf: Array.from({ length: 450 }, () => ({ type: 'integer' })) } } };
+const LIST = Array.from({ length: 500 }, (_, i) => i);
 
 class SchemaWorld extends TxnWorld {
   set(host: Host, schema: unknown, prefix = 'k', mode: SchemaMode = 'enforce'): Promise<SchemaChange> {
@@ -146,6 +150,51 @@ test('a check of many steps goes to a worker, which has a limit too', async () =
   const $defs = Object.fromEntries(Array.from({ length: 60 }, (_, i) => [`d${i}`, i === 59 ? true : each(i + 1)]));
   await world.set(node, { $defs, ...(each(0) as object) });
   assert.match(((await world.write(node, 'k1', 1)) as CairnError).message, /can be checked in \d+ steps/);
+  world.cluster.stopAll();
+});
+
+test('patches and increments of a value that a worker checks all succeed at once, alone and in transactions', async () => {
+  const { world, node } = await started(12, 1);
+  const [before, key, behind] = world.keysApart(3) as [string, string, string];
+  await world.set(node, { properties: { n: { maximum: 1000 }, ...SLOW } }, key);
+  assert.equal(codeOf(await world.write(node, key, { list: LIST, n: 0 })), 'ok');
+  const placed = putOf(PARTITIONS, key, '').key;
+  const patchOf = (members: object): Patch & TxnOperation => {
+    const patch = Buffer.from(JSON.stringify(members));
+    return { kind: 'patch', format: 'merge', key: placed, patch, expiry: null, condition: null };
+  };
+  const increment: TxnOperation = { kind: 'increment', key: placed, path: '/n', by: 1 };
+  const txn = (...success: TxnOperation[]): Command => ({ kind: 'txn', compares: [], success, failure: [] });
+  const commands = Array.from({ length: 8 }, (_, i) => [
+    patchOf({ [`p${i}`]: i }),
+    txn(increment),
+    // The key is locked in the first one, and in the home in the second.
+    txn(putOperation(PARTITIONS, before, '1'), patchOf({ [`t${i}`]: i })),
+    txn(increment, putOperation(PARTITIONS, behind, '1')),
+  ]).flat();
+  const sending = [patchOf({ n: 1001 }), ...commands].map((command) => write(world.serviceOf(node), command));
+  const [refused, ...codes] = (await world.run(Promise.all(sending))).map(codeOf);
+  assert.deepEqual([refused, new Set(codes)], ['schema_violation', new Set(['ok'])]);
+  const [value] = (await world.run(world.read(node, [key]))) as [{ n: number }];
+  assert.deepEqual([value.n, Object.keys(value).length], [16, 18]);
+  world.cluster.stopAll();
+});
+
+test('a patch that a worker checks is stored while small puts of its key never stop', async () => {
+  const { world, node } = await started(13, 1);
+  await world.set(node, { properties: SLOW });
+  const service = world.serviceOf(node);
+  const patch = Buffer.from(JSON.stringify({ list: LIST }));
+  const { key } = putOf(PARTITIONS, 'k1', '');
+  let outcome: Outcome | null = null;
+  service.write({ kind: 'patch', format: 'merge', key, patch, expiry: null, condition: null }, (o) => (outcome = o));
+  const puts: Promise<Outcome>[] = [];
+  await world.scheduler.runUntil(() => {
+    if (puts.length < 500) puts.push(write(service, putOf(PARTITIONS, 'k1', `{"n":${puts.length}}`)));
+    return outcome !== null;
+  }, 10_000);
+  assert.equal(codeOf(outcome!), 'ok');
+  assert.deepEqual(new Set((await world.run(Promise.all(puts))).map(codeOf)), new Set(['ok']));
   world.cluster.stopAll();
 });
 
