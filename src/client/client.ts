@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { GroupedKeys } from '../base/key-groups.js';
+import { KeyTurns } from '../base/key-turns.js';
 import { nameKey } from '../base/chosen-names.js';
 import { requestFrameBytes, writeGetFrame, writePutFrame, type WriteName } from '../codec/client-hot-codec.js';
 import { encodeRequestFrame, errorFromWire, wire, type ResponseFields } from '../codec/client-protocol.js';
@@ -85,7 +86,6 @@ import { WriteNames } from './write-names.js';
 
 /** The deadline is longer than a node's --request-timeout (10 s), so that its answer arrives. */
 const DEFAULTS = { deadlineMs: 15_000, connectTimeoutMs: 5000, silenceMs: 2000, backoffMs: 50, maxBackoffMs: 2000 };
-const MAX_TRANSACTION_ATTEMPTS = 10;
 const NO_OPTIONS = {};
 
 /**
@@ -102,6 +102,7 @@ export class BinaryClient {
   readonly #limits: { readonly deadlineMs: number; readonly maxAttempts: number };
   readonly #names: WriteNames;
   readonly #locks: Locks;
+  readonly #transactionTurns = new KeyTurns();
   readonly #underWay = new Set<Promise<unknown>>();
   #closed = false;
   #disconnected: Promise<void> | null = null;
@@ -317,7 +318,7 @@ export class BinaryClient {
    * meanwhile. Otherwise it runs again, so it should do nothing but read, compute and write.
    *
    * Resolves with what `work` returns. An error that it throws ends the transaction, and nothing is
-   * written. Throws a ConflictError after `maxAttempts`.
+   * written. Throws a ConflictError after `maxAttempts`, or when conflicts have lasted until the deadline.
    */
   async transaction<T>(
     work: (tx: Transaction) => Promise<T> | T,
@@ -325,13 +326,13 @@ export class BinaryClient {
   ): Promise<T> {
     checkOptions(options, OPTIONS.transaction);
     if (typeof work !== 'function') throw new TypeError(`work: expected a function, found ${found(work)}`);
-    const limits = { ...this.#limitsOf(options), maxAttempts: options.maxAttempts ?? MAX_TRANSACTION_ATTEMPTS };
+    const limits = { ...this.#limitsOf(options), maxAttempts: options.maxAttempts };
     const calls = {
       read: this.#readMany.bind(this),
       range: (range: RangeOptions, onInstant: (revision: number) => void) => this.#items(range, false, onInstant),
       commit: this.#commit.bind(this),
     };
-    return runTransaction(work, limits, calls, this.#ports);
+    return runTransaction(work, limits, calls, this.#transactionTurns, this.#ports);
   }
 
   async #commit({ reads, writes }: TransactionChanges, options: CallOptions): Promise<boolean> {

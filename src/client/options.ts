@@ -160,7 +160,7 @@ export interface BatchOptions extends CallOptions {
 export interface TransactionOptions extends CallOptions {
   /**
    * How often the function may run. It runs again when something that it had read was changed by
-   * others. Default: 10.
+   * others. Default: until the deadline.
    */
   readonly maxAttempts?: number;
 }

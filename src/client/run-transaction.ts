@@ -1,46 +1,76 @@
+import type { KeyTurns } from '../base/key-turns.js';
 import type { Timer } from '../ports/clock.js';
 import type { ClientPorts } from './client-ports.js';
 import { ConflictError, DeadlineError } from './errors.js';
 import type { CallOptions } from './options.js';
 import { TransactionAttempt, type TransactionCalls } from './transaction-attempt.js';
+import { jumpsLine, TransactionTurn } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
 
 export interface TransactionLimits {
   /** For all attempts together. */
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
-  readonly maxAttempts: number;
+  /** Undefined: the deadline ends the attempts. */
+  readonly maxAttempts: number | undefined;
 }
 
 /** The longest pause after the first conflict. It doubles with each further one. */
 const FIRST_PAUSE_MS = 4;
 const LONGEST_PAUSE_MS = 1000;
+/** A pause takes at most this share of the time that is left, so the oldest transactions try most often. */
+const PAUSE_SHARE = 1 / 32;
+/** The same for the wait for a turn. */
+const WAIT_SHARE = 1 / 2;
+/** After so many conflicts it is they that have used up the time, and the error is a ConflictError. */
+const MANY_CONFLICTS = 10;
+/** Then no attempt begins so short before the deadline: the outcome of a late commit would be unknown. */
+const LAST_ATTEMPT_MS = 100;
 
 /**
  * Runs `work`, then commits what it wrote if nothing that it read has changed. Otherwise it runs
  * again. An error of `work` ends the transaction, and so does every error of the commit: when its
  * outcome is unknown, another attempt could write twice.
+ *
+ * After a conflict, the transactions of one client take `turns` on their keys, and random pauses keep
+ * those of different clients apart.
  */
 export async function runTransaction<T>(
   work: (tx: Transaction) => Promise<T> | T,
   limits: TransactionLimits,
   calls: TransactionCalls,
+  turns: KeyTurns,
   ports: ClientPorts,
 ): Promise<T> {
   const time = new TransactionTime(limits, ports);
+  const turn = new TransactionTurn(turns, ports.clock);
+  let readsInSteps = false;
   try {
     for (;;) {
-      const attempt = new TransactionAttempt(calls, time.callOptions, ports.clock, time.conflicts > 0);
+      let leftBeforeMs = time.leftMs;
+      let hasWaited = false;
+      const attempt: TransactionAttempt = new TransactionAttempt(calls, time.callOptions, ports.clock, readsInSteps);
       const outcome = await time.waitFor(() => attempt.run(work)).finally(() => attempt.end());
       if (outcome !== null) {
         const { changes } = attempt;
-        if (changes === null || (await calls.commit(changes, time.commitOptions))) return outcome.result;
+        if (changes === null) return outcome.result;
+        // Otherwise new transactions could spoil each attempt of those that wait.
+        if (!turns.isEmpty && !turn.wasTaken && !time.isLastAttempt && jumpsLine(turns, attempt.readKeys)) {
+          const runMs = leftBeforeMs - time.leftMs;
+          await time.waitForTurn(turn, attempt, runMs);
+          hasWaited = true;
+          leftBeforeMs = time.leftMs + runMs;
+        }
+        if (await calls.commit(changes, time.commitOptions)) return outcome.result;
       }
-      time.conflicts++;
-      if (time.conflicts >= limits.maxAttempts) throw time.conflict();
-      await time.pause();
+      const attemptMs = leftBeforeMs - time.leftMs;
+      readsInSteps ||= outcome === null || attempt.hasReadInSteps;
+      time.countConflict(attemptMs);
+      if (!hasWaited) await time.pause();
+      if (outcome !== null && !turn.isHeld) await time.waitForTurn(turn, attempt, attemptMs);
     }
   } finally {
+    turn.end();
     time.stop();
   }
 }
@@ -48,7 +78,7 @@ export async function runTransaction<T>(
 /** The deadline and the signal of a transaction, and the pauses between its attempts. */
 class TransactionTime {
   /** Attempts that had to be given up. */
-  conflicts = 0;
+  #conflicts = 0;
   readonly #limits: TransactionLimits;
   readonly #ports: ClientPorts;
   readonly #dueMs: number;
@@ -72,6 +102,25 @@ class TransactionTime {
     else signal?.addEventListener('abort', this.#onAbort);
   }
 
+  get leftMs(): number {
+    return this.#dueMs - this.#ports.clock.monotonicMs();
+  }
+
+  get isLastAttempt(): boolean {
+    return this.#conflicts + 1 === this.#limits.maxAttempts;
+  }
+
+  get #isLostToConflicts(): boolean {
+    return this.#limits.maxAttempts === undefined && this.#conflicts >= MANY_CONFLICTS;
+  }
+
+  /** Throws a ConflictError if no further attempt may follow the one that took `attemptMs`. */
+  countConflict(attemptMs: number): void {
+    const wasLast = this.isLastAttempt;
+    this.#conflicts++;
+    if (wasLast || (this.#isLostToConflicts && this.leftMs < LAST_ATTEMPT_MS + 2 * attemptMs)) throw this.#conflict();
+  }
+
   /** For the reads. They end with the transaction. */
   get callOptions(): CallOptions {
     return { deadlineMs: this.#limits.deadlineMs, signal: this.#over.signal };
@@ -80,7 +129,7 @@ class TransactionTime {
   /** For the commit, whose outcome is unknown when it is late. */
   get commitOptions(): CallOptions {
     const { signal } = this.#limits;
-    const deadlineMs = Math.max(1, Math.round(this.#dueMs - this.#ports.clock.monotonicMs()));
+    const deadlineMs = Math.max(1, Math.round(this.leftMs));
     return signal === undefined ? { deadlineMs } : { deadlineMs, signal };
   }
 
@@ -89,10 +138,15 @@ class TransactionTime {
     return Promise.race([begin(), this.#isOver]);
   }
 
+  waitForTurn(turn: TransactionTurn, { readKeys }: TransactionAttempt, attemptMs: number): Promise<void> {
+    return this.waitFor(() => turn.take(readKeys, attemptMs, Math.max(0, this.leftMs * WAIT_SHARE)));
+  }
+
   /** Random, so that transactions that met do not meet again. */
   async pause(): Promise<void> {
     const { clock, random } = this.#ports;
-    const most = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** (this.conflicts - 1));
+    const longest = Math.min(LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, this.leftMs * PAUSE_SHARE));
+    const most = Math.min(longest, FIRST_PAUSE_MS * 2 ** (this.#conflicts - 1));
     await this.waitFor(
       () => new Promise<void>((resolve) => (this.#pause = clock.setTimer((most * random.uint32()) / 2 ** 32, resolve))),
     );
@@ -104,8 +158,8 @@ class TransactionTime {
     this.#limits.signal?.removeEventListener('abort', this.#onAbort);
   }
 
-  conflict(): ConflictError {
-    const { conflicts } = this;
+  #conflict(): ConflictError {
+    const conflicts = this.#conflicts;
     const times = conflicts === 1 ? 'once' : `${conflicts} times`;
     const problem = `the transaction was tried ${times}, and each time something that it had read was changed by others`;
     return new ConflictError('precondition_failed', problem, 'refused', { extra: { attempts: conflicts } });
@@ -114,9 +168,10 @@ class TransactionTime {
   readonly #onAbort = (): void => this.#over.abort(this.#limits.signal!.reason);
 
   #late(): Error {
+    if (this.#isLostToConflicts) return this.#conflict();
     const passed = `the deadline of ${this.#limits.deadlineMs} ms passed before the transaction was complete`;
-    const attempts = this.conflicts === 1 ? 'one earlier attempt' : `${this.conflicts} earlier attempts`;
-    const problem = this.conflicts === 0 ? passed : `${passed}; ${attempts} met other writes`;
+    const attempts = this.#conflicts === 1 ? 'one earlier attempt' : `${this.#conflicts} earlier attempts`;
+    const problem = this.#conflicts === 0 ? passed : `${passed}; ${attempts} met other writes`;
     return new DeadlineError('deadline_exceeded', problem, 'not_executed');
   }
 }

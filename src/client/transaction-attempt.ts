@@ -1,5 +1,6 @@
 import { copyBytes } from '../base/bytes.js';
 import { nameKey } from '../base/chosen-names.js';
+import type { WantedKeys } from '../base/key-turns.js';
 import type { Clock } from '../ports/clock.js';
 import { OPTIONS, checkMembers } from './check-options.js';
 import { ConflictError, HistoryGoneError, InvalidRequestError } from './errors.js';
@@ -48,10 +49,12 @@ const CLOCK_PAUSE_MS = 5;
 
 /** One run of a transaction's function. Keeps what it has read and what it wants to write. */
 export class TransactionAttempt implements Transaction {
+  /** A read has followed the first one, so it needed an instant of all partitions. */
+  hasReadInSteps = false;
   readonly #calls: TransactionCalls;
   readonly #options: CallOptions;
   readonly #clock: Clock;
-  readonly #isRepeated: boolean;
+  readonly #readsInSteps: boolean;
   readonly #instant = new SharedInstant();
   // By the bytes of the key, so that a key is the same as text and as bytes.
   readonly #reads = new Map<string, Read>();
@@ -63,11 +66,11 @@ export class TransactionAttempt implements Transaction {
   #hasEnded = false;
 
   /**
-   * `isRepeated`: an earlier attempt had to be given up. Then the first read chooses an instant of all
+   * `readsInSteps`: an earlier attempt has read several times. Then the first read chooses an instant of all
    * partitions, so that a transaction that only reads never has to run a third time.
    */
-  constructor(calls: TransactionCalls, options: CallOptions, clock: Clock, isRepeated: boolean) {
-    this.#isRepeated = isRepeated;
+  constructor(calls: TransactionCalls, options: CallOptions, clock: Clock, readsInSteps: boolean) {
+    this.#readsInSteps = readsInSteps;
     this.#calls = calls;
     this.#options = options;
     this.#clock = clock;
@@ -98,6 +101,11 @@ export class TransactionAttempt implements Transaction {
       reads: Array.from(this.#reads.values(), ({ key, entry }) => ({ key, revision: revisionOf(entry) })),
       writes: Array.from(this.#writes.values(), ({ operation }) => operation),
     };
+  }
+
+  /** The keys on which it can meet a conflict, and whether it writes them too. */
+  get readKeys(): WantedKeys {
+    return new Map(Array.from(this.#reads.keys(), (name) => [name, this.#writes.has(name)]));
   }
 
   async get<T>(key: Key): Promise<Entry<T> | null> {
@@ -188,7 +196,8 @@ export class TransactionAttempt implements Transaction {
    */
   async #readFirst(keys: readonly Uint8Array[]): Promise<void> {
     const before = [...this.#reads.values()];
-    const everywhere = this.#isRepeated || before.length > 0;
+    const everywhere = this.#readsInSteps || before.length > 0;
+    this.hasReadInSteps ||= everywhere;
     let chosen = 0;
     try {
       const all = [...before.map(({ key }) => key), ...keys];

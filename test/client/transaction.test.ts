@@ -140,17 +140,87 @@ test('a key that is written without being read does not conflict', async (t) => 
   assert.deepEqual([runs, ...(await valuesOf(client, 'a'))], [1, 'mine']);
 });
 
-test('transactions that meet on one key all take effect, one after the other', async (t) => {
+test('transactions that meet on one key all take effect, one after the other, with few runs', async (t) => {
   const { client } = await clientOf(t);
-  const all = Array.from({ length: 20 }, () =>
-    client.transaction((tx) => increment(tx, 'n'), { maxAttempts: Infinity }),
-  );
-  const before = await Promise.all(all);
+  let runs = 0;
+  const visit = (tx: Transaction): Promise<number> => {
+    runs++;
+    return increment(tx, 'n');
+  };
+  const before = await Promise.all(Array.from({ length: 200 }, () => client.transaction(visit)));
   assert.deepEqual(
     before.sort((a, b) => a - b),
-    Array.from({ length: 20 }, (_, i) => i),
+    Array.from({ length: 200 }, (_, i) => i),
   );
-  assert.deepEqual(await valuesOf(client, 'n'), [20]);
+  assert.deepEqual(await valuesOf(client, 'n'), [200]);
+  assert.ok(runs < 800, `${runs} runs`);
+});
+
+test('loops of several clients that move money between few accounts all succeed', async (t) => {
+  const { server } = await startServer(t);
+  const clients = [1, 2, 3].map(() => new CairnClient({ endpoints: [`127.0.0.1:${server.port}`] }));
+  t.after(() => Promise.all(clients.map((client) => client.close())));
+  const accounts = ['a', 'b', 'c', 'd', 'e'];
+  const loop = async (client: CairnClient, number: number): Promise<void> => {
+    for (let i = number; i < number + 10; i++) {
+      const [from, to] = [accounts[i % 5]!, accounts[(i + 1 + (number % 4)) % 5]!];
+      await client.transaction(async (tx) => {
+        await increment(tx, to);
+        tx.put(from, ((await tx.get<number>(from))?.value ?? 0) - 1);
+      });
+    }
+  };
+  await Promise.all(clients.flatMap((client) => Array.from({ length: 8 }, (_, number) => loop(client, number))));
+  assert.deepEqual(await valuesOf(clients[0]!, ...accounts), [0, 0, 0, 0, 0]);
+});
+
+/** Starts a transaction on the key that meets one conflict, and calls `inTurn` in its second run. */
+function afterConflict(
+  client: CairnClient,
+  key: string,
+  inTurn: () => Promise<unknown>,
+  options: { signal?: AbortSignal } = {},
+): Promise<void> {
+  let runs = 0;
+  return client.transaction(async (tx) => {
+    await increment(tx, key);
+    if (++runs === 1) await client.put(key, 0);
+    else if (runs === 2) await inTurn();
+  }, options);
+}
+
+test('a function that never ends loses its turn, and holds up no transaction on other keys', async (t) => {
+  const { client } = await clientOf(t);
+  const stop = new AbortController();
+  const order: string[] = [];
+  let hanging!: Promise<void>;
+  await new Promise<void>((hangs) => {
+    hanging = afterConflict(client, 'n', () => new Promise(() => hangs()), { signal: stop.signal });
+  });
+  await Promise.all(
+    ['n', 'other'].map((key) => client.transaction((tx) => increment(tx, key)).then(() => order.push(key))),
+  );
+  assert.deepEqual(order, ['other', 'n']);
+  stop.abort(new Error('enough'));
+  await assert.rejects(hanging, /enough/);
+});
+
+test('a transaction inside of one that has the turn on its key takes effect', async (t) => {
+  const { client } = await clientOf(t);
+  await afterConflict(client, 'n', () => client.transaction((tx) => increment(tx, 'n')));
+  assert.deepEqual(await valuesOf(client, 'n'), [2]);
+});
+
+test('without maxAttempts, conflicts end a transaction at its deadline, with a ConflictError', async (t) => {
+  const { client } = await clientOf(t);
+  let runs = 0;
+  const spoiled = async (tx: Transaction): Promise<void> => {
+    await increment(tx, 'a');
+    await client.put('a', ++runs);
+  };
+  const error = await rejection(client.transaction(spoiled, { deadlineMs: 1500 }));
+  assert.ok(error instanceof ConflictError, String(error));
+  assert.ok(runs > 10, `${runs} runs`);
 });
 
 test('after the last attempt a ConflictError says how often it was tried', async (t) => {
