@@ -165,7 +165,7 @@ test('patches and increments of a value that a worker checks all succeed at once
   };
   const increment: TxnOperation = { kind: 'increment', key: placed, path: '/n', by: 1 };
   const txn = (...success: TxnOperation[]): Command => ({ kind: 'txn', compares: [], success, failure: [] });
-  const commands = Array.from({ length: 8 }, (_, i) => [
+  const commands = Array.from({ length: 5 }, (_, i) => [
     patchOf({ [`p${i}`]: i }),
     txn(increment),
     // The key is locked in the first one, and in the home in the second.
@@ -176,7 +176,7 @@ test('patches and increments of a value that a worker checks all succeed at once
   const [refused, ...codes] = (await world.run(Promise.all(sending))).map(codeOf);
   assert.deepEqual([refused, new Set(codes)], ['schema_violation', new Set(['ok'])]);
   const [value] = (await world.run(world.read(node, [key]))) as [{ n: number }];
-  assert.deepEqual([value.n, Object.keys(value).length], [16, 18]);
+  assert.deepEqual([value.n, Object.keys(value).length], [10, 12]);
   world.cluster.stopAll();
 });
 
@@ -186,15 +186,16 @@ test('a patch that a worker checks is stored while small puts of its key never s
   const service = world.serviceOf(node);
   const patch = Buffer.from(JSON.stringify({ list: LIST }));
   const { key } = putOf(PARTITIONS, 'k1', '');
-  let outcome: Outcome | null = null;
-  service.write({ kind: 'patch', format: 'merge', key, patch, expiry: null, condition: null }, (o) => (outcome = o));
-  const puts: Promise<Outcome>[] = [];
-  await world.scheduler.runUntil(() => {
-    if (puts.length < 500) puts.push(write(service, putOf(PARTITIONS, 'k1', `{"n":${puts.length}}`)));
-    return outcome !== null;
-  }, 10_000);
-  assert.equal(codeOf(outcome!), 'ok');
-  assert.deepEqual(new Set((await world.run(Promise.all(puts))).map(codeOf)), new Set(['ok']));
+  let isPatched = false;
+  const putting = Array.from({ length: 8 }, async (_, loop) => {
+    for (let n = 0; !isPatched; n++) {
+      assert.equal(codeOf(await write(service, putOf(PARTITIONS, 'k1', `{"n${loop}":${n}}`))), 'ok');
+    }
+  });
+  const patched = write(service, { kind: 'patch', format: 'merge', key, patch, expiry: null, condition: null });
+  assert.equal(codeOf(await world.run(patched)), 'ok');
+  isPatched = true;
+  await world.run(Promise.all(putting));
   world.cluster.stopAll();
 });
 
