@@ -1,6 +1,5 @@
 import { setMaxListeners } from 'node:events';
 import { GroupedKeys } from '../base/key-groups.js';
-import { KeyTurns } from '../base/key-turns.js';
 import { nameKey } from '../base/chosen-names.js';
 import { requestFrameBytes, writeGetFrame, writePutFrame, type WriteName } from '../codec/client-hot-codec.js';
 import { encodeRequestFrame, errorFromWire, wire, type ResponseFields } from '../codec/client-protocol.js';
@@ -77,6 +76,7 @@ import type {
 } from './results.js';
 import { runTransaction } from './run-transaction.js';
 import type { ReadEntries, TransactionChanges } from './transaction-attempt.js';
+import { TransactionLines } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
 import { firstKeyOf, isReading, parsedAnswer, txnAnswer, txnFields, type TxnFields } from './txn.js';
 import { type CallLimits, UnaryCall, type UnaryRequest } from './unary-call.js';
@@ -102,7 +102,7 @@ export class BinaryClient {
   readonly #limits: { readonly deadlineMs: number; readonly maxAttempts: number };
   readonly #names: WriteNames;
   readonly #locks: Locks;
-  readonly #transactionTurns = new KeyTurns();
+  readonly #transactionLines = new TransactionLines();
   readonly #underWay = new Set<Promise<unknown>>();
   #closed = false;
   #disconnected: Promise<void> | null = null;
@@ -332,7 +332,7 @@ export class BinaryClient {
       range: (range: RangeOptions, onInstant: (revision: number) => void) => this.#items(range, false, onInstant),
       commit: this.#commit.bind(this),
     };
-    return runTransaction(work, limits, calls, this.#transactionTurns, this.#ports);
+    return runTransaction(work, limits, calls, this.#transactionLines, this.#ports);
   }
 
   async #commit({ reads, writes }: TransactionChanges, options: CallOptions): Promise<boolean> {

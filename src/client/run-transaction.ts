@@ -1,10 +1,9 @@
-import type { KeyTurns } from '../base/key-turns.js';
 import type { Timer } from '../ports/clock.js';
 import type { ClientPorts } from './client-ports.js';
 import { ConflictError, DeadlineError } from './errors.js';
 import type { CallOptions } from './options.js';
 import { TransactionAttempt, type TransactionCalls } from './transaction-attempt.js';
-import { jumpsLine, TransactionTurn } from './transaction-turn.js';
+import { TransactionTurn, type TransactionLines } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
 
 export interface TransactionLimits {
@@ -32,42 +31,53 @@ const LAST_ATTEMPT_MS = 100;
  * again. An error of `work` ends the transaction, and so does every error of the commit: when its
  * outcome is unknown, another attempt could write twice.
  *
- * After a conflict, the transactions of one client take `turns` on their keys, and random pauses keep
+ * The transactions of one client take turns on their keys, from the first commit on. Random pauses keep
  * those of different clients apart.
  */
 export async function runTransaction<T>(
   work: (tx: Transaction) => Promise<T> | T,
   limits: TransactionLimits,
   calls: TransactionCalls,
-  turns: KeyTurns,
+  lines: TransactionLines,
   ports: ClientPorts,
 ): Promise<T> {
   const time = new TransactionTime(limits, ports);
-  const turn = new TransactionTurn(turns, ports.clock);
+  const turn = new TransactionTurn(lines, ports.clock);
   let readsInSteps = false;
   try {
     for (;;) {
-      let leftBeforeMs = time.leftMs;
-      let hasWaited = false;
+      const beganMs = ports.clock.monotonicMs();
       const attempt: TransactionAttempt = new TransactionAttempt(calls, time.callOptions, ports.clock, readsInSteps);
       const outcome = await time.waitFor(() => attempt.run(work)).finally(() => attempt.end());
+      let attemptMs = ports.clock.monotonicMs() - beganMs;
+      let isOutdated = false;
       if (outcome !== null) {
         const { changes } = attempt;
         if (changes === null) return outcome.result;
-        // Otherwise new transactions could spoil each attempt of those that wait.
-        if (!turns.isEmpty && !turn.wasTaken && !time.isLastAttempt && jumpsLine(turns, attempt.readKeys)) {
-          const runMs = leftBeforeMs - time.leftMs;
-          await time.waitForTurn(turn, attempt, runMs);
-          hasWaited = true;
-          leftBeforeMs = time.leftMs + runMs;
+        // The last attempt does not let others go first.
+        if (!turn.wasTaken && !time.isLastAttempt) {
+          const waiting = turn.take(attempt, attemptMs, time.patienceMs);
+          if (waiting !== null) await time.waitFor(() => waiting);
+          isOutdated = waiting !== null && turn.isOutdated(attempt);
         }
-        if (await calls.commit(changes, time.commitOptions)) return outcome.result;
+        if (!isOutdated) {
+          turn.limitCommit();
+          const sentMs = ports.clock.monotonicMs();
+          if (await calls.commit(changes, time.commitOptions)) {
+            turn.committed(attempt);
+            return outcome.result;
+          }
+          attemptMs += ports.clock.monotonicMs() - sentMs;
+        }
       }
-      const attemptMs = leftBeforeMs - time.leftMs;
       readsInSteps ||= outcome === null || attempt.hasReadInSteps;
       time.countConflict(attemptMs);
-      if (!hasWaited) await time.pause();
-      if (outcome !== null && !turn.isHeld) await time.waitForTurn(turn, attempt, attemptMs);
+      turn.limit();
+      if (isOutdated) continue;
+      await time.pause();
+      const waiting = outcome === null || turn.hasTime ? null : turn.take(attempt, attemptMs, time.patienceMs);
+      if (waiting !== null) await time.waitFor(() => waiting);
+      turn.limit();
     }
   } finally {
     turn.end();
@@ -102,8 +112,13 @@ class TransactionTime {
     else signal?.addEventListener('abort', this.#onAbort);
   }
 
-  get leftMs(): number {
+  get #leftMs(): number {
     return this.#dueMs - this.#ports.clock.monotonicMs();
+  }
+
+  /** How long it may wait for a turn. */
+  get patienceMs(): number {
+    return Math.max(0, this.#leftMs * WAIT_SHARE);
   }
 
   get isLastAttempt(): boolean {
@@ -118,7 +133,7 @@ class TransactionTime {
   countConflict(attemptMs: number): void {
     const wasLast = this.isLastAttempt;
     this.#conflicts++;
-    if (wasLast || (this.#isLostToConflicts && this.leftMs < LAST_ATTEMPT_MS + 2 * attemptMs)) throw this.#conflict();
+    if (wasLast || (this.#isLostToConflicts && this.#leftMs < LAST_ATTEMPT_MS + 2 * attemptMs)) throw this.#conflict();
   }
 
   /** For the reads. They end with the transaction. */
@@ -129,7 +144,7 @@ class TransactionTime {
   /** For the commit, whose outcome is unknown when it is late. */
   get commitOptions(): CallOptions {
     const { signal } = this.#limits;
-    const deadlineMs = Math.max(1, Math.round(this.leftMs));
+    const deadlineMs = Math.max(1, Math.round(this.#leftMs));
     return signal === undefined ? { deadlineMs } : { deadlineMs, signal };
   }
 
@@ -138,14 +153,10 @@ class TransactionTime {
     return Promise.race([begin(), this.#isOver]);
   }
 
-  waitForTurn(turn: TransactionTurn, { readKeys }: TransactionAttempt, attemptMs: number): Promise<void> {
-    return this.waitFor(() => turn.take(readKeys, attemptMs, Math.max(0, this.leftMs * WAIT_SHARE)));
-  }
-
   /** Random, so that transactions that met do not meet again. */
   async pause(): Promise<void> {
     const { clock, random } = this.#ports;
-    const longest = Math.min(LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, this.leftMs * PAUSE_SHARE));
+    const longest = Math.min(LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, this.#leftMs * PAUSE_SHARE));
     const most = Math.min(longest, FIRST_PAUSE_MS * 2 ** (this.#conflicts - 1));
     await this.waitFor(
       () => new Promise<void>((resolve) => (this.#pause = clock.setTimer((most * random.uint32()) / 2 ** 32, resolve))),

@@ -9,6 +9,7 @@ import { jsonBytes } from './json-value.js';
 import type { BatchOperation, CallOptions, Key, RangeOptions, ReadOptions } from './options.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
 import { SharedInstant } from './shared-instant.js';
+import type { AttemptKeys } from './transaction-turn.js';
 import type { Transaction, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 
 /** What the client does for a transaction. */
@@ -48,7 +49,7 @@ const NO_OPTIONS = {};
 const CLOCK_PAUSE_MS = 5;
 
 /** One run of a transaction's function. Keeps what it has read and what it wants to write. */
-export class TransactionAttempt implements Transaction {
+export class TransactionAttempt implements Transaction, AttemptKeys {
   /** A read has followed the first one, so it needed an instant of all partitions. */
   hasReadInSteps = false;
   readonly #calls: TransactionCalls;
@@ -103,9 +104,18 @@ export class TransactionAttempt implements Transaction {
     };
   }
 
-  /** The keys on which it can meet a conflict, and whether it writes them too. */
   get readKeys(): WantedKeys {
-    return new Map(Array.from(this.#reads.keys(), (name) => [name, this.#writes.has(name)]));
+    const keys = new Map<string, boolean>();
+    for (const name of this.#reads.keys()) keys.set(name, this.#writes.has(name));
+    return keys;
+  }
+
+  revisionOf(name: string): number {
+    return revisionOf(this.#reads.get(name)?.entry);
+  }
+
+  puts(name: string): boolean {
+    return Boolean(this.#writes.get(name)?.entry);
   }
 
   async get<T>(key: Key): Promise<Entry<T> | null> {

@@ -1,13 +1,31 @@
-import type { KeyTurns, Turn, WantedKeys } from '../base/key-turns.js';
+import { KeyTurns, type Turn, type WantedKeys } from '../base/key-turns.js';
 import type { Clock, Timer } from '../ports/clock.js';
 
-/** A turn lasts as long as so many attempts took, within these bounds. */
+/** A function may keep its turn for as long as so many attempts took, within these bounds. */
 const ATTEMPTS_OF_TURN = 4;
-const [SHORTEST_TURN_MS, LONGEST_TURN_MS] = [100, 1000];
+const SHORTEST_TURN_MS = 100;
+/** Also for a commit, which may wait for a partition that the others do not need. */
+const LONGEST_TURN_MS = 1000;
+
+/** What the transactions of one client know of each other. */
+export class TransactionLines {
+  readonly turns = new KeyTurns();
+  /** By the name of a key that has a line: the newest revision that one of them has overwritten. */
+  readonly overwritten = new Map<string, number>();
+}
+
+/** What a turn needs to know of an attempt. */
+export interface AttemptKeys {
+  /** The keys on which it can meet a conflict, and whether it writes them too. */
+  readonly readKeys: WantedKeys;
+  /** The revision that it has read, 0 for an absent key. */
+  revisionOf(name: string): number;
+  puts(name: string): boolean;
+}
 
 /**
- * The place of one transaction among those of its client that meet on the same keys. If 200 of them run at
- * once, one commits and 199 run again. In turns, each runs once more.
+ * The place of one transaction among those of its client that meet on the same keys. If 200 of them commit
+ * at once, one succeeds and 199 run again. In turns, each runs once more, and no commit is sent in vain.
  *
  * Turns only save work: the comparisons of the commit keep transactions apart. So a turn can end while its
  * function still runs, which may never return, or may wait for another transaction on the same keys. And a
@@ -16,52 +34,92 @@ const [SHORTEST_TURN_MS, LONGEST_TURN_MS] = [100, 1000];
 export class TransactionTurn {
   /** The transaction has waited for a turn, or has had one. */
   wasTaken = false;
-  readonly #turns: KeyTurns;
+  readonly #lines: TransactionLines;
   readonly #clock: Clock;
   #turn: Turn | null = null;
   #timer: Timer | null = null;
+  #turnMs = 0;
+  #beganMs = 0;
+  #wake: (() => void) | null = null;
 
-  constructor(turns: KeyTurns, clock: Clock) {
-    this.#turns = turns;
+  constructor(lines: TransactionLines, clock: Clock) {
+    this.#lines = lines;
     this.#clock = clock;
   }
 
-  get isHeld(): boolean {
-    return this.#turn?.missingKeys === 0;
+  /** Whether another attempt may begin in this turn. */
+  get hasTime(): boolean {
+    return this.#turn !== null && this.#clock.monotonicMs() - this.#beganMs < this.#turnMs;
   }
 
-  /** Resolves when the turn begins, or after `patienceMs` without one. `attemptMs`: what an attempt took. */
-  take(keys: WantedKeys, attemptMs: number, patienceMs: number): Promise<void> {
+  /**
+   * Null if the turn begins at once. Otherwise it resolves when the turn begins, or after `patienceMs` without
+   * one. `attemptMs`: what an attempt took. Call `limit` or `limitCommit` then.
+   */
+  take({ readKeys }: AttemptKeys, attemptMs: number, patienceMs: number): Promise<void> | null {
     this.end();
     this.wasTaken = true;
-    const turnMs = Math.min(LONGEST_TURN_MS, Math.max(SHORTEST_TURN_MS, ATTEMPTS_OF_TURN * attemptMs));
-    return new Promise((resolve) => {
-      const endAfter = (ms: number): void => {
-        this.#timer?.cancel();
-        this.#timer = this.#clock.setTimer(ms, () => {
-          this.end();
-          resolve();
-        });
-      };
-      const begin = (): void => {
-        endAfter(turnMs);
-        resolve();
-      };
-      this.#turn = this.#turns.enter(keys, begin);
-      if (this.isHeld) begin();
-      else endAfter(patienceMs);
-    });
+    this.#turnMs = Math.min(LONGEST_TURN_MS, Math.max(SHORTEST_TURN_MS, ATTEMPTS_OF_TURN * attemptMs));
+    this.#turn = this.#lines.turns.enter(readKeys, () => this.#begin());
+    if (this.#turn.missingKeys === 0) {
+      this.#begin();
+      return null;
+    }
+    this.#endAfter(patienceMs);
+    return new Promise((resolve) => (this.#wake = resolve));
+  }
+
+  /** Bounds the pause or the run of the function that follows. */
+  limit(): void {
+    this.#endAfter(this.#turnMs);
+  }
+
+  limitCommit(): void {
+    this.#endAfter(LONGEST_TURN_MS);
+  }
+
+  /** Whether an earlier turn has overwritten something that the attempt has read. */
+  isOutdated(attempt: AttemptKeys): boolean {
+    const { overwritten } = this.#lines;
+    if (overwritten.size === 0) return false;
+    for (const name of attempt.readKeys.keys()) {
+      if (attempt.revisionOf(name) <= (overwritten.get(name) ?? -1)) return true;
+    }
+    return false;
+  }
+
+  /** Ends the turn, and tells those who wait what the attempt has overwritten. */
+  committed(attempt: AttemptKeys): void {
+    this.end();
+    const { turns, overwritten } = this.#lines;
+    if (turns.isEmpty) return;
+    for (const [name, isWritten] of attempt.readKeys) {
+      if (!isWritten || !turns.has(name)) continue;
+      // After a deletion, revision 0 is up to date.
+      if (attempt.puts(name)) overwritten.set(name, attempt.revisionOf(name));
+      else overwritten.delete(name);
+    }
   }
 
   end(): void {
-    this.#timer?.cancel();
-    if (this.#turn !== null) this.#turns.leave(this.#turn);
+    const turn = this.#turn;
+    if (turn === null) return;
     this.#turn = null;
+    this.#timer?.cancel();
+    const { turns, overwritten } = this.#lines;
+    turns.leave(turn);
+    if (overwritten.size > 0) for (const name of turn.keys.keys()) if (!turns.has(name)) overwritten.delete(name);
+    this.#wake?.();
   }
-}
 
-/** Whether a commit would change a key that other transactions take turns for. */
-export function jumpsLine(turns: KeyTurns, keys: WantedKeys): boolean {
-  for (const [name, isWritten] of keys) if (isWritten && turns.has(name)) return true;
-  return false;
+  #begin(): void {
+    this.#beganMs = this.#clock.monotonicMs();
+    this.#wake?.();
+  }
+
+  #endAfter(ms: number): void {
+    if (this.#turn === null) return;
+    this.#timer?.cancel();
+    this.#timer = this.#clock.setTimer(ms, () => this.end());
+  }
 }

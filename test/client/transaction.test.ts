@@ -141,7 +141,8 @@ test('a key that is written without being read does not conflict', async (t) => 
 });
 
 test('transactions that meet on one key all take effect, one after the other, with few runs', async (t) => {
-  const { client } = await clientOf(t);
+  const { client, service } = await clientOf(t);
+  const commits = t.mock.method(service, 'write');
   let runs = 0;
   const visit = (tx: Transaction): Promise<number> => {
     runs++;
@@ -153,7 +154,8 @@ test('transactions that meet on one key all take effect, one after the other, wi
     Array.from({ length: 200 }, (_, i) => i),
   );
   assert.deepEqual(await valuesOf(client, 'n'), [200]);
-  assert.ok(runs < 800, `${runs} runs`);
+  assert.ok(runs < 600, `${runs} runs`);
+  assert.ok(commits.mock.callCount() < 300, `${commits.mock.callCount()} commits`);
 });
 
 test('loops of several clients that move money between few accounts all succeed', async (t) => {
