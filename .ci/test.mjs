@@ -27,6 +27,8 @@ if (files.length === 0) {
 // meanwhile.
 const concurrency = positive('CAIRN_TEST_CONCURRENCY', os.availableParallelism() + 1);
 const timeoutMs = positive('CAIRN_TEST_TIMEOUT_SECONDS', 600) * 1000;
+// The tests and all that they start inherit its variables.
+await import('../dist/test/platform/backup/no-aws.js');
 const runner = spawn(
   process.execPath,
   [

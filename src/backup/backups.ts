@@ -40,6 +40,8 @@ export interface BackupStatus extends Omit<BackupWishes, 'settings'> {
   readonly progress: BackupProgress | null;
   /** The node that keeps the backup. Null if it has an earlier version. */
   readonly node: string | null;
+  /** The store that this node writes to. Null for a folder, and if it is not known. */
+  readonly endpoint: string | null;
 }
 
 const LOOK_MS = 1000;
@@ -57,6 +59,7 @@ export class Backups {
   #isAskingForWriter = false;
   /** Why the last run could not go on. It is tried again: the next start or leader may be able to. */
   #failure: { readonly epoch: number; readonly message: string; readonly atMs: number } | null = null;
+  #knownEndpoint: { readonly epoch: number; readonly url: string | null } | null = null;
   readonly #keptHistory: KeptHistory;
   readonly #reach: PlaceReach;
   /** Infinity while this node looks for a better keeper. */
@@ -113,8 +116,12 @@ export class Backups {
     const plan = await latestOf(this.#options, this.#options.document);
     if (plan === null || plan.address === '') return null;
     const { address, keep, baseEveryMs } = plan;
-    const { progress, node = null } = await this.#ask(async () => ({ kind: 'progress' }));
-    return { address, keep, baseEveryMs, progress, node };
+    const {
+      progress,
+      node = null,
+      endpoint = plan.settings.endpoint ?? null,
+    } = await this.#ask(async () => ({ kind: 'progress' }));
+    return { address, keep, baseEveryMs, progress, node, endpoint };
   }
 
   async #copiedUpTo(): Promise<Revision | null> {
@@ -156,6 +163,7 @@ export class Backups {
         copiedUpTo: this.#run?.run.neededFrom ?? null,
         writer: this.#run?.place.isHeld === true ? this.#id : null,
         node: nodeId,
+        endpoint: this.#endpoint(),
       };
     }
     const { plan } = request;
@@ -210,6 +218,21 @@ export class Backups {
       return this.#reach.open(plan);
     } catch (error) {
       throw this.#reach.asRefusal(error);
+    }
+  }
+
+  /** The plan may leave it to the environment of each node. */
+  #endpoint(): string | null {
+    const { plan } = this;
+    if (plan === null || !plan.address.startsWith('s3://')) return null;
+    if (this.#knownEndpoint?.epoch === plan.epoch) return this.#knownEndpoint.url;
+    try {
+      this.#knownEndpoint = { epoch: plan.epoch, url: this.#reach.open(plan).endpoint ?? null };
+      return this.#knownEndpoint.url;
+    } catch (error) {
+      // The progress says what is wrong.
+      if (error instanceof CairnError) return null;
+      throw error;
     }
   }
 

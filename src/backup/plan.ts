@@ -5,6 +5,8 @@ import type { DocumentKind } from '../members/meta-document.js';
 export interface PlaceSettings {
   readonly endpoint?: string;
   readonly region?: string;
+  /** Earlier versions ignore it. */
+  readonly addressing?: string;
   readonly accessKeyId?: string;
   readonly secretAccessKey?: string;
   readonly sessionToken?: string;

@@ -25,6 +25,8 @@ export interface BackupAnswer {
   readonly writer?: string | null;
   /** The id of the node that answers. Earlier versions do not say it. */
   readonly node?: string;
+  /** As in BackupStatus. Earlier versions do not say it. */
+  readonly endpoint?: string | null;
 }
 
 export const BACKUP: Rpc<BackupRequest, BackupAnswer> = {

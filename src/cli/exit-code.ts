@@ -60,6 +60,7 @@ export class NotServingError extends Error {
 export function exitCodeOf(error: unknown): number {
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_CODES.ok : EXIT_CODES.usage;
   if (error instanceof UsageError) return EXIT_CODES.usage;
+  if (error instanceof CairnError && error.extra?.['lacksCredentials'] === true) return EXIT_CODES.usage;
   if (error instanceof NotFoundError) return EXIT_CODES.notFound;
   if (error instanceof ClientError && error.code === 'key_not_found') return EXIT_CODES.notFound;
   if (error instanceof ConflictError || error instanceof LockHeldError) return EXIT_CODES.conflict;

@@ -19,7 +19,7 @@ type Options = Omit<RestoreKeyOptions, 'at'> &
 
 /** With one of them the other kind of restore makes no sense. */
 const FOR_KEYS = ['ttl', 'delete', 'keyBase64'] as const;
-const FOR_BACKUPS = ['prefix', 'all', 'dryRun', 'withUsers', 's3Endpoint', 's3Region'] as const;
+const FOR_BACKUPS = ['prefix', 'all', 'dryRun', 'withUsers', 's3Endpoint', 's3Region', 's3Addressing'] as const;
 
 export function defineRestore(restore: Command, terminal: Terminal): void {
   restore

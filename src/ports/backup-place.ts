@@ -5,6 +5,8 @@
 export interface BackupPlace {
   /** For people: without credentials. */
   readonly address: string;
+  /** The URL of the store that has the bucket. A folder has none. */
+  readonly endpoint?: string;
   /** The files whose names begin with this, in the order of their names. */
   list(prefix: string): Promise<readonly BackupFile[]>;
   /** Null if there is no such file. */

@@ -19,6 +19,7 @@ export interface BackupCalls {
     readonly keep: string;
     readonly baseEveryMs: number;
     readonly node: string | null;
+    readonly endpoint?: string | null;
     readonly progress: {
       readonly state: string;
       readonly restorableUntilMs: number | null;
@@ -32,7 +33,7 @@ export interface BackupCalls {
 
 const PATH = '/api/v1/backup';
 const MOST_BODY_BYTES = 16 << 10;
-const SETTINGS = ['endpoint', 'region', 'accessKeyId', 'secretAccessKey', 'sessionToken'];
+const SETTINGS = ['endpoint', 'region', 'addressing', 'accessKeyId', 'secretAccessKey', 'sessionToken'];
 const MEMBERS = ['address', 'keep', 'baseEvery', ...SETTINGS];
 const DEFAULTS = { keep: '7d,4w,12m', baseEvery: '1d' };
 const LEAST_BASE_MS = 60_000;
@@ -58,6 +59,7 @@ export function addBackupRoutes(routes: Routes, backups: BackupCalls): void {
         ? { address: null }
         : {
             address: status.address,
+            endpoint: status.endpoint ?? undefined,
             keep: status.keep,
             baseEverySeconds: status.baseEveryMs / 1000,
             node: status.node,

@@ -4,6 +4,7 @@ const tags = ['management'];
 const status: Schema = object(
   {
     address: { type: ['string', 'null'], description: 'null: there is no backup' },
+    endpoint: { ...string, description: 'for S3: the store that the node writes to' },
     keep: string,
     baseEverySeconds: integer,
     node: { type: ['string', 'null'], description: 'the node that keeps the backup now' },
@@ -49,6 +50,7 @@ export const BACKUP_PATHS: Record<string, Schema> = {
                 description: 'this and the next: for S3; without them the environment of the nodes counts',
               },
               region: string,
+              addressing: { enum: ['path', 'virtual'], description: 'whether path or host name has the bucket' },
               accessKeyId: string,
               secretAccessKey: string,
               sessionToken: string,

@@ -2,24 +2,30 @@ import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { Option, type Command } from 'commander';
 import { MARKER } from '../../backup/names.js';
+import { AwsProfile } from '../../platform/backup/aws-profile.js';
 import { GzipCompressor } from '../../platform/backup/compressor.js';
 import { openPlace } from '../../platform/backup/open-place.js';
+import { locate, type S3Location } from '../../platform/backup/s3-address.js';
 import { NodeClock } from '../../platform/node-clock.js';
 import { CairnError } from '../../base/errors.js';
 import { UsageError } from '../exit-code.js';
 import type { Terminal } from '../output.js';
 import type { BackupPlace, Compressor } from '../../ports/backup-place.js';
 
-/** The options of every command that reads a backup. Secrets don't belong on a command line. */
+/** The options of every command that names a backup. Secrets don't belong on a command line. */
 export interface PlaceOptions {
   readonly s3Endpoint?: string;
   readonly s3Region?: string;
+  readonly s3Addressing?: string;
 }
 
 export function addPlaceOptions(command: Command): Command {
   return command
     .addOption(new Option('--s3-endpoint <url>', 'for s3:// places that are not in Amazon S3'))
-    .addOption(new Option('--s3-region <name>', 'for s3:// places; keys come from AWS_ variables or ~/.aws'));
+    .addOption(new Option('--s3-region <name>', 'of the bucket of an s3:// place'))
+    .addOption(
+      new Option('--s3-addressing <style>', 'virtual: the host name has the bucket').choices(['path', 'virtual']),
+    );
 }
 
 /** Whether the text names a backup and not a key. */
@@ -31,13 +37,37 @@ export function placeNamed(text: string): boolean {
 export function openBackup(
   { environment }: Terminal,
   address: string,
-  { s3Endpoint, s3Region }: PlaceOptions,
+  options: PlaceOptions,
 ): { readonly place: BackupPlace; readonly compressor: Compressor } {
-  const settings = { ...(s3Endpoint && { endpoint: s3Endpoint }), ...(s3Region && { region: s3Region }) };
   // While a request waits to be tried again, nothing else keeps the command running.
   const clock = new NodeClock({ keepsAlive: true });
+  const place = asUsage(() => openPlace(address, givenLocation(options), environment, clock));
+  return { place, compressor: new GzipCompressor() };
+}
+
+/**
+ * What the nodes are told of the store. If this shell names one, its region and addressing go with it. What is
+ * missing comes from the environment of each node. Throws a UsageError.
+ */
+export function locationForNodes({ environment }: Terminal, address: string, options: PlaceOptions): S3Location {
+  const given = givenLocation(options);
+  if (given.endpoint || !/^s3:\/\//i.test(address)) return given;
+  const found = asUsage(() => locate(given, new AwsProfile(environment)));
+  return found.endpoint === undefined ? given : found;
+}
+
+/** With the store, as the same bucket name may exist in several. */
+export function placeText({ address, endpoint }: Pick<BackupPlace, 'address' | 'endpoint'>): string {
+  return endpoint === undefined ? address : `${address} at ${endpoint}`;
+}
+
+function givenLocation({ s3Endpoint, s3Region, s3Addressing }: PlaceOptions): S3Location {
+  return { endpoint: s3Endpoint, region: s3Region, addressing: s3Addressing };
+}
+
+function asUsage<T>(work: () => T): T {
   try {
-    return { place: openPlace(address, settings, environment, clock), compressor: new GzipCompressor() };
+    return work();
   } catch (error) {
     if (error instanceof CairnError) throw new UsageError(error.message, { cause: error });
     throw error;

@@ -5,19 +5,20 @@ import { addManagementOptions, callManagement, type ManagementOptions } from '..
 import { EXIT_CODES, SaidError } from '../exit-code.js';
 import { say, write, type Terminal } from '../output.js';
 import { readToken } from '../token-option.js';
+import { addPlaceOptions, locationForNodes, placeText, type PlaceOptions } from './backup-place.js';
 
-type StartOptions = ManagementOptions & {
-  readonly keep: string;
-  readonly baseEvery: string;
-  readonly s3Endpoint?: string;
-  readonly s3Region?: string;
-  readonly accessKeyId?: string;
-  readonly secretKeyFile?: string;
-};
+type StartOptions = ManagementOptions &
+  PlaceOptions & {
+    readonly keep: string;
+    readonly baseEvery: string;
+    readonly accessKeyId?: string;
+    readonly secretKeyFile?: string;
+  };
 
 interface Status {
   readonly address: string | null;
-  /** Earlier versions do not say it. */
+  /** Earlier versions do not say these two. */
+  readonly endpoint?: string;
   readonly node?: string | null;
   readonly state: 'starting' | 'copying' | 'following' | 'trouble';
   readonly restorableUntil: string | null;
@@ -33,13 +34,11 @@ const START_MS = 30_000;
 export function addClusterBackup(backup: Command, terminal: Terminal): void {
   const add = (name: string, description: string, timeoutMs?: number): Command =>
     addManagementOptions(backup.command(name).description(description), { timeoutMs });
-  add('start <place>', 'from now on the cluster copies all that is written there', START_MS)
+  addPlaceOptions(add('start <place>', 'from now on the cluster copies all that is written there', START_MS))
     .option('--keep <times>', 'every second of 7 days, then a base for each of 4 weeks and 12 months', DEFAULT_KEEP)
     .option('--base-every <duration>', 'time between two whole copies', '1d')
-    .option('--s3-endpoint <url>', 'for s3:// places that are not in Amazon S3')
-    .option('--s3-region <name>', 'of the bucket')
-    .option('--access-key-id <id>', 'without it, the nodes take their own environment or ~/.aws')
-    .option('--secret-key-file <file>', 'file with the secret of that key')
+    .option('--access-key-id <id>', 'without it, each node takes its own variables, ~/.aws or role')
+    .option('--secret-key-file <file>', 'file with the secret of that key; all nodes store it unencrypted')
     .action((place: string, options: StartOptions) => start(terminal, place, options));
   add('status', 'show up to which second everything can be restored; fails without a backup or with trouble').action(
     async (options: ManagementOptions) => {
@@ -57,26 +56,30 @@ export function addClusterBackup(backup: Command, terminal: Terminal): void {
 }
 
 async function start(terminal: Terminal, place: string, options: StartOptions): Promise<void> {
-  const { keep, baseEvery, s3Endpoint: endpoint, s3Region: region, accessKeyId, secretKeyFile } = options;
+  const { keep, baseEvery, accessKeyId, secretKeyFile } = options;
   const secretAccessKey = secretKeyFile === undefined ? undefined : readToken(secretKeyFile, '--secret-key-file');
   // A node has another working directory.
   const address = /^[a-z0-9]+:\/\//i.test(place) ? place : path.resolve(place);
-  const wanted = { address, keep, baseEvery, endpoint, region, accessKeyId, secretAccessKey };
+  const location = locationForNodes(terminal, address, options);
+  const wanted = { address, keep, baseEvery, ...location, accessKeyId, secretAccessKey };
   const status = await callManagement<Status>(options, 'PUT', PATH, wanted);
   if (options.output === 'json' || status.state !== 'starting') await show(terminal, options, status);
-  say(terminal, `the backup to ${status.address} has begun; \`cairn backup status\` says how far it is`);
+  const endpoint = status.endpoint ?? location.endpoint;
+  const where = placeText({ address: status.address ?? address, ...(endpoint && { endpoint }) });
+  say(terminal, `the backup to ${where} has begun; \`cairn backup status\` says how far it is`);
 }
 
 async function show(terminal: Terminal, { output }: ManagementOptions, status: Status): Promise<void> {
   await write(terminal, `${output === 'json' ? JSON.stringify(status) : describe(status)}\n`);
 }
 
-function describe({ address, node, state, restorableUntil, copiedKeys, trouble }: Status): string {
+function describe({ address, endpoint, node, state, restorableUntil, copiedKeys, trouble }: Status): string {
   if (address === null) return 'there is no backup; `cairn backup start` begins one';
   // The node that keeps the backup may have just begun to look at what is there.
   const nothing = state === 'copying' ? 'nothing can be restored yet' : 'it is not known yet what can be restored';
   const reach = restorableUntil === null ? nothing : `everything up to ${restorableUntil} can be restored`;
   const work = state === 'copying' ? `; ${copiedKeys} keys of a new base are copied` : '';
   const where = typeof node === 'string' ? ` on node ${node}` : '';
-  return `${address}: ${reach}${work}${trouble === null ? '' : `\ntrouble${where}: ${trouble}`}`;
+  const store = endpoint === undefined ? '' : `\nendpoint: ${endpoint}`;
+  return `${address}: ${reach}${work}${store}${trouble === null ? '' : `\ntrouble${where}: ${trouble}`}`;
 }

@@ -9,7 +9,7 @@ import { beforeEndBySignal } from '../end-signals.js';
 import { EXIT_CODES, NotServingError, SaidError, UsageError } from '../exit-code.js';
 import { keyCell, say, timeOf, write, type Terminal } from '../output.js';
 import { startProgress } from '../progress.js';
-import { openBackup, type PlaceOptions } from './backup-place.js';
+import { openBackup, placeText, type PlaceOptions } from './backup-place.js';
 import type { KeyCount } from './careful-writes.js';
 import { mayComeBack, patientPlace } from './patient-place.js';
 import {
@@ -60,7 +60,10 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     }
     if (hasSchemas && !isDry) await checkSchemaPort(options);
     if (withUsers && !isDry) await checkUsersPort(options);
-    say(terminal, `restoring ${source.place.address} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`);
+    say(
+      terminal,
+      `restoring ${placeText(source.place)} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`,
+    );
     const span = spanOf(prefix);
     const beganAt = isNew ? null : await revisionNow(client, span.start);
     const place = patientPlace(source.place, new NodeClock({ keepsAlive: true }), (text) => say(terminal, text));

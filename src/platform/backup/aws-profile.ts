@@ -10,65 +10,121 @@ export interface S3Settings {
   /** Such as `https://minio.example:9000`. Without it the bucket is Amazon's. */
   readonly endpoint?: string | undefined;
   readonly region?: string | undefined;
+  /** `path` or `virtual`: whether the path or the host name of a request names the bucket. */
+  readonly addressing?: string | undefined;
   readonly accessKeyId?: string | undefined;
   readonly secretAccessKey?: string | undefined;
   readonly sessionToken?: string | undefined;
 }
 
-export function environmentSettings(environment: Environment): S3Settings {
-  return {
-    endpoint: environment.AWS_ENDPOINT_URL_S3 || environment.AWS_ENDPOINT_URL,
-    region: environment.AWS_REGION || environment.AWS_DEFAULT_REGION,
-    accessKeyId: environment.AWS_ACCESS_KEY_ID,
-    secretAccessKey: environment.AWS_SECRET_ACCESS_KEY,
-    sessionToken: environment.AWS_SESSION_TOKEN,
-  };
-}
+/** A setting that is indented below another one has both names: `s3.endpoint_url`. */
+type Section = ReadonlyMap<string, string>;
 
-/**
- * What the files of Amazon's command line say, in its format: `~/.aws/credentials` and then `~/.aws/config`.
- * Throws `configuration` if a file can't be read.
- */
-export function profileSettings(environment: Environment): S3Settings {
-  const profile = environment.AWS_PROFILE || 'default';
-  const credentials = readSection(environment, 'AWS_SHARED_CREDENTIALS_FILE', 'credentials', [profile]);
-  const names = profile === 'default' ? ['default', 'profile default'] : [`profile ${profile}`];
-  const config = readSection(environment, 'AWS_CONFIG_FILE', 'config', names);
-  const keys = credentials.has('aws_access_key_id') ? credentials : config;
-  return {
-    endpoint: config.get('endpoint_url'),
-    region: config.get('region') ?? credentials.get('region'),
-    accessKeyId: keys.get('aws_access_key_id'),
-    secretAccessKey: keys.get('aws_secret_access_key'),
-    sessionToken: keys.get('aws_session_token'),
-  };
-}
+/** The profile of AWS's tools that the environment names: its sections in `~/.aws/credentials` and `~/.aws/config`. */
+export class AwsProfile {
+  readonly name: string;
+  readonly credentialsFile: string;
+  readonly configFile: string;
+  readonly #environment: Environment;
+  readonly #credentials: Section;
+  readonly #config: Section;
+  readonly #configText: string;
 
-function readSection(
-  environment: Environment,
-  variable: string,
-  name: string,
-  sections: readonly string[],
-): ReadonlyMap<string, string> {
-  const file = environment[variable] || path.join(environment.HOME || os.homedir(), '.aws', name);
-  try {
-    return parseSection(fs.readFileSync(file, 'utf8'), sections);
-  } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
-    if (code === 'ENOENT' || code === 'ENOTDIR') return new Map();
-    throw new CairnError('configuration', `credentials for S3: expected to read ${file}, found ${message}`);
+  /** Reads the files. Throws `configuration` if one is there and can't be read. */
+  constructor(environment: Environment) {
+    const home = environment.HOME || os.homedir();
+    const fileOf = (named: string | undefined, name: string): string =>
+      named ? named.replace(/^~(?=\/)/, () => home) : path.join(home, '.aws', name);
+    this.#environment = environment;
+    this.name = environment.AWS_PROFILE || 'default';
+    this.credentialsFile = fileOf(environment.AWS_SHARED_CREDENTIALS_FILE, 'credentials');
+    this.configFile = fileOf(environment.AWS_CONFIG_FILE, 'config');
+    this.#credentials = parseSection(readText(this.credentialsFile), [this.name]);
+    this.#configText = readText(this.configFile);
+    const titles = this.name === 'default' ? ['default', 'profile default'] : [`profile ${this.name}`];
+    this.#config = parseSection(this.#configText, titles);
+  }
+
+  /** In the order of AWS's tools. Throws `configuration` instead of falling back to Amazon. */
+  endpoint(): string | undefined {
+    const { AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, AWS_IGNORE_CONFIGURED_ENDPOINT_URLS } = this.#environment;
+    const ignores = AWS_IGNORE_CONFIGURED_ENDPOINT_URLS || this.#setting('ignore_configured_endpoint_urls');
+    if (ignores?.toLowerCase() === 'true') return undefined;
+    return (
+      AWS_ENDPOINT_URL_S3 ||
+      AWS_ENDPOINT_URL ||
+      this.#services()?.get('s3.endpoint_url') ||
+      this.#setting('endpoint_url') ||
+      // Where a plugin of AWS's command line reads it.
+      this.#setting('s3.endpoint_url')
+    );
+  }
+
+  get region(): string | undefined {
+    return this.#environment.AWS_REGION || this.#environment.AWS_DEFAULT_REGION || this.#setting('region');
+  }
+
+  get addressing(): string | undefined {
+    const style = this.#setting('s3.addressing_style');
+    return style === 'auto' ? undefined : style;
+  }
+
+  /** The keys in the variables, then those in the files. */
+  get keys(): readonly [S3Settings, S3Settings] {
+    const { AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN } = this.#environment;
+    const section = this.#credentials.has('aws_access_key_id') ? this.#credentials : this.#config;
+    return [
+      { accessKeyId: AWS_ACCESS_KEY_ID, secretAccessKey: AWS_SECRET_ACCESS_KEY, sessionToken: AWS_SESSION_TOKEN },
+      {
+        accessKeyId: section.get('aws_access_key_id'),
+        secretAccessKey: section.get('aws_secret_access_key'),
+        sessionToken: section.get('aws_session_token'),
+      },
+    ];
+  }
+
+  /** Keys in the files then serve only to get those of the role. */
+  get hasRole(): boolean {
+    return this.#setting('role_arn') !== undefined;
+  }
+
+  #setting(name: string): string | undefined {
+    return this.#config.get(name) ?? this.#credentials.get(name);
+  }
+
+  #services(): Section | null {
+    const name = this.#setting('services');
+    if (name === undefined) return null;
+    const section = parseSection(this.#configText, [`services ${name}`]);
+    if (section.size > 0) return section;
+    const expected = `a section [services ${name}] with settings, as the profile "${this.name}" names it`;
+    throw new CairnError('configuration', `${this.configFile}: expected ${expected}, found none`);
   }
 }
 
-function parseSection(text: string, sections: readonly string[]): ReadonlyMap<string, string> {
+function readText(file: string): string {
+  try {
+    return fs.readFileSync(file, 'utf8');
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT' || code === 'ENOTDIR') return '';
+    throw new CairnError('configuration', `settings for S3: expected to read ${file}, found ${message}`);
+  }
+}
+
+/** AWS's own parser keeps the files that it has read, and would be loaded for plain keys too. */
+function parseSection(text: string, titles: readonly string[]): Section {
   const found = new Map<string, string>();
   let isWanted = false;
-  for (const line of text.split(/\r?\n/)) {
-    const [, section] = /^\[\s*(.*?)\s*\]/.exec(line) ?? [];
-    if (section !== undefined) isWanted = sections.includes(section.replace(/\s+/, ' '));
-    // An indented line belongs to the setting above it.
-    const [, name, value] = /^([a-z_]+)\s*=\s*(.*?)\s*$/.exec(line) ?? [];
-    if (isWanted && name !== undefined && value !== '') found.set(name, value!);
+  let parent: { readonly name: string; readonly indent: number } | null = null;
+  for (const line of text.split(/\r?\n/).map((whole) => whole.replace(/(^|\s)[#;].*/, ''))) {
+    const [, title] = /^\s*\[\s*(.*?)\s*\]/.exec(line) ?? [];
+    if (title !== undefined) [isWanted, parent] = [titles.includes(title.replace(/\s+/, ' ')), null];
+    const [, blanks = '', name, value = ''] = /^(\s*)(\w+)\s*=\s*(.*?)\s*$/.exec(line) ?? [];
+    if (!isWanted || name === undefined) continue;
+    if (parent !== null && blanks.length <= parent.indent) parent = null;
+    if (value !== '') found.set(parent === null ? name : `${parent.name}.${name}`, value);
+    else parent ??= { name, indent: blanks.length };
   }
   return found;
 }

@@ -1,30 +1,20 @@
-import { isDeepStrictEqual } from 'node:util';
 import { AwsV4Signer } from 'aws4fetch';
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { backOffMs, sleep } from '../../ports/attempts.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
+import { bucketUrl, DEFAULT_REGION, type S3Location } from './s3-address.js';
 import type { S3Answer } from './s3-answer.js';
+import type { CredentialSource, S3Credentials } from './s3-credentials.js';
 import { isPassing, s3Error, type S3Target } from './s3-error.js';
 
-export interface S3Credentials {
-  readonly accessKeyId: string;
-  readonly secretAccessKey: string;
-  readonly sessionToken?: string | undefined;
-}
-
-export interface S3ClientOptions {
+/** Without a region, the one that the endpoint names counts, or `us-east-1`. */
+export interface S3ClientOptions extends S3Location {
   /** For people, such as `s3://bucket/prefix`. */
   readonly address: string;
   readonly bucket: string;
-  /** Without it the bucket is Amazon's. */
-  readonly endpoint?: string | undefined;
-  /** Without it, the region that the endpoint names, or `us-east-1`. */
-  readonly region?: string | undefined;
-  readonly credentials: S3Credentials;
-  /** Reads them again after a refusal, as tools renew the keys in `~/.aws`. May throw `configuration`. */
-  readonly readCredentials?: () => S3Credentials;
+  readonly credentials: CredentialSource;
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -42,6 +32,7 @@ const ATTEMPTS = 5;
 /** Of answers to credentials that are unknown or have expired, and to some other requests. */
 const REFUSED: ReadonlySet<number> = new Set([400, 401, 403]);
 const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [200, 5000];
+const MAX_HIDDEN_SECRETS = 30;
 const ANSWER_MS = 30_000;
 /** 100 kB/s. A slower connection can't keep up with a backup. */
 const SLOWEST_BYTES_PER_MS = 100;
@@ -53,66 +44,58 @@ export class S3Client {
   readonly #isAmazon: boolean;
   readonly #region: string | undefined;
   readonly #target: S3Target;
-  #credentials: S3Credentials;
   readonly #signingKeys = new Map<string, ArrayBuffer>();
 
   constructor(options: S3ClientOptions) {
-    const { address, bucket, endpoint, region, credentials } = options;
+    const { address, bucket, region } = options;
     this.#options = options;
-    this.#credentials = credentials;
-    this.#base =
-      endpoint === undefined ? amazonUrl(bucket, region ?? 'us-east-1') : `${endpoint.replace(/\/+$/, '')}/${bucket}`;
+    this.#base = bucketUrl(bucket, options);
     const { hostname } = new URL(this.#base);
     this.#isAmazon = /\.amazonaws\.com(\.cn)?$/.test(hostname);
     // Cloudflare refuses the region that the user may have set for Amazon.
     this.#region = hostname.endsWith('.r2.cloudflarestorage.com') ? 'auto' : region;
-    this.#target = { address, bucket, region: region ?? 'us-east-1', secrets: secretsOf(credentials) };
+    this.#target = { address, bucket, region: region ?? DEFAULT_REGION, secrets: [] };
   }
 
   /**
    * Resolves with the last answer, which may be a refusal: see `error`. Rejects with `unavailable` if the store
-   * can't be reached.
+   * can't be reached, or if there are no credentials.
    */
   async send({ body, ...rest }: S3Request): Promise<S3Answer> {
-    const { clock, random } = this.#options;
+    const { clock, random, credentials } = this.#options;
     // Neither WebCrypto nor fetch takes shared memory.
     const request =
       body === undefined ? rest : { ...rest, body: body.buffer instanceof SharedArrayBuffer ? copyBytes(body) : body };
     for (let failures = 1; ; failures++) {
-      const used = this.#credentials;
-      try {
-        const answer = await this.#attempt(request);
-        if (failures < ATTEMPTS && REFUSED.has(answer.status) && this.#hasOthersThan(used)) continue;
-        if (failures === ATTEMPTS || !isPassing(answer)) return answer;
-      } catch (error) {
+      const used = await credentials.current();
+      this.#hide(used);
+      const answer = await this.#attempt(request, used).catch((error: unknown) => {
         if (failures === ATTEMPTS) throw error;
+        return null;
+      });
+      if (answer !== null) {
+        if (failures < ATTEMPTS && REFUSED.has(answer.status) && (await credentials.renew(used))) continue;
+        if (failures === ATTEMPTS || !isPassing(answer)) return answer;
       }
       await sleep(clock, backOffMs(random, FIRST_PAUSE_MS, LAST_PAUSE_MS, failures));
     }
   }
 
-  /** Whether there are new credentials since the request was sent. */
-  #hasOthersThan(used: S3Credentials): boolean {
-    const { readCredentials } = this.#options;
-    if (this.#credentials !== used || readCredentials === undefined) return this.#credentials !== used;
-    try {
-      const read = readCredentials();
-      if (isDeepStrictEqual(read, used)) return false;
-      this.#credentials = read;
-      this.#target.secrets.push(...secretsOf(read));
-      return true;
-    } catch (error) {
-      // A tool may be writing the file.
-      if (error instanceof CairnError) return false;
-      throw error;
-    }
+  /** Keeps the credentials out of error texts. Those of roles change every hour, so the oldest are forgotten. */
+  #hide(credentials: S3Credentials): void {
+    const { secrets } = this.#target;
+    const fresh = secretsOf(credentials).filter((secret) => !secrets.includes(secret));
+    if (fresh.length === 0) return;
+    secrets.push(...fresh);
+    secrets.splice(0, secrets.length - MAX_HIDDEN_SECRETS);
+    this.#signingKeys.clear();
   }
 
   error(answer: S3Answer): CairnError {
     return s3Error(this.#target, answer, this.#options.clock.wallMs());
   }
 
-  async #attempt(request: S3Request): Promise<S3Answer> {
+  async #attempt(request: S3Request, credentials: S3Credentials): Promise<S3Answer> {
     const { clock } = this.#options;
     const controller = new AbortController();
     const limit = (bytes: number): { cancel(): void } =>
@@ -120,7 +103,7 @@ export class S3Client {
     let timer = limit(request.body?.length ?? 0);
     try {
       const { method, body } = request;
-      const { url, headers } = await this.#sign(request);
+      const { url, headers } = await this.#sign(request, credentials);
       // By default fetch asks for gzip, and MinIO then compresses lists. Not signed, as proxies may change it.
       headers.set('accept-encoding', 'identity');
       const { signal } = controller;
@@ -144,10 +127,12 @@ export class S3Client {
     }
   }
 
-  async #sign({ method, key, query = {}, headers = {}, body }: S3Request): Promise<{ url: URL; headers: Headers }> {
+  async #sign(
+    { method, key, query = {}, headers = {}, body }: S3Request,
+    credentials: S3Credentials,
+  ): Promise<{ url: URL; headers: Headers }> {
     const { clock } = this.#options;
     const region = this.#region;
-    const credentials = this.#credentials;
     const hash = await sha256(body ?? new Uint8Array(0));
     // A bucket of Amazon with Object Lock takes no object without such a checksum. Not all other stores know it.
     const checksum = this.#isAmazon && body !== undefined ? { 'x-amz-checksum-sha256': hash.toString('base64') } : {};
@@ -174,12 +159,6 @@ export class S3Client {
 function secretsOf({ accessKeyId, secretAccessKey, sessionToken = '' }: S3Credentials): string[] {
   // Shorter ones are parts of ordinary words.
   return [secretAccessKey, sessionToken, accessKeyId].filter((text) => text.length > 3);
-}
-
-/** A certificate for `*.s3.region.amazonaws.com` does not cover a bucket with dots. */
-function amazonUrl(bucket: string, region: string): string {
-  const host = `s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
-  return bucket.includes('.') ? `https://${host}/${bucket}` : `https://${bucket}.${host}`;
 }
 
 /** On libuv's pool. */

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { CairnError } from '../../base/errors.js';
 import type { BackupFile, BackupPlace } from '../../ports/backup-place.js';
 import { checkFileName, checkPrefix, isFileName } from './file-name.js';
+import { endpointOf } from './s3-address.js';
 import { parseListing, type S3Answer } from './s3-answer.js';
 import { S3Client, type S3ClientOptions } from './s3-client.js';
 import { errorCode } from './s3-error.js';
@@ -19,6 +20,7 @@ export interface S3PlaceOptions extends Omit<S3ClientOptions, 'address'> {
 /** A prefix in a bucket of any S3-compatible store. Needs no multipart uploads, as files are small. */
 export class S3Place implements BackupPlace {
   readonly address: string;
+  readonly endpoint: string;
   readonly #client: S3Client;
   /** Of all keys; empty or with a slash at its end. */
   readonly #folder: string;
@@ -26,6 +28,7 @@ export class S3Place implements BackupPlace {
   constructor(options: S3PlaceOptions) {
     const { bucket, prefix } = options;
     this.address = prefix === '' ? `s3://${bucket}` : `s3://${bucket}/${prefix}`;
+    this.endpoint = endpointOf(options);
     this.#client = new S3Client({ ...options, address: this.address });
     this.#folder = prefix === '' ? '' : `${prefix}/`;
   }

@@ -35,7 +35,9 @@ const WRONG: readonly (readonly [string, S3Settings, RegExp])[] = [
   ['s3://bucket/a//b', CREDENTIALS, /expected a prefix without/],
   ['s3://bucket', { ...CREDENTIALS, endpoint: 'localhost:9000' }, /expected an endpoint such as https:/],
   ['s3://bucket', { ...CREDENTIALS, endpoint: 'ftp://a' }, /expected an endpoint such as https:/],
-  ['s3://bucket', {}, /expected an access key id and its secret access key.*found no access key id$/],
+  ['s3://bucket', { secretAccessKey }, /found no access key id$/],
+  ['s3://bucket', { ...CREDENTIALS, addressing: 'host' }, /expected the addressing style path or virtual/],
+  ['s3://bucket', { ...CREDENTIALS, addressing: 'virtual', endpoint: 'http://[::1]:9' }, /with a host name/],
   ['s3://bucket', { accessKeyId }, /found no secret access key/],
 ];
 for (const [address, settings, message] of WRONG) {

@@ -4,7 +4,7 @@ import { inspect } from 'node:util';
 import { S3Place, type S3PlaceOptions } from '../../../src/platform/backup/s3-place.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
 import { PromptClock } from './prompt-clock.js';
-import { BUCKET, CREDENTIALS, REGION, S3Server, type S3Fault } from './s3-server.js';
+import { always, BUCKET, CREDENTIALS, REGION, S3Server, type S3Fault } from './s3-server.js';
 
 interface World {
   readonly server: S3Server;
@@ -17,7 +17,7 @@ async function withStore(body: (world: World) => Promise<void>): Promise<void> {
   const server = await S3Server.start();
   const clock = new PromptClock();
   const { endpoint } = server;
-  const common = { bucket: BUCKET, prefix: 'p', endpoint, region: REGION, credentials: CREDENTIALS };
+  const common = { bucket: BUCKET, prefix: 'p', endpoint, region: REGION, credentials: always(CREDENTIALS) };
   const open = (options: Partial<S3PlaceOptions>): S3Place =>
     new S3Place({ ...common, clock, random: new NodeRandom(), ...options });
   server.onHanging = () => clock.exceedLimits();
@@ -84,12 +84,12 @@ test('a store that stays broken is an error after five attempts with growing pau
 const REFUSALS: readonly (readonly [string, Partial<S3PlaceOptions>, RegExp])[] = [
   [
     'a key id that is not known',
-    { credentials: { ...CREDENTIALS, accessKeyId: 'ANOTHERKEY' } },
+    { credentials: always({ ...CREDENTIALS, accessKeyId: 'ANOTHERKEY' }) },
     /expected an access key id that this store knows/,
   ],
   [
     'a wrong secret',
-    { credentials: { ...CREDENTIALS, secretAccessKey: 'wrongsecret' } },
+    { credentials: always({ ...CREDENTIALS, secretAccessKey: 'wrongsecret' }) },
     /expected the secret access key that belongs to the access key id/,
   ],
   ['a missing bucket', { bucket: 'nothing-here' }, /expected the bucket nothing-here to exist/],
@@ -163,7 +163,7 @@ test('no error and no log shows credentials, even if the store sends them back',
     const other = { ...CREDENTIALS, sessionToken: 'tokenofthetest' };
     const places = [
       place,
-      open({ bucket: 'nothing-here', credentials: other }),
+      open({ bucket: 'nothing-here', credentials: always(other) }),
       open({ endpoint: 'http://127.0.0.1:1' }),
     ];
     server.faults.push(...Array.from({ length: 5 }, (): S3Fault => 'answers-500'));
@@ -177,7 +177,7 @@ test('no error and no log shows credentials, even if the store sends them back',
     }
   }));
 
-test('a bucket of Amazon is named by the host, and by the path if it has dots', async () => {
+test('a bucket of Amazon is named by the host, and by the path if it has dots; the addressing style says otherwise', async () => {
   const asked: string[] = [];
   const { fetch } = globalThis;
   globalThis.fetch = async (url) => {
@@ -185,13 +185,20 @@ test('a bucket of Amazon is named by the host, and by the path if it has dots', 
     return new Response('<Error><Code>NoSuchKey</Code></Error>', { status: 404 });
   };
   try {
-    const common = { credentials: CREDENTIALS, clock: new PromptClock(), random: new NodeRandom(), prefix: 'p' };
+    const common = {
+      credentials: always(CREDENTIALS),
+      clock: new PromptClock(),
+      random: new NodeRandom(),
+      prefix: 'p',
+    };
     const places: readonly Partial<S3PlaceOptions>[] = [
       { bucket: 'plain' },
       { bucket: 'with.dots', region: 'eu-west-1' },
       { bucket: 'plain', region: 'cn-north-1' },
       { bucket: 'plain', endpoint: 'https://store.example/s3/' },
       { bucket: 'minio', endpoint: 'https://minio.int.store.example' },
+      { bucket: 'plain', endpoint: 'https://store.example:9000/', addressing: 'virtual' },
+      { bucket: 'plain', addressing: 'path' },
     ];
     for (const options of places) await new S3Place({ bucket: '', ...common, ...options }).read('a');
   } finally {
@@ -203,6 +210,8 @@ test('a bucket of Amazon is named by the host, and by the path if it has dots', 
     'https://plain.s3.cn-north-1.amazonaws.com.cn/p/a',
     'https://store.example/s3/plain/p/a',
     'https://minio.int.store.example/minio/p/a',
+    'https://plain.store.example:9000/p/a',
+    'https://s3.us-east-1.amazonaws.com/plain/p/a',
   ]);
 });
 
@@ -216,7 +225,7 @@ test('Amazon gets a checksum of each object, Cloudflare its own region, and erro
   const common = {
     bucket: 'plain',
     prefix: '',
-    credentials: CREDENTIALS,
+    credentials: always(CREDENTIALS),
     clock: new PromptClock(),
     random: new NodeRandom(),
   };

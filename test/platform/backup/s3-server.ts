@@ -2,6 +2,8 @@ import { once } from 'node:events';
 import http, { type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { gzipSync } from 'node:zlib';
+import type { CredentialSource, S3Credentials } from '../../../src/platform/backup/s3-credentials.js';
+import './no-aws.js';
 import { expectedSignature, sha256 } from './s3-signature.js';
 
 export type S3Fault =
@@ -36,6 +38,10 @@ export const CREDENTIALS = { accessKeyId: 'KEYOFTHETEST', secretAccessKey: 'secr
 const PAGE_OBJECTS = 3;
 const LARGEST_SKEW_MS = 15 * 60_000;
 
+export function always(credentials: S3Credentials): CredentialSource {
+  return { current: () => Promise.resolve(credentials), renew: () => Promise.resolve(false) };
+}
+
 /**
  * An S3-compatible store in memory that is as strict as Amazon's about what Cairn sends, and fails on demand. The
  * package s3rver checks no signatures of version 4 and no conditions, and can't page on Node.js 20.
@@ -50,6 +56,8 @@ export class S3Server {
   refusesConditions = false;
   /** Method and URL of each. */
   readonly requests: string[] = [];
+  /** The session token of each. */
+  readonly tokens: unknown[] = [];
   /** Called when a request gets no answer. */
   onHanging = (): void => {};
   readonly #server = http.createServer((request, response) => {
@@ -77,6 +85,7 @@ export class S3Server {
     const chunks: Buffer[] = [];
     for await (const chunk of request) chunks.push(chunk as Buffer);
     this.requests.push(`${request.method} ${request.url}`);
+    this.tokens.push(request.headers['x-amz-security-token']);
     const mayFail = this.faultyMethod === null || this.faultyMethod === request.method;
     const fault = mayFail ? this.faults.shift() : undefined;
     if (fault === 'hangs') return this.onHanging();

@@ -1,0 +1,58 @@
+import { isIP } from 'node:net';
+import { CairnError } from '../../base/errors.js';
+import type { AwsProfile, S3Settings } from './aws-profile.js';
+
+/** Where a store is. */
+export type S3Location = Pick<S3Settings, 'endpoint' | 'region' | 'addressing'>;
+
+export const DEFAULT_REGION = 'us-east-1';
+
+/** What `given` lacks comes from the profile and its variables. Throws `configuration`. */
+export function locate(given: S3Location, profile: AwsProfile): S3Location {
+  const endpoint = given.endpoint || profile.endpoint();
+  if (endpoint !== undefined) checkEndpoint(endpoint);
+  // The style in a profile is that of the profile's store.
+  const usesProfile = !given.endpoint && (endpoint === undefined || !hasIpAddress(endpoint));
+  const addressing = given.addressing || (usesProfile ? profile.addressing : undefined);
+  if (addressing !== undefined && addressing !== 'path' && addressing !== 'virtual') {
+    throw wrongPlace('the addressing style path or virtual', JSON.stringify(addressing));
+  }
+  return { endpoint, region: given.region || profile.region, addressing };
+}
+
+/** Amazon's if there is no other. */
+export function endpointOf({ endpoint, region = DEFAULT_REGION }: S3Location): string {
+  return endpoint?.replace(/\/+$/, '') ?? `https://s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
+}
+
+/** The URL below which the keys of the bucket are. Throws `configuration`. */
+export function bucketUrl(bucket: string, location: S3Location): string {
+  const endpoint = endpointOf(location);
+  // A certificate for `*.s3.region.amazonaws.com` does not cover a bucket with dots.
+  const usual = location.endpoint === undefined && !bucket.includes('.') ? 'virtual' : 'path';
+  if ((location.addressing ?? usual) === 'path') return `${endpoint}/${bucket}`;
+  if (hasIpAddress(endpoint)) throw wrongPlace('an endpoint with a host name for virtual addressing', shown(endpoint));
+  const { protocol, host, pathname } = new URL(endpoint);
+  return `${protocol}//${bucket}.${host}${pathname.replace(/\/$/, '')}`;
+}
+
+function hasIpAddress(endpoint: string): boolean {
+  const { hostname } = new URL(endpoint);
+  return hostname.startsWith('[') || isIP(hostname) !== 0;
+}
+
+function checkEndpoint(endpoint: string): void {
+  const url = URL.canParse(endpoint) ? new URL(endpoint) : null;
+  const isPlain = url !== null && url.username === '' && url.password === '' && url.search === '' && url.hash === '';
+  if (isPlain && /^https?:$/.test(url.protocol)) return;
+  throw wrongPlace('an endpoint such as https://minio.example:9000, without credentials and options', shown(endpoint));
+}
+
+/** People write credentials before an @. */
+export function shown(address: string): string {
+  return JSON.stringify(address.replace(/^([a-z0-9+.-]*:?\/*).*@/i, '$1(hidden)@'));
+}
+
+export function wrongPlace(expected: string, found: string): CairnError {
+  return new CairnError('configuration', `place of a backup: expected ${expected}, found ${found}`);
+}

@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import path from 'node:path';
+import { test } from 'node:test';
+import { temporaryDirectory } from '../integration/data-directory.js';
+import { WatchedNode } from '../node/watched-node.js';
+import { BUCKET, CREDENTIALS, REGION, S3Server } from '../platform/backup/s3-server.js';
+import { runCli, type Ran } from './run-cli.js';
+
+const node = await WatchedNode.shared();
+const PLACE = `s3://${BUCKET}/p`;
+
+function backup(variables: Readonly<Record<string, string>>, ...words: readonly string[]): Promise<Ran> {
+  const management = ['--management', `127.0.0.1:${node.running.managementPort}`];
+  return runCli(['backup', ...words, ...management], '', { HOME: '/nonexistent', ...variables });
+}
+
+test('a backup goes to the store that the shell names, and start and status print it', async (t) => {
+  const store = await S3Server.start();
+  t.after(() => store.close());
+  const folder = temporaryDirectory(t);
+  const [secret, config] = [path.join(folder, 'secret'), path.join(folder, 'config')];
+  fs.writeFileSync(secret, CREDENTIALS.secretAccessKey);
+  const services = `[services own]\ns3 =\n  endpoint_url = ${store.endpoint}\n`;
+  fs.writeFileSync(config, `[default]\nregion = ${REGION}\nservices = own\n${services}`);
+  const keys = ['--access-key-id', CREDENTIALS.accessKeyId, '--secret-key-file', secret];
+  for (const shell of [{ AWS_ENDPOINT_URL: store.endpoint, AWS_REGION: REGION }, { AWS_CONFIG_FILE: config }]) {
+    const { code, err } = await backup(shell, 'start', PLACE, ...keys);
+    assert.equal(code, 0, err);
+    assert.ok(err.startsWith(`the backup to ${PLACE} at ${store.endpoint} has begun`), err);
+    assert.ok(store.objects.has('p/cairn-backup.json'));
+    assert.ok((await backup({}, 'status')).out.includes(`\nendpoint: ${store.endpoint}\n`));
+  }
+  await backup({}, 'stop');
+});
+
+test('the store of the shell does not matter for a folder', async (t) => {
+  const { code, err } = await backup({ AWS_ENDPOINT_URL: 'no URL' }, 'start', temporaryDirectory(t));
+  assert.equal(code, 0, err);
+  await backup({}, 'stop');
+});
+
+test('a command that finds no credentials ends as for wrong usage', async (t) => {
+  const store = await S3Server.start();
+  t.after(() => store.close());
+  const variables = { HOME: '/nonexistent', AWS_ENDPOINT_URL: store.endpoint };
+  const { code, err } = await runCli(['backup', 'list', PLACE], '', variables);
+  assert.match(err, /expected credentials for S3/);
+  assert.equal(code, 2);
+});
