@@ -63,6 +63,9 @@ export interface Config {
   readonly tlsCert: string;
   readonly tlsKey: string;
   readonly tlsCa: string;
+  /** Files; '': clients see `tlsCert` too. */
+  readonly tlsServerCert: string;
+  readonly tlsServerKey: string;
   readonly peerTls: PeerTls;
   /** Others may reach this node although everybody may use it. */
   readonly insecure: boolean;
@@ -347,7 +350,7 @@ export const OPTIONS = {
     flag: 'tls-cert',
     placeholder: '<file>',
     defaultText: '',
-    help: 'certificate of this node (PEM): all ports speak TLS; `cairn cert` makes one. A new file is taken without a restart',
+    help: 'certificate of this node (PEM): all ports speak TLS; `cairn cert` makes one, and a node alone takes any. A new file is taken without a restart',
     parse: (text: string) => text,
   },
   tlsKey: {
@@ -362,6 +365,20 @@ export const OPTIONS = {
     placeholder: '<file>',
     defaultText: '',
     help: 'certificate of the authority that has signed those of all nodes; needed in a cluster',
+    parse: (text: string) => text,
+  },
+  tlsServerCert: {
+    flag: 'tls-server-cert',
+    placeholder: '<file>',
+    defaultText: '',
+    help: 'another certificate for the HTTP, management and client ports, as from a public authority (default: --tls-cert)',
+    parse: (text: string) => text,
+  },
+  tlsServerKey: {
+    flag: 'tls-server-key',
+    placeholder: '<file>',
+    defaultText: '',
+    help: 'its private key',
     parse: (text: string) => text,
   },
   peerTls: {
@@ -533,17 +550,25 @@ function checkCluster(config: Config): void {
   }
 }
 
-function checkTls({ tlsCert, tlsKey, tlsCa, peerTls }: Config): void {
-  if ((tlsCert === '') !== (tlsKey === '')) {
-    const [given, missing] = tlsCert === '' ? ['tls-key', 'tls-cert'] : ['tls-cert', 'tls-key'];
-    throw new CairnError('configuration', `--${given}: expected --${missing} too, found none`);
+function checkTls({ tlsCert, tlsKey, tlsCa, tlsServerCert, tlsServerKey, peerTls, cluster, join }: Config): void {
+  mustBePair('tls', tlsCert, tlsKey);
+  mustBePair('tls-server', tlsServerCert, tlsServerKey);
+  if (tlsServerCert !== '' && tlsCert === '') {
+    const text = 'expected --tls-cert too, found none; a node with one certificate takes it as --tls-cert';
+    throw new CairnError('configuration', `--tls-server-cert: ${text}`);
   }
-  // A CA alone is for commands that talk to nodes, and may be there for those. A node alone needs one too:
-  // others may join it.
-  if (tlsCert !== '' && tlsCa === '' && peerTls !== 'off') {
-    const text = 'expected --tls-ca too, by which nodes know each other, found none; or use --peer-tls off';
-    throw new CairnError('configuration', `--tls-cert: ${text}`);
+  // A CA alone is for commands that talk to nodes, and may be there for those.
+  if (tlsCert !== '' && tlsCa === '' && peerTls !== 'off' && (cluster.length > 1 || join.length > 0)) {
+    const text = 'expected --tls-ca too, by which the nodes of a cluster know each other, found none';
+    const remedy = '`cairn cert` makes their certificates; one of a public authority goes into --tls-server-cert';
+    throw new CairnError('configuration', `--tls-cert: ${text}. ${remedy}`);
   }
+}
+
+function mustBePair(flagStart: string, cert: string, key: string): void {
+  if ((cert === '') === (key === '')) return;
+  const [given, missing] = cert === '' ? ['key', 'cert'] : ['cert', 'key'];
+  throw new CairnError('configuration', `--${flagStart}-${given}: expected --${flagStart}-${missing} too, found none`);
 }
 
 /** Whether other machines can reach the ports for clients. */

@@ -23,15 +23,14 @@ import { NodeBlockReaderThread } from './platform/block-reader-thread.js';
 import { readConsole } from './platform/console-folder.js';
 import { DataDirectoryLock } from './platform/data-directory-lock.js';
 import { LogThreadWriter } from './platform/log-thread-writer.js';
-import { Certificates } from './platform/certificates.js';
 import { JwtKeys } from './platform/jwt-keys.js';
 import { keepTicksFast } from './platform/fast-ticks.js';
 import { NodeClock } from './platform/node-clock.js';
 import { NodeDisk } from './platform/node-disk.js';
 import { NodeNetwork } from './platform/node-network.js';
 import { NodeRandom } from './platform/node-random.js';
+import { NodeTls } from './platform/node-tls.js';
 import { PiscinaExecutor } from './platform/piscina-executor.js';
-import type { NetworkTls } from './platform/secure-sockets.js';
 import { Complaints } from './peers/complaints.js';
 import { sleep } from './ports/attempts.js';
 import type { NodeService } from './store/node-service.js';
@@ -64,7 +63,6 @@ const VERSION = (
 const HAND_OVER_MS = 3000;
 /** How long the sockets may take to close when the disk hangs. */
 const CLOSING_MS = 500;
-const RENEW_AGAIN_MS = 1000;
 const LSM_WORKER = new URL('../workers/lsm-worker.js', import.meta.url);
 
 /**
@@ -85,11 +83,11 @@ export async function startNode(
   // Throws if none runs here.
   const library = httpLibrary();
   await checkPorts(config);
-  const certificates = readCertificates(config);
+  const clock = new NodeClock();
+  const tls = config.tlsCert === '' ? null : new NodeTls(config, logger, clock);
   const disk = new NodeDisk();
   // Before the lock file is made, so that a refusal leaves the directory as it was.
   readPlace(disk.blocking, config);
-  const clock = new NodeClock();
   const open: (() => Promise<void> | void)[] = [];
   const closeAll = async (): Promise<void> => {
     for (let close = open.pop(); close !== undefined; close = open.pop()) await close();
@@ -113,7 +111,7 @@ export async function startNode(
     const node = await openNode({
       ...config,
       ...ports,
-      network: peerNetwork(config, certificates, logger, clock),
+      network: new NodeNetwork(tls?.ofPeerPort(new Complaints(logger, clock))),
       executor,
       logWriter: new LogThreadWriter(),
       blockReaderThread: new NodeBlockReaderThread(),
@@ -144,6 +142,7 @@ export async function startNode(
     });
     running = node;
     open.push(() => node.close());
+    tls?.followMembers(() => (node.membership.map?.nodes ?? node.identity.members).length > 1);
     // They start in the same loop turn, so their timers also fire together and wake the process once.
     const [loopDelay, historyLoopDelay] = [startLoopDelay(), startLoopDelay()];
     open.push(() => {
@@ -155,8 +154,8 @@ export async function startNode(
     const served = await serveClients(node, {
       ...config,
       ...ports,
-      network: clientNetwork(config, certificates),
-      tls: certificates?.files ?? null,
+      network: new NodeNetwork(tls?.ofClientPort()),
+      tls: tls?.forClients.files ?? null,
       audit,
       passwords: new Argon2Passwords(),
       directoryToken,
@@ -170,13 +169,13 @@ export async function startNode(
     clients = served;
     open.push(() => served.close());
     clientPort = served.clientPort;
-    const help = 'With TLS: when the certificate of this node expires, in seconds since 1970';
+    const help = 'With TLS: when the first certificate of this node expires, in seconds since 1970';
     metrics.gauge('cairn_certificate_expiry_timestamp_seconds', help, [], () =>
-      certificates === null ? [] : [{ labels: {}, value: certificates.expiresAtMs / 1000 }],
+      tls === null ? [] : [{ labels: {}, value: tls.expiresAtMs / 1000 }],
     );
-    if (certificates !== null) {
-      watchCertificates(certificates, served, logger, clock);
-      open.push(() => certificates.close());
+    if (tls !== null) {
+      tls.watch(() => served.renewCertificate());
+      open.push(() => tls.close());
     }
     await node.membership.start();
     return runningNode(config, clock, node, served, audit, closeAll);
@@ -211,70 +210,6 @@ async function openAuditLog({ auditLog, nodeId }: Config, clock: NodeClock, logg
     const problem = `--audit-log ${auditLog}: expected a file that can be written, found: ${(error as Error).message}`;
     throw new CairnError('configuration', problem, { cause: error });
   }
-}
-
-/** Null without TLS. Throws CairnError 'configuration' if the files don't fit this node. */
-function readCertificates({ tlsCert, tlsKey, tlsCa, peerTls, nodeId }: Config): Certificates | null {
-  if (tlsCert === '') return null;
-  const certificates = new Certificates({ certFile: tlsCert, keyFile: tlsKey, caFile: tlsCa });
-  const { nodes } = certificates;
-  if (tlsCa !== '' && peerTls !== 'off' && !nodes.includes(nodeId)) {
-    const found = nodes.length === 0 ? 'one for no node' : `one for ${nodes.join(', ')}`;
-    const remedy = `\`cairn cert node ${nodeId}\` makes one`;
-    throw new CairnError(
-      'configuration',
-      `--tls-cert: expected a certificate for node ${nodeId}, found ${found}; ${remedy}`,
-    );
-  }
-  return certificates;
-}
-
-/** Nodes show each other their certificates. */
-function peerNetwork(
-  { peerTls, tlsCa }: Config,
-  certificates: Certificates | null,
-  logger: Logger,
-  clock: NodeClock,
-): NodeNetwork {
-  if (certificates === null || tlsCa === '' || peerTls === 'off') return new NodeNetwork();
-  const complaints = new Complaints(logger, clock);
-  const tls: NetworkTls = {
-    credentials: () => certificates.credentials,
-    isMutual: true,
-    isOptional: peerTls === 'optional',
-    onRefused: (address, reason) =>
-      complaints.warn(`tls ${address} ${reason}`, { address, reason }, 'no TLS connection with a peer'),
-  };
-  return new NodeNetwork({ tls });
-}
-
-/** Clients may show a certificate instead of a token. */
-function clientNetwork({ tlsCa }: Config, certificates: Certificates | null): NodeNetwork {
-  if (certificates === null) return new NodeNetwork();
-  const tls = { credentials: () => certificates.credentials, isMutual: false, asksForUser: tlsCa !== '' };
-  return new NodeNetwork({ tls });
-}
-
-function watchCertificates(certificates: Certificates, served: ClientPorts, logger: Logger, clock: NodeClock): void {
-  const renew = (): void => {
-    const expiresAt = new Date(certificates.expiresAtMs).toISOString();
-    served.renewCertificate().then(
-      () => logger.info({ expiresAt }, 'a new certificate is in use'),
-      (error: unknown) => {
-        logger.error({ err: error }, 'an HTTPS port could not be opened with the new certificate; trying again');
-        clock.setTimer(RENEW_AGAIN_MS, renew);
-      },
-    );
-  };
-  certificates.watch({
-    onChanged: renew,
-    onProblem: ({ message }) =>
-      logger.error({ reason: message }, "the certificate has changed and can't be used: the old one stays"),
-    onExpiring: (expiresAtMs) => {
-      const fields = { expiresAt: new Date(expiresAtMs).toISOString() };
-      logger.warn(fields, 'the certificate of this node expires soon; `cairn cert renew` makes a new one');
-    },
-  });
 }
 
 function runningNode(

@@ -10,7 +10,7 @@ import { addManagementOptions, type ManagementOptions } from './cluster/call-man
 import { commandName } from './command-name.js';
 import { addOutputOption, httpOption, timeoutOption, type OutputOptions } from './connection-options.js';
 import { CredentialsError, EXIT_CODES, SaidError, UsageError } from './exit-code.js';
-import { addTlsOption, type TlsOptions } from './fetch-node.js';
+import { addTlsOption, tlsOptionsOf, type TlsOptions } from './fetch-node.js';
 import { say, write, writeRows, type Terminal } from './output.js';
 import { agrees, readPassword } from './questions.js';
 
@@ -105,10 +105,10 @@ async function enable(terminal: Terminal, options: ManagementOptions, isEnabled:
 }
 
 async function runLogin(terminal: Terminal, options: LoginOptions): Promise<void> {
-  const { user, http, timeoutMs, tlsCa, output } = options;
+  const { user, http, timeoutMs, output } = options;
   const password = await readPassword(terminal, options.passwordFile, `Password of ${user}`, false);
   const response = await callHttp(
-    { address: http, port: 'an HTTP port', timeoutMs, hasPassword: true, ...(tlsCa !== undefined && { tlsCa }) },
+    { address: http, port: 'an HTTP port', timeoutMs, hasPassword: true, ...tlsOptionsOf(options) },
     '/api/v1/auth/login',
     {
       method: 'POST',

@@ -76,7 +76,8 @@ const UNTRUSTED: ReadonlySet<string> = new Set([
   'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
   'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
 ]);
-const WRONG_CA = '--tls-ca has to name the authority that has signed the certificate of the node';
+const WRONG_CA =
+  '--tls-ca has to name the authority that has signed the certificate of the node, or "system" for a public one';
 
 /** Why a request got no answer, in words. */
 export function reasonOf(error: unknown, port: string, timeoutMs: number): string {
@@ -88,5 +89,7 @@ export function reasonOf(error: unknown, port: string, timeoutMs: number): strin
   if (code?.startsWith('HPE_') === true) return `expected ${port}, found one that does not speak HTTP`;
   if (code === 'UND_ERR_SOCKET') return `${below}; nodes with TLS need --tls-ca`;
   const text = below || code || message;
-  return UNTRUSTED.has(code ?? (error as { code?: string }).code ?? '') ? `${text}; ${WRONG_CA}` : text;
+  const tlsCode = code ?? (error as { code?: string }).code ?? '';
+  if (tlsCode === 'ERR_TLS_CERT_ALTNAME_INVALID') return `${text}; --tls-server-name says which name to expect`;
+  return UNTRUSTED.has(tlsCode) ? `${text}; ${WRONG_CA}` : text;
 }

@@ -1,7 +1,7 @@
 import { Option, type Command } from 'commander';
 import type { ClientOptions } from '../client/index.js';
 import { UsageError } from './exit-code.js';
-import { readPem, tlsCaOption, type TlsOptions } from './fetch-node.js';
+import { addTrustOptions, readPem, trustOf, type TlsOptions } from './fetch-node.js';
 
 export interface ClientTlsOptions extends TlsOptions {
   readonly tlsCert?: string;
@@ -10,8 +10,7 @@ export interface ClientTlsOptions extends TlsOptions {
 
 /** For commands that use the client port. */
 export function addClientTlsOptions(command: Command): Command {
-  return command
-    .addOption(tlsCaOption())
+  return addTrustOptions(command)
     .addOption(
       new Option('--tls-cert <file>', 'certificate that says which user you are, instead of a token').env(
         'CAIRN_CLIENT_CERT',
@@ -21,7 +20,8 @@ export function addClientTlsOptions(command: Command): Command {
 }
 
 /** Throws a UsageError. */
-export function clientTls({ tlsCa, tlsCert, tlsKey }: ClientTlsOptions): Pick<ClientOptions, 'tls'> {
+export function clientTls(options: ClientTlsOptions): Pick<ClientOptions, 'tls'> {
+  const { tlsCa, tlsCert, tlsKey } = options;
   if ((tlsCert === undefined) !== (tlsKey === undefined)) {
     const [given, missing] = tlsCert === undefined ? ['key', 'cert'] : ['cert', 'key'];
     throw new UsageError(`--tls-${given}: expected --tls-${missing} too, found none`);
@@ -29,7 +29,7 @@ export function clientTls({ tlsCa, tlsCert, tlsKey }: ClientTlsOptions): Pick<Cl
   if (tlsCa === undefined && tlsCert === undefined) return {};
   return {
     tls: {
-      ...(tlsCa !== undefined && { ca: readPem('tls-ca', tlsCa) }),
+      ...trustOf(options),
       ...(tlsCert !== undefined && { cert: readPem('tls-cert', tlsCert) }),
       ...(tlsKey !== undefined && { key: readPem('tls-key', tlsKey) }),
     },

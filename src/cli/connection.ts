@@ -1,7 +1,7 @@
 import { setTimeout as after } from 'node:timers/promises';
 import { CairnClient, UnavailableError } from '../client/index.js';
 import { clientTls } from './client-tls.js';
-import { fetchNode, type TlsOptions } from './fetch-node.js';
+import { fetchNode, tlsOptionsOf, type TlsOptions } from './fetch-node.js';
 import { nodeUrl } from './call-http.js';
 import type { ConnectionOptions } from './connection-options.js';
 import { messageOf, NotServingError, UsageError } from './exit-code.js';
@@ -69,7 +69,7 @@ async function findHttpPort(
   connected: AbortSignal,
 ): Promise<string | undefined> {
   // Whoever listens there gets no token.
-  const tls = options.tlsCa === undefined ? {} : { tlsCa: options.tlsCa };
+  const tls = tlsOptionsOf(options);
   const signal = AbortSignal.any([connected, AbortSignal.timeout(CONNECT_TIMEOUT_MS)]);
   const areHttp = await Promise.all(
     endpoints.map((endpoint) =>

@@ -1,21 +1,60 @@
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { request } from 'node:https';
+import { isIP } from 'node:net';
 import { Readable } from 'node:stream';
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { UsageError } from './exit-code.js';
 
 export interface TlsOptions {
-  /** A file; missing: no TLS, or one that Node.js trusts. */
+  /** A file, or `PUBLIC_AUTHORITIES`; missing: no TLS, unless the address begins with https://. */
   readonly tlsCa?: string;
+  readonly tlsServerName?: string;
 }
+
+/** Those that Node.js trusts. PostgreSQL has the same word for them. */
+const PUBLIC_AUTHORITIES = 'system';
 
 /** HTTP ports don't see it. */
 export const NO_CLIENT_CERTIFICATE = 'this command uses HTTP, where a token says who you are, and no certificate can';
 
-export function tlsCaOption(): Option {
-  return new Option('--tls-ca <file>', 'for nodes with TLS: certificate of the authority that has signed theirs').env(
-    'CAIRN_TLS_CA',
-  );
+/** Whom a command takes for a node. */
+export function addTrustOptions(command: Command): Command {
+  const ca = `for nodes with TLS: certificate of the authority that has signed theirs, or "${PUBLIC_AUTHORITIES}" for a public one`;
+  const name = 'the name in the certificates of the nodes, if the address has another one';
+  return command
+    .addOption(new Option('--tls-ca <file>', ca).env('CAIRN_TLS_CA'))
+    .addOption(
+      new Option('--tls-server-name <name>', name)
+        .env('CAIRN_TLS_SERVER_NAME')
+        .argParser(serverNameOf)
+        .implies({ tlsCa: PUBLIC_AUTHORITIES }),
+    );
+}
+
+function serverNameOf(text: string): string {
+  if (/^[^\s/:]+$/.test(text) && isIP(text) === 0) return text;
+  throw new InvalidArgumentError('expected the name of a host without a port, such as db.example');
+}
+
+/** Only these options, for a call that must not get the token or the others. */
+export function tlsOptionsOf({ tlsCa, tlsServerName }: TlsOptions): TlsOptions {
+  return { ...(tlsCa !== undefined && { tlsCa }), ...(tlsServerName !== undefined && { tlsServerName }) };
+}
+
+/** As the client takes them. Throws a UsageError. */
+export function trustOf({ tlsCa, tlsServerName }: TlsOptions): { readonly ca?: string; readonly serverName?: string } {
+  const isPublic =
+    tlsCa === undefined || (tlsCa === PUBLIC_AUTHORITIES && !statSync(tlsCa, { throwIfNoEntry: false })?.isFile());
+  return {
+    ...(!isPublic && { ca: readPem('tls-ca', tlsCa) }),
+    ...(tlsServerName !== undefined && { serverName: tlsServerName }),
+  };
+}
+
+/** As `node:https` takes them. Throws a UsageError. */
+export function httpsTrust(options: TlsOptions): { readonly ca?: string; readonly servername?: string } {
+  const { serverName, ...authority } = trustOf(options);
+  return { ...authority, ...(serverName !== undefined && { servername: serverName }) };
 }
 
 /** For commands that use HTTP. The others take `addClientTlsOptions`. */
@@ -23,8 +62,7 @@ export function addTlsOption(command: Command): Command {
   const refuse = (): never => {
     throw new InvalidArgumentError(NO_CLIENT_CERTIFICATE);
   };
-  return command
-    .addOption(tlsCaOption())
+  return addTrustOptions(command)
     .addOption(new Option('--tls-cert <file>').hideHelp().argParser(refuse))
     .addOption(new Option('--tls-key <file>').hideHelp().argParser(refuse));
 }
@@ -46,17 +84,18 @@ export function readPem(flag: string, file: string): string {
 export async function fetchNode(
   url: URL,
   init: RequestInit,
-  { tlsCa, token }: TlsOptions & { readonly token?: string },
+  options: TlsOptions & { readonly token?: string },
 ): Promise<Response> {
+  const { tlsCa, token } = options;
   const headers = new Headers(init.headers);
   if (token !== undefined && !headers.has('Authorization')) headers.set('Authorization', `Bearer ${token}`);
   if (url.protocol !== 'https:' || tlsCa === undefined) return fetch(url, { ...init, headers, redirect: 'manual' });
-  const ca = readPem('tls-ca', tlsCa);
+  const trust = httpsTrust(options);
   const { method = 'GET', body, signal } = init;
   return new Promise((resolve, reject) => {
     const sent = request(
       url,
-      { method, ca, headers: Object.fromEntries(headers), ...(signal ? { signal } : {}) },
+      { method, ...trust, headers: Object.fromEntries(headers), ...(signal ? { signal } : {}) },
       (answer) => {
         const { statusCode = 500, headers: received } = answer;
         const fields = Object.entries(received).map(([name, value]): [string, string] => [name, String(value)]);

@@ -7,6 +7,7 @@ import { callHttp } from './call-http.js';
 import { addManagementOptions, MANAGEMENT_PORT, type ManagementOptions } from './cluster/call-management.js';
 import { commandName } from './command-name.js';
 import { CredentialsError, NotFoundError } from './exit-code.js';
+import { tlsOptionsOf } from './fetch-node.js';
 import { say, writeRows, type Terminal } from './output.js';
 import { readPassword } from './questions.js';
 import { readToken } from './token-option.js';
@@ -48,10 +49,10 @@ Examples:
 }
 
 async function runInit(terminal: Terminal, options: Options): Promise<void> {
-  const { user, management, timeoutMs, tlsCa } = options;
+  const { user, management, timeoutMs } = options;
   const secret = readSecret(options);
   const password = await readPassword(terminal, options.passwordFile, `New password of ${user}`, true);
-  const call = { address: management, port: MANAGEMENT_PORT, timeoutMs, ...(tlsCa !== undefined && { tlsCa }) };
+  const call = { address: management, port: MANAGEMENT_PORT, timeoutMs, ...tlsOptionsOf(options) };
   const response = await callHttp({ ...call, token: secret }, '/api/v1/auth/init', {
     method: 'POST',
     body: JSON.stringify({ user, password }),

@@ -4,7 +4,7 @@ import { CairnClient } from '../client/index.js';
 import { clientTls, type ClientTlsOptions } from './client-tls.js';
 import type { ConnectionOptions } from './connection-options.js';
 import { NotServingError, UsageError } from './exit-code.js';
-import { NO_CLIENT_CERTIFICATE, readPem } from './fetch-node.js';
+import { httpsTrust, NO_CLIENT_CERTIFICATE } from './fetch-node.js';
 import type { AccessOptions } from './token-option.js';
 
 /** One connection that load goes through. */
@@ -44,16 +44,16 @@ export function binaryTargets(options: ConnectionOptions & { readonly connection
 export function httpTargets(
   url: string,
   connections: number,
-  { tlsCa, tlsCert, token }: AccessOptions & ClientTlsOptions,
+  { tlsCert, token, ...tls }: AccessOptions & ClientTlsOptions,
 ): LoadTarget[] {
   if (tlsCert !== undefined) throw new UsageError(`--tls-cert with --http: ${NO_CLIENT_CERTIFICATE}`);
   const authorization = token === undefined ? {} : { authorization: `Bearer ${token}` };
-  const ca = tlsCa === undefined ? {} : { ca: readPem('tls-ca', tlsCa) };
+  const trust = httpsTrust(tls);
   if (!/^https?:\/\//.test(url) || !URL.canParse(url))
     throw new UsageError(`expected --http to be an address such as http://127.0.0.1:8080, found "${url}"`);
   return Array.from({ length: connections }, () => {
     const options = { keepAlive: true, maxSockets: 1 };
-    const agent = url.startsWith('https:') ? new HttpsAgent({ ...options, ...ca }) : new Agent(options);
+    const agent = url.startsWith('https:') ? new HttpsAgent({ ...options, ...trust }) : new Agent(options);
     const send = (method: string, path: string, body: string | null): Promise<void> =>
       exchange(agent, new URL(path, url), method, authorization, body);
     const path = (key: string): string => `/api/v1/kv/${encodeURIComponent(key)}`;

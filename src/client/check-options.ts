@@ -210,12 +210,13 @@ export const OPTIONS = {
       isUsable: any,
     },
     tls: {
-      expected: 'true, false or an object with `ca`, and with `cert` and `key` or neither (PEM)',
+      expected: 'true, false or an object with `ca` and `serverName`, and with `cert` and `key` or neither (PEM)',
       isType: (value) =>
         isFlag(value) || (typeof value === 'object' && value !== null && Object.values(value).every(isPem)),
-      isUsable: (value: boolean | TlsFiles) =>
+      isUsable: (value: boolean | (TlsFiles & { serverName?: string })) =>
         typeof value === 'boolean' ||
-        (Object.keys(value).every((name) => ['ca', 'cert', 'key'].includes(name)) &&
+        (Object.keys(value).every((name) => ['ca', 'cert', 'key', 'serverName'].includes(name)) &&
+          (value.serverName === undefined || (isText(value.serverName) && value.serverName !== '')) &&
           (value.cert === undefined) === (value.key === undefined)),
     },
     clientName: TEXT,

@@ -6,7 +6,7 @@ import { problemOfCredentials } from '../platform/secure-sockets.js';
 import { OPTIONS, checkMembers } from './check-options.js';
 import { BinaryClient } from './client.js';
 import { invalid } from './errors.js';
-import type { ClientOptions } from './options.js';
+import type { ClientOptions, TlsFiles } from './options.js';
 
 export class CairnClient extends BinaryClient {
   /** Throws a TypeError or an InvalidRequestError when the options can't be right. */
@@ -26,7 +26,8 @@ export class CairnClient extends BinaryClient {
 
 function tlsOf(tls: ClientOptions['tls'] = false): Pick<NodeNetworkOptions, 'tls'> {
   if (tls === false) return {};
-  const files = Object.entries(tls === true ? {} : tls).filter(([, text]) => text !== undefined);
+  const { serverName, ...texts }: TlsFiles & { serverName?: string } = tls === true ? {} : tls;
+  const files = Object.entries(texts).filter(([, text]) => text !== undefined);
   const credentials = Object.fromEntries(
     files.map(([name, text]) => [name, typeof text === 'string' ? text : Buffer.from(text).toString()]),
   );
@@ -37,7 +38,7 @@ function tlsOf(tls: ClientOptions['tls'] = false): Pick<NodeNetworkOptions, 'tls
       `options.tls: expected certificates and the key of \`cert\` (PEM), found ${problem}`,
     );
   }
-  return { tls: { credentials: () => credentials, isMutual: false } };
+  return { tls: { credentials: () => credentials, isMutual: false, ...(serverName !== undefined && { serverName }) } };
 }
 
 export type {

@@ -11,9 +11,20 @@ const COMMAND_FLAGS: readonly string[] = [
   'endpoints',
   'http',
   'management',
+  'tls-server-name',
   'token',
   'token-file',
 ];
+/**
+ * Released versions start with variables that are like these options, such as CAIRN_SERVER or CAIRN_ROLES, and
+ * only warn. So these are not taken for misspellings.
+ */
+const LATER_FLAGS: ReadonlySet<string> = new Set([
+  'jwt-roles-claim',
+  'tls-server-cert',
+  'tls-server-key',
+  'tls-server-name',
+]);
 /**
  * Variables of the tests and the benchmarks, one that a parent process sets for a node, and those
  * that `cairn lock` sets for its command.
@@ -63,7 +74,8 @@ export function readEnvironment(
       values.set(flag, value);
       continue;
     }
-    const nearest = nearestOption(variable.slice(PREFIX.length), [...flags, ...COMMAND_FLAGS]);
+    const known = [...flags, ...COMMAND_FLAGS].filter((each) => !LATER_FLAGS.has(each));
+    const nearest = nearestOption(variable.slice(PREFIX.length), known);
     if (nearest === null) ignored.push(variable);
     else throw new CairnError('configuration', `${variable}: unknown; did you mean ${environmentName(nearest)}?`);
   }

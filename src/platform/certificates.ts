@@ -25,6 +25,13 @@ const DAY_MS = 24 * 3_600_000;
 /** So long before the end a node warns, once a day. */
 const WARNING_MS = 30 * DAY_MS;
 
+export interface CertificateRules {
+  /** Errors name the options `--<flagStart>-cert` and `--<flagStart>-key`. Default: `tls`. */
+  readonly flagStart?: string;
+  /** Throws CairnError 'configuration' if a certificate that names these nodes is the wrong one. */
+  readonly mustFit?: (nodes: readonly string[]) => void;
+}
+
 /** Who hears of the certificate while the node runs. */
 export interface CertificateListeners {
   /** The files have changed, and are right. */
@@ -34,7 +41,7 @@ export interface CertificateListeners {
    * they change once more.
    */
   readonly onProblem: (error: CairnError) => void;
-  readonly onExpiring: (expiresAtMs: number) => void;
+  readonly onExpiring: () => void;
 }
 
 /** The name of a node in its certificate. Names of hosts don't say which node it is. */
@@ -70,15 +77,17 @@ export class Certificates {
   #credentials: Credentials;
   #expiresAtMs: number;
   readonly #files: CertificateFiles;
+  readonly #rules: CertificateRules;
   /** What the files held at the last look, or why they could not be read. */
   #seen: string;
   #timer: NodeJS.Timeout | null = null;
   #isClosed = false;
 
   /** Throws CairnError 'configuration' if the files don't fit. */
-  constructor(files: CertificateFiles) {
+  constructor(files: CertificateFiles, rules: CertificateRules = {}) {
     this.#files = files;
-    const texts = optionsOf(files).map(([flag, file]) => {
+    this.#rules = rules;
+    const texts = optionsOf(files, rules).map(([flag, file]) => {
       try {
         return file === '' ? '' : readFileSync(file, 'utf8');
       } catch (error) {
@@ -86,7 +95,7 @@ export class Certificates {
       }
     });
     this.#seen = texts.join('\n');
-    [this.#credentials, this.#expiresAtMs] = checked(files, texts);
+    [this.#credentials, this.#expiresAtMs] = checked(files, rules, texts);
   }
 
   get files(): CertificateFiles {
@@ -113,7 +122,7 @@ export class Certificates {
       const nowMs = Date.now();
       if (this.#expiresAtMs - nowMs > WARNING_MS || nowMs - warnedMs < DAY_MS) return;
       warnedMs = nowMs;
-      listeners.onExpiring(this.#expiresAtMs);
+      listeners.onExpiring();
     };
     // The next look waits for this one: the disk may hang.
     const next = (): void => {
@@ -132,7 +141,7 @@ export class Certificates {
   async #look({ onChanged, onProblem }: CertificateListeners): Promise<void> {
     try {
       const texts = await Promise.all(
-        optionsOf(this.#files).map(async ([flag, file]) => {
+        optionsOf(this.#files, this.#rules).map(async ([flag, file]) => {
           if (file === '') return '';
           return readFile(file, 'utf8').catch((error: unknown) => Promise.reject(unreadable(flag, file, error)));
         }),
@@ -140,7 +149,7 @@ export class Certificates {
       const seen = texts.join('\n');
       if (seen === this.#seen || this.#isClosed) return;
       this.#seen = seen;
-      [this.#credentials, this.#expiresAtMs] = checked(this.#files, texts);
+      [this.#credentials, this.#expiresAtMs] = checked(this.#files, this.#rules, texts);
     } catch (error) {
       const problem = error as CairnError;
       if (problem.message === this.#seen) return;
@@ -152,14 +161,13 @@ export class Certificates {
   }
 }
 
-function optionsOf({
-  certFile,
-  keyFile,
-  caFile,
-}: CertificateFiles): readonly (readonly [flag: string, file: string])[] {
+function optionsOf(
+  { certFile, keyFile, caFile }: CertificateFiles,
+  { flagStart = 'tls' }: CertificateRules,
+): readonly (readonly [flag: string, file: string])[] {
   return [
-    ['tls-cert', certFile],
-    ['tls-key', keyFile],
+    [`${flagStart}-cert`, certFile],
+    [`${flagStart}-key`, keyFile],
     ['tls-ca', caFile],
   ];
 }
@@ -167,18 +175,21 @@ function optionsOf({
 /** `texts` has what the files hold, in the order of `optionsOf`. */
 function checked(
   { certFile, keyFile, caFile }: CertificateFiles,
+  { flagStart = 'tls', mustFit }: CertificateRules,
   texts: readonly string[],
 ): [Credentials, expiresAtMs: number] {
   const [cert, key, ca] = texts as [string, string, string];
-  const certificate = parsed('tls-cert', certFile, 'a certificate', () => new X509Certificate(cert));
-  const privateKey = parsed('tls-key', keyFile, 'a private key', () => createPrivateKey(key));
+  const [certFlag, keyFlag] = [`${flagStart}-cert`, `${flagStart}-key`];
+  const certificate = parsed(certFlag, certFile, 'a certificate', () => new X509Certificate(cert));
+  const privateKey = parsed(keyFlag, keyFile, 'a private key', () => createPrivateKey(key));
   if (!certificate.checkPrivateKey(privateKey)) {
-    throw wrong('tls-key', `expected the key of ${certFile}, found another one in ${keyFile}`);
+    throw wrong(keyFlag, `expected the key of ${certFile}, found another one in ${keyFile}`);
   }
   const expiresAtMs = Date.parse(certificate.validTo);
-  if (expiresAtMs <= Date.now()) throw wrong('tls-cert', `${certFile} has expired on ${certificate.validTo}`);
+  if (expiresAtMs <= Date.now()) throw wrong(certFlag, `${certFile} has expired on ${certificate.validTo}`);
   // The files may hold several certificates. A wrong one must not be found at the first connection.
-  parsed('tls-cert', certFile, 'certificates', () => createSecureContext({ cert, key }));
+  parsed(certFlag, certFile, 'certificates', () => createSecureContext({ cert, key }));
+  mustFit?.(nodesOf(certificate));
   if (caFile === '') return [{ cert, key }, expiresAtMs];
   parsed('tls-ca', caFile, 'a certificate', () => new X509Certificate(ca));
   parsed('tls-ca', caFile, 'certificates', () => createSecureContext({ ca }));

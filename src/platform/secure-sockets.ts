@@ -3,6 +3,10 @@ import tls from 'node:tls';
 import type { Credentials } from './certificates.js';
 
 const HANDSHAKE_MS = 10_000;
+/** A record of TLS with the fatal alert access_denied (RFC 8446, section 6), which a handshake never ends with here. */
+const ACCESS_DENIED = Uint8Array.of(21, 3, 3, 0, 2, 2, 49);
+const NODE_IS_ALONE =
+  'that node runs alone, without a certificate for a cluster: it needs --tls-ca and a --tls-cert from `cairn cert node`; see its log';
 
 /** How connections are encrypted. */
 export interface NetworkTls {
@@ -19,10 +23,31 @@ export interface NetworkTls {
   readonly isOptional?: boolean;
   /** A connection failed because one end did not like the certificate of the other. */
   readonly onRefused?: (address: string, reason: string) => void;
+  /** As a server: nobody may connect at the moment. */
+  readonly isClosed?: () => boolean;
+  readonly onTurnedAway?: (address: string) => void;
+  /** As a client: the name that the certificate of the server must have. Default: the host. */
+  readonly serverName?: string;
 }
 
 /** Passes the sockets of a server on, after their handshakes. */
-export function secureServer(
+export function secureServer(options: NetworkTls, onSocket: (socket: Socket) => void): (socket: Socket) => void {
+  const accept = handshakes(options, onSocket);
+  return (socket) => (options.isClosed?.() === true ? turnAway(socket, options) : accept(socket));
+}
+
+/** Answers the first bytes with an alert, so that the other end can say why. */
+function turnAway(socket: Socket, { onTurnedAway }: NetworkTls): void {
+  const destroy = (): void => void socket.destroy();
+  socket.on('error', destroy).on('end', destroy).setTimeout(HANDSHAKE_MS, destroy);
+  socket.once('data', (first: Buffer) => {
+    onTurnedAway?.(socket.remoteAddress ?? 'unknown');
+    if (beginsTls(first)) socket.end(ACCESS_DENIED, destroy);
+    else destroy();
+  });
+}
+
+function handshakes(
   { credentials, isMutual, asksForUser = false, isOptional = false, onRefused }: NetworkTls,
   onSocket: (socket: Socket) => void,
 ): (socket: Socket) => void {
@@ -90,13 +115,23 @@ function beginsTls(first: Uint8Array): boolean {
 }
 
 /** A TLS connection over a socket that is connected. */
-export function secureClient({ credentials, isMutual }: NetworkTls, socket: Socket, host: string): tls.TLSSocket {
-  return tls.connect({
+export function secureClient(
+  { credentials, isMutual, serverName }: NetworkTls,
+  socket: Socket,
+  host: string,
+): tls.TLSSocket {
+  const name = serverName ?? host;
+  const secured = tls.connect({
     socket,
     ...credentials(),
     minVersion: 'TLSv1.2',
-    ...(isIP(host) === 0 ? { servername: host } : {}),
+    ...(isIP(name) === 0 ? { servername: name } : {}),
     // Nodes say in their hello who they are, and that is compared with the certificate.
-    ...(isMutual ? { checkServerIdentity: () => undefined } : { host }),
+    ...(isMutual ? { checkServerIdentity: () => undefined } : { host: name }),
+  });
+  // This listener is the first, so the others get the explanation.
+  return secured.on('error', (error: Error) => {
+    if (isMutual && error.message.includes('alert access denied'))
+      Object.assign(error, { message: NODE_IS_ALONE, reason: NODE_IS_ALONE });
   });
 }

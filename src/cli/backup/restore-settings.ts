@@ -5,6 +5,7 @@ import { callHttp, type HttpCall } from '../call-http.js';
 import { callManagement, type ManagementCall } from '../cluster/call-management.js';
 import type { ConnectionOptions } from '../connection-options.js';
 import { UsageError } from '../exit-code.js';
+import { tlsOptionsOf } from '../fetch-node.js';
 
 export interface SettingsOptions extends ConnectionOptions {
   readonly http: string;
@@ -120,11 +121,11 @@ export async function setUsers({ users, roles }: PastSettings, options: Settings
   }
 }
 
-function callOf({ management, timeoutMs, tlsCa, token }: SettingsOptions): ManagementCall {
-  return { management, timeoutMs, ...(tlsCa !== undefined && { tlsCa }), ...(token !== undefined && { token }) };
+function callOf({ management, timeoutMs, token, ...tls }: SettingsOptions): ManagementCall {
+  return { management, timeoutMs, ...tlsOptionsOf(tls), ...(token !== undefined && { token }) };
 }
 
-function httpCall({ http, timeoutMs, tlsCa, token }: SettingsOptions): HttpCall {
+function httpCall({ http, timeoutMs, token, ...tls }: SettingsOptions): HttpCall {
   const call = { address: http, port: 'an HTTP port', timeoutMs };
-  return { ...call, ...(tlsCa !== undefined && { tlsCa }), ...(token !== undefined && { token }) };
+  return { ...call, ...tlsOptionsOf(tls), ...(token !== undefined && { token }) };
 }

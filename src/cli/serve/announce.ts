@@ -23,12 +23,12 @@ export interface AnnounceOptions {
 export function announce({ config, node, logger, isTerminal }: AnnounceOptions): () => void {
   const isReady = (): boolean => node.service.readiness().ready;
   const { httpPort, managementPort, clientPort, peerPort } = node;
-  const { nodeId, host, managementHost, dataDir, tlsCert, tlsCa } = config;
+  const { nodeId, host, managementHost, dataDir, tlsCert, tlsCa, tlsServerCert } = config;
   const scheme = tlsCert === '' ? 'http' : 'https';
   if (isTerminal) {
     const url = `${scheme}://${addressText({ host: ALL_ADDRESSES.test(host) ? 'localhost' : host, port: httpPort })}`;
     if (!isReady()) logger.info({}, `listening on ${url}, not ready: waiting for the other nodes`);
-    const trust = tlsCa === '' ? '' : ` --cacert ${tlsCa}`;
+    const trust = tlsCa === '' || tlsServerCert !== '' ? '' : ` --cacert ${tlsCa}`;
     const example = `curl${trust} -X PUT ${url}/api/v1/kv/hello -d '{"value": "world"}'`;
     return when(isReady, () => logger.info({}, `ready on ${url}. Try, in another terminal:\n  ${example}`));
   }
