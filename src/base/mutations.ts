@@ -144,6 +144,8 @@ export const MUTATIONS = {
   'watch-gap-behind-state': 'the changes begin later than the state that was sent first',
   'watch-replaced-value-expires': 'a value that was replaced in time is told to expire',
   'watch-lost-history-ignored': 'a watch reads changes from a history that is gone',
+  'history-begin-ignored': 'a node takes a revision of a lost store for one of its own',
+  'history-begin-not-awaited': 'a node without a cluster map takes every revision for one of its own store',
   'watch-expiry-forgotten': 'a watch does not look for keys that expire',
   'backup-gap-between-files': 'a file of changes begins behind the end of the one before',
   'backup-failed-write-forgotten': 'a file of changes that could not be written counts as written',

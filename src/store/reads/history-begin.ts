@@ -1,4 +1,5 @@
 import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
 import type { Engine } from '../../engine/engine.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import type { Revision } from '../../lsm/row-key.js';
@@ -57,9 +58,10 @@ export class HistoryBegin {
     if (revision === EMPTY_STORE && engine.historyFloor <= EMPTY_STORE) return;
     // Partitions serve a moment before there is a map, and that is when the clients of a lost store come back.
     const isUnknown = map() === null && identity.members.length !== 1;
-    if (isUnknown && revision < (identity.createdAt ?? 0)) await this.#awaitMap();
+    if (isUnknown && revision < (identity.createdAt ?? 0) && !bugPlanted('history-begin-not-awaited'))
+      await this.#awaitMap();
     const begin = this.revision;
-    if (revision >= begin) return;
+    if (revision >= begin || bugPlanted('history-begin-ignored')) return;
     throw new CairnError('history_gone', `revision ${revision} is from before this store began, at ${begin}`, {
       extra: { minRevision: Math.max(begin, engine.historyFloor), storeBegin: begin },
     });

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { afterEach, test } from 'node:test';
+import { plantMutations } from '../../../src/base/mutations.js';
 import { revisionAtMs } from '../../../src/base/times.js';
 import { readCheckedJson, replaceCheckedJson } from '../../../src/codec/checked-json.js';
 import { IDENTITY_FILE, type NodeIdentity } from '../../../src/members/node-identity.js';
@@ -10,6 +11,8 @@ import { EVERYTHING, StagedWatch } from './staged-watch.js';
 
 const LIMITS = { ...ROOMY, historyWindowMs: 600_000 };
 const [GONE, SERVED] = [Array(4).fill('history_gone'), Array(4).fill('served')];
+
+afterEach(() => plantMutations([]));
 
 /** Machines with empty disks, and a revision that a store gave a second before. */
 function afterLoss(seed: number, nodes: number): { readonly world: StagedCluster; readonly lost: number } {
@@ -72,6 +75,18 @@ test('Rule history-has-a-begin: every node refuses a revision of a lost store, a
     await checkAll();
     assert.equal(new Set(cluster.hosts.map(({ running }) => running!.node.historyBegin.revision)).size, 1);
     cluster.stopAll();
+  }
+});
+
+test('the planted bugs are found: a node serves the revision of a lost store', async () => {
+  for (const bug of [null, 'history-begin-ignored', 'history-begin-not-awaited'] as const) {
+    plantMutations(bug === null ? [] : [bug]);
+    const { world, lost } = afterLoss(4, 3);
+    await world.start();
+    const host = world.cluster.hosts[0]!;
+    assert.equal(host.running!.node.membership.map, null, 'the clients are back before there is a map');
+    assert.deepEqual(await outcomes(world, host, lost), bug === null ? GONE : SERVED, String(bug));
+    world.cluster.stopAll();
   }
 });
 
