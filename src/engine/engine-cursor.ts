@@ -1,9 +1,9 @@
 import type { Cursor } from '../lsm/cursor.js';
 import { MergingCursor } from '../lsm/cursors/merging-cursor.js';
-import type { UserKeyMerge } from '../lsm/cursors/user-key-merge.js';
-import { VisibleCursor } from '../lsm/cursors/visible-cursor.js';
+import { VisibleCursor, type AbsentRows } from '../lsm/cursors/visible-cursor.js';
 import type { HeldMemtable, MemtableSet } from './memtables/memtable-set.js';
 import { mergeSpaces, openTables, type RowBounds, type ScanRange } from './range-cursors.js';
+import type { ScanShortcuts } from './stretches/scan-shortcuts.js';
 import type { TreeView, VersionSet } from './tree/version-set.js';
 
 /** 512 entries take about a millisecond. */
@@ -73,22 +73,36 @@ export class EngineCursor extends MergingCursor {
 export class ScanCursor extends VisibleCursor {
   readonly #moment: Moment;
 
-  private constructor(merge: UserKeyMerge, { at, expiryAt = at }: ScanRange, moment: Moment) {
-    super(merge, { atRevision: at, expiryAt, stepsPerTurn: SCAN_STEPS_PER_TURN });
-    this.#moment = moment;
-  }
-
-  static open(memtables: MemtableSet, versions: VersionSet, range: ScanRange): ScanCursor {
+  constructor(memtables: MemtableSet, versions: VersionSet, range: ScanRange, absentRows: AbsentRows | null) {
+    const { at, expiryAt = at } = range;
     const moment = new Moment(memtables, versions);
-    return new ScanCursor(
-      mergeSpaces(range, (bounds, cursors) => moment.open(bounds, cursors)),
-      range,
-      moment,
-    );
+    const merge = mergeSpaces(range, (bounds, cursors) => moment.open(bounds, cursors));
+    super(merge, { atRevision: at, expiryAt, stepsPerTurn: SCAN_STEPS_PER_TURN, absentRows });
+    this.#moment = moment;
   }
 
   override close(): void {
     super.close();
     this.#moment.release();
+  }
+}
+
+/** A scan that seeks over long runs of deleted and expired keys (stretches/). */
+export class SkippingScanCursor extends ScanCursor {
+  readonly #shortcuts: ScanShortcuts;
+
+  constructor(memtables: MemtableSet, versions: VersionSet, range: ScanRange, shortcuts: ScanShortcuts) {
+    super(memtables, versions, range, shortcuts);
+    this.#shortcuts = shortcuts;
+  }
+
+  override load(): Promise<void> {
+    const surveying = this.#shortcuts.advance();
+    return surveying === null ? super.load() : Promise.all([surveying, super.load()]).then(() => undefined);
+  }
+
+  override close(): void {
+    this.#shortcuts.close();
+    super.close();
   }
 }

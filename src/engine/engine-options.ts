@@ -7,6 +7,7 @@ import type { Clock } from '../ports/clock.js';
 import type { Disk } from '../ports/disk.js';
 import type { Executor } from '../ports/executor.js';
 import type { EngineJobs } from './jobs/jobs.js';
+import type { StretchLimits } from './stretches/survey.js';
 
 /**
  * What a memtable covers. It is captured between two entries, so that no entry is covered in part
@@ -43,6 +44,7 @@ export interface EngineOptions {
   /** Size limit of level 1. Each further level may be 10 times larger. Default: 4 memtables. */
   readonly levelBaseSizeBytes?: number;
   readonly level0?: Partial<Level0Limits>;
+  readonly stretches?: StretchLimits;
   /** False: tables are only compacted by `compact`. */
   readonly automaticCompaction?: boolean;
   /** A thread that reads and decodes blocks. Without it the main thread decodes them. */

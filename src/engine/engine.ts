@@ -6,6 +6,7 @@ import type { Cursor } from '../lsm/cursor.js';
 import { isTombstone } from '../lsm/record.js';
 import {
   isShortLived,
+  isUserData,
   LATEST,
   MAX_ROW_KEY_BYTES,
   makeRowKey,
@@ -20,7 +21,7 @@ import type { Version } from '../lsm/version/version.js';
 import { BlockReader } from './block-reader/block-reader.js';
 import { BlockCache } from './cache/block-cache.js';
 import { ReadLimiter } from './cache/read-limiter.js';
-import { EngineCursor, ScanCursor } from './engine-cursor.js';
+import { EngineCursor, ScanCursor, SkippingScanCursor } from './engine-cursor.js';
 import {
   DEFAULT_CONCURRENT_BLOCK_READS,
   DEFAULT_ENGINE_TABLE_OPTIONS,
@@ -45,7 +46,10 @@ import { nearTables, shareTable, type SharedScan } from './shared-scan.js';
 import type { ReplicaImporter } from './snapshot/replica-importer.js';
 import type { ReplicaSnapshot, ReplicaSnapshotRequest } from './snapshot/replica-snapshot.js';
 import { ReplicaTransfers, type ReplicaImportOptions } from './snapshot/replica-transfers.js';
-import { Compactor } from './tree/compactor.js';
+import { EmptyStretches } from './stretches/empty-stretches.js';
+import { ScanShortcuts } from './stretches/scan-shortcuts.js';
+import { DEFAULT_STRETCH_LIMITS, type SurveyContext } from './stretches/survey.js';
+import { Compactor, type CompactionWork } from './tree/compactor.js';
 import { History, type RevisionPin } from './tree/history.js';
 import { TableStore } from './tree/table-store.js';
 import { VersionSet } from './tree/version-set.js';
@@ -73,7 +77,7 @@ const PREPARE_SPARE_FILL = 0.5;
 /**
  * The storage of one node: memtables over a tree of tables, for all replicas. This class only
  * connects the parts, which have their own files: memtables/ (rotation, flush), tree/ (versions,
- * tables, compaction, history), manifest/, cache/, jobs/.
+ * tables, compaction, history), manifest/, cache/, jobs/, stretches/ (runs of deleted keys).
  *
  * The engine has no log. Entries that are not in tables yet are in the node's log (src/log). After
  * a restart the node applies them again, from `recovered` on.
@@ -89,6 +93,8 @@ export class Engine {
   readonly #manifest: Manifest;
   readonly #memtables: MemtableSet;
   readonly #shortLived = new ShortLivedRows();
+  readonly #stretches: EmptyStretches;
+  readonly #surveys: SurveyContext;
   readonly #cache: BlockCache;
   readonly #store: TableStore;
   readonly #versions: VersionSet;
@@ -168,6 +174,13 @@ export class Engine {
     this.#memtables = new MemtableSet(options.memtableSizeBytes, (buffer, recycled) =>
       this.#prepareArena(buffer, recycled),
     );
+    this.#stretches = new EmptyStretches(options.clock);
+    this.#surveys = {
+      stretches: this.#stretches,
+      limits: options.stretches ?? DEFAULT_STRETCH_LIMITS,
+      versions,
+      open: (range, absentRows) => new ScanCursor(this.#memtables, versions, range, absentRows),
+    };
     const onError = (error: unknown): void => this.#fail(error);
     const flushesWaiting = this.#flushesWaiting;
     const table = { ...DEFAULT_ENGINE_TABLE_OPTIONS, ...options.table };
@@ -343,6 +356,9 @@ export class Engine {
       this.#takeShortLived(space, key, keyStart, keyLength, hash, revision, record, recordStart, recordLength);
     this.#blockedAt = -1;
     if (isTaken) return;
+    if (this.#stretches.isWatching && isUserData(space) && !isTombstone(record, recordStart)) {
+      this.#stretches.written(space, key, keyStart, keyLength);
+    }
     const fits = this.#memtables.active.memtable.insert(
       space,
       key,
@@ -482,7 +498,11 @@ export class Engine {
    */
   scan(range: ScanRange): Cursor {
     if (range.spaces.some(isShortLived)) this.#storeShortLived();
-    return ScanCursor.open(this.#memtables, this.#versions, range);
+    // A stretch has one instant from which its keys are deleted or expired.
+    if (range.expiryAt !== undefined || !range.spaces.every(isUserData)) {
+      return new ScanCursor(this.#memtables, this.#versions, range, null);
+    }
+    return new SkippingScanCursor(this.#memtables, this.#versions, range, new ScanShortcuts(this.#surveys, range));
   }
 
   /**
@@ -509,6 +529,11 @@ export class Engine {
   /** Reads below this revision may miss versions and must be refused. */
   get historyFloor(): Revision {
     return this.#history.floor;
+  }
+
+  /** Where a compaction could move the floor to if the revision clock showed `now`. */
+  historyFloorAt(now: Revision): Revision {
+    return this.#history.attainableAt(now);
   }
 
   /** As `History.keptFrom`. */
@@ -546,9 +571,32 @@ export class Engine {
     if (failure !== null) throw failure;
   }
 
-  /** Writes a table with much garbage again if there is no other work. Call it now and then. */
-  collectGarbage(): void {
-    this.#compactor.collectGarbage();
+  /** Of the versions in the active memtable; null when it is empty. */
+  get unflushedRevisions(): { readonly oldest: Revision; readonly newest: Revision } | null {
+    const { versionCount, minRevision, maxRevision } = this.#memtables.active.memtable;
+    return versionCount === 0 ? null : { oldest: minRevision, newest: maxRevision };
+  }
+
+  /** Whether the disk has room for the active memtable, and as much again. */
+  async hasSpaceToFlush(): Promise<boolean> {
+    const { disk, directory } = this.#options;
+    const freeBytes = await disk.freeBytes(`${directory}/${TABLES_DIRECTORY}`).catch(() => 0);
+    return freeBytes > 2 * this.#memtables.active.memtable.usedBytes;
+  }
+
+  /** Whether `collectGarbage` would have work if the revision clock showed `now`. */
+  hasGarbageAt(now: Revision): Promise<boolean> {
+    return this.#compactor.hasGarbage(this.historyFloorAt(now));
+  }
+
+  /** As `Compactor.collectGarbage`. */
+  collectGarbage(): Promise<CompactionWork | null> {
+    return this.#compactor.collectGarbage();
+  }
+
+  /** As `EmptyStretches.forgetUnused`. */
+  forgetUnusedStretches(): void {
+    this.#stretches.forgetUnused();
   }
 
   /** Resolves when all flushes and compactions that are due have ended. */

@@ -44,6 +44,14 @@ export function spaceOf(replicaId: number, namespace: number): number {
   return replicaId * NAMESPACES + namespace;
 }
 
+export function replicaOf(space: number): number {
+  return Math.floor(space / NAMESPACES);
+}
+
+export function isUserData(space: number): boolean {
+  return space % NAMESPACES === USER_DATA;
+}
+
 export function writeSpace(target: Uint8Array, offset: number, space: number): void {
   target[offset] = space >>> 24;
   target[offset + 1] = space >>> 16;

@@ -34,6 +34,7 @@ import { groupIds, partitionOfGroup } from '../groups/group-ids.js';
 import { LogWatch } from '../groups/host/log-watch.js';
 import { LogRelease } from '../groups/log-release.js';
 import type { RaftTransport } from '../groups/host/raft-transport.js';
+import { GARBAGE_INTERVAL_MS, GarbageRounds } from './garbage-rounds.js';
 import type { NodeJobs } from './node-jobs.js';
 import { writeIdentity, type NodeIdentity } from '../members/node-identity.js';
 import { GroupRecovery, type RecoveredGroup } from './recover-groups.js';
@@ -42,10 +43,6 @@ import { Repairs } from './repairs.js';
 const LOG_DIRECTORY = 'log';
 /** When the log is about this many times as large as a memtable, the engine flushes. */
 const LOG_TO_MEMTABLE = 4;
-/**
- * How often an idle LSM tree writes a table again to drop its garbage: 3 MB/s with tables of 32 MB.
- */
-const GARBAGE_INTERVAL_MS = 10_000;
 /**
  * Raft's tick. A follower waits 1 to 2 s for its leader, and a leader sends heartbeats every 100
  * ms.
@@ -71,6 +68,8 @@ export interface LocalNodeOptions {
   readonly memtableSizeBytes: number;
   readonly blockCacheSizeBytes: number;
   readonly logSegmentSizeBytes: number;
+  /** In a small container: which part of KEPT_ENTRIES_BYTES the groups keep. Default: 1. */
+  readonly memoryShare?: number;
   readonly historyWindowMs: number;
   /** As `EngineOptions.keepFrom`. */
   readonly keepFrom?: Revision;
@@ -96,7 +95,7 @@ export interface LocalNodeOptions {
   /** Largest part of a batch in one partition; the log's ring has twice the size. */
   readonly maxEntryBytes?: number;
   /** Sizes and limits that users have no option for; the simulator makes them tiny. */
-  readonly tuning?: Pick<EngineOptions, 'targetTableSizeBytes' | 'levelBaseSizeBytes' | 'level0'> &
+  readonly tuning?: Pick<EngineOptions, 'targetTableSizeBytes' | 'levelBaseSizeBytes' | 'level0' | 'stretches'> &
     Pick<LogOptions, 'ringBytes'> & {
       readonly garbageIntervalMs?: number;
       readonly tickMs?: number;
@@ -149,7 +148,9 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
     const bound: NodeIdentity = { ...identity, logId: Buffer.from(log.logId).toString('hex') };
     if (identity.logId === '') writeIdentity(disk.blocking, dataDir, bound);
 
-    const garbage = every(clock, tuning?.garbageIntervalMs ?? GARBAGE_INTERVAL_MS, () => engine.collectGarbage());
+    const intervalMs = tuning?.garbageIntervalMs ?? GARBAGE_INTERVAL_MS;
+    const rounds = new GarbageRounds({ engine, host, intervalMs });
+    const garbage = every(clock, intervalMs, () => void rounds.run().catch(options.onFatal));
     const isWhole = (groupId: number): boolean => host.allGroups[groupId]?.raft.repairing !== true;
     const lookForRepaired = (): void => repairs.finished(isWhole, () => engine.flush());
     const repairing = repairs.count === 0 ? null : every(clock, REPAIR_CHECK_MS, lookForRepaired);
@@ -165,6 +166,7 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
       },
       async close() {
         garbage.cancel();
+        rounds.close();
         repairing?.cancel();
         await host.close();
         await engine.close();
@@ -349,7 +351,7 @@ function openGroups(options: LocalNodeOptions, parts: Parts, open: OpenParts): G
  * Makes the Raft cores of this node. They share the limits of what they keep and have uncommitted.
  */
 function coreFactory(
-  { random, tuning }: LocalNodeOptions,
+  { random, tuning, memoryShare = 1 }: LocalNodeOptions,
   parts: Parts,
   revisionClock: RevisionClock,
   groupCount: number,
@@ -358,7 +360,8 @@ function coreFactory(
   const uncommitted = new UncommittedBytes(
     bugPlanted('cluster-uncommitted-unbounded') ? Infinity : maxUncommittedBytes,
   );
-  const options = { ...DEFAULT_RAFT_OPTIONS, maxBytesInMemory: KEPT_ENTRIES_BYTES / groupCount, ...tuning?.raft };
+  const maxBytesInMemory = (memoryShare * KEPT_ENTRIES_BYTES) / groupCount;
+  const options = { ...DEFAULT_RAFT_OPTIONS, maxBytesInMemory, ...tuning?.raft };
   return (start) => {
     const partition = partitionOfGroup(start.group);
     const environment: RaftEnvironment = {

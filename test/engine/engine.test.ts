@@ -71,14 +71,14 @@ test('garbage in a range that nobody writes any more goes, one table at a time, 
   const entries = (): number => engine.stats().levels.reduce((sum, { bytes }) => sum + bytes, 0);
   const before = entries();
   assert.ok(before > 0);
-  engine.collectGarbage();
+  await engine.collectGarbage();
   await engine.settled();
   assert.equal(entries(), before, 'a pin keeps what it sees');
   pin.release();
   harness.now = 5000;
   for (let round = 0; round < 20 && entries() > 0; round++) {
     const { compactions } = engine.stats();
-    engine.collectGarbage();
+    await engine.collectGarbage();
     await engine.settled();
     assert.equal(engine.stats().compactions, compactions + 1, 'one step a call');
   }
@@ -87,7 +87,7 @@ test('garbage in a range that nobody writes any more goes, one table at a time, 
   await engine.compact();
   const { compactions } = engine.stats();
   harness.now = 1e12;
-  engine.collectGarbage();
+  await engine.collectGarbage();
   await engine.settled();
   assert.equal(engine.stats().compactions, compactions);
   await engine.close();

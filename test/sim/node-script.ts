@@ -114,6 +114,7 @@ class NodeWorld {
         levelBaseSizeBytes: 24 * 1024,
         level0: { compactionTables: 2 },
         garbageIntervalMs: 20,
+        stretches: { lookRows: 1, surveyRows: 1 },
       },
       executor: machine.executor<NodeJobs>(createNodeJobs(disk.blocking, gzipSync), {
         deathProbability: memory.workerDeathProbability,

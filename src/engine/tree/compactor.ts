@@ -6,6 +6,7 @@ import { rangesOf } from '../../lsm/compaction/older-rows.js';
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { crashPoint } from '../../base/places.js';
+import type { Revision } from '../../lsm/row-key.js';
 import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
 import { MAX_LEVELS, overlapping } from '../../lsm/version/version.js';
 import type { Disk } from '../../ports/disk.js';
@@ -27,6 +28,12 @@ import type { TreeView, VersionSet } from './version-set.js';
 const GARBAGE: GarbageLimits = { share: 0.25, age: 86_400_000 * REVISION_UNITS_PER_MS };
 /** How often the compactor looks for space when a compaction found too little. */
 const SPACE_CHECK_MS = 1000;
+
+/** What one compaction has cost. */
+export interface CompactionWork {
+  readonly readBytes: number;
+  readonly writtenBytes: number;
+}
 
 /** What compactions and imports of replicas share. */
 export interface TreeContext {
@@ -73,6 +80,9 @@ export class Compactor {
   #wanted = false;
   #fullWanted: ((shortage: CairnError | null) => void)[] = [];
   #garbageWanted = false;
+  #garbageWork: CompactionWork | null = null;
+  /** Free bytes that were too few for a compaction of garbage; -1 when not known. */
+  #tooFewBytesForGarbage = -1;
   /** Work that must not run during a compaction. */
   readonly #others: (() => Promise<void>)[] = [];
   #isShortOfSpace = false;
@@ -137,11 +147,23 @@ export class Compactor {
     return done;
   }
 
-  /** Runs one compaction only to remove garbage, if there is enough of it and no other work. */
-  collectGarbage(): void {
-    if (!this.#context.automatic || this.running) return;
+  /** Whether `collectGarbage` would have work if the history floor could go to `floor`. */
+  async hasGarbage(floor: Revision): Promise<boolean> {
+    const { automatic, disk, tablesDirectory } = this.#context;
+    if (!automatic || this.running || this.#failure !== null || this.#garbageAt(floor) === null) return false;
+    if (this.#tooFewBytesForGarbage === -1) return true;
+    // Each attempt would fill the disk again.
+    return isMoreSpace(await disk.freeBytes(tablesDirectory).catch(() => 0), this.#tooFewBytesForGarbage);
+  }
+
+  /** Runs one compaction only to remove garbage. Null if there is too little of it, or other work, or no space. */
+  async collectGarbage(): Promise<CompactionWork | null> {
+    if (!this.#context.automatic || this.running) return null;
     this.#garbageWanted = true;
+    this.#garbageWork = null;
     this.wake();
+    await this.idle();
+    return this.#garbageWork;
   }
 
   async idle(): Promise<void> {
@@ -202,13 +224,17 @@ export class Compactor {
     while (!retry.closing && this.#fullWanted.length === 0) {
       await this.#letOthers();
       await this.#dropDeadTables();
-      const compaction = (await this.#pick()) ?? this.#pickGarbage();
+      const needed = await this.#pick();
+      const compaction = needed ?? this.#pickGarbage();
       if (compaction === null) return;
       try {
-        await this.#compact(compaction);
+        const work = await this.#compact(compaction);
+        if (needed === null) this.#garbageWork = work;
+        this.#tooFewBytesForGarbage = -1;
       } catch (error) {
         if (!isOutOfSpace(error)) throw error;
         this.#tooFewBytes = await disk.freeBytes(tablesDirectory);
+        if (needed === null) this.#tooFewBytesForGarbage = this.#tooFewBytes;
         // Not at once: this process may not be allowed to use the free bytes, for example because
         // of a quota.
         this.#lookAgain();
@@ -245,13 +271,17 @@ export class Compactor {
   }
 
   #pickGarbage(): Compaction | null {
-    const { versions, history, flushesWaiting } = this.#context;
+    const { history, flushesWaiting } = this.#context;
     if (!this.#garbageWanted) return null;
     this.#garbageWanted = false;
     if (Atomics.load(new Int32Array(flushesWaiting), 0) > 0) return null;
-    const { version, levels } = versions.current;
+    return this.#garbageAt(history.attainable);
+  }
+
+  #garbageAt(floor: Revision): Compaction | null {
+    const { version, levels } = this.#context.versions.current;
     const readers = new Map(levels.flat().map(({ file, reader }) => [file.fileNumber, reader]));
-    return pickGarbage(version, (table) => readers.get(table.fileNumber)!.meta.properties, history.attainable, GARBAGE);
+    return pickGarbage(version, (table) => readers.get(table.fileNumber)!.meta.properties, floor, GARBAGE);
   }
 
   async #compactAll(): Promise<void> {
@@ -283,21 +313,24 @@ export class Compactor {
     }));
   }
 
-  async #compact(compaction: Compaction): Promise<void> {
+  async #compact(compaction: Compaction): Promise<CompactionWork> {
     this.compactions++;
     if (compaction.trivialMove) {
       this.movedTables += compaction.inputs.length;
       await this.#install(compaction, compaction.inputs, []);
-      return;
+      return { readBytes: 0, writtenBytes: 0 };
     }
     const { history, retry } = this.#context;
     await history.advance();
     // The whole compaction is repeated, because a sync that finds no space has lost the data that
     // it should have made durable.
     const { written, opened } = await retry.run('compaction', () => this.#writeOutputs(compaction), 'fail');
-    this.readBytes += totalBytes(compaction.inputs) + totalBytes(compaction.outputInputs);
-    this.writtenBytes += totalBytes(written);
+    const readBytes = totalBytes(compaction.inputs) + totalBytes(compaction.outputInputs);
+    const writtenBytes = totalBytes(written);
+    this.readBytes += readBytes;
+    this.writtenBytes += writtenBytes;
     await this.#install(compaction, written, opened);
+    return { readBytes, writtenBytes };
   }
 
   async #writeOutputs(compaction: Compaction): Promise<{ written: TableFile[]; opened: OpenTable[] }> {

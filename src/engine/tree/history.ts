@@ -75,7 +75,12 @@ export class History {
 
   /** Where `advance` would move the floor to. */
   get attainable(): Revision {
-    let target = Math.min(Math.max(this.#announced, this.#nowRevision() - this.#windowUnits), this.keepFrom);
+    return this.attainableAt(this.#nowRevision());
+  }
+
+  /** The same, if the revision clock showed `now`. */
+  attainableAt(now: Revision): Revision {
+    let target = Math.min(Math.max(this.#announced, now - this.#windowUnits), this.keepFrom);
     for (const pin of this.#pins) target = Math.min(target, pin.revision);
     return Math.max(this.#versions.current.version.historyFloor, Math.floor(target));
   }

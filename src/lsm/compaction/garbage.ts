@@ -1,18 +1,22 @@
 import type { Revision } from '../row-key.js';
 import type { TableProperties } from '../table/properties.js';
-import type { TableFile } from '../version/table-file.js';
+import { tablesOverlap, type TableFile } from '../version/table-file.js';
 import { MAX_LEVELS, overlapping, type Version } from '../version/version.js';
 import { pickFromLevel, planDown, planRewrite, type Compaction } from './picker.js';
 
-type Garbage = Pick<TableProperties, 'entryCount' | 'rowCount' | 'tombstoneCount' | 'earliestGarbageRevision'>;
+type Garbage = Pick<
+  TableProperties,
+  'entryCount' | 'rowCount' | 'tombstoneCount' | 'rawBytes' | 'earliestGarbageRevision' | 'quarterGarbageRevision'
+>;
 
 export interface GarbageLimits {
   /**
    * A table is written again when this share of its entries is tombstones and superseded versions,
-   * and the floor has passed all of it.
+   * and the floor has passed all of it. It is merged with older tables when it may have replaced this
+   * share of them.
    */
   readonly share: number;
-  /** Also when something in it has been garbage for this long, in revisions. */
+  /** Also when something in it has been garbage, or may have hidden some, for this long. In revisions. */
   readonly age: Revision;
 }
 
@@ -38,26 +42,48 @@ export function pickGarbage(
       const garbage = garbageOf(table);
       const earliest = garbage.earliestGarbageRevision;
       if (best !== null && earliest >= best.earliest) continue;
-      if (isWorthIt(table, garbage, floor, limits)) best = { level, table, earliest };
+      const isWorthIt =
+        holdsGarbage(table, garbage, floor, limits) ||
+        mayHideGarbage(table, garbage, olderTables(version, level, table).map(garbageOf), floor, limits);
+      if (isWorthIt) best = { level, table, earliest };
     }
   }
   if (best === null) return null;
   const { level, table } = best;
   // Its tables overlap each other, so only all of them together can move.
   if (level === 0) return pickFromLevel(version, 0);
-  return hasTablesBelow(version, level, table) ? planDown(version, level, table) : planRewrite(level, table);
+  return olderTables(version, level, table).length > 0 ? planDown(version, level, table) : planRewrite(level, table);
 }
 
-function isWorthIt(table: TableFile, garbage: Garbage, floor: Revision, { share, age }: GarbageLimits): boolean {
-  const { entryCount, rowCount, tombstoneCount, earliestGarbageRevision } = garbage;
+function holdsGarbage(table: TableFile, garbage: Garbage, floor: Revision, { share, age }: GarbageLimits): boolean {
+  const { entryCount, rowCount, tombstoneCount, earliestGarbageRevision, quarterGarbageRevision } = garbage;
   if (earliestGarbageRevision > floor) return false;
-  if (earliestGarbageRevision <= floor - age) return true;
+  if (earliestGarbageRevision <= floor - age || quarterGarbageRevision <= floor) return true;
   return table.largestRevision <= floor && tombstoneCount + entryCount - rowCount >= share * entryCount;
 }
 
-function hasTablesBelow(version: Version, level: number, table: TableFile): boolean {
+/** Only a merge can tell whether a table's rows have replaced those of older tables. Each may have replaced one. */
+function mayHideGarbage(
+  table: TableFile,
+  { rowCount, rawBytes }: Garbage,
+  older: readonly Garbage[],
+  floor: Revision,
+  { share, age }: GarbageLimits,
+): boolean {
+  if (older.length === 0) return false;
+  if (table.smallestRevision <= floor - age) return true;
+  if (table.largestRevision > floor) return false;
+  const olderRows = older.reduce((sum, other) => sum + other.rowCount, 0);
+  const olderBytes = older.reduce((sum, other) => sum + other.rawBytes, 0);
+  return rowCount >= share * olderRows || rawBytes >= share * olderBytes;
+}
+
+/** The tables that may have older versions of this table's rows. */
+function olderTables({ levels }: Version, level: number, table: TableFile): TableFile[] {
+  const before = level === 0 ? levels[0]!.slice(levels[0]!.indexOf(table) + 1) : [];
+  const older = before.filter((other) => tablesOverlap(table, other));
   for (let below = level + 1; below < MAX_LEVELS; below++) {
-    if (overlapping(version.levels[below]!, table.smallestRow, table.largestRow).length > 0) return true;
+    if (levels[below]!.length > 0) older.push(...overlapping(levels[below]!, table.smallestRow, table.largestRow));
   }
-  return false;
+  return older;
 }

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.js';
 import { compareRanges, copyBytes } from '../../base/bytes.js';
 import type { Cursor } from '../cursor.js';
-import { isAbsentAt } from '../record.js';
+import { isAbsentAt, recordExpiresAt } from '../record.js';
 import { LATEST, MAX_ROW_KEY_BYTES, type Revision } from '../row-key.js';
 import type { SeekKind } from './merge.js';
 
@@ -19,6 +19,19 @@ export interface VisibleOptions {
    * million of them don't block the event loop. Default: no limit.
    */
   readonly stepsPerTurn?: number;
+  readonly absentRows?: AbsentRows | null;
+}
+
+/**
+ * How a call goes on behind an absent row. `step`: with the next row. `rest`: the same, but it returns false
+ * first. `stop`: it ends as if no row were left. A row key: at that row, as all rows in between are absent.
+ */
+export type Shortcut = 'step' | 'rest' | 'stop' | Uint8Array;
+
+/** Hears of each row that the cursor passes because it is deleted or expired. */
+export interface AbsentRows {
+  /** The row's key is the first `length` bytes of `key`. It is absent from `since` on, and the `count`th of this call. */
+  passed(key: Uint8Array, length: number, since: Revision, count: number, isForward: boolean): Shortcut;
 }
 
 const EMPTY = new Uint8Array(0);
@@ -88,8 +101,11 @@ export class VisibleCursor implements Cursor {
   readonly #at: Revision;
   readonly #expiryAt: Revision;
   readonly #stepsPerTurn: number;
+  readonly #absentRows: AbsentRows | null;
+  /** The absent rows that the running call has passed. */
+  #absentCount = 0;
   #stepsLeft: number;
-  /** The last call ended because no step was left. */
+  /** The last call ended to rest, and lacks no block. */
   #isTired = false;
 
   /**
@@ -126,6 +142,7 @@ export class VisibleCursor implements Cursor {
     this.#expiryAt = options.expiryAt ?? options.atRevision;
     this.#stepsPerTurn = options.stepsPerTurn ?? Infinity;
     this.#stepsLeft = this.#stepsPerTurn;
+    this.#absentRows = options.absentRows ?? null;
   }
 
   seek(rowKey: Uint8Array, revision: Revision): boolean {
@@ -211,6 +228,7 @@ export class VisibleCursor implements Cursor {
     this.#targetRevision = revision;
     this.#passing = undefined;
     this.#steps = 0;
+    this.#absentCount = 0;
     this.#inRow = false;
     this.#found = false;
   }
@@ -226,6 +244,19 @@ export class VisibleCursor implements Cursor {
     if (this.#stepsLeft-- > 0) return false;
     this.#isTired = true;
     return true;
+  }
+
+  #rest(): boolean {
+    this.#isTired = true;
+    return false;
+  }
+
+  /** The row in `#looking` is absent because of this version. */
+  #shortcut(record: Uint8Array, start: number, revision: Revision, isForward: boolean): Shortcut {
+    if (this.#absentRows === null) return 'step';
+    const { bytes, length } = this.#looking;
+    const since = Math.max(revision, recordExpiresAt(record, start));
+    return this.#absentRows.passed(bytes, length, since, ++this.#absentCount, isForward);
   }
 
   /** Carries out the pending move; false when it lacks a block. */
@@ -275,11 +306,16 @@ export class VisibleCursor implements Cursor {
         }
         continue;
       }
-      if (this.#isAbsent(child.value, child.valueStart, child.revision) || this.#isBeforeTarget()) {
+      const isAbsent = this.#isAbsent(child.value, child.valueStart, child.revision);
+      if (isAbsent || this.#isBeforeTarget()) {
         this.#looking.take(child);
         this.#passing = this.#looking;
         this.#steps = 0;
         this.#move = 'step';
+        const shortcut = isAbsent ? this.#shortcut(child.value, child.valueStart, child.revision, true) : 'step';
+        if (shortcut === 'rest') return this.#rest();
+        if (shortcut === 'stop') return this.#leave();
+        if (shortcut !== 'step') this.#seekChild('seek', shortcut, LATEST);
         continue;
       }
       this.#looking.take(child);
@@ -303,6 +339,16 @@ export class VisibleCursor implements Cursor {
         if (this.#found && !this.#isAbsent(this.#foundValue, this.#foundStart, this.#foundRevision)) {
           this.#arrive('before', this.#foundRevision, this.#foundValue, this.#foundStart, this.#foundLength);
           return true;
+        }
+        const shortcut = this.#found
+          ? this.#shortcut(this.#foundValue, this.#foundStart, this.#foundRevision, false)
+          : 'step';
+        if (shortcut === 'rest') return this.#rest();
+        if (shortcut === 'stop') return this.#leave();
+        if (shortcut !== 'step') {
+          // To the oldest version of that row.
+          this.#seekChild('seekBefore', shortcut, 0);
+          continue;
         }
       }
       if (!child.valid) return this.#leave();

@@ -1,7 +1,7 @@
 import { copyBytes } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
 import { varintBytes, VarintReader, writeVarint } from '../../codec/varint.js';
-import { MAX_INTERNAL_KEY_BYTES, REVISION_TRAILER_BYTES, type Revision } from '../row-key.js';
+import { LATEST, MAX_INTERNAL_KEY_BYTES, REVISION_TRAILER_BYTES, type Revision } from '../row-key.js';
 
 /** What a table says about itself. */
 export interface TableProperties {
@@ -25,6 +25,8 @@ export interface TableProperties {
    * when nothing ever can.
    */
   readonly earliestGarbageRevision: Revision;
+  /** The floor at which about a quarter of `rawBytes` could be dropped. LATEST when never, or not known. */
+  readonly quarterGarbageRevision: Revision;
   /** First and last internal key (row-key.ts). */
   readonly smallest: Uint8Array;
   readonly largest: Uint8Array;
@@ -45,7 +47,10 @@ const NUMBER_FIELDS = [
   ['minRevision', 8],
   ['maxRevision', 9],
   ['earliestGarbageRevision', 10],
+  ['quarterGarbageRevision', 12],
 ] as const;
+/** The values of properties that tables of earlier versions lack, by id. */
+const OPTIONAL_NUMBERS: ReadonlyMap<number, number> = new Map([[12, LATEST]]);
 const KEY_FIELDS = [
   ['smallest', 20],
   ['largest', 21],
@@ -85,6 +90,7 @@ export function decodeProperties(bytes: Uint8Array, where: string): TablePropert
     return field;
   };
   const number = (name: string, id: number): number => {
+    if (!fields.has(id) && OPTIONAL_NUMBERS.has(id)) return OPTIONAL_NUMBERS.get(id)!;
     const field = need(name, id);
     return new VarintReader(field, 0, field.length, `${where}, ${name}`).varint();
   };

@@ -16,6 +16,7 @@ import { encodeBlock } from './block-codec.js';
 import { addToBloomFilter, bloomFilterBytes, rowHash } from './bloom-filter.js';
 import { BLOCK_TRAILER_BYTES, FOOTER_BYTES, type BlockHandle } from './format.js';
 import { encodeFooter } from './footer.js';
+import { GarbageSample } from './garbage-sample.js';
 import { encodeProperties, type TableProperties } from './properties.js';
 import { RowHashes } from './row-hashes.js';
 import { TableIndexBuilder } from './table-index.js';
@@ -75,6 +76,7 @@ export class TableBuilder {
   #minRevision: Revision = LATEST;
   #maxRevision: Revision = 0;
   #earliestGarbageRevision: Revision = LATEST;
+  readonly #garbage = new GarbageSample();
 
   constructor(fileNumber: number, options: Partial<TableOptions>, sink: (bytes: Uint8Array) => void) {
     this.#fileNumber = fileNumber;
@@ -122,10 +124,12 @@ export class TableBuilder {
     if (this.#block.entryCount > 0 && recordLength >= this.#options.blockSizeBytes) this.#closeBlock();
     if (this.#block.entryCount === 0) this.#openBlock(key, keyStart, keyLength, revision, sameRow);
     this.#block.add(key, keyStart, keyLength, revision, record, recordStart, recordLength);
-    if (sameRow) this.#noteGarbage(this.#lastRevision);
-    else this.#addRow(key, keyStart, keyLength, revision);
+    if (!sameRow) this.#addRow(key, keyStart, keyLength, revision);
+    const absentFrom = this.#count(revision, record, recordStart);
+    const garbageFrom = sameRow && this.#lastRevision < absentFrom ? this.#lastRevision : absentFrom;
+    if (garbageFrom < this.#earliestGarbageRevision) this.#earliestGarbageRevision = garbageFrom;
+    this.#garbage.add(keyLength + recordLength, garbageFrom);
     this.#lastRevision = revision;
-    this.#count(revision, record, recordStart);
     this.#rawBytes += keyLength + recordLength;
     if (this.#block.sizeBytes >= this.#options.blockSizeBytes) this.#closeBlock();
   }
@@ -149,6 +153,7 @@ export class TableBuilder {
       minRevision: this.#minRevision,
       maxRevision: this.#maxRevision,
       earliestGarbageRevision: this.#earliestGarbageRevision,
+      quarterGarbageRevision: this.#garbage.quarterRevision,
       smallest: this.#smallest,
       largest: internalKey(this.#lastKey, 0, this.#lastKeyLength, this.#lastRevision),
     };
@@ -207,25 +212,21 @@ export class TableBuilder {
     this.#lastKeyLength = keyLength;
   }
 
-  #count(revision: Revision, record: Uint8Array, recordStart: number): void {
+  /** Returns from when on the entry is a tombstone or expired; LATEST if never. */
+  #count(revision: Revision, record: Uint8Array, recordStart: number): Revision {
     this.#entryCount++;
     if (revision < this.#minRevision) this.#minRevision = revision;
     if (revision > this.#maxRevision) this.#maxRevision = revision;
     const flags = record[recordStart]!;
-    if (flags === 0) return;
+    if (flags === 0) return LATEST;
     if ((flags & FLAG_TOMBSTONE) !== 0) {
       this.#tombstoneCount++;
-      this.#noteGarbage(revision);
+      return revision;
     }
     const expiresAt = recordExpiresAt(record, recordStart);
-    if (expiresAt > 0) {
-      this.#expiringCount++;
-      this.#noteGarbage(expiresAt);
-    }
-  }
-
-  #noteGarbage(revision: Revision): void {
-    if (revision < this.#earliestGarbageRevision) this.#earliestGarbageRevision = revision;
+    if (expiresAt === 0) return LATEST;
+    this.#expiringCount++;
+    return Math.max(expiresAt, revision);
   }
 }
 

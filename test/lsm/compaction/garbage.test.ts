@@ -14,10 +14,19 @@ interface Garbage {
   readonly entryCount: number;
   readonly rowCount: number;
   readonly tombstoneCount: number;
+  readonly rawBytes: number;
   readonly earliestGarbageRevision: number;
+  readonly quarterGarbageRevision: number;
 }
 
-const CLEAN: Garbage = { entryCount: 100, rowCount: 100, tombstoneCount: 0, earliestGarbageRevision: LATEST };
+const CLEAN: Garbage = {
+  entryCount: 100,
+  rowCount: 100,
+  tombstoneCount: 0,
+  rawBytes: 10_000,
+  earliestGarbageRevision: LATEST,
+  quarterGarbageRevision: LATEST,
+};
 const OLD: Garbage = { ...CLEAN, earliestGarbageRevision: FLOOR - 1000 };
 const FRESH: Garbage = { ...CLEAN, earliestGarbageRevision: FLOOR - 999 };
 const MUCH: Garbage = { ...FRESH, tombstoneCount: 20, rowCount: 95 };
@@ -28,7 +37,7 @@ function pick(version: Version, garbage: ReadonlyMap<number, Garbage>): ReturnTy
 
 test('a table with old garbage, or with much of it, and nothing below is written again where it is', () => {
   const version = versionOf([[], [tableOf(1, 1, 9)], [tableOf(2, 20, 29)]]);
-  for (const garbage of [OLD, MUCH]) {
+  for (const garbage of [OLD, MUCH, { ...FRESH, quarterGarbageRevision: FLOOR }]) {
     const picked = pick(version, new Map([[1, garbage]]));
     assert.deepEqual(
       [picked?.level, picked?.outputLevel, picked?.inputs.map((table) => table.fileNumber), picked?.trivialMove],
@@ -56,6 +65,19 @@ test('Rule tombstones-stay-while-needed: garbage above tables that may hold olde
     pick(level0, new Map([[8, OLD]]))?.inputs.map((table) => table.fileNumber),
     [9, 8],
   );
+});
+
+test('a table goes down when it may have replaced a quarter of the rows or bytes below it, or when it is old', () => {
+  const fresh = { ...tableOf(1, 1, 9), smallestRevision: FLOOR - 999, largestRevision: FLOOR };
+  const small = { ...CLEAN, rowCount: 24, rawBytes: 2499 };
+  const levelOf = (table: TableFile, garbage: Garbage): number | undefined =>
+    pick(versionOf([[], [table], [tableOf(2, 5, 20)]]), new Map([[1, garbage]]))?.outputLevel;
+  assert.equal(levelOf(fresh, small), undefined);
+  assert.equal(levelOf(fresh, { ...small, rowCount: 25 }), 2);
+  assert.equal(levelOf(fresh, { ...small, rawBytes: 2500 }), 2);
+  assert.equal(levelOf({ ...fresh, largestRevision: FLOOR + 1 }, CLEAN), undefined);
+  assert.equal(levelOf({ ...fresh, smallestRevision: FLOOR - 1000 }, small), 2);
+  assert.equal(pick(versionOf([[fresh, tableOf(2, 5, 20)]]), new Map())?.inputs.length, 2);
 });
 
 test('the oldest garbage goes first', () => {

@@ -204,6 +204,7 @@ test('a table says what it holds', () => {
     maxRevision: 80,
     // The version at 30 is superseded by the one at 70.
     earliestGarbageRevision: 70,
+    quarterGarbageRevision: 80,
   });
 });
 

@@ -339,6 +339,8 @@ export class SimCluster {
         },
         ringBytes: this.#ringBytes === 'smallest' ? smallestRingBytes(this.#maxEntryBytes) : this.#ringBytes,
         tickMs: 10,
+        // Runs have few keys, so each deleted one begins a stretch.
+        stretches: { lookRows: 1, surveyRows: 1 },
         maxUncommittedBytes: MAX_UNCOMMITTED_BYTES,
         raft: {
           maxSentBytes: limits.inFlightBytes,
