@@ -23,9 +23,13 @@ const exitCode = await run(process.argv.slice(2), {
   stdin: process.stdin,
   environment: process.env,
 });
-const flushed = [process.stdout, process.stderr].map(
-  (stream) => new Promise<void>((resolve) => void stream.write('', () => resolve())),
-);
+process.exitCode = exitCode;
+// Even an empty write can fail, as on a terminal that is gone.
+const flushed = [process.stdout, process.stderr]
+  .filter((stream) => stream.writableLength > 0)
+  .map((stream) => new Promise<void>((resolve) => void stream.write('', () => resolve())));
 await Promise.all(flushed);
+// The error of a last write is emitted by then.
+await new Promise((resolve) => setImmediate(resolve));
 // Without this, abandoned connection attempts keep the process alive for seconds.
 process.exit(exitCode);

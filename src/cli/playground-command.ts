@@ -1,9 +1,11 @@
 import { Option, type Command } from 'commander';
+import { neverBlock, openLineOutput } from '../platform/line-output.js';
 import { commandName } from './command-name.js';
 import { addOutputOption, type OutputOptions } from './connection-options.js';
 import { onEndSignals } from './end-signals.js';
 import { wholeNumber } from './numbers.js';
-import { colour, say, table, write, type Terminal } from './output.js';
+import { limitExitWait } from './exit-wait.js';
+import { colour, table, write, type Terminal } from './output.js';
 import { openHome, type Home } from './playground/home.js';
 import { Playground, type PlaygroundNode } from './playground/playground.js';
 
@@ -49,7 +51,9 @@ Examples:
   cairn playground --dir ./playground        the next run has the same data and ports
   cairn playground -- --memtable-size-mb 100 --log-level debug`,
     )
-    .action((serveFlags: readonly string[], options: Options) => runPlayground(terminal, serveFlags, options));
+    .action((serveFlags: readonly string[], options: Options) =>
+      runPlayground(terminal, serveFlags, options).finally(limitExitWait),
+    );
   addOutputOption(playground, 'table');
 }
 
@@ -61,14 +65,20 @@ async function runPlayground(terminal: Terminal, serveFlags: readonly string[], 
     defaultNodes: DEFAULT_NODES,
     firstPort: options.port,
   });
+  // A stopped terminal must keep the playground neither from reading the logs of its nodes nor from ending them.
+  const output = openLineOutput(process.stderr, (lostLines) =>
+    say(`${lostLines} lines were dropped; the log files have those of the nodes`),
+  );
+  const say = (text: string): void => output.write(`${text}\n`);
+  neverBlock(process.stdout);
   const playground = new Playground({
     home,
     serveFlags,
     environment: terminal.environment,
     verbose: options.verbose === true,
-    say: (text) => say(terminal, text),
+    say,
   });
-  say(terminal, `starting ${home.ports.length} ${home.ports.length === 1 ? 'node' : 'nodes'} in ${home.directory}`);
+  say(`starting ${home.ports.length} ${home.ports.length === 1 ? 'node' : 'nodes'} in ${home.directory}`);
   // However this process exits, it ends its nodes.
   const onExit = (): void => {
     playground.kill();
@@ -89,19 +99,23 @@ async function runPlayground(terminal: Terminal, serveFlags: readonly string[], 
   try {
     const isReady = await Promise.race([playground.ready().then(() => true), interrupted.then(() => false)]);
     if (isReady) {
-      await tell(terminal, options, home, playground.nodes);
+      await Promise.race([tell(terminal, options, home, playground.nodes), interrupted]);
+      const after = home.staysBehind
+        ? `data and logs stay in ${home.directory}`
+        : `its data in ${home.directory} is removed`;
+      say(`${colour(terminal, 'green', 'Ready.')} Ctrl-C stops the cluster; ${after}.`);
       const first = await Promise.race([
         interrupted.then(() => 'interrupted'),
         playground.allEnded.then(() => 'all ended'),
       ]);
       if (first === 'all ended') throw new Error('all nodes have ended');
     }
-    say(terminal, 'stopping the nodes');
+    say('stopping the nodes');
   } finally {
     await playground.stop();
     const reason = home.remove();
-    if (reason !== null) say(terminal, `${home.directory} is not removed: ${reason}`);
-    else if (home.staysBehind) say(terminal, `data and logs are in ${home.directory}`);
+    if (reason !== null) say(`${home.directory} is not removed: ${reason}`);
+    else if (home.staysBehind) say(`data and logs are in ${home.directory}`);
     process.off('exit', onExit);
   }
   if (isKilled) throw new Error('the nodes were killed before they had stopped');
@@ -124,10 +138,6 @@ async function tell(
     await write(terminal, table(['NODE', 'HTTP', 'MANAGEMENT', 'CLIENT', 'PID', 'DATA'], rows));
     await write(terminal, `\n${examples(nodes, commandName(terminal.environment))}\n`);
   }
-  const after = home.staysBehind
-    ? `data and logs stay in ${home.directory}`
-    : `its data in ${home.directory} is removed`;
-  say(terminal, `${colour(terminal, 'green', 'Ready.')} Ctrl-C stops the cluster; ${after}.`);
 }
 
 /** Commands to try. `cairn` is the command that the user types for this program. */

@@ -6,8 +6,10 @@ import { ignoredVariables, loadConfig, OPTIONS, type Config, type OptionDefiniti
 import { environmentName } from '../config/option-names.js';
 import { onEndSignals } from './end-signals.js';
 import { EXIT_CODES, UsageError } from './exit-code.js';
+import { limitExitWait } from './exit-wait.js';
 import type { Terminal } from './output.js';
 import { announce } from './serve/announce.js';
+import { openNodeLog } from './serve/node-log.js';
 
 /**
  * The playground sets this variable for its nodes. They stop when their IPC channel to the
@@ -39,7 +41,9 @@ Examples:
   cairn serve --host 10.0.0.1 --tls-cert node-n1.crt --tls-key node-n1.key --tls-ca ca.crt
   CAIRN_HTTP_PORT=0 cairn serve        any free port; the ready line names it`,
     )
-    .action((options: Readonly<Record<string, string | undefined>>) => runServe(terminal, options));
+    .action((options: Readonly<Record<string, string | undefined>>) =>
+      runServe(terminal, options).finally(limitExitWait),
+    );
 }
 
 /** Commander names options in camel case, the configuration by their flags. */
@@ -65,14 +69,17 @@ function readConfig(terminal: Terminal, options: Readonly<Record<string, string 
 
 async function runServe(terminal: Terminal, options: Readonly<Record<string, string | undefined>>): Promise<void> {
   const config = readConfig(terminal, options);
-  const logger = await openLogger(config);
+  const { logger, output } = await openNodeLog(config.logLevel);
   const ignored = ignoredVariables(terminal.environment);
   if (ignored.length > 0) logger.warn({ variables: ignored }, 'unknown variables are ignored');
   // The node's own modules are loaded only here: the other commands start faster without them.
   const { startNode } = await import('../main.js');
   let node: RunningNode | null = null;
   const endAtOnce = (): void => {
-    if (node?.isDiskHanging === true) process.kill(process.pid, 'SIGKILL');
+    if (node?.isDiskHanging === true) {
+      output.drain();
+      process.kill(process.pid, 'SIGKILL');
+    }
     process.exit(EXIT_CODES.error);
   };
   const end = (error: unknown): void => {
@@ -90,26 +97,17 @@ async function runServe(terminal: Terminal, options: Readonly<Record<string, str
       node?.reopenAuditLog();
     });
   }
-  node = await startNode(config, logger, end, () => {
+  const onRemoved = (): void => {
     logger.warn({ nodeId: config.nodeId }, 'this node was removed from its cluster and stops');
     process.emit('SIGTERM');
-  });
+  };
+  node = await startNode(config, logger, end, onRemoved);
   if (isAuditLogRenamed) node.reopenAuditLog();
   const stopWaiting = announce({ config, node, logger, isTerminal: process.stdout.isTTY });
   await signal;
   stopWaiting();
   await node.stop();
   logger.info('stopped');
-}
-
-async function openLogger(config: Config): Promise<Logger> {
-  const { pino } = await import('pino');
-  const options = { level: config.logLevel, base: null, timestamp: pino.stdTimeFunctions.isoTime };
-  // Synchronous, so that the last line before an exit is not lost. There are few lines.
-  if (!process.stdout.isTTY) return pino(options, pino.destination({ fd: 1, sync: true }));
-  const { default: pretty } = await import('pino-pretty');
-  const colorize = !process.env['NO_COLOR'];
-  return pino(options, pretty({ colorize, sync: true, singleLine: true }));
 }
 
 /**

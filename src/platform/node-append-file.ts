@@ -1,7 +1,14 @@
-import { open, type FileHandle } from 'node:fs/promises';
+import { constants, open, type FileHandle } from 'node:fs/promises';
+import { setTimeout } from 'node:timers/promises';
 import type { AppendFile } from '../ports/append-file.js';
 
 const LINE_END = 0x0a;
+/**
+ * The path may name a pipe or a terminal. A write that waited for its reader would take a thread from the
+ * pool that reads tables, and the process could not exit.
+ */
+const FLAGS = constants.O_RDWR | constants.O_APPEND | constants.O_CREAT | constants.O_NONBLOCK;
+const LONGEST_PAUSE_MS = 100;
 
 /** Only its owner can read a file that it makes. */
 export class NodeAppendFile implements AppendFile {
@@ -19,7 +26,14 @@ export class NodeAppendFile implements AppendFile {
   }
 
   async write(source: Uint8Array): Promise<number> {
-    return (await this.#file.write(source)).bytesWritten;
+    for (let pauseMs = 1; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
+      try {
+        return (await this.#file.write(source)).bytesWritten;
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
+      }
+      await setTimeout(pauseMs);
+    }
   }
 
   async reopen(): Promise<void> {
@@ -35,7 +49,7 @@ export class NodeAppendFile implements AppendFile {
 
 /** A process that was killed may have left half a line. */
 async function openAtLineStart(path: string): Promise<FileHandle> {
-  const file = await open(path, 'a+', 0o600);
+  const file = await open(path, FLAGS, 0o600);
   try {
     const { size } = await file.stat();
     const last = Buffer.from([LINE_END]);
