@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { Option, type Command } from 'commander';
@@ -142,7 +142,9 @@ function save(terminal: Terminal, dir: string, name: string, { key, cert }: KeyA
     [join(dir, `${name}.key`), key, 0o600],
     [join(dir, `${name}.crt`), cert, 0o644],
   ] as const) {
-    writeFileSync(`${file}.new`, text, { mode });
+    // A file that is there already would keep its mode.
+    rmSync(`${file}.new`, { force: true });
+    writeFileSync(`${file}.new`, text, { mode, flag: 'wx' });
     renameSync(`${file}.new`, file);
     say(terminal, `wrote ${file}`);
   }

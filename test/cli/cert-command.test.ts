@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { chmodSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { temporaryDirectory } from '../integration/data-directory.js';
 import { runCli, type Ran } from './run-cli.js';
@@ -24,4 +26,13 @@ test('`cairn cert node` says when only this machine can use the certificate', as
   assert.match(local.err, /--host adds the names/);
   const named = await runCli(['cert', 'node', 'n2', '--host', 'db2.example', '--dir', directory]);
   assert.doesNotMatch(named.err, /--host/);
+});
+
+test('a key is for its owner only, whatever an earlier run has left', async (t) => {
+  const directory = temporaryDirectory(t);
+  const key = join(directory, 'ca.key');
+  writeFileSync(`${key}.new`, '');
+  chmodSync(`${key}.new`, 0o644);
+  await runCli(['cert', 'ca', '--dir', directory]);
+  assert.equal(statSync(key).mode & 0o777, 0o600);
 });
