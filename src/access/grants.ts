@@ -51,6 +51,11 @@ export class Grants {
     );
   }
 
+  /** In the order of their keys. They don't touch each other. */
+  rangesOf(right: KeyRight): readonly KeyRange[] {
+    return this.#ranges[right];
+  }
+
   allowsCluster(right: ClusterRight): boolean {
     return this.#cluster.has(right) || this.#cluster.has('admin');
   }

@@ -1,5 +1,6 @@
 import { CairnError } from '../base/errors.js';
 import { compareBytes } from '../base/bytes.js';
+import type { KeyRange as KeyBounds } from '../base/key-ranges.js';
 import { bugPlanted } from '../base/mutations.js';
 import { principalOf, type Principal } from '../base/principal.js';
 import { successorOfPrefix } from '../store/reads/user-keys.js';
@@ -99,6 +100,12 @@ export class Identity {
   /** That of its roles. To be read after `refusal`. */
   get rateLimit(): RateLimit | null {
     return this.#grants?.rateLimit ?? null;
+  }
+
+  /** The keys that it may write, in order. A call that is made of steps looks at them before the first. */
+  get writable(): KeyBounds[] {
+    if (this.refusal() !== null) return [];
+    return this.#grants!.rangesOf('write').map(({ start, end }) => ({ startKey: start, endKey: end }));
   }
 
   /** Why it may not use the key in this way, or null. */

@@ -24,3 +24,32 @@ export function disjoint(ranges: readonly KeyRange[]): KeyRange[] {
   }
   return merged;
 }
+
+export const ALL_KEYS: KeyRange = { startKey: new Uint8Array(0), endKey: null };
+
+/** The parts of `range` that none of `others` has. `others` are in order and do not overlap. */
+export function without(range: KeyRange, others: readonly KeyRange[]): KeyRange[] {
+  const isBeforeEnd = (key: Uint8Array): boolean => range.endKey === null || compareBytes(key, range.endKey) < 0;
+  const parts: KeyRange[] = [];
+  let { startKey } = range;
+  for (const other of others) {
+    if (!isBeforeEnd(other.startKey)) break;
+    if (compareBytes(startKey, other.startKey) < 0) parts.push({ startKey, endKey: other.startKey });
+    if (other.endKey === null) return parts;
+    if (compareBytes(startKey, other.endKey) < 0) startKey = other.endKey;
+  }
+  return isBeforeEnd(startKey) ? [...parts, { startKey, endKey: range.endKey }] : parts;
+}
+
+/** Whether one of the ranges has the key. They are in order and do not overlap. */
+export function covers(ranges: readonly KeyRange[], key: Uint8Array): boolean {
+  let [low, high] = [0, ranges.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    const { startKey, endKey } = ranges[middle]!;
+    if (compareBytes(key, startKey) < 0) high = middle;
+    else if (endKey === null || compareBytes(key, endKey) < 0) return true;
+    else low = middle + 1;
+  }
+  return false;
+}

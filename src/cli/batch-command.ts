@@ -1,14 +1,18 @@
+import { stat } from 'node:fs/promises';
 import { Option, type Command } from 'commander';
+import { ALL_KEYS, covers, without } from '../base/key-ranges.js';
 import { withNameOf } from '../client/errors.js';
+import type { CairnClient } from '../client/index.js';
 import { readOperations } from './batch-input.js';
 import { withClient } from './connection.js';
 import { addConnectionOptions, type ConnectionOptions } from './connection-options.js';
 import { beforeEndBySignal } from './end-signals.js';
 import { NotServingError, UsageError } from './exit-code.js';
 import { isTyped, sayIfTyped } from './input.js';
+import { missingRight } from './missing-right.js';
 import { wholeNumber } from './numbers.js';
 import { OperationSender, type Line } from './operation-sender.js';
-import { say, write, type Terminal } from './output.js';
+import { keyCell, say, write, type Terminal } from './output.js';
 import { startProgress } from './progress.js';
 
 export type BatchOptions = ConnectionOptions & {
@@ -76,6 +80,7 @@ export async function writeLines(terminal: Terminal, file: string, options: Batc
   const { wholeExport = false, fromLine = 1, skipsExpired = false } = options;
   sayIfTyped(terminal, file, ONE_PER_LINE);
   await withClient({ ...options, isBulk: true }, async (client) => {
+    await checkRights(client, terminal, file, options);
     const progress = startProgress(terminal, 'line', 0);
     const sender = new OperationSender(client, options, (text) => say(terminal, text));
     let number = 0;
@@ -119,6 +124,27 @@ export async function writeLines(terminal: Terminal, file: string, options: Batc
     }
     if (failed > 0) throw new Error(`${failed} of ${written + failed} operations failed`);
   });
+}
+
+/**
+ * Throws if the user may not write a key of the file. Only the file of a user with limited rights is read twice
+ * for this. A pipe can't be, so there each request is refused by itself.
+ */
+async function checkRights(client: CairnClient, terminal: Terminal, file: string, options: BatchOptions): Promise<void> {
+  if (file === '-' || (await stat(file).catch(() => null))?.isFile() !== true) return;
+  const { write: writable } = await client.rights();
+  if (without(ALL_KEYS, writable).length === 0) return;
+  try {
+    for await (const line of readOperations(file, terminal, false, options.fromLine)) {
+      const { operation } = line;
+      const key = Buffer.from('delete' in operation ? operation.delete : operation.put);
+      if (covers(writable, key) || (options.skipsExpired === true && hasExpired(line))) continue;
+      throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))} of line ${line.number}`);
+    }
+  } catch (error) {
+    // The lines before a wrong one are written, and it is reported then.
+    if (!(error instanceof UsageError)) throw error;
+  }
 }
 
 function hasExpired({ operation }: Line): boolean {

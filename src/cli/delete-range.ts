@@ -1,3 +1,4 @@
+import { AuthError } from '../client/errors.js';
 import { agrees } from './questions.js';
 import type { ConnectionOptions, OutputOptions } from './connection-options.js';
 import { withClient } from './connection.js';
@@ -28,7 +29,8 @@ export async function deleteRange(
       await client.deleteRange({ prefix, revision, onProgress });
     } catch (error) {
       progress.stop();
-      say(terminal, `${deleted} of ${count} keys are deleted. Run the command again to go on.`);
+      if (error instanceof AuthError && deleted === 0) say(terminal, 'Nothing was deleted.');
+      else say(terminal, `${deleted} of ${count} keys are deleted. Run the command again to go on.`);
       throw error;
     }
     progress.stop();

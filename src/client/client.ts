@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { GroupedKeys } from '../base/key-groups.js';
+import { ALL_KEYS, covers, disjoint } from '../base/key-ranges.js';
 import { nameKey } from '../base/chosen-names.js';
 import { requestFrameBytes, writeGetFrame, writePutFrame, type WriteName } from '../codec/client-hot-codec.js';
 import { encodeRequestFrame, errorFromWire, wire, type ResponseFields } from '../codec/client-protocol.js';
@@ -70,6 +71,7 @@ import type {
   RawRangeItem,
   RawTxnResult,
   RawWatchEvent,
+  Rights,
   TxnAnswer,
   TxnResult,
   WatchEvent,
@@ -87,6 +89,7 @@ import { WriteNames } from './write-names.js';
 /** The deadline is longer than a node's --request-timeout (10 s), so that its answer arrives. */
 const DEFAULTS = { deadlineMs: 15_000, connectTimeoutMs: 5000, silenceMs: 2000, backoffMs: 50, maxBackoffMs: 2000 };
 const NO_OPTIONS = {};
+const ALL_RIGHTS: Rights = { write: [ALL_KEYS], isAdmin: true };
 
 /**
  * A client of the binary protocol. It pipelines calls over one connection to each node, and
@@ -254,7 +257,8 @@ export class BinaryClient {
   /**
    * Puts and deletes many keys. The accepted operations on one partition become visible together,
    * with one revision. A refused key does not stop the others, so check every result. With `atomic`
-   * all take effect together, or none does and the call rejects.
+   * all take effect together, or none does and the call rejects. So does a call with a key that the
+   * user may not write.
    */
   async batch(operations: readonly BatchOperation[], options: BatchOptions = NO_OPTIONS): Promise<BatchResult[]> {
     checkOptions(options, OPTIONS.batch);
@@ -273,13 +277,33 @@ export class BinaryClient {
       if (positions === undefined) parts.set(way, [i]);
       else positions.push(i);
     }
-    if (parts.size <= 1) return this.#batchPart(fields, options, parts.keys().next().value ?? this.#pool);
+    if (parts.size <= 1 || this.#closed) return this.#batchPart(fields, options, parts.keys().next().value ?? this.#pool);
+    return this.#whileUnderWay(this.#splitBatch(fields, keys, parts, options));
+  }
+
+  /** Sends each leader its part. `parts`: the positions of their operations. */
+  async #splitBatch(
+    fields: readonly BatchFields[],
+    keys: readonly Uint8Array[],
+    parts: ReadonlyMap<Channels, readonly number[]>,
+    given: CallOptions,
+  ): Promise<BatchResult[]> {
+    let options = given;
+    const asked = [...parts.keys()].find(({ ready }) => ready !== null) ?? this.#pool;
+    if (mayHaveUser(asked)) {
+      const { clock } = this.#ports;
+      const dueMs = clock.monotonicMs() + this.#limitsOf(given).deadlineMs;
+      const { write } = await this.#rights(given, asked);
+      options = { ...given, deadlineMs: Math.max(1, Math.round(dueMs - clock.monotonicMs())) };
+      // One node refuses the whole batch. Of several, the others would write their parts.
+      if (!keys.every((key) => covers(write, key))) return this.#batchPart(fields, options, asked, true);
+    }
     const results: BatchResult[] = [];
     await Promise.all(
       Array.from(parts, async ([way, positions]) => {
         const part = positions.map((i) => fields[i]!);
         // Other parts may have succeeded, so the results tell which part has failed.
-        const answers = await this.#batchPart(part, options, way).catch((error: unknown): BatchResult[] => {
+        const answers = await this.#batchPart(part, options, way, true).catch((error: unknown): BatchResult[] => {
           if (!(error instanceof ClientError)) throw error;
           return positions.map(() => ({ error }));
         });
@@ -298,9 +322,9 @@ export class BinaryClient {
     }
   }
 
-  #batchPart(operations: readonly BatchFields[], options: CallOptions, way: Channels): Promise<BatchResult[]> {
+  #batchPart(operations: readonly BatchFields[], options: CallOptions, way: Channels, goesOn = false): Promise<BatchResult[]> {
     const batch = { operations: [...operations] };
-    return this.#call(options, way, {
+    const request: UnaryRequest<BatchResult[]> = {
       isRead: false,
       encode: (id, session) => encodeRequestFrame({ id, batch, session }),
       decode: (response, isUncertain) =>
@@ -309,7 +333,8 @@ export class BinaryClient {
           const error = clientError(errorFromWire(fields));
           return { error: isUncertain ? asUncertain(error) : error };
         }),
-    });
+    };
+    return this.#call(options, way, request, goesOn);
   }
 
   /**
@@ -428,7 +453,7 @@ export class BinaryClient {
   /**
    * Deletes the keys of a range that have not changed since it began, or since `revision`. A key
    * that is written again meanwhile stays. After an error a part is deleted; call it again to go
-   * on.
+   * on. If the user may not write one of the keys, nothing is deleted.
    */
   async deleteRange(options: DeleteRangeOptions): Promise<{ deleted: number; revision: number }> {
     checkMembers(options, OPTIONS.deleteRange, 'options');
@@ -437,7 +462,35 @@ export class BinaryClient {
       // others.
       keys: (range, onInstant) => this.#items(range, true, onInstant, options.revision !== undefined),
       delete: (key, wishes) => this.delete(key, wishes),
+      rights: (wishes) => this.#rights(wishes),
     });
+  }
+
+  /** What the user of this client may do now. Nodes of protocol 1.7 and earlier seem to allow everything. */
+  async rights(options: CallOptions = NO_OPTIONS): Promise<Rights> {
+    checkOptions(options, OPTIONS.call);
+    return this.#rights(options);
+  }
+
+  async #rights(options: CallOptions, way: Channels = this.#pool): Promise<Rights> {
+    if (!mayHaveUser(way)) return ALL_RIGHTS;
+    try {
+      return await this.#call(options, way, {
+        isRead: true,
+        encode: (id) => encodeRequestFrame({ id, rights: {} }),
+        decode: (response) => {
+          const { write, admin } = wanted(response.rights, response);
+          const ranges = (write ?? []).map(({ startKey, endKey }) => ({
+            startKey: startKey ?? NO_BYTES,
+            endKey: endKey?.length ? endKey : null,
+          }));
+          return { write: disjoint(ranges), isAdmin: admin ?? false };
+        },
+      });
+    } catch (error) {
+      if (error instanceof ClientError && error.code === 'not_implemented') return ALL_RIGHTS;
+      throw error;
+    }
   }
 
   /**
@@ -667,9 +720,19 @@ export class BinaryClient {
     return { ...this.#limits, deadlineMs, signal };
   }
 
-  /** `isOfLock`: while the client closes, it still releases locks. */
-  async #call<T>(options: CallOptions, way: Channels, request: UnaryRequest<T>, isOfLock = false): Promise<T> {
-    if (this.#closed && !(isOfLock && !this.#pool.isClosed)) throw closedError();
+  /** `close` waits for a call that is made of several requests. */
+  async #whileUnderWay<T>(call: Promise<T>): Promise<T> {
+    this.#underWay.add(call);
+    try {
+      return await call;
+    } finally {
+      this.#underWay.delete(call);
+    }
+  }
+
+  /** `goesOn`: while the client closes, it still releases locks, and finishes batches. */
+  async #call<T>(options: CallOptions, way: Channels, request: UnaryRequest<T>, goesOn = false): Promise<T> {
+    if (this.#closed && !(goesOn && !this.#pool.isClosed)) throw closedError();
     const { promise } = new UnaryCall(request, this.#limitsOf(options), way, this.#ports, this.#names);
     this.#underWay.add(promise);
     try {
@@ -689,6 +752,11 @@ function parseEndpoint(endpoint: string): { host: string; port: number } {
     throw invalid('invalid_request', `options.endpoints: expected "host:port", found ${found(endpoint)}`);
   }
   return { host: (match[1] ?? match[2])!, port };
+}
+
+/** False saves the question for the rights. A connection ends when authentication is turned on. */
+function mayHaveUser({ ready }: Channels): boolean {
+  return ready === null || ready.server.hasUser === true;
 }
 
 function closedError(): UnavailableError {

@@ -1,7 +1,9 @@
+import { without, type KeyRange } from '../base/key-ranges.js';
 import { ConflictError, invalid } from './errors.js';
 import { bytesOf } from './fields.js';
 import type { CallOptions, DeleteRangeOptions, RangeOptions, WriteOptions } from './options.js';
 import { endOfPrefix, keyBehind } from './range.js';
+import type { Rights } from './results.js';
 
 /** What the client does for a deletion. */
 export interface DeletionCalls {
@@ -11,6 +13,7 @@ export interface DeletionCalls {
     onInstant: (revision: number) => void,
   ): AsyncIterable<{ readonly keyBytes: Uint8Array; readonly revision: number }>;
   delete(key: Uint8Array, options: WriteOptions): Promise<{ deleted: boolean }>;
+  rights(options: CallOptions): Promise<Rights>;
 }
 
 /** Keys that are read together, then deleted at the same time. */
@@ -27,13 +30,14 @@ export async function deleteRange(
   let rest = rangeOf({ prefix, startKey, endKey });
   let upTo = revision;
   let deleted = 0;
-  for (;;) {
+  for (let isFirst = true; ; isFirst = false) {
     const found: { readonly keyBytes: Uint8Array; readonly revision: number }[] = [];
     const onInstant = (at: number): void => {
       if (upTo > at) throw invalid('invalid_request', `options.revision: expected one of the past, found ${upTo}`);
       if (upTo === 0) upTo = at;
     };
-    for await (const key of calls.keys({ ...call, ...rest, limit: STEP_KEYS }, onInstant)) found.push(key);
+    for await (const key of calls.keys({ ...call, ...boundsOf(rest), limit: STEP_KEYS }, onInstant)) found.push(key);
+    if (isFirst && found.length > 0) deleted += await deleteForbidden(rest, upTo, call, calls);
     const unchanged = found.filter((key) => key.revision <= upTo);
     const outcomes = await Promise.allSettled(
       unchanged.map((key) => deleteUnchanged(key.keyBytes, { ...call, ifRevision: key.revision }, calls)),
@@ -48,6 +52,27 @@ export async function deleteRange(
 }
 
 /**
+ * The range may be wider than what the user may write. If a key out there is to be deleted, it goes first, so
+ * that the node's refusal comes while nothing is deleted. Returns how many such keys the node has deleted all
+ * the same, as rights may change.
+ */
+async function deleteForbidden(range: KeyRange, upTo: number, call: CallOptions, calls: DeletionCalls): Promise<number> {
+  let deleted = 0;
+  for (const part of without(range, (await calls.rights(call)).write)) {
+    for await (const { keyBytes, revision } of calls.keys({ ...call, ...boundsOf(part) }, () => undefined)) {
+      if (revision > upTo) continue;
+      if (await deleteUnchanged(keyBytes, { ...call, ifRevision: revision }, calls)) deleted++;
+      break;
+    }
+  }
+  return deleted;
+}
+
+function boundsOf({ startKey, endKey }: KeyRange): RangeOptions {
+  return endKey === null ? { startKey } : { startKey, endKey };
+}
+
+/**
  * Throws a TypeError unless the keys are named in one way, and whole: what was left out must not
  * delete more.
  */
@@ -57,13 +82,14 @@ function rangeOf({
   endKey,
 }: {
   [Name in 'prefix' | 'startKey' | 'endKey']: DeleteRangeOptions[Name] | undefined;
-}): RangeOptions {
+}): KeyRange {
   if (prefix !== undefined && startKey === undefined && endKey === undefined) {
     const start = bytesOf(prefix, 'options.prefix');
-    const end = endOfPrefix(start);
-    return { startKey: start, ...(end !== null && { endKey: end }) };
+    return { startKey: start, endKey: endOfPrefix(start) };
   }
-  if (prefix === undefined && startKey !== undefined && endKey !== undefined) return { startKey, endKey };
+  if (prefix === undefined && startKey !== undefined && endKey !== undefined) {
+    return { startKey: bytesOf(startKey, 'options.startKey'), endKey: bytesOf(endKey, 'options.endKey') };
+  }
   const given = Object.entries({ prefix, startKey, endKey }).filter(([, value]) => value !== undefined);
   const names = given.map(([name]) => name).join(' and ') || 'none of them';
   throw new TypeError(`options: expected prefix ('' for all keys), or startKey and endKey; found ${names}`);

@@ -128,3 +128,10 @@ export interface Leader<T> {
   readonly value: T;
   readonly token: number;
 }
+
+/** What the user of a client may do. While authentication is off, everything. */
+export interface Rights {
+  /** The keys that it may write, in order: from `startKey` up to `endKey`, which is null for the end. */
+  readonly write: readonly { readonly startKey: Uint8Array; readonly endKey: Uint8Array | null }[];
+  readonly isAdmin: boolean;
+}

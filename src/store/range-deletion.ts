@@ -1,10 +1,11 @@
 import { copyBytes } from '../base/bytes.js';
 import { CairnError } from '../base/errors.js';
+import { without, type KeyRange } from '../base/key-ranges.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
 import { placeKey } from './key.js';
 import { LastKey } from './reads/scan-items.js';
-import type { Caller, Service } from './service.js';
+import type { Caller, ScanOptions, Service } from './service.js';
 
 /** Deletes the keys in [startKey, endKey) that have not changed since a revision. */
 export interface RangeDeletion {
@@ -37,11 +38,15 @@ const STEP_MS = 5000;
  *
  * If a key can't be deleted, the step ends before it, and the next one tries again. The first keys
  * of a step reject with their error.
+ *
+ * `writable`: the keys that the service lets its user write. The range may be wider. If a key outside of
+ * them is to be deleted, it goes first, so that its refusal comes while nothing is deleted.
  */
 export async function deleteStep(
   service: Pick<Service, 'openScan' | 'write' | 'partitionCount'>,
   clock: Pick<Clock, 'monotonicMs'>,
   { startKey, endKey, isDry, ...deletion }: RangeDeletion,
+  writable: readonly KeyRange[],
   caller: Caller,
 ): Promise<DeletionStep> {
   const endMs = clock.monotonicMs() + STEP_MS;
@@ -56,6 +61,12 @@ export async function deleteStep(
     let lastKey: Uint8Array | null = null;
     let passed = 0;
     let deleted = 0;
+    for (const part of isDry ? [] : without({ startKey, endKey }, writable)) {
+      const forbidden = await firstUnchanged(service, { ...range, ...part }, upTo, caller);
+      const outcome = forbidden === null ? 0 : await deleteUnchanged(service, forbidden.key, forbidden.revision);
+      if (outcome instanceof CairnError) throw outcome;
+      deleted += outcome;
+    }
     while (!scan.done && caller.isOpen) {
       if (!isDry && (passed >= STEP_KEYS || (passed > 0 && clock.monotonicMs() >= endMs))) {
         return { deleted, upTo, lastKey };
@@ -79,6 +90,27 @@ export async function deleteStep(
       lastKey = copyBytes(seen.bytes);
     }
     return { deleted, upTo, lastKey: null };
+  } finally {
+    scan.close();
+  }
+}
+
+/** The first key of a range that has not changed since `upTo`, or null. */
+async function firstUnchanged(
+  service: Pick<Service, 'openScan'>,
+  range: ScanOptions,
+  upTo: Revision,
+  caller: Caller,
+): Promise<{ readonly key: Uint8Array; readonly revision: Revision } | null> {
+  const scan = await service.openScan(range);
+  try {
+    const found: { key: Uint8Array; revision: Revision }[] = [];
+    while (found.length === 0 && !scan.done && caller.isOpen) {
+      await scan.read(KEYS_AT_ONCE, Number.POSITIVE_INFINITY, ({ key, keyStart, keyLength, revision }) => {
+        if (found.length === 0 && revision <= upTo) found.push({ key: copyBytes(key, keyStart, keyLength), revision });
+      });
+    }
+    return found[0] ?? null;
   } finally {
     scan.close();
   }

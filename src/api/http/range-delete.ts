@@ -1,4 +1,5 @@
 import { compareBytes } from '../../base/bytes.js';
+import { ALL_KEYS } from '../../base/key-ranges.js';
 import type { JsonScanner } from '../../codec/json-scan.js';
 import { deleteStep, type RangeDeletion } from '../../store/range-deletion.js';
 import { keyAfter, successorOfPrefix } from '../../store/reads/user-keys.js';
@@ -33,8 +34,9 @@ export const RANGE_DELETE: Route = {
 };
 
 async function run(exchange: Exchange, { deletion, parameters }: DeletionRequest): Promise<void> {
-  const { context } = exchange;
-  const { deleted, upTo, lastKey } = await deleteStep(exchange.service, context.clock, deletion, exchange);
+  const { context, service, identity } = exchange;
+  const writable = identity?.writable ?? [ALL_KEYS];
+  const { deleted, upTo, lastKey } = await deleteStep(service, context.clock, deletion, writable, exchange);
   const cursor = lastKey === null ? '' : `,"cursor":"${encodeCursor({ revision: upTo, lastKey }, parameters)}"`;
   const headers = `application/json${context.dataHeaders(-1)}`;
   exchange.answer(200, headers, `{"deleted":${deleted},"revision":${upTo}${cursor}}`);

@@ -42,6 +42,7 @@ import { networkOf } from '../client-address.js';
 import type { SlowRequestLog } from '../slow-requests.js';
 import type { AnswerWriter } from './answer-writer.js';
 import type { ClusterMapFields } from './cluster-map-answer.js';
+import { rightsAnswer } from './rights-answer.js';
 import { auditedNames, countedKeys, textOf } from './counted-requests.js';
 import type { TcpLimits } from './limits.js';
 import type { PageStream } from './page-stream.js';
@@ -347,6 +348,7 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
         maxInFlight: limits.maxInFlight,
         maxValueBytes: limits.maxValueBytes,
         partitionCount: status.partitions.length,
+        hasUser: this.#identity !== null,
       },
     });
   }
@@ -424,6 +426,9 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
         return;
       case 'clusterMap':
         this.answer({ id, clusterMap: this.#host.clusterMap() });
+        return;
+      case 'rights':
+        this.answer({ id, rights: rightsAnswer(this.#identity) });
         return;
       case 'hello':
         this.#fail(id, new CairnError('protocol_error', 'expected one hello, found a second'));

@@ -15,6 +15,7 @@ export function countedKeys({ body, batch, multiGet, txn }: Request): number {
     case 'rangeStop':
     case 'ping':
     case 'clusterMap':
+    case 'rights':
     case 'hello':
     case undefined:
       return 0;

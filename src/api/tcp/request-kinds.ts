@@ -66,6 +66,7 @@ export class RequestKinds {
       rangeMore: range,
       rangeStop: range,
       clusterMap: new RequestKind('cluster_map'),
+      rights: new RequestKind('rights'),
       ping: new RequestKind('ping'),
     };
     const kinds = [...new Set([...Object.values(this.#byBody), this.#other])];
