@@ -130,7 +130,12 @@ export async function writeLines(terminal: Terminal, file: string, options: Batc
  * Throws if the user may not write a key of the file. Only the file of a user with limited rights is read twice
  * for this. A pipe can't be, so there each request is refused by itself.
  */
-async function checkRights(client: CairnClient, terminal: Terminal, file: string, options: BatchOptions): Promise<void> {
+async function checkRights(
+  client: CairnClient,
+  terminal: Terminal,
+  file: string,
+  options: BatchOptions,
+): Promise<void> {
   if (file === '-' || (await stat(file).catch(() => null))?.isFile() !== true) return;
   const { write: writable } = await client.rights();
   if (without(ALL_KEYS, writable).length === 0) return;

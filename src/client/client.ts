@@ -277,7 +277,8 @@ export class BinaryClient {
       if (positions === undefined) parts.set(way, [i]);
       else positions.push(i);
     }
-    if (parts.size <= 1 || this.#closed) return this.#batchPart(fields, options, parts.keys().next().value ?? this.#pool);
+    if (parts.size <= 1 || this.#closed)
+      return this.#batchPart(fields, options, parts.keys().next().value ?? this.#pool);
     return this.#whileUnderWay(this.#splitBatch(fields, keys, parts, options));
   }
 
@@ -322,7 +323,12 @@ export class BinaryClient {
     }
   }
 
-  #batchPart(operations: readonly BatchFields[], options: CallOptions, way: Channels, goesOn = false): Promise<BatchResult[]> {
+  #batchPart(
+    operations: readonly BatchFields[],
+    options: CallOptions,
+    way: Channels,
+    goesOn = false,
+  ): Promise<BatchResult[]> {
     const batch = { operations: [...operations] };
     const request: UnaryRequest<BatchResult[]> = {
       isRead: false,

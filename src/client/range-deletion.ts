@@ -56,7 +56,12 @@ export async function deleteRange(
  * that the node's refusal comes while nothing is deleted. Returns how many such keys the node has deleted all
  * the same, as rights may change.
  */
-async function deleteForbidden(range: KeyRange, upTo: number, call: CallOptions, calls: DeletionCalls): Promise<number> {
+async function deleteForbidden(
+  range: KeyRange,
+  upTo: number,
+  call: CallOptions,
+  calls: DeletionCalls,
+): Promise<number> {
   let deleted = 0;
   for (const part of without(range, (await calls.rights(call)).write)) {
     for await (const { keyBytes, revision } of calls.keys({ ...call, ...boundsOf(part) }, () => undefined)) {

@@ -94,6 +94,27 @@ test('who may read and write a prefix may restore it', async (t) => {
   assert.equal((await restore('log:')).code, 5);
 });
 
+test('a restore that would change a key that its user may not write changes none', async (t) => {
+  const place = folderOf(t, backup());
+  const access = peopledAccess();
+  const mayWrite = (prefix: string): void => {
+    const allow = [{ prefix: '', rights: ['read'] } as const, { prefix, rights: ['write'] } as const];
+    access.apply({ what: 'role', role: { name: 'clerk', allow } });
+  };
+  const { server } = await startServer(t, {}, undefined, { access: access.known });
+  const cairn = (...words: string[]): Promise<Ran> =>
+    runCli([...words, '--endpoints', `127.0.0.1:${server.port}`], '', { CAIRN_TOKEN: access.tokenOf('ann') });
+  mayWrite('log:');
+  const refused = await cairn('restore', place, '--to', 'newest');
+  assert.equal(refused.code, 5);
+  assert.match(refused.err, /may not write the key "user:1".*Nothing was written/);
+  assert.equal((await cairn('range')).out, '');
+  await cairn('put', 'log:1', '1');
+  mayWrite('user:');
+  const ran = await cairn('restore', place, '--to', 'newest', '--all');
+  assert.deepEqual([ran.code, counts(ran)], [0, { written: 3, deleted: 0, same: 1, changed: 0, failed: 0 }], ran.err);
+});
+
 test('in the cluster of the backup, keys that still have the revision of then are not even read', async (t) => {
   const target = await node(t);
   const { revision } = JSON.parse((await target.cairn(['put', 'a', '1'])).out) as { revision: number };

@@ -3,14 +3,16 @@ import { placeKey } from '../../src/store/key.js';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
 import { CairnClient } from '../../src/client/index.js';
+import { peopledAccess, type MemoryAccess } from '../access/memory-access.js';
 import { startServer, type Running } from '../api/tcp/harness.js';
 
 const PARTITIONS = 64;
 const KEYS = Array.from({ length: 40 }, (_, i) => `key:${i}`);
 
 /** Nodes of which each leads every third partition; all of them take any call. */
-async function startNodes(t: TestContext, names: readonly string[]): Promise<Running[]> {
-  const nodes = await Promise.all(names.map(() => startServer(t)));
+async function startNodes(t: TestContext, names: readonly string[], access?: MemoryAccess): Promise<Running[]> {
+  const more = access === undefined ? {} : { access: access.known };
+  const nodes = await Promise.all(names.map(() => startServer(t, {}, undefined, more)));
   for (const [i, { server, service }] of nodes.entries()) {
     Object.assign(service, { nodeId: names[i] });
     Object.assign(server, {
@@ -24,7 +26,7 @@ async function startNodes(t: TestContext, names: readonly string[]): Promise<Run
   return nodes;
 }
 
-function clientOf(t: TestContext, node: Running, options: { readonly routing?: boolean } = {}): CairnClient {
+function clientOf(t: TestContext, node: Running, options: { routing?: boolean; token?: string } = {}): CairnClient {
   const client = new CairnClient({ endpoints: [`127.0.0.1:${node.server.port}`], backoffMs: 1, ...options });
   t.after(() => client.close());
   return client;
@@ -68,6 +70,26 @@ test('a part of a batch that fails leaves the others as they are', async (t) => 
   for (const [i, key] of KEYS.entries()) {
     assert.equal(results[i]!.error?.code, leaderOf(nodes, key) === nodes[1] ? 'disk_full' : undefined);
   }
+});
+
+test('a batch with a forbidden key is written at no leader, also right after the rights have changed', async (t) => {
+  const access = peopledAccess();
+  const mayWrite = (...prefixes: string[]): void => {
+    const allow = prefixes.map((prefix) => ({ prefix, rights: ['write'] }) as const);
+    access.apply({ what: 'role', role: { name: 'clerk', allow } });
+  };
+  mayWrite('key:', 'other');
+  const nodes = await startNodes(t, ['n1', 'n2', 'n3'], access);
+  const client = clientOf(t, nodes[0]!, { token: access.tokenOf('ann') });
+  await untilDirect(client, nodes);
+  mayWrite('key:');
+  const keys = KEYS.map((key) => `${key}:b`);
+  const puts = keys.map((key) => ({ put: key, value: 1 }));
+  await assert.rejects(client.batch([...puts, { put: 'other', value: 1 }]), { code: 'forbidden' });
+  assert.ok(nodes.every((node) => keys.every((key) => !has(node, key))));
+  // A client that closes finishes the batch.
+  await Promise.all([client.batch(puts), client.close()]);
+  assert.ok(keys.every((key) => has(leaderOf(nodes, key), key)));
 });
 
 test('a leader that is gone, or leads no more, costs no call', async (t) => {

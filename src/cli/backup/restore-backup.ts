@@ -12,6 +12,7 @@ import { startProgress } from '../progress.js';
 import { openBackup, placeText, type PlaceOptions } from './backup-place.js';
 import type { KeyCount } from './careful-writes.js';
 import { mayComeBack, patientPlace } from './patient-place.js';
+import { checkRestoreRights } from './restore-rights.js';
 import {
   checkSchemaPort,
   checkUsersPort,
@@ -67,10 +68,12 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     const span = spanOf(prefix);
     const beganAt = isNew ? null : await revisionNow(client, span.start);
     const place = patientPlace(source.place, new NodeClock({ keepsAlive: true }), (text) => say(terminal, text));
-    const past = await PastState.open(plan, { ...source, place }, span);
+    const open = (keys: KeySpan): Promise<PastState> => PastState.open(plan, { ...source, place }, keys);
+    const isSameCluster = (await client.connect()).clusterId === backupCluster;
+    if (!isDry) await checkRestoreRights(client, { span, beganAt, isSameCluster, setsSchemas: hasSchemas, open });
+    const past = await open(span);
     const total = past.span.end === null ? plan.baseCount + past.changed.size : 0;
     const progress = startProgress(terminal, 'restore', total);
-    const { clusterId } = await client.connect();
     const command =
       prefix === undefined ? `the same command with --all${hasSchemas ? '' : ' --no-schemas'}` : 'the same command';
     const again = `Run ${command} again: it goes on with the rest`;
@@ -82,7 +85,6 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     if (hasSchemas && !isDry && !isNew) await relaxOtherSchemas(settings, options, (text) => say(terminal, text));
     let result: Written;
     try {
-      const isSameCluster = clusterId === backupCluster;
       result = await writePast(client, past, {
         beganAt,
         isSameCluster,

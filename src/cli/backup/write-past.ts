@@ -66,6 +66,28 @@ export async function writePast(client: CairnClient, first: Past, options: Write
   return { written, deleted, same, changed, failed: sender.failed };
 }
 
+/** The first key that `writePast` would write or delete, or null. It changes nothing. */
+export async function firstToWrite(
+  client: CairnClient,
+  first: Past,
+  { beganAt, isSameCluster }: Pick<WriteOptions, 'beganAt' | 'isSameCluster'>,
+): Promise<Buffer | null> {
+  const careful = new CarefulWrites(client, { beganAt: beganAt ?? Infinity, isDry: true });
+  for (let past: Past | null = first; past !== null; past = await past.rest()) {
+    const present = beganAt === null ? nothing() : presentKeys(client, past.span);
+    for await (const difference of differences(past, present, Date.now())) {
+      if (isSameCluster && difference.past.revision === difference.nowRevision) continue;
+      const operation = operationOf(difference);
+      careful.expect(operation, difference.nowRevision);
+      const [result] = await careful.batch([operation]);
+      if (result?.error !== undefined) throw result.error;
+      const key = careful.written.first[0] ?? careful.deleted.first[0];
+      if (key !== undefined) return key;
+    }
+  }
+  return null;
+}
+
 function operationOf({ past: { key, value } }: Difference): BatchOperation {
   return value === null ? { delete: key } : { put: key, ...value };
 }
