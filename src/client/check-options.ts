@@ -213,7 +213,7 @@ export const OPTIONS = {
       expected: 'true, false or an object with `ca` and `serverName`, and with `cert` and `key` or neither (PEM)',
       isType: (value) =>
         isFlag(value) || (typeof value === 'object' && value !== null && Object.values(value).every(isPem)),
-      isUsable: (value: boolean | (TlsFiles & { serverName?: string })) =>
+      isUsable: (value: boolean | TlsFiles) =>
         typeof value === 'boolean' ||
         (Object.keys(value).every((name) => ['ca', 'cert', 'key', 'serverName'].includes(name)) &&
           (value.serverName === undefined || (isText(value.serverName) && value.serverName !== '')) &&

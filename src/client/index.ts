@@ -26,7 +26,7 @@ export class CairnClient extends BinaryClient {
 
 function tlsOf(tls: ClientOptions['tls'] = false): Pick<NodeNetworkOptions, 'tls'> {
   if (tls === false) return {};
-  const { serverName, ...texts }: TlsFiles & { serverName?: string } = tls === true ? {} : tls;
+  const { serverName, ...texts }: TlsFiles = tls === true ? {} : tls;
   const files = Object.entries(texts).filter(([, text]) => text !== undefined);
   const credentials = Object.fromEntries(
     files.map(([name, text]) => [name, typeof text === 'string' ? text : Buffer.from(text).toString()]),

@@ -13,8 +13,8 @@ export interface ClientOptions {
   readonly token?: string | (() => string | Promise<string>);
   /**
    * For nodes with TLS. `ca` is the certificate (PEM) of the authority that has signed theirs; `true`
-   * trusts those that Node.js trusts. The certificate must name the host of the endpoint. `cert` and
-   * `key` (PEM) say which user the client is, instead of a token.
+   * trusts those that Node.js trusts. The certificate must name the host of the endpoint, or
+   * `serverName`. `cert` and `key` (PEM) say which user the client is, instead of a token.
    */
   readonly tls?: boolean | TlsFiles;
   /** For the node's log. */
@@ -44,6 +44,8 @@ export interface TlsFiles {
   readonly ca?: string | Uint8Array;
   readonly cert?: string | Uint8Array;
   readonly key?: string | Uint8Array;
+  /** The name in the certificates of the nodes, if they are called by another one or by their addresses. */
+  readonly serverName?: string;
 }
 
 export interface CallOptions {
