@@ -309,7 +309,8 @@ function noUser(name: string, { roles }: Proof): CairnError {
 /** Why a token that was verified does not count any more, or null. */
 function whyEnded(set: AccessSet, user: User | undefined, { tokenId, since, keyId, isSigned }: Proof): string | null {
   if (isSigned?.() === false) return 'its issuer has withdrawn the key that signed it';
-  if (keyId !== undefined && !set.keys.some(({ id }) => id === keyId)) return 'the keys of the cluster were replaced';
+  if (keyId !== undefined && !set.keys.some(({ id }) => id === keyId))
+    return 'it was revoked, as the keys of the cluster were replaced';
   // Another issuer may choose any ids.
   if (keyId !== undefined && tokenId.startsWith(LISTED)) {
     return set.tokens.some((token) => token.id === tokenId && token.user === user?.name) ? null : 'it was revoked';
