@@ -18,8 +18,9 @@ function expectation(code: string | undefined, isFolderItself: boolean): string 
         : 'it to stay as it is while it is used';
     case 'EACCES':
     case 'EPERM':
-    case 'EROFS':
       return `user ${process.geteuid?.() ?? ''} of this process to have the right to read and write`;
+    case 'EROFS':
+      return 'a file system that is not read-only (under systemd, ReadWritePaths= must name the folder)';
     case 'ENOSPC':
     case 'EDQUOT':
       return 'free space';

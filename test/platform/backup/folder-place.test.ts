@@ -144,7 +144,7 @@ const ERRORS: readonly (readonly [string, string, RegExp])[] = [
   ['ENOSPC', 'disk_full', /expected free space, found ENOSPC/],
   ['EDQUOT', 'disk_full', /expected free space, found EDQUOT/],
   ['EACCES', 'unavailable', /expected user \d+ of this process to have the right to read and write, found EACCES/],
-  ['EROFS', 'unavailable', /the right to read and write, found EROFS/],
+  ['EROFS', 'unavailable', /not read-only \(under systemd, ReadWritePaths=.*found EROFS/],
   ['ESTALE', 'unavailable', /expected it to work, found ESTALE/],
 ];
 for (const [code, expected, message] of ERRORS) {
