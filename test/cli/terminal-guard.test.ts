@@ -58,3 +58,16 @@ test('the error of a node is cleaned, and the colours of the command stay', asyn
   assert.ok(output().startsWith(red) && output().includes(SHOWN), output());
   assert.doesNotMatch(output().slice(red.length), HARMFUL);
 });
+
+test('the log of a node on a terminal is cleaned', async (t) => {
+  if (obstacle !== false) return t.skip(obstacle);
+  const file = join(temporaryDirectory(t), 'log.mjs');
+  const module = JSON.stringify(new URL('../../src/cli/serve/node-log.js', import.meta.url).href);
+  const text = JSON.stringify(SEQUENCES);
+  const log = `logger.warn({ user: ${text}, err: new Error(${text}) }, ${text})`;
+  writeFileSync(file, `const { logger } = await (await import(${module})).openNodeLog('info'); ${log};`);
+  const { output, exited } = onTerminal(t, `${process.execPath} ${file}`);
+  assert.equal(await exited, 0, output());
+  assert.ok(output().includes(`WARN: ${SHOWN}`), output());
+  assert.doesNotMatch(output(), HARMFUL);
+});

@@ -1,6 +1,9 @@
 import type { Logger } from 'pino';
 import type { LogLevel } from '../../config.js';
 import { neverBlock, openLineOutput, type LineOutput } from '../../platform/line-output.js';
+import { harmless } from '../terminal-guard.js';
+
+const JSON_STRING = /"[^"\\]*(?:\\.[^"\\]*)*"/g;
 
 export interface NodeLog {
   readonly logger: Logger;
@@ -23,5 +26,8 @@ export async function openNodeLog(level: LogLevel): Promise<NodeLog> {
 
 async function textFormat(): Promise<(line: string) => string> {
   const { default: pretty } = await import('pino-pretty');
-  return pretty.prettyFactory({ colorize: !process.env['NO_COLOR'], singleLine: true });
+  const format = pretty.prettyFactory({ colorize: !process.env['NO_COLOR'], singleLine: true });
+  // Lines can have what clients have sent. It is cleaned before the colours are added.
+  const clean = (text: string): string => JSON.stringify(harmless(JSON.parse(text) as string));
+  return (line) => format(line.replaceAll(JSON_STRING, clean));
 }
