@@ -31,6 +31,7 @@ export interface Config {
   /** '' when the option is not given. */
   readonly advertiseHost: string;
   readonly httpPort: number;
+  readonly httpServer: HttpServerName;
   readonly managementPort: number;
   readonly managementHost: string;
   readonly clientPort: number;
@@ -86,6 +87,10 @@ export interface Config {
 /** Between nodes. `optional` accepts both, while the nodes of a running cluster change over. */
 const PEER_TLS = ['off', 'optional', 'required'] as const;
 export type PeerTls = (typeof PEER_TLS)[number];
+
+/** Of the HTTP port. The management port always has Node's. */
+export const HTTP_SERVERS = ['auto', 'uws', 'node'] as const;
+export type HttpServerName = (typeof HTTP_SERVERS)[number];
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
@@ -153,10 +158,12 @@ function parsePartitionCount(text: string): number {
   throw new Error('expected a power of two from 1 to 256');
 }
 
-function parseLogLevel(text: string): LogLevel {
-  const level = LOG_LEVELS.find((known) => known === text);
-  if (level !== undefined) return level;
-  throw new Error(`expected one of ${LOG_LEVELS.join(', ')}, found "${text}"`);
+function oneOf<T extends string>(names: readonly T[]): Parser<T> {
+  return (text) => {
+    const name = names.find((known) => known === text);
+    if (name !== undefined) return name;
+    throw new Error(`expected one of ${names.join(', ')}, found "${text}"`);
+  };
 }
 
 const host = matching(/^[^\s/]+$/, 'a host name or an IP address');
@@ -197,6 +204,13 @@ export const OPTIONS = {
     defaultText: '8080',
     help: 'HTTP API; 0 picks a free port',
     parse: port,
+  },
+  httpServer: {
+    flag: 'http-server',
+    placeholder: '<server>',
+    defaultText: 'auto',
+    help: 'server of the HTTP port: uws (uWebSockets.js, faster), node (node:http), or auto: uws where a fit build of it runs',
+    parse: oneOf(HTTP_SERVERS),
   },
   managementPort: {
     flag: 'management-port',
@@ -386,11 +400,7 @@ export const OPTIONS = {
     placeholder: '<mode>',
     defaultText: 'required',
     help: 'between nodes, with --tls-cert: required; optional also accepts nodes without TLS; off',
-    parse: (text: string) => {
-      const mode = PEER_TLS.find((known) => known === text);
-      if (mode !== undefined) return mode;
-      throw new Error(`expected one of ${PEER_TLS.join(', ')}, found "${text}"`);
-    },
+    parse: oneOf(PEER_TLS),
   },
   insecure: {
     flag: 'insecure',
@@ -457,7 +467,7 @@ export const OPTIONS = {
     placeholder: '<level>',
     defaultText: 'info',
     help: LOG_LEVELS.join(', '),
-    parse: parseLogLevel,
+    parse: oneOf(LOG_LEVELS),
   },
 } as const satisfies Record<keyof Config, OptionDefinition>;
 

@@ -5,7 +5,6 @@ import { availableParallelism } from 'node:os';
 import { monitorEventLoopDelay, type IntervalHistogram } from 'node:perf_hooks';
 import type { ForeignIssuer } from './access/foreign-issuer.js';
 import { AuditLog } from './api/audit-log.js';
-import { httpLibrary } from './api/http/uws.js';
 import { LOOP_DELAY_RESOLUTION_MS, Metrics } from './api/metrics.js';
 import { CairnError } from './base/errors.js';
 import type { Logger } from './base/logger.js';
@@ -22,6 +21,9 @@ import { NodeAppendFile } from './platform/node-append-file.js';
 import { NodeBlockReaderThread } from './platform/block-reader-thread.js';
 import { readConsole } from './platform/console-folder.js';
 import { DataDirectoryLock } from './platform/data-directory-lock.js';
+import { DescriptorReserve } from './platform/descriptor-reserve.js';
+import { chooseServer } from './platform/http/choose-server.js';
+import { NodeHttp } from './platform/http/node-http.js';
 import { LogThreadWriter } from './platform/log-thread-writer.js';
 import { JwtKeys } from './platform/jwt-keys.js';
 import { keepTicksFast } from './platform/fast-ticks.js';
@@ -67,7 +69,7 @@ const LSM_WORKER = new URL('../workers/lsm-worker.js', import.meta.url);
 
 /**
  * Starts one node from its configuration, with the real disk, clock, network and threads. Rejects
- * with a CairnError, and touches nothing, if no HTTP library runs here, a port is taken, or the
+ * with a CairnError, and touches nothing, if the HTTP server can't run here, a port is taken, or the
  * data directory is locked, of another format, or of another node. `onFatal`: the running node
  * can't go on, and the process must end at once. `onRemoved`: the node was removed from its cluster
  * and must be stopped.
@@ -80,8 +82,7 @@ export async function startNode(
 ): Promise<RunningNode> {
   const startedAtMs = Date.now();
   keepTicksFast();
-  // Throws if none runs here.
-  const library = httpLibrary();
+  const httpServer = chooseServer(config.httpServer, config.tlsCert !== '');
   await checkPorts(config);
   const clock = new NodeClock();
   const tls = config.tlsCert === '' ? null : new NodeTls(config, logger, clock);
@@ -102,6 +103,8 @@ export async function startNode(
     const backgroundThreads = config.workers > 0 ? config.workers : Math.max(1, availableParallelism() - 1);
     const executor = new PiscinaExecutor<NodeJobs>({ workerUrl: LSM_WORKER, backgroundThreads });
     open.push(() => executor.close());
+    const descriptors = new DescriptorReserve(logger);
+    open.push(() => descriptors.close());
     const metrics = new Metrics();
     let running: Node | null = null;
     let clients: ClientPorts | null = null;
@@ -111,7 +114,7 @@ export async function startNode(
     const node = await openNode({
       ...config,
       ...ports,
-      network: new NodeNetwork(tls?.ofPeerPort(new Complaints(logger, clock))),
+      network: new NodeNetwork({ ...tls?.ofPeerPort(new Complaints(logger, clock)), descriptors }),
       executor,
       logWriter: new LogThreadWriter(),
       blockReaderThread: new NodeBlockReaderThread(),
@@ -121,7 +124,7 @@ export async function startNode(
         maxAgeMs: config.authMaxAgeMs,
         foreign: foreignKeys === null ? null : foreignIssuer(config, foreignKeys),
       },
-      about: { version: VERSION, startedAtMs, httpLibrary: library },
+      about: { version: VERSION, startedAtMs, httpLibrary: httpServer.description },
       // The process can't end while its threads are loading, so the node connects to others only
       // after that.
       onOpened: () => executor.loaded,
@@ -151,11 +154,14 @@ export async function startNode(
     });
     const directoryToken = new AdminToken(config.dataDir);
     directoryToken.open(node.access.known.hasUsers);
+    descriptors.start();
+    const httpOptions = { certificate: tls?.forClients ?? null, descriptors };
     const served = await serveClients(node, {
       ...config,
       ...ports,
-      network: new NodeNetwork(tls?.ofClientPort()),
-      tls: tls?.forClients.files ?? null,
+      network: new NodeNetwork({ ...tls?.ofClientPort(), descriptors }),
+      dataHttp: httpServer.make(httpOptions),
+      managementHttp: new NodeHttp(httpOptions),
       audit,
       passwords: new Argon2Passwords(),
       directoryToken,
@@ -169,6 +175,8 @@ export async function startNode(
     clients = served;
     open.push(() => served.close());
     clientPort = served.clientPort;
+    const { description, reason, caveat } = httpServer;
+    logger.info({ reason, ...(caveat !== '' && { caveat }) }, `the HTTP port uses ${description}`);
     const help = 'With TLS: when the first certificate of this node expires, in seconds since 1970';
     metrics.gauge('cairn_certificate_expiry_timestamp_seconds', help, [], () =>
       tls === null ? [] : [{ labels: {}, value: tls.expiresAtMs / 1000 }],

@@ -4,7 +4,10 @@ import path from 'node:path';
 import { Option, type Command } from 'commander';
 import { build } from 'hdr-histogram-js';
 import { NodeSyncDisk } from '../platform/node-disk.js';
-import { glibcVersion, httpLibrary } from '../api/http/uws.js';
+import { HTTP_SERVERS, type HttpServerName } from '../config.js';
+import { descriptorLimit } from '../platform/descriptor-reserve.js';
+import { chooseServer } from '../platform/http/choose-server.js';
+import { glibcVersion } from '../platform/http/uws-library.js';
 import { addOutputOption, type OutputOptions } from './connection-options.js';
 import { portList, wholeNumber } from './numbers.js';
 import { colour, table, write, type Terminal } from './output.js';
@@ -20,11 +23,15 @@ type Options = OutputOptions & {
   readonly host: string;
   readonly ports: readonly number[];
   readonly syncs: number;
+  readonly httpServer: HttpServerName;
+  readonly tlsCert?: string;
 };
 
 const GIBIBYTE = 2 ** 30;
 const SLOW_SYNC_P99_MS = 20;
 const LITTLE_SPACE_BYTES = 2 * GIBIBYTE;
+const FEW_DESCRIPTORS = 4096;
+const HTTP_CHECK = 'http library';
 const PROBE_BYTES = 1 << 20;
 const SECTOR_BYTES = 4096;
 
@@ -38,6 +45,13 @@ export function defineDoctor(doctor: Command, terminal: Terminal): void {
         .argParser(portList),
     )
     .addOption(new Option('--syncs <count>', 'synced writes to measure').default(200).argParser(wholeNumber(1)))
+    .addOption(
+      new Option('--http-server <server>', 'as for the node')
+        .choices(HTTP_SERVERS)
+        .env('CAIRN_HTTP_SERVER')
+        .default('auto'),
+    )
+    .addOption(new Option('--tls-cert <file>', 'as for the node: TLS can change its HTTP server').env('CAIRN_TLS_CERT'))
     .addHelpText(
       'after',
       `
@@ -56,7 +70,8 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
   const findings: Finding[] = [
     nodeVersion(),
     glibc(),
-    uws(),
+    httpServer(options),
+    descriptors(),
     ...disk(options.dataDir, options.syncs),
     clock(),
     ...(await Promise.all(options.ports.map((port) => portFinding(options.host, port)))),
@@ -76,6 +91,8 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
   if (failed.length > 0)
     // The table cuts long details; this error has them in full.
     throw new Error(failed.map(({ check, detail }) => `${check}: ${detail}`).join('; '));
+  const http = findings.find(({ check }) => check === HTTP_CHECK)!;
+  if (options.output === 'table') terminal.stderr.write(`The HTTP port gets ${http.detail}.\n`);
   terminal.stderr.write(`${colour(terminal, 'green', 'A node can run here.')}\n`);
 }
 
@@ -100,12 +117,22 @@ function glibc(): Finding {
   };
 }
 
-function uws(): Finding {
+function httpServer(options: Options): Finding {
   try {
-    return { check: 'http library', status: 'ok', detail: httpLibrary() };
+    const { description, reason, caveat } = chooseServer(options.httpServer, (options.tlsCert ?? '') !== '');
+    const detail = `${description}: ${reason}`;
+    if (caveat === '') return { check: HTTP_CHECK, status: 'ok', detail };
+    return { check: HTTP_CHECK, status: 'warn', detail: `${detail}. ${caveat}` };
   } catch (error) {
-    return { check: 'http library', status: 'fail', detail: (error as Error).message };
+    return { check: HTTP_CHECK, status: 'fail', detail: (error as Error).message };
   }
+}
+
+function descriptors(): Finding {
+  const limit = descriptorLimit();
+  const isFew = limit < FEW_DESCRIPTORS;
+  const remedy = isFew ? `; raise it to ${FEW_DESCRIPTORS} or more with ulimit -n` : '';
+  return { check: 'open files', status: isFew ? 'warn' : 'ok', detail: `at most ${limit}${remedy}` };
 }
 
 /** Measures synced writes in a temporary file, on the disk of the data directory. */

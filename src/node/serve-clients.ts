@@ -3,7 +3,6 @@ import { RateLimits, type RateLimit } from '../access/rate-limits.js';
 import type { AuditLog } from '../api/audit-log.js';
 import type { DirectoryToken, RecordedChange } from '../api/management/access-routes.js';
 import { startHttpServer } from '../api/http/http-server.js';
-import type { HttpTls } from '../api/http/uws.js';
 import type { ConsoleFile } from '../api/management/console-files.js';
 import { History } from '../api/management/history.js';
 import { startManagementServer } from '../api/management/management-server.js';
@@ -19,6 +18,7 @@ import type { Logger } from '../base/logger.js';
 import { jsonProblem } from '../codec/json-scan.js';
 import { STATUS } from '../api/management/cluster-status.js';
 import type { Clock } from '../ports/clock.js';
+import type { Http } from '../ports/http.js';
 import type { Network } from '../ports/network.js';
 import type { Passwords } from '../ports/passwords.js';
 import type { Random } from '../ports/random.js';
@@ -57,8 +57,8 @@ export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'di
   /** Null: requests are not recorded. */
   readonly audit: AuditLog | null;
   readonly network: Network;
-  /** Null: plain HTTP. */
-  readonly tls: HttpTls | null;
+  readonly dataHttp: Http;
+  readonly managementHttp: Http;
   readonly passwords: Passwords;
   readonly directoryToken: DirectoryToken;
   readonly clock: Clock;
@@ -106,7 +106,6 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
     schemas: node.schemas,
     maxValueBytes,
     access: access.known,
-    tls: options.tls,
     metrics,
     clock,
     random,
@@ -128,6 +127,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
       logins,
       host,
       port: options.httpPort,
+      http: options.dataHttp,
       allowedHosts,
     });
     open.push(http);
@@ -151,6 +151,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
       ...common,
       host: options.managementHost,
       port: options.managementPort,
+      http: options.managementHttp,
       allowedHosts: [options.managementHost, ...allowedHosts],
       members: membership,
       ...(node.backups !== null && { backups: backupCalls(node.backups) }),

@@ -41,8 +41,8 @@ function meansAbsent(error: NodeJS.ErrnoException): boolean {
 }
 
 /**
- * Strangers can use up all descriptors of the process with idle connections. The ports end these after ten
- * seconds or so. Until then nobody may give up a file, as the node would end.
+ * Connections can take the last descriptor of the process for a moment, until `DescriptorReserve` frees
+ * some. Meanwhile nobody may give up a file, as the node would end.
  */
 const PATIENCE_MS = 60_000;
 const PAUSE_MS = 50;

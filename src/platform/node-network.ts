@@ -2,6 +2,7 @@ import { X509Certificate } from 'node:crypto';
 import net from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { nodesOf, userOf } from './certificates.js';
+import type { DescriptorReserve } from './descriptor-reserve.js';
 import { reasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.js';
 import { NetworkError, type Connection, type Listener, type Network } from '../ports/network.js';
 
@@ -14,6 +15,8 @@ export interface NodeNetworkOptions {
   readonly backlog?: number;
   /** Called when a connection could not be accepted, such as for EMFILE. The listener goes on. */
   readonly onAcceptError?: (error: NetworkError) => void;
+  /** Default: every connection is accepted. */
+  readonly descriptors?: DescriptorReserve;
   /** Default: connections are not encrypted. */
   readonly tls?: NetworkTls;
 }
@@ -54,9 +57,13 @@ export class NodeNetwork implements Network {
   listen(host: string, port: number, onConnection: (connection: Connection) => void): Promise<Listener> {
     const { tls, onAcceptError } = this.#options;
     const accept = (socket: net.Socket): void => onConnection(new NodeConnection(socket, this.#writes));
+    const begin = tls === undefined ? accept : secureServer(tls, accept);
+    const admits = this.#options.descriptors?.gate();
     const server = net.createServer(
       { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_DELAY_MS },
-      tls === undefined ? accept : secureServer(tls, accept),
+      (socket) => {
+        if (admits?.(socket) !== false) begin(socket);
+      },
     );
     return new Promise((resolve, reject) => {
       const refuse = (error: Error): void => reject(networkError(error));

@@ -15,6 +15,11 @@ export interface HttpListener {
   renew(): Promise<void>;
   /** Accepts no more connections. The open ones are still served. */
   stopListening(): void;
+  /**
+   * Resolves when the answers that have begun are handed to the system, which sends them also after `close`.
+   * uWebSockets.js can't tell, and hands over at once what the system takes.
+   */
+  flushed(): Promise<void>;
   /** Ends all connections at once. */
   close(): void;
 }
@@ -49,7 +54,10 @@ export const MAX_CORKED_BYTES = 16 << 10;
 
 /** Valid only until the handler returns. */
 export interface HttpRequest {
-  /** The first one of that name, or ''. A name in bytes is looked up faster than a string. */
+  /**
+   * The first one of that name, or ''. A name in bytes is looked up faster than a string. Only `forEach`
+   * reads values as UTF-8 in every server.
+   */
   getHeader(lowerCaseName: string | ArrayBuffer): string;
   /** The path without the query, not decoded. Bytes beyond ASCII may be percent-encoded, or read as UTF-8. */
   getUrl(): string;

@@ -2,6 +2,7 @@ import type { KnownAccess } from '../../access/known-access.js';
 import { NO_RATE_LIMITS, type RateLimits } from '../../access/rate-limits.js';
 import type { Logger } from '../../base/logger.js';
 import type { Clock } from '../../ports/clock.js';
+import type { Http } from '../../ports/http.js';
 import type { Random } from '../../ports/random.js';
 import type { Metrics } from '../metrics.js';
 import type { Service } from '../../store/service.js';
@@ -11,13 +12,12 @@ import { BrowserGuard, type BrowserGuardOptions } from './browser-guard.js';
 import { HttpContext } from './context.js';
 import { addDataRoutes, type DataCalls } from './data-routes.js';
 import { openServer, type HttpServer } from './open-server.js';
-import type { HttpTls } from './uws.js';
 
 export interface HttpServerOptions extends BrowserGuardOptions, DataCalls {
   /** 0 picks a free port. */
   readonly port: number;
-  /** Default: plain HTTP. */
-  readonly tls?: HttpTls | null;
+  /** The server, with or without TLS. */
+  readonly http: Http;
   readonly service: Service;
   /** As `HistoryBegin.revision`. Default: 0. */
   readonly storeBegin?: () => number;

@@ -1,16 +1,14 @@
 import { sleep } from '../../ports/attempts.js';
 import type { Clock } from '../../ports/clock.js';
+import type { Http } from '../../ports/http.js';
 import type { HttpContext } from './context.js';
-import { HttpPort } from './http-port.js';
 import { Routes } from './routes.js';
-import type { HttpTls } from './uws.js';
 
 export interface OpenServerOptions {
   readonly host: string;
   /** 0 picks a free port. */
   readonly port: number;
-  /** Default: plain HTTP. */
-  readonly tls?: HttpTls | null;
+  readonly http: Http;
   readonly clock: Clock;
 }
 
@@ -37,11 +35,13 @@ const FIRST_REQUEST_MS = 100;
 
 /** Opens a port with the routes that `addRoutes` adds. Rejects with `configuration` when it is taken. */
 export async function openServer(
-  { host, port, tls = null, clock }: OpenServerOptions,
+  { host, port, http, clock }: OpenServerOptions,
   context: HttpContext,
   addRoutes: (routes: Routes) => void,
 ): Promise<HttpServer> {
-  const served = await HttpPort.open({ host, port, tls, addRoutes: (app) => addRoutes(new Routes(context, app)) });
+  const routes = new Routes(context);
+  addRoutes(routes);
+  const served = await http.listen(host, port, routes.all);
   return {
     port: served.port,
     renew: () => served.renew(),
@@ -53,7 +53,7 @@ export async function openServer(
       served.stopListening();
       const over = sleep(clock, timeoutMs);
       await Promise.race([over, sleep(clock, FIRST_REQUEST_MS)]);
-      await Promise.race([over, context.idle()]);
+      await Promise.race([over, context.idle().then(() => served.flushed())]);
     },
     close() {
       context.draining = true;

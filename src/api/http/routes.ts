@@ -11,8 +11,7 @@ import type { HttpContext } from './context.js';
 import { Exchange } from './exchange.js';
 import { parseQuery, type Query } from './query.js';
 import { headerName } from './request-headers.js';
-import type { HttpRequest, HttpResponse, RouteHandler } from '../../ports/http.js';
-import type { App } from './uws.js';
+import type { HttpRequest, HttpResponse, HttpRoute, RouteHandler } from '../../ports/http.js';
 
 /**
  * One call and what it accepts. `Routes` refuses everything else before the handler runs: ignoring
@@ -66,13 +65,13 @@ const NO_ROUTE: Pick<Route, 'metric' | 'right' | 'isAboutAccess' | 'isUnlimited'
  * route, so no route can forget a check.
  */
 export class Routes {
+  /** For the server. */
+  readonly all: HttpRoute[] = [];
   readonly #context: HttpContext;
-  readonly #app: App;
   readonly #known: { readonly method: string; readonly path: RegExp }[] = [];
 
-  constructor(context: HttpContext, app: App) {
+  constructor(context: HttpContext) {
     this.#context = context;
-    this.#app = app;
   }
 
   /** Adds a route for GET and HEAD. `route` may depend on the query, '' without one. */
@@ -97,7 +96,7 @@ export class Routes {
    * is the end of the message of a 404.
    */
   others(hint: string): void {
-    this.#app.any('/*', (response, request) => {
+    const handler: RouteHandler = (response, request) => {
       const method = request.getMethod().toUpperCase();
       const path = request.getUrl();
       const target = this.#admit(response, request, NO_ROUTE, method === 'HEAD' ? 'head' : 'other', '');
@@ -107,11 +106,12 @@ export class Routes {
         refuse(target, allow === '' ? notFound(method, path, hint) : notAllowed(method, path, allow));
       else if (this.#context.headers.hasBody) refuse(target, unwantedBody());
       else answerOptions(target, request, allow === '' ? method : allow);
-    });
+    };
+    this.all.push({ method: 'any', pattern: '/*', handler });
   }
 
   #add(method: Method, pattern: string, handler: RouteHandler): void {
-    this.#app[method === 'delete' ? 'del' : method](pattern, handler);
+    this.all.push({ method, pattern, handler });
     const path = pattern.replace(/:\w+/g, '[^/]+').replace('*', '.*');
     this.#known.push({ method: method.toUpperCase(), path: new RegExp(`^${path}$`) });
   }

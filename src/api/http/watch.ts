@@ -6,6 +6,7 @@ import type { ByteWriter } from '../byte-writer.js';
 import { ROUTE_WATCH } from '../metrics.js';
 import { asCairnError, problemObject } from '../problem.js';
 import { commonHeaders, reportUnexpected, type AnswerTarget } from './answer.js';
+import { BodyStream } from './body-stream.js';
 import { writeChangeEvent, writeMark, writeStateEvent } from './event-writer.js';
 import { Exchange } from './exchange.js';
 import type { Query } from './query.js';
@@ -15,7 +16,7 @@ import { readWatchQuery, WATCH_PARAMETERS, type WatchRequest } from './watch-que
 
 const EVENT_STREAM = 'text/event-stream';
 /** A browser reconnects after this time. */
-const RETRY = 'retry: 1000\n\n';
+const RETRY = Buffer.from('retry: 1000\n\n');
 const STATE_BYTES = 128 << 10;
 const STATE_ITEMS = 1000;
 
@@ -71,23 +72,16 @@ class EventStream {
   readonly #exchange: Exchange;
   readonly #watch: Watch;
   readonly #keysOnly: boolean;
-  #hasBegun = false;
-  /** The client has not taken all of the last bytes. */
-  #isFull = false;
-  #wake: (() => void) | null = null;
+  readonly #stream: BodyStream;
 
   constructor(exchange: Exchange, watch: Watch, keysOnly: boolean) {
     this.#exchange = exchange;
     this.#watch = watch;
     this.#keysOnly = keysOnly;
-    exchange.onAborted = () => {
-      watch.close();
-      this.#wakeUp();
-    };
-    exchange.response.onWritable(() => {
-      this.#isFull = false;
-      this.#wakeUp();
-      return true;
+    this.#stream = new BodyStream(exchange, {
+      begin: () => this.#begin(),
+      filler: RETRY,
+      onAborted: () => watch.close(),
     });
     watch.onProgress = (revision) => this.#tellProgress(revision);
   }
@@ -103,10 +97,10 @@ class EventStream {
         await this.#send(this.#bytesOf(news));
       }
       // The client reconnects to another node, with the id of the last event.
-      this.#end(new Uint8Array(0));
+      await this.#stream.end(this.#framed(new Uint8Array(0)));
     } catch (error) {
-      if (!this.#hasBegun) throw error;
-      this.#fail(error);
+      if (!this.#stream.hasBegun) throw error;
+      await this.#fail(error);
     }
   }
 
@@ -163,46 +157,35 @@ class EventStream {
   }
 
   /** Resolves when the client can take more. */
-  async #send(bytes: Uint8Array): Promise<void> {
-    while (this.#isFull && this.#exchange.isOpen) {
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
-    }
-    if (this.#exchange.isOpen) this.#write(bytes);
+  #send(bytes: Uint8Array): Promise<void> {
+    return this.#stream.send(this.#framed(bytes));
   }
 
-  #write(bytes: Uint8Array): void {
-    const { response } = this.#exchange;
-    response.cork(() => {
-      this.#begin();
-      this.#isFull = !response.write(bytes);
-    });
+  /** The stream begins with `retry`. */
+  #framed(bytes: Uint8Array): Uint8Array {
+    return this.#stream.hasBegun ? bytes : Buffer.concat([RETRY, bytes]);
   }
 
   /** While nothing else happens. A client that does not read needs no marks. */
   #tellProgress(revision: number): boolean {
     const { isOpen, context } = this.#exchange;
     if (!isOpen || context.draining) return false;
-    if (!this.#isFull) this.#write(progressBytes(revision));
+    if (!this.#stream.isBusy) void this.#send(progressBytes(revision));
     return true;
   }
 
-  /** Sends the headers before the first bytes. */
-  #begin(): void {
-    if (this.#hasBegun) return;
-    this.#hasBegun = true;
-    const { context, response } = this.#exchange;
-    const headers =
-      `${EVENT_STREAM}${context.dataHeaders(-1)}${commonHeaders(this.#exchange)}` +
-      '\r\nCache-Control: no-store\r\nX-Accel-Buffering: no\r\nX-Content-Type-Options: nosniff';
-    response.writeHeader('Content-Type', headers);
-    response.write(RETRY);
-    this.#exchange.streamBegins(200);
+  /** Counts the request as answered, and returns its headers. */
+  #begin(): string {
+    const exchange = this.#exchange;
+    exchange.streamBegins(200);
+    return (
+      `${EVENT_STREAM}${exchange.context.dataHeaders(-1)}${commonHeaders(exchange)}` +
+      '\r\nCache-Control: no-store\r\nX-Accel-Buffering: no\r\nX-Content-Type-Options: nosniff'
+    );
   }
 
   /** The history may be gone for a client that reads too slowly. It has to begin anew. */
-  #fail(error: unknown): void {
+  #fail(error: unknown): Promise<void> {
     const known = asCairnError(error);
     const isLagging = error instanceof CairnError && error.code === 'history_gone';
     if (!isLagging) reportUnexpected(this.#exchange, error);
@@ -210,23 +193,6 @@ class EventStream {
     writer.reset();
     if (isLagging) writeMark(writer, 'lagging', { revision: this.#watch.told, ...known.extra }, 0);
     else writeMark(writer, 'error', { ...problemObject(known), requestId: this.#exchange.requestId }, 0);
-    this.#end(writer.view());
-  }
-
-  #end(bytes: Uint8Array): void {
-    const { context, response } = this.#exchange;
-    if (!this.#exchange.isOpen) return;
-    response.cork(() => {
-      this.#begin();
-      if (bytes.length > 0) response.write(bytes);
-      this.#exchange.streamed(200);
-      response.end(undefined, context.draining);
-    });
-  }
-
-  #wakeUp(): void {
-    const wake = this.#wake;
-    this.#wake = null;
-    wake?.();
+    return this.#stream.end(copyBytes(writer.view()));
   }
 }

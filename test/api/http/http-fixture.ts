@@ -1,6 +1,7 @@
 import { connect, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
+import { chooseServer } from '../../../src/platform/http/choose-server.js';
 import { NodeClock } from '../../../src/platform/node-clock.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
 import { startHttpServer, type HttpServerOptions } from '../../../src/api/http/http-server.js';
@@ -25,6 +26,7 @@ export async function startFixture(t: TestContext, options: Partial<HttpServerOp
   const server = await startHttpServer({
     host: '127.0.0.1',
     port: 0,
+    http: chooseServer('auto', false).make({}),
     service,
     schemas: memorySchemas(),
     metrics,

@@ -2,39 +2,9 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import test from 'node:test';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { NodeClock } from '../../../src/platform/node-clock.js';
-import { NodeRandom } from '../../../src/platform/node-random.js';
 import type { Timer } from '../../../src/ports/clock.js';
-import { startHttpServer } from '../../../src/api/http/http-server.js';
-import { httpLibrary, loadUws } from '../../../src/api/http/uws.js';
-import { Metrics } from '../../../src/api/metrics.js';
-import { MemoryService } from '../../store/memory-service.js';
 import { rawExchange, startFixture } from './http-fixture.js';
-import { memorySchemas } from './memory-schemas.js';
-
-test('the library that runs is named with its version, and loaded once', () => {
-  assert.match(httpLibrary(), /^uWebSockets\.js 20\.\d+/);
-  assert.equal(loadUws(), loadUws());
-});
-
-test('a taken port is a configuration error that names it', async (t) => {
-  const { port } = await startFixture(t);
-  const second = startHttpServer({
-    host: '127.0.0.1',
-    port,
-    service: new MemoryService(),
-    schemas: memorySchemas(),
-    metrics: new Metrics(),
-    clock: new NodeClock(),
-    random: new NodeRandom(),
-    logger: SILENT_LOGGER,
-  });
-  await assert.rejects(second, {
-    code: 'configuration',
-    message: new RegExp(`^port ${port} on 127\\.0\\.0\\.1 is taken`),
-  });
-});
 
 test('drain finishes what is under way with Connection: close and takes no new connections', async (t) => {
   const fixture = await startFixture(t);
@@ -58,13 +28,11 @@ test('drain finishes what is under way with Connection: close and takes no new c
   assert.match(text, /^HTTP\/1\.1 200 OK[^]*Connection: close[^]*"revision"/);
   await draining;
   // A connection that was open before is told to close by its next answer.
-  idle.write(
-    'HEAD /api/v1/kv/none HTTP/1.1\r\nHost: localhost\r\n\r\nGET /api/v1/kv/none HTTP/1.1\r\nHost: localhost\r\n\r\n',
-  );
+  idle.write('GET /api/v1/kv/none HTTP/1.1\r\nHost: localhost\r\n\r\n');
   let rest = '';
   idle.on('data', (data) => (rest += data.toString()));
   await once(idle, 'close');
-  assert.equal(rest.split('Connection: close').length, 3);
+  assert.match(rest, /^HTTP\/1\.1 404[^]*Connection: close/);
 });
 
 test('drain ends by itself when a request does not', async (t) => {

@@ -3,6 +3,7 @@ import { Metrics } from '../../../src/api/metrics.js';
 import { startManagementServer, type ManagementServerOptions } from '../../../src/api/management/management-server.js';
 import type { HttpServer } from '../../../src/api/http/open-server.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
+import { NodeHttp } from '../../../src/platform/http/node-http.js';
 import { NodeClock } from '../../../src/platform/node-clock.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
 import { MemoryService } from '../../store/memory-service.js';
@@ -17,6 +18,7 @@ export async function startMemoryManagement(
   const server = await startManagementServer({
     host: '127.0.0.1',
     port: 0,
+    http: new NodeHttp(),
     service: new MemoryService(),
     schemas: memorySchemas(),
     metrics: new Metrics(),

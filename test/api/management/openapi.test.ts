@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { loadUws, type App } from '../../../src/api/http/uws.js';
+import { NodeHttp } from '../../../src/platform/http/node-http.js';
+import type { Http } from '../../../src/ports/http.js';
 import { memoryAccess } from '../../access/memory-access.js';
 import { startFixture } from '../http/http-fixture.js';
 import { startMemoryManagement } from './memory-management.js';
-
-const METHODS = { get: 'get', head: 'head', put: 'put', post: 'post', del: 'delete', patch: 'patch' } as const;
 
 interface Api {
   readonly port: number;
@@ -16,39 +15,31 @@ interface Api {
   readonly registered: string[];
 }
 
-/** Both servers, and the routes that they register with the library. */
-async function startApis(t: TestContext): Promise<{ data: Api; management: Api }> {
-  const library = loadUws().uws as { App: () => App };
-  const makeApp = library.App;
-  let registered: string[] = [];
-  library.App = () => {
-    const app = makeApp();
-    const routes = registered;
-    for (const [method, name] of Object.entries(METHODS) as [keyof typeof METHODS, string][]) {
-      const register = app[method].bind(app);
-      Object.defineProperty(app, method, {
-        value: (path: string, handler: Parameters<typeof register>[1]) => {
-          routes.push(
-            `${name} ${path
-              .replace('console/*', 'console/{file}')
-              .replace('schemas/*', 'schemas/{prefix}')
-              .replace('/*', '/{key}')
-              .replace(/:(\w+)/, '{$1}')}`,
-          );
-          return register(path, handler);
-        },
-      });
-    }
-    return app;
+/** A server that notes its routes. */
+function noting(registered: string[]): Http {
+  return {
+    listen(host, port, routes) {
+      for (const { method, pattern } of routes.filter((route) => route.method !== 'any')) {
+        const path = pattern
+          .replace('console/*', 'console/{file}')
+          .replace('schemas/*', 'schemas/{prefix}')
+          .replace('/*', '/{key}')
+          .replace(/:(\w+)/, '{$1}');
+        registered.push(`${method} ${path}`);
+      }
+      return new NodeHttp().listen(host, port, routes);
+    },
   };
-  t.after(() => {
-    library.App = makeApp;
-  });
+}
+
+/** Both ports, and their routes. */
+async function startApis(t: TestContext): Promise<{ data: Api; management: Api }> {
+  const dataRoutes: string[] = [];
+  const registered: string[] = [];
   const accessCalls = memoryAccess();
-  const data = await startFixture(t, { logins: accessCalls.logins });
-  const dataRoutes = registered;
-  registered = [];
+  const data = await startFixture(t, { http: noting(dataRoutes), logins: accessCalls.logins });
   const management = await startMemoryManagement(t, {
+    http: noting(registered),
     accessCalls,
     backups: { set: () => Promise.reject(new Error('nobody asks')), status: async () => null, isKeep: () => true },
   });

@@ -1,0 +1,64 @@
+import { CairnError } from '../../base/errors.js';
+import type { Http } from '../../ports/http.js';
+import type { HttpOptions } from './http-options.js';
+import { NodeHttp } from './node-http.js';
+import { UwsHttp } from './uws-http.js';
+import { findUws, glibcVersion, MAKERS_PACKAGE, type UwsLibrary, type UwsSearch } from './uws-library.js';
+
+/** The server of the data port. */
+export interface ChosenServer {
+  /** For example "uWebSockets.js 20.57.0" or "node:http of Node.js 22.12.0". */
+  readonly description: string;
+  readonly reason: string;
+  /** What this server gets wrong, and the remedy; '' if nothing is known. */
+  readonly caveat: string;
+  make(options: HttpOptions): Http;
+}
+
+const UNANSWERED =
+  'This version does not answer HTTP/1.0, a header name with "_" or ".", 49 or more headers, or a head ' +
+  'above 4 KB that arrives in pieces. If clients or proxies send such requests, use --http-server node';
+
+/** Throws `configuration` if `wanted` is `uws` and no build of it runs here. */
+export function chooseServer(
+  wanted: 'auto' | 'uws' | 'node',
+  hasTls: boolean,
+  find: () => UwsSearch = findUws,
+): ChosenServer {
+  if (wanted === 'node') return nodeServer('--http-server node asks for it');
+  const { library, passedOver } = find();
+  const also = passedOver === '' ? '' : `; ${passedOver}`;
+  if (library === null) {
+    const missing = `no build of uWebSockets.js runs with Node.js ${process.versions.node} on this system (${system()})${also}`;
+    if (wanted === 'auto') return nodeServer(missing);
+    const remedy = 'Use --http-server auto, or install a release of uWebSockets.js that supports both';
+    throw new CairnError('configuration', `--http-server uws: ${missing}. ${remedy}`);
+  }
+  if (wanted === 'auto' && hasTls && library.isOld) {
+    return nodeServer(`only ${library.description} runs here, which is too old for TLS${also}`);
+  }
+  const why = wanted === 'uws' ? '--http-server uws asks for it' : 'it is the faster server';
+  return {
+    description: library.description,
+    reason: `${why}; ${origin(library)}${also}`,
+    caveat: library.isOld ? UNANSWERED : '',
+    make: (options) => new UwsHttp(library.uws, options),
+  };
+}
+
+function nodeServer(reason: string): ChosenServer {
+  const description = `node:http of Node.js ${process.versions.node}`;
+  return { description, reason, caveat: '', make: (options) => new NodeHttp(options) };
+}
+
+function origin({ packageName }: UwsLibrary): string {
+  return packageName === MAKERS_PACKAGE ? "this is the makers' release" : `this build is from ${packageName}`;
+}
+
+/** For example "linux x64, glibc 2.36". */
+function system(): string {
+  const machine = `${process.platform} ${process.arch}`;
+  if (process.platform !== 'linux') return machine;
+  const version = glibcVersion();
+  return `${machine}, ${version === undefined ? 'no glibc' : `glibc ${version}`}`;
+}

@@ -1,0 +1,16 @@
+import type { CertificateFiles, Credentials } from '../certificates.js';
+import type { DescriptorReserve } from '../descriptor-reserve.js';
+
+/** What both servers are made with. */
+export interface HttpOptions {
+  /** Default: plain HTTP. */
+  readonly certificate?: ServerCertificate | null;
+  /** Default: every connection is accepted. */
+  readonly descriptors?: DescriptorReserve;
+}
+
+/** The certificate in two forms, as uWebSockets.js reads only files. Both may change while the server runs. */
+export interface ServerCertificate {
+  readonly files: Pick<CertificateFiles, 'certFile' | 'keyFile'>;
+  readonly credentials: Credentials;
+}

@@ -1,0 +1,208 @@
+/**
+ * Stands between a socket and the parser of `node:http`, and adds what that lacks:
+ * - Pipelined requests are served one after the other, and the socket is not read while one waits. So
+ *   answers do not pile up, and nothing is executed behind an answer that closes the connection.
+ * - Time-outs count progress, so a slow client may take as long as it needs, and a silent one may not.
+ * - Bytes beyond ASCII in a request line are percent-encoded. The parser refuses them, but curl sends them.
+ */
+import { STATUS_CODES, type IncomingMessage, type ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+import { HTTP_TIMEOUT_MS, MAX_HEAD_BYTES, MAX_HEADERS, MIN_BODY_PROGRESS_BYTES } from '../../ports/http.js';
+import { NodeRequest } from './node-request.js';
+import { NodeResponse } from './node-response.js';
+import type { Router } from './router.js';
+
+const LINE_FEED = 0x0a;
+
+/** The answer to a request that no handler sees. It ends the connection. */
+interface Refusal {
+  readonly status: number;
+  readonly detail: string;
+}
+
+interface Parsed {
+  readonly message: IncomingMessage;
+  readonly answer: ServerResponse;
+}
+
+type Done = (error?: Error | null) => void;
+
+export class NodeHttpConnection extends Duplex {
+  readonly #socket: Socket;
+  readonly #router: Router;
+  /** A socket that is closed has no address any more. */
+  readonly #address: string;
+  /** What one read of the socket has brought, at most. */
+  readonly #waiting: (Parsed | Refusal)[] = [];
+  /** From the start of its handler until the system has taken its last byte. */
+  #serving: (Parsed & { readonly response: NodeResponse }) | null = null;
+  #lastParsed: IncomingMessage | null = null;
+  #isInRequestLine = true;
+  #isParserFull = false;
+  #hasFailed = false;
+  /** For how long the connection has waited for the client without progress. */
+  #stalledMs = 0;
+  #bodyBytes = 0;
+
+  constructor(socket: Socket, router: Router) {
+    super({ decodeStrings: false });
+    this.#socket = socket;
+    this.#router = router;
+    this.#address = socket.remoteAddress ?? '';
+    socket.on('data', (chunk: Buffer) => this.#receive(chunk));
+    // As in uWebSockets.js, a client that closes its half has gone.
+    const end = (): void => void this.destroy();
+    socket.on('end', end).on('error', end).on('close', end);
+  }
+
+  /** The parser has read the head of a request. */
+  addRequest(message: IncomingMessage, answer: ServerResponse): void {
+    this.#lastParsed = message;
+    this.#isInRequestLine = true;
+    this.#waiting.push(refusalOf(message) ?? { message, answer });
+    this.#serveNext();
+  }
+
+  /** The parser can't go on. The requests before the wrong bytes are still answered. */
+  fail(error: Error & { readonly code?: string; readonly reason?: string }): void {
+    if (this.#hasFailed) return;
+    this.#hasFailed = true;
+    if (this.#lastParsed?.complete === false) {
+      this.destroy();
+      return;
+    }
+    this.#waiting.push(
+      error.code === 'HPE_HEADER_OVERFLOW'
+        ? { status: 431, detail: `expected a head of at most ${MAX_HEAD_BYTES} bytes, found more` }
+        : { status: 400, detail: `expected an HTTP request, found an error: ${error.reason ?? error.message}` },
+    );
+    this.#serveNext();
+  }
+
+  /** Resolves when the current answer has left, if there is one, or the connection has closed. */
+  served(): Promise<void> {
+    const answer = this.#serving?.answer;
+    if (answer === undefined || this.destroyed) return Promise.resolve();
+    return new Promise((resolve) => answer.once('close', resolve));
+  }
+
+  /** Counts calls instead of reading a clock, so a process that was stopped does not blame its clients. */
+  passTime(ms: number): void {
+    const serving = this.#serving;
+    const waitsForClient = serving === null || !serving.message.complete || this.writableLength > 0;
+    this.#stalledMs = waitsForClient ? this.#stalledMs + ms : 0;
+    if (this.#stalledMs > HTTP_TIMEOUT_MS) this.destroy();
+  }
+
+  #receive(chunk: Buffer): void {
+    if (this.#hasFailed || this.writableEnded || this.destroyed) return;
+    // With bytes that the parser has not seen yet, nobody knows where this chunk belongs.
+    const isInHead = this.#lastParsed?.complete !== false && this.readableLength === 0;
+    if (!isInHead) this.#countBody(chunk.length);
+    this.#isParserFull = !this.push(isInHead && this.#isInRequestLine ? this.#withEncodedLine(chunk) : chunk);
+    this.#throttle();
+  }
+
+  /** The rest of a body that was refused is no progress. */
+  #countBody(bytes: number): void {
+    this.#bodyBytes += bytes;
+    if (this.#bodyBytes < MIN_BODY_PROGRESS_BYTES || this.#serving === null) return;
+    this.#bodyBytes = 0;
+    this.#stalledMs = 0;
+  }
+
+  /** A head ends behind a line feed, so what comes before the first one is never a part of a body. */
+  #withEncodedLine(chunk: Buffer): Buffer {
+    let end = 0;
+    let bits = 0;
+    while (end < chunk.length && chunk[end] !== LINE_FEED) bits |= chunk[end++]!;
+    this.#isInRequestLine = end === chunk.length;
+    if (bits < 0x80) return chunk;
+    const encode = (byte: string): string => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`;
+    const line = chunk.toString('latin1', 0, end).replace(/[\x80-\xff]/g, encode);
+    return Buffer.concat([Buffer.from(line, 'latin1'), chunk.subarray(end)]);
+  }
+
+  #throttle(): void {
+    if (this.#isParserFull || this.#waiting.length > 0) this.#socket.pause();
+    else this.#socket.resume();
+  }
+
+  #serveNext(): void {
+    if (this.#serving !== null || this.writableEnded || this.destroyed) return;
+    const next = this.#waiting.shift();
+    this.#throttle();
+    if (next === undefined) return;
+    this.#stalledMs = 0;
+    this.#bodyBytes = 0;
+    if ('status' in next) this.#refuse(next);
+    else this.#serve(next);
+  }
+
+  #serve({ message, answer }: Parsed): void {
+    const request = new NodeRequest(message);
+    const route = this.#router.find(request.getMethod(), request.getUrl());
+    if (route === null) {
+      this.#refuse({ status: 404, detail: 'there is no such route' });
+      return;
+    }
+    request.parameters = route.parameters;
+    const response = new NodeResponse(message, answer, this.#address);
+    this.#serving = { message, answer, response };
+    // The server's own listener comes first. It has ended the connection if this answer was the last.
+    answer.on('finish', () => {
+      this.#serving = null;
+      this.#serveNext();
+    });
+    route.handler(response, request);
+  }
+
+  #refuse({ status, detail }: Refusal): void {
+    const headers = `Content-Type: text/plain\r\nContent-Length: ${detail.length + 1}\r\nConnection: close`;
+    this.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${detail}\n`, 'latin1');
+  }
+
+  override _read(): void {
+    this.#isParserFull = false;
+    this.#throttle();
+  }
+
+  override _writev(chunks: readonly { chunk: Buffer | string; encoding: BufferEncoding }[], done: Done): void {
+    const socket = this.#socket;
+    const onTaken = (error?: Error | null): void => {
+      this.#stalledMs = 0;
+      if (error) this.destroy();
+      else done();
+    };
+    socket.cork();
+    chunks.forEach(({ chunk, encoding }, i) =>
+      socket.write(chunk, encoding, i === chunks.length - 1 ? onTaken : undefined),
+    );
+    socket.uncork();
+  }
+
+  override _final(done: Done): void {
+    this.#socket.destroySoon();
+    done();
+  }
+
+  override _destroy(_error: Error | null, done: Done): void {
+    this.#socket.destroy();
+    this.#serving?.response.abort();
+    done();
+  }
+}
+
+function refusalOf({ httpVersion, url = '', rawHeaders, headers }: IncomingMessage): Refusal | null {
+  if (httpVersion !== '1.1' && httpVersion !== '1.0') {
+    return { status: 505, detail: `expected HTTP/1.1 or HTTP/1.0, found HTTP/${httpVersion}` };
+  }
+  if (rawHeaders.length > 2 * MAX_HEADERS) {
+    return { status: 431, detail: `expected at most ${MAX_HEADERS} headers, found ${rawHeaders.length / 2}` };
+  }
+  if (!url.startsWith('/'))
+    return { status: 400, detail: 'expected a path that begins with "/", found another target' };
+  if (httpVersion === '1.1' && headers.host === undefined) return { status: 400, detail: 'expected Host, found none' };
+  return null;
+}

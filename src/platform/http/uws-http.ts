@@ -1,0 +1,121 @@
+import { HTTP_TIMEOUT_MS, type Http, type HttpListener, type HttpRoute } from '../../ports/http.js';
+import type { HttpOptions } from './http-options.js';
+import { portTaken } from './port-taken.js';
+import type { App, ListenSocket, UwsModule } from './uws-library.js';
+
+/** HTTP over uWebSockets.js. The handlers get the library's own objects. */
+export class UwsHttp implements Http {
+  readonly #uws: UwsModule;
+  readonly #options: HttpOptions;
+
+  constructor(uws: UwsModule, options: HttpOptions = {}) {
+    this.#uws = uws;
+    this.#options = options;
+  }
+
+  async listen(host: string, port: number, routes: readonly HttpRoute[]): Promise<HttpListener> {
+    return new UwsListener(this.#uws, this.#options, host, port, routes);
+  }
+}
+
+/** The fork waits 30 s where the makers' releases wait 10. Only it has these calls, and it works without them. */
+interface ForkTimeouts {
+  setIdleTimeout?(seconds: number): void;
+  setResponseTimeout?(seconds: number): void;
+}
+
+class UwsListener implements HttpListener {
+  readonly port: number;
+  readonly #uws: UwsModule;
+  readonly #options: HttpOptions;
+  readonly #host: string;
+  readonly #routes: readonly HttpRoute[];
+  /** The last one takes the new connections. */
+  readonly #apps: App[] = [];
+  readonly #stopWatching: (() => void) | undefined;
+  #socket: ListenSocket | null = null;
+  #isPaused = false;
+  #isStopped = false;
+
+  /** Throws `configuration` when the port is taken. */
+  constructor(uws: UwsModule, options: HttpOptions, host: string, port: number, routes: readonly HttpRoute[]) {
+    this.#uws = uws;
+    this.#options = options;
+    this.#host = host;
+    this.#routes = routes;
+    this.#addApp();
+    this.#open(port);
+    if (this.#socket === null) throw portTaken(host, port);
+    this.port = uws.us_socket_local_port(this.#socket);
+    // A port can be opened again while it has connections only if it was opened by its number.
+    if (port === 0) this.#reopen();
+    this.#stopWatching = options.descriptors?.watch((isShort) => this.#pause(isShort));
+  }
+
+  /**
+   * The library reads the certificate only when an app is made. So a second app takes the new
+   * connections, and the first one keeps those that it has. Who connects at that moment may have to try
+   * again.
+   */
+  async renew(): Promise<void> {
+    if (this.#isStopped) return;
+    this.#addApp();
+    if (!this.#isPaused) this.#reopen();
+  }
+
+  stopListening(): void {
+    this.#isStopped = true;
+    this.#stopWatching?.();
+    this.#closeSocket();
+  }
+
+  flushed(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  close(): void {
+    this.stopListening();
+    for (const app of this.#apps) app.close();
+  }
+
+  #addApp(): void {
+    const files = this.#options.certificate?.files;
+    const app: App & ForkTimeouts =
+      files === undefined
+        ? this.#uws.App()
+        : this.#uws.SSLApp({ cert_file_name: files.certFile, key_file_name: files.keyFile });
+    app.setIdleTimeout?.(HTTP_TIMEOUT_MS / 1000);
+    app.setResponseTimeout?.(HTTP_TIMEOUT_MS / 1000);
+    for (const { method, pattern, handler } of this.#routes)
+      app[method === 'delete' ? 'del' : method](pattern, handler);
+    this.#apps.push(app);
+  }
+
+  /** The library accepts whatever comes, so the port is closed instead. If opening it fails, the next call tries again. */
+  #pause(isPaused: boolean): void {
+    this.#isPaused = isPaused;
+    if (isPaused) this.#closeSocket();
+    else if (this.#socket === null) this.#open(this.port);
+  }
+
+  #reopen(): void {
+    this.#closeSocket();
+    this.#open(this.port);
+    if (this.#socket === null) throw portTaken(this.#host, this.port);
+  }
+
+  /**
+   * Opens the port for this process alone. Otherwise a second node could open the same port without
+   * an error, and both would share its connections.
+   */
+  #open(port: number): void {
+    this.#apps.at(-1)!.listen(this.#host, port, this.#uws.LIBUS_LISTEN_EXCLUSIVE_PORT, (socket) => {
+      this.#socket = socket === false ? null : socket;
+    });
+  }
+
+  #closeSocket(): void {
+    if (this.#socket !== null) this.#uws.us_listen_socket_close(this.#socket);
+    this.#socket = null;
+  }
+}

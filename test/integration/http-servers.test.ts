@@ -1,0 +1,110 @@
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { readdirSync } from 'node:fs';
+import { Agent } from 'node:http';
+import { connect, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { CairnClient } from '../../src/client/index.js';
+import { afterwards, put, SMALL, temporaryDirectory, until } from './data-directory.js';
+import { call } from './http-call.js';
+import { startServer, type ServerProcess } from './server-process.js';
+
+const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
+const DESCRIPTORS = 256;
+/** A Node.js for which uWebSockets.js has no binary. */
+const STRANGE_NODE = preloading(
+  'Object.defineProperty(process, "versions", { value: { ...process.versions, modules: "1" } })',
+);
+const FEW_DESCRIPTORS = preloading(
+  `import { execSync } from "node:child_process"; execSync("prlimit --nofile=${DESCRIPTORS} --pid=" + process.pid)`,
+);
+
+function preloading(code: string): Record<string, string> {
+  return { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(code)}` };
+}
+
+function logged({ lines }: ServerProcess, text: string): Record<string, unknown> | undefined {
+  return lines.filter((line) => line.includes(text)).map((line) => JSON.parse(line) as Record<string, unknown>)[0];
+}
+
+async function statusOnNewConnection(port: number, path: string): Promise<number> {
+  return call(new Agent(), port, 'GET', path).then(
+    ({ status }) => status,
+    () => 0,
+  );
+}
+
+test('where no uWebSockets.js runs, a node serves with node:http and says why, unless it is told not to', async (t) => {
+  const directory = temporaryDirectory(t);
+  const run = (...args: string[]) =>
+    spawnSync(process.execPath, [CAIRN, ...args], { encoding: 'utf8', env: { ...process.env, ...STRANGE_NODE } });
+  const refused = run('serve', '--data-dir', join(directory, 'data'), '--http-server', 'uws');
+  assert.match(
+    refused.stderr,
+    /^error: .*--http-server uws: no build of uWebSockets\.js runs .*Use --http-server auto.*\n$/,
+  );
+  assert.deepEqual([refused.status, readdirSync(directory)], [1, []]);
+
+  const doctor = run('doctor', '--syncs', '1', '--data-dir', directory);
+  assert.match(doctor.stderr, /The HTTP port gets node:http .*: no build of uWebSockets\.js runs/);
+  assert.equal(doctor.status, 0);
+
+  const server = await startServer(directory, SMALL, STRANGE_NODE);
+  afterwards(t, () => server.stop('SIGKILL'));
+  assert.match(String(logged(server, 'the HTTP port uses node:http')?.['reason']), /^no build of uWebSockets\.js runs/);
+  const agent = new Agent();
+  await put(agent, server.httpPort, 'a', 'one');
+  assert.match((await call(agent, server.httpPort, 'GET', '/api/v1/kv/a')).body, /"value":"one"/);
+  assert.equal(await server.stop('SIGTERM'), 0);
+});
+
+const skip = spawnSync('prlimit', ['--version']).status === 0 ? false : 'prlimit is not installed';
+
+/** Keeps more idle connections open than the node has descriptors. */
+class Flood {
+  /** Connections that the node has refused or closed. */
+  lost = 0;
+  readonly #sockets = new Set<Socket>();
+  readonly #timer: NodeJS.Timeout;
+
+  constructor(port: number) {
+    this.#timer = setInterval(() => {
+      while (this.#sockets.size < DESCRIPTORS) {
+        const socket = connect(port, '127.0.0.1').on('error', () => {});
+        this.#sockets.add(socket.resume());
+        socket.on('close', () => {
+          this.#sockets.delete(socket);
+          this.lost++;
+        });
+      }
+    }, 200);
+  }
+
+  end(): void {
+    clearInterval(this.#timer);
+    for (const socket of this.#sockets) socket.destroy();
+  }
+}
+
+test('idle connections to any port leave descriptors for the store and for health checks', { skip }, async (t) => {
+  const server = await startServer(temporaryDirectory(t), SMALL, FEW_DESCRIPTORS);
+  afterwards(t, () => server.stop('SIGKILL'));
+  const client = new CairnClient({ endpoints: [`127.0.0.1:${server.clientPort}`] });
+  afterwards(t, () => client.close());
+  await client.put('a', 1);
+  const answers = (port: number, path: string) => async () => (await statusOnNewConnection(port, path)) === 200;
+  for (const name of ['httpPort', 'managementPort', 'clientPort', 'peerPort']) {
+    const flood = new Flood(Number(logged(server, '"msg":"listening"')![name]));
+    afterwards(t, () => flood.end());
+    await until(`${name} refuses connections`, () => flood.lost > 0);
+    // More than three memtables take, so tables must be written.
+    for (let i = 0; i < 10; i++) await client.put('b', 'x'.repeat(500_000));
+    await until(`livez answers beside ${name}`, answers(server.managementPort, '/livez'));
+    assert.ok(readdirSync(`/proc/${server.child.pid}/fd`).length < DESCRIPTORS - 8, name);
+    flood.end();
+    await until(`new clients are served after ${name}`, answers(server.httpPort, '/api/v1/kv/a'));
+  }
+  assert.equal(logged(server, 'few file descriptors are left')?.['limit'], DESCRIPTORS);
+});
