@@ -71,6 +71,10 @@ export const MUTATIONS = {
   'engine-flush-without-short-lived': 'a flush lacks the locks and decisions that wait in front of the memtable',
   'engine-snapshot-without-short-lived': 'a snapshot lacks the locks and decisions that wait in front of the memtable',
   'engine-slow-reader-waited-for': 'a snapshot waits without a limit for readers of the data that it replaces',
+  'engine-stretch-outlives-write': 'scans go on seeking over a run of deleted keys after one of them was put again',
+  'engine-survey-misses-write': 'a run of deleted keys is remembered with a key that was put while it was surveyed',
+  'engine-stretch-used-in-the-past': 'a scan seeks over keys that were deleted after its instant',
+  'engine-stretch-of-other-replicas': 'a scan seeks over a run of keys that is empty only in other replicas',
   'membership-gone-unsettled':
     'a node says that a replica was removed, but it does not lead or the removal is uncommitted',
   'membership-old-id-taken': 'a node takes an earlier member id again, with an empty log',

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { afterEach, test } from 'node:test';
+import { plantMutations } from '../../src/base/mutations.js';
 import { Prng } from '../../src/base/prng.js';
 import type { Engine } from '../../src/engine/engine.js';
 import { EmptyStretches } from '../../src/engine/stretches/empty-stretches.js';
@@ -12,6 +13,8 @@ import { addChunks, readChunks, stateOf } from './snapshot/transfer-harness.js';
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 4);
 const KEYS = 90;
 const GROUPS = 3;
+
+afterEach(() => plantMutations([]));
 
 const nameOf = (index: number): string => String(index).padStart(6, '0');
 
@@ -166,6 +169,20 @@ async function runModel(seed: number): Promise<void> {
 test('Rule stretches-hide-nothing: scans in both directions agree with the list of all versions, whatever happens between their steps', async () => {
   for (let seed = 1; seed <= SEEDS; seed++) await runModel(seed);
 });
+
+for (const bug of [
+  'engine-stretch-outlives-write',
+  'engine-survey-misses-write',
+  'engine-stretch-used-in-the-past',
+  'engine-stretch-of-other-replicas',
+] as const) {
+  test(`the model finds the planted bug ${bug}`, async () => {
+    plantMutations([bug]);
+    await assert.rejects(async () => {
+      for (let seed = 1; seed <= 20; seed++) await runModel(seed);
+    }, /scan at/);
+  });
+}
 
 /** The first key, and how often the cursor had to rest on its way: once for 512 entries. */
 async function head(engine: Engine, space: number, at: Revision, isForward: boolean): Promise<[string, number]> {

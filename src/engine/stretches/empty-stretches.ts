@@ -17,6 +17,7 @@
  * survey.ts finds stretches, and scan-shortcuts.ts uses them. They are only in memory.
  */
 import { compareBytes, compareRanges, copyBytes } from '../../base/bytes.js';
+import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
 
@@ -91,19 +92,19 @@ export class EmptyStretches {
       if (compareRanges(bound, 0, bound.length, key, start, length) < 0) low = middle + 1;
       else high = middle;
     }
-    if (low % 2 === 1) this.#cut(space, key, start, length);
+    if (low % 2 === 1 && !bugPlanted('engine-stretch-outlives-write')) this.#cut(space, key, start, length);
   }
 
   /** The stretch that takes this reader furthest from an absent key; null if none begins at or before it. */
   find({ spaces, at }: StretchReader, key: Uint8Array, length: number, isForward: boolean): Stretch | null {
     let best: KeptStretch | null = null;
     for (const stretch of this.#stretches) {
-      if (at < stretch.since) continue;
+      if (at < stretch.since && !bugPlanted('engine-stretch-used-in-the-past')) continue;
       const near = isForward ? stretch.low : stretch.high;
       const far = farEnd(stretch, isForward);
       if (isBeyond(near, key, length, isForward) || !isBeyond(far, key, length, isForward)) continue;
       if (best !== null && !isBeyond(far, farEnd(best, isForward), farEnd(best, isForward).length, isForward)) continue;
-      if (spaces.every((space) => stretch.spaces.has(space))) {
+      if (spaces.every((space) => stretch.spaces.has(space)) || bugPlanted('engine-stretch-of-other-replicas')) {
         best = stretch;
       }
     }
@@ -128,7 +129,7 @@ export class EmptyStretches {
     if (found !== null) {
       const { spaces, origin, isForward, written } = draft;
       const isCut = written !== null && isBeyond(found.end, written, written.length, isForward);
-      const end = isCut ? written : found.end;
+      const end = isCut && !bugPlanted('engine-survey-misses-write') ? written : found.end;
       const [low, high] = isForward ? [origin, end] : [end, origin];
       this.#add({ spaces, low, high, since: found.since, rows: found.rows });
     }

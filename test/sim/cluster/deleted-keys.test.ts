@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { afterEach, test } from 'node:test';
+import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
 import { remove } from '../../store/writing.js';
 import type { Host } from './sim-cluster.js';
@@ -7,6 +8,8 @@ import { ROOMY, StagedCluster } from './staged-cluster.js';
 
 const RANGE = { startKey: '', endKey: null, at: null, pageLimit: 100 } as const;
 const KEYS = Array.from({ length: 20 }, (_, i) => `job:${i + 10}`);
+
+afterEach(() => plantMutations([]));
 
 /** What each node lists when all keys were deleted, and when one of them was put again. */
 async function listings(): Promise<string[]> {
@@ -34,6 +37,8 @@ async function listings(): Promise<string[]> {
 
 test('Rule stretches-hide-nothing: leaders and followers list a key that is put among deleted ones', async () => {
   assert.deepEqual(await listings(), ['', '', '', 'job:21', 'job:21', 'job:21']);
+  plantMutations(['engine-stretch-outlives-write']);
+  assert.deepEqual(await listings(), ['', '', '', '', '', '']);
 });
 
 test('Rule idle-nodes-come-to-rest: each node of an idle cluster gives the space of deleted keys back', async () => {
