@@ -21,13 +21,26 @@ const ROUND_BYTES = 32 << 20;
 /** A memtable that fills slowly is flushed when its oldest version has been below the floor for an hour. */
 const LONGEST_WAIT_ROUNDS = 360;
 /**
- * One flushed tombstone may cause a compaction of all of level 1. So for each of these amounts that such
- * compactions have written, the next flush waits a round.
+ * One flushed tombstone may cause a compaction of all of level 1. So what these compactions write is a debt,
+ * of which each round pays a part, and no flush begins while it is above the limit.
  */
-const PAUSE_BYTES = 2 << 20;
+const DEBT_LIMIT_BYTES = 64 << 20;
+const PAID_BYTES = 2 << 20;
+const MOST_DEBT_BYTES = DEBT_LIMIT_BYTES + LONGEST_WAIT_ROUNDS * PAID_BYTES;
 
 export interface GarbageRoundsOptions {
-  readonly engine: Engine;
+  readonly engine: Pick<
+    Engine,
+    | 'unflushedRevisions'
+    | 'pressure'
+    | 'historyFloorAt'
+    | 'hasSpaceToFlush'
+    | 'flush'
+    | 'settled'
+    | 'hasGarbageAt'
+    | 'collectGarbage'
+    | 'forgetUnusedStretches'
+  >;
   readonly host: Pick<GroupHost, 'now' | 'rely'>;
   /** The time between two calls of `run`. */
   readonly intervalMs: number;
@@ -37,7 +50,7 @@ export class GarbageRounds {
   readonly #options: GarbageRoundsOptions;
   #isRunning = false;
   #isClosed = false;
-  #pauseRounds = 0;
+  #debtBytes = 0;
 
   constructor(options: GarbageRoundsOptions) {
     this.#options = options;
@@ -49,8 +62,8 @@ export class GarbageRounds {
     if (this.#isRunning) return;
     this.#isRunning = true;
     try {
-      this.#pauseRounds = Math.max(0, this.#pauseRounds - 1);
-      if (this.#pauseRounds === 0 && this.#isFlushDue()) await this.#flush();
+      this.#debtBytes = Math.max(0, this.#debtBytes - PAID_BYTES);
+      if (this.#debtBytes <= DEBT_LIMIT_BYTES && this.#isFlushDue()) await this.#flush();
       if (!this.#isClosed) await this.#compact();
     } finally {
       this.#isRunning = false;
@@ -91,7 +104,7 @@ export class GarbageRounds {
       const work = await engine.collectGarbage();
       if (work === null) return;
       spentBytes += work.writtenBytes + work.readBytes / 8;
-      this.#pauseRounds = Math.min(LONGEST_WAIT_ROUNDS, this.#pauseRounds + work.writtenBytes / PAUSE_BYTES);
+      this.#debtBytes = Math.min(MOST_DEBT_BYTES, this.#debtBytes + work.writtenBytes);
     }
   }
 }

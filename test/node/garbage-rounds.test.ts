@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../src/base/prng.js';
+import { GarbageRounds } from '../../src/node/garbage-rounds.js';
 import { SimMachine } from '../sim/sim-machine.js';
 import { SimNode } from './sim-node.js';
 
@@ -96,6 +97,30 @@ test('a node that takes a write now and then gives the space back too, with few 
   }
   assert.ok(world.tableBytes < VALUE_BYTES);
   assert.equal(node.node.engine.stats().flushedTables, 2);
+});
+
+/** Of 200 rounds, if there is always something to flush, and each flush causes a compaction of this size. */
+async function flushCount(writtenBytes: number): Promise<number> {
+  let [flushes, compactions] = [0, 0];
+  const engine = {
+    unflushedRevisions: { oldest: 1, newest: 1 },
+    pressure: 'none' as const,
+    historyFloorAt: (now: number) => now,
+    hasSpaceToFlush: () => Promise.resolve(true),
+    flush: () => Promise.resolve(void flushes++),
+    settled: () => Promise.resolve(),
+    hasGarbageAt: () => Promise.resolve(compactions < flushes),
+    collectGarbage: () =>
+      Promise.resolve(compactions < flushes && ++compactions > 0 ? { readBytes: 0, writtenBytes } : null),
+    forgetUnusedStretches: () => undefined,
+  };
+  const rounds = new GarbageRounds({ engine, host: { now: () => 1e9, rely: () => null }, intervalMs: INTERVAL_MS });
+  for (let round = 0; round < 200; round++) await rounds.run();
+  return flushes;
+}
+
+test('flushes wait only behind large compactions', async () => {
+  assert.deepEqual([await flushCount(2 << 20), await flushCount(64 << 20), await flushCount(400 << 20)], [200, 8, 2]);
 });
 
 test('without space for the compaction, a node does not fill the disk again in each round', async () => {
