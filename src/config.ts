@@ -4,6 +4,7 @@ import { CairnError } from './base/errors.js';
 import { durationToMs } from './base/times.js';
 import { parseAddresses, parseMembers, type Member } from './members/members.js';
 import type { PeerAddress } from './peers/host.js';
+import { defaultSizes, LARGE_MACHINE, type Machine } from './config/default-sizes.js';
 import { environmentName, nearestOption, readEnvironment, type Environment } from './config/option-names.js';
 import { RateLimit } from './access/rate-limits.js';
 import { hostName, isLoopback } from './base/host-name.js';
@@ -279,14 +280,14 @@ export const OPTIONS = {
     flag: 'memtable-size-mb',
     placeholder: '<MiB>',
     defaultText: '100',
-    help: 'size of the writes kept in memory before they go to a table',
+    help: 'size of the writes kept in memory before they go to a table; the default shrinks below 1 GiB of memory',
     parse: mebibytes(1, 1024),
   },
   blockCacheSizeBytes: {
     flag: 'block-cache-size-mb',
     placeholder: '<MiB>',
     defaultText: '256',
-    help: 'size of the table blocks kept in memory',
+    help: 'size of the table blocks kept in memory; the default shrinks below 1 GiB of memory',
     parse: mebibytes(1, 65_536),
   },
   logSegmentSizeBytes: {
@@ -315,7 +316,7 @@ export const OPTIONS = {
     flag: 'workers',
     placeholder: '<count>',
     defaultText: '0',
-    help: 'threads for compaction; 0: cores - 1, at least 1 (flushes have one more thread)',
+    help: 'threads for compactions and backups; 0: cores - 1, from 1 to 4, within the limits of a container (flushes have one more thread)',
     parse: integer(0, 64),
   },
   shutdownNoticeMs: {
@@ -482,6 +483,8 @@ export interface ConfigSources {
   readonly environment: Environment;
   /** `--config`: a YAML file whose keys are the flags' names. */
   readonly file?: string | undefined;
+  /** Sets the defaults of sizes. Default: a large one. */
+  readonly machine?: Machine;
 }
 
 /** Throws CairnError 'configuration' with the option, its source, what was expected and found. */
@@ -491,6 +494,7 @@ export function loadConfig(sources: ConfigSources): Config {
   refuseUnknown(Object.keys(sources.flags), '');
   refuseUnknown(Object.keys(fileValues), `${fileName}: `);
   const environment = readEnvironment(sources.environment, FLAGS).values;
+  const sizes = defaultSizes(sources.machine ?? LARGE_MACHINE);
   const values: Partial<Record<OptionName, unknown>> = {};
   for (const name of OPTION_NAMES) {
     const option: OptionDefinition = OPTIONS[name];
@@ -508,6 +512,10 @@ export function loadConfig(sources: ConfigSources): Config {
       values[name] = emptyValue(name);
       continue;
     }
+    if (source === '' && (name === 'memtableSizeBytes' || name === 'blockCacheSizeBytes')) {
+      values[name] = sizes[name];
+      continue;
+    }
     try {
       values[name] = option.parse(text);
     } catch (cause) {
@@ -515,6 +523,7 @@ export function loadConfig(sources: ConfigSources): Config {
       throw new CairnError('configuration', `${source}: ${reason}`, { cause });
     }
   }
+  if (values.workers === 0) values.workers = sizes.workers;
   const config = values as unknown as Config;
   checkCluster(config);
   checkPorts(config);

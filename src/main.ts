@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { createServer } from 'node:net';
-import { availableParallelism } from 'node:os';
 import { monitorEventLoopDelay, type IntervalHistogram } from 'node:perf_hooks';
 import type { ForeignIssuer } from './access/foreign-issuer.js';
 import { AuditLog } from './api/audit-log.js';
@@ -9,6 +8,7 @@ import { LOOP_DELAY_RESOLUTION_MS, Metrics } from './api/metrics.js';
 import { CairnError } from './base/errors.js';
 import type { Logger } from './base/logger.js';
 import { isReachable, type Config } from './config.js';
+import { defaultSizes, LARGE_MACHINE, type Machine } from './config/default-sizes.js';
 import { readPlace } from './node/claim-identity.js';
 import type { NodeJobs } from './node/node-jobs.js';
 import { openNode, type Node } from './node/node.js';
@@ -57,6 +57,13 @@ export interface RunningNode {
   stop(): Promise<void>;
 }
 
+/** The process that a node runs in. */
+export interface Surroundings {
+  readonly machine: Machine;
+  /** Where the logger writes to. */
+  readonly output: { readonly lostLines: number };
+}
+
 const VERSION = (
   JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as { version: string }
 ).version;
@@ -79,6 +86,7 @@ export async function startNode(
   logger: Logger,
   onFatal: (error: Error) => void,
   onRemoved: () => void,
+  { machine, output }: Surroundings = { machine: LARGE_MACHINE, output: { lostLines: 0 } },
 ): Promise<RunningNode> {
   const startedAtMs = Date.now();
   keepTicksFast();
@@ -100,12 +108,14 @@ export async function startNode(
     const lock = DataDirectoryLock.acquire(config.dataDir);
     open.push(() => lock.release());
     const ports = { disk, clock, random: new NodeRandom(), logger };
-    const backgroundThreads = config.workers > 0 ? config.workers : Math.max(1, availableParallelism() - 1);
-    const executor = new PiscinaExecutor<NodeJobs>({ workerUrl: LSM_WORKER, backgroundThreads });
+    const executor = new PiscinaExecutor<NodeJobs>({ workerUrl: LSM_WORKER, backgroundThreads: config.workers });
     open.push(() => executor.close());
     const descriptors = new DescriptorReserve(logger);
     open.push(() => descriptors.close());
     const metrics = new Metrics();
+    metrics.counter('cairn_output_lost_lines_total', 'Log lines that standard output did not take', [], () => [
+      { labels: {}, value: output.lostLines },
+    ]);
     let running: Node | null = null;
     let clients: ClientPorts | null = null;
     let clientPort = 0;
@@ -116,6 +126,7 @@ export async function startNode(
       ...ports,
       network: new NodeNetwork({ ...tls?.ofPeerPort(new Complaints(logger, clock)), descriptors }),
       executor,
+      memoryShare: defaultSizes(machine).memoryShare,
       logWriter: new LogThreadWriter(),
       blockReaderThread: new NodeBlockReaderThread(),
       clientPort: () => clientPort,

@@ -4,12 +4,14 @@ import type { RunningNode } from '../main.js';
 import { CairnError } from '../base/errors.js';
 import { ignoredVariables, loadConfig, OPTIONS, type Config, type OptionDefinition } from '../config.js';
 import { environmentName } from '../config/option-names.js';
+import { machineLimits, type MachineLimits } from '../platform/machine-limits.js';
 import { onEndSignals } from './end-signals.js';
 import { EXIT_CODES, UsageError } from './exit-code.js';
 import { limitExitWait } from './exit-wait.js';
 import type { Terminal } from './output.js';
 import { announce } from './serve/announce.js';
 import { openNodeLog } from './serve/node-log.js';
+import { tellSizes } from './serve/tell-sizes.js';
 
 /**
  * The playground sets this variable for its nodes. They stop when their IPC channel to the
@@ -58,9 +60,13 @@ function flagsOf(options: Readonly<Record<string, string | undefined>>): Record<
 }
 
 /** Throws a UsageError when an option is unknown or has a wrong value. */
-function readConfig(terminal: Terminal, options: Readonly<Record<string, string | undefined>>): Config {
+function readConfig(
+  terminal: Terminal,
+  options: Readonly<Record<string, string | undefined>>,
+  machine: MachineLimits,
+): Config {
   try {
-    return loadConfig({ flags: flagsOf(options), environment: terminal.environment, file: options['config'] });
+    return loadConfig({ flags: flagsOf(options), environment: terminal.environment, file: options['config'], machine });
   } catch (error) {
     if (error instanceof CairnError) throw new UsageError(error.message, { cause: error });
     throw error;
@@ -68,8 +74,10 @@ function readConfig(terminal: Terminal, options: Readonly<Record<string, string 
 }
 
 async function runServe(terminal: Terminal, options: Readonly<Record<string, string | undefined>>): Promise<void> {
-  const config = readConfig(terminal, options);
+  const machine = machineLimits();
+  const config = readConfig(terminal, options, machine);
   const { logger, output } = await openNodeLog(config.logLevel);
+  tellSizes(config, machine, logger);
   const ignored = ignoredVariables(terminal.environment);
   if (ignored.length > 0) logger.warn({ variables: ignored }, 'unknown variables are ignored');
   // The node's own modules are loaded only here: the other commands start faster without them.
@@ -101,7 +109,7 @@ async function runServe(terminal: Terminal, options: Readonly<Record<string, str
     logger.warn({ nodeId: config.nodeId }, 'this node was removed from its cluster and stops');
     process.emit('SIGTERM');
   };
-  node = await startNode(config, logger, end, onRemoved);
+  node = await startNode(config, logger, end, onRemoved, { machine, output });
   if (isAuditLogRenamed) node.reopenAuditLog();
   const stopWaiting = announce({ config, node, logger, isTerminal: process.stdout.isTTY });
   await signal;

@@ -89,7 +89,7 @@ test('a node serves and stops while its log and audit log go to a pipe that is c
 
   reader.close();
   await sendBatch(url!);
-  assert.equal((await fetch(`${management}/livez`)).status, 200);
+  assert.match(await (await fetch(`${management}/metrics`)).text(), /^cairn_output_lost_lines_total [1-9]/m);
   reader = new Reader(pipe);
   await sendBatch(url!);
   await reader.waitFor(/"lostLines":[1-9].*"log lines were dropped/);

@@ -1,0 +1,48 @@
+const MEBIBYTE = 1 << 20;
+const MEMTABLE_MB = 100;
+const BLOCK_CACHE_MB = 256;
+const MIN_MEMTABLE_MB = 4;
+/** The active one, and two that are frozen or spare. */
+const MEMTABLES = 3;
+/** What a busy node needs beside memtables and block cache. */
+const OTHER_MB = 300;
+/** The rest is for the system, which counts its cache of files against a container's limit. */
+const USABLE_SHARE = 0.85;
+/** One compaction runs at a time. The others are for backups, snapshots and long checks of schemas. */
+const MAX_WORKERS = 4;
+/** A worker takes 15 MB while it idles, and several times that in a job. */
+const MB_FOR_EACH_WORKER = 512;
+
+export interface Machine {
+  readonly cores: number;
+  readonly memoryBytes: number;
+}
+
+export interface DefaultSizes {
+  readonly memtableSizeBytes: number;
+  readonly blockCacheSizeBytes: number;
+  readonly workers: number;
+  /** Which part of their usual sizes buffers get, up to 1. */
+  readonly memoryShare: number;
+}
+
+export const LARGE_MACHINE: Machine = { cores: Infinity, memoryBytes: Infinity };
+
+/** The sizes for options that are not given. Below 1 GiB of memory all shrink by the same factor. */
+export function defaultSizes({ cores, memoryBytes }: Machine): DefaultSizes {
+  const memoryMb = memoryBytes / MEBIBYTE;
+  const fitting = (USABLE_SHARE * memoryMb - OTHER_MB) / (MEMTABLES * MEMTABLE_MB + BLOCK_CACHE_MB);
+  const memoryShare = Math.max(MIN_MEMTABLE_MB / MEMTABLE_MB, Math.min(1, fitting));
+  const workers = Math.min(Math.ceil(cores) - 1, Math.floor(memoryMb / MB_FOR_EACH_WORKER), MAX_WORKERS);
+  return {
+    memtableSizeBytes: Math.floor(memoryShare * MEMTABLE_MB) * MEBIBYTE,
+    blockCacheSizeBytes: Math.floor(memoryShare * BLOCK_CACHE_MB) * MEBIBYTE,
+    workers: Math.max(1, workers),
+    memoryShare,
+  };
+}
+
+/** About how much memory a busy node takes with these sizes. */
+export function neededBytes(sizes: Pick<DefaultSizes, 'memtableSizeBytes' | 'blockCacheSizeBytes'>): number {
+  return MEMTABLES * sizes.memtableSizeBytes + sizes.blockCacheSizeBytes + OTHER_MB * MEBIBYTE;
+}

@@ -1,0 +1,88 @@
+import { readFileSync } from 'node:fs';
+import { availableParallelism, totalmem } from 'node:os';
+import { posix } from 'node:path';
+
+export interface MachineLimits {
+  /** May be a fraction. */
+  readonly cores: number;
+  readonly memoryBytes: number;
+}
+
+/**
+ * What this process may use: the machine, or less where a container or systemd sets a limit. Node.js 20 knows
+ * nothing of a CPU quota, nor of a limit on a parent of the process's control group.
+ */
+export function machineLimits(): MachineLimits {
+  const { cores, memoryBytes } = cgroupLimits('');
+  return { cores: Math.min(cores, availableParallelism()), memoryBytes: Math.min(memoryBytes, totalmem()) };
+}
+
+/** The lowest limits of cgroup v1 and v2; Infinity without one. `root` stands before each path. */
+export function cgroupLimits(root: string): MachineLimits {
+  const unified = groupFolders(root, '');
+  const memory = [
+    ...unified.flatMap((folder) => [`${folder}/memory.max`, `${folder}/memory.high`]),
+    ...groupFolders(root, 'memory').map((folder) => `${folder}/memory.limit_in_bytes`),
+  ];
+  const quotas = [
+    ...unified.map((folder) => read(`${folder}/cpu.max`).split(' ')),
+    ...groupFolders(root, 'cpu').map((folder) => [
+      read(`${folder}/cpu.cfs_quota_us`),
+      read(`${folder}/cpu.cfs_period_us`),
+    ]),
+  ];
+  return {
+    cores: lowest(quotas.map(([quota, period]) => Number(quota) / Number(period))),
+    memoryBytes: lowest(memory.map((file) => Number(read(file)))),
+  };
+}
+
+/** "No limit" is `max`, -1, a missing file, or a number beyond any machine. */
+function lowest(limits: readonly number[]): number {
+  return Math.min(...limits.filter((limit) => limit > 0 && limit < Number.MAX_SAFE_INTEGER));
+}
+
+/** The folders of this process's group and of its parents, as far as they are mounted. `controller` '': v2. */
+function groupFolders(root: string, controller: string): string[] {
+  const group = read(`${root}/proc/self/cgroup`)
+    .split('\n')
+    .map((line) => /^\d+:([^:]*):(.*)$/.exec(line))
+    .find((fields) => fields?.[1]!.split(',').includes(controller))?.[2];
+  if (group === undefined) return [];
+  return mountsOf(root, controller).flatMap(({ top, mountPoint }) => {
+    // A container often has only its own group mounted.
+    const names = posix
+      .relative(top, group)
+      .split('/')
+      .filter((name) => name !== '');
+    if (names[0] === '..') return [];
+    return [0, ...names.map((_, i) => i + 1)].map((depth) => posix.join(root, mountPoint, ...names.slice(0, depth)));
+  });
+}
+
+/** `top`: the group that is at the mount point. proc(5) describes the lines. */
+function mountsOf(root: string, controller: string): { readonly top: string; readonly mountPoint: string }[] {
+  return read(`${root}/proc/self/mountinfo`)
+    .split('\n')
+    .flatMap((line) => {
+      const [mount = '', system = ''] = line.split(' - ');
+      const [top, mountPoint] = mount.split(' ').slice(3).map(unescaped);
+      const [type, , options = ''] = system.split(' ');
+      const isWanted =
+        controller === '' ? type === 'cgroup2' : type === 'cgroup' && options.split(',').includes(controller);
+      return isWanted && top !== undefined && mountPoint !== undefined ? [{ top, mountPoint }] : [];
+    });
+}
+
+function unescaped(field: string): string {
+  return field.replaceAll(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
+}
+
+/** '' if the file can't be read, as on other systems than Linux. */
+function read(path: string): string {
+  try {
+    return readFileSync(path, 'utf8').trim();
+  } catch {
+    return '';
+  }
+}
