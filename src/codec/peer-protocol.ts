@@ -9,7 +9,7 @@ import { encodePeerFrame } from './peer-frame.js';
  */
 export const PEER_MAGIC = 0x504e_5243;
 export const PEER_MAJOR = 2;
-export const PEER_MINOR = 5;
+export const PEER_MINOR = 6;
 /** The largest body before the hello is accepted. */
 export const MAX_PEER_HELLO_BYTES = 16 << 10;
 /** The most messages, heartbeats, entries, requests and answers in one frame: each costs memory. */

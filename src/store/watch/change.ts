@@ -1,9 +1,14 @@
-import { compareBytes, compareRanges } from '../../base/bytes.js';
+import { compareBytes } from '../../base/bytes.js';
 import type { KeyRange } from '../../base/key-ranges.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { StoredVersion } from '../../codec/versions.js';
 import { isAbsentAt, isTombstone } from '../../lsm/record.js';
 import type { Revision } from '../../lsm/row-key.js';
+
+/** A list ends after about so many bytes, but has whole revisions. */
+export const LIST_BYTES = 1 << 20;
+/** A list ends after so many changes, also if few of them are wanted. */
+export const MOST_LOOKED_AT = 20_000;
 
 export type ChangeKind = 'put' | 'delete' | 'expire';
 
@@ -21,7 +26,10 @@ export interface Change {
   readonly recordLength: number;
   /** Where the key comes among those that expire (../expiry-rows.ts); null if it was written. */
   readonly place: Uint8Array | null;
-  /** What the key had before: null for nothing, undefined if nobody asked for it. */
+  /**
+   * What the key had before: null for nothing, undefined if nobody asked for it. Also undefined if it had no
+   * room in the list: one revision may replace any number of large values. `ChangeReader.previous` adds it then.
+   */
   readonly previous?: StoredVersion | null;
 }
 
@@ -37,18 +45,28 @@ export interface ChangeList {
   readonly within: Uint8Array | null;
 }
 
+export interface ListRequest {
+  /** In order, without overlaps. */
+  readonly ranges: readonly KeyRange[];
+  readonly after: Revision;
+  readonly upTo: Revision;
+  /** The list ends after about so many changes or bytes. */
+  readonly mostChanges: number;
+  readonly maxBytes: number;
+}
+
 /** What a write has done to a key. A value may expire at once: then the key is absent from there on. */
 export function kindOfRecord(bytes: Uint8Array, recordStart: number, revision: Revision): ChangeKind {
   if (isTombstone(bytes, recordStart)) return 'delete';
   return isAbsentAt(bytes, recordStart, revision) ? 'expire' : 'put';
 }
 
-export function isInRanges(ranges: readonly KeyRange[], key: Uint8Array, start: number, length: number): boolean {
-  for (const { startKey, endKey } of ranges) {
-    if (compareRanges(key, start, length, startKey, 0, startKey.length) < 0) continue;
-    if (endKey === null || compareRanges(key, start, length, endKey, 0, endKey.length) < 0) return true;
-  }
-  return false;
+export function keyOf({ bytes, keyStart, keyLength }: Change): Uint8Array {
+  return bytes.subarray(keyStart, keyStart + keyLength);
+}
+
+export function bytesOf({ keyLength, recordLength, previous }: Change): number {
+  return keyLength + recordLength + (previous?.value.length ?? 0);
 }
 
 /** Merges lists of other keys each. What some of them do not have yet is left out. */

@@ -30,7 +30,12 @@ export const CHANGES: Rpc<ChangesQuestion, ChangesAnswer> = {
   answer: { encode: encodeAnswer, decode: decodeAnswer },
 };
 
-function encodeQuestion({ withPrevious: previous, within, ...question }: ChangesQuestion): Uint8Array {
+function encodeQuestion({
+  withPrevious: previous,
+  needsAllPrevious,
+  within,
+  ...question
+}: ChangesQuestion): Uint8Array {
   return peerWire.ChangesRequest.encode({
     ...question,
     partitions: [...question.partitions],
@@ -38,6 +43,7 @@ function encodeQuestion({ withPrevious: previous, within, ...question }: Changes
     ranges: [...question.ranges],
     within: within ?? NO_BYTES,
     previous,
+    previousInParts: previous && needsAllPrevious !== true,
   }).finish();
 }
 
@@ -51,7 +57,8 @@ function decodeQuestion(bytes: Uint8Array): ChangesQuestion {
   const ranges = fields.ranges.map(({ startKey, endKey }): KeyRange => {
     return { startKey: startKey ?? NO_BYTES, endKey: endKey ?? null };
   });
-  return { partitions, indexes, ranges, after, within: orNull(fields.within), upTo, withPrevious, keysOnly, maxBytes };
+  const previous = { withPrevious, needsAllPrevious: !fields.previousInParts };
+  return { partitions, indexes, ranges, after, within: orNull(fields.within), upTo, ...previous, keysOnly, maxBytes };
 }
 
 function encodeAnswer({ changes, to, within, applied, newest }: ChangesAnswer): Uint8Array {

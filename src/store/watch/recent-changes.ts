@@ -1,9 +1,10 @@
 import { readUint32, writeUint32 } from '../../base/bytes.js';
-import type { KeyRange } from '../../base/key-ranges.js';
 import { PayloadSlabs } from '../../base/payload-slabs.js';
 import type { RowReader } from '../../groups/rows.js';
 import type { Revision } from '../../lsm/row-key.js';
-import { isInRanges, kindOfRecord, type Change, type ChangeList } from './change.js';
+import { kindOfRecord, MOST_LOOKED_AT, type Change, type ChangeList, type ListRequest } from './change.js';
+import { isInRanges } from './range-index.js';
+import { firstAbove, RevisionMerge } from './revision-merge.js';
 
 /** For all partitions together. */
 const MAX_BYTES = 64 << 20;
@@ -12,8 +13,6 @@ const HEAD_BYTES = 8;
 /** About what a change takes in the lists of its partition. */
 const LISTED_BYTES = 40;
 const SLAB_BYTES = 16 << 10;
-/** A list ends after so many changes, also if few of them are wanted. */
-const MOST_LOOKED_AT = 20_000;
 
 /** The record follows the key. */
 export type ChangedRow = Pick<RowReader, 'bytes' | 'keyStart' | 'keyLength' | 'recordLength'>;
@@ -35,28 +34,6 @@ class Recent {
   constructor(from: Revision) {
     this.from = from;
   }
-
-  /** The index of the first change above `revision`. */
-  firstAbove(revision: Revision): number {
-    const { revisions } = this;
-    let low = 0;
-    let high = revisions.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (revisions[middle]! <= revision) low = middle + 1;
-      else high = middle;
-    }
-    return low;
-  }
-}
-
-export interface RecentRequest {
-  readonly ranges: readonly KeyRange[];
-  readonly after: Revision;
-  readonly upTo: Revision;
-  /** The list ends after about so many changes or bytes. */
-  readonly mostChanges: number;
-  readonly maxBytes: number;
 }
 
 /** The last changes of partitions that somebody watches, as the replicas here have applied them. */
@@ -95,7 +72,7 @@ export class RecentChanges {
     let count = 0;
     for (const partition of partitions) {
       const recent = this.#partitions[partition]!;
-      count += recent.revisions.length - recent.firstAbove(after);
+      count += recent.revisions.length - firstAbove(recent.revisions, after);
     }
     return count;
   }
@@ -126,30 +103,28 @@ export class RecentChanges {
   }
 
   /** Each partition must have all changes above `after`. */
-  read(partitions: readonly number[], request: RecentRequest): ChangeList {
+  read(partitions: readonly number[], request: ListRequest): ChangeList {
     const { ranges, after, upTo, mostChanges, maxBytes } = request;
-    // By the place of the partition in `partitions`: the index of its next change, and its revision.
-    const nexts = partitions.map((partition) => this.#partitions[partition]!.firstAbove(after));
-    const heads = partitions.map((partition, i) => this.#partitions[partition]!.revisions[nexts[i]!] ?? Infinity);
+    const recents = partitions.map((partition) => this.#partitions[partition]!);
+    const merge = new RevisionMerge(
+      recents.map(({ revisions }) => revisions),
+      after,
+    );
     const found: Change[] = [];
     let bytes = 0;
-    for (let lookedAt = 0, last = after; ; lookedAt++) {
-      const place = placeOfLowest(heads);
-      const revision = heads[place] ?? Infinity;
-      if (revision > upTo) return { changes: found, to: upTo, within: null };
+    for (let lookedAt = 0, last = after; merge.revision <= upTo; lookedAt++, merge.next()) {
+      const { revision, list, index } = merge;
       const isFull = found.length >= mostChanges || bytes >= maxBytes || lookedAt >= MOST_LOOKED_AT;
       if (isFull && revision > last) return { changes: found, to: revision - 1, within: null };
       last = revision;
-      const partition = partitions[place]!;
-      const { revisions, slabs, starts } = this.#partitions[partition]!;
-      const next = nexts[place]!;
-      nexts[place] = next + 1;
-      heads[place] = next + 1 < revisions.length ? revisions[next + 1]! : Infinity;
-      const change = changeAt(slabs[next]!, starts[next]!, partition, revision);
-      if (!isInRanges(ranges, change.bytes, change.keyStart, change.keyLength)) continue;
+      const slab = recents[list]!.slabs[index]!;
+      const start = recents[list]!.starts[index]!;
+      if (!isInRanges(ranges, slab, start + HEAD_BYTES, readUint32(slab, start))) continue;
+      const change = changeAt(slab, start, partitions[list]!, revision);
       found.push(change);
       bytes += change.keyLength + change.recordLength;
     }
+    return { changes: found, to: upTo, within: null };
   }
 
   dropUpTo(partition: number, revision: Revision): void {
@@ -167,7 +142,7 @@ export class RecentChanges {
   #drop(recent: Recent, upTo: Revision): void {
     const { revisions, slabs, starts } = recent;
     recent.from = Math.max(recent.from, upTo);
-    const count = recent.firstAbove(upTo);
+    const count = firstAbove(revisions, upTo);
     if (count === 0) return;
     for (let i = 0; i < count; i++) {
       const length = readUint32(slabs[i]!, starts[i]!) + readUint32(slabs[i]!, starts[i]! + 4);
@@ -180,17 +155,6 @@ export class RecentChanges {
     recent.bytes += bytes;
     this.#bytes += bytes;
   }
-}
-
-/** Of equal ones the first. */
-function placeOfLowest(values: readonly number[]): number {
-  let place = 0;
-  for (let i = 1, lowest = values[0]!; i < values.length; i++) {
-    if (values[i]! >= lowest) continue;
-    lowest = values[i]!;
-    place = i;
-  }
-  return place;
 }
 
 function changeAt(bytes: Uint8Array, start: number, partition: number, revision: Revision): Change {

@@ -1,8 +1,10 @@
 import { compareRanges, copyBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import type { KeyRange } from '../../base/key-ranges.js';
 import { bugPlanted } from '../../base/mutations.js';
-import type { Engine } from '../../engine/engine.js';
+import { PayloadSlabs } from '../../base/payload-slabs.js';
+import { FOUND, type Engine } from '../../engine/engine.js';
 import type { RevisionPin } from '../../engine/tree/history.js';
 import type { Group } from '../../groups/group.js';
 import type { Cursor } from '../../lsm/cursor.js';
@@ -13,15 +15,19 @@ import { firstPlace, readPlace } from '../expiry-rows.js';
 import { historyGone } from '../reads/history-gone.js';
 import { storedVersion } from '../reads/record-view.js';
 import { keyAfter } from '../reads/user-keys.js';
-import { isInRanges, kindOfRecord, type Change, type ChangeList } from './change.js';
+import { bytesOf, keyOf, kindOfRecord, type Change, type ChangeList } from './change.js';
+import { firstRangeFrom, isInRanges } from './range-index.js';
+import type { IndexedVersion, VersionIndex } from './version-index.js';
+import { VersionIndexes } from './version-indexes.js';
 
-/** After this time the event loop goes on for a turn. */
+/** After this time, which all readers share, the event loop goes on for a turn. */
 const SLICE_MS = 4;
 const STEPS_PER_CLOCK_READ = 64;
-/** Each list takes a pass over all versions of the range, so it is long. */
-const MOST_CHANGES = 20_000;
-/** Where a list may have more bytes, it may have more changes: one for each of so many. */
-const BYTES_OF_CHANGE = 128;
+/** A list has at most one change for each of so many bytes that it may have. */
+const BYTES_OF_CHANGE = 256;
+/** So many records are read at the same time, as each may need a block from the disk. */
+const READ_AT_ONCE = 64;
+const SLAB_BYTES = 128 << 10;
 const MOST_EXPIRIES = 2_000;
 const EMPTY = new Uint8Array(0);
 
@@ -44,54 +50,116 @@ export interface StoredChangesOptions {
 
 /** Reads changes from memtables and tables. Rejects with `history_gone`. */
 export class StoredChanges {
+  readonly indexes: VersionIndexes;
+  /** Versions and expiry rows that were looked at, since the start. */
+  rowsRead = 0;
   readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #groups: readonly Group[];
+  #readers = 0;
 
   constructor({ engine, clock, groups }: StoredChangesOptions) {
     this.#engine = engine;
     this.#clock = clock;
     this.#groups = groups;
+    this.indexes = new VersionIndexes(clock);
   }
 
-  /** What was written. The oldest changes come first, so a later list can have the others. */
-  async versions(partitions: readonly number[], request: StoredRequest): Promise<ChangeList> {
-    const { ranges, after } = request;
-    const found = new OldestChanges(request.upTo, request.maxBytes);
-    const slice = new Slice(this.#clock);
-    await this.#keeping(after, async (pin) => {
-      for (const partition of partitions) {
-        for (const range of ranges) await this.#versionsOf(partition, range, after, found, slice, pin);
-      }
+  /**
+   * What was written. The oldest changes come first, so a later list can have the others. This one ends
+   * at `listUpTo` at the latest.
+   */
+  versions(partitions: readonly number[], request: StoredRequest, listUpTo = request.upTo): Promise<ChangeList> {
+    const { ranges, after, upTo, maxBytes } = request;
+    return this.#keeping(after, async (pin) => {
+      if (upTo <= after) return { changes: [], to: upTo, within: null };
+      const replicas = new Map(partitions.map((partition) => [partition, this.#groups[partition]!.replicaId]));
+      const slice = this.#slice();
+      const fill = async (empty: VersionIndex): Promise<void> => {
+        for (const partition of partitions) await this.#addVersions(partition, empty, slice, pin);
+      };
+      const scope = { replicas, ranges, after, upTo };
+      let index = await this.indexes.covering(scope, maxBytes, fill);
+      // The pass of another reader may have halved it meanwhile.
+      while (index.to <= after) index = await this.indexes.covering(scope, maxBytes, fill);
+      const mostChanges = maxBytes / BYTES_OF_CHANGE;
+      const { versions, to } = index.read(partitions, { ranges, after, upTo: listUpTo, mostChanges, maxBytes });
+      return { changes: await this.#changesOf(versions, slice, pin), to, within: null };
     });
-    return found.take();
   }
 
-  async #versionsOf(
-    partition: number,
-    { startKey, endKey }: KeyRange,
-    after: Revision,
-    found: OldestChanges,
-    slice: Slice,
-    pin: RevisionPin,
-  ): Promise<void> {
-    const space = spaceOf(this.#groups[partition]!.replicaId, USER_DATA);
-    const lower = makeRowKey(space, startKey);
+  async #addVersions(partition: number, index: VersionIndex, slice: Slice, pin: RevisionPin): Promise<void> {
+    const { replicas, ranges, after } = index.scope;
+    const space = spaceOf(replicas.get(partition)!, USER_DATA);
+    const { endKey } = ranges.at(-1)!;
+    const lower = makeRowKey(space, ranges[0]!.startKey);
     const upper = endKey === null ? makeRowKey(space + 1, EMPTY) : makeRowKey(space, endKey);
+    const endRun = (): void => {
+      index.endRun(partition);
+      this.indexes.fit();
+    };
     const cursor = this.#engine.cursor({ lower, upper, above: after });
     try {
       while (!cursor.seek(lower, LATEST)) await cursor.load();
       while (cursor.valid && compareRanges(cursor.key, cursor.keyStart, cursor.keyLength, upper, 0, upper.length) < 0) {
-        if (cursor.revision > after && cursor.revision <= found.to) found.add(changeAt(cursor, partition));
-        while (!cursor.next()) await cursor.load();
+        this.rowsRead++;
+        const { key, revision } = cursor;
+        const [start, length] = [cursor.keyStart + SPACE_BYTES, cursor.keyLength - SPACE_BYTES];
+        const { startKey } = ranges[firstRangeFrom(ranges, key, start, length)]!;
+        if (compareRanges(key, start, length, startKey, 0, startKey.length) < 0) {
+          const next = makeRowKey(space, startKey);
+          while (!cursor.seek(next, LATEST)) await cursor.load();
+        } else {
+          if (revision > after && revision <= index.to && index.add(cursor)) endRun();
+          while (!cursor.next()) await cursor.load();
+        }
         if (slice.isOver()) {
           await slice.turn();
           this.#mustKeep(pin);
         }
       }
+      endRun();
     } finally {
       cursor.close();
     }
+  }
+
+  /** Copies the versions, so that a list does not keep the memory of its index. */
+  async #changesOf(versions: readonly IndexedVersion[], slice: Slice, pin: RevisionPin): Promise<Change[]> {
+    const changes: Change[] = [];
+    const memory = new PayloadSlabs(versions.length < READ_AT_ONCE ? 0 : SLAB_BYTES);
+    /** The versions whose record needs a block from the disk, by their index in `changes`. */
+    const missing = new Map<number, IndexedVersion>();
+    const readMissing = async (): Promise<void> => {
+      const reads = Array.from(missing, async ([i, version]) => {
+        changes[i] = changeOfVersion(version, await this.#readRecord(version, pin), memory);
+      });
+      missing.clear();
+      await Promise.all(reads);
+    };
+    for (const [i, version] of versions.entries()) {
+      const record = version.record ?? this.#recordInMemory(version);
+      if (record !== null) changes[i] = changeOfVersion(version, record, memory);
+      else if (missing.set(i, version).size >= READ_AT_ONCE) await readMissing();
+      if (slice.isOver()) await slice.turn();
+    }
+    await readMissing();
+    return changes;
+  }
+
+  /** A view that is valid until the next read. It saves the copy and the promise of `#readRecord`. */
+  #recordInMemory({ partition, key, revision }: IndexedVersion): Uint8Array | null {
+    const space = spaceOf(this.#groups[partition]!.replicaId, USER_DATA);
+    const found = this.#engine.lookup(space, key, 0, key.length, xxHash32(key, 0, key.length), revision);
+    const { hit } = this.#engine;
+    return found === FOUND && hit.revision === revision ? hit.bytes.subarray(hit.start, hit.start + hit.length) : null;
+  }
+
+  async #readRecord({ partition, key, revision }: IndexedVersion, pin: RevisionPin): Promise<Uint8Array> {
+    const found = await this.#read(partition, key, revision);
+    if (found?.revision === revision) return found.record;
+    this.#mustKeep(pin);
+    throw replicaLeft();
   }
 
   /** What has expired. Nothing was written at that moment, so these changes have no other trace. */
@@ -99,7 +167,7 @@ export class StoredChanges {
     const { ranges, after, within, upTo, maxBytes } = request;
     const changes: Change[] = [];
     let bytes = 0;
-    const slice = new Slice(this.#clock);
+    const slice = this.#slice();
     let list: ChangeList = { changes, to: upTo, within: null };
     // What expires at `after` itself is gone when the history begins there.
     await this.#keeping(within === null ? after : after - 1, async (pin) => {
@@ -115,6 +183,7 @@ export class StoredChanges {
             list = { changes, to: lastExpiry, within: expiry === lastExpiry ? last : null };
             return;
           }
+          this.rowsRead++;
           last = copyBytes(cursor.key, cursor.keyStart, cursor.keyLength);
           lastExpiry = expiry;
           const key = expiringKey(cursor);
@@ -148,7 +217,7 @@ export class StoredChanges {
     expire: (partition: number, key: Uint8Array, expiry: Revision) => void,
   ): Promise<Revision> {
     const cursor = this.#openExpiries(partitions, firstPlace(after + 1));
-    const slice = new Slice(this.#clock);
+    const slice = this.#slice();
     try {
       while (!cursor.seekToFirst()) await cursor.load();
       for (let count = 0; cursor.valid; count++) {
@@ -164,19 +233,24 @@ export class StoredChanges {
     }
   }
 
-  /** The same changes with what each key had before, as many as `maxBytes` allow. */
-  async withPrevious(list: ChangeList, maxBytes: number): Promise<ChangeList> {
+  /**
+   * The same changes with what each key had before, as many as `maxBytes` allow. If that is in the middle of
+   * a revision, the rest of it follows: with `inParts` without what the keys had before.
+   */
+  async withPrevious(list: ChangeList, maxBytes: number, inParts: boolean): Promise<ChangeList> {
     const [first] = list.changes;
     if (first === undefined) return list;
     const changes: Change[] = [];
     let bytes = 0;
+    const slice = this.#slice();
     await this.#keeping(first.revision - 1, async () => {
       for (const change of list.changes) {
         const last = changes.at(-1);
         if (bytes >= maxBytes && (change.revision > last!.revision || last!.place !== null)) return;
-        const whole = await this.#addPrevious(change);
-        changes.push(whole);
-        bytes += whole.recordLength + (whole.previous?.value.length ?? 0);
+        const isLeftOut = inParts && bytes >= maxBytes && change.place === null;
+        changes.push(isLeftOut ? change : await this.#addPrevious(change));
+        bytes += bytesOf(changes.at(-1)!);
+        if (slice.isOver()) await slice.turn();
       }
     });
     const next = list.changes[changes.length];
@@ -188,10 +262,8 @@ export class StoredChanges {
   }
 
   async #addPrevious(change: Change): Promise<Change> {
-    const { bytes, keyStart, keyLength, revision, partition } = change;
-    const key = copyBytes(bytes, keyStart, keyLength);
-    const before = revision - 1;
-    const found = await this.#read(partition, key, before);
+    const before = change.revision - 1;
+    const found = await this.#read(change.partition, keyOf(change), before);
     const isAbsent = found === null || isAbsentAt(found.record, 0, before);
     return { ...change, previous: isAbsent ? null : storedVersion(found.record, found.revision) };
   }
@@ -218,13 +290,19 @@ export class StoredChanges {
     const floor = this.#engine.historyFloor;
     if (after < floor && !bugPlanted('watch-lost-history-ignored')) throw historyGone(after, floor);
     const pin = this.#engine.pinRevision(Math.max(after, floor));
+    this.#readers++;
     try {
       const result = await read(pin);
       this.#mustKeep(pin);
       return result;
     } finally {
+      this.#readers--;
       pin.release();
     }
+  }
+
+  #slice(): Slice {
+    return new Slice(this.#clock, () => SLICE_MS / Math.max(1, this.#readers));
   }
 
   /** A snapshot from another node has no history, and waits only some seconds for readers. */
@@ -234,65 +312,26 @@ export class StoredChanges {
   }
 }
 
-/** Keeps the oldest of many changes, whole revisions only. */
-class OldestChanges {
-  /** Later changes are not wanted. */
-  to: Revision;
-  #changes: Change[] = [];
-  #bytes = 0;
-  readonly #maxBytes: number;
-  readonly #mostChanges: number;
-  #cutAtBytes: number;
-
-  constructor(upTo: Revision, maxBytes: number) {
-    this.to = upTo;
-    this.#maxBytes = maxBytes;
-    this.#mostChanges = Math.max(MOST_CHANGES, maxBytes / BYTES_OF_CHANGE);
-    this.#cutAtBytes = 2 * maxBytes;
-  }
-
-  add(change: Change): void {
-    this.#changes.push(change);
-    this.#bytes += change.bytes.length;
-    if (this.#changes.length < 2 * this.#mostChanges && this.#bytes < this.#cutAtBytes) return;
-    this.#cut();
-    this.#cutAtBytes = Math.max(this.#cutAtBytes, 2 * this.#bytes);
-  }
-
-  take(): ChangeList {
-    this.#cut();
-    return { changes: this.#changes, to: this.to, within: null };
-  }
-
-  #cut(): void {
-    const changes = this.#changes.sort((a, b) => a.revision - b.revision);
-    let bytes = 0;
-    const end = changes.findIndex((change, i) => {
-      const isNext = change.revision !== changes[i - 1]?.revision;
-      if (isNext && (i >= this.#mostChanges || bytes >= this.#maxBytes)) return true;
-      bytes += change.bytes.length;
-      return false;
-    });
-    this.#bytes = bytes;
-    if (end <= 0) return;
-    this.to = changes[end]!.revision - 1;
-    this.#changes = changes.slice(0, end);
-  }
+export function replicaLeft(): CairnError {
+  return new CairnError('not_ready', 'a replica left this node while its changes were read');
 }
 
 /** Long work in slices, so that other requests are served in between. */
 class Slice {
   readonly #clock: Clock;
+  readonly #lengthMs: () => number;
   #startedMs: number;
   #steps = 0;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, lengthMs: () => number) {
     this.#clock = clock;
+    this.#lengthMs = lengthMs;
     this.#startedMs = clock.monotonicMs();
   }
 
   isOver(): boolean {
-    return ++this.#steps % STEPS_PER_CLOCK_READ === 0 && this.#clock.monotonicMs() - this.#startedMs > SLICE_MS;
+    const isTimeToLook = ++this.#steps % STEPS_PER_CLOCK_READ === 0;
+    return isTimeToLook && this.#clock.monotonicMs() - this.#startedMs > this.#lengthMs();
   }
 
   async turn(): Promise<void> {
@@ -301,24 +340,21 @@ class Slice {
   }
 }
 
-/** Copies the version at which the cursor stands. */
-function changeAt(cursor: Cursor, partition: number): Change {
-  const { key, keyStart, keyLength, value, valueStart, valueLength, revision } = cursor;
-  const userKeyLength = keyLength - SPACE_BYTES;
-  const bytes = new Uint8Array(userKeyLength + valueLength);
-  bytes.set(key.subarray(keyStart + SPACE_BYTES, keyStart + keyLength));
-  bytes.set(value.subarray(valueStart, valueStart + valueLength), userKeyLength);
-  return {
-    kind: kindOfRecord(bytes, userKeyLength, revision),
-    revision,
-    partition,
-    bytes,
-    keyStart: 0,
-    keyLength: userKeyLength,
-    recordStart: userKeyLength,
-    recordLength: valueLength,
-    place: null,
-  };
+function changeOfVersion(
+  { partition, revision, key }: IndexedVersion,
+  record: Uint8Array,
+  memory: PayloadSlabs,
+): Change {
+  const { length: keyLength } = key;
+  const { length: recordLength } = record;
+  const keyStart = memory.reserve(keyLength + recordLength);
+  memory.take(keyLength + recordLength);
+  const { bytes } = memory;
+  const recordStart = keyStart + keyLength;
+  bytes.set(key, keyStart);
+  bytes.set(record, recordStart);
+  const kind = kindOfRecord(bytes, recordStart, revision);
+  return { kind, revision, partition, bytes, keyStart, keyLength, recordStart, recordLength, place: null };
 }
 
 /** The user's key in an expiry row. */

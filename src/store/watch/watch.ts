@@ -29,6 +29,8 @@ export interface WatchHost {
   /** Resolves when `upTo` has reached this revision, or after a while. */
   whenUpTo(topic: Topic, revision: Revision): Promise<void>;
   read(topic: Topic, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList>;
+  /** As `ChangeReader.previous`. */
+  previous(changes: readonly Change[], from: number): Promise<readonly Change[]>;
   stalled(topic: Topic): readonly number[];
   /** A client is told so many changes. */
   tells(changes: number): void;
@@ -59,8 +61,11 @@ export class Watch implements Waiting {
   /** Where the last list ended. */
   #after: Revision;
   #within: Uint8Array | null = null;
-  /** What is left of a long list. */
-  #rest: ChangeList | null = null;
+  /** The list that is being told, and the index of its next change. */
+  #list: ChangeList | null = null;
+  #next = 0;
+  /** The next changes of the list, with the `previous` that they lack there. */
+  #completed: readonly Change[] | null = null;
   /** Everything up to this revision was told. */
   #told: Revision;
   readonly #beganMs: number;
@@ -100,7 +105,8 @@ export class Watch implements Waiting {
     const topic = this.#topic;
     const { clock } = this.#host;
     while (!this.#isClosed) {
-      if (this.#rest !== null) return this.#tell(this.#rest);
+      const part = this.#nextPart();
+      if (part !== null) return this.#tell(part);
       const nowMs = clock.monotonicMs();
       // Before the first change, silence still allows an ordinary error as the answer.
       const hasBegun = this.#seen >= 0 || this.#isStalled || nowMs - this.#beganMs >= LONGEST_SILENCE_MS;
@@ -113,8 +119,9 @@ export class Watch implements Waiting {
         return { kind: 'stalled', partitions: stalled };
       }
       const next = this.#seen === topic.published - 1 ? topic.last : null;
-      if (this.#reading === null && this.#seen === topic.published) await this.#news();
-      else if (this.#reading !== null || next === null) await this.#readOn();
+      const isBusy = this.#reading !== null || this.#list !== null;
+      if (!isBusy && this.#seen === topic.published) await this.#news();
+      else if (isBusy || next === null) await this.#readOn();
       else {
         this.#seen++;
         this.#take(next);
@@ -171,7 +178,7 @@ export class Watch implements Waiting {
   }
 
   #progress(): Revision {
-    const isUpToDate = this.#seen === this.#topic.published;
+    const isUpToDate = this.#seen === this.#topic.published && this.#list === null;
     const upTo = isUpToDate || bugPlanted('watch-progress-ahead') ? this.#host.upTo(this.#topic) : this.#told;
     if (upTo > this.#told) {
       this.#isStalled = false;
@@ -184,7 +191,7 @@ export class Watch implements Waiting {
 
   /** Catches up, but returns earlier if the client has to hear that the watch lives. */
   #readOn(): Promise<void> {
-    const reading = (this.#reading ??= this.#catchUp());
+    const reading = (this.#reading ??= this.#list === null ? this.#catchUp() : this.#readPrevious(this.#list));
     return new Promise((resolve, reject) => {
       const timer = this.#host.clock.setTimer(PROGRESS_MS, resolve);
       const ended = (): void => {
@@ -209,8 +216,7 @@ export class Watch implements Waiting {
       try {
         this.#take(await this.#host.read(topic, this.#after, this.#within, upTo));
       } catch (error) {
-        if (!(error instanceof CairnError) || error.code === 'history_gone') throw error;
-        await sleep(this.#host.clock, PAUSE_MS);
+        await this.#pauseAfter(error);
         return;
       }
     }
@@ -219,20 +225,47 @@ export class Watch implements Waiting {
     this.state?.close();
   }
 
+  async #readPrevious({ changes }: ChangeList): Promise<void> {
+    try {
+      this.#completed = await this.#host.previous(changes, this.#next);
+    } catch (error) {
+      await this.#pauseAfter(error);
+    }
+  }
+
+  /** Rejects if another try can't help. */
+  async #pauseAfter(error: unknown): Promise<void> {
+    if (!(error instanceof CairnError) || error.code === 'history_gone') throw error;
+    await sleep(this.#host.clock, PAUSE_MS);
+  }
+
   #take(list: ChangeList): void {
     this.#after = list.to;
     this.#within = list.within;
-    if (list.changes.length > 0) this.#rest = list;
+    this.#next = 0;
+    if (list.changes.length > 0) this.#list = list;
     else this.#told = list.within === null ? list.to : list.to - 1;
   }
 
-  #tell(list: ChangeList): WatchNews {
-    const isShort = list.changes.length <= MOST_AT_ONCE;
-    const changes = isShort ? list.changes : list.changes.slice(0, MOST_AT_ONCE);
-    this.#rest = isShort ? null : { ...list, changes: list.changes.slice(MOST_AT_ONCE) };
+  /** The next changes of the list. Null if there is no list, or if `previous` has to be read first. */
+  #nextPart(): readonly Change[] | null {
+    if (this.#list === null || this.#completed !== null) return this.#completed;
+    const { changes } = this.#list;
+    const last = Math.min(changes.length, this.#next + MOST_AT_ONCE);
+    let end = this.#topic.withPrevious ? this.#next : last;
+    while (end < last && changes[end]!.previous !== undefined) end++;
+    if (end === this.#next) return null;
+    return end - this.#next === changes.length ? changes : changes.slice(this.#next, end);
+  }
+
+  #tell(changes: readonly Change[]): WatchNews {
+    const list = this.#list!;
+    this.#completed = null;
+    this.#next += changes.length;
+    if (this.#next === list.changes.length) this.#list = null;
     this.#host.tells(changes.length);
     const { revision } = changes.at(-1)!;
-    const next = this.#rest?.changes[0]!.revision ?? (list.within === null ? Infinity : list.to);
+    const next = list.changes[this.#next]?.revision ?? (list.within === null ? Infinity : list.to);
     const isWhole = next > revision;
     // What is between two changes was told too.
     this.#told = next === Infinity ? list.to : isWhole ? revision : revision - 1;

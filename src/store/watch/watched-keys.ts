@@ -2,9 +2,9 @@ import { compareBytes, equalRanges } from '../../base/bytes.js';
 import { xxHash32 } from '../../base/hash.js';
 import type { KeyRange } from '../../base/key-ranges.js';
 import { keyAfter, successorOfPrefix } from '../reads/user-keys.js';
-import { isInRanges } from './change.js';
+import { RangeIndex, type HasRanges } from './range-index.js';
 
-/** Ranges that are neither a key nor a prefix. Each change is compared with all of them. */
+/** Ranges that are neither a key nor a prefix. They are sorted anew after one has come or gone. */
 const MOST_OTHER_RANGES = 1000;
 
 /** Watches by the hash of their key or prefix. Most have one of their own. */
@@ -19,23 +19,30 @@ interface Watched<T> {
  * Finds the watches of a key. Nearly all watch one key or a prefix. So a change costs one look-up for
  * the key and one for each length of a prefix, however many watches there are.
  */
-export class WatchedKeys<T extends { readonly ranges: readonly KeyRange[] }> {
+export class WatchedKeys<T extends HasRanges> {
   readonly #keys: ByHash<T> = new Map();
   /** By the length of the prefix. */
   readonly #prefixes = new Map<number, ByHash<T>>();
   readonly #others = new Set<T>();
+  /** Of `#others`; null until a change needs it. */
+  #index: RangeIndex<T> | null = null;
 
   /** False if there are too many ranges. */
   add(watch: T): boolean {
     const isOther = watch.ranges.some((range) => this.#mapOf(range) === null);
     if (isOther && this.#others.size >= MOST_OTHER_RANGES) return false;
-    if (isOther) this.#others.add(watch);
-    else for (const range of watch.ranges) addTo(this.#mapOf(range)!, range.startKey, watch);
+    if (isOther) {
+      this.#others.add(watch);
+      this.#index = null;
+    } else for (const range of watch.ranges) addTo(this.#mapOf(range)!, range.startKey, watch);
     return true;
   }
 
   remove(watch: T): void {
-    if (this.#others.delete(watch)) return;
+    if (this.#others.delete(watch)) {
+      this.#index = null;
+      return;
+    }
     for (const range of watch.ranges) {
       const byHash = this.#mapOf(range)!;
       removeFrom(byHash, range.startKey, watch);
@@ -49,7 +56,7 @@ export class WatchedKeys<T extends { readonly ranges: readonly KeyRange[] }> {
     for (const [prefixLength, byHash] of this.#prefixes) {
       if (prefixLength <= length) findIn(byHash, bytes, start, prefixLength, found);
     }
-    for (const watch of this.#others) if (isInRanges(watch.ranges, bytes, start, length)) found(watch);
+    if (this.#others.size > 0) (this.#index ??= new RangeIndex(this.#others)).find(bytes, start, length, found);
   }
 
   /** Where a range belongs; null if it is neither a key nor a prefix. */

@@ -16,11 +16,12 @@ import { keyAfter } from '../reads/user-keys.js';
 import type { PartReads } from '../reads/parts/part-reads.js';
 import type { Scan, ScanOptions } from '../service.js';
 import type { OpenRecords } from '../transactions/open-records.js';
-import type { ChangeList } from './change.js';
+import type { Change, ChangeList } from './change.js';
 import { ChangeFeed } from './change-feed.js';
-import { ChangeReader } from './change-reader.js';
+import { ChangeReader, type ChangesRequest, type IndexOf } from './change-reader.js';
 import { ChangesElsewhere } from './changes-elsewhere.js';
 import { RecentChanges } from './recent-changes.js';
+import { SharedReads } from './shared-reads.js';
 import { StateScan } from './state-scan.js';
 import { StoredChanges } from './stored-changes.js';
 import { Topic } from './topic.js';
@@ -35,8 +36,8 @@ export interface WatchOptions {
   readonly withState: boolean;
   readonly withPrevious: boolean;
   /**
-   * For a copy of all changes. It takes much memory and catches up faster: old changes are read in one pass
-   * over all, for each list. New ones come up to half a second later, a few at a time.
+   * For a copy of all changes. It takes more memory and catches up faster, as it reads old changes in long
+   * lists. New ones come up to half a second later, a few at a time.
    */
   readonly isBulk?: boolean;
   /** As in a command. */
@@ -57,8 +58,9 @@ export interface WatchesOptions {
 }
 
 const MOST_WATCHES = 100_000;
-/** Of the changes that are read at once. */
-const MAX_BYTES = 1 << 20;
+/** So many marked topics begin to read in one loop turn. */
+const PUBLISHED_AT_ONCE = 4096;
+/** Of the changes that a bulk watch reads at once. */
 const BULK_BYTES = 32 << 20;
 /** So many changes are worth a round for a bulk watch. */
 const BULK_CHANGES = 1024;
@@ -76,12 +78,20 @@ export class Watches implements WatchHost {
   readonly reader: ChangeReader;
   readonly feed: ChangeFeed;
   readonly recent: RecentChanges = new RecentChanges();
+  readonly stored: StoredChanges;
   readonly elsewhere: ChangesElsewhere;
   readonly #options: WatchesOptions;
   readonly #pins: InstantPins;
+  readonly #indexOf: IndexOf = (partition) => this.feed.indexOf(partition);
+  /** There are two, so that no topic waits for the watches that are behind. */
+  readonly #topicReads: SharedReads;
+  readonly #watchReads: SharedReads;
+  readonly #allPartitions: readonly number[];
   readonly #topics = new Map<string, Topic>();
   readonly #keys = new WatchedKeys<Topic>();
   readonly #marked = new Set<Topic>();
+  /** The marked topics are being visited, in several loop turns. `again`: the feed has advanced since that began. */
+  #visit: 'none' | 'running' | 'again' = 'none';
   /** Watches that wait until the feed has reached their begin. */
   readonly #beginning = new Set<() => void>();
   /** Changes that were told, each counted for each watch. */
@@ -98,7 +108,12 @@ export class Watches implements WatchHost {
     const { recent } = this;
     const stored = new StoredChanges({ ...options, groups });
     const elsewhere = new ChangesElsewhere(options);
+    this.stored = stored;
     this.elsewhere = elsewhere;
+    this.#allPartitions = groups.map(({ partition }) => partition);
+    const reads = { clock: this.clock, indexOf: this.#indexOf, read: this.#readList.bind(this) };
+    this.#topicReads = new SharedReads(reads);
+    this.#watchReads = new SharedReads(reads);
     this.#pins = new InstantPins(options);
     this.feed = new ChangeFeed({
       ...options,
@@ -210,7 +225,7 @@ export class Watches implements WatchHost {
       const isOneKey = endKey !== null && compareBytes(endKey, keyAfter(startKey)) === 0;
       return isOneKey ? placeKey(startKey, groups.length).partition : partitionOfRange(startKey, endKey, groups.length);
     });
-    return own.includes(-1) ? groups.map(({ partition }) => partition) : [...new Set(own)];
+    return own.includes(-1) ? this.#allPartitions : [...new Set(own)];
   }
 
   // --- For the watches.
@@ -237,14 +252,23 @@ export class Watches implements WatchHost {
   }
 
   read(topic: Topic, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList> {
-    const { ranges, partitions, withPrevious, isBulk } = topic;
-    const maxBytes = isBulk ? BULK_BYTES : MAX_BYTES;
     const from = bugPlanted('watch-since-included') ? after - 1 : after;
-    const request = { ranges, partitions, withPrevious, after: from, within, upTo, maxBytes, inSlices: isBulk };
-    const read = (): Promise<ChangeList> => this.reader.read(request, (partition) => this.feed.indexOf(partition));
-    if (!isBulk) return read();
+    if (!topic.isBulk) return this.#watchReads.read(topic, from, within, upTo);
+    const { ranges, partitions, withPrevious } = topic;
+    const request = { ranges, partitions, withPrevious, after: from, within, upTo, maxBytes: BULK_BYTES };
     this.feed.bulkReadUpTo = after;
-    return sleep(this.clock, BULK_PAUSE_MS).then(read);
+    return sleep(this.clock, BULK_PAUSE_MS).then(() => this.#readList({ ...request, inSlices: true }, this.#indexOf));
+  }
+
+  #readList(request: ChangesRequest, indexOf: IndexOf): Promise<ChangeList> {
+    if (this.#isClosed) return Promise.reject(new CairnError('shutting_down', 'the node is shutting down'));
+    return this.reader.read(request, indexOf);
+  }
+
+  async previous(changes: readonly Change[], from: number): Promise<readonly Change[]> {
+    // Otherwise a fast client would get all parts of a revision in one loop turn.
+    await new Promise<void>((resolve) => this.clock.defer(resolve));
+    return this.reader.previous(changes, from, this.#indexOf);
   }
 
   tells(changes: number): void {
@@ -275,8 +299,18 @@ export class Watches implements WatchHost {
   }
 
   #advanced(): void {
-    for (const topic of this.#marked) void this.#publish(topic);
+    if (this.#visit === 'none') this.#publishSome([...this.#marked], 0);
+    else this.#visit = 'again';
     for (const isReached of this.#beginning) isReached();
+  }
+
+  #publishSome(topics: readonly Topic[], from: number): void {
+    if (from === 0) this.#visit = 'running';
+    const end = Math.min(topics.length, from + PUBLISHED_AT_ONCE);
+    for (let i = from; i < end; i++) void this.#publish(topics[i]!);
+    if (end < topics.length) this.clock.defer(() => this.#publishSome(topics, end));
+    else if (this.#visit === 'again') this.clock.defer(() => this.#publishSome([...this.#marked], 0));
+    else this.#visit = 'none';
   }
 
   async #publish(topic: Topic): Promise<void> {
@@ -301,7 +335,7 @@ export class Watches implements WatchHost {
       return;
     }
     try {
-      const list = await this.read(topic, topic.after, null, upTo);
+      const list = await this.#topicReads.read(topic, topic.after, null, upTo);
       if (list.within === null) topic.publish(list);
       else topic.skipTo(upTo);
     } catch (error) {
