@@ -1,4 +1,7 @@
 const SHORT = 192;
+/** A multiple of 3, so that only the last piece is padded. */
+const BASE64_PIECE_BYTES = 48 << 10;
+const BASE64_SPARE_BYTES = 512;
 
 /** Appends text and bytes to a buffer that grows. `view` is valid until the next `reset`. */
 export class ByteWriter {
@@ -25,6 +28,17 @@ export class ByteWriter {
     let at = this.length;
     for (let i = 0; i < count; i++) buffer[at++] = text.charCodeAt(i);
     this.length = at;
+  }
+
+  /** Encodes in pieces, as one string for a large value would stay until a full garbage collection. */
+  base64(bytes: Uint8Array, start: number, length: number): void {
+    // What follows the value has room too. Otherwise it would double a large buffer.
+    this.#reserve(4 * Math.ceil(length / 3) + BASE64_SPARE_BYTES);
+    const source = Buffer.from(bytes.buffer, bytes.byteOffset + start, length);
+    for (let at = 0; at < length; at += BASE64_PIECE_BYTES) {
+      const text = source.toString('base64', at, at + BASE64_PIECE_BYTES);
+      this.length += this.#buffer.write(text, this.length, 'latin1');
+    }
   }
 
   utf8(text: string): void {

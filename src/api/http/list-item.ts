@@ -16,7 +16,7 @@ export function writeValueMembers(writer: ByteWriter, { bytes, start, length, co
     writer.bytes(bytes, start, length);
   } else {
     writer.ascii('"valueBase64":"');
-    writer.ascii(copyOf(bytes, start, length).toString('base64'));
+    writer.base64(bytes, start, length);
     writer.ascii(`","contentType":${JSON.stringify(contentType)}`);
   }
 }
