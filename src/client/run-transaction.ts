@@ -14,11 +14,11 @@ export interface TransactionLimits {
   readonly maxAttempts: number | undefined;
 }
 
-/** The longest pause after the first conflict. It doubles with each further one. */
+/** The longest pause after the first conflict, unless the attempt took longer. It doubles with each further one. */
 const FIRST_PAUSE_MS = 4;
 const LONGEST_PAUSE_MS = 1000;
 /** A pause takes at most this share of the time that is left, so the oldest transactions try most often. */
-const PAUSE_SHARE = 1 / 32;
+const PAUSE_SHARE = 1 / 16;
 /** The same for the wait for a turn. */
 const WAIT_SHARE = 1 / 2;
 /** After so many conflicts it is they that have used up the time, and the error is a ConflictError. */
@@ -48,6 +48,7 @@ export async function runTransaction<T>(
     for (;;) {
       const beganMs = ports.clock.monotonicMs();
       const attempt: TransactionAttempt = new TransactionAttempt(calls, time.callOptions, ports.clock, readsInSteps);
+      turn.limit(attempt);
       const outcome = await time.waitFor(() => attempt.run(work)).finally(() => attempt.end());
       let attemptMs = ports.clock.monotonicMs() - beganMs;
       let isOutdated = false;
@@ -72,12 +73,11 @@ export async function runTransaction<T>(
       }
       readsInSteps ||= outcome === null || attempt.hasReadInSteps;
       time.countConflict(attemptMs);
-      turn.limit();
       if (isOutdated) continue;
-      await time.pause();
+      turn.limit(null);
+      await time.pause(attemptMs);
       const waiting = outcome === null || turn.hasTime ? null : turn.take(attempt, attemptMs, time.patienceMs);
       if (waiting !== null) await time.waitFor(() => waiting);
-      turn.limit();
     }
   } finally {
     turn.end();
@@ -153,11 +153,11 @@ class TransactionTime {
     return Promise.race([begin(), this.#isOver]);
   }
 
-  /** Random, so that transactions that met do not meet again. */
-  async pause(): Promise<void> {
+  /** Random, so that transactions that met do not meet again. On slow nodes they must keep further apart. */
+  async pause(attemptMs: number): Promise<void> {
     const { clock, random } = this.#ports;
     const longest = Math.min(LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, this.#leftMs * PAUSE_SHARE));
-    const most = Math.min(longest, FIRST_PAUSE_MS * 2 ** (this.#conflicts - 1));
+    const most = Math.min(longest, Math.max(FIRST_PAUSE_MS, attemptMs) * 2 ** (this.#conflicts - 1));
     await this.waitFor(
       () => new Promise<void>((resolve) => (this.#pause = clock.setTimer((most * random.uint32()) / 2 ** 32, resolve))),
     );

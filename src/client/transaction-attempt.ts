@@ -110,6 +110,10 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
     return keys;
   }
 
+  get isReading(): boolean {
+    return this.#readsUnderWay > 0;
+  }
+
   revisionOf(name: string): number {
     return revisionOf(this.#reads.get(name)?.entry);
   }

@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../ports/clock.js';
 /** A function may keep its turn for as long as so many attempts took, within these bounds. */
 const ATTEMPTS_OF_TURN = 4;
 const SHORTEST_TURN_MS = 100;
-/** Also for a commit, which may wait for a partition that the others do not need. */
+/** Also for reads and a commit, which may wait for a partition that the others do not need. */
 const LONGEST_TURN_MS = 1000;
 
 /** What the transactions of one client know of each other. */
@@ -18,6 +18,8 @@ export class TransactionLines {
 export interface AttemptKeys {
   /** The keys on which it can meet a conflict, and whether it writes them too. */
   readonly readKeys: WantedKeys;
+  /** It waits for a node, not for its function. */
+  readonly isReading: boolean;
   /** The revision that it has read, 0 for an absent key. */
   revisionOf(name: string): number;
   puts(name: string): boolean;
@@ -29,7 +31,7 @@ export interface AttemptKeys {
  *
  * Turns only save work: the comparisons of the commit keep transactions apart. So a turn can end while its
  * function still runs, which may never return, or may wait for another transaction on the same keys. And a
- * transaction that has waited for too long runs out of turn.
+ * transaction whose line stands still for too long runs out of turn.
  */
 export class TransactionTurn {
   /** The transaction has waited for a turn, or has had one. */
@@ -53,8 +55,8 @@ export class TransactionTurn {
   }
 
   /**
-   * Null if the turn begins at once. Otherwise it resolves when the turn begins, or after `patienceMs` without
-   * one. `attemptMs`: what an attempt took. Call `limit` or `limitCommit` then.
+   * Null if the turn begins at once. Otherwise it resolves when the turn begins, or after `patienceMs` in
+   * which no earlier turn has committed. `attemptMs`: what an attempt took. Call `limit` or `limitCommit` then.
    */
   take({ readKeys }: AttemptKeys, attemptMs: number, patienceMs: number): Promise<void> | null {
     this.end();
@@ -65,17 +67,21 @@ export class TransactionTurn {
       this.#begin();
       return null;
     }
-    this.#endAfter(patienceMs);
+    this.#waitFor(patienceMs, this.#turn);
     return new Promise((resolve) => (this.#wake = resolve));
   }
 
   /** Bounds the pause or the run of the function that follows. */
-  limit(): void {
-    this.#endAfter(this.#turnMs);
+  limit(attempt: AttemptKeys | null): void {
+    this.#after(this.#turnMs, () => {
+      const isYoung = this.#clock.monotonicMs() - this.#beganMs < LONGEST_TURN_MS;
+      if (attempt?.isReading === true && isYoung) this.limit(attempt);
+      else this.end();
+    });
   }
 
   limitCommit(): void {
-    this.#endAfter(LONGEST_TURN_MS);
+    this.#after(LONGEST_TURN_MS, () => this.end());
   }
 
   /** Whether an earlier turn has overwritten something that the attempt has read. */
@@ -117,9 +123,20 @@ export class TransactionTurn {
     this.#wake?.();
   }
 
-  #endAfter(ms: number): void {
+  /** While the line moves, all who left it would only slow it down. */
+  #waitFor(patienceMs: number, turn: Turn): void {
+    const { overwritten } = this.#lines;
+    const progress = (): string => Array.from(turn.keys.keys(), (name) => overwritten.get(name)).join();
+    const before = progress();
+    this.#after(patienceMs, () => {
+      if (progress() === before) this.end();
+      else this.#waitFor(Math.max(LONGEST_TURN_MS, patienceMs / 2), turn);
+    });
+  }
+
+  #after(ms: number, callback: () => void): void {
     if (this.#turn === null) return;
     this.#timer?.cancel();
-    this.#timer = this.#clock.setTimer(ms, () => this.end());
+    this.#timer = this.#clock.setTimer(ms, callback);
   }
 }
