@@ -54,6 +54,7 @@ export type {
   RawRangeItem,
   RawTxnResult,
   RawWatchEvent,
+  Rights,
   TxnAnswer,
   TxnResult,
   WatchEvent,
