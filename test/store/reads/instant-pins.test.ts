@@ -36,3 +36,12 @@ test('a later time is refused, and so is a revision that nothing can have yet', 
   const { node, timeIn, read } = await started();
   for (const at of [timeIn(1100), timeIn(100) - 1]) await assert.rejects(node.run(read(at)), /is in the future/);
 });
+
+test('a watch can begin at the time of now, and not at one far ahead', async () => {
+  const { node, timeIn } = await started();
+  const ranges = [{ startKey: Buffer.from('a'), endKey: null }];
+  const open = (since: number): Promise<{ close(): void }> =>
+    node.run(node.node.service.openWatch({ ranges, since, withState: false, withPrevious: false }));
+  (await open(timeIn(0))).close();
+  await assert.rejects(open(timeIn(1100)), /is in the future/);
+});
