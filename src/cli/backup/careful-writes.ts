@@ -29,6 +29,8 @@ export interface CarefulOptions {
   readonly beganAt: number;
   /** Only count. */
   readonly isDry: boolean;
+  /** For a dry run: the error that a write would end with. */
+  readonly foresee?: ((put: Put) => Promise<ClientError | null>) | undefined;
 }
 
 /** Writes what a backup has, unless others have changed the key since the restore began. */
@@ -73,14 +75,19 @@ export class CarefulWrites implements Pick<CairnClient, 'batch'> {
   }
 
   async #carryOut(operation: BatchOperation, ifRevision: number): Promise<Kind> {
-    const { isDry } = this.#options;
+    const { isDry, foresee } = this.#options;
     if ('delete' in operation) {
       if (!isDry) await this.#client.delete(operation.delete, { ifRevision });
       return 'deleted';
     }
     const { put, bytes, ...options } = operation as Put;
     if (ifRevision !== 0 && (await this.#has(operation as Put))) return 'same';
-    if (isDry) return ifRevision === 0 && (await this.#hasChanged(put)) ? 'changed' : 'written';
+    if (isDry) {
+      if (ifRevision === 0 && (await this.#hasChanged(put))) return 'changed';
+      const refusal = await foresee?.(operation as Put);
+      if (refusal) throw refusal;
+      return 'written';
+    }
     // For an absent key: others may have deleted it since the restore began.
     const condition = ifRevision === 0 ? { ifUnchangedSince: this.#options.beganAt } : { ifRevision };
     await this.#client.putRaw(put, bytes, { ...options, ...condition });

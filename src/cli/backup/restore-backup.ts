@@ -1,9 +1,10 @@
 import { PastState, type KeySpan } from '../../backup/past-state.js';
-import { settingsAt } from '../../backup/past-settings.js';
+import { settingsAt, type PastSettings } from '../../backup/past-settings.js';
 import { clusterOf, planRestore, type RestoreTarget } from '../../backup/restore-plan.js';
 import type { CairnClient } from '../../client/index.js';
 import { NodeClock } from '../../platform/node-clock.js';
 import { successorOfPrefix } from '../../store/reads/user-keys.js';
+import { commandName } from '../command-name.js';
 import { withClient } from '../connection.js';
 import { beforeEndBySignal } from '../end-signals.js';
 import { EXIT_CODES, NotServingError, SaidError, UsageError } from '../exit-code.js';
@@ -16,12 +17,14 @@ import { checkRestoreRights } from './restore-rights.js';
 import {
   checkSchemaPort,
   checkUsersPort,
+  isAuthenticationOn,
   relaxOtherSchemas,
   removeLaterSchemas,
   setSchemas,
   setUsers,
   type SettingsOptions,
 } from './restore-settings.js';
+import { SchemaGate } from './schema-gate.js';
 import { writePast, type Written } from './write-past.js';
 
 export type RestoreBackupOptions = PlaceOptions &
@@ -77,9 +80,11 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     const command =
       prefix === undefined ? `the same command with --all${hasSchemas ? '' : ' --no-schemas'}` : 'the same command';
     const again = `Run ${command} again: it goes on with the rest`;
+    const gate = gateOf(terminal, settings, options);
     const forgetSignals = beforeEndBySignal(() => {
       progress.stop();
       if (!isDry) say(terminal, `stopped before the end. ${again}`);
+      sayRelaxed(terminal, gate);
     });
     // Today's schemas may refuse values of the past, after other keys were deleted.
     if (hasSchemas && !isDry && !isNew) await relaxOtherSchemas(settings, options, (text) => say(terminal, text));
@@ -89,14 +94,17 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
         beganAt,
         isSameCluster,
         isDry,
+        gate,
         progress,
         say: (text) => say(terminal, text),
       });
+      await gate.close();
       if (hasSchemas && !isDry) await setSchemas(settings, options);
       if (hasSchemas && !isDry && !isNew) await removeLaterSchemas(settings, options, (text) => say(terminal, text));
       if (withUsers && !isDry) await setUsers(settings, options);
     } catch (error) {
       // Clients go on, and must not write what fits no schema.
+      await gate.close().catch(() => sayRelaxed(terminal, gate));
       if (hasSchemas && !isDry) await setSchemas(settings, options).catch(() => undefined);
       if (!(error instanceof NotServingError) && !mayComeBack(error)) throw error;
       throw new NotServingError(`${error.message}. ${again}`, { cause: error });
@@ -104,11 +112,17 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       forgetSignals();
       progress.stop();
     }
+    if (prefix !== undefined) await gate.sayWhichWarn(prefix);
+    if (withUsers && !isDry && !(await isAuthenticationOn(options))) {
+      const remedy = `\`${commandName(terminal.environment)} auth enable\` turns it on`;
+      say(terminal, `the users are restored, but authentication is off, so their rights protect nothing; ${remedy}`);
+    }
     if (isDry) {
       const prefixes = settings.schemas.map(({ prefix }) => prefix).join(', ');
       const change = removesAll ? 'remove all schemas' : `set the schemas of that time, and remove others: ${prefixes}`;
       if (hasSchemas) say(terminal, `would ${change}`);
-      if (withUsers) say(terminal, 'would make the users and roles that are missing');
+      if (withUsers)
+        say(terminal, 'would make the users and roles that are missing, and leave authentication as it is');
     }
     const { written, deleted, same, changed, failed } = result;
     if (prefix !== undefined && written.count + deleted.count + same.count + changed.count + failed === 0) {
@@ -116,6 +130,28 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     }
     await report(terminal, result, isDry, plan.revision);
   });
+}
+
+function gateOf(terminal: Terminal, { schemas, isKnown }: PastSettings, options: RestoreBackupOptions): SchemaGate {
+  const http = options.unnamed.includes('http') ? null : options;
+  const reasons = [
+    !options.schemas && '--no-schemas',
+    !isKnown && 'the backup has lost its schemas',
+    http === null && 'expected --http beside --endpoints',
+  ];
+  return new SchemaGate({
+    past: schemas,
+    scope: options.prefix !== undefined ? 'prefix' : options.all === true ? 'all' : 'new',
+    whyFixed: reasons.find((reason) => reason !== false) ?? null,
+    http,
+    say: (text) => say(terminal, text),
+  });
+}
+
+function sayRelaxed(terminal: Terminal, { relaxed }: SchemaGate): void {
+  for (const prefix of relaxed) {
+    say(terminal, `the schema of ${JSON.stringify(prefix)} still only warns; \`cairn schema set\` sets it again`);
+  }
 }
 
 function mustBeNamed({ unnamed }: RestoreBackupOptions, port: 'http' | 'management', why: string): void {
@@ -148,7 +184,7 @@ async function report(terminal: Terminal, result: Written, isDry: boolean, revis
   sayKeys(terminal, 'left as others have written them meanwhile:', changed);
   const counts = { written: written.count, deleted: deleted.count, same: same.count, changed: changed.count, failed };
   await write(terminal, `${JSON.stringify({ ...(isDry && { dryRun: true }), ...counts, revision })}\n`);
-  if (failed > 0) throw new Error(`${failed} keys could not be restored`);
+  if (failed > 0) throw new Error(`${failed} keys ${isDry ? 'would be refused' : 'could not be restored'}`);
   if (changed.count > 0) throw new SaidError(EXIT_CODES.conflict);
 }
 

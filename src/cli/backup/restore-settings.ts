@@ -70,20 +70,20 @@ interface SchemaOfToday {
   readonly schema: unknown;
 }
 
-async function schemasOfToday(options: SettingsOptions): Promise<readonly SchemaOfToday[]> {
+export async function schemasOfToday(options: SettingsOptions): Promise<readonly SchemaOfToday[]> {
   const answer = await callHttp(httpCall(options), SCHEMAS, {});
   return ((await answer.json()) as { readonly items: readonly SchemaOfToday[] }).items;
 }
 
 /** As it was set: numbers may have more digits than JavaScript keeps. */
-async function schemaText(prefix: string, options: SettingsOptions): Promise<string> {
+export async function schemaText(prefix: string, options: SettingsOptions): Promise<string> {
   const answer = await callHttp(httpCall(options), pathOf(prefix), {});
   const text = new JsonText(new Uint8Array(await answer.arrayBuffer()));
   const name = text.children(0).find((member) => text.string(member) === 'schema')!;
   return text.bytes.toString('utf8', text.start(name + 1), text.end(name + 1));
 }
 
-async function setSchema(
+export async function setSchema(
   { prefix, mode, schema }: PastSettings['schemas'][number],
   options: SettingsOptions,
 ): Promise<void> {
@@ -119,6 +119,11 @@ export async function setUsers({ users, roles }: PastSettings, options: Settings
     const wanted = { roles: own, ...(password !== '' && { password: { hash: password } }) };
     await callManagement(call, 'PUT', `${AUTH}/users/${encodeURIComponent(name)}`, wanted);
   }
+}
+
+/** Whether clients need a token. A backup does not say that, so a restore leaves it as it is. */
+export async function isAuthenticationOn(options: SettingsOptions): Promise<boolean> {
+  return (await callManagement<{ readonly enabled: boolean }>(callOf(options), 'GET', AUTH)).enabled;
 }
 
 function callOf({ management, timeoutMs, token, ...tls }: SettingsOptions): ManagementCall {

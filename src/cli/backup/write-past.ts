@@ -7,6 +7,7 @@ import { keyCell } from '../output.js';
 import type { Progress } from '../progress.js';
 import { CarefulWrites, KeyCount } from './careful-writes.js';
 import { presentKeys } from './present-keys.js';
+import type { SchemaGate } from './schema-gate.js';
 
 const LIMITS = { batchSize: 500, parallel: 8, hasEachKeyOnce: true };
 /** Of the memory that a key takes in a request beside its value. */
@@ -21,6 +22,8 @@ export interface WriteOptions {
   /** The revisions of the backup are those of this cluster. */
   readonly isSameCluster: boolean;
   readonly isDry: boolean;
+  /** Absent if the cluster has no schemas. */
+  readonly gate?: Pick<SchemaGate, 'before' | 'foresee'>;
   readonly progress: Progress;
   readonly say: (text: string) => void;
 }
@@ -39,11 +42,17 @@ export interface Written {
 
 /** Makes the keys of a cluster what they were. Rejects with a NotServingError when the cluster can't serve. */
 export async function writePast(client: CairnClient, first: Past, options: WriteOptions): Promise<Written> {
-  const { beganAt, isSameCluster, isDry, progress } = options;
-  const careful = new CarefulWrites(client, { beganAt: beganAt ?? Infinity, isDry });
+  const { beganAt, isSameCluster, isDry, gate, progress } = options;
+  const foresee = gate?.foresee.bind(gate);
+  const careful = new CarefulWrites(client, { beganAt: beganAt ?? Infinity, isDry, foresee });
   const isPlain = beganAt === null && !isDry;
 
-  const sender = new OperationSender(isPlain ? client : careful, { ...LIMITS, name: inWords }, options.say);
+  const writer = isPlain ? client : careful;
+  const sender = new OperationSender(
+    gate === undefined || isDry ? writer : gate.before(writer),
+    { ...LIMITS, name: inWords },
+    options.say,
+  );
   let number = 0;
   for (let past: Past | null = first; past !== null; past = sender.isStopped ? null : await past.rest()) {
     const present = beganAt === null ? nothing() : presentKeys(client, past.span);
