@@ -63,27 +63,15 @@ test('an id that could not stand in a header, in JSON or in a log line is replac
   for (const id of ['7', longest, 'Root=1-67891233-abcdef012345678912345678', '0198c1d2-7f3a-7000-8000-1a2b3c4d5e6f']) {
     assert.equal(await idFor(port, `X-Request-Id: ${id}`), id);
   }
-  const unusable = [
-    '',
-    `${longest}x`,
-    'x'.repeat(10_000),
-    'a b',
-    'a"b',
-    'a\\b',
-    'a\tb',
-    'a\x7fb',
-    '<a>',
-    'a,b',
-    '\u00e9',
-  ];
+  const unusable = ['', `${longest}x`, 'x'.repeat(10_000), 'a b', 'a"b', 'a\\b', 'a\tb', '<a>', 'a,b', '\u00e9'];
   for (const id of unusable) assert.match(await idFor(port, `X-Request-Id: ${id}`), MADE_ID, JSON.stringify(id));
 });
 
 test('an id brings no line of its own into the answer', async (t) => {
   const { port } = await startFixture(t);
   assert.equal(await idFor(port, 'X-Request-Id: a\r\nSet-Cookie: b=1'), 'a');
-  // The library itself ends the connection of a client that breaks lines otherwise.
-  for (const end of ['\n', '\r']) {
+  // Either the server ends the connection at such a character, or the id is replaced.
+  for (const end of ['\n', '\r', '\x7f']) {
     const request = `GET /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\nX-Request-Id: a${end}Set-Cookie: b=1\r\n\r\n`;
     const { text } = await rawExchange(port, [request], (answer) => answer.endsWith('}'));
     assert.doesNotMatch(text, /^HTTP\/1\.1 2|set-cookie/i, JSON.stringify(end));
