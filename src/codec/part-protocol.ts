@@ -1,5 +1,6 @@
 import { CairnError } from '../base/errors.js';
 import type { KeyGroups } from '../base/key-groups.js';
+import { principalOf, rolesField, userField, type Principal } from '../base/principal.js';
 import { decodePeerMessage, peerWire } from './peer-protocol.js';
 import type { StoredItem } from './versions.js';
 
@@ -18,7 +19,7 @@ export interface PartRange {
    */
   readonly groups?: KeyGroups;
   /** With authentication: for whom the range is read. */
-  readonly user?: string;
+  readonly user?: Principal;
 }
 
 /** A page of a range. */
@@ -35,7 +36,7 @@ export interface PartRequest {
   readonly revision: number;
   readonly partitions: readonly number[];
   readonly indexes: readonly number[];
-  readonly read: PartPage | { readonly keys: readonly Uint8Array[]; readonly user?: string };
+  readonly read: PartPage | { readonly keys: readonly Uint8Array[]; readonly user?: Principal };
   readonly maxBytes: number;
 }
 
@@ -49,6 +50,7 @@ const NO_BYTES = new Uint8Array(0);
 
 export function encodePartRequest({ revision, partitions, indexes, read, maxBytes }: PartRequest): Uint8Array {
   const isRange = 'range' in read;
+  const reader = isRange ? read.range.user : read.user;
   return peerWire.PartRequest.encode({
     revision,
     partitions: [...partitions],
@@ -56,7 +58,8 @@ export function encodePartRequest({ revision, partitions, indexes, read, maxByte
     keys: isRange ? [] : [...read.keys],
     range: isRange ? rangeFields(read) : null,
     maxBytes,
-    user: (isRange ? read.range.user : read.user) ?? '',
+    user: userField(reader),
+    roles: rolesField(reader),
   }).finish();
 }
 
@@ -67,8 +70,11 @@ function rangeFields({ range, limit, isLater }: PartPage): object {
 
 /** Throws `protocol_error`. Keys are views of `bytes`. */
 export function decodePartRequest(bytes: Uint8Array): PartRequest {
-  const { revision, partitions, indexes, keys, range, maxBytes, user } = decodePeerMessage(peerWire.PartRequest, bytes);
-  const reader = user ? { user } : {};
+  const { revision, partitions, indexes, keys, range, maxBytes, user, roles } = decodePeerMessage(
+    peerWire.PartRequest,
+    bytes,
+  );
+  const reader = user ? { user: principalOf(user, roles) } : {};
   if (partitions.length === 0 || indexes.length !== partitions.length) {
     const found = `${partitions.length} and ${indexes.length}`;
     throw new CairnError('protocol_error', `expected partitions and an index for each, found ${found}`);
