@@ -2,7 +2,7 @@ import type { CairnError } from '../base/errors.js';
 import type { Group } from '../groups/group.js';
 import type { RowWriter } from '../groups/rows.js';
 import type { Revision } from '../lsm/row-key.js';
-import type { Command, Outcome } from './command.js';
+import type { Command, Outcome, Txn } from './command.js';
 import type { NeedsFetch, State } from './state.js';
 import type { WriteLimits } from './write-limits.js';
 import type { Key } from './key.js';
@@ -18,6 +18,8 @@ export interface Step {
   readonly above: Revision;
   /** The keys that no other transaction may have locked. */
   readonly keys: readonly Key[];
+  /** The part of a transaction that it evaluates, if it reads no other values of users. */
+  readonly txn?: Txn;
   /** Of the transaction: it waits for younger ones, and is refused if an older one has a key. */
   readonly age: Age | null;
   /** How long it may wait for locked keys. */

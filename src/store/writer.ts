@@ -14,6 +14,7 @@ import { evaluate, problemOf } from './evaluate.js';
 import type { NeedsFetch, State } from './state.js';
 import { tooLarge, type WriteLimits } from './write-limits.js';
 import { Fetched, EvaluationState } from './evaluation-state.js';
+import { neededRecord } from './needed-record.js';
 import { PatchTurns } from './patch-turns.js';
 import { Retries } from './retries/retries.js';
 import { CheckTurns, type CheckTurn } from './schemas/check-turns.js';
@@ -235,7 +236,7 @@ export class Writer {
           if (keys.length > 0) turn = this.#checkTurns.take(work, keys, turn);
           // After a wait the keys have other values, so the last evaluation is of no use.
           if (keys.length > 0 && turn!.begun !== null) await turn!.begun;
-          else if (fetches > 0) await this.#fetch(group, fetched);
+          else if (fetches > 0) await this.#fetch(group, work, fetched);
           if (takesLong(work) && !this.#patchTurns.hasTime) await this.#patchTurns.wait(workBytes(work));
         } catch (error) {
           done(asCairnError(error));
@@ -257,12 +258,14 @@ export class Writer {
   }
 
   /** Reads the keys that the last evaluation missed, and has the values checked that it did not check. */
-  async #fetch(group: Group, { versions, checked }: Fetched): Promise<void> {
+  async #fetch(group: Group, work: Work, { versions, checked }: Fetched): Promise<void> {
     const { missing, checker } = this.#state;
     if (checker.unchecked.length > 0) await this.#schemas!.longChecks.run(checker.unchecked, checked);
     const found = await Promise.all(
-      missing.map(({ key: { bytes, hash }, namespace }) =>
-        this.#engine.read(spaceOf(group.replicaId, namespace), bytes, hash, LATEST),
+      missing.map(({ key, namespace }) =>
+        this.#engine
+          .read(spaceOf(group.replicaId, namespace), key.bytes, key.hash, LATEST)
+          .then((record) => neededRecord(work, key, namespace, record)),
       ),
     );
     crashPoint('store-condition-read');

@@ -69,6 +69,10 @@ export class DecideStep implements Step {
     this.patienceMs = options.patienceMs;
   }
 
+  get txn(): Txn {
+    return this.#options.home.txn;
+  }
+
   /** Above every lock, and above every instant whose reader was told that the attempt is open. */
   get above(): Revision {
     const { live, others } = this.#options;

@@ -87,6 +87,10 @@ export class LockStep implements Step {
     this.keys = keys.values;
   }
 
+  get txn(): Txn {
+    return this.#options.txn;
+  }
+
   refusal(): CairnError | null {
     const { partition } = this.#options.group;
     const { records } = this.#options;
