@@ -24,14 +24,6 @@ export interface InstantPinsOptions {
 /** The "now" of a client ends with its millisecond, and the client's clock may be ahead by this much. */
 const MAX_TIME_AHEAD_MS = 1000;
 
-/** How long to wait for an instant that is a time and about to come. 0 for any other. */
-export function waitForTimeMs(instant: Revision, now: Revision): number {
-  const aheadMs = revisionToMs(instant) - revisionToMs(now);
-  if (instant <= now || instant !== instantOfTime(revisionToMs(instant)) || aheadMs > MAX_TIME_AHEAD_MS) return 0;
-  // The revision clock runs a little slow while it is ahead of the wall clock.
-  return Math.ceil((aheadMs + 1) * 1.1);
-}
-
 /** Finds instants for reads of several partitions, and keeps their versions from compaction. */
 export class InstantPins {
   readonly #host: GroupHost;
@@ -82,9 +74,10 @@ export class InstantPins {
     const latestClock = async (): Promise<Revision> =>
       this.#leadsAlone(partitions) ? this.#host.now() : this.#othersNeeded(partitions).latestClock(partitions);
     let now = await latestClock();
-    const waitMs = waitForTimeMs(instant, now);
-    if (waitMs > 0) {
-      await sleep(this.#clock, waitMs);
+    const aheadMs = revisionToMs(instant) - revisionToMs(now);
+    if (instant > now && instant === instantOfTime(revisionToMs(instant)) && aheadMs <= MAX_TIME_AHEAD_MS) {
+      // The revision clock runs a little slow while it is ahead of the wall clock.
+      await sleep(this.#clock, Math.ceil((aheadMs + 1) * 1.1));
       now = await latestClock();
     }
     if (instant <= now) return;

@@ -6,9 +6,7 @@ import { crashPoint } from '../../base/places.js';
 import { HotResponseReader } from '../../codec/client-hot-codec.js';
 import { decodeResponse, type ResponseFields } from '../../codec/client-protocol.js';
 import type { Ask } from '../../peers/rpc.js';
-import { sleep } from '../../ports/attempts.js';
 import type { Clock } from '../../ports/clock.js';
-import { waitForTimeMs } from '../reads/instant-pins.js';
 import { writeParts } from '../batch-parts.js';
 import { commandBytes, homeOf, ownCommand, type Command, type Done, type KeyedCall } from '../command.js';
 import type { Key } from '../key.js';
@@ -230,15 +228,7 @@ export class RoutedService implements Service {
   async openWatch(options: WatchOptions): Promise<Watch> {
     const watches = this.#watches;
     if (watches === null) throw new CairnError('not_implemented', 'this node has no watches');
-    const open = (): Promise<Watch> =>
-      watches.open(options).catch(async (error: unknown) => {
-        // As a read does, a watch waits for a time that is about to come.
-        const now = error instanceof CairnError ? error.extra?.['currentRevision'] : undefined;
-        const waitMs = typeof now === 'number' ? waitForTimeMs(options.since, now) : 0;
-        if (waitMs === 0) throw error;
-        await sleep(this.#clock, waitMs);
-        return watches.open(options);
-      });
+    const open = (): Promise<Watch> => watches.open(options);
     return options.user === undefined && this.#openStreams !== null ? this.#openStreams.openWatch(open) : open();
   }
 

@@ -179,12 +179,8 @@ export class Watches implements WatchHost {
   }
 
   async #past(since: Revision, { partitions }: Topic): Promise<Revision> {
-    const { host, instants } = this.#options;
-    const now = since > host.now() ? await instants.latestClock(partitions) : since;
-    if (since <= now) return since;
-    throw new CairnError('invalid_request', `since: revision ${since} is in the future; now is ${now}`, {
-      extra: { currentRevision: now },
-    });
+    if (since > this.#options.host.now()) await this.#pins.untilPast('since', since, partitions);
+    return since;
   }
 
   #join(ranges: readonly KeyRange[], withPrevious: boolean, isBulk: boolean): Topic {
