@@ -20,6 +20,7 @@ const COMMAND_FLAGS: readonly string[] = [
  * only warn. So these are not taken for misspellings.
  */
 const LATER_FLAGS: ReadonlySet<string> = new Set([
+  'http-server',
   'jwt-roles-claim',
   'tls-server-cert',
   'tls-server-key',

@@ -31,6 +31,12 @@ test('a variable that is like no option is named, not refused', () => {
   assert.deepEqual([...values], [['node-id', 'n2']]);
 });
 
+test('a variable that a release ignores is not refused for being like a later option', () => {
+  const names = ['CAIRN_SERVER', 'CAIRN_HTTP_SERVERS', 'CAIRN_HTTPS_SERVER', 'CAIRN_SERVER_NAME', 'CAIRN_ROLES'];
+  const environment = Object.fromEntries(names.map((name) => [name, 'a']));
+  assert.deepEqual(readEnvironment(environment, FLAGS).ignored, names);
+});
+
 test('what Kubernetes says of services does not reach a node', () => {
   const environment: Record<string, string> = {};
   for (const service of ['CAIRN', 'CAIRN_HTTP', 'CAIRN_PEER', 'CAIRN_CLUSTER', 'CAIRN_N1']) {
