@@ -7,7 +7,7 @@
  * no other is left, the ports stop growing, and then the spare ones are closed for the store to use. That
  * is a shortage. It ends when the node can hold them again.
  */
-import { closeSync, openSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { devNull } from 'node:os';
 import type { Logger } from '../base/logger.js';
@@ -20,6 +20,7 @@ const LOOKS_PER_COUNT = 4;
 /** No port accepts so many connections between two looks. While more are free, none is held. */
 const PLENTY = 16_384;
 const WARN_EVERY_MS = 60_000;
+const LIMITS_FILE = '/proc/self/limits';
 
 /** Says whether a port may keep a connection that it has just accepted. If not, the socket is closed. */
 export type ConnectionGate = (socket: Socket) => boolean;
@@ -136,7 +137,7 @@ export class DescriptorReserve {
     try {
       // The operator may have raised it with prlimit.
       this.#limit = descriptorLimit();
-      return this.#limit - openDescriptors() >= this.#spareCount * 1.25;
+      return this.#limit === Infinity || this.#limit - openDescriptors() >= this.#spareCount * 1.25;
     } catch {
       // Reading these numbers takes a descriptor too.
       return false;
@@ -154,10 +155,14 @@ export class DescriptorReserve {
 
 let reportedLimit: number | undefined;
 
-/** How many files and connections the process may have open. Node.js raises it to the hard limit when it starts. */
+/**
+ * How many files and connections the process may have open. Node.js raises it to the hard limit when it starts.
+ * Infinity in a chroot without /proc, where the open ones can't be counted either.
+ */
 export function descriptorLimit(): number {
   if (process.platform === 'linux') {
-    return Number(/^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1] ?? Infinity);
+    const limits = existsSync(LIMITS_FILE) ? readFileSync(LIMITS_FILE, 'latin1') : '';
+    return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Infinity);
   }
   // A report is slow once there are connections.
   type Report = { userLimits?: { open_files?: { soft: number | 'unlimited' } } };
