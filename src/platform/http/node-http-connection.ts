@@ -64,7 +64,7 @@ export class NodeHttpConnection extends Duplex {
     this.#serveNext();
   }
 
-  /** The parser can't go on. The requests before the wrong bytes are still answered. */
+  /** The parser can't go on. Earlier requests are still answered, unless the wrong bytes are in a body. */
   fail(error: Error & { readonly code?: string; readonly reason?: string }): void {
     if (this.#hasFailed) return;
     this.#hasFailed = true;
