@@ -44,6 +44,8 @@ interface Pass {
   readonly topics: Set<ReadKeys>;
   ranges: number;
   rangeBytes: number;
+  /** As they were when the pass began, or the one that it was split from. Null before that. */
+  indexes: ReadonlyMap<number, number> | null;
 }
 
 /**
@@ -79,8 +81,8 @@ export class SharedReads {
     });
   }
 
-  #newPass(name: string): Pass {
-    const pass: Pass = { name, askers: [], topics: new Set(), ranges: 0, rangeBytes: 0 };
+  #newPass(name: string, indexes: Pass['indexes'] = null): Pass {
+    const pass: Pass = { name, askers: [], topics: new Set(), ranges: 0, rangeBytes: 0, indexes };
     this.#passes.push(pass);
     this.#soon();
     return pass;
@@ -135,27 +137,29 @@ export class SharedReads {
   }
 
   /** What has failed may concern only some of the topics, such as the history of one partition. */
-  #split({ name, topics, askers }: Pass): void {
-    const passes = new Map(Array.from(topics, (keys) => [keys, this.#newPass(name)]));
+  #split({ name, topics, askers, indexes }: Pass): void {
+    const passes = new Map(Array.from(topics, (keys) => [keys, this.#newPass(name, indexes)]));
     for (const asker of askers) join(passes.get(asker.keys)!, asker);
   }
 
-  async #listsOf({ askers, topics }: Pass): Promise<ReadonlyMap<ReadKeys, ChangeList>> {
+  async #listsOf(pass: Pass): Promise<ReadonlyMap<ReadKeys, ChangeList>> {
     const { read, clock } = this.#options;
+    const { askers, topics } = pass;
     const { keys: first, after, within } = askers[0]!;
     const upTo = askers.reduce((end, asker) => Math.min(end, asker.upTo), askers[0]!.upTo);
     const request = { after, within, upTo, withPrevious: first.withPrevious, maxBytes: LIST_BYTES };
     this.#spend(LIST_WORK);
-    if (topics.size === 1) {
-      const { ranges, partitions } = first;
-      return new Map([[first, await read({ ...request, ranges, partitions }, this.#options.indexOf)]]);
-    }
+    const partitions = topics.size === 1 ? first.partitions : partitionsOf(topics);
     // The feed forgets a partition whose watches end meanwhile.
-    const indexes = new Map(partitionsOf(topics).map((partition) => [partition, this.#options.indexOf(partition)]));
+    const indexes = (pass.indexes ??= new Map(partitions.map((each) => [each, this.#options.indexOf(each)])));
+    const indexOf: IndexOf = (partition) => indexes.get(partition)!;
+    if (topics.size === 1) {
+      return new Map([[first, await read({ ...request, ranges: first.ranges, partitions }, indexOf)]]);
+    }
     const found = new FoundChanges(topics);
-    const shared = { ...request, ranges: found.index.union(), partitions: [...indexes.keys()] };
+    const shared = { ...request, ranges: found.index.union(), partitions };
     for (;;) {
-      const list = await read(shared, (partition) => indexes.get(partition)!);
+      const list = await read(shared, indexOf);
       found.add(list.changes);
       if (found.isFull || (list.to >= upTo && list.within === null)) return found.lists(list);
       shared.after = list.to;

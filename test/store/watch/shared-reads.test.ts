@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import type { Change, ChangeList } from '../../../src/store/watch/change.js';
-import type { ChangesRequest } from '../../../src/store/watch/change-reader.js';
+import type { ChangesRequest, IndexOf } from '../../../src/store/watch/change-reader.js';
 import { SharedReads, type ReadKeys } from '../../../src/store/watch/shared-reads.js';
 import type { Clock } from '../../../src/ports/clock.js';
 import { keyRanges } from '../../sim/cluster/staged-watch.js';
@@ -13,13 +13,13 @@ class World {
   readonly reads: SharedReads;
   #deferred: (() => void)[] = [];
 
-  constructor(listOf: (request: ChangesRequest) => ChangeList) {
+  constructor(listOf: (request: ChangesRequest, indexOf: IndexOf) => ChangeList, indexOf: IndexOf = () => 1) {
     const clock = { monotonicMs: () => 0, defer: (callback: () => void) => void this.#deferred.push(callback) };
-    const read = async (request: ChangesRequest): Promise<ChangeList> => {
+    const read = async (request: ChangesRequest, indexes: IndexOf): Promise<ChangeList> => {
       this.requests.push({ ...request });
-      return listOf(request);
+      return listOf(request, indexes);
     };
-    this.reads = new SharedReads({ clock: clock as Clock, indexOf: () => 1, read });
+    this.reads = new SharedReads({ clock: clock as Clock, indexOf, read });
   }
 
   /** False if nothing waits for the next one. */
@@ -75,6 +75,24 @@ test('a history that is gone in one partition ends no read of another', async ()
     results.map(({ status }) => status),
     ['fulfilled', 'rejected', 'fulfilled'],
   );
+});
+
+test('a read goes on when the feed has forgotten the partitions of watches that ended meanwhile', async () => {
+  for (const partitions of [[0], [0, 1]]) {
+    const followed = new Map(partitions.map((partition) => [partition, { index: 7 }]));
+    const listOf = ({ partitions: asked, upTo }: ChangesRequest, indexOf: IndexOf): ChangeList => {
+      followed.clear();
+      if (asked.length > 1) throw new CairnError('history_gone', 'too old');
+      assert.equal(indexOf(asked[0]!), 7);
+      return { changes: [], to: upTo, within: null };
+    };
+    const world = new World(listOf, (partition) => followed.get(partition)!.index);
+    const results = await world.all(partitions.map((each) => world.reads.read(keysOf(`${each}`, each), 1, null, 9)));
+    assert.deepEqual(
+      results.filter(({ status }) => status === 'rejected'),
+      [],
+    );
+  }
 });
 
 test('a shared read ends when one topic has a full list, or all together have too much', async () => {
