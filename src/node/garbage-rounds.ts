@@ -16,7 +16,10 @@ import type { GroupHost } from '../groups/group-host.js';
 import type { Revision } from '../lsm/row-key.js';
 
 export const GARBAGE_INTERVAL_MS = 10_000;
-/** A round begins no further compaction when it has written this much: 3 MB/s. Reading counts an eighth. */
+/**
+ * What compactions may write in a round: 3 MB/s. Reading counts an eighth. One compaction may write ten times
+ * as much, and then the next rounds begin none.
+ */
 const ROUND_BYTES = 32 << 20;
 /** A memtable that fills slowly is flushed when its oldest version has been below the floor for an hour. */
 const LONGEST_WAIT_ROUNDS = 360;
@@ -51,6 +54,8 @@ export class GarbageRounds {
   #isRunning = false;
   #isClosed = false;
   #debtBytes = 0;
+  /** Of this round's `ROUND_BYTES`, with what earlier rounds have spent above theirs. */
+  #spentBytes = 0;
 
   constructor(options: GarbageRoundsOptions) {
     this.#options = options;
@@ -63,8 +68,9 @@ export class GarbageRounds {
     this.#isRunning = true;
     try {
       this.#debtBytes = Math.max(0, this.#debtBytes - PAID_BYTES);
+      this.#spentBytes = Math.max(0, this.#spentBytes - ROUND_BYTES);
       if (this.#debtBytes <= DEBT_LIMIT_BYTES && this.#isFlushDue()) await this.#flush();
-      if (!this.#isClosed) await this.#compact();
+      if (!this.#isClosed && this.#spentBytes < ROUND_BYTES) await this.#compact();
     } finally {
       this.#isRunning = false;
     }
@@ -100,10 +106,10 @@ export class GarbageRounds {
     if (!(await engine.hasGarbageAt(now)) || this.#isClosed) return;
     // If the log takes no record, the floor goes as far as the bound allows.
     await host.rely(now)?.catch(() => undefined);
-    for (let spentBytes = 0; spentBytes < ROUND_BYTES && !this.#isClosed;) {
+    while (this.#spentBytes < ROUND_BYTES && !this.#isClosed) {
       const work = await engine.collectGarbage();
       if (work === null) return;
-      spentBytes += work.writtenBytes + work.readBytes / 8;
+      this.#spentBytes += work.writtenBytes + work.readBytes / 8;
       this.#debtBytes = Math.min(MOST_DEBT_BYTES, this.#debtBytes + work.writtenBytes);
     }
   }

@@ -99,28 +99,43 @@ test('a node that takes a write now and then gives the space back too, with few 
   assert.equal(node.node.engine.stats().flushedTables, 2);
 });
 
-/** Of 200 rounds, if there is always something to flush, and each flush causes a compaction of this size. */
-async function flushCount(writtenBytes: number): Promise<number> {
-  let [flushes, compactions] = [0, 0];
+/**
+ * Counts the work of 200 rounds whose compactions have this size. Either there is always something to flush, and
+ * each flush causes one compaction, or there is nothing to flush and always something to compact.
+ */
+async function workOf(
+  writtenBytes: number,
+  endless: 'flushes' | 'compactions',
+): Promise<{ flushes: number; compactions: number }> {
+  const work = { flushes: 0, compactions: 0 };
+  const hasGarbage = (): boolean => endless === 'compactions' || work.compactions < work.flushes;
   const engine = {
-    unflushedRevisions: { oldest: 1, newest: 1 },
+    unflushedRevisions: endless === 'flushes' ? { oldest: 1, newest: 1 } : null,
     pressure: 'none' as const,
     historyFloorAt: (now: number) => now,
     hasSpaceToFlush: () => Promise.resolve(true),
-    flush: () => Promise.resolve(void flushes++),
+    flush: () => Promise.resolve(void work.flushes++),
     settled: () => Promise.resolve(),
-    hasGarbageAt: () => Promise.resolve(compactions < flushes),
+    hasGarbageAt: () => Promise.resolve(hasGarbage()),
     collectGarbage: () =>
-      Promise.resolve(compactions < flushes && ++compactions > 0 ? { readBytes: 0, writtenBytes } : null),
+      Promise.resolve(hasGarbage() && ++work.compactions > 0 ? { readBytes: 0, writtenBytes } : null),
     forgetUnusedStretches: () => undefined,
   };
   const rounds = new GarbageRounds({ engine, host: { now: () => 1e9, rely: () => null }, intervalMs: INTERVAL_MS });
   for (let round = 0; round < 200; round++) await rounds.run();
-  return flushes;
+  return work;
 }
 
 test('flushes wait only behind large compactions', async () => {
+  const flushCount = async (writtenBytes: number): Promise<number> => (await workOf(writtenBytes, 'flushes')).flushes;
   assert.deepEqual([await flushCount(2 << 20), await flushCount(64 << 20), await flushCount(400 << 20)], [200, 8, 2]);
+});
+
+test('rounds write 32 MB each on average, however large one compaction is', async () => {
+  for (const megabytes of [8, 20, 320]) {
+    const { compactions } = await workOf(megabytes << 20, 'compactions');
+    assert.equal(compactions * megabytes, 200 * 32);
+  }
 });
 
 test('without space for the compaction, a node does not fill the disk again in each round', async () => {
