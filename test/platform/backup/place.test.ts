@@ -7,7 +7,7 @@ import { NodeClock } from '../../../src/platform/node-clock.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
 import { MemoryPlace } from '../../sim/ports/memory-place.js';
 import { placeConformance } from './place-conformance.js';
-import { BUCKET, CREDENTIALS, REGION, S3Server } from './s3-server.js';
+import { always, BUCKET, CREDENTIALS, REGION, S3Server } from './s3-server.js';
 
 placeConformance('a folder', async () => {
   const folder = await fs.mkdtemp(path.join(os.tmpdir(), 'cairn-backup-'));
@@ -21,7 +21,13 @@ placeConformance('a folder', async () => {
 for (const prefix of ['', 'Kopien & mehr/50% (a+b)!*/é']) {
   placeConformance(`S3 with prefix "${prefix}"`, async () => {
     const server = await S3Server.start();
-    const options = { bucket: BUCKET, prefix, endpoint: server.endpoint, region: REGION, credentials: CREDENTIALS };
+    const options = {
+      bucket: BUCKET,
+      prefix,
+      endpoint: server.endpoint,
+      region: REGION,
+      credentials: always(CREDENTIALS),
+    };
     const open = (): S3Place => new S3Place({ ...options, clock: new NodeClock(), random: new NodeRandom() });
     return { place: open(), other: open(), close: () => server.close() };
   });
