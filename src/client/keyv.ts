@@ -6,9 +6,14 @@
  * - With `useKeyPrefix: false` it passes `key`, and the store makes `app::key` of it.
  * - Keyv 6 passes `app::key`, provided that the store has no property `namespace`. It then clears a
  *   namespace through `iterator`, so several Keyv objects can share a store.
+ *
+ * Earlier releases stored the last two kinds as `key`: the legacy key. The adapter reads it, but never
+ * changes it, as it may be another program's. A write leaves a tombstone in the namespace instead, which
+ * hides the legacy value from then on.
  */
+import { revisionToMs } from '../base/times.js';
 import { NodeClock } from '../platform/node-clock.js';
-import { AuthError, CairnClient, ConflictError, type CallOptions, type RawEntry } from './index.js';
+import { AuthError, CairnClient, type CallOptions, type RawEntry } from './index.js';
 import { isUnmarkedEnvelope, withMark, withoutMark } from './keyv-envelope.js';
 import type { ClientOptions } from './options.js';
 import { OutageGuard } from './outage-guard.js';
@@ -16,6 +21,8 @@ import { expiryOf, putText, textOf } from './stored-text.js';
 
 const SEPARATOR = ':';
 const LONG_SEPARATOR = '::';
+/** Behind `app:`, it begins the tombstones. UTF-8 has no such byte, so they sort behind all keys of Keyv. */
+const TOMBSTONE_BYTE = Uint8Array.of(0xff);
 /** A program may make a Keyv object for each request, and none of them removes its listener. */
 const MAX_LISTENERS = 100;
 /** Bounds the time for which calls still fail after a node has come back. */
@@ -39,7 +46,12 @@ export interface KeyvCairnOptions {
 interface Location {
   readonly key: string;
   /** Where earlier releases stored the value, if that is another key. */
-  readonly legacyKey: string | null;
+  readonly legacy: Legacy | null;
+}
+
+interface Legacy {
+  readonly key: string;
+  readonly namespace: string;
 }
 
 /**
@@ -59,6 +71,7 @@ export class KeyvCairn {
   readonly #listeners: ((error: unknown) => void)[] = [];
   /** Of the Keyv 5 objects that took this store before the last one; '' for none. */
   readonly #earlierNamespaces = new Set<string>();
+  #hasWarned = false;
 
   /** Takes a client that the program has, or the options for a new one. */
   constructor(connection: CairnClient | ClientOptions, { legacyKeys = true }: KeyvCairnOptions = {}) {
@@ -102,18 +115,17 @@ export class KeyvCairn {
       await this.delete(name);
       return true;
     }
-    const { key, legacyKey } = this.#locate(name);
+    const { key, legacy } = this.#locate(name);
     // By the missing mark, `iterator` tells Keyv 5's own key ":a" from the key "a" of `useKeyPrefix: false`.
     const isAmbiguous = key === name && !!this.namespace && key.startsWith(this.namespace + LONG_SEPARATOR);
     const text = isAmbiguous ? value : withMark(value);
-    await this.#call(async (call) => {
-      // Otherwise the legacy value would come back when this one expires.
-      const [legacy] = await Promise.all([
-        this.#readLegacy(legacyKey, call),
+    await this.#call((call) =>
+      Promise.all([
+        // Otherwise the legacy value would come back when this one expires.
+        this.#hideLegacy(legacy, call),
         putText(this.#client, key, text, { ...call, ...expiryOf(Number(ttl) / 1000) }),
-      ]);
-      if (legacy !== null) await this.#deleteLegacy(legacyKey!, legacy, call);
-    });
+      ]),
+    );
     return true;
   }
 
@@ -124,11 +136,10 @@ export class KeyvCairn {
   }
 
   async delete(name: string): Promise<boolean> {
-    const { key, legacyKey } = this.#locate(name);
+    const { key, legacy } = this.#locate(name);
     return this.#call(async (call) => {
-      const legacy = await this.#readLegacy(legacyKey, call);
-      if (legacy !== null) await this.#deleteLegacy(legacyKey!, legacy, call);
-      return (await this.#client.delete(key, call)).deleted || legacy !== null;
+      const wasLegacy = await this.#hideLegacy(legacy, call);
+      return (await this.#client.delete(key, call)).deleted || wasLegacy;
     });
   }
 
@@ -149,17 +160,18 @@ export class KeyvCairn {
 
   /** Deletes all keys of the namespace. */
   async clear(): Promise<void> {
-    this.#refuseIfShared();
-    const prefix = prefixOf(this.namespace);
-    await this.#call((call) => this.#client.deleteRange({ ...call, prefix }));
+    const problem = this.#sharingProblem();
+    if (problem !== null) throw new Error(problem);
+    const keys = keysOf(this.namespace);
+    await this.#call((call) => this.#client.deleteRange({ ...call, ...keys }));
   }
 
   async *iterator(namespace = this.namespace): AsyncGenerator<[key: string, value: string], void, undefined> {
-    const prefix = prefixOf(namespace);
+    const keys = keysOf(namespace);
     const added = `${namespace}${LONG_SEPARATOR}`;
     // The guard is not asked about the pages, between which the program may take its time.
     await this.#call((call) => this.#client.ping(call));
-    for await (const item of this.#client.rangeRaw({ prefix })) {
+    for await (const item of this.#client.rangeRaw(keys)) {
       const [key, text] = [Buffer.from(item.keyBytes).toString('utf8'), textOf(item)];
       const isAdded = !!this.namespace && key.startsWith(added) && !isUnmarkedEnvelope(text);
       yield [isAdded ? key.slice(added.length) : key, withoutMark(text)];
@@ -178,13 +190,16 @@ export class KeyvCairn {
     const { namespace } = this;
     if (this.#isKeyv6) {
       const at = name.indexOf(LONG_SEPARATOR);
-      return { key: name, legacyKey: at > 0 ? name.slice(at + LONG_SEPARATOR.length) : null };
+      const legacy = at > 0 ? { key: name.slice(at + LONG_SEPARATOR.length), namespace: name.slice(0, at) } : null;
+      return { key: name, legacy };
     }
     if (!namespace || name.startsWith(namespace + SEPARATOR) || this.#isOfEarlierNamespace(name)) {
-      return { key: name, legacyKey: null };
+      return { key: name, legacy: null };
     }
-    this.#refuseIfShared();
-    return { key: namespace + LONG_SEPARATOR + name, legacyKey: name };
+    this.#warnIfShared();
+    // With the last namespace, each new Keyv object would move the keys of the others.
+    const [first = namespace] = this.#earlierNamespaces;
+    return { key: first + LONG_SEPARATOR + name, legacy: { key: name, namespace: first } };
   }
 
   #isOfEarlierNamespace(name: string): boolean {
@@ -195,31 +210,40 @@ export class KeyvCairn {
   }
 
   /** Keyv 5 does not say which of its objects calls. */
-  #refuseIfShared(): void {
+  #sharingProblem(): string | null {
     const own = this.namespace ?? '';
     for (const other of this.#earlierNamespaces) {
       if (other === own) continue;
-      throw new Error(
+      return (
         `expected one namespace for this KeyvCairn, found ${JSON.stringify(other)} and ${JSON.stringify(own)}; ` +
-          'give each Keyv a KeyvCairn of its own, which can share one CairnClient',
+        'give each Keyv a KeyvCairn of its own, which can share one CairnClient'
       );
     }
+    return null;
+  }
+
+  #warnIfShared(): void {
+    const problem = this.#hasWarned ? null : this.#sharingProblem();
+    if (problem === null) return;
+    this.#hasWarned = true;
+    process.emitWarning(`cairn-kv: with useKeyPrefix false, namespaces share their keys: ${problem}`);
   }
 
   async #read(name: string): Promise<string | undefined> {
-    const { key, legacyKey } = this.#locate(name);
+    const { key, legacy } = this.#locate(name);
     const entry = await this.#call(async (call) => {
       const found = await this.#client.getRaw(key, call);
-      return found ?? this.#readLegacy(legacyKey, call);
+      return found ?? this.#readLegacy(legacy, call);
     });
     return entry === null ? undefined : withoutMark(textOf(entry));
   }
 
-  async #readLegacy(key: string | null, call: CallOptions): Promise<RawEntry | null> {
-    if (!key || !this.#hasLegacyKeys) return null;
+  async #readLegacy(legacy: Legacy | null, call: CallOptions): Promise<RawEntry | null> {
+    if (!legacy?.key || !this.#hasLegacyKeys) return null;
     try {
-      const entry = await this.#client.getRaw(key, call);
-      return entry !== null && isUnmarkedEnvelope(textOf(entry)) ? entry : null;
+      const entry = await this.#client.getRaw(legacy.key, call);
+      if (entry === null || !isUnmarkedEnvelope(textOf(entry))) return null;
+      return (await this.#client.getRaw(tombstoneOf(legacy), call)) === null ? entry : null;
     } catch (error) {
       // The user may have rights for the namespace only.
       if (error instanceof AuthError) return null;
@@ -227,12 +251,13 @@ export class KeyvCairn {
     }
   }
 
-  async #deleteLegacy(key: string, { revision }: RawEntry, call: CallOptions): Promise<void> {
-    try {
-      await this.#client.delete(key, { ...call, ifRevision: revision });
-    } catch (error) {
-      if (!(error instanceof ConflictError)) throw error;
-    }
+  /** Resolves with whether there was a value to hide. The tombstone lives at least as long as that value. */
+  async #hideLegacy(legacy: Legacy | null, call: CallOptions): Promise<boolean> {
+    const entry = await this.#readLegacy(legacy, call);
+    if (entry === null) return false;
+    const lifeMs = (entry.expiresAt?.getTime() ?? Infinity) - revisionToMs(entry.revision);
+    await this.#client.put(tombstoneOf(legacy!), true, { ...call, ...expiryOf(lifeMs / 1000) });
+    return true;
   }
 
   #call<T>(call: (options: CallOptions) => Promise<T>): Promise<T> {
@@ -250,7 +275,12 @@ export class KeyvCairn {
   }
 }
 
-function prefixOf(namespace: string | undefined): string {
-  if (namespace) return namespace + SEPARATOR;
+function tombstoneOf({ namespace, key }: Legacy): Uint8Array {
+  return Buffer.concat([Buffer.from(namespace + SEPARATOR), TOMBSTONE_BYTE, Buffer.from(key)]);
+}
+
+/** All keys of the namespace, without its tombstones. */
+function keysOf(namespace: string | undefined): { readonly startKey: string; readonly endKey: Uint8Array } {
+  if (namespace) return { startKey: namespace + SEPARATOR, endKey: tombstoneOf({ namespace, key: '' }) };
   throw new Error('expected a namespace, found none: the cluster may have data of other programs');
 }

@@ -81,8 +81,22 @@ for (const [kind, open] of Object.entries(KINDS)) {
     assert.equal(await keyv.delete('x'), true);
     assert.equal(await keyv.get('x'), undefined);
     await keyv.set('y', 'new');
+    assert.deepEqual(await all(keyv.iterator()), [['y', 'new']]);
     await keyv.clear();
-    assert.equal(await keyv.get('y'), undefined);
+    assert.deepEqual([await keyv.get('x'), await keyv.get('y')], [undefined, undefined]);
+    assert.equal(await keyv.delete('y'), false);
+  });
+
+  test(`${kind}: a key outside the namespace stays, also if it looks like one of Keyv`, async () => {
+    const keyv = open(new KeyvCairn(client), 'a');
+    await client.put('limit', { value: 5 }, { ttlSeconds: 600 });
+    const before = await client.get('limit');
+    await keyv.set('limit', 1);
+    await keyv.delete('limit');
+    await keyv.clear();
+    assert.deepEqual([await keyv.get('limit'), await client.get('limit')], [undefined, before]);
+    const tombstone = await client.get(Buffer.from('a:\xfflimit', 'latin1'));
+    assert.ok(isPrefixed ? tombstone === null : tombstone!.expiresAt! >= before!.expiresAt!);
   });
 
   test(`${kind}: the keys of other programs are neither read nor deleted`, async () => {
@@ -125,15 +139,25 @@ for (const [kind, open] of Object.entries(KINDS)) {
   });
 }
 
-test('Keyv 5: a store with two namespaces refuses the calls that do not say whose they are', async () => {
+test('Keyv 5: a store with two namespaces refuses clear(), which does not say whose it is', async () => {
   const store = new KeyvCairn(client);
   const [a, b] = ['a', 'b'].map((namespace) => new Keyv5(store, { namespace, throwOnErrors: true }));
   await Promise.all([a!.set('k', 1), b!.set('k', 2)]);
   const refusal = /expected one namespace for this KeyvCairn, found "a" and "b"; give each/;
   await assert.rejects(a!.clear(), refusal);
   assert.deepEqual([await a!.get('k'), await b!.get('k')], [1, 2]);
-  a!.useKeyPrefix = false;
-  await assert.rejects(a!.set('k', 3), refusal);
+});
+
+test('Keyv 5 without its prefix: a second namespace on a store moves no key, and causes one warning', async (t) => {
+  const warn = t.mock.method(process, 'emitWarning', () => undefined);
+  const store = new KeyvCairn(client);
+  const open = (namespace: string): Keyv5 => new Keyv5(store, { namespace, useKeyPrefix: false, throwOnErrors: true });
+  const a = open('a');
+  await a.set('x', 1);
+  const b = open('b');
+  await b.set('y', 2);
+  assert.deepEqual([await a.get('x'), await b.get('y'), await a.delete('x')], [1, 2, true]);
+  assert.equal(warn.mock.callCount(), 1);
 });
 
 test('Keyv 6: namespaces share a store, and deleteMany answers for each key', async () => {
