@@ -6,6 +6,9 @@
  * A process belongs to the tree if it has inherited the mark, which is a variable, or if its parent,
  * or the leader of its group or session, belongs to it. It stays there when they end. A process is
  * missed only if it drops the mark, has no such leader, and loses its parent between two searches.
+ *
+ * The mark does not count below a server that ran before: pm2, for one, starts a service with the
+ * variables of its client.
  */
 import { randomBytes } from 'node:crypto';
 import { listProcesses, type ListedProcess } from './process-list.js';
@@ -65,11 +68,27 @@ export class ProcessTree {
       }
       return found.length > before;
     };
-    take((each) => this.#known.get(each.pid) === each.start || each.hasVariable(this.#mark));
+    const isOfServer = serverTest(all, ownStart);
+    take((each) => this.#known.get(each.pid) === each.start || (each.hasVariable(this.#mark) && !isOfServer(each)));
     while (take(({ parent, group, session }) => leaders.has(parent) || leaders.has(group) || leaders.has(session)));
     this.#known = new Map(found.map(({ pid, start }) => [pid, start]));
     const inUse = found.flatMap(({ pid, group, session }) => [pid, group, session]);
     this.#leaders = new Set(inUse.filter((id) => leaders.has(id)));
     return [...this.#known.keys()];
   }
+}
+
+/**
+ * Tells the processes that descend from a server: one that is older than this process, and no ancestor
+ * of it. Only such an ancestor, or process 1, adopts the orphans of the command.
+ */
+function serverTest(all: readonly ListedProcess[], ownStart: number): (each: ListedProcess) => boolean {
+  const byId = new Map(all.map((each) => [each.pid, each]));
+  const lineOf = (pid: number): ListedProcess[] => {
+    const line = new Set<ListedProcess>();
+    for (let each = byId.get(pid); each !== undefined && !line.has(each); each = byId.get(each.parent)) line.add(each);
+    return [...line];
+  };
+  const own = new Set(lineOf(process.pid));
+  return ({ parent }) => lineOf(parent).some((each) => each.start < ownStart && each.pid !== 1 && !own.has(each));
 }
