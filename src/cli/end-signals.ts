@@ -30,18 +30,24 @@ export function onEndSignals(
 
 /**
  * Calls `before` when a signal is about to end this process. The signal still ends it, so the exit
- * code stays the usual one. Returns a function that ends this.
+ * code stays the usual one. If `before` returns a promise, the end waits for it, or for another signal.
+ * Returns a function that ends this.
  */
-export function beforeEndBySignal(before: () => void): () => void {
+export function beforeEndBySignal(before: () => Promise<void> | void): () => void {
+  let end = (): void => undefined;
   const forget = onEndSignals(
     ['SIGINT', 'SIGTERM', 'SIGHUP'],
     (signal) => {
-      forget();
-      before();
-      // If something else listens too, that takes the signal now, and decides about the end.
-      process.kill(process.pid, signal);
+      end = () => {
+        forget();
+        // If something else listens too, that takes the signal now, and decides about the end.
+        process.kill(process.pid, signal);
+      };
+      const waiting = before();
+      if (waiting === undefined) end();
+      else void waiting.then(end, end);
     },
-    () => undefined,
+    () => end(),
   );
   return forget;
 }

@@ -1,4 +1,8 @@
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { folderOf, MemoryBackup, put } from '../backup/backup-fixture.js';
 import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.js';
@@ -20,11 +24,15 @@ function http(route: string, init: RequestInit = {}): Promise<Response> {
 async function stage(t: TestContext, today = SCHEMA, mode = 'enforce'): Promise<(...words: string[]) => Promise<Ran>> {
   assert.ok((await http('kv/range/delete', { method: 'POST', body: '{"prefix":"user:"}' })).ok);
   assert.ok((await http(`schemas/user:?mode=${mode}`, { method: 'PUT', body: today })).ok);
+  const place = placeOf(t);
+  return (...words) => runCli(['restore', place, '--to', 'newest', ...ENDPOINTS, ...words]);
+}
+
+function placeOf(t: TestContext): string {
   const backup = new MemoryBackup()
     .base(10, [put('user:new', '{"name":"Ann"}', 6), put('user:old', '{"nick":"A"}', 5)])
     .settings(5, { schemas: [{ prefix: 'user:', mode: 'enforce', schema: SCHEMA }] });
-  const place = folderOf(t, backup);
-  return (...words) => runCli(['restore', place, '--to', 'newest', ...ENDPOINTS, ...words]);
+  return folderOf(t, backup);
 }
 
 /** The status of a GET of the older value, and the mode of the schema. */
@@ -79,6 +87,29 @@ test('a restore of a prefix names a schema that only warns, as a killed one leav
   const ran = await (await stage(t, SCHEMA, 'warn'))('--prefix', 'user:', ...HTTP);
   assert.match(ran.err, /the schema of "user:" only warns, and enforced at that time/);
   assert.deepEqual([ran.code, await state()], [0, [200, 'warn']]);
+});
+
+test('a schema enforces again when a signal ends the restore that has relaxed it', async (t) => {
+  await stage(t);
+  const proxy = createServer((incoming, response) => {
+    const { url: path, method, headers } = incoming;
+    const passed = request({ host: '127.0.0.1', port: node.running.httpPort, path, method, headers }, (answer) => {
+      const pass = (): void => void answer.pipe(response.writeHead(answer.statusCode!, answer.headers));
+      if (!path!.endsWith('mode=warn')) return pass();
+      // The answer waits until the restore has said that it stops.
+      child.stderr.once('data', pass);
+      child.kill('SIGTERM');
+    });
+    incoming.pipe(passed);
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  afterwards(t, () => proxy.close());
+  const ports = [...ENDPOINTS, '--http', `127.0.0.1:${(proxy.address() as AddressInfo).port}`];
+  const words = ['restore', placeOf(t), '--to', 'newest', '--prefix', 'user:', ...ports];
+  const child = spawn(process.execPath, ['dist/src/cli/cairn.js', ...words]);
+  child.stderr.resume();
+  assert.deepEqual(await once(child, 'exit'), [null, 'SIGTERM']);
+  assert.equal((await state())[1], 'enforce');
 });
 
 test('a restore with users says when authentication is off', async (t) => {

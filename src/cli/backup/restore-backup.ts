@@ -81,10 +81,10 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       prefix === undefined ? `the same command with --all${hasSchemas ? '' : ' --no-schemas'}` : 'the same command';
     const again = `Run ${command} again: it goes on with the rest`;
     const gate = gateOf(terminal, settings, options);
-    const forgetSignals = beforeEndBySignal(() => {
+    const forgetSignals = beforeEndBySignal(async () => {
       progress.stop();
       if (!isDry) say(terminal, `stopped before the end. ${again}`);
-      sayRelaxed(terminal, gate);
+      await gate.interrupt().catch(() => sayRelaxed(terminal, gate));
     });
     // Today's schemas may refuse values of the past, after other keys were deleted.
     if (hasSchemas && !isDry && !isNew) await relaxOtherSchemas(settings, options, (text) => say(terminal, text));

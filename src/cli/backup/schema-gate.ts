@@ -38,6 +38,7 @@ export class SchemaGate {
   /** The texts of the schemas that enforced and now warn, by prefix. */
   readonly #relaxed = new Map<string, string>();
   #today: Promise<readonly PastSchema[]> | null = null;
+  #isInterrupted = false;
 
   constructor(options: SchemaGateOptions) {
     this.#options = options;
@@ -50,16 +51,20 @@ export class SchemaGate {
 
   /** Writes again what a schema has refused, when that schema only warns. */
   before(writer: Writer): Writer {
+    const send = async (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
+      const results = await writer.batch(operations);
+      return this.#isInterrupted ? new Promise<never>(() => undefined) : results;
+    };
     return {
       batch: async (operations) => {
-        const results: BatchResult[] = [...(await writer.batch(operations))];
+        const results: BatchResult[] = [...(await send(operations))];
         const again: number[] = [];
         for (const [i, { error }] of results.entries()) {
           if (error instanceof SchemaError && (await this.#opens(error.extra['prefix'] as string, false)))
             again.push(i);
         }
         if (again.length === 0) return results;
-        const second = await writer.batch(again.map((i) => operations[i]!));
+        const second = await send(again.map((i) => operations[i]!));
         for (const [position, i] of again.entries()) results[i] = second[position]!;
         return results;
       },
@@ -93,9 +98,17 @@ export class SchemaGate {
     }
   }
 
+  /** For a process that is about to end: its writes get no answer from here on, and the schemas enforce again. */
+  interrupt(): Promise<void> {
+    this.#isInterrupted = true;
+    return this.close();
+  }
+
   /** The schemas enforce again. */
   async close(): Promise<void> {
     const { http, say } = this.#options;
+    // A request that relaxes a schema must not overtake the one that sets it again.
+    await Promise.all(this.#decisions.values());
     for (const [prefix, schema] of this.#relaxed) {
       await setSchema({ prefix, mode: 'enforce', schema }, http!);
       this.#relaxed.delete(prefix);
@@ -126,6 +139,7 @@ export class SchemaGate {
     const isReplaced = scope === 'all' || (scope === 'new' && earlier !== undefined);
     if (!isSame && !isReplaced) return 'it is not the schema of that time';
     if (isDry) return null;
+    if (this.#isInterrupted) return 'the restore stops';
     // A request that gets no answer may still have taken place.
     this.#relaxed.set(prefix, schema);
     await setSchema({ prefix, mode: 'warn', schema }, http!).catch((error: unknown) => {
