@@ -8,6 +8,7 @@ import { limitExitWait } from './exit-wait.js';
 import { colour, table, write, type Terminal } from './output.js';
 import { openHome, type Home } from './playground/home.js';
 import { Playground, type PlaygroundNode } from './playground/playground.js';
+import { asWrittenTo } from './terminal-guard.js';
 
 type Options = OutputOptions & {
   readonly nodes?: string;
@@ -69,7 +70,7 @@ async function runPlayground(terminal: Terminal, serveFlags: readonly string[], 
   const output = openLineOutput(process.stderr, (lostLines) =>
     say(`${lostLines} lines were dropped; the log files have those of the nodes`),
   );
-  const say = (text: string): void => output.write(`${text}\n`);
+  const say = (text: string): void => output.write(asWrittenTo(terminal.stderr, `${text}\n`));
   neverBlock(process.stdout);
   const playground = new Playground({
     home,

@@ -30,9 +30,18 @@ export function ownSequence(stream: Stream, sequence: string): string {
   return UNGUARDED.has(stream) ? sequence.replaceAll(ESC, OWN_ESC) : sequence;
 }
 
+/** What the stream would make of this text, for output that is written to its descriptor directly. */
+export function asWrittenTo(stream: Stream, text: string): string {
+  return UNGUARDED.has(stream) ? cleaned(text) : text;
+}
+
 /** For a library that moves the cursor, and prints nothing that others wrote. */
 export function unguarded(stream: Stream): Stream {
   return UNGUARDED.get(stream) ?? stream;
+}
+
+function cleaned(text: string): string {
+  return harmless(text).replaceAll(OWN_ESC, ESC);
 }
 
 function guard(stream: Stream): Stream {
@@ -40,7 +49,7 @@ function guard(stream: Stream): Stream {
   const write = (data: string | Uint8Array, ...rest: never[]): boolean => {
     // Bytes that are not UTF-8 are replaced here: some terminals take them as controls.
     const text = typeof data === 'string' ? data : Buffer.from(data).toString('utf8');
-    return stream.write(harmless(text).replaceAll(OWN_ESC, ESC), ...rest);
+    return stream.write(cleaned(text), ...rest);
   };
   const guarded = new Proxy(stream, {
     get(target, name) {

@@ -8,8 +8,8 @@ import { test } from 'node:test';
 import { harmless } from '../../src/cli/terminal-guard.js';
 import { CairnClient } from '../../src/client/index.js';
 import { startServer } from '../api/tcp/harness.js';
-import { afterwards, temporaryDirectory } from '../integration/data-directory.js';
-import { obstacle, onTerminal } from './on-terminal.js';
+import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
+import { CTRL_C, obstacle, onTerminal } from './on-terminal.js';
 
 const CAIRN = `${process.execPath} dist/src/cli/cairn.js`;
 /** A title, a colour, the C1 form of ESC [, and text from right to left. */
@@ -70,4 +70,14 @@ test('the log of a node on a terminal is cleaned', async (t) => {
   assert.equal(await exited, 0, output());
   assert.ok(output().includes(`WARN: ${SHOWN}`), output());
   assert.doesNotMatch(output(), HARMFUL);
+});
+
+test('the playground, which writes past the stream, keeps its colour', async (t) => {
+  if (obstacle !== false) return t.skip(obstacle);
+  const playground = `${CAIRN} playground --nodes 1 --port 0 -- --partitions 1`;
+  const { child, output, exited } = onTerminal(t, `env NO_COLOR= ${playground}`);
+  await until('it is ready', () => output().includes('Ctrl-C stops') || child.exitCode !== null);
+  child.stdin!.write(CTRL_C);
+  await exited;
+  assert.ok(output().includes('\x1b[32mReady.\x1b[39m'), output());
 });
