@@ -36,7 +36,7 @@ export interface BackupsOptions
   readonly requestTimeoutMs: number;
 }
 
-export interface BackupStatus extends Omit<BackupWishes, 'settings'> {
+export interface BackupStatus extends Omit<BackupWishes, 'settings' | 'version'> {
   readonly progress: BackupProgress | null;
   /** The node that keeps the backup. Null if it has an earlier version. */
   readonly node: string | null;
@@ -108,7 +108,7 @@ export class Backups {
     }
     await this.#ask(async () => {
       const epoch = (await this.#options.document.latest())?.epoch ?? 0;
-      return { kind: 'set', epoch, plan };
+      return { kind: 'set', epoch, plan: { ...plan, version: 2 } };
     });
   }
 
@@ -213,7 +213,7 @@ export class Backups {
   }
 
   /** Throws `backup_refused`. */
-  #open(plan: Pick<BackupPlan, 'address' | 'settings'>): BackupPlace {
+  #open(plan: Pick<BackupPlan, 'address' | 'settings' | 'version'>): BackupPlace {
     try {
       return this.#reach.open(plan);
     } catch (error) {

@@ -42,7 +42,9 @@ export class PlaceReach {
    * Returns the same object for the same place. On a dead mount, the calls of each object block
    * threads, so new objects would use up all threads. Throws `configuration`.
    */
-  open({ address, settings }: Pick<BackupWishes, 'address' | 'settings'>): BackupPlace {
+  open(plan: Pick<BackupWishes, 'address' | 'settings' | 'version'>): BackupPlace {
+    const { address } = plan;
+    const settings = { ...plan.settings, hasBasicProfile: plan.version === undefined };
     const name = JSON.stringify([address, settings]);
     if (this.#last?.name !== name) this.#last = { name, place: this.#options.openPlace(address, settings) };
     return this.#last.place;

@@ -10,6 +10,8 @@ export interface PlaceSettings {
   readonly accessKeyId?: string;
   readonly secretAccessKey?: string;
   readonly sessionToken?: string;
+  /** Not stored: it follows from the `version` of the plan. */
+  readonly hasBasicProfile?: boolean;
 }
 
 /** Where the cluster keeps its backup: a document of the meta group. */
@@ -24,6 +26,11 @@ export interface BackupPlan {
   /** As `parseKeep` reads it. */
   readonly keep: string;
   readonly baseEveryMs: number;
+  /**
+   * Absent if an earlier version has started the backup. Nodes then read no more of `~/.aws` than that version
+   * does, so an upgrade changes neither the store nor the keys.
+   */
+  readonly version?: 2;
 }
 
 /** What an operator chooses. */

@@ -15,7 +15,13 @@ export interface S3Settings {
   readonly accessKeyId?: string | undefined;
   readonly secretAccessKey?: string | undefined;
   readonly sessionToken?: string | undefined;
+  /** Of the profile, only the keys, `region` and the `endpoint_url` in `~/.aws/config` count. */
+  readonly hasBasicProfile?: boolean | undefined;
 }
+
+const BASIC_SETTING = /^(?:aws_\w+|region|endpoint_url)\s*=/;
+/** A value may begin with these signs, as a secret may. */
+const COMMENT = /^\s*[#;].*|(?<=[^\s=])\s+[#;].*/;
 
 /** A setting that is indented below another one has both names: `s3.endpoint_url`. */
 type Section = ReadonlyMap<string, string>;
@@ -29,18 +35,21 @@ export class AwsProfile {
   readonly #credentials: Section;
   readonly #config: Section;
   readonly #configText: string;
+  readonly #isBasic: boolean;
 
   /** Reads the files. Throws `configuration` if one is there and can't be read. */
-  constructor(environment: Environment) {
+  constructor(environment: Environment, { hasBasicProfile = false }: S3Settings = {}) {
     const home = environment.HOME || os.homedir();
     const fileOf = (named: string | undefined, name: string): string =>
       named ? named.replace(/^~(?=\/)/, () => home) : path.join(home, '.aws', name);
+    const read = (file: string): string => (hasBasicProfile ? basicLines(readText(file)) : readText(file));
     this.#environment = environment;
+    this.#isBasic = hasBasicProfile;
     this.name = environment.AWS_PROFILE || 'default';
     this.credentialsFile = fileOf(environment.AWS_SHARED_CREDENTIALS_FILE, 'credentials');
     this.configFile = fileOf(environment.AWS_CONFIG_FILE, 'config');
-    this.#credentials = parseSection(readText(this.credentialsFile), [this.name]);
-    this.#configText = readText(this.configFile);
+    this.#credentials = parseSection(read(this.credentialsFile), [this.name]);
+    this.#configText = read(this.configFile);
     const titles = this.name === 'default' ? ['default', 'profile default'] : [`profile ${this.name}`];
     this.#config = parseSection(this.#configText, titles);
   }
@@ -48,6 +57,7 @@ export class AwsProfile {
   /** In the order of AWS's tools. Throws `configuration` instead of falling back to Amazon. */
   endpoint(): string | undefined {
     const { AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, AWS_IGNORE_CONFIGURED_ENDPOINT_URLS } = this.#environment;
+    if (this.#isBasic) return AWS_ENDPOINT_URL_S3 || AWS_ENDPOINT_URL || this.#config.get('endpoint_url');
     const ignores = AWS_IGNORE_CONFIGURED_ENDPOINT_URLS || this.#setting('ignore_configured_endpoint_urls');
     if (ignores?.toLowerCase() === 'true') return undefined;
     return (
@@ -112,12 +122,19 @@ function readText(file: string): string {
   }
 }
 
+function basicLines(text: string): string {
+  return text
+    .split('\n')
+    .filter((line) => line.startsWith('[') || BASIC_SETTING.test(line))
+    .join('\n');
+}
+
 /** AWS's own parser keeps the files that it has read, and would be loaded for plain keys too. */
 function parseSection(text: string, titles: readonly string[]): Section {
   const found = new Map<string, string>();
   let isWanted = false;
   let parent: { readonly name: string; readonly indent: number } | null = null;
-  for (const line of text.split(/\r?\n/).map((whole) => whole.replace(/(^|\s)[#;].*/, ''))) {
+  for (const line of text.split(/\r?\n/).map((whole) => whole.replace(COMMENT, ''))) {
     const [, title] = /^\s*\[\s*(.*?)\s*\]/.exec(line) ?? [];
     if (title !== undefined) [isWanted, parent] = [titles.includes(title.replace(/\s+/, ' ')), null];
     const [, blanks = '', name, value = ''] = /^(\s*)(\w+)\s*=\s*(.*?)\s*$/.exec(line) ?? [];

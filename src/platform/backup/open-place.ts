@@ -52,7 +52,7 @@ function openBucket(address: string, settings: S3Settings, environment: Environm
   return new S3Place({
     bucket,
     prefix,
-    ...locate(settings, new AwsProfile(environment)),
+    ...locate(settings, new AwsProfile(environment, settings)),
     credentials: new AwsCredentials(settings, environment, clock),
     clock,
     random: new NodeRandom(),

@@ -47,7 +47,7 @@ export class AwsCredentials implements CredentialSource {
     this.#settings = settings;
     this.#environment = environment;
     this.#clock = clock;
-    this.#keys = keysOf(settings, new AwsProfile(environment));
+    this.#keys = keysOf(settings, new AwsProfile(environment, settings));
   }
 
   async current(): Promise<S3Credentials> {
@@ -83,7 +83,7 @@ export class AwsCredentials implements CredentialSource {
   /** Tools renew the keys in `~/.aws`. */
   #readKeys(): void {
     try {
-      this.#keys = keysOf(this.#settings, new AwsProfile(this.#environment));
+      this.#keys = keysOf(this.#settings, new AwsProfile(this.#environment, this.#settings));
     } catch (error) {
       // One may be writing the file.
       if (!(error instanceof CairnError)) throw error;
