@@ -38,6 +38,9 @@ export async function withClient<T>(options: ClientOptions, work: (client: Cairn
   }
 }
 
+/** Node.js says this of a certificate for another host. The client keeps only the message. */
+const OTHER_NAME = "does not match certificate's altnames";
+
 async function connect(client: CairnClient, endpoints: readonly string[], options: TlsOptions): Promise<void> {
   const connected = new AbortController();
   const connecting = client.connect().then(() => connected.abort());
@@ -52,10 +55,11 @@ async function connect(client: CairnClient, endpoints: readonly string[], option
       : ', and --tls-ca the authority that has signed its certificate';
   await connecting.catch((error: unknown) => {
     if (!(error instanceof UnavailableError)) throw error;
-    throw new NotServingError(
-      `${messageOf(error)}\nIs a node running there? --endpoints takes its client port, 9090 by default${tlsHint}.`,
-      { cause: error },
-    );
+    const message = messageOf(error);
+    const hint = message.includes(OTHER_NAME)
+      ? 'The certificate has another name than --endpoints. --tls-server-name says which name to expect.'
+      : `Is a node running there? --endpoints takes its client port, 9090 by default${tlsHint}.`;
+    throw new NotServingError(`${message}\n${hint}`, { cause: error });
   });
 }
 

@@ -83,7 +83,8 @@ export function messageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   if (error instanceof HistoryGoneError) {
     const begin = new Date(revisionToMs(error.minRevision)).toISOString();
-    return `${error.code}: the history begins at ${begin}, revision ${error.minRevision}`;
+    const cause = error.extra['storeBegin'] === undefined ? '' : '; the revision is from before this store began';
+    return `${error.code}: the history begins at ${begin}, revision ${error.minRevision}${cause}`;
   }
   if (error instanceof SchemaError && error.violations.length > 1) {
     return [`${error.code}: ${error.message}`, ...violationLines(error.violations)].join('\n');

@@ -68,6 +68,8 @@ test('a node with a certificate of a public authority serves alone, and grows in
       { env },
     );
     assert.equal(stdout, '1\n');
+    const byAddress = await runCli(['get', 'a', '--endpoints', endpoint, '--tls-ca', root]);
+    assert.match(byAddress.err, /--tls-server-name says which name/);
     const list = ['schema', 'get', '--http', `${host}:${n1.httpPort}`];
     assert.equal((await runCli([...list, '--tls-ca', root, '--tls-server-name', PUBLIC_NAME])).code, 0);
     assert.match((await runCli([...list, '--tls-ca', root])).err, /--tls-server-name says which name/);

@@ -62,7 +62,11 @@ test('commands show the empty store for an earlier time and say so; they refuse 
     assert.equal(ran.out, out, command);
     assert.match(ran.err, /^The store began at 20\S+Z, without keys/, command);
     assert.doesNotMatch(ran.err, /history_gone/, command);
-    assert.match((await cairn(command, 'c', '--at', String(lost))).err, /^error: history_gone/, command);
+    assert.match(
+      (await cairn(command, 'c', '--at', String(lost))).err,
+      /^error: history_gone.* before this store began/,
+      command,
+    );
   }
   assert.match((await cairn('diff', 'c', '1h')).out, /^--- no key .*\n.*\n\+ ?1\n$/);
   assert.match((await cairn('log', 'c')).err, /^The history begins at /);
