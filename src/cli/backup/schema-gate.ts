@@ -38,7 +38,7 @@ export class SchemaGate {
   /** The texts of the schemas that enforced and now warn, by prefix. */
   readonly #relaxed = new Map<string, string>();
   #today: Promise<readonly PastSchema[]> | null = null;
-  #isInterrupted = false;
+  #interruption: Promise<unknown> | null = null;
 
   constructor(options: SchemaGateOptions) {
     this.#options = options;
@@ -53,7 +53,8 @@ export class SchemaGate {
   before(writer: Writer): Writer {
     const send = async (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
       const results = await writer.batch(operations);
-      return this.#isInterrupted ? new Promise<never>(() => undefined) : results;
+      await this.#interruption;
+      return results;
     };
     return {
       batch: async (operations) => {
@@ -98,10 +99,11 @@ export class SchemaGate {
     }
   }
 
-  /** For a process that is about to end: its writes get no answer from here on, and the schemas enforce again. */
+  /** For a process that is about to end: the schemas enforce again. Its writes pause meanwhile, as they would fail. */
   interrupt(): Promise<void> {
-    this.#isInterrupted = true;
-    return this.close();
+    const closed = this.close();
+    this.#interruption = closed.catch(() => undefined);
+    return closed;
   }
 
   /** The schemas enforce again. */
@@ -139,7 +141,7 @@ export class SchemaGate {
     const isReplaced = scope === 'all' || (scope === 'new' && earlier !== undefined);
     if (!isSame && !isReplaced) return 'it is not the schema of that time';
     if (isDry) return null;
-    if (this.#isInterrupted) return 'the restore stops';
+    if (this.#interruption !== null) return 'the restore stops';
     // A request that gets no answer may still have taken place.
     this.#relaxed.set(prefix, schema);
     await setSchema({ prefix, mode: 'warn', schema }, http!).catch((error: unknown) => {
