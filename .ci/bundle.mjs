@@ -1,6 +1,6 @@
 // Joins the compiled modules of the `cairn` command and of its threads into few files, in
 // dist/bundle. Node.js takes half a second of CPU time to load a node's modules one by one. Tests
-// import the single modules; the commands and nodes that they start are bundled. Called by
+// import the single modules; the commands, nodes and threads that they start are bundled. Called by
 // prepare.mjs after each compilation.
 import fs from 'node:fs';
 import path from 'node:path';
@@ -9,21 +9,15 @@ import { build } from 'esbuild';
 const root = path.dirname(import.meta.dirname);
 const dist = path.join(root, 'dist');
 const bundle = path.join(dist, 'bundle');
-const WORKER_URL = /new URL\((['"])(?:\.\.\/)+workers\/([\w-]+\.js)\1, import\.meta\.url\)/g;
 
-/**
- * Threads start from their bundled files. All else that a module finds beside itself is still
- * there.
- */
+/** A module keeps its own URL, so it finds the files beside it as without the bundle. */
 const urls = {
   name: 'urls',
   setup({ onLoad }) {
     onLoad({ filter: /\.js$/ }, async ({ path: file }) => {
       const text = await fs.promises.readFile(file, 'utf8');
       const own = `new URL(${JSON.stringify(path.relative(dist, file).replaceAll(path.sep, '/'))}, DIST).href`;
-      return {
-        contents: text.replaceAll(WORKER_URL, "new URL('bundle/workers/$2', DIST)").replaceAll('import.meta.url', own),
-      };
+      return { contents: text.replaceAll('import.meta.url', own) };
     });
   },
 };

@@ -7,10 +7,14 @@
 // This module takes the watching away. An uncaught error still fails the file and is printed, but
 // Node.js 20 and 22 name the file instead of the test.
 import { createRequire } from 'node:module';
+import { isMainThread } from 'node:worker_threads';
 
-const hooks = createRequire(import.meta.url)('node:async_hooks');
-const { createHook } = hooks;
-const inert = { enable: () => inert, disable: () => inert };
-hooks.createHook = () => inert;
-await import('node:test');
-hooks.createHook = createHook;
+// The threads of a node inherit --import, and have no use for node:test.
+if (isMainThread) {
+  const hooks = createRequire(import.meta.url)('node:async_hooks');
+  const { createHook } = hooks;
+  const inert = { enable: () => inert, disable: () => inert };
+  hooks.createHook = () => inert;
+  await import('node:test');
+  hooks.createHook = createHook;
+}

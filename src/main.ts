@@ -72,7 +72,7 @@ const VERSION = (
 const HAND_OVER_MS = 3000;
 /** How long the sockets may take to close when the disk hangs. */
 const CLOSING_MS = 500;
-const LSM_WORKER = new URL('../workers/lsm-worker.js', import.meta.url);
+const LSM_WORKER = new URL('../bundle/workers/lsm-worker.js', import.meta.url);
 
 /**
  * Starts one node from its configuration, with the real disk, clock, network and threads. Rejects

@@ -13,7 +13,7 @@ export class NodeBlockReaderThread implements BlockReaderThread {
   #worker: Worker | null = null;
   #exited: Promise<void> = Promise.resolve();
 
-  constructor(entry: URL = new URL('../../workers/block-reader.js', import.meta.url)) {
+  constructor(entry: URL = new URL('../../bundle/workers/block-reader.js', import.meta.url)) {
     this.#entry = entry;
   }
 

@@ -20,7 +20,7 @@ export class LogThreadWriter implements LogWriter {
   #isOver = false;
   #exited: Promise<void> = Promise.resolve();
 
-  constructor(entry: URL = new URL('../../workers/log-thread.js', import.meta.url)) {
+  constructor(entry: URL = new URL('../../bundle/workers/log-thread.js', import.meta.url)) {
     this.#entry = entry;
   }
 

@@ -50,6 +50,9 @@ export async function openConsole(t: TestContext, options: ConsolePageOptions = 
   for (const name of names) {
     await until(`${name} is ready`, async () => (await cluster.manage(name, '/readyz')).status === 200);
   }
+  // The page asks where the history begins, which a new cluster knows a moment after it is ready.
+  const beforeBegin = '/api/v1/kv/range?prefix=a&at=2';
+  await until('n1 knows the begin', async () => (await cluster.call('n1', 'GET', beforeBegin)).status === 410);
   const origin = `http://${cluster.host}:${cluster.servers.get('n1')!.managementPort}`;
 
   browser ??= chromium.launch({ executablePath: pathOf('chromium'), chromiumSandbox: process.getuid?.() !== 0 });
@@ -60,7 +63,8 @@ export async function openConsole(t: TestContext, options: ConsolePageOptions = 
   const problems: string[] = [];
   const expected: RegExp[] = [];
   page.on('console', (message) => {
-    if (message.type() === 'error' && !isRefusedCall(message)) problems.push(`in the console: ${message.text()}`);
+    if (message.type() !== 'error' || isRefusedCall(message)) return;
+    problems.push(`in the console: ${message.text()} (${message.location().url})`);
   });
   page.on('pageerror', (error) => problems.push(`not caught: ${error.stack ?? error.message}`));
   page.on('request', (request) => {

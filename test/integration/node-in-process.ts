@@ -5,6 +5,9 @@ import { loadConfig } from '../../src/config.js';
 import { startNode, type RunningNode } from '../../src/main.js';
 import { FREE_PORTS } from './server-process.js';
 
+/** A new node fills two log files with zeros, which is 128 MB by default. */
+const SMALL_LOG = ['--log-segment-size-mb', '18'];
+
 /**
  * Starts a node with real files and free ports in the process of the test. It takes half the CPU
  * time of a node in its own process, so it is for tests that start many. Rejects with the error
@@ -15,7 +18,7 @@ export function startInProcess(
   flags: readonly string[],
   logger: Logger = SILENT_LOGGER,
 ): Promise<RunningNode> {
-  const words = ['--data-dir', dataDir, ...FREE_PORTS, ...flags];
+  const words = ['--data-dir', dataDir, ...FREE_PORTS, ...SMALL_LOG, ...flags];
   const values: Record<string, string> = {};
   for (let i = 0; i < words.length; i += 2) values[words[i]!.slice(2)] = words[i + 1]!;
   const end = (error: Error): never => {
