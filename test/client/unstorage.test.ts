@@ -1,21 +1,35 @@
 import assert from 'node:assert/strict';
-import { test, type TestContext } from 'node:test';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, test, type TestContext } from 'node:test';
 import { createStorage, type Driver, type Storage } from 'unstorage';
 import { CairnClient } from '../../src/client/index.js';
 import cairnDriver from '../../src/client/unstorage.js';
-import { temporaryDirectory, until } from '../integration/data-directory.js';
+import type { RunningNode } from '../../src/main.js';
+import { until } from '../integration/data-directory.js';
 import { startInProcess } from '../integration/node-in-process.js';
 
+let node: RunningNode;
+const directory = mkdtempSync(join(tmpdir(), 'cairn-unstorage-'));
+
+before(async () => {
+  node = await startInProcess(directory, ['--partitions', '4']);
+});
+
+after(async () => {
+  await node.stop();
+  rmSync(directory, { recursive: true });
+});
+
+/** Each test begins without keys. */
 async function started(t: TestContext): Promise<{ readonly storage: Storage; readonly client: CairnClient }> {
-  const node = await startInProcess(temporaryDirectory(t), ['--partitions', '4']);
   const endpoints = [`127.0.0.1:${node.clientPort}`];
   const driver: Driver = cairnDriver({ endpoints, base: 'app' });
   const storage = createStorage({ driver });
   const client = new CairnClient({ endpoints });
-  t.after(async () => {
-    await Promise.all([storage.dispose(), client.close()]);
-    await node.stop();
-  });
+  t.after(() => Promise.all([storage.dispose(), client.close()]));
+  await client.deleteRange({ prefix: '' });
   return { storage, client };
 }
 
