@@ -6,6 +6,8 @@ import { ratioFigure } from '../runner/statistics.js';
 import { measureWriteCosts, type SimulatedLoad } from '../runner/write-costs.js';
 
 const SIZES = [3, 5, 7, 9];
+/** The larger ones take a minute, and run no other code. */
+const QUICK_SIZES = [3, 5];
 const SIMULATION = path.join(root, 'dist/test/bench/simulated-load.js');
 
 /**
@@ -17,7 +19,8 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   const costs = await measureWriteCosts(cluster, bench);
   await cluster.stop();
   const loads: SimulatedLoad[] = [];
-  for (const nodes of SIZES) {
+  const sizes = bench.quick ? QUICK_SIZES : SIZES;
+  for (const nodes of sizes) {
     const printed = await runTool(process.execPath, [SIMULATION, String(nodes), JSON.stringify(costs)]);
     const load = JSON.parse(printed) as SimulatedLoad;
     const [least, most] = load.busy.map((share) => `${Math.round(share * 100)} %`);
@@ -28,10 +31,12 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
     loads.push(load);
   }
   const series = (nodes: number): { name: string; unit: string; rounds: readonly number[] } => {
-    return { name: `${nodes} nodes`, unit: '/s', rounds: [loads[SIZES.indexOf(nodes)]!.putsPerNodeSecond] };
+    return { name: `${nodes} nodes`, unit: '/s', rounds: [loads[sizes.indexOf(nodes)]!.putsPerNodeSecond] };
   };
   const bar = { reach: 0.8, aim: 0.95, better: 'higher' } as const;
-  return [ratioFigure('scaling', 'PUTs per node, simulated with measured costs', bar, series(9), series(3))];
+  return [
+    ratioFigure('scaling', 'PUTs per node, simulated with measured costs', bar, series(sizes.at(-1)!), series(3)),
+  ];
 }
 
 export const scaling: Row = {
