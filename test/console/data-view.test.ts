@@ -5,9 +5,10 @@ import type { Cluster } from '../integration/cluster-processes.js';
 import { until } from '../integration/data-directory.js';
 import { NO_BROWSER, openConsole } from './console-page.js';
 
-async function put(cluster: Cluster, key: string, value: string): Promise<void> {
+async function put(cluster: Cluster, key: string, value: string): Promise<number> {
   const { status, body } = await cluster.call('n1', 'PUT', `/api/v1/kv/${key}`, `{"value":${value}}`);
   assert.equal(status, 200, body);
+  return (JSON.parse(body) as { revision: number }).revision;
 }
 
 async function stored(cluster: Cluster, key: string): Promise<string> {
@@ -25,6 +26,16 @@ async function replaceText(editor: Locator, text: string): Promise<void> {
   await editor.press('Control+a');
   await editor.press('Delete');
   await editor.pressSequentially(text);
+}
+
+/** Steps to the moment before the newest change. The page reads the history in parts, the oldest first. */
+async function stepBefore(page: Page, newestRevision: number): Promise<void> {
+  await until('the page knows the newest change', async () => {
+    await page.getByRole('button', { name: 'Before the previous change' }).click();
+    if ((await page.evaluate<string>('location.hash')).endsWith(`at=${newestRevision - 1}`)) return true;
+    await page.getByRole('button', { name: 'Back to now' }).click();
+    return false;
+  });
 }
 
 test('keys are browsed as a tree, by mouse and by keyboard', { skip: NO_BROWSER }, async (t) => {
@@ -120,14 +131,14 @@ test(
 test('a look at the past leaves an unsaved text alone, whatever its line ends', { skip: NO_BROWSER }, async (t) => {
   const { page, cluster } = await openConsole(t);
   await put(cluster, 'config', '{\r\n"a":1\r\n}');
-  await put(cluster, 'config', '{\r\n"a":2\r\n}');
+  const newest = await put(cluster, 'config', '{\r\n"a":2\r\n}');
   await page.goto(`${page.url()}#/data?key=config`);
   const editor = page.getByRole('textbox', { name: 'Value of config' });
   await until('the present is shown', async () => (await shownValue(page)) === '{"a":2}');
   await editor.press('Control+Home');
   await editor.press('ArrowRight');
   await editor.pressSequentially('"b":3,');
-  await page.getByRole('button', { name: 'Before the previous change' }).click();
+  await stepBefore(page, newest);
   await until('the value before is shown', async () => (await shownValue(page)) === '{"a":1}');
   await editor.press('Control');
   await page.getByRole('button', { name: 'Back to now' }).click();
@@ -244,27 +255,28 @@ test('the slider shows a key and a group as they were, and restores them', { ski
   const { page, cluster, accessibilityFindings } = await openConsole(t);
   await put(cluster, 'shop/a', '{"n":1}');
   await put(cluster, 'shop/b', '{"n":1}');
-  await put(cluster, 'shop/a', '{"n":2}');
+  const second = await put(cluster, 'shop/a', '{"n":2}');
   await cluster.call('n1', 'DELETE', '/api/v1/kv/shop/b');
   await put(cluster, 'shop/c', '{"n":1}');
 
   await page.goto(`${page.url()}#/data?key=shop/a`);
   await until('the present is shown', async () => (await shownValue(page)) === '{"n": 2}');
-  const earlier = page.getByRole('button', { name: 'Before the previous change' });
-  await earlier.click();
+  await stepBefore(page, second);
   await until('the value before is shown', async () => (await shownValue(page)) === '{"n": 1}');
   await page.getByRole('button', { name: 'Compare with now' }).click();
   await page.locator('.diff .added', { hasText: '"n": 2' }).waitFor();
   assert.deepEqual(await accessibilityFindings(), [], 'the past');
   await page.getByRole('button', { name: 'Restore' }).click();
-  await until('the value is restored', async () => (await stored(cluster, 'shop/a')) === '{"n":1}');
+  await page.getByText('shop/a is as it was').waitFor();
+  assert.equal(await stored(cluster, 'shop/a'), '{"n":1}');
 
-  await put(cluster, 'shop/a', '{"n":3}');
+  const newest = await put(cluster, 'shop/a', '{"n":3}');
   await page.goto(`${page.url().split('#')[0]}#/data?prefix=shop/`);
   const names = page.locator('.key-row .name');
   await until('both keys are shown', async () => (await names.allTextContents()).join() === 'a,c');
   // a = 3, a restored, c, and b deleted: before that there were a and b.
-  for (let i = 0; i < 4; i++) await earlier.click();
+  await stepBefore(page, newest);
+  for (let i = 0; i < 3; i++) await page.getByRole('button', { name: 'Before the previous change' }).click();
   await until('the deleted key is shown', async () => (await names.allTextContents()).join() === 'a,b');
   await page.getByRole('button', { name: 'Restore all' }).click();
   await page.getByText('brings back').waitFor();
@@ -274,6 +286,19 @@ test('the slider shows a key and a group as they were, and restores them', { ski
   assert.equal(await stored(cluster, 'shop/a'), '{"n":2}');
   assert.equal(await stored(cluster, 'shop/b'), '{"n":1}');
   assert.equal((await cluster.call('n1', 'GET', '/api/v1/kv/shop/c')).status, 404);
+});
+
+test('a change of the address keeps the link that was followed just before', { skip: NO_BROWSER }, async (t) => {
+  const { page, cluster } = await openConsole(t);
+  const revision = await put(cluster, 'shop/a', '1');
+  await page.goto(`${page.url()}#/data?key=shop/a&at=${revision}`);
+  await page.getByRole('button', { name: 'Back to now' }).waitFor();
+  const address = await page.evaluate<string>(`
+    location.hash = '#/data?prefix=shop/';
+    document.querySelector('.time-shown button').click();
+    location.hash`);
+  assert.equal(address, '#/data?prefix=shop/');
+  await page.locator('.key-row .name').getByText('a').waitFor();
 });
 
 test('a prefix is followed live under load, and can be paused', { skip: NO_BROWSER }, async (t) => {

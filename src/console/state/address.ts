@@ -60,8 +60,9 @@ export function change(
   members: { readonly [Name in keyof Place]?: Place[Name] | undefined },
   how?: 'new' | 'replace',
 ): void {
+  // `place` learns of a followed link only with `hashchange`, and the answer to a request can come before that.
   const next = Object.fromEntries(
-    Object.entries({ ...place.peek(), ...members }).filter(([, value]) => value !== undefined),
+    Object.entries({ ...placeOf(location.hash), ...members }).filter(([, value]) => value !== undefined),
   );
   go(next as unknown as Place, how);
 }
