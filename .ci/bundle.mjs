@@ -22,20 +22,32 @@ const urls = {
   },
 };
 
-const workers = fs.readdirSync(path.join(dist, 'workers')).filter((name) => name.endsWith('.js'));
-fs.rmSync(bundle, { recursive: true, force: true });
-await build({
+/** A thread takes only the modules whose exports it uses, and so loads none of the others' libraries. */
+const usedModulesOnly = {
+  name: 'used modules only',
+  setup({ onResolve }) {
+    onResolve({ filter: /^\.\.?\// }, ({ path: file, resolveDir }) => ({
+      path: path.resolve(resolveDir, file),
+      sideEffects: false,
+    }));
+  },
+};
+
+const options = {
   absWorkingDir: root,
-  entryPoints: ['dist/src/cli/program.js', ...workers.map((name) => `dist/workers/${name}`)],
   outdir: bundle,
   outbase: dist,
   bundle: true,
-  splitting: true,
   platform: 'node',
   target: 'node20.19',
   format: 'esm',
   // Some start threads from their own files, and the names of their error classes must stay.
   packages: 'external',
-  plugins: [urls],
   banner: { js: "const DIST = import.meta.url.slice(0, import.meta.url.lastIndexOf('/bundle/') + 1);" },
-});
+};
+const workers = fs.readdirSync(path.join(dist, 'workers')).filter((name) => name.endsWith('.js'));
+fs.rmSync(bundle, { recursive: true, force: true });
+await Promise.all([
+  build({ ...options, entryPoints: ['dist/src/cli/program.js'], splitting: true, plugins: [urls] }),
+  build({ ...options, entryPoints: workers.map((name) => `dist/workers/${name}`), plugins: [urls, usedModulesOnly] }),
+]);

@@ -1,4 +1,5 @@
-import { RE2JS } from 're2js';
+import { createRequire } from 'node:module';
+import type { RE2JS } from 're2js';
 import { nameKey } from '../../base/chosen-names.js';
 import { CairnError } from '../../base/errors.js';
 import { shortened } from '../pointer.js';
@@ -6,6 +7,11 @@ import { translatePattern } from './translate-pattern.js';
 
 /** Of all patterns of a schema. It takes some 15 ms to compile 1,000 instructions. */
 const MOST_INSTRUCTIONS = 5000;
+
+/** Each thread would compile the library's 260 kB at its start, and most nodes never meet a pattern. */
+function loadRe2(): typeof RE2JS {
+  return (createRequire(import.meta.url)('re2js') as typeof import('re2js')).RE2JS;
+}
 
 /** The patterns of one schema, each compiled once. */
 export class Patterns {
@@ -49,8 +55,9 @@ export class Pattern {
         throw fail(`a regular expression, found an error (${(error as Error).message})`);
       }
     }
+    const re2 = loadRe2();
     try {
-      this.#expression = RE2JS.compile(translatePattern(source));
+      this.#expression = re2.compile(translatePattern(source));
     } catch (error) {
       const { message } = error as Error;
       throw fail(`what RE2 can run in linear time, found something else (${message})`);
