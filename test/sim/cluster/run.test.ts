@@ -14,12 +14,16 @@ async function sim(...parameters: string[]): Promise<{ code: number; text: strin
   return { code: await main(parameters, { command, out: say, err: say, nowMs: () => performance.now() }), text };
 }
 
+/** Of the seeds that have run. */
+const digestOfSeed = new Map<number, string>();
+
 test('clusters under faults keep every promise', async () => {
   const totals = new Totals();
   for (let seed = 1; seed <= SEEDS; seed++) {
     const result = await runCluster({ seed });
     assert.equal(result.failure?.message, undefined, `npm run sim -- --replay ${seed}`);
     totals.add(result);
+    digestOfSeed.set(seed, result.digest);
   }
   assert.equal(totals.shortfall, null);
   assert.ok(totals.answered > 50 * SEEDS, `${totals.answered} calls were answered`);
@@ -30,9 +34,9 @@ test('a seed is the same run each time, to the event', async () => {
   for (const hasMessageFaults of [false, true]) {
     let seed = 1;
     while (swarmOf(seed).hasMessageFaults !== hasMessageFaults) seed++;
-    const [first, second] = [await runCluster({ seed }), await runCluster({ seed })];
-    assert.equal(first.digest, second.digest);
-    digests.add(first.digest);
+    const first = digestOfSeed.get(seed) ?? (await runCluster({ seed })).digest;
+    assert.equal((await runCluster({ seed })).digest, first);
+    digests.add(first);
   }
   assert.equal(digests.size, 2);
 });
