@@ -113,7 +113,8 @@ export interface RecoveredLog {
 
 /**
  * Reads all segments. `numbers` are those in the directory, ascending. Changes nothing. Throws a
- * `CorruptionError` for everything that a crash can't explain.
+ * `CorruptionError` for everything that a crash can't explain. `formatVersion` 1 is for the upgrade:
+ * its records are the same, but they can't be repaired.
  */
 export function recoverSegments(
   disk: SyncDisk,
@@ -123,8 +124,9 @@ export function recoverSegments(
   sink: LogRecoverySink,
   isRepairable = false,
   maxContentsBytes = 0,
+  formatVersion = FORMAT_VERSION,
 ): RecoveredLog {
-  const recovery = new Recovery(disk, directory, sink, expectedLogId, isRepairable, maxContentsBytes);
+  const recovery = new Recovery(disk, directory, sink, expectedLogId, isRepairable, maxContentsBytes, formatVersion);
   for (let i = 0; i < numbers.length; i++) {
     if (i > 0 && numbers[i] !== numbers[i - 1]! + 1) {
       const missing = segmentPath(directory, numbers[i - 1]! + 1);
@@ -154,6 +156,7 @@ class Recovery {
   readonly #directory: string;
   readonly #sink: LogRecoverySink;
   readonly #isRepairable: boolean;
+  readonly #formatVersion: number;
   readonly #segments: Segment[] = [];
   readonly #hardStates = new Map<number, HardState>();
   #logId: Uint8Array | null;
@@ -188,7 +191,9 @@ class Recovery {
     expectedLogId: Uint8Array | null,
     isRepairable: boolean,
     maxContentsBytes: number,
+    formatVersion: number,
   ) {
+    this.#formatVersion = formatVersion;
     this.#lastContents = new RecordContents(maxContentsBytes);
     this.#disk = disk;
     this.#directory = directory;
@@ -315,8 +320,8 @@ class Recovery {
     if (header === null) {
       throw new CorruptionError(`${path} at offset 0`, `a valid header of log segment ${number}`, 'none');
     }
-    if (header.formatVersion !== FORMAT_VERSION) {
-      const message = `${path}: expected log format ${FORMAT_VERSION}, found ${header.formatVersion}`;
+    if (header.formatVersion !== this.#formatVersion) {
+      const message = `${path}: expected log format ${this.#formatVersion}, found ${header.formatVersion}`;
       throw new CairnError('configuration', message);
     }
     if (this.#logId === null) {

@@ -37,6 +37,8 @@ export interface NodeIdentity {
    * was acknowledged before that.
    */
   readonly logId: string;
+  /** The directory was made with data format 1, by a release without TLS and authentication. */
+  readonly upgradedFrom?: 1;
 }
 
 export interface Contact extends Member {
@@ -67,13 +69,11 @@ export const DEFAULT_REPLICATION_FACTOR = 3;
 export function readIdentity(disk: SyncDisk, directory: string, wishes: IdentityWishes): NodeIdentity | null {
   const identity = readCheckedJson(disk, `${directory}/${IDENTITY_FILE}`) as NodeIdentity | null;
   if (identity === null) return null;
-  if (identity.format !== DATA_FORMAT) {
+  if (identity.format > DATA_FORMAT) {
     throw new CairnError(
       'configuration',
       `${directory} has data format ${identity.format}; this version reads format ${DATA_FORMAT}. ` +
-        (identity.format > DATA_FORMAT
-          ? 'Start it with the newer version that wrote it.'
-          : 'Copy the data out with the older version: cairn range, then cairn batch.'),
+        'Start it with the newer version that wrote it.',
     );
   }
   if (identity.nodeId !== wishes.nodeId) {

@@ -48,6 +48,7 @@ import { Transactions } from '../store/transactions/transactions.js';
 import { Watches } from '../store/watch/watches.js';
 import { answerOthers } from './answer-others.js';
 import { claimIdentity, contactsOf, type PlaceWishes } from './claim-identity.js';
+import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
 import { openLocalNode, type LocalNode, type LocalNodeOptions } from './local-node.js';
 import { nodeStatus } from './node-status.js';
 
@@ -132,7 +133,8 @@ interface Beginnings {
 export async function openNode(options: NodeOptions): Promise<Node> {
   const { dataDir, host, advertiseHost, peerPort, clock, random, logger, network, tuning } = options;
   const disk = options.disk.blocking;
-  const identity = await claimIdentity({ ...options, own: { host: advertiseHost || host, port: peerPort }, disk });
+  const claimed = await claimIdentity({ ...options, own: { host: advertiseHost || host, port: peerPort }, disk });
+  const identity = isOfFormat1(claimed) ? await upgradeFormat1(options, claimed) : claimed;
   const contacts = contactsOf(options, identity);
   const known = new KnownNodes({ identity, contacts, dataDir, disk, logger });
   const isAlone = (): boolean => !known.others.some((other) => peers.isUp(other));

@@ -20,7 +20,7 @@ import { NOT_HERE, type Version } from './state.js';
  * month would leave a row for a month. A put does so only if the value is in memory, as it reads nothing
  * from disk.
  */
-const PLACE_BYTES = 28;
+export const PLACE_BYTES = 28;
 const scratch = new Uint8Array(PLACE_BYTES);
 
 export interface ValueToStore {
@@ -66,7 +66,12 @@ export function deletePlace(rows: RowWriter, place: Uint8Array | null, own: Revi
 /** The most bytes that `deletePlace` writes. */
 export const MOST_DELETED_BYTES = ROW_OVERHEAD_BYTES + PLACE_BYTES;
 
-function writePlace(target: Uint8Array, { bytes, hash, partition }: Key, expiresAt: Revision, written: Revision): void {
+export function writePlace(
+  target: Uint8Array,
+  { bytes, hash, partition }: Key,
+  expiresAt: Revision,
+  written: Revision,
+): void {
   writeOrdered(target, 0, expiresAt);
   writeOrdered(target, 8, written);
   writeSpace(target, 16, partition);
