@@ -1,5 +1,5 @@
 import { wire, type RequestFields } from '../codec/client-protocol.js';
-import type { Condition, Delete, Patch, Put } from './command.js';
+import { MAX_TTL_SECONDS, type Condition, type Delete, type Patch, type Put } from './command.js';
 import type { Key } from './key.js';
 
 // Operations on one key as messages of proto/client.proto.
@@ -19,8 +19,10 @@ export function operationFields(operation: Put | Delete | Patch): OperationField
     return { patch: { key, patch, format, ttlSeconds: expiry?.ttlSeconds ?? null, condition } };
   }
   const { value, contentType, expiry } = operation;
-  const { ttlSeconds: fractionalTtlSeconds, expiresAtMs } = expiry;
-  return { put: { key, value, contentType, fractionalTtlSeconds, expiresAtMs, condition } };
+  const { ttlSeconds, expiresAtMs } = expiry;
+  // Such a ttl came as `ttl_seconds`, and the leader takes it only in that field.
+  if (ttlSeconds > MAX_TTL_SECONDS) return { put: { key, value, contentType, ttlSeconds, expiresAtMs, condition } };
+  return { put: { key, value, contentType, fractionalTtlSeconds: ttlSeconds, expiresAtMs, condition } };
 }
 
 function conditionFields(condition: Condition | null): ConditionFields | null {

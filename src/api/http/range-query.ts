@@ -2,7 +2,7 @@ import { compareBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { MAX_USER_KEY_BYTES } from '../../lsm/row-key.js';
 import type { ScanOptions } from '../../store/service.js';
-import { rangeBehind, successorOfPrefix } from '../../store/reads/user-keys.js';
+import { rangeBehind, shortBound, successorOfPrefix } from '../../store/reads/user-keys.js';
 import { decodeCursor } from './cursor-token.js';
 import { keyBytes } from './key.js';
 import { cursorParameters, limitParameter } from './pages.js';
@@ -42,10 +42,10 @@ export function readRangeQuery(query: Query, storeBegin: number): RangeRequest {
   if (countOnly) refuseWithCount(query);
   const keysOnly = countOnly || booleanParameter(query, 'keysOnly');
   const limit = limitParameter(query);
-  const prefix = boundary(query, 'prefix');
-  let startKey = boundary(query, 'startKey');
+  const prefix = boundOf(query, 'prefix');
+  let startKey = boundOf(query, 'startKey');
   // An empty `endKey` means the same as a missing one: to the end.
-  let endKey = nonEmpty(boundary(query, 'endKey'));
+  let endKey = nonEmpty(boundOf(query, 'endKey'));
   if (prefix.length > 0) {
     if (compareBytes(startKey, prefix) < 0) startKey = prefix;
     const prefixEnd = successorOfPrefix(prefix);
@@ -82,6 +82,12 @@ export function readRangeQuery(query: Query, storeBegin: number): RangeRequest {
     hasLimit: query.has('limit'),
     parameters,
   };
+}
+
+/** The bound of a range may be longer than a key. */
+function boundOf(query: Query, name: string): Uint8Array {
+  const text = query.get(name);
+  return text === undefined ? EMPTY : shortBound(keyBytes(text));
 }
 
 function delimiterOf(query: Query): Uint8Array {

@@ -3,6 +3,7 @@ import { maxPageItemBytes, writePageItem } from '../../codec/client-hot-codec.js
 import type { Request } from '../../codec/client-protocol.js';
 import type { ItemView } from '../../codec/versions.js';
 import { countItems, giveItem } from '../../store/reads/scan-items.js';
+import { shortBound } from '../../store/reads/user-keys.js';
 import type { Scan, Service } from '../../store/service.js';
 import type { TcpLimits } from './limits.js';
 import { PageStream, type StreamOwner } from './page-stream.js';
@@ -44,10 +45,10 @@ export class RangeStream extends PageStream {
     this.begin(async () => {
       const options = readOptionsOf(fields);
       if (options instanceof CairnError) throw options;
-      checkBounds(fields.startKey, fields.endKey, fields.delimiter);
+      checkBounds(fields.delimiter);
       this.#scan = await service.openScan({
-        startKey: fields.startKey ?? new Uint8Array(0),
-        endKey: fields.endKey ?? null,
+        startKey: shortBound(fields.startKey ?? new Uint8Array(0)),
+        endKey: fields.endKey ? shortBound(fields.endKey) : null,
         reverse: fields.reverse ?? false,
         keysOnly: this.#countOnly || (fields.keysOnly ?? false),
         ...(this.#countOnly && { countOnly: true }),

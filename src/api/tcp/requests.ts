@@ -21,6 +21,7 @@ import {
 import { conditionOf, patchOf, putOf, storedType } from '../../store/operation-codec.js';
 import { answerFields, type CommandFields } from '../../store/command-codec.js';
 import { placeKey } from '../../store/key.js';
+import { MAX_BOUND_BYTES } from '../../store/reads/user-keys.js';
 import { withRetry } from '../../store/retries/idempotency-keys.js';
 import type { StoredVersion } from '../../codec/versions.js';
 import type { ReadOptions } from '../../store/service.js';
@@ -40,8 +41,6 @@ const NO_BYTES = new Uint8Array(0);
 const MAX_SLOTS = 0x1_0000;
 /** Of a condition. */
 const MAX_REVISIONS = 1000;
-/** The next key behind the longest one has a further byte. */
-const MAX_BOUND_BYTES = MAX_USER_KEY_BYTES + 1;
 export const LATEST_READ: ReadOptions = { at: 0 };
 const PRINTABLE_ASCII = /^[\x20-\x7e]*$/;
 
@@ -100,7 +99,7 @@ export function readOptionsOf(fields: {
   }
 }
 
-/** For bounds of ranges and delimiters. */
+/** For bounds of watches, and delimiters. */
 export function checkBounds(...bounds: readonly (Uint8Array | null | undefined)[]): void {
   const length = Math.max(...bounds.map((bound) => bound?.length ?? 0));
   if (length <= MAX_BOUND_BYTES) return;

@@ -3,6 +3,17 @@ import { groupOf } from '../../base/key-groups.js';
 import type { PartRange } from '../../codec/part-protocol.js';
 import { MAX_USER_KEY_BYTES } from '../../lsm/row-key.js';
 
+/** The next bound behind the longest key has a further byte. */
+export const MAX_BOUND_BYTES = MAX_USER_KEY_BYTES + 1;
+
+/**
+ * A bound or prefix of at most MAX_BOUND_BYTES that selects the same keys: no comparison with a key
+ * gets further. It is a copy if it is shorter, so that a scan does not keep a large request.
+ */
+export function shortBound(bound: Uint8Array): Uint8Array {
+  return bound.length <= MAX_BOUND_BYTES ? bound : copyBytes(bound, 0, MAX_BOUND_BYTES);
+}
+
 /** The least key above all keys with the prefix, or null if there is none. */
 export function successorOfPrefix(prefix: Uint8Array): Uint8Array | null {
   let length = prefix.length;

@@ -21,6 +21,15 @@ async function filled(fixture: Fixture, keys: readonly string[]): Promise<void> 
 
 const keysOf = (page: Page): (string | undefined)[] => page.items.map(({ key }) => key);
 
+test('a bound may be longer than a key', async (t) => {
+  const fixture = await startFixture(t);
+  const longest = 'k'.repeat(4096);
+  await filled(fixture, ['a', longest, 'z']);
+  assert.deepEqual(keysOf(await range(fixture, `startKey=${longest}abc`)), ['z']);
+  assert.deepEqual(keysOf(await range(fixture, `endKey=${longest}abc`)), ['a', longest]);
+  assert.deepEqual(keysOf(await range(fixture, `prefix=${longest}abc`)), []);
+});
+
 test('a range is [startKey, endKey) in byte order, and prefix narrows it', async (t) => {
   const fixture = await startFixture(t);
   await filled(fixture, ['a', 'ab', 'b', 'b!', 'ba', 'c', '\u{10000}', '\uffff', 'é']);
@@ -128,7 +137,7 @@ test('wrong parameters of a range are 400', async (t) => {
     'prefix=a&prefix=b',
     'prefix=%ff',
     'prefix=%',
-    `prefix=${'k'.repeat(4097)}`,
+    `delimiter=${'k'.repeat(4097)}`,
     'reverse=maybe',
   ]) {
     const response = await fetch(`/api/v1/kv/range?${query}`);

@@ -157,7 +157,6 @@ const REFUSED: readonly (readonly [string, RequestFields, string])[] = [
     'invalid_request',
   ],
   ['a delete with an empty condition', { delete: { key, condition: {} } }, 'invalid_request'],
-  ['a range with a long end', { range: { endKey: new Uint8Array(4098) } }, 'invalid_request'],
   ['a range with a long delimiter', { range: { delimiter: new Uint8Array(4098) } }, 'invalid_request'],
   ['a watch of a long key', { watch: { ranges: [{ startKey: new Uint8Array(4098) }] } }, 'invalid_request'],
   ['a revision in the future', { get: { key, at: 2 ** 52 } }, 'invalid_request'],
