@@ -1,3 +1,4 @@
+import { isUint8Array } from 'node:util/types';
 import { invalid } from './errors.js';
 import { found, kindOf } from './found.js';
 import type {
@@ -38,6 +39,7 @@ interface Rule {
   readonly isRefusedUndefined?: true;
 }
 
+export type RuleSet = Readonly<Record<string, Rule>>;
 type Rules<T> = { readonly [Name in keyof Required<T>]: Rule };
 
 const any = (): boolean => true;
@@ -68,7 +70,7 @@ const MILLISECONDS: Rule = {
 const FUNCTION: Rule = { expected: 'a function', isType: (value) => typeof value === 'function', isUsable: any };
 const KEY: Rule = {
   expected: 'a string or a Uint8Array',
-  isType: (value) => typeof value === 'string' || value instanceof Uint8Array,
+  isType: (value) => typeof value === 'string' || isUint8Array(value),
   isUsable: any,
 };
 
@@ -107,12 +109,13 @@ const WRITE: Rules<WriteOptions> = {
   ifAbsent: FLAG,
   ifUnchangedSince: { ...wholeNumber(1), isRefusedUndefined: true },
 };
-/** The limits are those of the HTTP API. */
+/** The limit of the HTTP API, and of `fractional_ttl_seconds` in the protocol. */
+export const MAX_TTL_SECONDS = 1e9;
 const EXPIRY: Rules<Pick<PutOptions, 'ttlSeconds' | 'expiresAt'>> = {
   ttlSeconds: {
     expected: 'a number from 0.001 to 1000000000 (leave it out for a key that never expires)',
     isType: isNumber,
-    isUsable: (value: number) => value >= 0.001 && value <= 1e9,
+    isUsable: (value: number) => value >= 0.001 && value <= MAX_TTL_SECONDS,
   },
   expiresAt: {
     expected: 'a valid Date',
@@ -227,6 +230,7 @@ export const OPTIONS = {
     backoffMs: MILLISECONDS,
     maxBackoffMs: MILLISECONDS,
     routing: FLAG,
+    strict: FLAG,
   } satisfies Rules<ClientOptions>,
 } as const;
 
@@ -260,23 +264,42 @@ export const COMPARES = {
  * Throws a TypeError or an InvalidRequestError. Members that are undefined count as left out,
  * except `ifRevision`.
  */
-export function checkMembers(given: object, rules: Readonly<Record<string, Rule>>, where: string): void {
+export function checkMembers(given: object, rules: RuleSet, where: string): void {
+  isCorrect(given, rules, where, true);
+}
+
+/** With `mustBe` it throws as `checkMembers` does instead of returning false. */
+export function isCorrect(given: object, rules: RuleSet, where: string, mustBe: boolean): boolean {
   if (typeof given !== 'object' || given === null || kindOf(given) !== 'Object') {
-    throw new TypeError(`${where}: expected an object, found ${found(given)}`);
+    if (mustBe) throw notAnObject(given, where);
+    return false;
   }
   for (const name in given) {
     const value = (given as Readonly<Record<string, unknown>>)[name];
-    if (!Object.hasOwn(rules, name)) {
-      throw new TypeError(`${where}: expected one of ${Object.keys(rules).join(', ')}, found ${found(name)}`);
-    }
-    const rule = rules[name]!;
-    if ((value === undefined && !rule.isRefusedUndefined) || (rule.isType(value) && rule.isUsable(value as never)))
-      continue;
-    const problem = `${where}.${name}: expected ${rule.expected}, found ${found(value)}`;
-    throw rule.isType(value) ? invalid('invalid_request', problem) : new TypeError(problem);
+    const isKnown = Object.hasOwn(rules, name);
+    if (isKnown && fits(value, rules[name]!)) continue;
+    if (!mustBe) return false;
+    throw isKnown ? wrongMember(name, value, rules[name]!, where) : unknownMember(name, rules, where);
   }
   const { ttlSeconds, expiresAt } = given as PutOptions;
-  if (ttlSeconds !== undefined && expiresAt !== undefined) {
-    throw new TypeError(`${where}: expected ttlSeconds or expiresAt, found both`);
-  }
+  if (ttlSeconds === undefined || expiresAt === undefined) return true;
+  if (mustBe) throw new TypeError(`${where}: expected ttlSeconds or expiresAt, found both`);
+  return false;
+}
+
+export function fits(value: unknown, rule: Rule): boolean {
+  return (value === undefined && !rule.isRefusedUndefined) || (rule.isType(value) && rule.isUsable(value as never));
+}
+
+export function notAnObject(given: unknown, where: string): TypeError {
+  return new TypeError(`${where}: expected an object, found ${found(given)}`);
+}
+
+export function unknownMember(name: string, rules: RuleSet, where: string): TypeError {
+  return new TypeError(`${where}: expected one of ${Object.keys(rules).join(', ')}, found ${found(name)}`);
+}
+
+export function wrongMember(name: string, value: unknown, rule: Rule, where: string): Error {
+  const problem = `${where}.${name}: expected ${rule.expected}, found ${found(value)}`;
+  return rule.isType(value) ? invalid('invalid_request', problem) : new TypeError(problem);
 }

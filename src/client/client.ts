@@ -4,7 +4,7 @@ import { ALL_KEYS, covers, disjoint } from '../base/key-ranges.js';
 import { nameKey } from '../base/chosen-names.js';
 import { requestFrameBytes, writeGetFrame, writePutFrame, type WriteName } from '../codec/client-hot-codec.js';
 import { encodeRequestFrame, errorFromWire, wire, type ResponseFields } from '../codec/client-protocol.js';
-import { OPTIONS, checkMembers } from './check-options.js';
+import { OPTIONS, checkMembers, type RuleSet } from './check-options.js';
 import { ClientError, UnavailableError, asUncertain, atCaller, clientError, invalid, withNameOf } from './errors.js';
 import {
   BYTES_TYPE,
@@ -47,6 +47,7 @@ import type {
   PutRawOptions,
   RangeOptions,
   ReadOptions,
+  Token,
   TouchOptions,
   TransactionOptions,
   TxnRequest,
@@ -77,17 +78,19 @@ import type {
   WatchEvent,
 } from './results.js';
 import { runTransaction } from './run-transaction.js';
+import { TOLERANCES, tolerated, type Tolerance } from './tolerated-options.js';
 import type { ReadEntries, TransactionChanges } from './transaction-attempt.js';
 import { TransactionLines } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
 import { firstKeyOf, isReading, parsedAnswer, txnAnswer, txnFields, type TxnFields } from './txn.js';
 import { type CallLimits, UnaryCall, type UnaryRequest } from './unary-call.js';
+import { warnOnce } from './warnings.js';
 import { parsedEvent, watchEvents } from './watch.js';
 import { watchedRanges } from './watched-ranges.js';
 import { WriteNames } from './write-names.js';
 
 /** The deadline is longer than a node's --request-timeout (10 s), so that its answer arrives. */
-const DEFAULTS = { deadlineMs: 15_000, connectTimeoutMs: 5000, silenceMs: 2000, backoffMs: 50, maxBackoffMs: 2000 };
+const DEFAULT_DEADLINE_MS = 15_000;
 const NO_OPTIONS = {};
 const ALL_RIGHTS: Rights = { write: [ALL_KEYS], isAdmin: true };
 
@@ -103,6 +106,7 @@ export class BinaryClient {
   readonly #leaders: Leaders | null;
   readonly #ports: ClientPorts;
   readonly #limits: { readonly deadlineMs: number; readonly maxAttempts: number };
+  readonly #isStrict: boolean;
   readonly #names: WriteNames;
   readonly #locks: Locks;
   readonly #transactionLines = new TransactionLines();
@@ -110,8 +114,15 @@ export class BinaryClient {
   #closed = false;
   #disconnected: Promise<void> | null = null;
 
-  constructor(options: ClientOptions, ports: ClientPorts) {
-    const { connectTimeoutMs, silenceMs, backoffMs, maxBackoffMs, deadlineMs } = { ...DEFAULTS, ...options };
+  constructor(options: ClientOptions<Token>, ports: ClientPorts) {
+    const {
+      deadlineMs = DEFAULT_DEADLINE_MS,
+      connectTimeoutMs = 5000,
+      silenceMs = 2000,
+      backoffMs = 50,
+      maxBackoffMs = 2000,
+    } = options;
+    this.#isStrict = options.strict === true;
     this.#limits = { deadlineMs, maxAttempts: options.maxAttempts ?? Number.POSITIVE_INFINITY };
     this.#ports = ports;
     this.#names = new WriteNames(ports.random);
@@ -149,9 +160,9 @@ export class BinaryClient {
     return this.#get(key, options);
   }
 
-  #get(key: Key, options: ReadOptions): Promise<RawEntry | null> {
-    const keyBytes = bytesOf(key, 'key');
-    checkOptions(options, OPTIONS.read);
+  #get(key: Key, given: ReadOptions): Promise<RawEntry | null> {
+    const keyBytes = bytesOf(key, 'key', this.#isStrict);
+    const options = this.#tolerated(given, TOLERANCES.read);
     const read = readFields(options);
     const isPlain = read.at === 0 && options.consistency !== 'stale';
     // A stale read needs no leader: the connected node answers it.
@@ -165,8 +176,8 @@ export class BinaryClient {
 
   /** Reads many keys at one instant. The result has their order, and null for an absent key. */
   async getMany<T = unknown>(keys: readonly Key[], options: ReadOptions = NO_OPTIONS): Promise<(Entry<T> | null)[]> {
-    checkOptions(options, OPTIONS.read);
-    const keyBytes = listOf(keys, 'keys').map((key, i) => bytesOf(key, `keys[${i}]`));
+    options = this.#tolerated(options, TOLERANCES.read);
+    const keyBytes = listOf(keys, 'keys').map((key, i) => bytesOf(key, `keys[${i}]`, this.#isStrict));
     const { entries } = await this.#readMany(keyBytes, options);
     return entries.map((raw) => (raw === null ? null : parsed<T>(raw)));
   }
@@ -194,18 +205,18 @@ export class BinaryClient {
    * NaN, a Map, undefined in an array.
    */
   async put(key: Key, value: unknown, options: PutOptions = NO_OPTIONS): Promise<{ revision: number }> {
-    const keyBytes = bytesOf(key, 'key');
-    checkOptions(options, OPTIONS.put);
+    const keyBytes = bytesOf(key, 'key', this.#isStrict);
+    options = this.#tolerated(options, TOLERANCES.put);
     const bytes = binaryOf(value);
     return bytes === null
-      ? this.#put(keyBytes, jsonBytes(value, 'value'), '', options)
+      ? this.#put(keyBytes, jsonBytes(value, 'value', this.#isStrict), '', options)
       : this.#put(keyBytes, bytes, BYTES_TYPE, options);
   }
 
   /** Stores bytes with a content type. */
   async putRaw(key: Key, bytes: Uint8Array, options: PutRawOptions = NO_OPTIONS): Promise<{ revision: number }> {
-    const keyBytes = bytesOf(key, 'key');
-    checkOptions(options, OPTIONS.putRaw);
+    const keyBytes = bytesOf(key, 'key', this.#isStrict);
+    options = this.#tolerated(options, TOLERANCES.putRaw);
     return this.#put(keyBytes, givenBytes(bytes, 'bytes'), wireType(options.contentType ?? BYTES_TYPE), options);
   }
 
@@ -242,8 +253,8 @@ export class BinaryClient {
 
   /** `deleted` says whether there was a value. */
   async delete(key: Key, options: WriteOptions = NO_OPTIONS): Promise<{ deleted: boolean; revision: number }> {
-    checkOptions(options, OPTIONS.write);
-    const fields = { key: bytesOf(key, 'key'), ...conditionFields(options) };
+    options = this.#tolerated(options, TOLERANCES.delete);
+    const fields = { key: bytesOf(key, 'key', this.#isStrict), ...conditionFields(options) };
     return this.#call(options, this.#wayTo(fields.key), {
       isRead: false,
       encode: (id, session) => encodeRequestFrame({ id, delete: fields, session }),
@@ -261,14 +272,14 @@ export class BinaryClient {
    * user may not write.
    */
   async batch(operations: readonly BatchOperation[], options: BatchOptions = NO_OPTIONS): Promise<BatchResult[]> {
-    checkOptions(options, OPTIONS.batch);
-    const fields = listOf(operations, 'operations').map((operation, i) => batchFields(operation, `operations[${i}]`));
+    options = this.#tolerated(options, TOLERANCES.batch);
+    // An atomic batch is a transaction.
+    const isStrict = this.#isStrict || options.atomic === true;
+    const fields = listOf(operations, 'operations').map((operation, i) =>
+      batchFields(operation, `operations[${i}]`, isStrict),
+    );
     const keys = fields.map(({ put, delete: deleted }) => (put ?? deleted)?.key ?? NO_BYTES);
-    const seen = new Set<string>();
-    for (const [i, key] of keys.entries()) {
-      seen.add(nameKey(Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')));
-      if (seen.size <= i) throw invalid('invalid_request', `operations[${i}]: expected each key once, found it again`);
-    }
+    reportDuplicate(keys, isStrict);
     if (options.atomic === true && fields.length > 0) return this.#atomicBatch(fields, options);
     const parts = new Map<Channels, number[]>();
     for (const [i, key] of keys.entries()) {
@@ -625,7 +636,7 @@ export class BinaryClient {
 
   /** Resolves with the milliseconds that a node took to answer. */
   async ping(options: CallOptions = NO_OPTIONS): Promise<number> {
-    checkOptions(options, OPTIONS.call);
+    options = this.#tolerated(options, TOLERANCES.ping);
     const startMs = this.#ports.clock.monotonicMs();
     await this.#call(options, this.#pool, {
       isRead: true,
@@ -681,7 +692,7 @@ export class BinaryClient {
     // By default further reads of a transaction follow at this instant.
     everywhere = onInstant !== null,
   ): AsyncGenerator<RawRangeItem, void, undefined> {
-    checkOptions(options, OPTIONS.range);
+    options = this.#tolerated(options, TOLERANCES.range);
     if (options.limit === 0) return;
     for await (const { revision, items } of this.#pages(options, { keysOnly, everywhere })) {
       onInstant?.(revision);
@@ -695,11 +706,13 @@ export class BinaryClient {
   ): AsyncGenerator<RangePart, void, undefined> {
     if (this.#closed) throw closedError();
     const given: [Uint8Array, Uint8Array | null] = [
-      options.startKey === undefined ? NO_BYTES : bytesOf(options.startKey, 'options.startKey'),
-      options.endKey === undefined ? null : bytesOf(options.endKey, 'options.endKey'),
+      options.startKey === undefined ? NO_BYTES : bytesOf(options.startKey, 'options.startKey', this.#isStrict),
+      options.endKey === undefined ? null : bytesOf(options.endKey, 'options.endKey', this.#isStrict),
     ];
     const [startKey, endKey] =
-      options.prefix === undefined ? given : withinPrefix(bytesOf(options.prefix, 'options.prefix'), ...given);
+      options.prefix === undefined
+        ? given
+        : withinPrefix(bytesOf(options.prefix, 'options.prefix', this.#isStrict), ...given);
     const request = {
       startKey,
       endKey,
@@ -719,10 +732,15 @@ export class BinaryClient {
     }
   }
 
+  /** Costs nothing for a call without options. */
+  #tolerated<T extends object>(options: T, tolerance: Tolerance): T {
+    return options === NO_OPTIONS ? options : tolerated(options, tolerance, 'options', this.#isStrict);
+  }
+
   #limitsOf(options: CallOptions): CallLimits {
     const { deadlineMs = this.#limits.deadlineMs, signal } = options;
     // Node warns of a leak when a signal has more than 10 listeners, and many calls may share one.
-    if (signal !== undefined) setMaxListeners(0, signal);
+    if (signal instanceof AbortSignal) setMaxListeners(0, signal);
     return { ...this.#limits, deadlineMs, signal };
   }
 
@@ -760,6 +778,19 @@ function parseEndpoint(endpoint: string): { host: string; port: number } {
   return { host: (match[1] ?? match[2])!, port };
 }
 
+/** A node carries out the first operation on a key, and answers the others with an error. */
+function reportDuplicate(keys: readonly Uint8Array[], isStrict: boolean): void {
+  const seen = new Set<string>();
+  for (const [i, key] of keys.entries()) {
+    seen.add(nameKey(Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')));
+    if (seen.size > i) continue;
+    const problem = `operations[${i}]: expected each key once, found it again`;
+    if (isStrict) throw invalid('invalid_request', problem);
+    warnOnce('CAIRN_DUPLICATE_KEY', () => `${problem}; only its first operation is carried out`);
+    return;
+  }
+}
+
 /** False saves the question for the rights. A connection ends when authentication is turned on. */
 function mayHaveUser({ ready }: Channels): boolean {
   return ready === null || ready.server.hasUser === true;
@@ -770,7 +801,7 @@ function closedError(): UnavailableError {
 }
 
 /** Costs nothing for a call without options. */
-function checkOptions(options: object, rules: Parameters<typeof checkMembers>[1]): void {
+function checkOptions(options: object, rules: RuleSet): void {
   if (options !== NO_OPTIONS) checkMembers(options, rules, 'options');
 }
 

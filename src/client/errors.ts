@@ -8,24 +8,26 @@ import { isVerdict, type CairnError, type ErrorExtra, type Violation } from '../
  */
 export type Outcome = 'not_executed' | 'refused' | 'unknown';
 
+/**
+ * Programs of release 9a52274 take every member for a scalar, and later ones read the list `violations`.
+ * Only `any` allows both. `SchemaError.violations` has the list with its type.
+ */
+// oxlint-disable-next-line typescript/no-explicit-any
+type Extra = Readonly<Record<string, string | number | boolean>> & { readonly violations?: any };
+
 /** Base of the errors of calls. An aborted call rejects with the signal's reason instead. */
 export class ClientError extends Error {
   override readonly name: string = 'ClientError';
   /** Stable; proto/README.md has the list. A newer server may send further codes. */
   readonly code: string;
   readonly outcome: Outcome;
-  readonly extra: ErrorExtra;
+  readonly extra: Extra;
 
-  constructor(
-    code: string,
-    message: string,
-    outcome: Outcome,
-    details: { extra?: ClientError['extra']; cause?: unknown } = {},
-  ) {
+  constructor(code: string, message: string, outcome: Outcome, details: { extra?: ErrorExtra; cause?: unknown } = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause });
     this.code = code;
     this.outcome = outcome;
-    this.extra = details.extra ?? {};
+    this.extra = (details.extra ?? {}) as Extra;
   }
 }
 

@@ -1,11 +1,14 @@
+import { isUint8Array } from 'node:util/types';
 import { type RequestFields, type ResponseFields, wire } from '../codec/client-protocol.js';
-import { OPERATIONS, checkMembers } from './check-options.js';
+import { MAX_TTL_SECONDS } from './check-options.js';
 import { ClientError, invalid } from './errors.js';
 import { found } from './found.js';
 import { jsonBytes, parseJson } from './json-value.js';
 import type { BatchOperation, Key, PutOptions, WriteOptions } from './options.js';
 import type { WireItem } from './range.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
+import { TOLERANCES, tolerated } from './tolerated-options.js';
+import { warnOnce } from './warnings.js';
 
 // Arguments of calls as fields of the protocol's messages, and the fields of answers as results.
 
@@ -19,16 +22,25 @@ export function listOf<T>(list: readonly T[], where: string): T[] {
   return Array.from(list);
 }
 
-/** The key in UTF-8. Throws for text with half of a surrogate pair, which UTF-8 can't hold. */
-export function bytesOf(key: Key, where: string): Uint8Array {
+/**
+ * The key in UTF-8. Throws for text with half of a surrogate pair, which UTF-8 can't hold. Without
+ * `isStrict` such a half becomes U+FFFD.
+ */
+export function bytesOf(key: Key, where: string, isStrict = true): Uint8Array {
   if (key instanceof Uint8Array) return key;
   if (typeof key !== 'string') {
+    // Bytes of another realm, as in Jest, are no instance of this one's class.
+    if (isUint8Array(key)) return key;
     throw new TypeError(`${where}: expected a string or a Uint8Array, found ${found(key)}`);
   }
-  if (!key.isWellFormed()) {
-    throw invalid('invalid_key', `${where}: expected text that UTF-8 can hold, found ${found(key)}`);
-  }
+  if (!key.isWellFormed()) reportIllFormed(key, where, isStrict);
   return Buffer.from(key, 'utf8');
+}
+
+function reportIllFormed(key: string, where: string, isStrict: boolean): void {
+  const problem = `${where}: expected text that UTF-8 can hold, found ${found(key)}`;
+  if (isStrict) throw invalid('invalid_key', problem);
+  warnOnce('CAIRN_ILL_FORMED_KEY', () => `${problem}; half of a surrogate pair counts as U+FFFD`);
 }
 
 /** The bytes of a value that is binary, else null. */
@@ -86,9 +98,10 @@ export function expiryFields({
   expiresAt,
 }: Pick<PutOptions, 'ttlSeconds' | 'expiresAt'>): Pick<
   NonNullable<RequestFields['put']>,
-  'fractionalTtlSeconds' | 'expiresAtMs'
+  'ttlSeconds' | 'fractionalTtlSeconds' | 'expiresAtMs'
 > {
-  if (ttlSeconds !== undefined) return { fractionalTtlSeconds: ttlSeconds };
+  if (ttlSeconds !== undefined)
+    return ttlSeconds > MAX_TTL_SECONDS ? { ttlSeconds } : { fractionalTtlSeconds: ttlSeconds };
   // On the wire 0 means "never", so an instant of 1970 or earlier is sent as 1.
   return expiresAt === undefined ? {} : { expiresAtMs: Math.max(expiresAt.getTime(), 1) };
 }
@@ -96,20 +109,20 @@ export function expiryFields({
 export type BatchFields = NonNullable<NonNullable<RequestFields['batch']>['operations']>[number];
 
 /** `where` names the operation in errors. */
-export function batchFields(operation: BatchOperation, where: string): BatchFields {
-  if (typeof operation !== 'object' || operation === null) {
-    throw new TypeError(`${where}: expected { put, value } or { delete }, found ${found(operation)}`);
+export function batchFields(given: BatchOperation, where: string, isStrict = true): BatchFields {
+  if (typeof given !== 'object' || given === null) {
+    throw new TypeError(`${where}: expected { put, value } or { delete }, found ${found(given)}`);
   }
-  if ('delete' in operation) {
-    checkMembers(operation, OPERATIONS.delete, where);
-    return { delete: { key: bytesOf(operation.delete, `${where}.delete`) } };
+  if ('delete' in given) {
+    const deletion = tolerated(given, TOLERANCES.batchDelete, where, isStrict);
+    return { delete: { key: bytesOf(deletion.delete, `${where}.delete`, isStrict) } };
   }
-  const isRaw = 'bytes' in operation;
-  checkMembers(operation, isRaw ? OPERATIONS.putBytes : OPERATIONS.put, where);
-  const key = bytesOf(operation.put, `${where}.put`);
+  const tolerance = 'bytes' in given ? TOLERANCES.batchPutBytes : TOLERANCES.batchPut;
+  const operation = tolerated(given, tolerance, where, isStrict);
+  const key = bytesOf(operation.put, `${where}.put`, isStrict);
   const expiry = expiryFields(operation);
   // New properties stand before the spread, as V8 takes 1 us for each one behind it.
-  if (isRaw) {
+  if ('bytes' in operation) {
     const value = givenBytes(operation.bytes, `${where}.bytes`);
     return { put: { key, value, contentType: wireType(operation.contentType ?? BYTES_TYPE), ...expiry } };
   }
@@ -117,7 +130,7 @@ export function batchFields(operation: BatchOperation, where: string): BatchFiel
   return {
     put:
       bytes === null
-        ? { key, value: jsonBytes(operation.value, `${where}.value`), ...expiry }
+        ? { key, value: jsonBytes(operation.value, `${where}.value`, isStrict), ...expiry }
         : { key, value: bytes, contentType: BYTES_TYPE, ...expiry },
   };
 }

@@ -3,15 +3,15 @@ import { HoldingClock } from '../platform/holding-clock.js';
 import { NodeNetwork, type NodeNetworkOptions } from '../platform/node-network.js';
 import { NodeRandom } from '../platform/node-random.js';
 import { problemOfCredentials } from '../platform/secure-sockets.js';
-import { OPTIONS, checkMembers } from './check-options.js';
 import { BinaryClient } from './client.js';
 import { invalid } from './errors.js';
-import type { ClientOptions, TlsFiles } from './options.js';
+import type { ClientOptions, TlsFiles, Token } from './options.js';
+import { TOLERANCES, tolerated } from './tolerated-options.js';
 
 export class CairnClient extends BinaryClient {
   /** Throws a TypeError or an InvalidRequestError when the options can't be right. */
-  constructor(options: ClientOptions) {
-    checkMembers(options, OPTIONS.client, 'options');
+  constructor(given: ClientOptions<Token>) {
+    const options = tolerated(given, TOLERANCES.client, 'options', given?.strict === true);
     super(options, {
       network: new NodeNetwork({
         connectTimeoutMs: options.connectTimeoutMs ?? 5000,
@@ -78,6 +78,7 @@ export type {
   RangeOptions,
   ReadOptions,
   TlsFiles,
+  Token,
   TouchOptions,
   TransactionOptions,
   TxnCompare,

@@ -1,7 +1,15 @@
 /** Text is stored as UTF-8. */
 export type Key = string | Uint8Array;
 
-export interface ClientOptions {
+/** A function is called for each new connection. */
+export type Token = string | (() => string | Promise<string>);
+
+/**
+ * The constructor takes `ClientOptions<Token>`. Without the argument `token` has no type: programs of
+ * release 9a52274 read it as a string, later ones assign a function, and no other type allows both.
+ */
+// oxlint-disable-next-line typescript/no-explicit-any
+export interface ClientOptions<GivenToken extends Token = any> {
   /**
    * Each is `host:port`. When a node is lost, hangs or can't serve, the client tries the next one.
    */
@@ -10,7 +18,7 @@ export interface ClientOptions {
    * For nodes with authentication. A function is called for each new connection, so that it can read a
    * file or ask an identity provider again. The client connects again when a token has ended.
    */
-  readonly token?: string | (() => string | Promise<string>);
+  readonly token?: GivenToken;
   /**
    * For nodes with TLS. `ca` is the certificate (PEM) of the authority that has signed theirs; `true`
    * trusts those that Node.js trusts. The certificate must name the host of the endpoint, or
@@ -37,6 +45,11 @@ export interface ClientOptions {
    * False: calls go to `endpoints` only.
    */
   readonly routing?: boolean;
+  /**
+   * True: arguments that are probably mistakes reject their call, for example an unknown option,
+   * `ttlSeconds: 0` or `ifRevision: undefined`. By default they cause one warning for each kind.
+   */
+  readonly strict?: boolean;
 }
 
 /** What the files hold. */

@@ -3,11 +3,11 @@ import { backOffMs, sleep } from '../ports/attempts.js';
 import { Channel, type ChannelOptions, type Connecting } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
 import { AuthError, type ClientError, UnavailableError, clientError, outcomeOf } from './errors.js';
-import type { ClientOptions } from './options.js';
+import type { Token } from './options.js';
 import { requestToken, type TokenRequest } from './token.js';
 
 export interface PoolOptions extends Omit<ChannelOptions, keyof ClientPorts | 'host' | 'port' | 'token'> {
-  readonly token: ClientOptions['token'];
+  readonly token: Token | undefined;
   readonly endpoints: readonly { readonly host: string; readonly port: number }[];
   readonly backoffMs: number;
   readonly maxBackoffMs: number;

@@ -1,7 +1,7 @@
 import type { Clock } from '../ports/clock.js';
 import { AuthError, UnavailableError } from './errors.js';
 import { found } from './found.js';
-import type { ClientOptions } from './options.js';
+import type { Token } from './options.js';
 
 /** A token that is being asked for. */
 export interface TokenRequest {
@@ -11,7 +11,7 @@ export interface TokenRequest {
 }
 
 /** The token for a new connection; '' for none. */
-export function requestToken(given: ClientOptions['token'], clock: Clock, timeoutMs: number): TokenRequest {
+export function requestToken(given: Token | undefined, clock: Clock, timeoutMs: number): TokenRequest {
   if (typeof given !== 'function') return { token: Promise.resolve(given ?? ''), cancel: () => undefined };
   let cancel: TokenRequest['cancel'] = () => undefined;
   const token = new Promise<string>((resolve, reject) => {

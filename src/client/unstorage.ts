@@ -1,11 +1,11 @@
 /** The published entry `cairn-kv/unstorage`: a driver for unstorage, which Nuxt and Nitro use. */
 import { revisionToMs } from '../base/times.js';
 import { CairnClient, HistoryGoneError } from './index.js';
-import type { ClientOptions, PutOptions } from './options.js';
+import type { ClientOptions, PutOptions, Token } from './options.js';
 import type { RawEntry } from './results.js';
 import { expiryOf, putText, textOf } from './stored-text.js';
 
-export interface CairnDriverOptions extends ClientOptions {
+export interface CairnDriverOptions extends ClientOptions<Token> {
   /** All keys of the storage begin with this and a colon. The cluster may have other data. */
   readonly base: string;
   /** In seconds, for items without a ttl of their own. */

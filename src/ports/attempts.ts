@@ -11,7 +11,8 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
  * together.
  */
 export function backOffMs(random: Random, firstMs: number, lastMs: number, failures: number): number {
-  const delayMs = Math.min(lastMs, firstMs * 2 ** (failures - 1));
+  // The power stays finite: 0 times Infinity is NaN.
+  const delayMs = Math.min(lastMs, firstMs * 2 ** Math.min(failures - 1, 1000));
   return delayMs * (1 - random.uint32() / 0x2_0000_0000);
 }
 

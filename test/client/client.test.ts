@@ -774,12 +774,15 @@ test('a client whose options can\u2019t be right is not made', () => {
   for (const options of [undefined, null, '127.0.0.1:9090', { endpoints: '127.0.0.1:9090' }, { endpoints: [5] }]) {
     assert.throws(made(options), TypeError);
   }
-  assert.throws(made({ endpoints: ['a:1'], deadlineMS: 5 }), /expected one of endpoints, .*, found "deadlineMS"/);
+  assert.throws(
+    made({ endpoints: ['a:1'], deadlineMS: 5, strict: true }),
+    /expected one of endpoints, .*, found "deadlineMS"/,
+  );
 });
 
-test('a ttl may have fractions of a second; 0 is refused, also in a batch, with what to write instead', async (t) => {
+test('a ttl may have fractions of a second; a strict client refuses 0, also in a batch, with what to write instead', async (t) => {
   const { server, service } = await startServer(t);
-  const client = clientFor(t, server.port);
+  const client = clientFor(t, server.port, { strict: true });
   await client.put('a', 1, { ttlSeconds: 0.25 });
   assert.equal((await client.get('a'))!.expiresAt!.getTime(), service.nowMs + 250);
   for (const call of [
@@ -837,17 +840,17 @@ test('ifRevision 0 holds when there is no such key', async (t) => {
   assert.ok(error instanceof ConflictError);
 });
 
-test('a condition on a revision that is not there is refused, not left out', async (t) => {
+test('a strict client refuses a condition on a revision that is not there', async (t) => {
   const { server } = await startServer(t);
-  const client = clientFor(t, server.port);
+  const client = clientFor(t, server.port, { strict: true });
   const read: { revision?: number } = {};
   const options = { ifRevision: read.revision } as unknown as { ifRevision: number };
   await assert.rejects(client.put('a', 1, options), { name: 'TypeError', message: /0 when there was no such key/ });
 });
 
-test('a batch that names a key twice is refused as a whole', async (t) => {
+test('a strict client refuses a batch that names a key twice as a whole', async (t) => {
   const { server } = await startServer(t);
-  const client = clientFor(t, server.port);
+  const client = clientFor(t, server.port, { strict: true });
   const operations = [{ put: 'a', value: 'old' }, { delete: 'b' }, { put: 'a', value: 'new' }];
   await assert.rejects(client.batch(operations), { code: 'invalid_request', message: /operations\[2\]/ });
   assert.equal(await client.get('a'), null);

@@ -185,7 +185,7 @@ function deepArray(levels: number): unknown {
 }
 
 async function main(port: string): Promise<void> {
-  const client = new CairnClient({ endpoints: [`127.0.0.1:${port}`], deadlineMs: 60_000 });
+  const client = new CairnClient({ endpoints: [`127.0.0.1:${port}`], deadlineMs: 60_000, strict: true });
   const reports: Promise<CallReport>[] = [];
   const report = (call: string, run: () => Promise<unknown>): void => {
     let promise: Promise<unknown>;

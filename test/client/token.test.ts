@@ -133,7 +133,7 @@ for (const [what, token] of Object.entries(WRONG)) {
 }
 
 test('an option `token` of another type is refused', () => {
-  for (const token of [42, null, {}, ['a'], Promise.resolve('a')]) {
+  for (const token of [42, {}, ['a'], Promise.resolve('a')]) {
     const options = { endpoints: ['127.0.0.1:1'], token } as unknown as ClientOptions;
     assert.throws(() => new CairnClient(options), /^TypeError: options\.token: expected a string or a function/);
   }

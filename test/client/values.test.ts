@@ -5,7 +5,7 @@ import { startServer } from '../api/tcp/harness.js';
 
 async function clientOf(t: TestContext): Promise<CairnClient> {
   const { server } = await startServer(t);
-  const client = new CairnClient({ endpoints: [`127.0.0.1:${server.port}`] });
+  const client = new CairnClient({ endpoints: [`127.0.0.1:${server.port}`], strict: true });
   t.after(() => client.close());
   return client;
 }

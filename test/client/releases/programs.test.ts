@@ -1,0 +1,24 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ConflictError, SchemaError } from '../../../src/client/index.js';
+import * as second from './program-of-21ecdda.js';
+import * as first from './program-of-9a52274.js';
+
+// The build checks the types of these programs. Here run the parts whose types the releases disagree on.
+
+const endpoints = ['127.0.0.1:1'];
+
+test('a program of release 9a52274 reads `token` as a string and `extra` as scalars', async () => {
+  const [client, ...token] = first.connect({ endpoints, token: 'abc', region: 'eu' });
+  await client.close();
+  assert.deepEqual(token, ['abc', 3]);
+  const extra = { currentRevision: 7 };
+  const error = new ConflictError('precondition_failed', 'message', 'refused', { extra });
+  assert.deepEqual(first.describe(error, 'currentRevision'), ['precondition_failed', 'refused', extra, 7]);
+});
+
+test('a program of release 21ecdda reads `violations` from `extra`', () => {
+  const violations = [{ pointer: '/a', message: 'expected a number' }] as never;
+  const error = new SchemaError('schema_violation', 'message', 'refused', { extra: { violations } });
+  assert.deepEqual(second.describe(error, violations).slice(0, 3), [violations, violations, violations]);
+});
