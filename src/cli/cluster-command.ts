@@ -1,6 +1,7 @@
 import { Option, type Command } from 'commander';
 import { fetchOverview } from './cluster/fetch-status.js';
 import { renderOverview, renderRaw } from './cluster/render.js';
+import { defineUpgrade } from './cluster/upgrade.js';
 import { addOutputOption, timeoutOption, type OutputOptions } from './connection-options.js';
 import { messageOf, NotServingError } from './exit-code.js';
 import { positiveNumber, wholeNumber } from './numbers.js';
@@ -51,6 +52,7 @@ export function defineCluster(cluster: Command, terminal: Terminal): void {
       'after',
       `
 One address is enough: that node asks all others. Nodes that do not answer are listed too.
+VERSION is the release of a node, and CAN RUN the highest cluster version that it knows.
 
 The exit code is 6 when no node answers, or when a partition has no leader: a majority of its nodes
 is down, or an election is running.
@@ -63,6 +65,7 @@ Examples:
     )
     .action((options: Options) => runStatus(terminal, options));
   addOutputOption(addAccessOptions(status), 'table');
+  defineUpgrade(cluster, terminal);
 }
 
 async function runStatus(terminal: Terminal, options: Options): Promise<void> {

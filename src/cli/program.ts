@@ -128,7 +128,7 @@ const COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'cluster',
-    summary: 'show the state of a cluster',
+    summary: 'show the state of a cluster; finish an upgrade',
     load: async () => (await import('./cluster-command.js')).defineCluster,
   },
   {
@@ -184,7 +184,7 @@ const COMMANDS: readonly CommandEntry[] = [
 ];
 
 /** Loads only the commands that are named: loading all of them takes longer than a `get`. */
-async function buildProgram(commandLine: readonly string[], terminal: Terminal): Promise<Command> {
+export async function buildProgram(commandLine: readonly string[], terminal: Terminal): Promise<Command> {
   const { version } = JSON.parse(readFileSync(MANIFEST, 'utf8')) as { version: string };
   const program = new Command('cairn')
     .description('Cairn, a distributed JSON key/value store')
@@ -193,7 +193,9 @@ async function buildProgram(commandLine: readonly string[], terminal: Terminal):
     .exitOverride()
     .hook('preAction', async (_, command) => {
       await checkVariables(command.name(), terminal);
-      takeToken(command, terminal);
+      // `doctor` also runs before anybody has made the token file.
+      const isLocal = command.name() === 'doctor' && command.getOptionValue('management') === undefined;
+      if (!isLocal) takeToken(command, terminal);
     })
     .configureOutput({
       writeOut: (text) => void terminal.stdout.write(text),

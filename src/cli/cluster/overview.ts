@@ -1,7 +1,12 @@
 import type { ClusterStatus, NodeEntry, PartitionEntry } from '../../api/management/cluster-status.js';
 import type { MembersStatus } from '../../api/management/members.js';
 
-export interface NodeView extends Omit<NodeEntry, 'storage'> {
+/** The version of release 21ecdda, whose nodes report none. No earlier node can be in a cluster with later ones. */
+const UNREPORTED_VERSION = 5;
+
+export interface NodeView extends Omit<NodeEntry, 'storage' | 'highestVersion'> {
+  /** The highest cluster version that it can run; missing when it has not answered. */
+  readonly highestVersion?: number;
   /** Whether the node itself has answered. */
   readonly answered: boolean;
   /** Why it did not answer. */
@@ -29,6 +34,8 @@ export interface GroupView {
 export interface Overview {
   readonly clusterId: string;
   readonly revision: number;
+  /** Null when all nodes run a release that does not report it. */
+  readonly clusterVersion: number | null;
   readonly nodes: readonly NodeView[];
   readonly groups: readonly GroupView[];
   /** Partitions of which no answer names a leader: the majority is gone, or an election runs. */
@@ -56,10 +63,13 @@ export function overviewOf(
   );
   const members = latestMembers(answers);
   const ids = new Set(answers.flatMap(({ nodes }) => nodes.map(({ id }) => id)));
+  const versions = answers.flatMap((answer) => (answer as { clusterVersion?: number }).clusterVersion ?? []);
+  const nodes = [...ids].toSorted(compareText).map((id) => nodeOf(id, answers, unreachable, groups, members));
   return {
     clusterId: first!.clusterId,
     revision: Math.max(...answers.map(({ revision }) => revision)),
-    nodes: [...ids].toSorted(compareText).map((id) => nodeOf(id, answers, unreachable, groups, members)),
+    clusterVersion: versions.length === 0 ? null : Math.max(...versions),
+    nodes: versions.length === 0 ? nodes : nodes.map(withHighestVersion),
     groups,
     withoutLeader: groups.filter(({ leader }) => leader === null).map(({ partition }) => partition),
     waiting: members?.waiting ?? 0,
@@ -114,6 +124,11 @@ function nodeOf(
     partitionsLed: groups.filter(({ leader }) => leader === id).length,
     ...(trips.length === 0 ? {} : { roundTripMs: Math.max(...trips) }),
   };
+}
+
+/** What others remember of a silent node does not count: it may come back with another release. */
+function withHighestVersion({ highestVersion = UNREPORTED_VERSION, ...node }: NodeView): NodeView {
+  return node.answered ? { ...node, highestVersion } : node;
 }
 
 function compareText(a: string, b: string): number {

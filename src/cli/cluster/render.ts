@@ -1,16 +1,18 @@
 import { table } from '../output.js';
 import type { GroupView, NodeView, Overview } from './overview.js';
+import { upgradeState } from './versions.js';
 
 const MEBIBYTE = 1 << 20;
-const NODE_COLUMNS = ['NODE', 'STATE', 'LEADS', 'ROUND TRIP', 'VERSION', 'UPTIME', 'SIZE'];
+const NODE_COLUMNS = ['NODE', 'STATE', 'LEADS', 'ROUND TRIP', 'VERSION', 'CAN RUN', 'UPTIME', 'SIZE'];
 
 /** Lists the nodes, then the partitions: all of them, or those without a leader or with lag. */
 export function renderOverview(overview: Overview, allGroups: boolean, nowMs: number): string {
   const { clusterId, revision, nodes, groups, failures, waiting, moving } = overview;
   const isMoving = waiting + moving > 0;
   const shown = allGroups ? groups : groups.filter(isInTrouble);
+  const upgrade = upgradeState(overview);
   const parts = [
-    `cluster ${clusterId}, revision ${revision}\n`,
+    `cluster ${clusterId}, revision ${revision}\n${upgrade === null ? '' : `${upgrade.sentence}\n`}`,
     table(
       [...NODE_COLUMNS, ...(isMoving ? ['TO COME', 'TO GO'] : [])],
       nodes.map((node) => [...nodeRow(node, nowMs), ...(isMoving ? [String(node.toCome), String(node.toGo)] : [])]),
@@ -57,11 +59,12 @@ function largestLag({ followers }: GroupView): number | null {
 }
 
 function nodeRow(node: NodeView, nowMs: number): string[] {
-  const { id, state, partitionsLed, roundTripMs, version, startedAt, sizeBytes } = node;
+  const { id, state, partitionsLed, roundTripMs, version, highestVersion, startedAt, sizeBytes } = node;
   return [
     ...[id, state.replaceAll('_', ' '), String(partitionsLed)],
     roundTripMs === undefined ? '-' : `${roundTripMs.toFixed(1)} ms`,
     version ?? '-',
+    String(highestVersion ?? '-'),
     startedAt === undefined ? '-' : duration(nowMs - Date.parse(startedAt)),
     sizeBytes === undefined ? '-' : `${(sizeBytes / MEBIBYTE).toFixed(1)} MiB`,
   ];

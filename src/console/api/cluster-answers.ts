@@ -5,11 +5,14 @@ export interface NodeView {
   readonly nodeId: string;
   readonly clusterId: string;
   readonly revision: number;
+  /** Nodes of release 21ecdda report neither this nor `highestVersion`. */
+  readonly clusterVersion?: number;
   readonly nodes: readonly {
     readonly id: string;
     readonly state: string;
     readonly roundTripMs?: number;
     readonly version?: string;
+    readonly highestVersion?: number;
     readonly startedAt?: string;
     readonly sizeBytes?: number;
     readonly advertiseHost?: string;

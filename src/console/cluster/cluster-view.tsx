@@ -15,6 +15,7 @@ import { NodeTable } from './node-table.js';
 import { PartitionMap } from './partition-map.js';
 import { Plots } from './plots.js';
 import { SlowRequests } from './slow-requests.js';
+import { UpgradeReminder } from './upgrade-reminder.js';
 
 export function ClusterView(): JSX.Element {
   const [dialog, setDialog] = useState<'compact' | 'add' | null>(null);
@@ -48,6 +49,7 @@ export function ClusterView(): JSX.Element {
           </Button>
         </div>
       </header>
+      <UpgradeReminder state={state} />
       <Plots node={state.asked} />
       <NodeTable state={state} />
       <PartitionMap state={state} />

@@ -1,5 +1,8 @@
 import type { Member, NodeViews } from '../api/cluster-answers.js';
 
+/** The cluster version of release 21ecdda, whose nodes report none. */
+const UNREPORTED_VERSION = 5;
+
 /** A node as all others together know it. */
 export interface NodeState {
   readonly id: string;
@@ -12,6 +15,8 @@ export interface NodeState {
   readonly lag: number;
   readonly roundTripMs: number | null;
   readonly version: string | null;
+  /** The highest cluster version that it can run; null when it does not answer. */
+  readonly highestVersion: number | null;
   readonly startedAtMs: number | null;
   readonly sizeBytes: number | null;
   /** Null while the cluster has no map. */
@@ -30,6 +35,7 @@ export interface PartitionState {
 export interface ClusterState {
   readonly asked: string;
   readonly clusterId: string;
+  readonly clusterVersion: number;
   readonly nodes: readonly NodeState[];
   readonly partitions: readonly PartitionState[];
   /** Partitions that still have to move, and those under way. */
@@ -75,6 +81,7 @@ export function clusterState({ items, unreachable }: NodeViews): ClusterState {
         lag: Math.max(0, ...partitions.map(({ lags }) => lags.get(id) ?? 0)),
         roundTripMs: seen?.roundTripMs ?? null,
         version: itself?.version ?? null,
+        highestVersion: itself === undefined ? null : (itself.highestVersion ?? UNREPORTED_VERSION),
         startedAtMs: itself?.startedAt === undefined ? null : Date.parse(itself.startedAt),
         sizeBytes: itself?.sizeBytes ?? null,
         member: members.get(id) ?? null,
@@ -83,6 +90,7 @@ export function clusterState({ items, unreachable }: NodeViews): ClusterState {
   return {
     asked: own.nodeId,
     clusterId: own.clusterId,
+    clusterVersion: Math.max(...items.map(({ clusterVersion }) => clusterVersion ?? UNREPORTED_VERSION)),
     nodes,
     partitions,
     waiting: own.members?.waiting ?? 0,
@@ -142,6 +150,23 @@ export function healthOf({ nodes, partitions, waiting, moving }: ClusterState): 
       ? 'With a third node, the cluster also serves while one of them is gone.'
       : 'Any node can fail: the others go on, and no data is lost.';
   return { level: 'good', sentence: `All ${all} have ${fewest} replicas`, advice };
+}
+
+/** What is left to do of an upgrade; null when no node can run more than the cluster version. */
+export function upgradeAdvice({ clusterVersion, nodes }: ClusterState): string | null {
+  const versions = nodes.flatMap(({ highestVersion }) => highestVersion ?? []);
+  const [lowest, highest] = [Math.min(...versions), Math.max(...versions)];
+  if (highest <= clusterVersion) return null;
+  const having = (version: number | null): string =>
+    listed(nodes.filter(({ highestVersion }) => highestVersion === version).map(({ id }) => id));
+  const current = `The cluster has version ${clusterVersion}.`;
+  const command = '“cairn cluster upgrade”';
+  if (lowest <= clusterVersion) {
+    return `${current} For version ${highest}, restart ${having(lowest)} with the new release, then run ${command}.`;
+  }
+  if (versions.length < nodes.length)
+    return `${current} Start ${having(null)} with the new release, then run ${command}.`;
+  return `${current} All nodes can run ${lowest}: ${command} raises it, and ends the way back to the earlier release.`;
 }
 
 function listed(ids: readonly string[]): string {

@@ -67,7 +67,12 @@ export function NodeTable({ state }: { readonly state: ClusterState }): JSX.Elem
                 <td class="number">{node.roundTripMs === null ? '–' : `${node.roundTripMs.toFixed(1)} ms`}</td>
                 <td class="number">{node.sizeBytes === null ? '–' : bytes(node.sizeBytes)}</td>
                 <td class="number">{node.startedAtMs === null ? '–' : roughly(now - node.startedAtMs)}</td>
-                <td>{node.version ?? '–'}</td>
+                <td>
+                  {node.version ?? '–'}
+                  {node.highestVersion !== null && node.highestVersion > state.clusterVersion && (
+                    <small>can run {node.highestVersion}</small>
+                  )}
+                </td>
                 <td class="row-actions">
                   {node.member?.state === 'active' ? (
                     <Button kind="quiet" blocked={blocked} onClick={() => setPlanned({ what: 'drain', node })}>

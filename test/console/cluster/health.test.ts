@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { NodeView, NodeViews } from '../../../src/console/api/cluster-answers.js';
-import { clusterState, healthOf } from '../../../src/console/cluster/health.js';
+import { clusterState, healthOf, upgradeAdvice } from '../../../src/console/cluster/health.js';
 
 const IDS = ['n1', 'n2', 'n3'];
 
@@ -78,4 +78,22 @@ test('the lag of a node is what the leaders say about it', () => {
       ['n3', 7],
     ],
   );
+});
+
+test('the advice on an upgrade names the next step', () => {
+  /** `highest` lacks the nodes of release 21ecdda, which report no versions. */
+  const advice = (clusterVersion: number, highest: Record<string, number>, silent: string[] = []): string | null => {
+    const { items, unreachable } = views({ silent });
+    const reporting = items.map((item): NodeView => {
+      const highestVersion = highest[item.nodeId];
+      if (highestVersion === undefined) return item;
+      return { ...item, clusterVersion, nodes: item.nodes.with(0, { ...item.nodes[0]!, highestVersion }) };
+    });
+    return upgradeAdvice(clusterState({ items: reporting, unreachable }));
+  };
+  assert.equal(advice(5, {}), null);
+  assert.match(advice(5, { n2: 6 })!, /version 5\. For version 6, restart n1 and n3 with the new release/);
+  assert.match(advice(5, { n1: 6, n2: 6 }, ['n3'])!, /Start n3 with the new release/);
+  assert.match(advice(5, { n1: 6, n2: 7, n3: 6 })!, /All nodes can run 6: “cairn cluster upgrade”/);
+  assert.equal(advice(6, { n1: 6, n2: 6 }, ['n3']), null);
 });

@@ -1,0 +1,65 @@
+import type { Command } from 'commander';
+import { ConflictError } from '../../client/errors.js';
+import { EXIT_CODES, SaidError, UsageError } from '../exit-code.js';
+import { say, writeRows, type Terminal } from '../output.js';
+import { agrees } from '../questions.js';
+import { addManagementOptions, callManagement, type ManagementOptions } from './call-management.js';
+import { fetchOverview } from './fetch-status.js';
+import { upgradeState } from './versions.js';
+
+type Options = ManagementOptions & { readonly yes?: true };
+
+export function defineUpgrade(cluster: Command, terminal: Terminal): void {
+  const upgrade = cluster
+    .command('upgrade')
+    .description('raise the cluster version when all nodes run a new release; this ends the way back')
+    .option('--yes', 'do not ask')
+    .addHelpText(
+      'after',
+      `
+First restart the nodes one by one with the new release. Until this command they write only what
+the old release can read, so they can go back to it. Afterwards the only way back is a backup from
+before.
+
+The command needs an administrator, and is safe to repeat. The exit code is 4 when a node does not
+answer or still runs the old release.
+
+Examples:
+  cairn cluster status           which version the nodes can run
+  cairn cluster upgrade
+  cairn cluster upgrade --yes    in a script`,
+    )
+    .action((options: Options) => runUpgrade(terminal, options));
+  addManagementOptions(upgrade);
+}
+
+async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
+  if (options.yes !== true && terminal.stdin.isTTY !== true) {
+    throw new UsageError('expected --yes, because standard input is no terminal, so nobody can be asked');
+  }
+  const overview = await fetchOverview(options.management, options.timeoutMs, options);
+  const state = upgradeState(overview);
+  if (state === null) throw refusal('the nodes run a release without cluster versions; restart them with the new one');
+  // A script must not take a half-done upgrade for a success.
+  if (state.step === 'rolling') throw refusal(state.sentence);
+  const print = (version: number): Promise<void> =>
+    writeRows(terminal, options.output, { version }, ['CLUSTER VERSION'], [[String(version)]]);
+  if (state.step === 'done') {
+    await print(state.version);
+    say(terminal, 'Nothing was changed: the cluster has the highest version that its nodes can run.');
+    return;
+  }
+  const question =
+    `No node can go back to the earlier release after this.\n` +
+    `Raise cluster ${overview.clusterId} from version ${overview.clusterVersion} to ${state.version}?`;
+  if (options.yes !== true && !(await agrees(terminal, question))) {
+    say(terminal, 'Nothing was changed.');
+    throw new SaidError(EXIT_CODES.error);
+  }
+  const { version } = await callManagement<{ version: number }>(options, 'POST', '/api/v1/cluster/upgrade');
+  await print(version);
+}
+
+function refusal(reason: string): ConflictError {
+  return new ConflictError('upgrade_refused', reason, 'refused');
+}
