@@ -45,7 +45,7 @@ export interface AnswerTarget {
   readonly cors: string;
   /**
    * True when the end of this request is in doubt, so that nobody can tell where the next one
-   * begins. The answer then closes the connection, and only an `Exchange` may send it.
+   * begins. The answer then closes the connection.
    */
   readonly isLast: boolean;
 }
@@ -56,21 +56,47 @@ export interface AnswerTarget {
  */
 export function writeAnswer(target: AnswerTarget, status: number, headers: string, body: string | Uint8Array): void {
   const { context, response, isLast } = target;
-  if (status !== 200) response.writeStatus(statusLine(status));
   let head = headers + commonHeaders(target);
-  if (target.headOnly && isLast) {
-    // `endWithoutBody` leaves the connection open.
-    response.writeHeader('Content-Type', head).end('', true);
-  } else if (target.headOnly || status === 304) {
+  if (isLast) {
+    writeLastAnswer(target, status, 'Content-Type', head, target.headOnly ? '' : body);
+    return;
+  }
+  if (status !== 200) response.writeStatus(statusLine(status));
+  if (target.headOnly || status === 304) {
     if (status !== 304) head += `\r\nContent-Length: ${Buffer.byteLength(body)}`;
     if (context.draining) head += '\r\nConnection: close';
     response.writeHeader('Content-Type', head).endWithoutBody();
   } else {
     response.writeHeader('Content-Type', head);
-    if (context.draining || isLast) response.end(body, true);
+    if (context.draining) response.end(body, true);
     else sendBody(context, response, body);
   }
   requestEnded(target, status);
+}
+
+/**
+ * Writes the answer that closes the connection, at the end of the loop turn. After an immediate answer
+ * uWebSockets would serve the next request of the same input. `name`: of the first header.
+ */
+export function writeLastAnswer(
+  target: AnswerTarget,
+  status: number,
+  name: string,
+  headers: string,
+  body: string | Uint8Array,
+): void {
+  const { context, response } = target;
+  const kept = typeof body === 'string' ? body : copyBytes(body);
+  let isAborted = false;
+  response.onAborted(() => (isAborted = true));
+  context.begin();
+  context.clock.defer(() => {
+    context.end();
+    // Also without a body: `endWithoutBody` leaves the connection open.
+    const write = (): void => void response.writeStatus(statusLine(status)).writeHeader(name, headers).end(kept, true);
+    if (!isAborted) response.cork(write);
+    requestEnded(target, isAborted ? 'aborted' : status);
+  });
 }
 
 /** The headers that every answer has. */

@@ -103,6 +103,7 @@ export const BATCH_GET: Route = {
   metric: ROUTE_BATCH_GET,
   right: 'keys',
   parameters: new Set(['at', 'consistency']),
+  isRead: true,
   takesBody: true,
   handle(target, _request, query) {
     const at = instantParameter(query, target.context.storeBegin());

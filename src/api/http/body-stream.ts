@@ -80,9 +80,9 @@ export class BodyStream {
   }
 
   #begin(): void {
-    const { context, response } = this.#exchange;
+    const { context, response, isLast } = this.#exchange;
     this.#hasBegun = true;
-    this.#headers = this.#options.begin() + (context.draining ? '\r\nConnection: close' : '');
+    this.#headers = this.#options.begin() + (context.draining || isLast ? '\r\nConnection: close' : '');
     response.onWritable(() => {
       if (this.#rest.length > 0) this.#nextBytes = 1;
       else this.#rest = this.#options.filler ?? NO_BYTES;

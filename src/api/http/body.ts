@@ -18,7 +18,7 @@ const MAX_DROPPED_BYTES = 16 << 20;
  * are answered with 503 when there is none.
  */
 export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uint8Array) => void): void {
-  const declaredBytes = exchange.context.headers.contentLength;
+  const { contentLength: declaredBytes, contentEncoding } = exchange.context.headers;
   if (declaredBytes > limitBytes) {
     exchange.fail(tooLarge(limitBytes, declaredBytes));
     return;
@@ -36,7 +36,7 @@ export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uin
       return;
     }
     if (isLast && before === 0) {
-      run(exchange, use, new Uint8Array(chunk));
+      run(exchange, use, new Uint8Array(chunk), contentEncoding);
       return;
     }
     if (collected === null) {
@@ -46,7 +46,7 @@ export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uin
     }
     const refusal = collected.add(new Uint8Array(chunk));
     if (refusal !== null) exchange.fail(refusal);
-    else if (isLast) run(exchange, use, collected.bytes);
+    else if (isLast) run(exchange, use, collected.bytes, contentEncoding);
     if (refusal !== null || isLast) collected.giveBack();
   });
 }
@@ -94,14 +94,20 @@ class CollectedBody {
   }
 }
 
-function run(exchange: Exchange, use: (body: Uint8Array) => void, body: Uint8Array): void {
+function run(exchange: Exchange, use: (body: Uint8Array) => void, body: Uint8Array, contentEncoding: string): void {
   try {
     const refusal = lateRefusal(exchange);
     if (refusal !== null) throw refusal;
     use(body);
   } catch (error) {
-    exchange.fail(error);
+    const isCompressed = contentEncoding !== '' && error instanceof CairnError && error.code === 'invalid_json';
+    exchange.fail(isCompressed ? compressed(contentEncoding) : error);
   }
+}
+
+function compressed(contentEncoding: string): CairnError {
+  const message = `Content-Encoding: expected none, found "${contentEncoding}"; send JSON as it is`;
+  return new CairnError('unsupported_media_type', message);
 }
 
 function tooLarge(limitBytes: number, found: number): CairnError {

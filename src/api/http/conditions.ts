@@ -1,16 +1,17 @@
 import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { Condition } from '../../store/command.js';
+import type { AnswerTarget } from './answer.js';
 
 /** One entity tag and the comma or the end after it (RFC 9110 section 8.8.3). */
 const ENTITY_TAG = /[ \t]*(W\/)?"([\x21\x23-\x7e\x80-\xff]*)"[ \t]*(?:,|$)/y;
 
 /**
- * The condition of a write, or null when both headers are ''. Tags that are no revisions never
- * match. Throws `invalid_request`, also for `If-Match: "0"`: an error names revision 0 for an absent
- * key, so its sender wants the key to be absent.
+ * The condition of the write whose headers the context has, or null. Tags that are no revisions never
+ * match, and neither does "0". Throws `invalid_request`.
  */
-export function writeCondition(ifMatch: string, ifNoneMatch: string): Condition | null {
+export function writeCondition({ context, requestId }: AnswerTarget): Condition | null {
+  const { ifMatch, ifNoneMatch } = context.headers;
   if (ifMatch === '' && ifNoneMatch === '') return null;
   if (ifMatch !== '' && ifNoneMatch !== '') {
     throw new CairnError('invalid_request', 'expected If-Match or If-None-Match, found both');
@@ -23,11 +24,9 @@ export function writeCondition(ifMatch: string, ifNoneMatch: string): Condition 
   const revisions: Revision[] = [];
   for (const tag of entityTags(ifMatch, 'If-Match')) {
     const revision = tag.isWeak ? null : tagRevision(tag.opaque);
-    if (revision === 0) {
-      const instead = 'to write only if there is no such key, send If-None-Match: *';
-      throw new CairnError('invalid_request', `If-Match: expected the revision of a key, found "0"; ${instead}`);
-    }
-    if (revision !== null) revisions.push(revision);
+    // An error names revision 0 for an absent key, so the sender probably wants the key to be absent.
+    if (revision === 0) context.mistakes.warnOnce('revisionZero', requestId);
+    else if (revision !== null) revisions.push(revision);
   }
   return { revisions };
 }

@@ -13,6 +13,7 @@ import { KeptWriters } from '../kept-writers.js';
 import { BodyBudget } from '../body-budget.js';
 import type { BrowserGuard } from './browser-guard.js';
 import { KeyDecoder } from './key.js';
+import { Mistakes } from './mistakes.js';
 import { RequestHeaders } from './request-headers.js';
 import { RequestIds } from './request-id.js';
 import { JsonScanner } from '../../codec/json-scan.js';
@@ -57,6 +58,7 @@ export class HttpContext {
   readonly metrics: Metrics;
   readonly clock: Pick<Clock, 'monotonicMs' | 'defer'>;
   readonly logger: Logger;
+  readonly mistakes: Mistakes;
   readonly slowRequests: SlowRequestLog;
   readonly audit: Pick<AuditLog, 'record'> | null;
   readonly rateLimits: RateLimits;
@@ -88,6 +90,7 @@ export class HttpContext {
     this.metrics = options.metrics;
     this.clock = options.clock;
     this.logger = options.logger;
+    this.mistakes = new Mistakes(options.logger);
     this.slowRequests = options.slowRequests;
     this.audit = options.audit ?? null;
     this.rateLimits = options.rateLimits ?? NO_RATE_LIMITS;

@@ -16,12 +16,12 @@ export const DELETE: Route = {
 
 function handleDelete(target: AnswerTarget, request: HttpRequest): void {
   const exchange = new Exchange(target);
-  const { headers, key, partitionCount } = target.context;
+  const { key, partitionCount } = target.context;
   try {
     key.decode(request.getUrl(), KEY_OFFSET);
     const placed = key.placed(partitionCount);
     exchange.partition = placed.partition;
-    const condition = writeCondition(headers.ifMatch, headers.ifNoneMatch);
+    const condition = writeCondition(target);
     const keyJson = key.jsonText();
     exchange.write({ kind: 'delete', key: placed, condition }, (outcome) => {
       if (outcome instanceof CairnError) {

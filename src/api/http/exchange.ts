@@ -1,4 +1,3 @@
-import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import type { Command, Done } from '../../store/command.js';
 import { withRetry } from '../../store/retries/idempotency-keys.js';
@@ -38,8 +37,6 @@ export class Exchange implements AnswerTarget {
   /** As in RequestHeaders. */
   readonly wantsValue: boolean;
   #isOpen = true;
-  /** The client has gone. */
-  #isAborted = false;
   /** The request was counted when its answer began. */
   #isCounted = false;
   #onAborted: (() => void) | null = null;
@@ -85,8 +82,7 @@ export class Exchange implements AnswerTarget {
   /** Sends the answer unless the client has gone. `body` is read before this returns. */
   answer(status: number, headers: string, body: string | Uint8Array): void {
     if (!this.#isOpen) return;
-    const kept = this.isLast && typeof body !== 'string' ? copyBytes(body) : body;
-    this.#send(() => writeAnswer(this, status, headers, kept));
+    this.#send(() => writeAnswer(this, status, headers, body));
   }
 
   /**
@@ -130,22 +126,14 @@ export class Exchange implements AnswerTarget {
     if (!this.#isCounted) requestEnded(this, status);
   }
 
-  /**
-   * Delays the last answer of a connection to the end of the loop turn. After an immediate answer
-   * uWebSockets would serve the next request of the same input; now it closes the connection.
-   */
+  /** An answer that can't leave at once counts itself as in flight, so the server is never idle in between. */
   #send(write: () => void): void {
-    if (!this.isLast) {
-      this.#finish();
-      this.response.cork(write);
-      return;
-    }
     this.#isOpen = false;
-    this.context.clock.defer(() => {
+    try {
+      this.response.cork(write);
+    } finally {
       this.#finish();
-      if (this.#isAborted) requestEnded(this, 'aborted');
-      else this.response.cork(write);
-    });
+    }
   }
 
   #finish(): void {
@@ -155,7 +143,6 @@ export class Exchange implements AnswerTarget {
   }
 
   #abort(): void {
-    this.#isAborted = true;
     if (!this.#isOpen) return;
     const callback = this.#onAborted;
     this.#finish();

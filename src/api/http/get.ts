@@ -17,7 +17,6 @@ export const GET: Route = {
   metric: ROUTE_GET,
   right: 'keys',
   parameters: new Set(['at', 'consistency', 'versions', 'limit', 'cursor', 'raw']),
-  honouredHeaders: new Set(['if-none-match']),
   handle: handleGet,
 };
 

@@ -54,9 +54,6 @@ function readVersionsQuery({ context }: Exchange, query: Query): VersionsRequest
   if (isStaleRead(query)) {
     throw new CairnError('invalid_request', 'consistency: expected linearizable with versions, found "stale"');
   }
-  if (context.headers.ifNoneMatch !== '') {
-    throw new CairnError('invalid_request', 'expected no If-None-Match with versions, found one');
-  }
   const key = context.key.placed(context.partitionCount);
   const parameters = cursorParameters(query);
   const cursor = query.get('cursor');

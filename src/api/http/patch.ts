@@ -33,7 +33,7 @@ function handlePatch(target: AnswerTarget, request: HttpRequest, query: Query): 
     const keyJson = key.jsonText();
     exchange.partition = placed.partition;
     const format = formatOf(headers.contentType);
-    const condition = writeCondition(headers.ifMatch, headers.ifNoneMatch);
+    const condition = writeCondition(target);
     const expiry = expiryParameter(query);
     readBody(exchange, limits.maxValueBytes, (patch) => {
       exchange.write({ kind: 'patch', key: placed, format, patch, expiry, condition }, (outcome) =>

@@ -36,7 +36,7 @@ function handlePut(target: AnswerTarget, request: HttpRequest): void {
     const { contentType } = headers;
     const isJson = isJsonContentType(contentType);
     if (!isJson) checkRawContentType(contentType);
-    const condition = writeCondition(headers.ifMatch, headers.ifNoneMatch);
+    const condition = writeCondition(target);
     const { maxValueBytes } = limits;
     readBody(exchange, isJson ? maxValueBytes + ENVELOPE_BYTES : maxValueBytes, (body) => {
       if (isJson) putJson(exchange, put, body, condition);

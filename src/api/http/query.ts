@@ -4,7 +4,7 @@ import type { Revision } from '../../lsm/row-key.js';
 import { decodePercent } from './key.js';
 
 export type Query = ReadonlyMap<string, string>;
-const EMPTY_QUERY: Query = new Map();
+export const EMPTY_QUERY: Query = new Map();
 
 /**
  * Parses a query; `+` is a space. Throws `invalid_request` for an unknown name, and for one that comes

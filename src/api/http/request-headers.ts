@@ -1,20 +1,15 @@
 import { CairnError } from '../../base/errors.js';
 import type { HttpRequest } from '../../ports/http.js';
+import type { Mistake } from './mistakes.js';
 
 /**
  * The headers that matter on a GET or HEAD. uWebSockets looks a name up in 28 ns when it is given
  * as bytes and in 75 ns as a string. `read` takes 2 us for all headers of a browser.
  */
-const SEEN_ON_READS: readonly ArrayBuffer[] = [
-  'content-length',
-  'transfer-encoding',
-  'if-none-match',
-  'if-match',
-  'if-modified-since',
-  'if-unmodified-since',
-  'if-range',
-  'idempotency-key',
-].map((name) => new TextEncoder().encode(name).buffer);
+const SEEN_ON_READS: readonly ArrayBuffer[] = ['content-length', 'transfer-encoding', 'if-none-match'].map((name) => new TextEncoder().encode(name).buffer);
+
+/** HTTP gives these a meaning only on GET and HEAD (RFC 9110 section 13.1), so they are no conditions of a write. */
+const ONLY_OF_READS: ReadonlySet<string> = new Set(['if-modified-since', 'if-range']);
 
 const RETURN_REPRESENTATION = /(?:^|,)\s*return\s*=\s*"?representation"?\s*(?:[;,]|$)/i;
 
@@ -24,6 +19,8 @@ const RETURN_REPRESENTATION = /(?:^|,)\s*return\s*=\s*"?representation"?\s*(?:[;
  */
 export class RequestHeaders {
   contentType = '';
+  /** '' for none and for `identity`. */
+  contentEncoding = '';
   /** -1 when there is none. */
   contentLength = -1;
   isChunked = false;
@@ -33,11 +30,14 @@ export class RequestHeaders {
   /** `Prefer: return=representation` (RFC 7240): a write answers with the new value. */
   wantsValue = false;
   /**
-   * The names of all `If-*` headers and of `Idempotency-Key`, in lower case. A call either honours
-   * each of them or refuses the request.
+   * The names of the conditions and of `Idempotency-Key`, in lower case. A write either honours each of
+   * them or refuses the request.
    */
   readonly toHonour: string[] = [];
+  /** What is probably wrong if the request is a write. */
+  mistake: Mistake | null = null;
   #hasHost = false;
+  #isPart = false;
   #contentLengthText = '';
   #framingProblem = '';
   #problem: CairnError | null = null;
@@ -66,6 +66,7 @@ export class RequestHeaders {
 
   #reset(): void {
     this.contentType = '';
+    this.contentEncoding = '';
     this.contentLength = -1;
     this.isChunked = false;
     this.ifMatch = '';
@@ -73,17 +74,17 @@ export class RequestHeaders {
     this.idempotencyKey = '';
     this.wantsValue = false;
     if (this.toHonour.length > 0) this.toHonour.length = 0;
+    this.mistake = null;
     this.#hasHost = false;
+    this.#isPart = false;
     this.#contentLengthText = '';
     this.#framingProblem = '';
     this.#problem = null;
   }
 
-  /**
-   * Throws `invalid_request` when a header has no value, contradicts another one, or says that the
-   * body is a part of a value; `unsupported_media_type` when it says that the body is compressed.
-   */
-  check(): void {
+  /** Throws `invalid_request` when a write has several idempotency keys, or its body is a part of a value. */
+  checkWrite(takesBody: boolean): void {
+    if (this.#isPart && takesBody) throw invalid('Content-Range: expected a whole value, found a part of one');
     if (this.#problem !== null) throw this.#problem;
   }
 
@@ -94,19 +95,16 @@ export class RequestHeaders {
         this.#hasHost = true;
         break;
       case 'content-type':
-        if (this.contentType !== '') this.#problem = invalid('expected one Content-Type, found several');
+        if (this.contentType !== '') this.mistake = 'contentTypes';
         this.contentType = value;
         break;
       case 'content-encoding':
-        // Cairn does not store this header, so readers would not know that the value is compressed.
-        if (value.toLowerCase() === 'identity') break;
-        this.#problem = new CairnError(
-          'unsupported_media_type',
-          `Content-Encoding: expected none, found "${value}"; send the body as it is, or leave the header out`,
-        );
+        if (value === '' || value.toLowerCase() === 'identity') break;
+        this.contentEncoding = value;
+        this.mistake = 'contentEncoding';
         break;
       case 'content-range':
-        this.#problem = invalid('Content-Range: expected a whole value, found a part of one');
+        this.#isPart ||= !isWholeRange(value);
         break;
       case 'content-length':
         if (this.#contentLengthText !== '') this.#framingProblem = 'expected one Content-Length, found several';
@@ -128,9 +126,13 @@ export class RequestHeaders {
   };
 
   #takeToHonour(name: string, value: string): void {
+    if (ONLY_OF_READS.has(name)) return;
+    if (value === '') {
+      // It usually comes from an empty variable of a client that wants a condition.
+      this.mistake = 'emptyHeader';
+      return;
+    }
     this.toHonour.push(name);
-    // An empty value usually comes from an empty variable of a client that wants a condition.
-    if (value === '') this.#problem = invalid(`${headerName(name)}: expected a value, found none`);
     if (name === 'idempotency-key') {
       if (this.idempotencyKey !== '') this.#problem = invalid('expected one Idempotency-Key, found several');
       this.idempotencyKey = value;
@@ -138,6 +140,12 @@ export class RequestHeaders {
     if (name === 'if-match') this.ifMatch = this.ifMatch === '' ? value : `${this.ifMatch}, ${value}`;
     if (name === 'if-none-match') this.ifNoneMatch = this.ifNoneMatch === '' ? value : `${this.ifNoneMatch}, ${value}`;
   }
+}
+
+/** True for `bytes 0-99/100`, which upload libraries send with a file that fits into one request. */
+function isWholeRange(contentRange: string): boolean {
+  const match = /^bytes 0-(\d+)\/(\d+)$/i.exec(contentRange);
+  return match !== null && Number(match[1]) + 1 === Number(match[2]);
 }
 
 function invalid(message: string): CairnError {

@@ -5,17 +5,17 @@ import { CairnError } from '../../base/errors.js';
 import { addressText, networkOf } from '../client-address.js';
 import { ROUTE_OTHER } from '../metrics.js';
 import { identify } from './authentication.js';
-import { commonHeaders, requestEnded, writeProblem, type AnswerTarget } from './answer.js';
+import { commonHeaders, requestEnded, writeLastAnswer, writeProblem, type AnswerTarget } from './answer.js';
 import { auditedCall, pathTemplate } from './audited-call.js';
 import type { HttpContext } from './context.js';
-import { Exchange } from './exchange.js';
-import { parseQuery, type Query } from './query.js';
+import { EMPTY_QUERY, parseQuery, type Query } from './query.js';
 import { headerName } from './request-headers.js';
 import type { HttpRequest, HttpResponse, HttpRoute, RouteHandler } from '../../ports/http.js';
 
 /**
- * One call and what it accepts. `Routes` refuses everything else before the handler runs: ignoring
- * a condition or a parameter would change what the client asked for.
+ * One call and what it accepts. `Routes` refuses other parameters, and other conditions of a write, before
+ * the handler runs: ignoring them would change what the client asked for. A read ignores the conditions
+ * that it does not know, as caches and SDKs add them.
  */
 export interface Route {
   /** A ROUTE_ constant of the metrics. */
@@ -34,13 +34,15 @@ export interface Route {
   readonly isUnlimited?: true;
   /** Names of query parameters. Default: none. */
   readonly parameters?: ReadonlySet<string>;
+  /** Any query is accepted and has no effect. */
+  readonly ignoresQuery?: true;
   /** The parameter that may come several times, if there is one. */
   readonly repeatable?: string;
-  /**
-   * Lower-case names of the `If-*` headers that the call honours, and `idempotency-key` for writes.
-   */
+  /** It changes nothing, although its method is not GET. */
+  readonly isRead?: true;
+  /** Lower-case names of the `If-*` headers that a write honours, and `idempotency-key`. */
   readonly honouredHeaders?: ReadonlySet<string>;
-  /** Default: a body is refused. */
+  /** Default: a body is ignored. */
   readonly takesBody?: true;
   /**
    * Runs after the checks. The context has the request's headers. An error that it throws becomes
@@ -102,10 +104,8 @@ export class Routes {
       const target = this.#admit(response, request, NO_ROUTE, method === 'HEAD' ? 'head' : 'other', '');
       if (target === null) return;
       const allow = this.#allowed(path);
-      if (method !== 'OPTIONS')
-        refuse(target, allow === '' ? notFound(method, path, hint) : notAllowed(method, path, allow));
-      else if (this.#context.headers.hasBody) refuse(target, unwantedBody());
-      else answerOptions(target, request, allow === '' ? method : allow);
+      if (method === 'OPTIONS') answerOptions(target, request, allow === '' ? method : allow);
+      else writeProblem(target, allow === '' ? notFound(method, path, hint) : notAllowed(method, path, allow));
     };
     this.all.push({ method: 'any', pattern: '/*', handler });
   }
@@ -126,14 +126,13 @@ export class Routes {
   #receive(route: Route, response: HttpResponse, request: HttpRequest, kind: Kind, template: string): void {
     const target = this.#admit(response, request, route, kind, template);
     if (target === null) return;
-    const { headers } = this.#context;
+    const { headers, mistakes } = this.#context;
     try {
-      headers.check();
-      if (headers.toHonour.length > 0) checkHonoured(headers.toHonour, route.honouredHeaders ?? NOTHING);
-      if (route.takesBody !== true && headers.hasBody) throw unwantedBody();
-      route.handle(target, request, parseQuery(request.getQuery(), route.parameters ?? NOTHING, route.repeatable));
+      if (kind === 'other' && route.isRead !== true) checkWrite(route, target);
+      if (route.takesBody !== true && headers.hasBody) mistakes.warnOnce('body', target.requestId);
+      route.handle(target, request, queryOf(route, target, request.getQuery()));
     } catch (error) {
-      refuse(target, error);
+      writeProblem(target, error);
     }
   }
 
@@ -193,14 +192,22 @@ export class Routes {
       isLast: framingProblem !== null || headers.isChunked || isUnsized,
     };
     if (refusal === null) return target;
-    refuse(target, refusal);
+    writeProblem(target, refusal);
     return null;
   }
 }
 
-function refuse(target: AnswerTarget, error: unknown): void {
-  if (target.isLast) new Exchange(target).fail(error);
-  else writeProblem(target, error);
+function checkWrite(route: Route, { context, requestId }: AnswerTarget): void {
+  const { headers, mistakes } = context;
+  headers.checkWrite(route.takesBody === true);
+  if (headers.toHonour.length > 0) checkHonoured(headers.toHonour, route.honouredHeaders ?? NOTHING);
+  if (headers.mistake !== null) mistakes.warnOnce(headers.mistake, requestId);
+}
+
+function queryOf(route: Route, { context, requestId }: AnswerTarget, text = ''): Query {
+  if (route.ignoresQuery !== true) return parseQuery(text, route.parameters ?? NOTHING, route.repeatable);
+  if (text !== '') context.mistakes.warnOnce('query', requestId);
+  return EMPTY_QUERY;
 }
 
 function checkHonoured(found: readonly string[], honoured: ReadonlySet<string>): void {
@@ -225,13 +232,13 @@ function answerOptions(target: AnswerTarget, request: HttpRequest, allow: string
       '\r\nAccess-Control-Allow-Headers: Accept, Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Last-Event-ID, Prefer, X-Request-Id' +
       '\r\nAccess-Control-Max-Age: 600';
   }
+  if (target.isLast) {
+    writeLastAnswer(target, 204, 'Allow', headers, '');
+    return;
+  }
   if (context.draining) headers += '\r\nConnection: close';
   response.writeStatus('204 No Content').writeHeader('Allow', headers).endWithoutBody();
   requestEnded(target, 204);
-}
-
-function unwantedBody(): CairnError {
-  return new CairnError('invalid_request', 'expected no body, found one');
 }
 
 function notAllowed(method: string, path: string, allow: string): CairnError {

@@ -32,6 +32,8 @@ export interface ManagementServerOptions extends Omit<HttpServerOptions, 'access
 
 const PROMETHEUS_TEXT = 'text/plain; version=0.0.4; charset=utf-8';
 const metric = ROUTE_MANAGEMENT;
+/** A second call leads to the same state, so these need not remember an `Idempotency-Key`. */
+const REPEATABLE = { metric, right: 'admin', ignoresQuery: true, honouredHeaders: new Set(['idempotency-key']) } as const;
 /** Of all bodies that are being received. The port for programs has a limit of its own. */
 const MAX_BODIES_BYTES = 64 << 20;
 
@@ -55,6 +57,7 @@ export async function startManagementServer(options: ManagementServerOptions): P
       metric,
       right: 'anybody',
       isUnlimited: true,
+      ignoresQuery: true,
       handle: (target) => answerJson(target, 200, { status: 'live' }),
     });
     routes.read('/readyz', {
@@ -74,6 +77,7 @@ export async function startManagementServer(options: ManagementServerOptions): P
       metric,
       right: 'metrics',
       isUnlimited: true,
+      ignoresQuery: true,
       handle(target) {
         const exchange = new Exchange(target);
         metrics.text().then(
@@ -85,6 +89,7 @@ export async function startManagementServer(options: ManagementServerOptions): P
     routes.read('/api/v1/cluster', {
       metric,
       right: 'metrics',
+      ignoresQuery: true,
       handle: (target) => answerJson(target, 200, ownStatus()),
     });
     routes.read('/api/v1/cluster/nodes', {
@@ -112,27 +117,23 @@ export async function startManagementServer(options: ManagementServerOptions): P
         answerJson(target, 200, { thresholdMs, items });
       },
     });
-    routes.read('/openapi.json', { metric, right: 'anybody', handle: (target) => answerJson(target, 200, OPENAPI) });
+    routes.read('/openapi.json', { metric, right: 'anybody', ignoresQuery: true, handle: (target) => answerJson(target, 200, OPENAPI) });
     routes.write('post', '/api/v1/cluster/nodes', {
-      metric,
-      right: 'admin',
+      ...REPEATABLE,
       takesBody: true,
       handle: (target) => changeNode(members, new Exchange(target)),
     });
     routes.write('delete', '/api/v1/cluster/nodes/:id', {
-      metric,
-      right: 'admin',
+      ...REPEATABLE,
       handle: (target, request) => removeNode(members, new Exchange(target), request.getParameter(0) ?? ''),
     });
     routes.write('post', '/api/v1/cluster/partitions/:partition/leader', {
-      metric,
-      right: 'admin',
+      ...REPEATABLE,
       takesBody: true,
       handle: (target, request) => changeLeader(members, new Exchange(target), request.getParameter(0) ?? ''),
     });
     routes.write('post', '/api/v1/compact', {
-      metric,
-      right: 'admin',
+      ...REPEATABLE,
       handle: (target) => compact(options, new Exchange(target)),
     });
     if (accessCalls !== undefined) addAccessRoutes(routes, accessCalls, options.backups);

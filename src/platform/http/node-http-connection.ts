@@ -156,6 +156,8 @@ export class NodeHttpConnection extends Duplex {
       this.#serveNext();
     });
     route.handler(response, request);
+    // A body that the handler does not read must not hold up a client that sends before it reads.
+    message.resume();
   }
 
   #refuse({ status, detail }: Refusal): void {
