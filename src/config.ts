@@ -5,7 +5,8 @@ import { durationToMs } from './base/times.js';
 import { parseAddresses, parseMembers, type Member } from './members/members.js';
 import type { PeerAddress } from './peers/host.js';
 import { defaultSizes, LARGE_MACHINE, type Machine } from './config/default-sizes.js';
-import { environmentName, nearestOption, readEnvironment, type Environment } from './config/option-names.js';
+import { environmentName, nearestOption, readEnvironment, type Environment, type ReadEnvironment } from './config/option-names.js';
+import { normalOrigin, originWarning } from './config/origins.js';
 import { RateLimit } from './access/rate-limits.js';
 import { hostName, isLoopback } from './base/host-name.js';
 
@@ -23,6 +24,8 @@ export interface OptionDefinition {
   readonly parse: (text: string) => unknown;
   /** The flag stands alone. In the environment and in a file it has the value `true`. */
   readonly isSwitch?: true;
+  /** Other programs may have a variable of this name, and the default is safe. So a wrong value there only warns. */
+  readonly hasCommonName?: true;
 }
 
 export interface Config {
@@ -135,14 +138,6 @@ function listed(text: string): string[] {
     .filter((entry) => entry !== '');
 }
 
-function parseOrigins(text: string): string[] {
-  return listed(text).map((entry) => {
-    if (entry === '*') return entry;
-    if (/^https?:\/\/[^/?#@]+\/?$/i.test(entry) && URL.canParse(entry)) return new URL(entry).origin;
-    throw new Error(`expected origins such as https://app.example or http://localhost:3000, found "${entry}"`);
-  });
-}
-
 function parseHosts(text: string): string[] {
   return listed(text).map((entry) => {
     const hasPort = /^[^:]*:[^:]*$|\]:/.test(entry);
@@ -212,6 +207,7 @@ export const OPTIONS = {
     defaultText: 'auto',
     help: 'server of the HTTP port: uws (uWebSockets.js, faster), node (node:http), or auto: uws where a fit build of it runs',
     parse: oneOf(HTTP_SERVERS),
+    hasCommonName: true,
   },
   managementPort: {
     flag: 'management-port',
@@ -352,7 +348,7 @@ export const OPTIONS = {
     placeholder: '<origins>',
     defaultText: '',
     help: 'sites whose web pages may call the HTTP ports, separated by commas: https://app.example; * for all',
-    parse: parseOrigins,
+    parse: (text: string) => listed(text).map(normalOrigin),
   },
   allowedHosts: {
     flag: 'allow-host',
@@ -499,7 +495,7 @@ export function loadConfig(sources: ConfigSources): Config {
   for (const name of OPTION_NAMES) {
     const option: OptionDefinition = OPTIONS[name];
     const fromFlag = sources.flags[option.flag];
-    const fromEnvironment = environment.get(option.flag);
+    const fromEnvironment = foreignValue(option, environment) === null ? environment.get(option.flag) : undefined;
     const [text, source] =
       fromFlag !== undefined
         ? [fromFlag, `--${option.flag}`]
@@ -532,9 +528,28 @@ export function loadConfig(sources: ConfigSources): Config {
   return config;
 }
 
-/** Variables that begin with CAIRN_ but are like no option. */
-export function ignoredVariables(environment: Environment): readonly string[] {
-  return readEnvironment(environment, FLAGS).ignored;
+/** Variables that begin with CAIRN_ but are no options. */
+export function ignoredVariables(environment: Environment): Pick<ReadEnvironment, 'ignored' | 'hints'> {
+  return readEnvironment(environment, FLAGS);
+}
+
+/** What does not stop a start, but is probably a mistake. */
+export function configWarnings({ corsOrigins }: Config, environment: Environment): string[] {
+  const { values } = readEnvironment(environment, FLAGS);
+  const foreign = OPTION_NAMES.map((name) => foreignValue(OPTIONS[name], values));
+  return [...foreign, ...corsOrigins.map(originWarning)].filter((warning) => warning !== null);
+}
+
+/** The warning if the variable of an option is taken for that of another program, else null. */
+function foreignValue(option: OptionDefinition, values: ReadEnvironment['values']): string | null {
+  const text = values.get(option.flag);
+  try {
+    if (option.hasCommonName === true && text !== undefined) option.parse(text);
+    return null;
+  } catch {
+    // Without the value, which may be a URL with a password.
+    return `${environmentName(option.flag)} is ignored: its value is none that --${option.flag} takes`;
+  }
 }
 
 /** The value of an option without a default that is not given. */
@@ -621,7 +636,11 @@ function checkAccess(config: Config): void {
 
 function checkPorts(config: Config): void {
   const flags = new Map<number, string>();
+  const hosts = [config.host, config.managementHost].map(hostName);
+  // Two addresses can have the same port.
+  const isApart = hosts[0] !== hosts[1] && !hosts.some((name) => ['0.0.0.0', '[::]', 'localhost'].includes(name));
   for (const name of ['httpPort', 'managementPort', 'clientPort', 'peerPort'] as const) {
+    if (isApart && name === 'managementPort') continue;
     const { flag } = OPTIONS[name];
     const value = config[name];
     const other = flags.get(value);

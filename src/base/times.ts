@@ -5,7 +5,7 @@ export const REVISION_EPOCH_MS = 1_735_689_600_000;
 /** Revisions within one millisecond. */
 export const REVISIONS_PER_MS = 4096;
 
-const RFC_3339 = /^(\d{4}-\d\d-\d\d)[Tt](?:[01]\d|2[0-3]):\d\d:\d\d(?:\.\d+)?(?:[Zz]|[+-]\d\d:\d\d)$/;
+const RFC_3339 = /^(\d{4}-\d\d-\d\d)[Tt](?:[01]\d|2[0-4]):\d\d:\d\d(?:\.\d+)?(?:[Zz]|[+-]\d\d:\d\d)$/;
 const UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 export function revisionAtMs(wallMs: number): number {
@@ -24,7 +24,7 @@ export function revisionToMs(revision: number): number {
   return Math.floor(revision / REVISIONS_PER_MS) + REVISION_EPOCH_MS;
 }
 
-/** An RFC 3339 time in milliseconds since the Unix epoch; NaN for anything else. */
+/** An RFC 3339 time in milliseconds since the Unix epoch; NaN for anything else. 24:00:00 ends a day. */
 export function timeToMs(text: string): number {
   const day = RFC_3339.exec(text)?.[1];
   return day !== undefined && isDay(day) ? Date.parse(text) : Number.NaN;

@@ -46,6 +46,7 @@ export function defineBatch(batch: Command, terminal: Terminal): void {
       `
 Each line is {"key": ..., "value": ...} or {"delete": key}. A "ttl" in seconds or an "expiresAt"
 makes a key expire. Binary data has "keyBase64", and "valueBase64" with a "contentType".
+Other members are ignored, with a warning.
 
 The file may come from \`cairn range\` or from an export by HTTP. An item that has expired leaves its
 key absent. An HTTP export ends with a line that counts the others, and a wrong count is an error. With --whole-export
@@ -63,9 +64,9 @@ Examples:
 export function addSenderOptions(command: Command): Command {
   return command
     .addOption(
-      new Option('--batch-size <count>', 'operations in one request')
+      new Option('--batch-size <count>', 'operations in one request; more than 10,000 count as 10,000')
         .default(500)
-        .argParser(wholeNumber(1, MAX_BATCH_SIZE)),
+        .argParser((text) => Math.min(wholeNumber(1)(text), MAX_BATCH_SIZE)),
     )
     .addOption(new Option('--parallel <count>', 'requests at the same time').default(8).argParser(wholeNumber(1)));
 }
@@ -96,7 +97,7 @@ export async function writeLines(terminal: Terminal, file: string, options: Batc
       if (!isTyped(terminal, file)) say(terminal, `stopped before the end. Go on with ${goOn(line)}`);
     });
     try {
-      for await (const line of readOperations(file, terminal, wholeExport, fromLine)) {
+      for await (const line of readOperations(file, terminal, wholeExport, { fromLine })) {
         ({ number } = line);
         if (skipsExpired && hasExpired(line)) expired++;
         else await sender.add(line);
@@ -139,8 +140,9 @@ async function checkRights(
   if (file === '-' || (await stat(file).catch(() => null))?.isFile() !== true) return;
   const { write: writable } = await client.rights();
   if (without(ALL_KEYS, writable).length === 0) return;
+  const { fromLine = 1 } = options;
   try {
-    for await (const line of readOperations(file, terminal, false, options.fromLine)) {
+    for await (const line of readOperations(file, terminal, false, { fromLine, isQuiet: true })) {
       const { operation } = line;
       const key = Buffer.from('delete' in operation ? operation.delete : operation.put);
       if (covers(writable, key) || (options.skipsExpired === true && hasExpired(line))) continue;

@@ -1,12 +1,16 @@
 import { parseLine, type ExportEnd, type OperationLine } from '../backup/line-reader.js';
 import { CairnError } from '../base/errors.js';
+import { jsonProblem } from '../codec/json-scan.js';
 import { UsageError } from './exit-code.js';
 import { readLines } from './input.js';
+import { parseLooseLine, type OnMistake } from './loose-line.js';
 import type { Line } from './operation-sender.js';
-import type { Terminal } from './output.js';
+import { warn, type Terminal } from './output.js';
 
 const LINE_FEED = 0x0a;
+const CARRIAGE_RETURN = 0x0d;
 const SPACE = 0x20;
+const OPENING_BRACE = 0x7b;
 
 /** How the last line of an export begins. No operation has this member. */
 const EXPORT_END = Buffer.from('{"done":');
@@ -14,19 +18,25 @@ const EXPORT_END = Buffer.from('{"done":');
 /**
  * Reads the operations of a file and checks that each export in it is complete. Only counts the
  * lines before `fromLine`, so a mistake in them does not matter. Throws a UsageError that names the
- * line.
+ * line. A whole export comes from Cairn, so it must have nothing else. Other input gets one warning for
+ * each kind of mistake that leaves its meaning clear.
  */
 export async function* readOperations(
   file: string,
   terminal: Terminal,
   isWholeExport: boolean,
-  fromLine = 1,
+  { fromLine = 1, isQuiet = false } = {},
 ): AsyncGenerator<Line> {
   let number = 0;
   /** Operations of the current export. A file may hold several exports. */
   let count = 0;
   let hasEnded = false;
-  for await (const line of readLines(file, terminal)) {
+  const warned = new Set<string>();
+  const onMistake: OnMistake = (kind, text) => {
+    if (!isQuiet && !warned.has(kind)) warn(terminal, `line ${number}: ${text}. Further lines like it get no warning`);
+    warned.add(kind);
+  };
+  for await (const line of splitAtReturns(readLines(file, terminal))) {
     number++;
     if (isBlank(line)) continue;
     if (number < fromLine) {
@@ -34,7 +44,7 @@ export async function* readOperations(
       count = hasEnded ? 0 : count + 1;
       continue;
     }
-    const parsed = parse(number, line);
+    const parsed = parse(number, line, isWholeExport ? null : onMistake);
     hasEnded = 'count' in parsed;
     if ('count' in parsed) {
       if (parsed.count !== count) {
@@ -51,13 +61,31 @@ export async function* readOperations(
   }
 }
 
-function isBlank(line: Buffer): boolean {
-  return line.every((byte) => byte <= SPACE);
+/** A carriage return alone ends a line too, unless it is white space within one JSON value. */
+async function* splitAtReturns(lines: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  for await (const line of lines) {
+    const first = line.indexOf(CARRIAGE_RETURN);
+    if (first === -1 || first >= line.length - 2 || jsonProblem(line, 0, line.length) === null) yield line;
+    else for (const part of line.toString('latin1').split(/(?<=\r)(?!\n)/)) yield Buffer.from(part, 'latin1');
+  }
 }
 
-function parse(number: number, line: Buffer): OperationLine | ExportEnd {
+function isBlank(line: Buffer): boolean {
+  return line.every((byte) => byte <= SPACE) || (line[0] !== OPENING_BRACE && line.toString().trim() === '');
+}
+
+function parseEitherWay(line: Buffer, onMistake: OnMistake | null): OperationLine | ExportEnd {
   try {
     return parseLine(line);
+  } catch (error) {
+    if (onMistake === null || !(error instanceof CairnError) || error.code !== 'invalid_request') throw error;
+    return parseLooseLine(line, onMistake);
+  }
+}
+
+function parse(number: number, line: Buffer, onMistake: OnMistake | null): OperationLine | ExportEnd {
+  try {
+    return parseEitherWay(line, onMistake);
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
     const hint = line.at(-1) === LINE_FEED ? '' : ' (the input ends within this line: it may have been cut off)';

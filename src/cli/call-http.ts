@@ -1,7 +1,7 @@
 import type { Violation } from '../base/errors.js';
 import { hostName, isLoopback } from '../base/host-name.js';
 import { AuthError, ConflictError } from '../client/errors.js';
-import { fetchNode } from './fetch-node.js';
+import { fetchNode, tlsOptionsOf } from './fetch-node.js';
 import { NotFoundError, NotServingError, UsageError, violationLines } from './exit-code.js';
 import type { AccessOptions } from './token-option.js';
 
@@ -18,9 +18,7 @@ export interface HttpCall extends AccessOptions {
 /** The URL of a path on a port of a node. Throws a UsageError. */
 export function nodeUrl({ address, port, tlsCa }: Omit<HttpCall, 'timeoutMs'>, path: string): URL {
   const text = /^https?:\/\//.test(address) ? address : `${tlsCa === undefined ? 'http' : 'https'}://${address}`;
-  if (!URL.canParse(text) || !/:\d+\/?$/.test(text)) {
-    throw new UsageError(`expected host:port of ${port}, found "${address}"`);
-  }
+  if (!URL.canParse(text)) throw new UsageError(`expected host:port of ${port}, found "${address}"`);
   return new URL(path, text);
 }
 
@@ -34,24 +32,31 @@ interface Problem {
 export async function callHttp(call: HttpCall, path: string, init: RequestInit, hint = ''): Promise<Response> {
   const { address, port, timeoutMs, token, hasPassword = false } = call;
   const url = nodeUrl(call, path);
-  if (token !== undefined || hasPassword) mustBePrivate(address, url);
+  const isOpen = isReadable(address, url);
+  if (isOpen && hasPassword) throw needsTls(address);
   const headers = new Headers(init.headers);
-  if (token !== undefined) headers.set('Authorization', `Bearer ${token}`);
-  const response = await fetchNode(url, { ...init, headers, signal: AbortSignal.timeout(timeoutMs) }, call).catch(
+  // A node without authentication serves the request all the same.
+  if (token !== undefined && !isOpen) headers.set('Authorization', `Bearer ${token}`);
+  const response = await fetchNode(url, { ...init, headers, signal: AbortSignal.timeout(timeoutMs) }, tlsOptionsOf(call)).catch(
     (error: unknown) => {
       if (error instanceof UsageError) throw error;
-      throw new NotServingError(`${address}: ${reasonOf(error, port, timeoutMs)}${hint}`);
+      const noPort = /:\d+(?:\/|$)/.test(address) ? '' : `; the address has no port: expected host:port of ${port}`;
+      throw new NotServingError(`${address}: ${reasonOf(error, port, timeoutMs)}${noPort}${hint}`);
     },
   );
   if (response.ok) return response;
+  if (response.status === 401 && token !== undefined && isOpen) throw needsTls(address);
   throw await errorOf(response);
 }
 
 /** Who forgets --tls-ca must not send a secret that the whole network can read. */
-function mustBePrivate(address: string, { protocol, host }: URL): void {
-  if (protocol === 'https:' || isLoopback(hostName(host)) || address.startsWith('http://')) return;
+function isReadable(address: string, { protocol, host }: URL): boolean {
+  return protocol !== 'https:' && !isLoopback(hostName(host)) && !address.startsWith('http://');
+}
+
+function needsTls(address: string): UsageError {
   const text = 'expected --tls-ca, as others could read the password or token on the way';
-  throw new UsageError(`${address}: ${text}; for a node without TLS write http://${address}`);
+  return new UsageError(`${address}: ${text}; for a node without TLS write http://${address}`);
 }
 
 /** The error of an answer, with the text of the node. */

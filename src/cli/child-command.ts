@@ -3,6 +3,7 @@ import { constants } from 'node:os';
 import { setTimeout as after } from 'node:timers/promises';
 import { newMark, ProcessTree } from './process-tree.js';
 
+const ENDING: ReadonlySet<NodeJS.Signals> = new Set(['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']);
 const POLL_MS = 50;
 /** A process without the mark must be seen while its parent lives. */
 const FOLLOW_MS = 1000;
@@ -24,6 +25,7 @@ export class ChildCommand {
   readonly #hasTerminal: boolean;
   readonly #following: NodeJS.Timeout;
   #killAtMs = Infinity;
+  #isInterrupted = false;
 
   /**
    * `hasTerminal`: the command stays in this process group, so it can read from the terminal and gets
@@ -43,12 +45,21 @@ export class ChildCommand {
         clearInterval(this.#following);
         reject(new CommandError(program, error));
       });
-      this.#child.on('exit', (code, signal) => resolve(signal === null ? (code ?? 1) : codeOfSignal(signal)));
+      this.#child.on('exit', (code, signal) => {
+        this.#isInterrupted ||= signal !== null;
+        resolve(signal === null ? (code ?? 1) : codeOfSignal(signal));
+      });
     });
+  }
+
+  /** A signal has ended the first process, or has asked the command to end. */
+  get isInterrupted(): boolean {
+    return this.#isInterrupted;
   }
 
   /** Passes on a signal that this process has got. */
   forward(signal: NodeJS.Signals): void {
+    this.#isInterrupted ||= ENDING.has(signal);
     if (!this.#hasTerminal || signal === 'SIGTERM' || signal === 'SIGHUP') this.#tree.send(signal);
     else if (signal !== 'SIGINT') this.#child.kill(signal);
   }

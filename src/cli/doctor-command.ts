@@ -46,10 +46,9 @@ export function defineDoctor(doctor: Command, terminal: Terminal): void {
     )
     .addOption(new Option('--syncs <count>', 'synced writes to measure').default(200).argParser(wholeNumber(1)))
     .addOption(
-      new Option('--http-server <server>', 'as for the node')
+      new Option('--http-server <server>', 'as for the node [env: CAIRN_HTTP_SERVER]')
         .choices(HTTP_SERVERS)
-        .env('CAIRN_HTTP_SERVER')
-        .default('auto'),
+        .default(HTTP_SERVERS.find((name) => name === terminal.environment['CAIRN_HTTP_SERVER']) ?? 'auto'),
     )
     .addOption(new Option('--tls-cert <file>', 'as for the node: TLS can change its HTTP server').env('CAIRN_TLS_CERT'))
     .addHelpText(

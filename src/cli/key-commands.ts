@@ -15,6 +15,7 @@ import {
   keyMembers,
   table,
   valueCell,
+  warn,
   write,
   writeRevision,
   type OutputFormat,
@@ -233,13 +234,13 @@ async function runPut(terminal: Terminal, text: string, value: string | undefine
   const key = keyOf(text, options);
   if (options.string && options.contentType !== undefined)
     throw new UsageError('expected --string or --content-type, found both');
-  if (options.contentType === '') throw new UsageError('expected a content type such as image/png, found none');
+  if (options.contentType === '') warn(terminal, '--content-type is empty, so the value is stored as JSON');
   const given = Buffer.from(await givenBytes(terminal, 'value', value, options.file));
   if (options.string && !isUtf8(given)) {
     throw new UsageError('expected a text in UTF-8. Use --content-type for other bytes');
   }
   const bytes = options.string ? Buffer.from(JSON.stringify(given.toString('utf8')), 'utf8') : given;
-  const { contentType = JSON_TYPE } = options;
+  const contentType = options.contentType || JSON_TYPE;
   const problem = contentType === JSON_TYPE ? jsonProblem(bytes, 0, bytes.length) : null;
   if (problem !== null) {
     throw new UsageError(

@@ -7,12 +7,13 @@ import { withClient } from './connection.js';
 import { addConnectionOptions, type ConnectionOptions } from './connection-options.js';
 import { EXIT_CODES, messageOf, SaidError } from './exit-code.js';
 import { seconds } from './numbers.js';
-import { colour, say, type Terminal } from './output.js';
+import { colour, say, warn, type Terminal } from './output.js';
 
 type Options = ConnectionOptions & {
   readonly ttl: number;
   /** Seconds; false: not at all. */
   readonly wait?: number | false;
+  readonly stopLeftovers?: true;
 };
 
 const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR2'] as const;
@@ -35,12 +36,14 @@ export function defineLock(lock: Command, terminal: Terminal): void {
     )
     .addOption(new Option('--wait <time>', 'give up if the lock is not free within this time').argParser(seconds))
     .option('--no-wait', 'give up at once if the lock is not free')
+    .option('--stop-leftovers', 'stop what the command leaves running in the background, before the lock is free')
     .addHelpText(
       'after',
       `
 At most one command runs at a time for each name, in the whole cluster. The others wait, and run in
 their order. The lock ends with the command, whose exit code is that of cairn lock.
-Processes that the command leaves behind are stopped before the lock is free.
+Processes that the command leaves in the background go on without the lock. They are stopped before
+the lock is free if a signal has ended the command, or with --stop-leftovers.
 
 If the lock is lost, for example because no node can be reached, cairn lock sends SIGTERM to all
 processes of the command, then SIGKILL. This is done before others get the lock.
@@ -73,7 +76,7 @@ async function runLock(terminal: Terminal, name: string, words: readonly string[
     const environment = { ...terminal.environment, CAIRN_LOCK_TOKEN: String(token), CAIRN_LOCK_KEY: key };
     const child = new ChildCommand(words, environment, terminal.stdin.isTTY === true);
     command = child;
-    return supervise(terminal, child, signal, options.ttl * 1000 * GRACE_SHARE);
+    return supervise(terminal, child, signal, options);
   };
   for (const signal of FORWARDED) process.on(signal, onSignal);
   // Ctrl-Z does not reach a command in another session, which would go on while nothing renews the lock.
@@ -112,20 +115,22 @@ async function runLock(terminal: Terminal, name: string, words: readonly string[
   }
 }
 
-/** Resolves with the exit code when no process of the command is left. `held` aborts when the lock is lost. */
-async function supervise(terminal: Terminal, child: ChildCommand, held: AbortSignal, graceMs: number): Promise<number> {
+/** Resolves with the exit code when the lock may be freed. `held` aborts when the lock is lost. */
+async function supervise(terminal: Terminal, child: ChildCommand, held: AbortSignal, options: Options): Promise<number> {
   const lost = new Promise<'lost'>((resolve) => held.addEventListener('abort', () => resolve('lost')));
   const whole = child.ended.then(async (code) => {
     const pids = await child.remainingAfter(LINGER_MS);
     if (pids.length === 0 || held.aborted) return code;
-    const warning = colour(terminal, 'yellow', 'warning');
-    say(terminal, `${warning}: the command has left processes behind; stopping ${pids.join(', ')}`);
-    await child.stop(LEFTOVER_GRACE_MS);
+    const left = 'the command has left processes behind';
+    if (options.stopLeftovers === true || child.isInterrupted) {
+      warn(terminal, `${left}; stopping ${pids.join(', ')}`);
+      await child.stop(LEFTOVER_GRACE_MS);
+    } else warn(terminal, `${left}, which go on without the lock: ${pids.join(', ')}. --stop-leftovers stops them`);
     return code;
   });
   const end = await Promise.race([whole, lost]);
   if (end !== 'lost') return end;
   say(terminal, `${colour(terminal, 'red', 'error')}: ${messageOf(held.reason)}; stopping the command`);
-  await child.stop(graceMs);
+  await child.stop(options.ttl * 1000 * GRACE_SHARE);
   return EXIT_CODES.lockLost;
 }

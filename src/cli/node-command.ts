@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import type { MemberEntry, MembersStatus } from '../api/management/members.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from './cluster/call-management.js';
 import { NotServingError } from './exit-code.js';
-import { wholeNumber } from './numbers.js';
+import { wholeValue } from './numbers.js';
 import { say, table, write, type Terminal } from './output.js';
 
 type Options = ManagementOptions & {
@@ -41,7 +41,7 @@ Examples:
     .argument(
       '<weight>',
       'from 1 to 100; a node of weight 2 gets twice the data of one of weight 1',
-      wholeNumber(1, 100),
+      wholeValue(1, 100),
     )
     .action((id: string, weight: number, options: Options) => change(terminal, options, { id, weight }));
   add('drain <node>', 'move all data to other nodes; the node stays a member').action((id: string, options: Options) =>

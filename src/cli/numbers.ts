@@ -13,9 +13,14 @@ export function wholeNumber(least: number, most = Number.MAX_SAFE_INTEGER): (tex
   };
 }
 
-/** A parser for commander: ports, separated by commas. */
+/** A parser for commander: ports, separated by commas. 0 and an empty one stand for any free port. */
 export function portList(text: string): number[] {
-  return text.split(',').map((port) => wholeNumber(1, 65_535)(port.trim()));
+  return text.split(',').map((port) => wholeNumber(0, 65_535)(port.trim() || '0'));
+}
+
+/** As `wholeNumber`, in any notation of a number, such as 2.0. */
+export function wholeValue(least: number, most: number): (text: string) => number {
+  return (text) => wholeNumber(least, most)(Number.isInteger(Number(text)) ? String(Number(text)) : text);
 }
 
 /** A parser for commander: a number above 0. */

@@ -21,6 +21,11 @@ export function say(terminal: Terminal, message: string): void {
   terminal.stderr.write(`${message}\n`);
 }
 
+/** For what is probably a mistake, but does not stop the command. */
+export function warn(terminal: Terminal, message: string): void {
+  say(terminal, `${colour(terminal, 'yellow', 'warning')}: ${message}`);
+}
+
 type Colour = 'red' | 'green' | 'yellow' | 'cyan';
 
 /** Colours text for stderr, or for `stream`, if that is a terminal. */

@@ -1,5 +1,3 @@
-import { CairnError } from '../base/errors.js';
-
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 const PREFIX = 'CAIRN_';
@@ -15,17 +13,6 @@ const COMMAND_FLAGS: readonly string[] = [
   'token',
   'token-file',
 ];
-/**
- * Released versions start with variables that are like these options, such as CAIRN_SERVER or CAIRN_ROLES, and
- * only warn. So these are not taken for misspellings.
- */
-const LATER_FLAGS: ReadonlySet<string> = new Set([
-  'http-server',
-  'jwt-roles-claim',
-  'tls-server-cert',
-  'tls-server-key',
-  'tls-server-name',
-]);
 /**
  * Variables of the tests and the benchmarks, one that a parent process sets for a node, and those
  * that `cairn lock` sets for its command.
@@ -55,18 +42,21 @@ export function mayNameOptions(environment: Environment): boolean {
   return Object.keys(environment).some((name) => name.startsWith(PREFIX) && !isOfOthers(name));
 }
 
-/**
- * Returns the options of a node that the environment sets, by flag, and in `ignored` the variables
- * that are like no option. Empty variables count as absent. Throws CairnError 'configuration' for a
- * variable that is nearly an option, of a node or of another command.
- */
-export function readEnvironment(
-  environment: Environment,
-  flags: readonly string[],
-): { readonly values: ReadonlyMap<string, string>; readonly ignored: readonly string[] } {
+export interface ReadEnvironment {
+  /** The options of a node that it sets, by flag. */
+  readonly values: ReadonlyMap<string, string>;
+  /** The CAIRN_ variables that are no options. Other programs may own them, so they never stop a command. */
+  readonly ignored: readonly string[];
+  /** A sentence for each of those that is nearly an option, of a node or of another command. */
+  readonly hints: readonly string[];
+}
+
+/** Empty variables, and those that Kubernetes sets for a service, count as absent. */
+export function readEnvironment(environment: Environment, flags: readonly string[]): ReadEnvironment {
   const byVariable = new Map(flags.map((flag) => [environmentName(flag), flag]));
   const values = new Map<string, string>();
   const ignored: string[] = [];
+  const hints: string[] = [];
   for (const [variable, value = ''] of Object.entries(environment)) {
     const isForeign = !variable.startsWith(PREFIX) || isOfOthers(variable);
     if (isForeign || value === '' || SERVICE_NAME.test(variable) || SERVICE_VALUE.test(value)) continue;
@@ -75,12 +65,11 @@ export function readEnvironment(
       values.set(flag, value);
       continue;
     }
-    const known = [...flags, ...COMMAND_FLAGS].filter((each) => !LATER_FLAGS.has(each));
-    const nearest = nearestOption(variable.slice(PREFIX.length), known);
-    if (nearest === null) ignored.push(variable);
-    else throw new CairnError('configuration', `${variable}: unknown; did you mean ${environmentName(nearest)}?`);
+    ignored.push(variable);
+    const nearest = nearestOption(variable.slice(PREFIX.length), [...flags, ...COMMAND_FLAGS]);
+    if (nearest !== null) hints.push(`${variable}: did you mean ${environmentName(nearest)}?`);
   }
-  return { values, ignored };
+  return { values, ignored, hints };
 }
 
 /** The flag most like `name`, or null. `name` is a flag, or a variable without its prefix. */

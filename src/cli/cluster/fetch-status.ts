@@ -18,7 +18,8 @@ export async function fetchOverview(
   timeoutMs: number,
   access: AccessOptions = {},
 ): Promise<Overview> {
-  const endpoints = management.split(',').map((endpoint) => endpoint.trim());
+  const listed = management.split(',').map((endpoint) => endpoint.trim());
+  const endpoints = listed.some((endpoint) => endpoint !== '') ? listed.filter((endpoint) => endpoint !== '') : listed;
   const urls = endpoints.map((endpoint) => managementUrl(endpoint, '/api/v1/cluster/nodes', access));
   const answers = new Map<string, ClusterStatus>();
   const unreachable = new Map<string, string>();
