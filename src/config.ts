@@ -529,8 +529,13 @@ export function loadConfig(sources: ConfigSources): Config {
 }
 
 /** Variables that begin with CAIRN_ but are no options. */
-export function ignoredVariables(environment: Environment): Pick<ReadEnvironment, 'ignored' | 'hints'> {
-  return readEnvironment(environment, FLAGS);
+export function ignoredVariables(environment: Environment): readonly string[] {
+  return readEnvironment(environment, FLAGS).ignored;
+}
+
+/** A sentence for each of them that is nearly an option. */
+export function variableHints(environment: Environment): readonly string[] {
+  return readEnvironment(environment, FLAGS).hints;
 }
 
 /** What does not stop a start, but is probably a mistake. */

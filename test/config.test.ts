@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { CairnError } from '../src/base/errors.js';
-import { loadConfig, OPTIONS, type OptionName } from '../src/config.js';
+import { configWarnings, loadConfig, OPTIONS, type OptionName } from '../src/config.js';
 
 function refusal(flags: Record<string, string>, environment: Record<string, string> = {}): string {
   try {
@@ -69,10 +69,20 @@ test('a wrong value is refused with its source, what was expected and what was f
   assert.match(refusal({ 'no-such': 'x' }), /^unknown option "no-such"$/);
 });
 
-test('a misspelt variable is refused, and a service of Kubernetes is no option', () => {
-  assert.equal(refusal({}, { CAIRN_HTP_PORT: '1' }), 'CAIRN_HTP_PORT: unknown; did you mean CAIRN_HTTP_PORT?');
+test('variables of other programs and of Kubernetes do not stop a start', () => {
+  const others = { CAIRN_HTP_PORT: '1', CAIRN_PORT: '1', CAIRN_HTTP_SERVER: 'http://cairn:8080' };
+  const config = loadConfig({ flags: {}, environment: others });
+  assert.deepEqual(config, loadConfig({ flags: {}, environment: {} }));
+  assert.match(configWarnings(config, others).join(), /^CAIRN_HTTP_SERVER is ignored/);
+  assert.equal(loadConfig({ flags: {}, environment: { CAIRN_HTTP_SERVER: 'node' } }).httpServer, 'node');
   const environment = { CAIRN_HTTP_PORT: 'tcp://10.0.0.1:8080', CAIRN_PORT: 'tcp://10.0.0.1:8080' };
   assert.equal(loadConfig({ flags: {}, environment }).httpPort, 8080);
+});
+
+test('the management port may have the number of another port if it has another address', () => {
+  const flags = { 'management-host': '127.0.0.2', 'management-port': '8080' };
+  assert.equal(loadConfig({ flags, environment: {} }).managementPort, 8080);
+  assert.match(refusal({ ...flags, host: '0.0.0.0', insecure: 'true' }), /--http-port has the same port/);
 });
 
 test('the members of a cluster are read in any order, and malformed ones are refused', () => {
@@ -109,8 +119,11 @@ test('origins and hosts are lists; what a browser would never send is refused', 
       ['db.example', 'n1'],
     ],
   );
-  for (const origin of ['app.example', 'null', 'https://app.example/path', 'https://', 'file:///x']) {
-    assert.match(refusal({ 'cors-origin': origin }), /^--cors-origin: expected origins such as/, origin);
+  const doubtful = ['app.example', 'null', 'https://app.example/path', 'https://*.example', 'file:///x'];
+  for (const origin of ['capacitor://localhost', 'chrome-extension://abc', 'file://', ...doubtful]) {
+    const config = loadConfig({ flags: { 'cors-origin': origin }, environment: {} });
+    assert.deepEqual(config.corsOrigins, [origin]);
+    assert.equal(configWarnings(config, {}).length, doubtful.includes(origin) ? 1 : 0, origin);
   }
   for (const host of ['http://db.example', 'db.example:8080', '[::1]:80', 'a b', '*']) {
     assert.match(refusal({ 'allow-host': host }), /^--allow-host: expected names of hosts without a port/, host);

@@ -13,6 +13,8 @@ export interface HttpCall extends AccessOptions {
   readonly timeoutMs: number;
   /** The body has a password. */
   readonly hasPassword?: true;
+  /** The request has no secret but the token. Where others could read that, it is sent without it. */
+  readonly mayOmitToken?: true;
 }
 
 /** The URL of a path on a port of a node. Throws a UsageError. */
@@ -30,12 +32,11 @@ interface Problem {
 
 /** Sends a request. Rejects with the error text of the node. `hint`: what to do if none answers. */
 export async function callHttp(call: HttpCall, path: string, init: RequestInit, hint = ''): Promise<Response> {
-  const { address, port, timeoutMs, token, hasPassword = false } = call;
+  const { address, port, timeoutMs, token, hasPassword = false, mayOmitToken = false } = call;
   const url = nodeUrl(call, path);
   const isOpen = isReadable(address, url);
-  if (isOpen && hasPassword) throw needsTls(address);
+  if (isOpen && (hasPassword || (token !== undefined && !mayOmitToken))) throw needsTls(address);
   const headers = new Headers(init.headers);
-  // A node without authentication serves the request all the same.
   if (token !== undefined && !isOpen) headers.set('Authorization', `Bearer ${token}`);
   const response = await fetchNode(url, { ...init, headers, signal: AbortSignal.timeout(timeoutMs) }, tlsOptionsOf(call)).catch(
     (error: unknown) => {

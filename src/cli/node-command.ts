@@ -29,7 +29,7 @@ Examples:
   cairn node lead n2 17               node n2 leads partition 17, and keeps it for 10 minutes`,
   );
   const add = (name: string, description: string): Command =>
-    addManagementOptions(node.command(name).description(description));
+    addManagementOptions(node.command(name).description(description)).setOptionValue('mayOmitToken', true);
   add('list', 'show nodes, their states and weights').action(async (options: Options) => {
     const { members } = await callManagement<{ members: MembersStatus | null }>(options, 'GET', '/api/v1/cluster');
     if (members === null)

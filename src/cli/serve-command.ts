@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import type { Logger } from 'pino';
 import type { RunningNode } from '../main.js';
 import { CairnError } from '../base/errors.js';
-import { configWarnings, ignoredVariables, loadConfig, OPTIONS, type Config, type OptionDefinition } from '../config.js';
+import { configWarnings, ignoredVariables, loadConfig, OPTIONS, variableHints, type Config, type OptionDefinition } from '../config.js';
 import { environmentName } from '../config/option-names.js';
 import { machineLimits, type MachineLimits } from '../platform/machine-limits.js';
 import { onEndSignals } from './end-signals.js';
@@ -78,7 +78,8 @@ async function runServe(terminal: Terminal, options: Readonly<Record<string, str
   const config = readConfig(terminal, options, machine);
   const { logger, output } = await openNodeLog(config.logLevel);
   tellSizes(config, machine, logger);
-  const { ignored, hints } = ignoredVariables(terminal.environment);
+  const ignored = ignoredVariables(terminal.environment);
+  const hints = variableHints(terminal.environment);
   if (ignored.length > 0) logger.warn({ variables: ignored, hints }, 'unknown variables are ignored');
   for (const warning of configWarnings(config, terminal.environment)) logger.warn({}, warning);
   // The node's own modules are loaded only here: the other commands start faster without them.

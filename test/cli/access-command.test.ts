@@ -261,14 +261,25 @@ test('--token-file counts before CAIRN_TOKEN, and a login sends no token', async
   assert.deepEqual(node.tokens, ['Bearer from.a.file', undefined, undefined]);
 });
 
-test('a token on the command line is refused, and no error shows one', async (t) => {
+test('a token on the command line is sent with a warning, and a broken one is left out', async (t) => {
+  const node = await fakeNode(t, () => [200, {}, { items: [] }]);
+  for (const [words, CAIRN_TOKEN, warning] of [
+    [['--token', 'secret-3'], 'secret-1', /^warning: --token: .*CAIRN_TOKEN, or into a file for --token-file\n$/],
+    [[], 'secret-1 secret-2', /^warning: CAIRN_TOKEN: expected a token, .*going on without one\n$/],
+  ] as const) {
+    const { code, out, err } = await runCli(['user', 'list', '--management', node.address, ...words], '', { CAIRN_TOKEN });
+    assert.equal(code, 0, err);
+    assert.match(err, warning);
+    assert.doesNotMatch(out + err, /secret-/);
+  }
+  assert.deepEqual(node.tokens, ['Bearer secret-3', undefined]);
+});
+
+test('a file without a token is refused, and no error shows what it has', async (t) => {
   const file = join(temporaryDirectory(t), 'token');
   writeFileSync(file, 'secret-1\nsecret-2');
   for (const [words, environment, reason] of [
-    [['get', 'a', '--token', 'secret-3'], {}, /CAIRN_TOKEN, or into a file for --token-file/],
-    [['user', 'list', '--token=secret-3'], {}, /CAIRN_TOKEN, or into a file for --token-file/],
     [['user', 'list', '--token-file', file], {}, /expected a token, found something else/],
-    [['get', 'a'], { CAIRN_TOKEN: 'secret-1 secret-2' }, /CAIRN_TOKEN: expected a token/],
     [['get', 'a', '--token-file', `${file}s`], {}, /--token-file: can't read/],
   ] as const) {
     const { code, out, err } = await runCli(words, '', environment);

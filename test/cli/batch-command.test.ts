@@ -59,20 +59,11 @@ test('a line that has expired since it was printed leaves its key absent', async
 test('a wrong line is refused with its number and what is wrong; the lines before it are written', async (t) => {
   const cairn = await node(t);
   for (const [line, expected] of [
-    ['{"key":"a","value":1,"tll":5}', /line 3: unknown member "tll"; a put has key, .*, ttl, expiresAt, revision;/],
-    ['{"key":"a","key":"b","value":1}', /line 3: expected each member once, found "key" again/],
-    ['{"delete":"a","value":1}', /line 3: expected nothing beside "delete", found "value"/],
-    ['{"key":"a","keyBase64":"YQ==","value":1}', /line 3: expected one of "key" and "keyBase64"/],
     ['{"key":"a"}', /line 3: expected one of "value" and "valueBase64"/],
     ['{"key":7,"value":1}', /line 3: expected a string of Unicode characters in "key", found 7/],
     ['{"key":"\\ud800","value":1}', /line 3: expected a string of Unicode characters in "key"/],
     ['{"key":"a","valueBase64":"a*b"}', /line 3: expected base64 in "valueBase64", found "a\*b"/],
-    ['{"key":"a","value":1,"contentType":"text/plain"}', /line 3: expected "contentType" beside "valueBase64"/],
-    ['{"key":"a","value":1,"ttl":0}', /line 3: expected "ttl" in seconds from 0.001 to 1000000000, found 0/],
     ['{"key":"a","value":1,"ttl":"5"}', /line 3: expected "ttl" in seconds .* found "5"/],
-    ['{"key":"a","value":1,"ttl":5,"expiresAt":"2090-01-31T12:00:00Z"}', /line 3: expected "ttl" or "expiresAt"/],
-    ['{"key":"a","value":1,"expiresAt":"tomorrow"}', /line 3: expected "expiresAt" as 2030-.*, found "tomorrow"/],
-    ['{"key":"a","value":1,"expiresAt":"2090-02-30T00:00:00Z"}', /line 3: expected "expiresAt" as 2030-/],
     ['[1]', /line 3: not a JSON object: offset 0: expected an object/],
   ] as const) {
     const { code, out, err } = await cairn(
@@ -83,6 +74,50 @@ test('a wrong line is refused with its number and what is wrong; the lines befor
     assert.deepEqual([code, out], [2, '{"written":1,"failed":0}\n'], line);
   }
   assert.equal((await cairn(['get', 'last'])).code, 3);
+});
+
+test('members without effect are ignored, with one warning for each kind', async (t) => {
+  const cairn = await node(t);
+  const lines = [
+    '{"key":"a","value":1.10,"ttl":0}',
+    '{"key":"b","value":1,"tll":5,"done":true,"contentType":"text/plain","ttl":0}',
+    '{"key":"c","value":1,"value":2,"expiresAt":null}',
+    '{"key":"other","keyBase64":"ZA","valueBase64":"-_8"}',
+    '{"key":"e","value":1}\r{"delete":"e","key":"f","value":1}',
+    '{"key":"g",\r"value":1,"ttl":500,"expiresAt":"2001-01-01T00:00:00Z"}',
+  ];
+  const { code, out, err } = await cairn(['batch', '--batch-size', '20000'], lines.join('\n'));
+  assert.deepEqual([code, out], [0, '{"written":7,"failed":0}\n'], err);
+  assert.deepEqual(err.match(/(?<=^warning: line )\d/gm), ['1', '2', '3', '4']);
+  assert.deepEqual((await cairn(['range'])).out.replace(/,"revision":\d+|:"20.*Z"/g, '').split('\n'), [
+    '{"key":"a","value":1.10}',
+    '{"key":"b","value":1}',
+    '{"key":"c","value":2}',
+    '{"key":"d","valueBase64":"+/8=","contentType":"application/octet-stream"}',
+    '{"key":"g","value":1,"expiresAt"}',
+    '',
+  ]);
+  assert.equal((await cairn(['put', 'h', '[1]', '--content-type', ''])).code, 0);
+  assert.match((await cairn(['get', 'h'])).out, /"value":\[1\]/);
+});
+
+test('a whole export must have nothing without effect', async (t) => {
+  const cairn = await node(t);
+  for (const [line, expected] of [
+    ['{"key":"a","value":1,"tll":5}', /line 1: unknown member "tll"; a put has key, .*, ttl, expiresAt, revision;/],
+    ['{"key":"a","key":"b","value":1}', /line 1: expected each member once, found "key" again/],
+    ['{"delete":"a","value":1}', /line 1: expected nothing beside "delete", found "value"/],
+    ['{"key":"a","keyBase64":"YQ==","value":1}', /line 1: expected one of "key" and "keyBase64"/],
+    ['{"key":"a","value":1,"contentType":"text/plain"}', /line 1: expected "contentType" beside "valueBase64"/],
+    ['{"key":"a","value":1,"ttl":0}', /line 1: expected "ttl" in seconds from 0.001 to 1000000000, found 0/],
+    ['{"key":"a","value":1,"ttl":5,"expiresAt":"2090-01-31T12:00:00Z"}', /line 1: expected "ttl" or "expiresAt"/],
+    ['{"key":"a","value":1,"expiresAt":"tomorrow"}', /line 1: expected "expiresAt" as 2030-.*, found "tomorrow"/],
+    ['{"key":"a","value":1,"expiresAt":"2090-02-30T00:00:00Z"}', /line 1: expected "expiresAt" as 2030-/],
+  ] as const) {
+    const { code, err } = await cairn(['import'], `${line}\n{"done":true,"count":1}\n`);
+    assert.match(err, expected);
+    assert.equal(code, 2, line);
+  }
 });
 
 test('bytes that are not UTF-8 are refused, not replaced', async (t) => {

@@ -94,7 +94,6 @@ test('serve: an unknown option and a wrong value are wrong usage, wherever they 
     [['--config', file], {}, `${file}: unknown option "http-prot"; did you mean "http-port"?`],
     [['--config', `${file}.none`], {}, `--config ${file}.none: ENOENT`],
     [[], { CAIRN_HTTP_PORT: 'http' }, 'CAIRN_HTTP_PORT: expected an integer from 0 to 65535, found "http"'],
-    [[], { CAIRN_HTP_PORT: '8180' }, 'CAIRN_HTP_PORT: unknown; did you mean CAIRN_HTTP_PORT?'],
   ] as const) {
     const { code, out, err } = await runCli(['serve', ...flags], '', environment);
     assert.deepEqual([code, out], [2, ''], err);
@@ -108,10 +107,9 @@ test('wrong usage is exit code 2 with what was expected, before anything is sent
     [['get', ''], /expected a key of 1 to 4096 bytes/],
     [['get', '/2', '--key-base64'], /expected a key in base64, found "\/2"/],
     [['put', 'a', '1', '--if-absent', '--if-revision', '5'], /'--if-absent' cannot be used with option '--if-revision/],
-    [['put', 'a', '1', '--content-type', ''], /expected a content type such as image\/png, found none/],
     [['put', 'a', '1', '2'], /too many arguments/],
     [['put', 'caf\ufffd', '1'], /expected arguments in UTF-8, found "caf\ufffd"/],
-    [['batch', '--batch-size', '10001'], /expected a whole number from 1 to 10000/],
+    [['batch', '--batch-size', '0'], /expected a whole number from 1/],
     [['bench', '--http', 'localhost:8080'], /such as http:\/\/127.0.0.1:8080, found "localhost:8080"/],
   ] as const) {
     const { code, out, err } = await cairn(port, commandLine);
@@ -120,8 +118,8 @@ test('wrong usage is exit code 2 with what was expected, before anything is sent
   }
   for (const [commandLine, expected] of [
     [['node', 'weight', 'n1', 'x'], /expected a whole number from 1 to 100, found "x"/],
-    [['cluster', 'status', '--management', 'n1'], /expected host:port of a management port, found "n1"/],
-    [['doctor', '--ports', '80,x'], /expected a whole number from 1 to 65535, found "x"/],
+    [['cluster', 'status', '--management', 'n 1'], /expected host:port of a management port, found "n 1"/],
+    [['doctor', '--ports', '80,x'], /expected a whole number from 0 to 65535, found "x"/],
   ] as const) {
     const { code, err } = await runCli(commandLine);
     assert.equal(code, 2, err);

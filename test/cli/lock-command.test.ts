@@ -98,9 +98,9 @@ env -i PATH="$PATH" sh -c "$SLEEPER" $1 &
 `;
 
 /** Starts `cairn lock` with a script, in a terminal or with its input redirected. */
-function lockOnTerminal(t: TestContext, { endpoint, file }: Bench, script: string, redirection = ''): OnTerminal {
+function lockOnTerminal(t: TestContext, { endpoint, file }: Bench, script: string, redirection = '', flag = ''): OnTerminal {
   writeFileSync(`${file}.sh`, script);
-  const lock = `${process.execPath} ${CAIRN} lock job --ttl 3s --endpoints ${endpoint} -- sh ${file}.sh ${file}`;
+  const lock = `${process.execPath} ${CAIRN} lock job ${flag} --ttl 3s --endpoints ${endpoint} -- sh ${file}.sh ${file}`;
   // The shell stays, as the end of the terminal would end the processes that `cairn lock` has missed.
   return onTerminal(t, `sh -c 'trap : INT; ${lock} ${redirection}; echo "code $?"; read end'`);
 }
@@ -118,14 +118,14 @@ for (const [where, redirection] of [
     ['a lost lock', 125],
     ['the end of the command', 0],
   ] as const) {
-    test(`${where}, no process is left when the lock is free after ${end}`, async (t) => {
+    test(`${where}, no process is left when the lock is free after ${end}${code === 0 ? ', with --stop-leftovers' : ''}`, async (t) => {
       if (obstacle !== false) return t.skip(obstacle);
       const place = await bench(t);
       const { client, file } = place;
       const script = `echo $PPID > $1.cairn; ${FAMILY} until [ -e $1.end ]; do sleep 0.05; done`;
       // In a terminal, only its parent tells of a process without variables.
       const family = end === 'the end of the command' && redirection === '' ? script.replace('env -i', 'env') : script;
-      const { output } = lockOnTerminal(t, place, family, redirection);
+      const { output } = lockOnTerminal(t, place, family, redirection, code === 0 ? '--stop-leftovers' : '');
       await until('all processes run', () => pidsIn(file).length === 4);
       const pids = pidsIn(file);
       t.after(() => pids.filter(isAlive).forEach((pid) => process.kill(pid, 'SIGKILL')));
@@ -139,6 +139,17 @@ for (const [where, redirection] of [
     });
   }
 }
+
+test('a daemon goes on when its command has ended by itself, and cairn lock names it', async (t) => {
+  const { endpoint, file } = await bench(t);
+  const script = `sleep 60 > /dev/null 2>&1 & echo $! > ${file}`;
+  const words = ['lock', 'job', '--endpoints', endpoint, '--', 'sh', '-c', script];
+  const { code, err } = await runCli(words, '', { PATH: process.env['PATH'] ?? '' });
+  const pids = pidsIn(file).filter(isAlive);
+  t.after(() => pids.forEach((pid) => process.kill(pid, 'SIGKILL')));
+  assert.deepEqual([code, pids.length], [0, 1]);
+  assert.match(err, new RegExp(`go on without the lock: ${pids[0]}\\.`));
+});
 
 test('a command reads from the terminal, and gets Ctrl-C', async (t) => {
   if (obstacle !== false) return t.skip(obstacle);

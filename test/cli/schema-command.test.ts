@@ -65,7 +65,7 @@ test('a wrong schema and a wrong address are told in one line', async (t) => {
     [nowhere.code, nowhere.err],
     [6, 'error: 127.9.9.9:8080: nobody listens there; name the HTTP port of a node with --http or CAIRN_HTTP\n'],
   );
-  assert.match((await cairn(['get', '--http', 'here'])).err, /expected host:port of an HTTP port, found "here"/);
+  assert.match((await cairn(['get', '--http', 'a b'])).err, /expected host:port of an HTTP port, found "a b"/);
 });
 
 test('types say as much of a schema as TypeScript can', () => {

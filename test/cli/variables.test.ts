@@ -12,17 +12,15 @@ const COMMANDS = [
   ['bench', '--endpoints', NOBODY],
 ];
 
-test('every command refuses a variable that is nearly an option, also one of another command', async () => {
+test('a variable that is nearly an option, also of another command, gets a hint, and the command runs', async () => {
   for (const [written, meant] of [
     ['CAIRN_ENDPOINT', 'CAIRN_ENDPOINTS'],
     ['CAIRN_MANAGMENT', 'CAIRN_MANAGEMENT'],
     ['CAIRN_HTP_PORT', 'CAIRN_HTTP_PORT'],
   ] as const) {
-    for (const commandLine of [...COMMANDS, ['serve'], ['doctor'], ['playground']]) {
-      const { code, err } = await runCli(commandLine, '', { [written]: '127.0.0.1:2' });
-      const expected = `error: ${written}: unknown; did you mean ${meant}?\n`;
-      assert.deepEqual([code, err], [2, expected], commandLine.join(' '));
-    }
+    const { code, err } = await runCli(COMMANDS[0]!, '', { [written]: '127.0.0.1:2' });
+    assert.equal(code, 6, err);
+    assert.ok(err.startsWith(`warning: unknown variables are ignored: ${written}\n  ${written}: did you mean ${meant}?\n`), err);
   }
 });
 

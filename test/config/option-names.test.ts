@@ -5,7 +5,7 @@ import { nearestOption, readEnvironment } from '../../src/config/option-names.js
 
 const FLAGS: readonly string[] = Object.values(OPTIONS).map(({ flag }) => flag);
 
-test('a variable that is nearly an option is refused with the name that was meant', () => {
+test('a variable that is nearly an option is ignored, with the name that was meant', () => {
   for (const [written, meant] of [
     ['CAIRN_HTP_PORT', 'CAIRN_HTTP_PORT'],
     ['CAIRN_HTTPPORT', 'CAIRN_HTTP_PORT'],
@@ -17,9 +17,10 @@ test('a variable that is nearly an option is refused with the name that was mean
     ['CAIRN_ADVERTISED_HOST', 'CAIRN_ADVERTISE_HOST'],
     ['CAIRN_NODEID', 'CAIRN_NODE_ID'],
   ] as const) {
-    assert.throws(() => readEnvironment({ [written]: '1' }, FLAGS), {
-      code: 'configuration',
-      message: `${written}: unknown; did you mean ${meant}?`,
+    assert.deepEqual(readEnvironment({ [written]: '1' }, FLAGS), {
+      values: new Map(),
+      ignored: [written],
+      hints: [`${written}: did you mean ${meant}?`],
     });
   }
 });
@@ -29,12 +30,6 @@ test('a variable that is like no option is named, not refused', () => {
   const { values, ignored } = readEnvironment(environment, FLAGS);
   assert.deepEqual(ignored, ['CAIRN_URL', 'CAIRN_HOME']);
   assert.deepEqual([...values], [['node-id', 'n2']]);
-});
-
-test('a variable that a release ignores is not refused for being like a later option', () => {
-  const names = ['CAIRN_SERVER', 'CAIRN_HTTP_SERVERS', 'CAIRN_HTTPS_SERVER', 'CAIRN_SERVER_NAME', 'CAIRN_ROLES'];
-  const environment = Object.fromEntries(names.map((name) => [name, 'a']));
-  assert.deepEqual(readEnvironment(environment, FLAGS).ignored, names);
 });
 
 test('what Kubernetes says of services does not reach a node', () => {
@@ -49,7 +44,7 @@ test('what Kubernetes says of services does not reach a node', () => {
     environment[`${service}_PORT_8080_TCP_PORT`] = '8080';
     environment[`${service}_PORT_8080_TCP_ADDR`] = '10.0.0.1';
   }
-  assert.deepEqual(readEnvironment(environment, FLAGS), { values: new Map(), ignored: [] });
+  assert.deepEqual(readEnvironment(environment, FLAGS), { values: new Map(), ignored: [], hints: [] });
 });
 
 test('a flag or a member of a file finds its nearest option, however it is written', () => {

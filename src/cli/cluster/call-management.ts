@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
-import { callHttp, nodeUrl } from '../call-http.js';
+import { callHttp, nodeUrl, type HttpCall } from '../call-http.js';
 import { addOutputOption, managementOption, timeoutOption, type OutputOptions } from '../connection-options.js';
 import type { TlsOptions } from '../fetch-node.js';
 import type { OutputFormat } from '../output.js';
 import { addAccessOptions, type AccessOptions } from '../token-option.js';
 
-export interface ManagementCall extends AccessOptions {
+export interface ManagementCall extends AccessOptions, Pick<HttpCall, 'mayOmitToken'> {
   /** host:port. */
   readonly management: string;
   readonly timeoutMs: number;

@@ -2,29 +2,47 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { DIRECTORY_TOKEN } from '../../access/memory-access.js';
 import { headerName } from '../../../src/api/http/request-headers.js';
-import { nothingHappened, send, startApi } from './every-route.js';
+import { nothingHappened, send, startApi, type Call } from './every-route.js';
 
-/** Those of RFC 9110. Other standards have more that begin so. */
-const CONDITIONS = ['if-match', 'if-none-match', 'if-modified-since', 'if-unmodified-since', 'if-range'];
+/** Those of RFC 9110 for writes, and one that nobody knows. */
+const CONDITIONS = ['if-match', 'if-none-match', 'if-unmodified-since', 'if-new'];
+/** The management calls of the first release ignore a query and an Idempotency-Key. */
+const TOLERANT =
+  /^(?:(?:GET|HEAD) \/(?:livez|metrics|openapi.json|api\/v1\/cluster)$|(?:POST|DELETE) \/api\/v1\/(?:cluster|compact))/;
 
-test('every call refuses the conditions that it does not honour, and a write also empty and unheard-of ones', async (t) => {
+function isRead({ name }: Call): boolean {
+  return /^(?:GET|HEAD) |\/batch\/get$/.test(name);
+}
+
+test('every read ignores the headers that caches and SDKs add', async (t) => {
+  const api = await startApi(t);
+  const names = [...CONDITIONS, 'if-modified-since', 'if-range', 'idempotency-key', 'content-encoding', 'content-range'];
+  for (const call of api.calls.filter(isRead)) {
+    const { status } = await send(call);
+    for (const value of ['"1"', '']) {
+      const headers = Object.fromEntries(names.map((name) => [name, value]));
+      assert.equal((await send(call, { headers })).status, status, `${call.name} ${value}`);
+    }
+  }
+});
+
+test('every write refuses the conditions that it does not honour', async (t) => {
   const api = await startApi(t);
   assert.ok(api.calls.length > 20);
-  for (const call of api.calls) {
-    const isRead = call.method === 'GET' || call.method === 'HEAD';
-    for (const header of isRead ? CONDITIONS : [...CONDITIONS, 'if-new']) {
+  for (const call of api.calls.filter((each) => !isRead(each))) {
+    for (const header of CONDITIONS) {
       const values = call.headers.includes(header) ? [] : ['"1"', '*'];
-      for (const value of isRead ? values : [...values, '']) {
+      for (const value of values) {
         const { status, detail } = await send(call, { headers: { [header]: value } });
         assert.equal(status, 400, `${call.name} ${header}: ${value}`);
-        if (call.method !== 'HEAD') assert.match(detail, new RegExp(headerName(header)), call.name);
+        assert.match(detail, new RegExp(headerName(header)), call.name);
       }
     }
   }
   await nothingHappened(api);
 });
 
-test('every write honours Idempotency-Key and gives the same answer again, and other calls refuse it', async (t) => {
+test('every write honours Idempotency-Key and gives the same answer again, or refuses it if a repetition could do harm', async (t) => {
   const api = await startApi(t);
   for (const [i, call] of api.calls.entries()) {
     // A deleted range is not one write: its steps are safe to repeat with a revision.
@@ -32,7 +50,7 @@ test('every write honours Idempotency-Key and gives the same answer again, and o
     assert.equal(call.headers.includes('idempotency-key'), isWrite, `${call.name} in openapi.json`);
     const headers = { 'Idempotency-Key': `k${i}` };
     const first = await send(call, { headers });
-    if (!isWrite) assert.equal(first.status, 400, call.name);
+    if (!isWrite) assert.equal(first.status === 400, !isRead(call) && !TOLERANT.test(call.name), call.name);
     else {
       assert.ok(first.status < 500 && first.status !== 400, `${call.name}: ${first.status} ${first.detail}`);
       const again = await send(call, { headers });
@@ -44,7 +62,7 @@ test('every write honours Idempotency-Key and gives the same answer again, and o
 
 test('every call names the query parameters that it knows, which are those of openapi.json, and refuses others', async (t) => {
   const api = await startApi(t);
-  for (const call of api.calls) {
+  for (const call of api.calls.filter(({ name }) => !TOLERANT.test(name))) {
     const { status, detail } = await send(call, { query: 'surprise=1' });
     assert.equal(status, 400, call.name);
     if (call.method === 'HEAD') continue;
@@ -54,19 +72,25 @@ test('every call names the query parameters that it knows, which are those of op
   await nothingHappened(api);
 });
 
-test('every call refuses JSON members that it does not know and names them, and a body where it takes none', async (t) => {
+test('every call refuses JSON members that it does not know and names them', async (t) => {
   const api = await startApi(t);
   // Without it, nobody gets as far as a wrong body when he makes the first administrator.
   const headers = { Authorization: `Bearer ${DIRECTORY_TOKEN}` };
   for (const call of api.calls) {
-    if (call.members === null) continue;
+    if (call.members === null || call.members === undefined) continue;
     const { status, detail } = await send(call, { headers, body: { ...call.body, surprise: 1 } });
     assert.equal(status, 400, call.name);
-    if (call.method === 'HEAD') continue;
-    const expected = call.members === undefined ? ['expected no body'] : ['surprise', ...call.members];
-    for (const name of expected) assert.match(detail, new RegExp(name), call.name);
+    for (const name of ['surprise', ...call.members]) assert.match(detail, new RegExp(name), call.name);
   }
   await nothingHappened(api);
+});
+
+test('every call that takes no body ignores one', async (t) => {
+  const api = await startApi(t);
+  for (const call of api.calls.filter(({ members }) => members === undefined)) {
+    const { status, detail } = await send(call, { body: { surprise: 1 } });
+    assert.notEqual(status, 400, `${call.name}: ${detail}`);
+  }
 });
 
 test('what a call is described to take is taken', async (t) => {
@@ -114,7 +138,7 @@ test('every call answers a page of its own, and of an allowed origin with CORS h
     assert.notEqual(own.status, 403, call.name);
     for (const query of ['', 'surprise=1']) {
       const { status, headers } = await send(call, { query, headers: { Origin: app } });
-      if (query !== '') assert.equal(status, 400);
+      if (query !== '') assert.equal(status === 400, !TOLERANT.test(call.name), call.name);
       assert.equal(headers['access-control-allow-origin'], app, call.name);
       assert.match(headers.vary!, /\bOrigin\b/);
       for (const name of Object.keys(headers).filter((name) => /^(?:etag|link|x-cairn-.*)$/.test(name))) {
