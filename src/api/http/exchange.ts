@@ -130,7 +130,9 @@ export class Exchange implements AnswerTarget {
   #send(write: () => void): void {
     this.#isOpen = false;
     try {
-      this.response.cork(write);
+      // The last answer is written later, in a cork of its own.
+      if (this.isLast) write();
+      else this.response.cork(write);
     } finally {
       this.#finish();
     }

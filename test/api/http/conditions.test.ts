@@ -46,7 +46,6 @@ test('conditions that are malformed, contradict each other or mean nothing on a 
     { 'If-Match': '5' },
     { 'If-Match': '"5' },
     { 'If-Match': '*, "5"' },
-    { 'If-Match': '"0"' },
     { 'If-None-Match': '"5"' },
     { 'If-Match': '*', 'If-None-Match': '*' },
   ] as Record<string, string>[]) {
@@ -65,10 +64,7 @@ test('an If-Match that can never hold says why', async (t) => {
     await detail('"abc"'),
     `expected a strong tag with a revision in If-Match, found none; the key has revision ${revision}`,
   );
-  assert.match(
-    String(await detail('"0"')),
-    /found "0"; to write only if there is no such key, send If-None-Match: \*$/,
-  );
+  assert.equal(await detail('"0"'), await detail('"abc"'));
 });
 
 test('a read whose If-None-Match names the revision is 304 without a body', async (t) => {

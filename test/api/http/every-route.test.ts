@@ -55,7 +55,7 @@ test('every write honours Idempotency-Key and gives the same answer again, or re
       assert.ok(first.status < 500 && first.status !== 400, `${call.name}: ${first.status} ${first.detail}`);
       const again = await send(call, { headers });
       assert.deepEqual([again.status, again.text], [first.status, first.text], call.name);
-      assert.equal((await send(call, { headers: { 'Idempotency-Key': 'é' } })).status, 400, call.name);
+      assert.equal((await send(call, { headers: { 'Idempotency-Key': 'aéb' } })).status, 400, call.name);
     }
   }
 });

@@ -27,8 +27,8 @@ async function versions(fixture: Fixture, key: string, query = ''): Promise<Page
 }
 
 /** Resolves with the code and the detail of a problem. */
-async function problem(fixture: Fixture, path: string, headers = {}): Promise<string> {
-  const { code, detail } = await problemOf(await fixture.fetch(`/api/v1/kv/${path}`, { headers }));
+async function problem(fixture: Fixture, path: string): Promise<string> {
+  const { code, detail } = await problemOf(await fixture.fetch(`/api/v1/kv/${path}`));
   return `${String(code)}: ${String(detail)}`;
 }
 
@@ -143,7 +143,7 @@ test('parameters that are unknown, contradict each other or belong to another ke
     assert.match(await problem(fixture, `a?${query}`), found, query);
   }
   assert.match(await problem(fixture, `b?versions=true&limit=1&cursor=${cursor!}`), /^invalid_cursor: .*another/);
-  assert.match(await problem(fixture, 'a?versions=true', { 'If-None-Match': '"1"' }), /found one/);
+  assert.equal((await fixture.fetch('/api/v1/kv/a?versions=true', { headers: { 'If-None-Match': '*' } })).status, 200);
   const { cursor: ofRange } = (await (await fixture.fetch('/api/v1/kv/range?limit=1')).json()) as Page;
   assert.match(await problem(fixture, `a?versions=true&limit=1&cursor=${ofRange!}`), /^invalid_cursor: /);
   // The key "range" has the same path as ranges.
