@@ -5,7 +5,13 @@ import { durationToMs } from './base/times.js';
 import { parseAddresses, parseMembers, type Member } from './members/members.js';
 import type { PeerAddress } from './peers/host.js';
 import { defaultSizes, LARGE_MACHINE, type Machine } from './config/default-sizes.js';
-import { environmentName, nearestOption, readEnvironment, type Environment, type ReadEnvironment } from './config/option-names.js';
+import {
+  environmentName,
+  nearestOption,
+  readEnvironment,
+  type Environment,
+  type ReadEnvironment,
+} from './config/option-names.js';
 import { normalOrigin, originWarning } from './config/origins.js';
 import { RateLimit } from './access/rate-limits.js';
 import { hostName, isLoopback } from './base/host-name.js';

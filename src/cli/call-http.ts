@@ -38,13 +38,15 @@ export async function callHttp(call: HttpCall, path: string, init: RequestInit, 
   if (isOpen && (hasPassword || (token !== undefined && !mayOmitToken))) throw needsTls(address);
   const headers = new Headers(init.headers);
   if (token !== undefined && !isOpen) headers.set('Authorization', `Bearer ${token}`);
-  const response = await fetchNode(url, { ...init, headers, signal: AbortSignal.timeout(timeoutMs) }, tlsOptionsOf(call)).catch(
-    (error: unknown) => {
-      if (error instanceof UsageError) throw error;
-      const noPort = /:\d+(?:\/|$)/.test(address) ? '' : `; the address has no port: expected host:port of ${port}`;
-      throw new NotServingError(`${address}: ${reasonOf(error, port, timeoutMs)}${noPort}${hint}`);
-    },
-  );
+  const response = await fetchNode(
+    url,
+    { ...init, headers, signal: AbortSignal.timeout(timeoutMs) },
+    tlsOptionsOf(call),
+  ).catch((error: unknown) => {
+    if (error instanceof UsageError) throw error;
+    const noPort = /:\d+(?:\/|$)/.test(address) ? '' : `; the address has no port: expected host:port of ${port}`;
+    throw new NotServingError(`${address}: ${reasonOf(error, port, timeoutMs)}${noPort}${hint}`);
+  });
   if (response.ok) return response;
   if (response.status === 401 && token !== undefined && isOpen) throw needsTls(address);
   throw await errorOf(response);

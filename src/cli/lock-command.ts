@@ -116,7 +116,12 @@ async function runLock(terminal: Terminal, name: string, words: readonly string[
 }
 
 /** Resolves with the exit code when the lock may be freed. `held` aborts when the lock is lost. */
-async function supervise(terminal: Terminal, child: ChildCommand, held: AbortSignal, options: Options): Promise<number> {
+async function supervise(
+  terminal: Terminal,
+  child: ChildCommand,
+  held: AbortSignal,
+  options: Options,
+): Promise<number> {
   const lost = new Promise<'lost'>((resolve) => held.addEventListener('abort', () => resolve('lost')));
   const whole = child.ended.then(async (code) => {
     const pids = await child.remainingAfter(LINGER_MS);

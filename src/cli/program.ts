@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { Command } from 'commander';
-import { CairnError } from '../base/errors.js';
 import { mayNameOptions } from '../config/option-names.js';
 import { AuthError } from '../client/errors.js';
+import { checkArguments } from './arguments.js';
 import { commandName } from './command-name.js';
-import { exitCodeOf, messageOf, SaidError, UsageError } from './exit-code.js';
-import { colour, say, type Terminal } from './output.js';
+import { exitCodeOf, messageOf, SaidError } from './exit-code.js';
+import { colour, say, warn, type Terminal } from './output.js';
 import { guardTerminal } from './terminal-guard.js';
 import { takeToken } from './token-option.js';
 
@@ -237,36 +237,21 @@ Examples:
   return program;
 }
 
-/**
- * Throws a UsageError for a CAIRN_ variable that is nearly an option, and warns of other unknown
- * ones. `serve` warns in its log.
- */
+/** Warns of CAIRN_ variables that have no effect. `serve` does so in its log. */
 async function checkVariables(command: string, terminal: Terminal): Promise<void> {
   // Loading the list of options takes time, and most users set none of them.
-  if (!mayNameOptions(terminal.environment)) return;
-  const { ignoredVariables } = await import('../config.js');
-  try {
-    const ignored = ignoredVariables(terminal.environment);
-    if (ignored.length === 0 || command === 'serve') return;
-    const warning = colour(terminal, 'yellow', 'warning');
-    say(terminal, `${warning}: unknown variables are ignored: ${ignored.join(', ')}`);
-  } catch (error) {
-    if (error instanceof CairnError) throw new UsageError(error.message, { cause: error });
-    throw error;
-  }
+  if (command === 'serve' || !mayNameOptions(terminal.environment)) return;
+  const { ignoredVariables, variableHints } = await import('../config.js');
+  const [ignored, hints] = [ignoredVariables(terminal.environment), variableHints(terminal.environment)];
+  if (ignored.length > 0)
+    warn(terminal, [`unknown variables are ignored: ${ignored.join(', ')}`, ...hints].join('\n  '));
 }
 
 /**
  * Moves options that stand in front of the command behind its arguments, as commander wants them:
- * `cairn --endpoints a:9090 get key`. Throws a UsageError when an argument is not UTF-8.
+ * `cairn --endpoints a:9090 get key`.
  */
 function inOrder(commandLine: readonly string[]): string[] {
-  const broken = commandLine.find((word) => word.includes('\ufffd'));
-  if (broken !== undefined) {
-    // Node.js has replaced the wrong bytes, so Cairn would store other ones.
-    const instead = 'give a key with --key-base64 and a value with --file';
-    throw new UsageError(`expected arguments in UTF-8, found ${JSON.stringify(broken)}; ${instead}`);
-  }
   const names = COMMANDS.map(({ usage }) => usage.split(' ')[0]!);
   const at = commandLine.findIndex((word) => names.includes(word));
   if (at <= 0 || !commandLine[0]!.startsWith('-')) return [...commandLine];
@@ -279,6 +264,7 @@ function inOrder(commandLine: readonly string[]): string[] {
 export async function run(commandLine: readonly string[], streams: Terminal): Promise<number> {
   const terminal = guardTerminal(streams);
   try {
+    checkArguments(commandLine, terminal);
     const words = inOrder(commandLine);
     const program = await buildProgram(words, terminal);
     await program.parseAsync(words, { from: 'user' });

@@ -2,7 +2,15 @@ import type { Command } from 'commander';
 import type { Logger } from 'pino';
 import type { RunningNode } from '../main.js';
 import { CairnError } from '../base/errors.js';
-import { configWarnings, ignoredVariables, loadConfig, OPTIONS, variableHints, type Config, type OptionDefinition } from '../config.js';
+import {
+  configWarnings,
+  ignoredVariables,
+  loadConfig,
+  OPTIONS,
+  variableHints,
+  type Config,
+  type OptionDefinition,
+} from '../config.js';
 import { environmentName } from '../config/option-names.js';
 import { machineLimits, type MachineLimits } from '../platform/machine-limits.js';
 import { onEndSignals } from './end-signals.js';

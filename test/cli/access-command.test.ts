@@ -267,7 +267,9 @@ test('a token on the command line is sent with a warning, and a broken one is le
     [['--token', 'secret-3'], 'secret-1', /^warning: --token: .*CAIRN_TOKEN, or into a file for --token-file\n$/],
     [[], 'secret-1 secret-2', /^warning: CAIRN_TOKEN: expected a token, .*going on without one\n$/],
   ] as const) {
-    const { code, out, err } = await runCli(['user', 'list', '--management', node.address, ...words], '', { CAIRN_TOKEN });
+    const { code, out, err } = await runCli(['user', 'list', '--management', node.address, ...words], '', {
+      CAIRN_TOKEN,
+    });
     assert.equal(code, 0, err);
     assert.match(err, warning);
     assert.doesNotMatch(out + err, /secret-/);

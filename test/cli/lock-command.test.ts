@@ -98,7 +98,13 @@ env -i PATH="$PATH" sh -c "$SLEEPER" $1 &
 `;
 
 /** Starts `cairn lock` with a script, in a terminal or with its input redirected. */
-function lockOnTerminal(t: TestContext, { endpoint, file }: Bench, script: string, redirection = '', flag = ''): OnTerminal {
+function lockOnTerminal(
+  t: TestContext,
+  { endpoint, file }: Bench,
+  script: string,
+  redirection = '',
+  flag = '',
+): OnTerminal {
   writeFileSync(`${file}.sh`, script);
   const lock = `${process.execPath} ${CAIRN} lock job ${flag} --ttl 3s --endpoints ${endpoint} -- sh ${file}.sh ${file}`;
   // The shell stays, as the end of the terminal would end the processes that `cairn lock` has missed.

@@ -20,7 +20,10 @@ test('a variable that is nearly an option, also of another command, gets a hint,
   ] as const) {
     const { code, err } = await runCli(COMMANDS[0]!, '', { [written]: '127.0.0.1:2' });
     assert.equal(code, 6, err);
-    assert.ok(err.startsWith(`warning: unknown variables are ignored: ${written}\n  ${written}: did you mean ${meant}?\n`), err);
+    assert.ok(
+      err.startsWith(`warning: unknown variables are ignored: ${written}\n  ${written}: did you mean ${meant}?\n`),
+      err,
+    );
   }
 });
 

@@ -6,7 +6,9 @@ import type { Mistake } from './mistakes.js';
  * The headers that matter on a GET or HEAD. uWebSockets looks a name up in 28 ns when it is given
  * as bytes and in 75 ns as a string. `read` takes 2 us for all headers of a browser.
  */
-const SEEN_ON_READS: readonly ArrayBuffer[] = ['content-length', 'transfer-encoding', 'if-none-match'].map((name) => new TextEncoder().encode(name).buffer);
+const SEEN_ON_READS: readonly ArrayBuffer[] = ['content-length', 'transfer-encoding', 'if-none-match'].map(
+  (name) => new TextEncoder().encode(name).buffer,
+);
 
 /** HTTP gives these a meaning only on GET and HEAD (RFC 9110 section 13.1), so they are no conditions of a write. */
 const ONLY_OF_READS: ReadonlySet<string> = new Set(['if-modified-since', 'if-range']);

@@ -33,7 +33,12 @@ export interface ManagementServerOptions extends Omit<HttpServerOptions, 'access
 const PROMETHEUS_TEXT = 'text/plain; version=0.0.4; charset=utf-8';
 const metric = ROUTE_MANAGEMENT;
 /** A second call leads to the same state, so these need not remember an `Idempotency-Key`. */
-const REPEATABLE = { metric, right: 'admin', ignoresQuery: true, honouredHeaders: new Set(['idempotency-key']) } as const;
+const REPEATABLE = {
+  metric,
+  right: 'admin',
+  ignoresQuery: true,
+  honouredHeaders: new Set(['idempotency-key']),
+} as const;
 /** Of all bodies that are being received. The port for programs has a limit of its own. */
 const MAX_BODIES_BYTES = 64 << 20;
 
@@ -117,7 +122,12 @@ export async function startManagementServer(options: ManagementServerOptions): P
         answerJson(target, 200, { thresholdMs, items });
       },
     });
-    routes.read('/openapi.json', { metric, right: 'anybody', ignoresQuery: true, handle: (target) => answerJson(target, 200, OPENAPI) });
+    routes.read('/openapi.json', {
+      metric,
+      right: 'anybody',
+      ignoresQuery: true,
+      handle: (target) => answerJson(target, 200, OPENAPI),
+    });
     routes.write('post', '/api/v1/cluster/nodes', {
       ...REPEATABLE,
       takesBody: true,

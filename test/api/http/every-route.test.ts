@@ -16,7 +16,14 @@ function isRead({ name }: Call): boolean {
 
 test('every read ignores the headers that caches and SDKs add', async (t) => {
   const api = await startApi(t);
-  const names = [...CONDITIONS, 'if-modified-since', 'if-range', 'idempotency-key', 'content-encoding', 'content-range'];
+  const names = [
+    ...CONDITIONS,
+    'if-modified-since',
+    'if-range',
+    'idempotency-key',
+    'content-encoding',
+    'content-range',
+  ];
   for (const call of api.calls.filter(isRead)) {
     const { status } = await send(call);
     for (const value of ['"1"', '']) {
