@@ -8,9 +8,14 @@ import { HTTP_SERVERS, type HttpServerName } from '../config.js';
 import { descriptorLimit } from '../platform/descriptor-reserve.js';
 import { chooseServer } from '../platform/http/choose-server.js';
 import { glibcVersion } from '../platform/http/uws-library.js';
-import { addOutputOption, type OutputOptions } from './connection-options.js';
+import { fetchOverview } from './cluster/fetch-status.js';
+import { upgradeState } from './cluster/versions.js';
+import { addOutputOption, timeoutOption, type OutputOptions } from './connection-options.js';
+import { messageOf, UsageError } from './exit-code.js';
+import { addTrustOptions } from './fetch-node.js';
 import { portList, wholeNumber } from './numbers.js';
 import { colour, table, write, type Terminal } from './output.js';
+import { addAccessOptions, type AccessOptions } from './token-option.js';
 
 interface Finding {
   readonly check: string;
@@ -18,20 +23,24 @@ interface Finding {
   readonly detail: string;
 }
 
-type Options = OutputOptions & {
-  readonly dataDir: string;
-  readonly host: string;
-  readonly ports: readonly number[];
-  readonly syncs: number;
-  readonly httpServer: HttpServerName;
-  readonly tlsCert?: string;
-};
+type Options = OutputOptions &
+  AccessOptions & {
+    readonly dataDir: string;
+    readonly host: string;
+    readonly ports: readonly number[];
+    readonly syncs: number;
+    readonly httpServer: HttpServerName;
+    readonly tlsCert?: string;
+    readonly management?: string;
+    readonly timeoutMs: number;
+  };
 
 const GIBIBYTE = 2 ** 30;
 const SLOW_SYNC_P99_MS = 20;
 const LITTLE_SPACE_BYTES = 2 * GIBIBYTE;
 const FEW_DESCRIPTORS = 4096;
 const HTTP_CHECK = 'http library';
+const CLUSTER_CHECK = 'cluster version';
 const PROBE_BYTES = 1 << 20;
 const SECTOR_BYTES = 4096;
 
@@ -51,18 +60,21 @@ export function defineDoctor(doctor: Command, terminal: Terminal): void {
         .default(HTTP_SERVERS.find((name) => name === terminal.environment['CAIRN_HTTP_SERVER']) ?? 'auto'),
     )
     .addOption(new Option('--tls-cert <file>', 'as for the node: TLS can change its HTTP server').env('CAIRN_TLS_CERT'))
+    .option('--management <address>', 'also ask a running cluster whether its upgrade is finished; host:port')
+    .addOption(timeoutOption(5000))
     .addHelpText(
       'after',
       `
 The exit code is 1 when something would keep a node from running. A port that is taken is a warning
-only: the node may be running already.
+only: the node may be running already. So is an upgrade that is not finished.
 
 Examples:
   cairn doctor
-  cairn doctor --data-dir /var/lib/cairn -o json`,
+  cairn doctor --data-dir /var/lib/cairn -o json
+  cairn doctor --management 127.0.0.1:8081`,
     )
     .action((options: Options) => runDoctor(terminal, options));
-  addOutputOption(doctor, 'table');
+  addOutputOption(addAccessOptions(doctor, addTrustOptions), 'table');
 }
 
 async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
@@ -74,6 +86,7 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
     ...disk(options.dataDir, options.syncs),
     clock(),
     ...(await Promise.all(options.ports.map((port) => portFinding(options.host, port)))),
+    ...(options.management === undefined ? [] : [await clusterVersion(options.management, options)]),
   ];
   if (options.output === 'json') await write(terminal, `${JSON.stringify(findings)}\n`);
   else if (options.output === 'raw')
@@ -92,7 +105,24 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
     throw new Error(failed.map(({ check, detail }) => `${check}: ${detail}`).join('; '));
   const http = findings.find(({ check }) => check === HTTP_CHECK)!;
   if (options.output === 'table') terminal.stderr.write(`The HTTP port gets ${http.detail}.\n`);
+  const cluster = findings.find(({ check }) => check === CLUSTER_CHECK);
+  if (options.output === 'table' && cluster?.status === 'warn') {
+    terminal.stderr.write(`${colour(terminal, 'yellow', 'warning')}: ${cluster.detail}\n`);
+  }
   terminal.stderr.write(`${colour(terminal, 'green', 'A node can run here.')}\n`);
+}
+
+/** Never a failure: a node can run here whatever the cluster says. */
+async function clusterVersion(management: string, options: Options): Promise<Finding> {
+  const check = CLUSTER_CHECK;
+  try {
+    const state = upgradeState(await fetchOverview(management, options.timeoutMs, options));
+    if (state === null) return { check, status: 'warn', detail: 'the nodes run an earlier release than this command' };
+    return { check, status: state.step === 'done' ? 'ok' : 'warn', detail: state.sentence };
+  } catch (error) {
+    if (error instanceof UsageError) throw error;
+    return { check, status: 'warn', detail: messageOf(error) };
+  }
 }
 
 function nodeVersion(): Finding {

@@ -2,8 +2,11 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { test, type TestContext } from 'node:test';
+import { localPort } from '../../bench/runner/loopback.js';
 import { clusterStatus } from '../../src/api/management/cluster-status.js';
 import type { Overview } from '../../src/cli/cluster/overview.js';
 import { run } from '../../src/cli/program.js';
@@ -104,10 +107,42 @@ test('a node of the old release, or a silent one, ends the upgrade with exit cod
   const cases: [Runs[], RegExp][] = [
     [['21ecdda', '21ecdda'], /a release without cluster versions/],
     [[6, '21ecdda'], /restart n2 with the new release/],
+    [[6, 'silent'], /a node does not answer/],
   ];
   for (const [nodes, reason] of cases) {
     const { code, out, err } = await (await cluster(t, 5, nodes)).cairn('cluster', 'upgrade', '--yes');
     assert.deepEqual([code, out], [4, '']);
     assert.match(err, reason);
   }
+});
+
+test('doctor warns of an upgrade that is not finished', async (t) => {
+  const cases: [number, Runs[], RegExp][] = [
+    [5, ['21ecdda'], /^warn\tcluster version\tthe nodes run an earlier release/m],
+    [5, [6, 6], /^warn\tcluster version\t.*all nodes can run 6: see `cairn cluster upgrade`$/m],
+    [6, [6, 6], /^ok\tcluster version\tcluster version 6$/m],
+  ];
+  for (const [version, nodes, finding] of cases) {
+    const { cairn } = await cluster(t, version, nodes);
+    const { code, out } = await cairn(
+      'doctor',
+      '--data-dir',
+      tmpdir(),
+      '--syncs',
+      '1',
+      '--ports',
+      String(await localPort()),
+      '-o',
+      'raw',
+    );
+    assert.equal(code, 0);
+    assert.match(out, finding);
+  }
+});
+
+test('without --management, doctor needs neither a cluster nor a token', async () => {
+  const commandLine = ['doctor', '--data-dir', tmpdir(), '--syncs', '1', '--ports', String(await localPort())];
+  const { code, out } = await runCli([...commandLine, '--token-file', join(tmpdir(), 'cairn-absent-token')]);
+  assert.equal(code, 0);
+  assert.doesNotMatch(out, /cluster version/);
 });
