@@ -10,6 +10,7 @@ import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.js';
 import { startServer, type ServerProcess } from '../integration/server-process.js';
+import { nodeUrl } from '../../src/cli/call-http.js';
 import { runCli, type Ran } from './run-cli.js';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
@@ -308,4 +309,21 @@ test('a password or token is not sent where others could read it', async (t) => 
   assert.match(refused.err, /10\.0\.0\.1:8080: expected --tls-ca, .* write http:\/\/10\.0\.0\.1:8080/);
   const withToken = await runCli(['auth', 'status', '--management', 'db.example:8081'], '', { CAIRN_TOKEN: 'secret' });
   assert.deepEqual([withToken.code, /expected --tls-ca/.test(withToken.err)], [2, true], withToken.err);
+});
+
+test('cairn node goes without a token that others could read, and asks for TLS if the node needs one', async (t) => {
+  let status = 200;
+  const node = await fakeNode(t, () => [status, {}, { members: { nodes: [] } }]);
+  // This is no loopback address by its name, but it reaches the server on this machine.
+  const words = ['node', 'list', '--management', node.address.replace('127.0.0.1', '0.0.0.0')];
+  assert.equal((await runCli(words, '', { CAIRN_TOKEN: 'secret' })).code, 0);
+  status = 401;
+  const { code, err } = await runCli(words, '', { CAIRN_TOKEN: 'secret' });
+  assert.deepEqual([code, /expected --tls-ca/.test(err)], [2, true], err);
+  assert.deepEqual(node.tokens, [undefined, undefined]);
+});
+
+test('an address may lack its port, as behind a proxy', () => {
+  const url = nodeUrl({ address: 'https://db.example', port: 'a management port' }, '/livez');
+  assert.equal(url.href, 'https://db.example/livez');
 });
