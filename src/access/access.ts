@@ -3,6 +3,7 @@ import type { Logger } from '../base/logger.js';
 import { bugPlanted } from '../base/mutations.js';
 import { principalOf, rolesField, userField, type Principal } from '../base/principal.js';
 import { revisionToMs } from '../base/times.js';
+import { requireFeature, type Features } from '../base/versions.js';
 import type { GroupHost } from '../groups/group-host.js';
 import { askLeader, latestOf } from '../members/ask-leader.js';
 import type { MetaDocument } from '../members/meta-document.js';
@@ -10,7 +11,7 @@ import type { Ask } from '../peers/rpc.js';
 import { Attempts, succeedsWithin } from '../ports/attempts.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Random } from '../ports/random.js';
-import { changed, isOwn, type AccessChange, type AccessSet, type SigningKey } from './access-set.js';
+import { FOREIGN_USER_NAME, changed, isOwn, type AccessChange, type AccessSet, type SigningKey } from './access-set.js';
 import type { KnownAccess } from './known-access.js';
 import { ACCESS, type AccessAnswer, type AccessRequest } from './requests.js';
 
@@ -21,8 +22,7 @@ export interface AccessOptions {
   readonly known: KnownAccess;
   /** The other nodes of the cluster. */
   readonly others: () => readonly string[];
-  /** Those with an earlier version, which would let everybody in. */
-  readonly earlierNodes: () => readonly string[];
+  readonly features: Features;
   readonly ask: Ask;
   readonly clock: Clock;
   readonly random: Random;
@@ -86,7 +86,9 @@ export class Access {
 
   /** Resolves when it is stored, and all nodes know it or `KNOWN_MS` have passed. */
   async change(by: Principal, change: AccessChange): Promise<Stored> {
-    this.#refuseEarlierNodes();
+    if (change.what === 'user' && FOREIGN_USER_NAME.test(change.name)) {
+      requireFeature(this.#options.features, 'foreign-users', 'a stored user of another issuer');
+    }
     if (change.what === 'enabled' && change.isEnabled) await this.#mustAllKnowUsers();
     const { nodeId, host, ask, document } = this.#options;
     const sender = { by: userField(by)!, roles: rolesField(by) };
@@ -173,13 +175,6 @@ export class Access {
     const bytes = new Uint8Array(length);
     this.#options.random.fill(bytes);
     return Buffer.from(bytes).toString('base64url');
-  }
-
-  #refuseEarlierNodes(): void {
-    const earlier = this.#options.earlierNodes();
-    if (earlier.length === 0) return;
-    const text = `authentication needs an upgrade of all nodes; missing: ${earlier.join(', ')}`;
-    throw new CairnError('not_implemented', text);
   }
 
   // --- What happens by itself.

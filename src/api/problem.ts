@@ -23,6 +23,7 @@ const KINDS: Readonly<Record<ErrorCode, ProblemKind>> = {
   access_refused: { status: 409, title: 'Change of rights refused' },
   backup_refused: { status: 409, title: 'Backup refused' },
   membership_refused: { status: 409, title: 'Change of members refused' },
+  upgrade_refused: { status: 409, title: 'Upgrade refused' },
   leadership_refused: { status: 409, title: 'Change of leadership refused' },
   history_gone: { status: 410, title: 'History is gone' },
   precondition_failed: { status: 412, title: 'Precondition failed' },

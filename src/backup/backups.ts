@@ -1,4 +1,5 @@
 import { CairnError } from '../base/errors.js';
+import type { Features } from '../base/versions.js';
 import type { GroupHost } from '../groups/group-host.js';
 import { askLeader, latestOf } from '../members/ask-leader.js';
 import type { Revision } from '../lsm/row-key.js';
@@ -15,7 +16,7 @@ import { DEFAULT_KEEP, parseKeep } from './keep.js';
 import { KeptHistory, type KeptHistoryOptions } from './kept-history.js';
 import { LeasedPlace, refuseCopy } from './leased-place.js';
 import { PlaceReach } from './place-reach.js';
-import type { BackupPlan, BackupWishes, PlaceSettings } from './plan.js';
+import { planAt, type BackupPlan, type BackupWishes, type PlaceSettings } from './plan.js';
 import { BACKUP, type BackupAnswer, type BackupRequest } from './requests.js';
 import { isOurs, nextLease, type BackupWriters } from './writers.js';
 
@@ -30,7 +31,7 @@ export interface BackupsOptions
   /** Throws `configuration`. */
   readonly openPlace: (address: string, settings: PlaceSettings) => BackupPlace;
   readonly compressor: Compressor;
-  readonly earlierNodes: () => readonly string[];
+  readonly features: Features;
   readonly ask: Ask;
   readonly random: Random;
   readonly requestTimeoutMs: number;
@@ -101,14 +102,11 @@ export class Backups {
   }
 
   /** Resolves when the place was reached and the plan is stored. `address` '' ends the backup. */
-  async set(plan: BackupWishes): Promise<void> {
-    const earlier = this.#options.earlierNodes();
-    if (earlier.length > 0) {
-      throw new CairnError('not_implemented', `backups need an upgrade of all nodes; missing: ${earlier.join(', ')}`);
-    }
+  async set(wishes: BackupWishes): Promise<void> {
+    const plan = planAt(this.#options.features, wishes);
     await this.#ask(async () => {
       const epoch = (await this.#options.document.latest())?.epoch ?? 0;
-      return { kind: 'set', epoch, plan: { ...plan, version: 2 } };
+      return { kind: 'set', epoch, plan };
     });
   }
 

@@ -1,11 +1,11 @@
 import { CorruptionError } from '../base/errors.js';
+import { requireFeature, type Features } from '../base/versions.js';
 import type { DocumentKind } from '../members/meta-document.js';
 
 /** How to reach a place. What is missing comes from the environment of the node. */
 export interface PlaceSettings {
   readonly endpoint?: string;
   readonly region?: string;
-  /** Earlier versions ignore it. */
   readonly addressing?: string;
   readonly accessKeyId?: string;
   readonly secretAccessKey?: string;
@@ -27,7 +27,7 @@ export interface BackupPlan {
   readonly keep: string;
   readonly baseEveryMs: number;
   /**
-   * Absent if an earlier version has started the backup. Nodes then read no more of `~/.aws` than that version
+   * Absent if the backup was started at cluster version 5. Nodes then read no more of `~/.aws` than release 21ecdda
    * does, so an upgrade changes neither the store nor the keys.
    */
   readonly version?: 2;
@@ -35,6 +35,16 @@ export interface BackupPlan {
 
 /** What an operator chooses. */
 export type BackupWishes = Omit<BackupPlan, 'epoch' | 'id'>;
+
+/** The wishes as the cluster version lets them be stored. Throws `not_implemented`. */
+export function planAt(features: Features, wishes: BackupWishes): BackupWishes {
+  if (features.has('backup-profiles')) return { ...wishes, version: 2 };
+  const { addressing, ...settings } = wishes.settings;
+  // The command passes the style of a profile on, also if it is the one that every release uses with an endpoint.
+  const isUsual = addressing === undefined || (addressing === 'path' && settings.endpoint !== undefined);
+  if (!isUsual) requireFeature(features, 'backup-profiles', `the addressing style ${addressing}`);
+  return { ...wishes, settings };
+}
 
 /** JSON, the value of one row. */
 export const BACKUP_PLAN: DocumentKind<BackupPlan> = {

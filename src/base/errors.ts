@@ -43,6 +43,8 @@ export type ErrorCode =
   | 'membership_refused'
   /** The node that should become the leader of a partition can't do so now. */
   | 'leadership_refused'
+  /** The cluster version can't be raised now (extra `nodes`: the ids of the nodes in the way, with commas). */
+  | 'upgrade_refused'
   | 'node_not_found'
   /** A transaction keeps the key locked. Nothing was executed. */
   | 'key_locked'

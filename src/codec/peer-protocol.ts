@@ -8,8 +8,8 @@ import { encodePeerFrame } from './peer-frame.js';
  * rare frames. The frequent ones are written and read by hand in peers/.
  */
 export const PEER_MAGIC = 0x504e_5243;
+/** The minor version is the highest cluster version that a node can run (base/versions.ts). */
 export const PEER_MAJOR = 2;
-export const PEER_MINOR = 6;
 /** The largest body before the hello is accepted. */
 export const MAX_PEER_HELLO_BYTES = 16 << 10;
 /** The most messages, heartbeats, entries, requests and answers in one frame: each costs memory. */

@@ -5,6 +5,7 @@ import type { Directory } from './directory.js';
 import type { GroupHost } from '../groups/group-host.js';
 import { storeBegin } from './birth.js';
 import { firstMap, withState, withoutNode, type ClusterMap, type NodeFacts } from './cluster-map.js';
+import type { ClusterVersion } from './cluster-version.js';
 import type { MetaDocument } from './meta-document.js';
 
 export interface CaretakerOptions {
@@ -15,6 +16,7 @@ export interface CaretakerOptions {
   readonly founders: () => readonly NodeFacts[] | null;
   /** As in NodeIdentity. */
   readonly createdAt: Revision | undefined;
+  readonly version: Pick<ClusterVersion, 'current' | 'has'>;
   /** Knows the partitions that have no replica here. */
   readonly directory: Pick<Directory, 'refresh' | 'report'>;
   readonly clock: Clock;
@@ -33,12 +35,16 @@ export class Caretaker {
   }
 
   async look(): Promise<void> {
-    const { host, map, createdAt } = this.#options;
+    const { host, map, createdAt, version } = this.#options;
     if (!host.meta.isServing) return;
     if (map.current === null) {
       const founders = this.#options.founders();
       if (founders === null) return;
-      await map.change((current) => (current === null ? firstMap(founders, storeBegin(host, createdAt)) : null));
+      await map.change((current) => {
+        if (current !== null) return null;
+        const beganAt = version.has('store-begin') ? storeBegin(host, createdAt) : undefined;
+        return firstMap(founders, beganAt, version.current);
+      });
       return;
     }
     const seen = map.current;

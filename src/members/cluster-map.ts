@@ -1,4 +1,5 @@
 import { CairnError, CorruptionError } from '../base/errors.js';
+import { LOWEST_VERSION } from '../base/versions.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { PeerAddress } from '../peers/host.js';
 import type { DocumentKind } from './meta-document.js';
@@ -37,7 +38,7 @@ export type NodeFacts = Omit<MapNode, 'weight' | 'state'>;
 
 /**
  * The nodes of the cluster. Each change is an entry of the meta group, which has a replica on every
- * node.
+ * node. A change keeps the members of the map and of its nodes that it does not know.
  */
 export interface ClusterMap {
   /** Rises by one with each change. */
@@ -47,10 +48,12 @@ export interface ClusterMap {
   /** The nodes that were removed last, the newest at the end. */
   readonly removed: readonly RemovedNode[];
   /**
-   * All revisions of this store are above this one (rule history-has-a-begin). It never changes. Absent if an
-   * earlier version has made the store, or has removed a node from it.
+   * All revisions of this store are above this one (rule history-has-a-begin). It never changes. Absent if the
+   * cluster began at version 5.
    */
   readonly beganAt?: Revision;
+  /** The cluster version (base/versions.ts). It only rises. Absent for the lowest one. */
+  readonly version?: number;
 }
 
 const NODE_STATES: readonly NodeState[] = ['active', 'draining', 'leaving', 'lost'];
@@ -59,9 +62,23 @@ export const MOST_WEIGHT = 100;
 /** Older removals are forgotten. Such a node is refused as no member, not as removed. */
 const REMEMBERED_REMOVALS = 100;
 
-export function firstMap(nodes: readonly NodeFacts[], beganAt?: Revision): ClusterMap {
+export function firstMap(
+  nodes: readonly NodeFacts[],
+  beganAt?: Revision,
+  version: number = LOWEST_VERSION,
+): ClusterMap {
   const active = sorted(nodes.map((node) => ({ ...node, weight: 1, state: 'active' })));
-  return { epoch: 1, nodes: active, removed: [], ...(beganAt !== undefined && { beganAt }) };
+  return {
+    epoch: 1,
+    nodes: active,
+    removed: [],
+    ...(beganAt !== undefined && { beganAt }),
+    ...(version > LOWEST_VERSION && { version }),
+  };
+}
+
+export function versionOf(map: ClusterMap): number {
+  return map.version ?? LOWEST_VERSION;
 }
 
 export function nodeOf(map: ClusterMap, nodeId: string): MapNode | undefined {
@@ -125,6 +142,10 @@ export function withState(map: ClusterMap, nodeId: string, state: NodeState): Cl
     throw refusal(`node "${nodeId}" is the last active node; let another node join first`);
   }
   return changedNode(map, nodeId, { state });
+}
+
+export function withVersion(map: ClusterMap, version: number): ClusterMap | null {
+  return version <= versionOf(map) ? null : { ...map, epoch: map.epoch + 1, version };
 }
 
 /** Removes a node that has no replica left. */
@@ -208,6 +229,7 @@ function decodeMap(bytes: Uint8Array): ClusterMap {
     const isWhole =
       Number.isSafeInteger(map.epoch) &&
       Number.isSafeInteger(map.beganAt ?? 0) &&
+      Number.isSafeInteger(versionOf(map)) &&
       map.removed.every(({ nodeId, incarnation }) => typeof nodeId === 'string' && typeof incarnation === 'string') &&
       map.nodes.every(
         ({ nodeId, incarnation, host, port, clientPort, weight, state }) =>

@@ -1,11 +1,13 @@
 import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
+import { HIGHEST_VERSION, LOWEST_VERSION } from '../base/versions.js';
 import { Attempts } from '../ports/attempts.js';
 import type { Clock } from '../ports/clock.js';
 import type { SyncDisk } from '../ports/disk.js';
 import type { Network } from '../ports/network.js';
 import type { Random } from '../ports/random.js';
-import { createIdentity, writeIdentity, type NodeIdentity } from './node-identity.js';
+import { versionOf } from './cluster-map.js';
+import { atVersion, createIdentity, writeIdentity, type NodeIdentity } from './node-identity.js';
 import type { PeerAddress } from '../peers/host.js';
 import { askStranger } from '../peers/question.js';
 import { MEMBERSHIP, type ClusterAnswer } from './requests.js';
@@ -26,6 +28,8 @@ export interface JoinClusterOptions {
   /** 0 if not configured. Otherwise these must equal the cluster's values. */
   readonly partitions: number;
   readonly replicationFactor: number;
+  /** As in IdentityWishes. */
+  readonly highestVersion?: number;
   /** The identity in the directory, if an earlier attempt was interrupted. */
   readonly known: NodeIdentity | null;
   readonly disk: SyncDisk;
@@ -42,8 +46,9 @@ export interface JoinClusterOptions {
  */
 export async function joinCluster(options: JoinClusterOptions): Promise<void> {
   const { nodeId, dataDir, own, known, disk, random, clock, logger } = options;
-  const identity =
-    known ?? createIdentity({ nodeId, partitions: 0, replicationFactor: 0, members: [], clusterId: '' }, random, clock);
+  const wishes = { nodeId, partitions: 0, replicationFactor: 0, members: [], clusterId: '' };
+  // Until it has joined, any release may go on with the directory.
+  const identity = known ?? atVersion(createIdentity(wishes, random, clock), LOWEST_VERSION);
   if (known === null) writeIdentity(disk, dataDir, identity);
   const { incarnation } = identity;
   const answer = await askUntilAnswered(options, incarnation);
@@ -57,7 +62,7 @@ export async function joinCluster(options: JoinClusterOptions): Promise<void> {
     port: node.port,
   }));
   writeIdentity(disk, dataDir, {
-    ...identity,
+    ...atVersion(identity, versionOf(map)),
     clusterId,
     partitions,
     replicationFactor,
@@ -68,13 +73,14 @@ export async function joinCluster(options: JoinClusterOptions): Promise<void> {
 }
 
 async function askUntilAnswered(
-  { addresses, nodeId, own, network, clock, logger }: JoinClusterOptions,
+  { addresses, nodeId, own, network, clock, logger, highestVersion = HIGHEST_VERSION }: JoinClusterOptions,
   incarnation: string,
 ): Promise<ClusterAnswer> {
   // The node tells its client port later, when that is open.
   const { host, port } = own;
   const question = { kind: 'join', nodeId, incarnation, host, port, clientPort: 0 } as const;
-  const self = { nodeId, clusterId: '', incarnation, mapEpoch: 0, address: own, wallClock: 0 };
+  const versions = { highestVersion, clusterVersion: LOWEST_VERSION };
+  const self = { nodeId, clusterId: '', incarnation, mapEpoch: 0, address: own, wallClock: 0, ...versions };
   const attempts = new Attempts(clock, PATIENCE_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
   for (;;) {
     const reasons: string[] = [];

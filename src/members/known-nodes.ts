@@ -1,4 +1,5 @@
 import type { Logger } from '../base/logger.js';
+import { bugPlanted } from '../base/mutations.js';
 import { isOutOfSpace } from '../engine/retry.js';
 import type { SyncDisk } from '../ports/disk.js';
 import type { Contact, NodeIdentity } from './node-identity.js';
@@ -6,7 +7,8 @@ import { PeerBindings } from './peer-bindings.js';
 import type { PeerIdentity } from '../peers/handshake.js';
 import type { PeerAddress } from '../peers/host.js';
 import type { Refusal } from '../peers/refusal.js';
-import { strangerReason, wasRemoved, type ClusterMap, type NodeFacts } from './cluster-map.js';
+import { strangerReason, versionOf, wasRemoved, type ClusterMap, type NodeFacts } from './cluster-map.js';
+import type { ClusterVersion } from './cluster-version.js';
 
 export interface KnownNodesOptions {
   readonly identity: NodeIdentity;
@@ -15,6 +17,7 @@ export interface KnownNodesOptions {
    * cluster began with them.
    */
   readonly contacts: readonly Contact[];
+  readonly version: ClusterVersion;
   readonly dataDir: string;
   readonly disk: SyncDisk;
   readonly logger: Logger;
@@ -29,8 +32,6 @@ export interface KnownNodesOptions {
  * node that lost its disk knows none (rule new-directory-new-member).
  */
 export class KnownNodes {
-  readonly #versions = new Map<string, number>();
-  #leastMinor = 0;
   readonly #options: KnownNodesOptions;
   #map: ClusterMap | null = null;
   #addresses: ReadonlyMap<string, PeerAddress>;
@@ -98,36 +99,42 @@ export class KnownNodes {
 
   mapChanged(map: ClusterMap): void {
     this.#map = map;
+    this.#options.version.learn(versionOf(map));
     for (const [nodeId, { mapEpoch }] of this.#newer) if (mapEpoch <= map.epoch) this.#newer.delete(nodeId);
     this.#collect(map.nodes);
   }
 
-  /** The other nodes that spoke an earlier minor version of the protocol when they last connected. */
-  nodesBefore(versionMinor: number): readonly string[] {
-    return this.others.filter((nodeId) => (this.#versions.get(nodeId) ?? versionMinor) < versionMinor);
-  }
-
-  /** Refuses nodes with an earlier minor version from now on: they would break what is stored. */
-  require(versionMinor: number): void {
-    this.#leastMinor = Math.max(this.#leastMinor, versionMinor);
-  }
-
   /** Why the peer is refused, or null. */
   admit(peer: PeerIdentity): Refusal | null {
-    if (peer.versionMinor < this.#leastMinor) {
-      const text = `node "${peer.nodeId}" has an earlier version, which does not know all that this cluster uses`;
-      return { code: 'not_admitted', text };
+    if (this.#map !== null && wasRemoved(this.#map, peer)) {
+      return { code: 'removed', text: strangerReason(this.#map, peer)! };
     }
-    this.#versions.set(peer.nodeId, peer.versionMinor);
+    const refusal = this.#versionRefusal(peer);
+    if (refusal !== null) return refusal;
     const reason = this.#map === null ? this.#toldReason(peer) : strangerReason(this.#map, peer);
     if (reason === null) return null;
-    if (this.#map !== null && wasRemoved(this.#map, peer)) return { code: 'removed', text: reason };
     if (peer.mapEpoch <= this.mapEpoch) return { code: 'not_admitted', text: reason };
     if (peer.address.port > 0 && this.#newer.get(peer.nodeId)?.mapEpoch !== peer.mapEpoch) {
       this.#newer.set(peer.nodeId, peer);
       this.#collect(this.#map?.nodes ?? this.#options.contacts);
     }
     return null;
+  }
+
+  #versionRefusal({ nodeId, highestVersion, clusterVersion }: PeerIdentity): Refusal | null {
+    const { version } = this.#options;
+    const isNewFounder =
+      this.#map === null && this.missingMembers.includes(nodeId) && this.#bindings.incarnationOf(nodeId) === undefined;
+    // A release that can't run its own cluster version is below the lowest one, and founds nothing.
+    if (isNewFounder && highestVersion >= clusterVersion && !version.meetFounder(clusterVersion)) {
+      return { code: 'not_admitted', text: this.#diskFullReason };
+    }
+    const text = bugPlanted('version-hello-unchecked') ? null : version.tooOldReason(nodeId, highestVersion);
+    return text === null ? null : { code: 'version', text };
+  }
+
+  get #diskFullReason(): string {
+    return `the disk of node "${this.#options.identity.nodeId}" is full: it can't write down whom it meets`;
   }
 
   #toldReason(peer: PeerIdentity): string | null {
@@ -144,7 +151,7 @@ export class KnownNodes {
       return this.#bindings.bind(nodeId, incarnation);
     } catch (error) {
       if (!isOutOfSpace(error)) throw error;
-      return `the disk of node "${this.#options.identity.nodeId}" is full: it can't write down whom it meets`;
+      return this.#diskFullReason;
     }
   }
 

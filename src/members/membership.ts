@@ -1,6 +1,7 @@
 import { bugPlanted } from '../base/mutations.js';
 import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
+import { LOWEST_VERSION } from '../base/versions.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../raft/entry.js';
@@ -20,6 +21,7 @@ import {
   type NodeFacts,
   type RemovedNode,
 } from './cluster-map.js';
+import type { ClusterVersion } from './cluster-version.js';
 import type { MetaDocument } from './meta-document.js';
 import { movesOf, type Moves, type Place } from './moves.js';
 import { Rebalancer } from './rebalancer.js';
@@ -56,6 +58,7 @@ export interface MembershipOptions {
   readonly founders: () => readonly NodeFacts[] | null;
   /** As in NodeIdentity. */
   readonly createdAt: Revision | undefined;
+  readonly version: Pick<ClusterVersion, 'current' | 'has' | 'tooOldReason'>;
   readonly isUp: (nodeId: string) => boolean;
   /** As in `CaretakerOptions`. */
   readonly directory: Pick<Directory, 'refresh' | 'report'>;
@@ -179,6 +182,7 @@ export class Membership {
       if (request.kind === 'join') {
         this.#refuseTooEarly(request.nodeId, current);
         this.#refuseTakenName(request, current);
+        this.#refuseOldRelease(request, current);
       }
       return changeOf(request, current);
     });
@@ -217,6 +221,16 @@ export class Membership {
     if (known === undefined || known.incarnation === incarnation) return;
     if (nodeId !== self.nodeId && !isUp(nodeId)) return;
     throw new CairnError('membership_refused', `node "${nodeId}" is running; choose another --node-id`);
+  }
+
+  /**
+   * The node that passed the request on may not have known the version yet. This leader does, as it has just read the
+   * map. A member that only tells its address was checked in its hello.
+   */
+  #refuseOldRelease({ nodeId, highestVersion }: MapRequest & { kind: 'join' }, map: ClusterMap | null): void {
+    if (map === null || (highestVersion === undefined && nodeOf(map, nodeId) !== undefined)) return;
+    const reason = this.#options.version.tooOldReason(nodeId, highestVersion ?? LOWEST_VERSION);
+    if (reason !== null && !bugPlanted('version-join-unchecked')) throw new CairnError('membership_refused', reason);
   }
 
   /**

@@ -1,5 +1,6 @@
-import { CairnError } from '../base/errors.js';
+import { CairnError, CorruptionError } from '../base/errors.js';
 import { revisionAtMs } from '../base/times.js';
+import { formatOfVersion, HIGHEST_VERSION, LOWEST_VERSION, versionOfFormat } from '../base/versions.js';
 import { readCheckedJson, replaceCheckedJson } from '../codec/checked-json.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
@@ -9,12 +10,14 @@ import type { Member } from './members.js';
 
 /**
  * The identity of a data directory, in `<data-dir>/identity.json`: one line of JSON, then the
- * CRC32C of that line in hex. It is the first file of a new directory, and is written once more
- * when engine and log exist.
+ * CRC32C of that line in hex. It is the first file of a new directory, and is written again when
+ * engine and log exist, and when the cluster version changes.
  */
 export interface NodeIdentity {
-  /** Version of the whole directory's layout. */
+  /** Says which releases may open the directory: see `formatOfVersion`. */
   readonly format: number;
+  /** The cluster version that the node knows. Absent for the lowest one. */
+  readonly clusterVersion?: number;
   readonly nodeId: string;
   /** 32 hex digits. */
   readonly clusterId: string;
@@ -46,6 +49,7 @@ export interface Contact extends Member {
   readonly incarnation: string;
 }
 
+/** The oldest format that opens as it is. */
 export const DATA_FORMAT = 2;
 export const IDENTITY_FILE = 'identity.json';
 
@@ -58,6 +62,8 @@ export interface IdentityWishes {
   readonly members?: readonly string[];
   readonly clusterId?: string;
   readonly contacts?: readonly Contact[];
+  /** The highest cluster version that the node can run. Default: that of this release. */
+  readonly highestVersion?: number;
 }
 
 export const DEFAULT_PARTITIONS = 64;
@@ -69,10 +75,11 @@ export const DEFAULT_REPLICATION_FACTOR = 3;
 export function readIdentity(disk: SyncDisk, directory: string, wishes: IdentityWishes): NodeIdentity | null {
   const identity = readCheckedJson(disk, `${directory}/${IDENTITY_FILE}`) as NodeIdentity | null;
   if (identity === null) return null;
-  if (identity.format > DATA_FORMAT) {
+  const { highestVersion = HIGHEST_VERSION } = wishes;
+  if (identity.format > DATA_FORMAT && (versionOfFormat(identity.format) ?? Infinity) > highestVersion) {
     throw new CairnError(
       'configuration',
-      `${directory} has data format ${identity.format}; this version reads format ${DATA_FORMAT}. ` +
+      `${directory} has data format ${identity.format}; this version reads formats up to ${formatOfVersion(highestVersion)}. ` +
         'Start it with the newer version that wrote it.',
     );
   }
@@ -103,8 +110,9 @@ function refuseChange(flag: string, stored: number, wished: number, directory: s
   );
 }
 
+/** The directory begins at the highest version. It takes that of its cluster before it stores any data. */
 export function createIdentity(wishes: IdentityWishes, random: Random, clock: Pick<Clock, 'wallMs'>): NodeIdentity {
-  return {
+  const identity = {
     format: DATA_FORMAT,
     nodeId: wishes.nodeId,
     clusterId: wishes.clusterId ?? randomId(random),
@@ -116,11 +124,35 @@ export function createIdentity(wishes: IdentityWishes, random: Random, clock: Pi
     contacts: wishes.contacts ?? [],
     logId: '',
   };
+  return atVersion(identity, wishes.highestVersion ?? HIGHEST_VERSION);
+}
+
+/** The identity of a directory without data, in a cluster of this version. */
+export function atVersion({ clusterVersion: _, ...identity }: NodeIdentity, version: number): NodeIdentity {
+  return {
+    ...identity,
+    format: formatOfVersion(version),
+    ...(version > LOWEST_VERSION && { clusterVersion: version }),
+  };
 }
 
 /** Writes the identity durably and in one step. */
 export function writeIdentity(disk: SyncDisk, directory: string, identity: NodeIdentity): void {
   replaceCheckedJson(disk, `${directory}/${IDENTITY_FILE}`, identity);
+}
+
+/** Replaces the stored identity by the result of `change`, and returns that. */
+export function changeIdentity(
+  disk: SyncDisk,
+  directory: string,
+  change: (stored: NodeIdentity) => NodeIdentity,
+): NodeIdentity {
+  const path = `${directory}/${IDENTITY_FILE}`;
+  const stored = readCheckedJson(disk, path) as NodeIdentity | null;
+  if (stored === null) throw new CorruptionError(path, 'the identity of a running node', 'no file');
+  const changed = change(stored);
+  writeIdentity(disk, directory, changed);
+  return changed;
 }
 
 function randomId(random: Random): string {

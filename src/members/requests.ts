@@ -6,8 +6,11 @@ import type { ClusterMap, NodeFacts, NodeState } from './cluster-map.js';
 
 /** What nodes ask each other about the cluster's members. It is JSON, as it is rare and small. */
 export type MembershipRequest =
-  /** From a node that wants to join the cluster, or that has a new address. Any node takes it. */
-  | ({ readonly kind: 'join' } & NodeFacts)
+  /**
+   * From a node that wants to join the cluster, or that has a new address. Any node takes it. The node that a
+   * stranger asks adds `highestVersion` from its hello, unless its release is that of the lowest version.
+   */
+  | ({ readonly kind: 'join'; readonly highestVersion?: number } & NodeFacts)
   | { readonly kind: 'state'; readonly nodeId: string; readonly state: NodeState }
   | { readonly kind: 'weight'; readonly nodeId: string; readonly weight: number }
   /**
@@ -54,6 +57,7 @@ function checked(request: MembershipRequest): MembershipRequest {
     kind === 'join'
       ? [request.nodeId, request.incarnation, request.host].every(isName) &&
         isPort(request.port) &&
+        Number.isSafeInteger(request.highestVersion ?? 0) &&
         (request.clientPort === 0 || isPort(request.clientPort))
       : kind === 'state'
         ? isName(request.nodeId) && ['active', 'draining', 'leaving'].includes(request.state)

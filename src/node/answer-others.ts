@@ -5,13 +5,16 @@ import type { Backups } from '../backup/backups.js';
 import { BACKUP } from '../backup/requests.js';
 import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
+import { LOWEST_VERSION } from '../base/versions.js';
 import { clusterStatus, STATUS } from '../api/management/cluster-status.js';
 import { membersStatus } from '../api/management/members.js';
 import { ForwardedCalls } from '../api/nodes/forwarded-calls.js';
 import type { GroupHost } from '../groups/group-host.js';
+import type { ClusterVersion } from '../members/cluster-version.js';
 import type { Membership } from '../members/membership.js';
 import { nodeReport, REPORT } from '../members/node-report.js';
 import { MEMBERSHIP } from '../members/requests.js';
+import { UPGRADE, type Upgrade } from '../members/upgrade.js';
 import type { PeerTransport } from '../peers/transport.js';
 import type { Clock } from '../ports/clock.js';
 import type { InstantHolds } from '../store/instants/instant-holds.js';
@@ -37,6 +40,8 @@ export interface AnswerParts {
   readonly localService: NodeService;
   readonly map: PartitionMap;
   readonly membership: Membership;
+  readonly version: ClusterVersion;
+  readonly upgrade: Upgrade;
   readonly peers: PeerTransport;
   readonly holds: InstantHolds;
   readonly partServer: PartServer;
@@ -63,6 +68,8 @@ export function answerOthers(
     localService,
     map,
     membership,
+    version,
+    upgrade,
     peers,
     holds,
     partServer,
@@ -107,13 +114,19 @@ export function answerOthers(
   peers.serve(ACCESS, (question) => access.handle(question));
   peers.serve(SCHEMAS, (question) => schemas.handle(question));
   peers.serve(MEMBERSHIP, (question, from) => membership.answer(question, from));
+  peers.serve(UPGRADE, (question) => upgrade.handle(question));
   peers.serve(STATUS, async () =>
     clusterStatus(localService.status(), localService.readiness().ready, membersStatus(membership)),
   );
   // A node that wants to join asks any node. This one passes the question to the node that can
   // answer it.
-  peers.serveStrangers(MEMBERSHIP, async (question) => {
-    if (question.kind === 'join') return membership.request(question);
-    throw new CairnError('protocol_error', `expected a question to join, found ${question.kind}`);
+  peers.serveStrangers(MEMBERSHIP, async (question, { highestVersion }) => {
+    if (question.kind !== 'join')
+      throw new CairnError('protocol_error', `expected a question to join, found ${question.kind}`);
+    // The leader compares it with the cluster version. But a leader of the lowest version would take any release.
+    if (highestVersion < LOWEST_VERSION) {
+      throw new CairnError('membership_refused', version.tooOldReason(question.nodeId, highestVersion)!);
+    }
+    return membership.request({ ...question, highestVersion });
   });
 }

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { CairnError, CorruptionError } from '../base/errors.js';
+import { HIGHEST_VERSION } from '../base/versions.js';
 import { CURRENT_NAME, CURRENT_TEMPORARY_NAME, parseManifestName } from '../engine/manifest/format.js';
 import { joinCluster, type JoinClusterOptions } from '../members/join-cluster.js';
 import type { Member } from '../members/members.js';
@@ -28,6 +29,8 @@ export interface PlaceWishes {
   readonly cluster: readonly Member[];
   /** Any nodes of the running cluster that a new directory joins; empty: none. */
   readonly join: readonly PeerAddress[];
+  /** As in IdentityWishes. The simulator has nodes of older releases with it. */
+  readonly highestVersion?: number;
 }
 
 export interface ClaimOptions
@@ -79,8 +82,8 @@ export function contactsOf({ cluster, dataDir }: PlaceWishes, { contacts, member
 }
 
 function identityWishes({ cluster, ...wishes }: PlaceWishes): IdentityWishes {
-  const { nodeId, partitions, replicationFactor } = wishes;
-  const own = { nodeId, partitions, replicationFactor };
+  const { nodeId, partitions, replicationFactor, highestVersion = HIGHEST_VERSION } = wishes;
+  const own = { nodeId, partitions, replicationFactor, highestVersion };
   if (cluster.length === 0) return own;
   const members = cluster.map((member) => member.nodeId);
   return { ...own, members, clusterId: clusterIdOf({ cluster, ...wishes }), contacts: cluster.map(asContact) };

@@ -1,6 +1,7 @@
 import type { Backups } from '../backup/backups.js';
 import type { InstantHolds } from '../store/instants/instant-holds.js';
 import type { Instants } from '../store/instants/instants.js';
+import type { ClusterVersion } from '../members/cluster-version.js';
 import type { Membership } from '../members/membership.js';
 import type { PeerCounters, PeerState, PeerStats } from '../peers/stats.js';
 import type { Group } from '../groups/group.js';
@@ -63,6 +64,16 @@ export function observeMoves(metrics: Metrics, membership: Pick<Membership, 'led
       ];
     },
   );
+}
+
+/** Adds the versions. An upgrade is due while the lowest of all nodes' highest versions is above the cluster's. */
+export function observeVersion(metrics: Metrics, version: Pick<ClusterVersion, 'current' | 'highest'>): void {
+  metrics.gauge('cairn_cluster_version', 'The cluster version, which says what nodes may write and send', [], () => [
+    { labels: {}, value: version.current },
+  ]);
+  metrics.gauge('cairn_highest_cluster_version', 'The highest cluster version that this node can run', [], () => [
+    { labels: {}, value: version.highest },
+  ]);
 }
 
 /**

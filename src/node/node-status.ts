@@ -1,3 +1,4 @@
+import type { ClusterVersion } from '../members/cluster-version.js';
 import type { Directory, HeardReport } from '../members/directory.js';
 import type { LocalNode } from './local-node.js';
 import type { Group } from '../groups/group.js';
@@ -10,6 +11,7 @@ export interface NodeStatusOptions {
   readonly version: string;
   readonly startedAtMs: number;
   readonly httpLibrary: string;
+  readonly clusterVersion?: Pick<ClusterVersion, 'current' | 'highest'>;
   readonly peers?: NodeStatus['peers'];
   /** Knows the partitions that other nodes hold. */
   readonly directory?: Pick<Directory, 'report'>;
@@ -18,6 +20,7 @@ export interface NodeStatusOptions {
 /** What `GET /api/v1/cluster` shows: this node, and the cluster as it knows it. */
 export function nodeStatus(options: NodeStatusOptions): NodeStatus {
   const { engine, host, identity, log, revisionClock } = options.node;
+  const { clusterVersion } = options;
   const stats = engine.stats();
   return {
     nodeId: identity.nodeId,
@@ -27,6 +30,7 @@ export function nodeStatus(options: NodeStatusOptions): NodeStatus {
     dataDir: options.dataDir,
     ...(options.advertiseHost === undefined ? {} : { advertiseHost: options.advertiseHost }),
     clusterId: identity.clusterId,
+    ...(clusterVersion && { clusterVersion: clusterVersion.current, highestVersion: clusterVersion.highest }),
     revision: revisionClock.now(),
     partitions: host.groups.map((group) => ({
       partition: group.partition,

@@ -9,9 +9,11 @@ import { BACKUP_WRITERS } from '../backup/writers.js';
 import { settingsOf } from '../backup/settings.js';
 import { USUAL_TUNING, type BackupTuning } from '../backup/tuning.js';
 import { CairnError } from '../base/errors.js';
+import { HIGHEST_VERSION } from '../base/versions.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { RaftTransport } from '../groups/host/raft-transport.js';
-import { CLUSTER_MAP, isOfThisMachine, type NodeFacts } from '../members/cluster-map.js';
+import { CLUSTER_MAP, isOfThisMachine, type ClusterMap, type NodeFacts } from '../members/cluster-map.js';
+import { ClusterVersion } from '../members/cluster-version.js';
 import { Directory } from '../members/directory.js';
 import { KnownNodes } from '../members/known-nodes.js';
 import { isDocumentInTail, MetaDocument } from '../members/meta-document.js';
@@ -19,6 +21,7 @@ import { Membership } from '../members/membership.js';
 import type { Contact } from '../members/node-identity.js';
 import { REPORT } from '../members/node-report.js';
 import { MEMBERSHIP } from '../members/requests.js';
+import { Upgrade } from '../members/upgrade.js';
 import type { PeerAddress } from '../peers/host.js';
 import type { PeerLimits } from '../peers/limits.js';
 import { PeerTransport } from '../peers/transport.js';
@@ -52,14 +55,6 @@ import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
 import { openLocalNode, type LocalNode, type LocalNodeOptions } from './local-node.js';
 import { nodeStatus } from './node-status.js';
 
-/** The minor version of the protocol between nodes since which they know transactions and repeated writes. */
-const TRANSACTIONS_MINOR = 1;
-/** Since which they check values with schemas. */
-const SCHEMAS_MINOR = 3;
-/** Since which they check rights. */
-const ACCESS_MINOR = 4;
-/** Since which they keep a backup. */
-const BACKUP_MINOR = 5;
 /** When a node is silent for this long, other nodes get its replicas. */
 const DEAD_AFTER_MS = 5 * 60_000;
 const AUTH_MAX_AGE_MS = 60_000;
@@ -105,6 +100,8 @@ export interface Node extends LocalNode {
   readonly service: RoutedService;
   readonly peers: PeerTransport;
   readonly membership: Membership;
+  readonly version: ClusterVersion;
+  readonly upgrade: Upgrade;
   readonly holds: InstantHolds;
   readonly instants: Instants;
   readonly parts: PartReads;
@@ -120,6 +117,7 @@ export interface Node extends LocalNode {
 interface Beginnings {
   readonly local: LocalNode;
   readonly contacts: readonly Contact[];
+  readonly version: ClusterVersion;
   readonly known: KnownNodes;
   readonly peers: PeerTransport;
   readonly directory: Directory;
@@ -136,7 +134,9 @@ export async function openNode(options: NodeOptions): Promise<Node> {
   const claimed = await claimIdentity({ ...options, own: { host: advertiseHost || host, port: peerPort }, disk });
   const identity = isOfFormat1(claimed) ? await upgradeFormat1(options, claimed) : claimed;
   const contacts = contactsOf(options, identity);
-  const known = new KnownNodes({ identity, contacts, dataDir, disk, logger });
+  const highest = options.highestVersion ?? HIGHEST_VERSION;
+  const version = new ClusterVersion({ identity, highest, dataDir, disk, logger });
+  const known = new KnownNodes({ identity, contacts, version, dataDir, disk, logger });
   const isAlone = (): boolean => !known.others.some((other) => peers.isUp(other));
   const peers: PeerTransport = new PeerTransport({
     ...identity,
@@ -145,6 +145,7 @@ export async function openNode(options: NodeOptions): Promise<Node> {
     random,
     host,
     port: peerPort,
+    version,
     mapEpoch: () => known.mapEpoch,
     advertised: () => ownAddress(options, contacts, peers.port),
     addresses: () => known.addresses,
@@ -169,7 +170,7 @@ export async function openNode(options: NodeOptions): Promise<Node> {
   });
   try {
     await options.onOpened?.(local);
-    return await meetOthers(options, { local, contacts, known, peers, directory });
+    return await meetOthers(options, { local, contacts, version, known, peers, directory });
   } catch (error) {
     directory.close();
     await peers.close();
@@ -181,14 +182,13 @@ export async function openNode(options: NodeOptions): Promise<Node> {
 /** Makes the services, listens, and connects to the other nodes. */
 async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise<Node> {
   const { nodeId, dataDir, clock, logger, requestTimeoutMs, tuning } = options;
-  const { local, contacts, known, peers, directory } = beginnings;
+  const { local, contacts, version, known, peers, directory } = beginnings;
   const { host } = local;
   if (!host.meta.isPresent && host.meta.lastMemberId !== NO_MEMBER) {
     const problem = `${dataDir}: node "${nodeId}" was removed from its cluster; with an empty --data-dir it can join again`;
     throw new CairnError('configuration', problem);
   }
   const map = partitionMap(nodeId, host, directory);
-  const earlierNodes = (): readonly string[] => known.nodesBefore(TRANSACTIONS_MINOR);
   const { document, knownSchemas } = await openSchemas(options, beginnings);
   const transactions = await Transactions.open({
     ...options,
@@ -197,7 +197,7 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
     map,
     ask: (...question) => peers.ask(...question),
     maxEntryBytes: local.maxEntryBytes,
-    earlierNodes,
+    features: version,
     schemas: knownSchemas,
   });
   const calls = new LeaderCalls({ map, clock, ask: (...question) => peers.ask(...question) });
@@ -206,6 +206,7 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
     maxEntryBytes: local.maxEntryBytes,
     partitionCount: host.groups.length,
     writer: transactions.writer,
+    features: version,
     calls,
     clock,
   });
@@ -217,9 +218,16 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
     writer: transactions.writer,
     calls,
     ask: (...question) => peers.ask(...question),
-    earlierNodes: () => known.nodesBefore(SCHEMAS_MINOR),
   });
-  const membership = await openMembership(options, beginnings);
+  const clusterMap = await openClusterMap(options, beginnings);
+  const membership = openMembership(options, beginnings, clusterMap);
+  const upgrade = new Upgrade({
+    ...options,
+    host,
+    version,
+    map: clusterMap,
+    ask: (...question) => peers.ask(...question),
+  });
   const access = await openAccess(options, beginnings);
   const reads = openReads(options, beginnings, transactions);
   const historyBegin = new HistoryBegin({
@@ -243,6 +251,7 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
         node: local,
         dataDir,
         advertiseHost: ownAddress(options, contacts, 0).host,
+        clusterVersion: version,
         peers: known.others.map((other) => peerStatus(peers, other)),
         directory,
       }),
@@ -266,7 +275,6 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
     ask: (...question) => peers.ask(...question),
     clock,
     requestTimeoutMs,
-    earlierNodes,
     onWrite: (partition) => host.writeOrigins.cameThrough(partition, nodeId),
     ...tuning?.routed,
   });
@@ -284,6 +292,8 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
     localService,
     map,
     membership,
+    version,
+    upgrade,
     peers,
     transactions,
     claims,
@@ -310,6 +320,8 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
     service,
     peers,
     membership,
+    version,
+    upgrade,
     ...reads,
     transactions,
     watches,
@@ -333,19 +345,16 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
 /** Reads the schemas that this node knows, and follows their changes. */
 async function openSchemas(
   { executor, clock, logger }: NodeOptions,
-  { local: { host, engine }, known }: Beginnings,
+  { local: { host, engine } }: Beginnings,
 ): Promise<{ readonly document: MetaDocument<SchemaSet>; readonly knownSchemas: KnownSchemas }> {
   const knownSchemas = new KnownSchemas({ longChecks: new LongChecks(executor, clock), clock, logger });
-  const onChanged = (set: SchemaSet): void => {
-    knownSchemas.changed(set);
-    known.require(SCHEMAS_MINOR);
-  };
+  const onChanged = (set: SchemaSet): void => knownSchemas.changed(set);
   const document = await MetaDocument.open({ host, engine, kind: SCHEMA_SET, onChanged, logger });
   return { document, knownSchemas };
 }
 
 /** Reads the users and roles that this node knows, and follows their changes. */
-async function openAccess(options: NodeOptions, { local, known, peers }: Beginnings): Promise<Access> {
+async function openAccess(options: NodeOptions, { local, version, known, peers }: Beginnings): Promise<Access> {
   const { host, engine, identity } = local;
   const { clock, logger, access } = options;
   const isBehind = isDocumentInTail(host.meta, ACCESS_SET) || known.isJoining;
@@ -357,7 +366,6 @@ async function openAccess(options: NodeOptions, { local, known, peers }: Beginni
   const onChanged = (set: AccessSet): void => {
     if (set.users.length > 0) mark.set();
     knownAccess.changed(set);
-    known.require(ACCESS_MINOR);
   };
   const document = await MetaDocument.open({ host, engine, kind: ACCESS_SET, onChanged, logger });
   // A table or the end of the log may be gone. The node would take authentication for off, and let everybody in.
@@ -368,7 +376,7 @@ async function openAccess(options: NodeOptions, { local, known, peers }: Beginni
     document,
     known: knownAccess,
     others: () => known.others,
-    earlierNodes: () => known.nodesBefore(ACCESS_MINOR),
+    features: version,
     ask: (...question) => peers.ask(...question),
   });
 }
@@ -376,13 +384,13 @@ async function openAccess(options: NodeOptions, { local, known, peers }: Beginni
 /** Makes what keeps the backup of the cluster up to date. */
 async function openBackups(
   { backups, ...options }: NodeOptions,
-  { local, known, peers }: Beginnings,
+  { local, version, peers }: Beginnings,
   { service, settings }: Pick<BackupsOptions, 'service'> & { readonly settings: () => string },
 ): Promise<Backups | null> {
   if (backups === undefined) return null;
   const { host, engine, identity } = local;
   const { logger } = options;
-  const onChanged = (): void => known.require(BACKUP_MINOR);
+  const onChanged = (): void => undefined;
   return new Backups({
     ...options,
     ...backups,
@@ -394,17 +402,17 @@ async function openBackups(
     document: await MetaDocument.open({ host, engine, kind: BACKUP_PLAN, onChanged, logger }),
     writers: await MetaDocument.open({ host, engine, kind: BACKUP_WRITERS, onChanged, logger }),
     settings: () => ({ text: settings(), revision: host.now() }),
-    earlierNodes: () => known.nodesBefore(BACKUP_MINOR),
+    features: version,
     ask: (...question) => peers.ask(...question),
   });
 }
 
-/** Makes what keeps the cluster map and moves replicas. */
-async function openMembership(options: NodeOptions, beginnings: Beginnings): Promise<Membership> {
-  const { nodeId, clock, logger, requestTimeoutMs } = options;
-  const { local, contacts, known, peers, directory } = beginnings;
-  const { host, engine, identity } = local;
-  const map = await MetaDocument.open({
+/** Reads the cluster map that this node knows, and follows its changes. */
+function openClusterMap(
+  { logger }: NodeOptions,
+  { local: { host, engine }, known, peers }: Beginnings,
+): Promise<MetaDocument<ClusterMap>> {
+  return MetaDocument.open({
     host,
     engine,
     kind: CLUSTER_MAP,
@@ -414,6 +422,13 @@ async function openMembership(options: NodeOptions, beginnings: Beginnings): Pro
     },
     logger,
   });
+}
+
+/** Makes what keeps the cluster map and moves replicas. */
+function openMembership(options: NodeOptions, beginnings: Beginnings, map: MetaDocument<ClusterMap>): Membership {
+  const { nodeId, clock, logger, requestTimeoutMs } = options;
+  const { local, contacts, version, known, peers, directory } = beginnings;
+  const { host, identity } = local;
   const self = { nodeId, incarnation: identity.incarnation };
   const facts = (): NodeFacts => ({
     ...self,
@@ -432,6 +447,7 @@ async function openMembership(options: NodeOptions, beginnings: Beginnings): Pro
     facts,
     founders: () => known.foundersMet(facts()),
     createdAt: identity.createdAt,
+    version,
     isUp: (other) => peers.isUp(other),
     directory,
     ask: (other, question, timeoutMs) => peers.ask(MEMBERSHIP, other, question, timeoutMs),
@@ -544,7 +560,13 @@ function toldAddresses({ cluster, join }: NodeOptions, nodeId: string, isAlone: 
 }
 
 function peerStatus(peers: PeerTransport, nodeId: string): NodeStatus['peers'][number] {
-  return { nodeId, isUp: peers.isUp(nodeId), roundTripMs: peers.roundTripMs(nodeId) };
+  const highestVersion = peers.highestVersionOf(nodeId);
+  return {
+    nodeId,
+    isUp: peers.isUp(nodeId),
+    roundTripMs: peers.roundTripMs(nodeId),
+    ...(highestVersion !== null && { highestVersion }),
+  };
 }
 
 /** What the groups and the directory know of leaders and replicas. */

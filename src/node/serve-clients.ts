@@ -31,6 +31,7 @@ import {
   observePeers,
   observeSchemas,
   observeTransactions,
+  observeVersion,
   observeWatches,
 } from './cluster-metrics.js';
 import { LeaderWatch } from './leader-watch.js';
@@ -142,7 +143,6 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
           groups.groups.map((group) => groups.leaderOf(group)),
         ),
       checkJson: jsonProblem,
-      hasEarlierNodes: () => node.service.earlierNodes().length > 0,
       limits: { maxValueBytes },
     });
     // After `drain` nothing is left to close.
@@ -163,6 +163,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
         onChanged: (change) => recordChange(change, options),
       },
       askStatus: (nodeId, timeoutMs) => node.peers.ask(STATUS, nodeId, null, timeoutMs),
+      upgrade: () => node.upgrade.run(),
       compact: () => node.engine.compact(),
       history,
       recentSlowRequests: slowRequests,
@@ -252,6 +253,7 @@ function observe(node: Node, { metrics, audit, loopDelay, clock, startedAtMs, di
   metrics.observeNode({ node, loopDelay });
   observeGroups(metrics, node.host.groups);
   observeMoves(metrics, node.membership);
+  observeVersion(metrics, node.version);
   observeAudit(metrics, audit);
   observeProcess(metrics, { service: node.service, clock, startedAtMs, diskSpace });
 }

@@ -1,4 +1,5 @@
-import { PEER_MAGIC, PEER_MAJOR, PEER_MINOR, type HelloFields } from '../codec/peer-protocol.js';
+import { LOWEST_VERSION } from '../base/versions.js';
+import { PEER_MAGIC, PEER_MAJOR, type HelloFields } from '../codec/peer-protocol.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { PeerAddress } from './host.js';
 import type { Refusal } from './refusal.js';
@@ -15,6 +16,10 @@ export interface PeerSelf {
   readonly address: PeerAddress;
   /** Its wall clock, or 0 if unknown. */
   readonly wallClock: Revision;
+  /** The highest cluster version that it can run. */
+  readonly highestVersion: number;
+  /** The cluster version that it knows. */
+  readonly clusterVersion: number;
 }
 
 /**
@@ -30,8 +35,9 @@ export interface PeerIdentity {
   readonly purpose: Purpose;
   readonly mapEpoch: number;
   readonly address: PeerAddress;
-  /** Of the protocol that it speaks. */
-  readonly versionMinor: number;
+  /** As in PeerSelf. */
+  readonly highestVersion: number;
+  readonly clusterVersion: number;
 }
 
 const MAX_ID_CHARS = 256;
@@ -40,7 +46,7 @@ export function helloFields(self: PeerSelf, toNodeId: string, purpose: Purpose):
   return {
     magic: PEER_MAGIC,
     versionMajor: PEER_MAJOR,
-    versionMinor: PEER_MINOR,
+    versionMinor: self.highestVersion,
     clusterId: self.clusterId,
     nodeId: self.nodeId,
     incarnation: self.incarnation,
@@ -49,6 +55,7 @@ export function helloFields(self: PeerSelf, toNodeId: string, purpose: Purpose):
     mapEpoch: self.mapEpoch,
     host: self.address.host,
     port: self.address.port,
+    clusterVersion: self.clusterVersion === LOWEST_VERSION ? null : self.clusterVersion,
   };
 }
 
@@ -113,6 +120,7 @@ export function checkHello(
     purpose,
     mapEpoch: hello.mapEpoch ?? 0,
     address,
-    versionMinor: versionMinor ?? 0,
+    highestVersion: versionMinor ?? 0,
+    clusterVersion: Math.max(LOWEST_VERSION, hello.clusterVersion ?? 0),
   };
 }

@@ -22,7 +22,7 @@ export interface IncomingHost extends PeerHost {
   /** The connection is a bulk stream from now on; its socket gets a new owner. */
   becameBulk(link: IncomingLink, peer: PeerIdentity, socket: PeerSocket): void;
   /** The other end belongs to no cluster yet and has a question. */
-  becameQuestion(link: IncomingLink, socket: PeerSocket): void;
+  becameQuestion(link: IncomingLink, peer: PeerIdentity, socket: PeerSocket): void;
   gone(link: IncomingLink): void;
 }
 
@@ -150,7 +150,7 @@ export class IncomingLink implements SocketOwner, Flushable {
     }
     if ('purpose' in checked && checked.purpose === 'join') {
       this.#socket.writeFields({ hello: helloFields(self, checked.nodeId, 'join') });
-      this.#host.becameQuestion(this, this.#socket);
+      this.#host.becameQuestion(this, checked, this.#socket);
       if (this.#socket.isOpen) this.#socket.owner.received(frames);
       return;
     }

@@ -30,7 +30,11 @@ export type Ask = <Question, Answer>(
 ) => Promise<Answer>;
 
 /** Throws or rejects with a CairnError, which the other node gets; anything else ends the process. */
-export type Handler<Question, Answer> = (question: Question, from: string, timeoutMs: number) => Promise<Answer>;
+export type Handler<Question, Answer, From = string> = (
+  question: Question,
+  from: From,
+  timeoutMs: number,
+) => Promise<Answer>;
 
 /** Bytes that the users of the question read and write themselves. */
 export const BYTES: Codec<Uint8Array> = { encode: (bytes) => bytes, decode: (bytes) => bytes };
@@ -69,11 +73,11 @@ export interface WireAnswer {
   readonly status: number;
 }
 
-/** The questions that a node answers. */
-export class Questions {
-  readonly #handlers = new Map<number, (question: ReceivedQuestion, from: string) => Promise<WireAnswer>>();
+/** The questions that a node answers. `From` tells who asks. */
+export class Questions<From = string> {
+  readonly #handlers = new Map<number, (question: ReceivedQuestion, from: From) => Promise<WireAnswer>>();
 
-  serve<Question, Answer>(rpc: Rpc<Question, Answer>, handler: Handler<Question, Answer>): void {
+  serve<Question, Answer>(rpc: Rpc<Question, Answer>, handler: Handler<Question, Answer, From>): void {
     this.#handlers.set(rpc.number, async ({ body, timeoutMs }, from) => {
       try {
         const answer = await handler(rpc.question.decode(body), from, timeoutMs);
@@ -86,10 +90,10 @@ export class Questions {
   }
 
   /** Rejects only with what must end the process. */
-  answer(question: ReceivedQuestion, from: string): Promise<WireAnswer> {
+  answer(question: ReceivedQuestion, from: From): Promise<WireAnswer> {
     const handler = this.#handlers.get(question.rpc);
     if (handler !== undefined) return handler(question, from);
-    const text = `this node does not know question ${question.rpc} of node ${from}`;
+    const text = `this node does not know question ${question.rpc}`;
     return Promise.resolve(failed(new CairnError('not_implemented', text)));
   }
 }

@@ -1,6 +1,7 @@
 import { assert } from '../base/assert.js';
 import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
+import { HIGHEST_VERSION } from '../base/versions.js';
 import type { Revision } from '../lsm/row-key.js';
 import { isDirectoryOf, type DataDirectory } from '../raft/configuration.js';
 import type { Message } from '../raft/message.js';
@@ -37,6 +38,8 @@ export interface PeerTransportOptions {
   /** As in `PeerSelf`. Without these options the node names no map, address or clock. */
   readonly mapEpoch?: () => number;
   readonly advertised?: () => PeerAddress;
+  /** For `PeerSelf`. Default: both are the highest version of this release. */
+  readonly version?: { readonly highest: number; readonly current: number };
   /** Where to listen; port 0 picks a free one. */
   readonly host: string;
   readonly port: number;
@@ -106,7 +109,7 @@ export class PeerTransport implements IncomingHost {
   readonly #accepted = new Map<string, IncomingLink>();
   readonly #answers = new Questions();
   /** For nodes that belong to no cluster yet. */
-  readonly #strangersAnswers = new Questions();
+  readonly #strangersAnswers = new Questions<PeerIdentity>();
   readonly #bulkReceivers = new Set<BulkReceiver>();
   readonly #questions = new Set<QuestionReceiver>();
   readonly #bulkSenders = new Set<BulkSender>();
@@ -123,7 +126,7 @@ export class PeerTransport implements IncomingHost {
     this.network = options.network;
     this.clock = options.clock;
     this.random = options.random;
-    const { nodeId, clusterId, incarnation, mapEpoch, advertised } = options;
+    const { nodeId, clusterId, incarnation, mapEpoch, advertised, version } = options;
     const wallClock = (): Revision => this.#listeners?.wallClock?.() ?? 0;
     this.self = {
       nodeId,
@@ -137,6 +140,10 @@ export class PeerTransport implements IncomingHost {
       },
       get wallClock() {
         return wallClock();
+      },
+      highestVersion: version?.highest ?? HIGHEST_VERSION,
+      get clusterVersion() {
+        return version?.current ?? HIGHEST_VERSION;
       },
     };
     this.limits = { ...DEFAULT_PEER_LIMITS, ...options.limits };
@@ -195,8 +202,8 @@ export class PeerTransport implements IncomingHost {
     this.#answers.serve(rpc, handler);
   }
 
-  /** As `serve`, for nodes that belong to no cluster yet. */
-  serveStrangers<Question, Answer>(rpc: Rpc<Question, Answer>, handler: Handler<Question, Answer>): void {
+  /** As `serve`, for nodes that belong to no cluster yet. `admit` has not seen their hello, so the handler gets it. */
+  serveStrangers<Question, Answer>(rpc: Rpc<Question, Answer>, handler: Handler<Question, Answer, PeerIdentity>): void {
     this.#strangersAnswers.serve(rpc, handler);
   }
 
@@ -243,6 +250,11 @@ export class PeerTransport implements IncomingHost {
   /** Whether there is a connection to send on. */
   isUp(nodeId: string): boolean {
     return this.#outgoing.get(nodeId)?.isUp ?? false;
+  }
+
+  /** The highest cluster version that the node can run; null while there is no connection to it. */
+  highestVersionOf(nodeId: string): number | null {
+    return this.#outgoing.get(nodeId)?.peer?.highestVersion ?? null;
   }
 
   /** Smoothed; null until measured. */
@@ -395,9 +407,9 @@ export class PeerTransport implements IncomingHost {
     this.#bulkReceivers.add(receiver);
   }
 
-  becameQuestion(link: IncomingLink, socket: PeerSocket): void {
+  becameQuestion(link: IncomingLink, peer: PeerIdentity, socket: PeerSocket): void {
     this.#incoming.delete(link);
-    const answer = async (asked: ReceivedQuestion): Promise<WireAnswer> => this.#strangersAnswers.answer(asked, '');
+    const answer = async (asked: ReceivedQuestion): Promise<WireAnswer> => this.#strangersAnswers.answer(asked, peer);
     const question = new QuestionReceiver(socket, answer, () => void this.#questions.delete(question));
     this.#questions.add(question);
   }

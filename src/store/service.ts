@@ -174,6 +174,9 @@ export interface NodeStatus {
   /** The host that others reach the node by, when there is one. */
   readonly advertiseHost?: string;
   readonly clusterId: string;
+  /** As in base/versions.ts: what the cluster runs, and the most that this node can. */
+  readonly clusterVersion?: number;
+  readonly highestVersion?: number;
   readonly revision: Revision;
   readonly partitions: readonly {
     readonly partition: number;
@@ -198,6 +201,8 @@ export interface NodeStatus {
   readonly peers: readonly {
     readonly nodeId: string;
     readonly isUp: boolean;
+    /** Absent while it is not connected. */
+    readonly highestVersion?: number;
     /** Null until it was measured. */
     readonly roundTripMs: number | null;
   }[];

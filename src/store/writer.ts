@@ -4,6 +4,7 @@ import { bugPlanted } from '../base/mutations.js';
 import { crashPoint } from '../base/places.js';
 import { SmallMap } from '../base/small-map.js';
 import type { GroupHost } from '../groups/group-host.js';
+import type { Features } from '../base/versions.js';
 import type { Engine } from '../engine/engine.js';
 import { LATEST, spaceOf, type Revision } from '../lsm/row-key.js';
 import type { EntryDone, Group } from '../groups/group.js';
@@ -35,6 +36,8 @@ export interface WriterOptions extends WriteLimits {
   readonly clock: Pick<Clock, 'monotonicMs' | 'defer' | 'setTimer'>;
   /** How long a write may wait for the checks of earlier values of its keys. */
   readonly patienceMs?: number;
+  /** Default: all of this release. */
+  readonly features?: Features;
   /** Without it no key is ever locked. */
   readonly locks?: LeaderLocks;
   /** Without it no value is checked. */
@@ -59,7 +62,7 @@ export class Writer {
   readonly #schemas: KnownSchemas | null;
 
   constructor(options: WriterOptions) {
-    this.retries = new Retries(options.host.groups.length);
+    this.retries = new Retries(options.host.groups.length, options.features);
     this.#host = options.host;
     this.#engine = options.engine;
     this.#limits = options;

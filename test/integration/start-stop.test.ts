@@ -4,6 +4,7 @@ import { Agent } from 'node:http';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { HIGHEST_VERSION } from '../../src/base/versions.js';
 import { crc32c } from '../../src/codec/crc32c.js';
 import { afterwards, inParallel, listing, put, SMALL, temporaryDirectory, until, valueOf } from './data-directory.js';
 import { call, keepAliveAgent, member } from './http-call.js';
@@ -172,8 +173,11 @@ test('a taken port, a wrong option, another node, other partitions, another form
 
   const identity = join(directory, 'identity.json');
   const original = readFileSync(identity);
-  for (const format of [1, 3]) {
-    const line = original.toString().split('\n')[0]!.replace('"format":2', `"format":${format}`);
+  for (const format of [3, HIGHEST_VERSION + 1]) {
+    const line = original
+      .toString()
+      .split('\n')[0]!
+      .replace(/"format":\d+/, `"format":${format}`);
     const checksum = crc32c(Buffer.from(line)).toString(16).padStart(8, '0');
     writeFileSync(identity, `${line}\n${checksum}\n`);
     const changed = listing(directory);

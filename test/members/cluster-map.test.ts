@@ -9,6 +9,7 @@ import {
   withNode,
   withoutNode,
   withState,
+  withVersion,
   withWeight,
 } from '../../src/members/cluster-map.js';
 
@@ -17,6 +18,23 @@ const MAP = firstMap([
   { nodeId: 'n1', incarnation: 'one', host: 'a', port: 9091, clientPort: 0 },
 ]);
 const NEW = { nodeId: 'n3', incarnation: 'three', host: 'c', port: 9091, clientPort: 0 };
+
+test('every change keeps the version, and the members of the map and of its nodes that a later release has added', () => {
+  const later = { ...MAP, version: 6, zones: ['a'], nodes: MAP.nodes.map((node) => ({ ...node, zone: 'a' })) };
+  const read = CLUSTER_MAP.decode(CLUSTER_MAP.encode(later));
+  for (const changed of [
+    withNode(read, NEW),
+    withNode(read, { ...nodeOf(MAP, 'n1')!, port: 1 }),
+    withWeight(read, 'n1', 2),
+    withState(read, 'n1', 'draining'),
+    withoutNode(read, 'n2'),
+    withVersion({ ...read, version: 5 }, 6),
+  ]) {
+    const { version, zones, nodes } = changed as typeof later;
+    assert.deepEqual([version, zones, nodes[0]!.zone], [6, ['a'], 'a']);
+  }
+  assert.equal(withVersion(read, 5), null);
+});
 
 test('a node that joins again changes nothing, or its address', () => {
   const joined = withNode(MAP, NEW)!;

@@ -8,6 +8,8 @@ export interface ClusterStatus {
   /** The node that answers. */
   readonly nodeId: string;
   readonly clusterId: string;
+  /** What nodes may write and send (base/versions.ts). A node of release 21ecdda does not say it. */
+  readonly clusterVersion?: number;
   readonly revision: number;
   /** The node that answers comes first. Only its entry has the fields from `version` on. */
   readonly nodes: readonly NodeEntry[];
@@ -21,6 +23,8 @@ export interface NodeEntry {
   readonly state: 'serving' | 'not_ready' | 'connected' | 'not_reached';
   readonly partitionsLed: number;
   readonly roundTripMs?: number;
+  /** The highest cluster version that the node can run. Absent while it is not reached. */
+  readonly highestVersion?: number;
   readonly version?: string;
   readonly startedAt?: string;
   readonly httpLibrary?: string;
@@ -62,12 +66,14 @@ export function clusterStatus(status: NodeStatus, isReady: boolean, members: Mem
   return {
     nodeId,
     clusterId: status.clusterId,
+    ...(status.clusterVersion === undefined ? {} : { clusterVersion: status.clusterVersion }),
     revision: status.revision,
     members,
     nodes: [
       {
         id: nodeId,
         state: isReady ? 'serving' : 'not_ready',
+        ...(status.highestVersion === undefined ? {} : { highestVersion: status.highestVersion }),
         version: status.version,
         startedAt: new Date(status.startedAtMs).toISOString(),
         httpLibrary: status.httpLibrary,
@@ -81,6 +87,7 @@ export function clusterStatus(status: NodeStatus, isReady: boolean, members: Mem
         id: peer.nodeId,
         state: peer.isUp ? 'connected' : 'not_reached',
         partitionsLed: ledBy(peer.nodeId),
+        ...(peer.highestVersion === undefined ? {} : { highestVersion: peer.highestVersion }),
         ...(peer.roundTripMs === null ? {} : { roundTripMs: peer.roundTripMs }),
       })),
     ],

@@ -22,6 +22,8 @@ export interface ManagementServerOptions extends Omit<HttpServerOptions, 'access
   readonly backups?: BackupCalls;
   /** Asks another node for its status. */
   readonly askStatus: (nodeId: string, timeoutMs: number) => Promise<ClusterStatus>;
+  /** Raises the cluster version as far as all nodes can run it, and resolves with that version. */
+  readonly upgrade: () => Promise<number>;
   /** Merges all tables; resolves when that is done. */
   readonly compact: () => Promise<unknown>;
   readonly history: Pick<History, 'samples'>;
@@ -142,6 +144,17 @@ export async function startManagementServer(options: ManagementServerOptions): P
       takesBody: true,
       handle: (target, request) => changeLeader(members, new Exchange(target), request.getParameter(0) ?? ''),
     });
+    routes.write('post', '/api/v1/cluster/upgrade', {
+      metric,
+      right: 'admin',
+      handle(target) {
+        const exchange = new Exchange(target);
+        options.upgrade().then(
+          (version) => exchange.answer(200, 'application/json', JSON.stringify({ version })),
+          (error: unknown) => exchange.fail(error),
+        );
+      },
+    });
     routes.write('post', '/api/v1/compact', {
       ...REPEATABLE,
       handle: (target) => compact(options, new Exchange(target)),
@@ -150,7 +163,7 @@ export async function startManagementServer(options: ManagementServerOptions): P
     if (options.backups !== undefined) addBackupRoutes(routes, options.backups);
     routes.others(
       'there are / for browsers, /api/v1/kv/ and the other calls for data, /livez, /readyz, /metrics, /openapi.json, /api/v1/cluster, /api/v1/cluster/nodes, /api/v1/history, /api/v1/slow-requests, ' +
-        'POST /api/v1/cluster/nodes, DELETE /api/v1/cluster/nodes/{id}, POST /api/v1/cluster/partitions/{partition}/leader, POST /api/v1/compact, /api/v1/auth, /api/v1/backup',
+        'POST /api/v1/cluster/nodes, DELETE /api/v1/cluster/nodes/{id}, POST /api/v1/cluster/partitions/{partition}/leader, POST /api/v1/cluster/upgrade, POST /api/v1/compact, /api/v1/auth, /api/v1/backup',
     );
   });
 }

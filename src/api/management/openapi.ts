@@ -42,6 +42,7 @@ const clusterNode = object(
     id: string,
     state: { enum: ['serving', 'not_ready', 'connected', 'not_reached'] },
     partitionsLed: integer,
+    highestVersion: { ...integer, description: 'the highest cluster version that it can run; absent if not reached' },
     roundTripMs: { type: 'number', description: 'between this node and the node that answers, smoothed' },
     version: { ...string, description: 'this and the next fields: only for the node that answers' },
     startedAt: { ...string, format: 'date-time' },
@@ -87,23 +88,30 @@ const memberStatus = object({
   toCome: { ...integer, description: 'replicas that still have to come to the node' },
   toGo: { ...integer, description: 'replicas that still have to leave the node' },
 });
-const clusterStatus = object({
-  nodeId: { ...string, description: 'the node that answers' },
-  clusterId: string,
-  revision,
-  nodes: array(clusterNode),
-  partitions: array(clusterPartition),
-  members: {
-    ...object({
-      epoch: integer,
-      waiting: { ...integer, description: 'partitions that have to move and have not started' },
-      moving: { ...integer, description: 'partitions that are moving' },
-      nodes: array(memberStatus),
-    }),
-    type: ['object', 'null'],
-    description: 'null: the first nodes of a new cluster have not all met yet',
+const clusterStatus = object(
+  {
+    nodeId: { ...string, description: 'the node that answers' },
+    clusterId: string,
+    clusterVersion: {
+      ...integer,
+      description: 'what nodes may write and send; absent from a node that can only run 5',
+    },
+    revision,
+    nodes: array(clusterNode),
+    partitions: array(clusterPartition),
+    members: {
+      ...object({
+        epoch: integer,
+        waiting: { ...integer, description: 'partitions that have to move and have not started' },
+        moving: { ...integer, description: 'partitions that are moving' },
+        nodes: array(memberStatus),
+      }),
+      type: ['object', 'null'],
+      description: 'null: the first nodes of a new cluster have not all met yet',
+    },
   },
-});
+  ['nodeId', 'clusterId', 'revision', 'nodes', 'partitions', 'members'],
+);
 const measured: Schema = { type: ['number', 'null'], description: 'null: there was nothing to measure' };
 const rate: Schema = { type: 'number', minimum: 0, description: 'in a second' };
 const nodeHistory = object({
@@ -782,6 +790,22 @@ export const OPENAPI: Schema = {
           404: problem('node_not_found'),
           409: problem('leadership_refused: the node has no vote there, is not connected or has not caught up'),
           503: problem('unavailable, not_leader, not_ready: the partition has no leader, or the node did not take it'),
+        },
+      },
+    },
+    '/api/v1/cluster/upgrade': {
+      post: {
+        tags: ['management'],
+        operationId: 'upgradeCluster',
+        description:
+          'Raises the cluster version to the highest one that every node can run. After that no node can go back to a release that lacks this version. It is safe to repeat.',
+        responses: {
+          200: {
+            description: 'the cluster version; the same as before if a node can run no higher one',
+            content: json(object({ version: integer })),
+          },
+          409: problem('upgrade_refused: `nodes` names the nodes that are silent, or whose disk is full'),
+          503: problem('unavailable, not_leader, not_ready: the cluster map has no leader, or its members change'),
         },
       },
     },

@@ -19,7 +19,6 @@ import {
 import {
   CONNECTION_ID,
   MAX_HELLO_BYTES,
-  MINOR_WITHOUT_SESSIONS,
   PROTOCOL_MAGIC,
   PROTOCOL_MAJOR,
   PROTOCOL_MINOR,
@@ -69,7 +68,6 @@ export interface ConnectionHost {
   readonly audit: Pick<AuditLog, 'record'> | null;
   readonly rateLimits: RateLimits;
   clusterMap(): ClusterMapFields;
-  hasEarlierNodes(): boolean;
   readonly writer: AnswerWriter;
   readonly writers: KeptWriters;
   readonly reader: HotRequestReader;
@@ -340,7 +338,7 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
       hello: {
         magic: PROTOCOL_MAGIC,
         versionMajor: PROTOCOL_MAJOR,
-        versionMinor: this.#host.hasEarlierNodes() ? MINOR_WITHOUT_SESSIONS : PROTOCOL_MINOR,
+        versionMinor: PROTOCOL_MINOR,
         nodeId: service.nodeId,
         clusterId: status.clusterId,
         serverVersion: status.version,

@@ -31,8 +31,6 @@ export interface TcpServerOptions {
   readonly checkJson: JsonCheck;
   /** The leaders of all partitions, as this node knows them. Default: an empty map. */
   readonly clusterMap?: () => ClusterMapFields;
-  /** Whether other nodes have an earlier version, so that clients must not use sessions. Default: no. */
-  readonly hasEarlierNodes?: () => boolean;
   readonly metrics: Metrics;
   /** Default: slow requests are not logged. */
   readonly slowRequests?: SlowRequestLog;
@@ -61,7 +59,6 @@ export class TcpServer implements ConnectionHost {
   readonly audit: Pick<AuditLog, 'record'> | null;
   readonly rateLimits: RateLimits;
   readonly clusterMap: () => ClusterMapFields;
-  readonly hasEarlierNodes: () => boolean;
   readonly writer = new AnswerWriter();
   readonly writers = new KeptWriters();
   readonly reader = new HotRequestReader();
@@ -83,7 +80,6 @@ export class TcpServer implements ConnectionHost {
     this.bodies = new BodyBudget(this.limits.maxBodiesBytes);
     this.logger = options.logger ?? SILENT_LOGGER;
     this.clusterMap = options.clusterMap ?? (() => ({}));
-    this.hasEarlierNodes = options.hasEarlierNodes ?? (() => false);
     this.#checkJson = options.checkJson;
     this.requests = this.requestsOf(this.service, '');
     this.#network = options.network;

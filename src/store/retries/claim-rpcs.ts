@@ -28,10 +28,7 @@ const QUESTION: Codec<Claim> = {
 /** Claims the key for a transaction or batch. Fails with `idempotency_key_reused` if another request has it. */
 export const CLAIM: Rpc<Claim, null> = { number: peerWire.Rpc.CLAIM, question: QUESTION, answer: NOTHING };
 
-/**
- * The same for a write of one key. A leader that knows only CLAIM counts claims among its records, and would
- * reach their limit after half as many writes.
- */
+/** The same for a write of one key, from cluster version 6 on. */
 export const WRITE_CLAIM: Rpc<Claim, null> = { number: peerWire.Rpc.WRITE_CLAIM, question: QUESTION, answer: NOTHING };
 
 /** Fails with `idempotency_key_reused` unless the partition has the record of this very request. */

@@ -2,6 +2,7 @@ import { copyInto, equalRanges } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import { bugPlanted } from '../../base/mutations.js';
+import type { Features } from '../../base/versions.js';
 import { crc32c } from '../../codec/crc32c.js';
 import { ROW_OVERHEAD_BYTES } from '../../groups/rows.js';
 import { recordPayloadStart } from '../../lsm/record.js';
@@ -124,12 +125,14 @@ export function keyReused(): CairnError {
  */
 export class IdempotencyKeys {
   readonly #partitionCount: number;
+  readonly #features: Features;
   readonly #records = new DailyCounts('count/');
   readonly #claims = new DailyCounts('claims/');
   /** Kept, because what was read from disk is found by them. */
   readonly #ownClaimKeys = new WeakMap<KeyedCall, Key>();
 
-  constructor(partitionCount: number) {
+  constructor(partitionCount: number, features: Features) {
+    this.#features = features;
     this.#partitionCount = partitionCount;
   }
 
@@ -156,7 +159,8 @@ export class IdempotencyKeys {
     outcome: Outcome,
     { group, state, limits, revision, rows }: Evaluation,
   ): CairnError | NeedsFetch | null {
-    const isClaim = retry.isClaim === true;
+    // Without the feature, a claim is stored and counted as any record.
+    const isClaim = retry.isClaim === true && this.#features.has('write-claims');
     const counted = isClaim ? this.#claims : this.#records;
     const counts = counted.of(group, revision, state);
     if (counts === null) return 'needs-fetch';
@@ -190,7 +194,7 @@ export class IdempotencyKeys {
 
   /** Null unless the entry of the command has to claim the key. */
   #ownClaimKey(command: Command, retry: KeyedCall): Key | null {
-    if (!bringsOwnClaim(command, retry, this.#partitionCount)) return null;
+    if (!this.#features.has('write-claims') || !bringsOwnClaim(command, retry, this.#partitionCount)) return null;
     let key = this.#ownClaimKeys.get(retry);
     if (key === undefined) this.#ownClaimKeys.set(retry, (key = claimKeyOf(retry.rowKey.bytes)));
     return key;

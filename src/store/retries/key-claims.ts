@@ -1,6 +1,7 @@
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
+import type { Features } from '../../base/versions.js';
 import type { Rpc } from '../../peers/rpc.js';
 import { Attempts } from '../../ports/attempts.js';
 import type { Clock } from '../../ports/clock.js';
@@ -23,6 +24,7 @@ const NO_OPERATIONS: Batch['operations'] = [];
 export interface KeyClaimsOptions extends WriteLimits {
   readonly partitionCount: number;
   readonly writer: Pick<Writer, 'write' | 'writeAhead'>;
+  readonly features: Features;
   readonly calls: LeaderCalls;
   readonly clock: Clock;
 }
@@ -39,7 +41,7 @@ export interface KeyClaimsOptions extends WriteLimits {
  * exceptions for a write of one key. If both rows belong to one partition, they share an entry. On a node
  * alone, the claim only has to precede the write in the log, and one sync stores both.
  *
- * Earlier versions store writes of one key without a claim. Such a write keeps its answer even if another
+ * At cluster version 5, a write of one key has no claim. Such a write keeps its answer even if another
  * request has claimed the key since: before it is refused, its partition is asked for its record.
  */
 export class KeyClaims {
@@ -52,7 +54,8 @@ export class KeyClaims {
   /** True if the command may be written at once. Otherwise nothing has happened, and it needs `claim`. */
   claimNow(command: Command, retry: KeyedCall): boolean {
     if (command.kind === 'txn' || command.kind === 'batch') return false;
-    const { partitionCount, writer } = this.#options;
+    const { partitionCount, writer, features } = this.#options;
+    if (!features.has('write-claims')) return true;
     if (bringsOwnClaim(command, retry, partitionCount) || bugPlanted('idempotency-write-unclaimed')) return true;
     if (problemOf(command, this.#options) !== null) return false;
     const { rowKey, fingerprint } = retry;
@@ -94,8 +97,7 @@ export class KeyClaims {
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
         if (error.code === 'unavailable' || error.extra?.['outcome'] === 'unknown') isAnswered = false;
-        // A leader of an earlier version does not know the question. The record still makes the request count once.
-        else if (error.code !== 'not_implemented') throw error;
+        else throw error;
       }
       if (attempts.areOver) break;
       if (isAnswered) return;

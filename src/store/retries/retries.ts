@@ -1,4 +1,5 @@
 import { CairnError } from '../../base/errors.js';
+import { featuresOf, HIGHEST_VERSION, type Features } from '../../base/versions.js';
 import type { Group } from '../../groups/group.js';
 import type { RowWriter } from '../../groups/rows.js';
 import type { Revision } from '../../lsm/row-key.js';
@@ -31,8 +32,8 @@ export class Retries {
   readonly #keys: IdempotencyKeys;
   readonly #sessions = new Sessions();
 
-  constructor(partitionCount: number) {
-    this.#keys = new IdempotencyKeys(partitionCount);
+  constructor(partitionCount: number, features: Features = featuresOf(HIGHEST_VERSION)) {
+    this.#keys = new IdempotencyKeys(partitionCount, features);
   }
 
   /** As `evaluate` for a command. */

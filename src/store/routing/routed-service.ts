@@ -47,8 +47,6 @@ export interface RoutedServiceOptions {
   readonly clock: Clock;
   /** From the call to its answer. */
   readonly requestTimeoutMs: number;
-  /** Nodes of an earlier version, which would ignore idempotency keys. Default: none. */
-  readonly earlierNodes?: () => readonly string[];
   /** Called for each write of this node's clients; for a batch once for each partition. */
   readonly onWrite?: (partition: number) => void;
   /**
@@ -89,7 +87,6 @@ export class RoutedService implements Service {
   readonly #openStreams: StreamGuard | null;
   readonly #clock: Clock;
   readonly #requestTimeoutMs: number;
-  readonly earlierNodes: () => readonly string[];
   readonly #onWrite: (partition: number) => void;
   readonly #maxCalls: number;
   readonly #maxBytes: number;
@@ -109,7 +106,6 @@ export class RoutedService implements Service {
     this.#openStreams = options.openStreams ?? null;
     this.#clock = options.clock;
     this.#requestTimeoutMs = options.requestTimeoutMs;
-    this.earlierNodes = options.earlierNodes ?? ((): readonly string[] => []);
     this.#onWrite = options.onWrite ?? ((): void => undefined);
     this.#maxCalls = options.maxCalls ?? DEFAULT_MAX_CALLS;
     this.#maxBytes = options.maxBytes ?? DEFAULT_MAX_BYTES;
@@ -158,11 +154,7 @@ export class RoutedService implements Service {
   }
 
   write(command: Command, done: Done): void {
-    const earlier = command.retry?.by === 'key' ? this.earlierNodes() : [];
-    if (earlier.length > 0) {
-      const text = `idempotency keys need an upgrade of all nodes; missing: ${earlier.join(', ')}`;
-      queueMicrotask(() => done(new CairnError('not_implemented', text)));
-    } else if (command.retry?.by === 'key' && this.#claims?.claimNow(command, command.retry) !== true) {
+    if (command.retry?.by === 'key' && this.#claims?.claimNow(command, command.retry) !== true) {
       this.#claimAndWrite(ownCommand(command), command.retry, done);
     } else if (command.kind === 'txn' && readsPartitions(command)) {
       const reading = readTxn(command, (keys, options) =>

@@ -29,8 +29,6 @@ export interface SchemasOptions {
   readonly executor: Executor<SchemaJobs>;
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
-  /** Nodes of an earlier version, which would not check values. */
-  readonly earlierNodes: () => readonly string[];
 }
 
 /** A change of the schemas, as far as it has come. */
@@ -74,7 +72,6 @@ export class Schemas {
    * some can't be reached. It is safe to repeat. Rejects with `invalid_schema`.
    */
   async set(wanted: Omit<PrefixSchema, 'version'>): Promise<SchemaChange & { readonly unchecked: readonly string[] }> {
-    this.#refuseEarlierNodes();
     const { unchecked } = await this.#compile(wanted.schema);
     const { epoch = 0, version = 0 } = await this.#askMeta({ kind: 'set', ...wanted });
     return { ...(await this.#adoptAll(epoch)), version, unchecked };
@@ -82,7 +79,6 @@ export class Schemas {
 
   /** Resolves as `set` does. `removed`: there was a schema. */
   async remove(prefix: string): Promise<SchemaChange & { readonly removed: boolean }> {
-    this.#refuseEarlierNodes();
     const { epoch = 0, removed = false } = await this.#askMeta({ kind: 'remove', prefix });
     // Also without a schema: an earlier request may have removed it, and got no answer.
     return { ...(await this.#adoptAll(epoch)), version: epoch, removed };
@@ -175,13 +171,6 @@ export class Schemas {
       });
       if (refusal !== null) reject(refusal);
     });
-  }
-
-  #refuseEarlierNodes(): void {
-    const earlier = this.#options.earlierNodes();
-    if (earlier.length === 0) return;
-    const text = `schemas need an upgrade of all nodes; missing: ${earlier.join(', ')}`;
-    throw new CairnError('not_implemented', text);
   }
 }
 

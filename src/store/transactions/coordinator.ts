@@ -40,8 +40,6 @@ export interface CoordinatorOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly requestTimeoutMs: number;
-  /** As in TransactionsOptions. */
-  readonly earlierNodes: () => readonly string[];
 }
 
 /**
@@ -67,11 +65,6 @@ export class Coordinator {
 
   /** Takes a transaction whose home this node leads. As `LocalService.write`. */
   begin(group: Group, txn: Txn, done: Done): CairnError | null {
-    const earlier = this.#options.earlierNodes();
-    if (earlier.length > 0) {
-      const text = `transactions over several partitions need an upgrade of all nodes; missing: ${earlier.join(', ')}`;
-      return new CairnError('not_implemented', text);
-    }
     const bytes = commandBytes(txn);
     if (this.#runningBytes + bytes > MAX_RUNNING_BYTES) {
       const expected = `expected transactions of at most ${MAX_RUNNING_BYTES} bytes together to wait for their partitions`;

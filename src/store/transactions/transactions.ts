@@ -1,5 +1,6 @@
 import { CairnError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
+import type { Features } from '../../base/versions.js';
 import type { Engine } from '../../engine/engine.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import type { Group } from '../../groups/group.js';
@@ -29,8 +30,7 @@ export interface TransactionsOptions extends WriteLimits {
   readonly random: Random;
   readonly logger: Logger;
   readonly requestTimeoutMs: number;
-  /** Nodes of an earlier version, which would ignore locks. */
-  readonly earlierNodes: () => readonly string[];
+  readonly features: Features;
   readonly schemas: KnownSchemas;
 }
 

@@ -26,6 +26,7 @@ export async function startMemoryManagement(
     random: new NodeRandom(),
     logger: SILENT_LOGGER,
     members: { map: null, moves: null, request: unexpected, lead: unexpected },
+    upgrade: unexpected,
     askStatus: unexpected,
     compact: unexpected,
     history: { samples: [] },

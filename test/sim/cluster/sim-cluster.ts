@@ -4,6 +4,7 @@ import { assert } from '../../../src/base/assert.js';
 import { CairnError, CorruptionError } from '../../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import type { Prng } from '../../../src/base/prng.js';
+import { HIGHEST_VERSION } from '../../../src/base/versions.js';
 import { birthplaces } from '../../../src/members/birth.js';
 import type { LocalNode } from '../../../src/node/local-node.js';
 import { openNode, type Node, type NodeOptions } from '../../../src/node/node.js';
@@ -62,6 +63,9 @@ const LOST_VOTE = /a vote is lost|expected a valid record|all that its only vote
 /** Why a node with a new disk may not come back yet. */
 const OLD_PLACE = /had another data directory/;
 
+/** Why an older release may not start. */
+const OLD_RELEASE = /has data format|can run cluster version/;
+
 export interface Running {
   readonly machine: SimMachine;
   readonly node: Node;
@@ -94,6 +98,8 @@ export class Host {
   isLeaving = false;
   /** It was removed from the cluster and does not come back. */
   isGone = false;
+  /** Of the release that is installed. If the node refuses to start with an older one, it gets the newest. */
+  highestVersion: number = HIGHEST_VERSION;
 
   constructor(name: string, machine: SimMachine) {
     this.name = name;
@@ -297,6 +303,7 @@ export class SimCluster {
     const node = await openNode({
       ...place,
       nodeId: name,
+      highestVersion: host.highestVersion,
       dataDir: DATA_DIR,
       host: name,
       peerPort: PORT,
@@ -490,6 +497,13 @@ export class SimCluster {
       this.#reached.count('starts refused for a damaged table');
       this.kill(host, 'exit');
       this.repairTables(host);
+      this.#startSoon(host);
+      return;
+    }
+    if (host.highestVersion < HIGHEST_VERSION && error instanceof CairnError && OLD_RELEASE.test(error.message)) {
+      this.#reached.count(host.hasJoined ? 'starts of an older release refused' : 'joins of an older release refused');
+      this.kill(host, 'exit');
+      host.highestVersion = HIGHEST_VERSION;
       this.#startSoon(host);
       return;
     }

@@ -23,7 +23,6 @@ function coordinator(lock: () => Promise<never>, answer: Outcome): Coordinator {
     clock: { monotonicMs: () => 0, setTimer: (_ms: number, callback: () => void) => void setImmediate(callback) },
     random: { uint32: () => 1 },
     requestTimeoutMs: 1000,
-    earlierNodes: () => [],
   } as unknown as CoordinatorOptions);
 }
 

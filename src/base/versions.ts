@@ -1,0 +1,90 @@
+import { CairnError } from './errors.js';
+
+/**
+ * The versions of a cluster, in order. A release runs every version from LOWEST_VERSION to its own
+ * HIGHEST_VERSION, which is also the minor version of its protocol between nodes.
+ *
+ * A cluster is upgraded node by node, so two releases work on the same data, and an operator may want the older
+ * one back. Therefore a node writes and sends only what the *cluster version* allows (rule
+ * nothing-new-before-the-version). Only `cairn cluster upgrade` raises that (members/upgrade.ts).
+ *
+ * A change of a file format, of a row, of a document of the meta group or of the protocol between nodes takes the
+ * next number and a feature here, and asks `has` where it writes. The leader asks when it evaluates. Replicas
+ * never ask, as they store rows as they are, and readers never ask (rule old-data-always-opens). A released
+ * version never changes.
+ */
+const VERSIONS = {
+  /**
+   * Release 21ecdda, data format 2: transactions, sessions, idempotency keys, schemas, users and backups.
+   *
+   * Later releases use the following at this version too, as 21ecdda does no harm with them:
+   * - `previous_in_parts` of a ChangesRequest: it skips the field and sends all previous values, which the asker
+   *   accepts.
+   * - `roles` beside a forwarded user: it skips the field and judges by the stored roles. So it may refuse more,
+   *   and never allows more.
+   * - `endpoint` in the progress of a backup, and `highestVersion` in a request to join: it ignores both members.
+   * - The question UPGRADE: it answers `not_implemented`, which means version 5.
+   * - `createdAt` in identity.json: it keeps members that it does not know.
+   * - Table property 12: it skips ids that it does not know, and its own tables get a default.
+   */
+  5: [],
+  /** Release 0.2.0. It stores the cluster version: in the map, in identity.json and in the hello. */
+  6: [
+    /**
+     * A put, patch or delete claims its idempotency key: the questions WRITE_CLAIM and FIND_RECORD, and the rows
+     * `claims/` that count claims. 21ecdda would count these claims as records, and reach its limit too early.
+     */
+    'write-claims',
+    /** `beganAt` in the first cluster map. 21ecdda drops it when it removes a node. */
+    'store-begin',
+    /**
+     * `version: 2` and `addressing` in the backup plan. 21ecdda ignores both, so it might write the same backup to
+     * another store, or with other keys.
+     */
+    'backup-profiles',
+    /** Stored users that are named after another issuer's tokens. 21ecdda could neither change nor remove them. */
+    'foreign-users',
+  ],
+} as const satisfies Readonly<Record<number, readonly string[]>>;
+
+export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];
+
+const NUMBERS = Object.keys(VERSIONS).map(Number);
+/** Also the version of a map, an identity or a hello that names none. */
+export const LOWEST_VERSION: number = Math.min(...NUMBERS);
+export const HIGHEST_VERSION: number = Math.max(...NUMBERS);
+
+/** The version with which each feature begins. */
+export const FEATURE_VERSIONS = Object.fromEntries(
+  Object.entries(VERSIONS).flatMap(([version, features]) => features.map((feature) => [feature, Number(version)])),
+) as Readonly<Record<Feature, number>>;
+
+/** What the cluster version allows. Once a node takes part, a feature that it has never goes away. */
+export interface Features {
+  has(feature: Feature): boolean;
+}
+
+export function featuresOf(version: number): Features {
+  return { has: (feature) => version >= FEATURE_VERSIONS[feature] };
+}
+
+/** Throws `not_implemented` unless the cluster has the feature. `what` names the part of the call that needs it. */
+export function requireFeature(features: Features, feature: Feature, what: string): void {
+  if (features.has(feature)) return;
+  const remedy = 'start every node with this release, then run `cairn cluster upgrade`';
+  throw new CairnError('not_implemented', `${what} needs cluster version ${FEATURE_VERSIONS[feature]}: ${remedy}`);
+}
+
+/** The `format` of a data directory at version 5. From version 6 on, the format is the version. */
+const LOWEST_FORMAT = 2;
+
+/** The `format` in identity.json that keeps releases below this version out of the directory. */
+export function formatOfVersion(version: number): number {
+  return version === LOWEST_VERSION ? LOWEST_FORMAT : version;
+}
+
+/** The version that a release needs to open a directory of this format; null if no version has that format. */
+export function versionOfFormat(format: number): number | null {
+  if (format === LOWEST_FORMAT) return LOWEST_VERSION;
+  return Number.isSafeInteger(format) && format > LOWEST_VERSION ? format : null;
+}

@@ -1,0 +1,19 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { planAt, type BackupWishes, type PlaceSettings } from '../../src/backup/plan.js';
+import { featuresOf } from '../../src/base/versions.js';
+
+const endpoint = 'http://store.example';
+
+function wishes(settings: PlaceSettings): BackupWishes {
+  return { address: 's3://bucket', settings, keep: '1d', baseEveryMs: 1000 };
+}
+
+test('at version 5 a backup plan has only what release 21ecdda reads', () => {
+  assert.deepEqual(planAt(featuresOf(5), wishes({ endpoint })), wishes({ endpoint }));
+  assert.deepEqual(planAt(featuresOf(5), wishes({ endpoint, addressing: 'path' })), wishes({ endpoint }));
+  for (const settings of [{ endpoint, addressing: 'virtual' }, { addressing: 'path' }]) {
+    assert.throws(() => planAt(featuresOf(5), wishes(settings)), { code: 'not_implemented' });
+    assert.deepEqual(planAt(featuresOf(6), wishes(settings)), { ...wishes(settings), version: 2 });
+  }
+});
