@@ -3,6 +3,7 @@ import { decodePeerFrame } from '../codec/peer-protocol.js';
 import type { PeerFrameSplitter } from '../codec/peer-frame.js';
 import type { Timer } from '../ports/clock.js';
 import type { Connection } from '../ports/network.js';
+import { isRefusalOfFormat1 } from './format-1-peer.js';
 import { checkHello, helloFields, type PeerIdentity, type Purpose } from './handshake.js';
 import type { PeerHost } from './host.js';
 import { PeerSocket, type SocketOwner } from './peer-socket.js';
@@ -77,7 +78,8 @@ export class Dial implements SocketOwner {
       if (!frames.next()) return;
       const { hello, refusal } = decodePeerFrame(frames.bytes, frames.start, frames.end);
       if (refusal) {
-        this.#complain(refusal.code ?? '', `the peer refused: ${refusal.text ?? ''}`);
+        if (isRefusalOfFormat1(refusal)) this.#host.complaints.format1Peer(this.#nodeId, this.#socket!.address);
+        else this.#complain(refusal.code ?? '', `the peer refused: ${refusal.text ?? ''}`);
         this.#finish({ failure: refusal.text ?? 'refused' });
         if (refusal.code === 'removed') this.#host.removed();
         return;

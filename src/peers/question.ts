@@ -4,6 +4,7 @@ import { decodeError } from '../codec/client-protocol.js';
 import { decodePeerFrame, peerWire, type PeerFrameFields } from '../codec/peer-protocol.js';
 import type { Clock } from '../ports/clock.js';
 import type { Connection, Network } from '../ports/network.js';
+import { format1Problem, isRefusalOfFormat1 } from './format-1-peer.js';
 import { checkHello, helloFields, type PeerSelf } from './handshake.js';
 import type { PeerAddress } from './host.js';
 import { DEFAULT_PEER_LIMITS } from './limits.js';
@@ -36,7 +37,7 @@ export async function askStranger<Question, Answer>(
     const timer = clock.setTimer(timeoutMs, () => socket.destroy(`no answer within ${timeoutMs} ms`));
     let isGreeted = false;
     const take = ({ hello, refusal, answers }: PeerFrameFields): void => {
-      if (refusal) socket.destroy(refusal.text ?? 'refused');
+      if (refusal) socket.destroy(isRefusalOfFormat1(refusal) ? format1Problem('it') : (refusal.text ?? 'refused'));
       const answer = answers?.[0];
       if (answer) {
         const body = (answer.body ?? new Uint8Array(0)).slice();

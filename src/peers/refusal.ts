@@ -37,6 +37,8 @@ export type RefusalCode =
 export interface Refusal {
   readonly code: RefusalCode;
   readonly text: string;
+  /** The id of the refused node, if it has data format 1. It is not sent. */
+  readonly format1Node?: string;
 }
 
 /** The refusal that answers a fault in received bytes. */
