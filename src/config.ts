@@ -13,6 +13,7 @@ import {
   type ReadEnvironment,
 } from './config/option-names.js';
 import { normalOrigin, originWarning } from './config/origins.js';
+import { format1State } from './config/former-format.js';
 import { RateLimit } from './access/rate-limits.js';
 import { hostName, isLoopback } from './base/host-name.js';
 
@@ -621,6 +622,14 @@ export function isReachable({ host, managementHost }: Pick<Config, 'host' | 'man
   return !isLoopback(hostName(host)) || !isLoopback(hostName(managementHost));
 }
 
+/**
+ * Whether the node serves the network without TLS and tokens although `--insecure` is not given. The release of
+ * data format 1 had neither, so its directories start with their old flags.
+ */
+export function isOpenSinceFormat1(config: Config): boolean {
+  return !config.insecure && config.tlsCert === '' && isReachable(config) && format1State(config.dataDir) !== null;
+}
+
 function checkAccess(config: Config): void {
   const { host, managementHost, insecure, tlsCert, peerTls, jwtKeys, jwtIssuer, jwtAudience } = config;
   const names = { 'jwt-keys': jwtKeys, 'jwt-issuer': jwtIssuer, 'jwt-audience': jwtAudience };
@@ -636,6 +645,7 @@ function checkAccess(config: Config): void {
   const isPlain = /^http:\/\//i.test(jwtKeys) && !isHere;
   if (isPlain) throw new CairnError('configuration', '--jwt-keys: expected https:// or a file, found http://');
   if (insecure || !isReachable(config) || (tlsCert !== '' && peerTls === 'required')) return;
+  if (isOpenSinceFormat1(config)) return;
   const [flag, address] = isLoopback(hostName(host)) ? ['management-host', managementHost] : ['host', host];
   const found = tlsCert === '' ? 'no --tls-cert' : `--peer-tls ${peerTls}`;
   throw new CairnError(

@@ -7,7 +7,7 @@ import { AuditLog } from './api/audit-log.js';
 import { LOOP_DELAY_RESOLUTION_MS, Metrics } from './api/metrics.js';
 import { CairnError } from './base/errors.js';
 import type { Logger } from './base/logger.js';
-import { isReachable, type Config } from './config.js';
+import { isOpenSinceFormat1, isReachable, type Config } from './config.js';
 import { defaultSizes, LARGE_MACHINE, type Machine } from './config/default-sizes.js';
 import { readPlace } from './node/claim-identity.js';
 import type { NodeJobs } from './node/node-jobs.js';
@@ -72,6 +72,10 @@ const VERSION = (
 const HAND_OVER_MS = 3000;
 /** How long the sockets may take to close when the disk hangs. */
 const CLOSING_MS = 500;
+const OPEN_SINCE_FORMAT_1 =
+  'THIS NODE IS OPEN TO THE NETWORK: it has no TLS, and without users whoever reaches a port may read, change and ' +
+  'delete all data. It starts so only because its data directory comes from format 1. Turn on TLS and users ' +
+  '(docs/security.md), or confirm with --insecure that you trust the network';
 const LSM_WORKER = new URL('../bundle/workers/lsm-worker.js', import.meta.url);
 
 /**
@@ -97,6 +101,8 @@ export async function startNode(
   const disk = new NodeDisk();
   // Before the lock file is made, so that a refusal leaves the directory as it was.
   readPlace(disk.blocking, config);
+  const isOpen = isOpenSinceFormat1(config);
+  if (isOpen) logger.warn({ host: config.host, managementHost: config.managementHost }, OPEN_SINCE_FORMAT_1);
   const open: (() => Promise<void> | void)[] = [];
   const closeAll = async (): Promise<void> => {
     for (let close = open.pop(); close !== undefined; close = open.pop()) await close();
@@ -131,7 +137,7 @@ export async function startNode(
       blockReaderThread: new NodeBlockReaderThread(),
       clientPort: () => clientPort,
       access: {
-        isForced: !config.insecure && isReachable(config),
+        isForced: !config.insecure && !isOpen && isReachable(config),
         maxAgeMs: config.authMaxAgeMs,
         foreign: foreignKeys === null ? null : foreignIssuer(config, foreignKeys),
       },
