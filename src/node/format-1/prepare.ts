@@ -19,8 +19,10 @@ import { SegmentWriter } from './segment-writer.js';
 
 const MIB = 1 << 20;
 const PROGRESS_MS = 2000;
-/** Blocks end elsewhere and may compress worse, and split tables have more metadata. */
+/** Blocks end elsewhere and may compress worse. */
 const SPACE_MARGIN = 1.1;
+/** For the manifest, and the two small tables that each of 256 partitions may get. */
+const SPARE_BYTES = 4 * MIB;
 const SIZES = { runBytes: 32 * MIB, segmentBytes: 16 * MIB };
 
 export interface UpgradeOptions {
@@ -79,7 +81,8 @@ async function rewrite(options: UpgradeOptions, identity: NodeIdentity, tables: 
   // This pass writes nothing. It measures the new log, and finds damage before the long work begins.
   const measured = new SegmentWriter({ ...segments, disk: null });
   rewriteLog(log, measured, null);
-  const neededBytes = Math.ceil(SPACE_MARGIN * (measured.writtenBytes + (await estimateTableBytes(tables))));
+  const newBytes = measured.writtenBytes + (await estimateTableBytes(tables));
+  const neededBytes = Math.ceil(SPACE_MARGIN * newBytes) + SPARE_BYTES;
   const freeBytes = disk.freeBytes(dataDir);
   if (freeBytes < neededBytes) {
     const found = Math.floor(freeBytes / MIB);
