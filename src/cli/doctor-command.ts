@@ -13,6 +13,7 @@ import { upgradeState } from './cluster/versions.js';
 import { addOutputOption, timeoutOption, type OutputOptions } from './connection-options.js';
 import { messageOf, UsageError } from './exit-code.js';
 import { addTrustOptions } from './fetch-node.js';
+import { format1Warning } from './doctor-format-1.js';
 import { portList, wholeNumber } from './numbers.js';
 import { colour, table, write, type Terminal } from './output.js';
 import { addAccessOptions, type AccessOptions } from './token-option.js';
@@ -84,6 +85,7 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
     httpServer(options),
     descriptors(),
     ...disk(options.dataDir, options.syncs),
+    ...dataFormat(options.dataDir),
     clock(),
     ...(await Promise.all(options.ports.map((port) => portFinding(options.host, port)))),
     ...(options.management === undefined ? [] : [await clusterVersion(options.management, options)]),
@@ -191,6 +193,11 @@ function disk(dataDir: string, syncs: number): Finding[] {
   } finally {
     if (system.exists(probe)) system.remove(probe);
   }
+}
+
+function dataFormat(dataDir: string): Finding[] {
+  const detail = format1Warning(dataDir);
+  return detail === null ? [] : [{ check: 'data format', status: 'warn', detail }];
 }
 
 function syncLatency(system: NodeSyncDisk, probe: string, syncs: number): Finding {
