@@ -3,6 +3,7 @@ import { createRequire } from 'node:module';
 import { CairnError } from './base/errors.js';
 import { durationToMs } from './base/times.js';
 import { parseAddresses, parseMembers, type Member } from './members/members.js';
+import { IDENTITY_FILE, type NodeIdentity } from './members/node-identity.js';
 import type { PeerAddress } from './peers/host.js';
 import { defaultSizes, LARGE_MACHINE, type Machine } from './config/default-sizes.js';
 import {
@@ -13,7 +14,6 @@ import {
   type ReadEnvironment,
 } from './config/option-names.js';
 import { normalOrigin, originWarning } from './config/origins.js';
-import { format1State } from './config/former-format.js';
 import { RateLimit } from './access/rate-limits.js';
 import { hostName, isLoopback } from './base/host-name.js';
 
@@ -628,6 +628,21 @@ export function isReachable({ host, managementHost }: Pick<Config, 'host' | 'man
  */
 export function isOpenSinceFormat1(config: Config): boolean {
   return !config.insecure && config.tlsCert === '' && isReachable(config) && format1State(config.dataDir) !== null;
+}
+
+/**
+ * Whether a data directory has format 1, or had it before its upgrade. Null if it is any other, or
+ * can't be read. The checksum is left to the node, which refuses a damaged identity.
+ */
+export function format1State(dataDir: string): 'due' | 'upgraded' | null {
+  try {
+    const [line = ''] = readFileSync(`${dataDir}/${IDENTITY_FILE}`, 'utf8').split('\n');
+    const { format, upgradedFrom } = JSON.parse(line) as NodeIdentity;
+    if (format < 2) return 'due';
+    return upgradedFrom === 1 ? 'upgraded' : null;
+  } catch {
+    return null;
+  }
 }
 
 function checkAccess(config: Config): void {

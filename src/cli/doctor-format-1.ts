@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, statfsSync, statSync } from 'node:fs';
 import path from 'node:path';
-import { format1State } from '../config/former-format.js';
+import { format1State } from '../config.js';
 
 const MIB = 2 ** 20;
 
@@ -10,7 +10,7 @@ export function format1Warning(dataDir: string): string | null {
   const dataBytes = bytesOf(path.join(dataDir, 'tables'), '.sst') + bytesOf(path.join(dataDir, 'log'), '.log');
   const { bsize, bavail } = statfsSync(dataDir);
   const [needed, free] = [Math.ceil(dataBytes / MIB), Math.floor((bsize * bavail) / MIB)];
-  return `1: the next start upgrades it for good, and needs about ${needed} MiB for that; ${free} MiB are free`;
+  return `1: the next start upgrades it for good, and needs about ${needed} MiB, more for ttls; ${free} MiB are free`;
 }
 
 function bytesOf(directory: string, extension: string): number {
