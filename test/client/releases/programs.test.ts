@@ -18,7 +18,7 @@ test('a program of release 9a52274 reads `token` as a string and `extra` as scal
 });
 
 test('a program of release 21ecdda reads `violations` from `extra`', () => {
-  const violations = [{ pointer: '/a', message: 'expected a number' }] as never;
+  const violations = [{ path: '/a', message: 'expected a number' }];
   const error = new SchemaError('schema_violation', 'message', 'refused', { extra: { violations } });
   assert.deepEqual(second.describe(error, violations).slice(0, 3), [violations, violations, violations]);
 });
