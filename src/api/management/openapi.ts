@@ -168,10 +168,10 @@ const RAW = parameter('raw', 'the value alone, without key and revision; not wit
 });
 const PREFER = header('Prefer', 'with return=representation the answer has the new value too');
 const IDEMPOTENCY_KEY = header('Idempotency-Key', 'makes repetitions of the request safe for 24 hours');
-const IF_MATCH = header('If-Match', 'a list of revisions in double quotes, or * for "exists"');
+const IF_MATCH = header('If-Match', 'a list of revisions in double quotes, or * for "exists"; "0" never holds');
 const IF_NONE_MATCH = header(
   'If-None-Match',
-  'on a write *: only when the key is absent; on a read a revision: 304 when unchanged',
+  'on a write *: only when the key is absent; on a read of a key a revision: 304 when unchanged',
 );
 
 const WRITE_PROBLEMS: Schema = {
