@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { CairnError } from './base/errors.js';
 import { durationToMs } from './base/times.js';
 import { parseAddresses, parseMembers, type Member } from './members/members.js';
-import { IDENTITY_FILE, type NodeIdentity } from './members/node-identity.js';
+import type { NodeIdentity } from './members/node-identity.js';
 import type { PeerAddress } from './peers/host.js';
 import { defaultSizes, LARGE_MACHINE, type Machine } from './config/default-sizes.js';
 import {
@@ -636,7 +636,7 @@ export function isOpenSinceFormat1(config: Config): boolean {
  */
 export function format1State(dataDir: string): 'due' | 'upgraded' | null {
   try {
-    const [line = ''] = readFileSync(`${dataDir}/${IDENTITY_FILE}`, 'utf8').split('\n');
+    const [line = ''] = readFileSync(`${dataDir}/identity.json`, 'utf8').split('\n');
     const { format, upgradedFrom } = JSON.parse(line) as NodeIdentity;
     if (format < 2) return 'due';
     return upgradedFrom === 1 ? 'upgraded' : null;
