@@ -1,6 +1,7 @@
 import { LOWEST_VERSION } from '../base/versions.js';
 import { PEER_MAGIC, PEER_MAJOR, type HelloFields } from '../codec/peer-protocol.js';
 import type { Revision } from '../lsm/row-key.js';
+import { FORMAT_1_MAJOR, format1Problem } from './format-1-peer.js';
 import type { PeerAddress } from './host.js';
 import type { Refusal } from './refusal.js';
 
@@ -73,6 +74,10 @@ export function checkHello(
     return { code: 'magic', text: 'expected a hello of the peer protocol first, found something else' };
   }
   const { versionMajor, versionMinor, clusterId, nodeId, incarnation, toNodeId, purpose } = hello;
+  if (versionMajor === FORMAT_1_MAJOR) {
+    const format1Node = (nodeId ?? '').slice(0, MAX_ID_CHARS);
+    return { code: 'version', text: format1Problem(`node ${format1Node}`), format1Node };
+  }
   if (versionMajor !== PEER_MAJOR) {
     const found = `${versionMajor ?? 0}.${versionMinor ?? 0}`;
     return { code: 'version', text: `expected peer protocol ${PEER_MAJOR}.x, found ${found}` };

@@ -64,7 +64,9 @@ export class IncomingLink implements SocketOwner, Flushable {
       reason: refusal.text,
     };
     const who = this.#peer?.nodeId ?? this.#socket.address.replace(/:\d+$/, '');
-    this.#host.complaints.warn(`incoming ${who} ${refusal.code}`, fields, 'refused the connection of a peer');
+    const { complaints } = this.#host;
+    if (refusal.format1Node !== undefined) complaints.format1Peer(refusal.format1Node, fields.address);
+    else complaints.warn(`incoming ${who} ${refusal.code}`, fields, 'refused the connection of a peer');
     this.#host.counters.refusedConnections++;
     this.#socket.refuse(refusal);
   }
