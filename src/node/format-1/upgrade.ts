@@ -36,7 +36,7 @@ export function isOfFormat1({ format }: Pick<NodeIdentity, 'format'>): boolean {
  *
  * The new files are written beside the old ones. One write of the identity commits to them. Before it
  * a crash leaves a directory of format 1. After it each start repeats the remaining steps, which need
- * only what the identity says.
+ * only what the identity says (rule upgrade-is-atomic).
  */
 export async function upgradeFormat1(options: UpgradeOptions, old: OldIdentity): Promise<NodeIdentity> {
   const { dataDir, disk, clock, logger } = options;

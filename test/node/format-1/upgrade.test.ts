@@ -172,7 +172,7 @@ test('a node alone upgrades at its start, keeps every version, and compacts the 
   await checkNode(machine, old, true);
 });
 
-test('a member of a cluster keeps data, votes and its uncommitted tail after a crash at any step', async () => {
+test('Rule upgrade-is-atomic: a member of a cluster keeps data, votes and its uncommitted tail after a crash at any step', async () => {
   const formats = await crashAtEveryStep(CLUSTER);
   assert.ok(formats.has(1) && formats.has(1.5), 'crashes before and after the commit point');
 });
