@@ -88,3 +88,20 @@ export function versionOfFormat(format: number): number | null {
   if (format === LOWEST_FORMAT) return LOWEST_VERSION;
   return Number.isSafeInteger(format) && format > LOWEST_VERSION ? format : null;
 }
+
+/**
+ * The formats that each kind of file has had since the lowest version. Its reader accepts all of them (rule
+ * old-data-always-opens), so a file only changes when it is written anyway. Formats are added and never removed.
+ */
+const FILE_FORMATS = { log: [2], table: [1], manifest: [1], snapshot: [2] } as const;
+
+export type FileKind = keyof typeof FILE_FORMATS;
+
+export function readsFormat(kind: FileKind, format: number): boolean {
+  return (FILE_FORMATS[kind] as readonly number[]).includes(format);
+}
+
+/** For the error of a reader: `1`, or `1 or 2`. */
+export function formatsText(kind: FileKind): string {
+  return FILE_FORMATS[kind].join(' or ');
+}

@@ -5,7 +5,7 @@ import { crc32c } from '../codec/crc32c.js';
  * Encoder and decoder of the log's bytes share these constants. The format is described in
  * FORMAT.md.
  */
-export const FORMAT_VERSION = 2;
+const FORMAT_VERSION = 2;
 export const LOG_ID_BYTES = 16;
 /**
  * The size of a disk sector. Every record begins at a multiple of it, in its file and in the ring.

@@ -1,6 +1,7 @@
 import { compareBytes } from '../base/bytes.js';
 import { CairnError, CorruptionError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
+import { formatsText, readsFormat } from '../base/versions.js';
 import { DiskError, type SyncDisk, type SyncFile } from '../ports/disk.js';
 import { readFullySync } from '../ports/file-io.js';
 import { segmentPath } from './file-names.js';
@@ -9,7 +10,6 @@ import {
   CHANGED_VOTE,
   checksumSeed,
   FIRST_RECORD_OFFSET,
-  FORMAT_VERSION,
   isEmptyRecord,
   isValidRecord,
   ITEM_ENTRY,
@@ -124,7 +124,7 @@ export function recoverSegments(
   sink: LogRecoverySink,
   isRepairable = false,
   maxContentsBytes = 0,
-  formatVersion = FORMAT_VERSION,
+  formatVersion?: number,
 ): RecoveredLog {
   const recovery = new Recovery(disk, directory, sink, expectedLogId, isRepairable, maxContentsBytes, formatVersion);
   for (let i = 0; i < numbers.length; i++) {
@@ -156,7 +156,8 @@ class Recovery {
   readonly #directory: string;
   readonly #sink: LogRecoverySink;
   readonly #isRepairable: boolean;
-  readonly #formatVersion: number;
+  /** Undefined: any format that this release reads. */
+  readonly #formatVersion: number | undefined;
   readonly #segments: Segment[] = [];
   readonly #hardStates = new Map<number, HardState>();
   #logId: Uint8Array | null;
@@ -191,7 +192,7 @@ class Recovery {
     expectedLogId: Uint8Array | null,
     isRepairable: boolean,
     maxContentsBytes: number,
-    formatVersion: number,
+    formatVersion: number | undefined,
   ) {
     this.#formatVersion = formatVersion;
     this.#lastContents = new RecordContents(maxContentsBytes);
@@ -320,8 +321,9 @@ class Recovery {
     if (header === null) {
       throw new CorruptionError(`${path} at offset 0`, `a valid header of log segment ${number}`, 'none');
     }
-    if (header.formatVersion !== this.#formatVersion) {
-      const message = `${path}: expected log format ${this.#formatVersion}, found ${header.formatVersion}`;
+    const only = this.#formatVersion;
+    if (only === undefined ? !readsFormat('log', header.formatVersion) : header.formatVersion !== only) {
+      const message = `${path}: expected log format ${only ?? formatsText('log')}, found ${header.formatVersion}`;
       throw new CairnError('configuration', message);
     }
     if (this.#logId === null) {

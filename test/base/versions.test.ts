@@ -6,6 +6,7 @@ import {
   formatOfVersion,
   HIGHEST_VERSION,
   LOWEST_VERSION,
+  readsFormat,
   requireFeature,
   versionOfFormat,
 } from '../../src/base/versions.js';
@@ -24,6 +25,18 @@ test('the directories of release 21ecdda and of each later version have a known 
     assert.equal(versionOfFormat(formatOfVersion(version)), version);
   }
   for (const format of [0, 3, 4, 5, 6.5]) assert.equal(versionOfFormat(format), null);
+});
+
+test('the readers accept the files of release 21ecdda (rule old-data-always-opens)', () => {
+  for (const [kind, format] of [
+    ['log', 2],
+    ['table', 1],
+    ['manifest', 1],
+    ['snapshot', 2],
+  ] as const) {
+    assert.ok(readsFormat(kind, format), kind);
+    assert.ok(!readsFormat(kind, 99), kind);
+  }
 });
 
 test('a call that needs a higher version is refused with that version and the command', () => {

@@ -1,5 +1,6 @@
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
+import { formatsText, readsFormat } from '../../base/versions.js';
 import { crc32c } from '../../codec/crc32c.js';
 
 /**
@@ -60,8 +61,8 @@ export function decodeSlot(file: Uint8Array, offset: number, manifestNumber: num
   if (readUint32(bytes, 36) !== crc32c(bytes.subarray(0, 36))) return null;
   if (!MAGIC.every((byte, i) => bytes[i] === byte)) return null;
   const version = readUint32(bytes, 8);
-  if (version !== MANIFEST_FORMAT_VERSION) {
-    throw new CorruptionError(path, `format version ${MANIFEST_FORMAT_VERSION}`, `version ${version}`);
+  if (!readsFormat('manifest', version)) {
+    throw new CorruptionError(path, `format version ${formatsText('manifest')}`, `version ${version}`);
   }
   const found = readUint53(bytes, 12);
   if (found !== manifestNumber) throw new CorruptionError(path, `manifest number ${manifestNumber}`, `${found}`);

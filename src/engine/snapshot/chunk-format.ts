@@ -1,5 +1,6 @@
 import { readUint32, writeUint32 } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
+import { formatsText, readsFormat } from '../../base/versions.js';
 import { crc32c } from '../../codec/crc32c.js';
 import { MAX_VARINT_BYTES, VarintReader, writeVarint } from '../../codec/varint.js';
 import { recordPayloadStart } from '../../lsm/record.js';
@@ -131,8 +132,8 @@ export function readChunkHeader(chunk: Uint8Array, sequence: number, previous: n
     throw new CorruptionError(where, `at least ${CHUNK_HEADER_BYTES} bytes`, `${chunk.length}`);
   }
   const version = chunk[0]!;
-  if (version !== CHUNK_FORMAT_VERSION) {
-    throw new CorruptionError(where, `format version ${CHUNK_FORMAT_VERSION}`, `version ${version}`);
+  if (!readsFormat('snapshot', version)) {
+    throw new CorruptionError(where, `format version ${formatsText('snapshot')}`, `version ${version}`);
   }
   const bodyBytes = readUint32(chunk, BODY_LENGTH_AT);
   if (bodyBytes !== chunk.length - CHUNK_HEADER_BYTES) {

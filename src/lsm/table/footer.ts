@@ -1,5 +1,6 @@
 import { compareRanges, readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
 import { CairnError, CorruptionError } from '../../base/errors.js';
+import { formatsText, readsFormat } from '../../base/versions.js';
 import { placedChecksum } from './block-codec.js';
 import {
   FOOTER_BYTES,
@@ -53,10 +54,10 @@ export function parseFooter(fileNumber: number, sizeBytes: number, bytes: Uint8A
     throw new CorruptionError(where, `CRC32C ${expected.toString(16)}`, what);
   }
   const version = readUint32(bytes, FOOTER_VERSION_AT);
-  if (version !== TABLE_FORMAT_VERSION) {
+  if (!readsFormat('table', version)) {
     throw new CairnError(
       'configuration',
-      `${where}: expected format version ${TABLE_FORMAT_VERSION}, found ${version}; a newer Cairn wrote this table`,
+      `${where}: expected format version ${formatsText('table')}, found ${version}; a newer Cairn wrote this table`,
     );
   }
   const footer = {

@@ -158,6 +158,20 @@ test('a partition is given to a node, and what is wrong is told', async (t) => {
   assert.equal((await fetch('/api/v1/cluster/partitions/17/leader')).status, 405);
 });
 
+test('an upgrade answers the cluster version, or 409 with the nodes that are in the way', async (t) => {
+  const refusal = new CairnError('upgrade_refused', 'n2 does not answer', { extra: { nodes: 'n2' } });
+  let calls = 0;
+  const upgrade = (): Promise<number> => (++calls === 1 ? Promise.reject(refusal) : Promise.resolve(6));
+  const { port } = await startMemoryManagement(t, { service: new MemoryService(), upgrade });
+  const url = `http://127.0.0.1:${port}/api/v1/cluster/upgrade`;
+  const refused = await fetch(url, { method: 'POST' });
+  const { code, nodes } = (await refused.json()) as { code: string; nodes: string };
+  assert.deepEqual([refused.status, code, nodes], [409, 'upgrade_refused', 'n2']);
+  assert.deepEqual(await (await fetch(url, { method: 'POST' })).json(), { version: 6 });
+  assert.equal((await fetch(url)).status, 405);
+  assert.equal(calls, 2);
+});
+
 test('metrics are Prometheus text with a type for each', async (t) => {
   const { fetch, metrics } = await startFixture(t);
   metrics.logWrite(0.3, 4096, 2);
