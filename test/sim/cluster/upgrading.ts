@@ -48,7 +48,8 @@ class UpgradeRun {
   constructor(seed: number) {
     this.#prng = new Prng(seed);
     this.world = new StagedCluster(seed, { nodes: seed % 8 === 0 ? 1 : 3, groups: 2 });
-    this.#calls = new OperatorCalls({ ...this.world, prng: this.#prng.fork(), patienceMs: PATIENCE_MS });
+    const { cluster, scheduler } = this.world;
+    this.#calls = new OperatorCalls({ cluster, scheduler, prng: this.#prng.fork(), patienceMs: PATIENCE_MS });
   }
 
   async check(): Promise<void> {
