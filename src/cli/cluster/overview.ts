@@ -1,12 +1,8 @@
 import type { ClusterStatus, NodeEntry, PartitionEntry } from '../../api/management/cluster-status.js';
 import type { MembersStatus } from '../../api/management/members.js';
+import { LOWEST_VERSION } from '../../base/versions.js';
 
-/** The version of release 21ecdda, whose nodes report none. No earlier node can be in a cluster with later ones. */
-const UNREPORTED_VERSION = 5;
-
-export interface NodeView extends Omit<NodeEntry, 'storage' | 'highestVersion'> {
-  /** The highest cluster version that it can run; missing when it has not answered. */
-  readonly highestVersion?: number;
+export interface NodeView extends Omit<NodeEntry, 'storage'> {
   /** Whether the node itself has answered. */
   readonly answered: boolean;
   /** Why it did not answer. */
@@ -63,7 +59,7 @@ export function overviewOf(
   );
   const members = latestMembers(answers);
   const ids = new Set(answers.flatMap(({ nodes }) => nodes.map(({ id }) => id)));
-  const versions = answers.flatMap((answer) => (answer as { clusterVersion?: number }).clusterVersion ?? []);
+  const versions = answers.flatMap(({ clusterVersion }) => clusterVersion ?? []);
   const nodes = [...ids].toSorted(compareText).map((id) => nodeOf(id, answers, unreachable, groups, members));
   return {
     clusterId: first!.clusterId,
@@ -126,8 +122,11 @@ function nodeOf(
   };
 }
 
-/** What others remember of a silent node does not count: it may come back with another release. */
-function withHighestVersion({ highestVersion = UNREPORTED_VERSION, ...node }: NodeView): NodeView {
+/**
+ * A node of release 21ecdda reports no version. What others remember of a silent node does not count: it may
+ * come back with another release.
+ */
+function withHighestVersion({ highestVersion = LOWEST_VERSION, ...node }: NodeView): NodeView {
   return node.answered ? { ...node, highestVersion } : node;
 }
 
