@@ -128,7 +128,7 @@ const ENTRIES = [
   /^src\/console\/main\.tsx$/,
 ];
 const BENCH_ENTRIES = [/^bench\/main\.ts$/, /^bench\/micro\/[^/]+\.ts$/];
-const TEST_ENTRIES = [/^test\/.*\.test\.ts$/];
+const TEST_ENTRIES = [/^test\/.*\.test\.ts$/, /^test\/upgrade\/main\.ts$/];
 
 /**
  * Modules of src/ that only tests reach today, each with the reason why it lies there. An entry

@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
+import { revisionToMs } from '../../src/base/times.js';
+import { until } from '../integration/data-directory.js';
+import { TODAY } from './builds.js';
+import type { Nodes } from './nodes.js';
+import type { State } from './stored-state.js';
+import { initAdmin } from './users.js';
+
+/** Resolves when the first full copy is whole, so later writes go into files of changes. */
+export async function startBackup(nodes: Nodes, address: string): Promise<void> {
+  fs.mkdirSync(address);
+  await nodes.ask('management', 'PUT', '/backup', { body: { address } });
+  await restorable(nodes, 0);
+}
+
+/** Ends the backup when it has the revision. A copy of the data then writes to no folder. */
+export async function backUpTo(nodes: Nodes, revision: number): Promise<void> {
+  await restorable(nodes, Math.floor(revisionToMs(revision)));
+  await nodes.ask('management', 'DELETE', '/backup');
+}
+
+function restorable(nodes: Nodes, beyondMs: number): Promise<void> {
+  return until('the backup has caught up', async () => {
+    await pause(100);
+    const status = await nodes.ask<{ restorableUntil?: string | null }>('management', 'GET', '/backup');
+    return Date.parse(status.restorableUntil ?? '') > beyondMs;
+  });
+}
+
+/** Starts a new node of today's build, and restores keys, schemas and users into it. */
+export async function restore(nodes: Nodes, address: string): Promise<void> {
+  await nodes.start(TODAY, ['n1']);
+  await initAdmin(nodes);
+  const flags = ['--to', 'newest', '--with-users', '--timeout-ms', '120000'];
+  const { code, out, err } = await nodes.cairn(TODAY, ['restore', address, ...flags]);
+  assert.equal(code, 0, out + err);
+}
+
+/**
+ * Asserts that restored keys are the expected ones. They have new revisions. And as a backup has one
+ * line for each key, it keeps a line break between the tokens of JSON as a space.
+ */
+export function assertRestored(found: State, expected: State): void {
+  const restored = Object.entries(expected).map(([key, stored]) => {
+    const value = stored.contentType === 'application/json' ? stored.value.replaceAll('\n', ' ') : stored.value;
+    return [key, { ...stored, value, revision: found[key]?.revision }];
+  });
+  assert.deepEqual(found, Object.fromEntries(restored));
+}

@@ -1,0 +1,79 @@
+// The archives of test/fixtures/: see the README there.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { TestContext } from 'node:test';
+import { revisionToMs } from '../../src/base/times.js';
+import { projectRoot } from '../tidy/source-tree.js';
+import { buildOf, TODAY, type Build } from './builds.js';
+import { checkBackup, checkData } from './check-data.js';
+import { Nodes, nodesOf } from './nodes.js';
+import { RELEASES, type Release } from './releases.js';
+import { newestRevision } from './stored-state.js';
+import { writeData, type Written } from './write-data.js';
+
+const FOLDER = join(projectRoot(), 'test/fixtures');
+const END = '.tar.gz';
+/** Tokens, locks, history and idempotency keys are all alive so long after they were written. */
+const AGE_MS = 3_600_000;
+
+export function fixtureName({ version }: Pick<Release, 'version'>): string {
+  return version === null ? 'format-1' : `version-${version}`;
+}
+
+/** Those that are there, and those that must be there. */
+export function fixtureNames(): string[] {
+  const files = fs.readdirSync(FOLDER).filter((file) => file.endsWith(END));
+  const names = [...files.map((file) => file.slice(0, -END.length)), ...[...RELEASES, TODAY].map(fixtureName)];
+  return [...new Set(names)].sort();
+}
+
+/** Opens the directory and restores the backup with today's build. */
+export async function checkFixture(t: TestContext, name: string): Promise<void> {
+  const archive = join(FOLDER, name + END);
+  assert.ok(fs.existsSync(archive), `expected ${archive}; \`npm run fixtures -- ${name}\` makes it`);
+  const nodes = await nodesOf(t, ['n1']);
+  execFileSync('tar', ['-xzf', archive, '--no-same-owner', '-C', nodes.folder]);
+  const written = JSON.parse(fs.readFileSync(join(nodes.folder, 'written.json'), 'utf8')) as Written;
+  nodes.clockShiftMs = Math.round(revisionToMs(newestRevision(written.state))) + AGE_MS - Date.now();
+  nodes.token = written.features?.users.adminToken ?? '';
+  await nodes.start(TODAY, ['n1']);
+  await checkData(nodes, written);
+  if (written.features === undefined) return;
+  const restored = await nodesOf(t, ['n1']);
+  restored.clockShiftMs = nodes.clockShiftMs;
+  await checkBackup(restored, join(nodes.folder, 'backup'), written);
+}
+
+/** The first release that has the version writes the fixture, or else today's build. Returns its file. */
+export async function makeFixture(name: string): Promise<string> {
+  const release = RELEASES.find((one) => fixtureName(one) === name);
+  assert.ok(release !== undefined || name === fixtureName(TODAY), `expected a release that writes ${name}, found none`);
+  const build = release === undefined ? TODAY : await buildOf(release);
+  const archive = join(FOLDER, name + END);
+  for (let attempt = 0; attempt < 10; attempt++) if (await writeArchive(build, archive)) return archive;
+  assert.fail('expected that a kill leaves the lock of a transaction open, found none in ten attempts');
+}
+
+async function writeArchive(build: Build, archive: string): Promise<boolean> {
+  const nodes = await Nodes.claim(fs.mkdtempSync(join(tmpdir(), 'cairn-fixture-')), ['n1']);
+  try {
+    const written = await writeData(nodes, build, ['n1']);
+    if (written.features !== undefined && !hasOpenLock(nodes.directory('n1'))) return false;
+    fs.writeFileSync(join(nodes.folder, 'written.json'), JSON.stringify(written, null, 1));
+    execFileSync('tar', ['-czf', archive, '-C', nodes.folder, ...fs.readdirSync(nodes.folder)]);
+    return true;
+  } finally {
+    await nodes.close();
+    fs.rmSync(nodes.folder, { recursive: true });
+  }
+}
+
+/** The log has the key of a lock's row once when it is taken, and once more when it ends. */
+function hasOpenLock(directory: string): boolean {
+  const segments = fs.readdirSync(join(directory, 'log')).map((file) => join(directory, 'log', file));
+  const keys = segments.flatMap((file) => fs.readFileSync(file, 'latin1').match(/lock\/\d+\/\d+\.\d+\.\d/g) ?? []);
+  return keys.some((key) => keys.indexOf(key) === keys.lastIndexOf(key));
+}

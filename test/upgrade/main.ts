@@ -1,0 +1,103 @@
+// `npm run test:upgrade`: today's build against the real code of each release.
+import fs from 'node:fs';
+import { join } from 'node:path';
+import { describe, test, type TestContext } from 'node:test';
+import { temporaryDirectory } from '../integration/data-directory.js';
+import { buildOf, NoBuildError, TODAY, type Build } from './builds.js';
+import { checkBackup, checkData, checkState } from './check-data.js';
+import { checkFixture, fixtureName } from './fixtures.js';
+import { nodesOf, type Nodes } from './nodes.js';
+import { runOldClient, runOldCommand } from './old-programs.js';
+import { nameOf, RELEASES, type Release } from './releases.js';
+import { rollUnderLoad } from './rolling-upgrade.js';
+import { writeData, type Written } from './write-data.js';
+
+/** It ends a run that hangs. */
+const LIMIT_MS = 1_800_000;
+setTimeout(() => {
+  console.error(`expected the tests of upgrades to end within ${LIMIT_MS / 1000} s`);
+  process.exit(1);
+}, LIMIT_MS).unref();
+
+const builds = await Promise.all(RELEASES.map(buildOrSayWhyNot));
+
+// Nodes mostly wait, for elections and backups. So clusters run side by side, the longest first.
+describe('releases', { concurrency: 3 }, () => {
+  const built = builds.filter((build) => build !== null).reverse();
+  for (const old of built) test(`three nodes of ${old.name}`, (t) => upgradeThree(t, old));
+  for (const old of built) test(`one node of ${old.name}`, (t) => upgradeOne(t, old));
+  for (const release of RELEASES.filter((_, i) => builds[i] === null)) {
+    const name = fixtureName(release);
+    test(`${nameOf(release)} was NOT BUILT: only its fixture ${name} opens`, (t) => checkFixture(t, name));
+  }
+});
+
+async function buildOrSayWhyNot(release: Release): Promise<Build | null> {
+  try {
+    return await buildOf(release);
+  } catch (error) {
+    if (!(error instanceof NoBuildError)) throw error;
+    console.log(`Release ${nameOf(release)} is tested only by its fixture, because ${error.message}`);
+    return null;
+  }
+}
+
+async function upgradeOne(t: TestContext, old: Build): Promise<void> {
+  const nodes = await nodesOf(t, ['n1']);
+  const written = await writeData(nodes, old, ['n1']);
+  await openAfterKillAndStop(t, nodes, ['n1'], old, written);
+  await t.test('the old client works with the new node', () => runOldClient(nodes, old));
+  await t.test('the old command works with the new node', () => runOldCommand(nodes, old));
+  if (written.features === undefined) return;
+  await t.test('the old backup is restored', async (t) => {
+    await checkBackup(await nodesOf(t, ['n1']), join(nodes.folder, 'backup'), written);
+  });
+}
+
+async function upgradeThree(t: TestContext, old: Build): Promise<void> {
+  const founders = ['n1', 'n2', 'n3'];
+  const names = ['n1', 'n2', 'n4'];
+  const nodes = await nodesOf(t, founders);
+  const written = await writeData(nodes, old, founders);
+  const putBackStopped = await openAfterKillAndStop(t, nodes, names, old, written);
+  if (old.version === null) return;
+  await t.test('rule nothing-new-before-the-version: they roll forward, back and forward under load', async (t) => {
+    await putBackStopped();
+    await nodes.start(old, names);
+    await rollUnderLoad(t, nodes, old, written);
+  });
+}
+
+/** Takes killed nodes, and leaves them running today's build. The result brings back the stopped old ones. */
+async function openAfterKillAndStop(
+  t: TestContext,
+  nodes: Nodes,
+  names: readonly string[],
+  old: Build,
+  written: Written,
+): Promise<() => Promise<void>> {
+  const open = async (): Promise<void> => {
+    await nodes.start(TODAY, names);
+    await checkData(nodes, written);
+    await checkState(nodes.client(old), written);
+  };
+  const putBackKilled = keepCopy(t, nodes);
+  await t.test('the data opens after kill -9', open);
+  await putBackKilled();
+  await nodes.start(old, names);
+  await nodes.stop('SIGTERM');
+  const putBackStopped = keepCopy(t, nodes);
+  await t.test('the data opens after a stop', open);
+  return putBackStopped;
+}
+
+/** Copies the directories of stopped nodes. The result kills all nodes and puts the copy in their place, once. */
+function keepCopy(t: TestContext, nodes: Nodes): () => Promise<void> {
+  const copy = join(temporaryDirectory(t), 'copy');
+  fs.cpSync(nodes.folder, copy, { recursive: true });
+  return async () => {
+    await nodes.close();
+    fs.rmSync(nodes.folder, { recursive: true });
+    fs.renameSync(copy, nodes.folder);
+  };
+}

@@ -1,0 +1,248 @@
+import assert from 'node:assert/strict';
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import type { TestContext } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
+import { Loopback } from '../../bench/runner/loopback.js';
+import type { CairnClient } from '../../src/client/index.js';
+import { afterwards, PATIENCE_MS, temporaryDirectory } from '../integration/data-directory.js';
+import '../platform/backup/no-aws.js';
+import type { Build } from './builds.js';
+
+const PORTS = ['http', 'management', 'client', 'peer'] as const;
+const MOST_NODES = 4;
+const FLAGS = [
+  ['--partitions', '4'],
+  ['--log-segment-size-mb', '18'],
+  ['--memtable-size-mb', '4'],
+  ['--workers', '1'],
+  ['--history-window', '1d'],
+  ['--request-timeout', '60s'],
+].flat();
+const SHIFTED_CLOCK = new URL('./shifted-clock.js', import.meta.url);
+
+/** A test file that is ended by its time limit leaves no process behind. */
+const children = new Set<ChildProcess>();
+process.on('exit', () => children.forEach((child) => child.kill('SIGKILL')));
+process.once('SIGTERM', () => process.exit(143));
+
+export interface Ended {
+  /** Null if a signal has ended it. */
+  readonly code: number | null;
+  readonly out: string;
+  readonly err: string;
+}
+
+interface Started {
+  readonly child: ChildProcess;
+  readonly ended: Promise<Ended>;
+}
+
+export interface Call {
+  readonly body?: unknown;
+  readonly headers?: Readonly<Record<string, string>>;
+  /** By default the first one that runs. */
+  readonly node?: string;
+}
+
+export interface Reply<T> {
+  readonly status: number;
+  readonly body: T;
+}
+
+/**
+ * The real nodes n1 to n4 of one cluster, each of any build. A node keeps its ports when it starts
+ * again, so clients find it as they would in production.
+ */
+export class Nodes {
+  /** Has a data directory for each node. */
+  readonly folder: string;
+  /** Clients, calls and commands send it. */
+  token = '';
+  /** The wall clock of nodes and commands is ahead by so much. */
+  clockShiftMs = 0;
+  readonly #host: string;
+  readonly #firstPort: number;
+  readonly #founders: readonly string[];
+  readonly #running = new Map<string, Started>();
+  readonly #clients: CairnClient[] = [];
+
+  private constructor(folder: string, founders: readonly string[], host: string, firstPort: number) {
+    this.folder = folder;
+    this.#founders = founders;
+    this.#host = host;
+    this.#firstPort = firstPort;
+  }
+
+  /** Nodes that are no founders join. */
+  static async claim(folder: string, founders: readonly string[]): Promise<Nodes> {
+    const loopback = await Loopback.claim();
+    return new Nodes(folder, founders, loopback.host, await loopback.port(MOST_NODES * PORTS.length));
+  }
+
+  /** Of those that run. */
+  get names(): string[] {
+    return [...this.#running.keys()].sort();
+  }
+
+  get endpoints(): string[] {
+    return this.names.map((name) => this.#address(name, 'client'));
+  }
+
+  directory(name: string): string {
+    return join(this.folder, name);
+  }
+
+  /** Resolves when all of them are ready. */
+  async start(build: Build, names: readonly string[]): Promise<void> {
+    for (const name of names) this.#running.set(name, this.#spawn(this.#serve(build, name)));
+    await Promise.all(names.map((name) => this.#ready(build, name)));
+  }
+
+  /** For a node that must not start. One that does is ended after the time of patience. */
+  failToStart(build: Build, name: string): Promise<Ended> {
+    return this.node(this.#serve(build, name));
+  }
+
+  async stop(signal: 'SIGTERM' | 'SIGKILL', names = this.names): Promise<void> {
+    const stopped = names.map((name) => this.#running.get(name)!);
+    for (const name of names) this.#running.delete(name);
+    for (const { child } of stopped) child.kill(signal);
+    for (const { code, out, err } of await Promise.all(stopped.map(({ ended }) => ended))) {
+      if (signal === 'SIGTERM') assert.equal(code, 0, `expected a clean stop, found: ${out}${err}`);
+    }
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#clients.splice(0).map((client) => client.close()));
+    await this.stop('SIGKILL');
+  }
+
+  client(build: Build, token = this.token): CairnClient {
+    const patience = { deadlineMs: PATIENCE_MS, connectTimeoutMs: 30_000 };
+    const client = new build.Client({ endpoints: this.endpoints, ...patience, ...(token !== '' && { token }) });
+    this.#clients.push(client);
+    return client;
+  }
+
+  /**
+   * A call below /api/v1. It is sent again while there is no leader or no answer, which can happen at
+   * any time on a busy machine. So it must be one that can be repeated.
+   */
+  async call<T>(port: 'http' | 'management', method: string, path: string, call: Call = {}): Promise<Reply<T>> {
+    const headers = {
+      ...(call.body !== undefined && { 'content-type': 'application/json' }),
+      ...(this.token !== '' && { authorization: `Bearer ${this.token}` }),
+      ...call.headers,
+    };
+    const body = call.body === undefined ? null : JSON.stringify(call.body);
+    const deadline = performance.now() + PATIENCE_MS;
+    for (; ; await pause(50)) {
+      const url = `http://${this.#address(call.node ?? this.names[0]!, port)}/api/v1${path}`;
+      const [status, text] = await answerTo(url, { method, headers, body });
+      if (![0, 503, 504].includes(status)) return { status, body: JSON.parse(text) as T };
+      assert.ok(performance.now() < deadline, `${method} ${path}: ${text}`);
+    }
+  }
+
+  /** As `call`, for one that must succeed. */
+  async ask<T>(port: 'http' | 'management', method: string, path: string, call: Call = {}): Promise<T> {
+    const { status, body } = await this.call<T>(port, method, path, call);
+    assert.ok(status === 200 || status === 202, `${method} ${path}: ${status} ${JSON.stringify(body)}`);
+    return body;
+  }
+
+  /** Runs the `cairn` command of a build against the first node. */
+  cairn(build: Build, args: readonly string[], input = ''): Promise<Ended> {
+    const [name] = this.names as [string];
+    const variables = {
+      CAIRN_ENDPOINTS: this.#address(name, 'client'),
+      CAIRN_MANAGEMENT: this.#address(name, 'management'),
+      ...(build.version !== null && { CAIRN_HTTP: this.#address(name, 'http') }),
+      ...(this.token !== '' && { CAIRN_TOKEN: this.token }),
+    };
+    return this.node([commandOf(build), ...args], variables, input);
+  }
+
+  /** Runs Node.js to its end. */
+  async node(args: readonly string[], variables: NodeJS.ProcessEnv = {}, input = ''): Promise<Ended> {
+    const { child, ended } = this.#spawn(args, variables, input);
+    const limit = setTimeout(() => child.kill('SIGKILL'), PATIENCE_MS);
+    return ended.finally(() => clearTimeout(limit));
+  }
+
+  #spawn(args: readonly string[], variables: NodeJS.ProcessEnv = {}, input = ''): Started {
+    // The variables of whoever runs the tests could name a real cluster.
+    const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('CAIRN_'));
+    const clock = this.clockShiftMs === 0 ? [] : [`--import=${SHIFTED_CLOCK.href}?ms=${this.clockShiftMs}`];
+    const env = { ...Object.fromEntries(inherited), NO_COLOR: '1', ...variables };
+    const child = spawn(process.execPath, [...clock, ...args], { env });
+    children.add(child);
+    let [out, err] = ['', ''];
+    child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text));
+    child.stderr.setEncoding('utf8').on('data', (text: string) => (err += text));
+    // It may end without reading its input.
+    child.stdin.on('error', () => undefined).end(input);
+    const ended = once(child, 'close').then(([code]) => {
+      children.delete(child);
+      return { code: code as number | null, out, err };
+    });
+    return { child, ended };
+  }
+
+  #serve(build: Build, name: string): string[] {
+    const own = ['--node-id', name, '--data-dir', this.directory(name)];
+    const hosts = ['--host', this.#host, '--management-host', this.#host];
+    const ports = PORTS.flatMap((port) => [`--${port}-port`, String(this.#port(name, port))]);
+    return [commandOf(build), 'serve', ...own, ...hosts, ...ports, ...this.#membership(name), ...FLAGS];
+  }
+
+  #membership(name: string): string[] {
+    if (!this.#founders.includes(name)) return ['--join', this.#address(this.#founders[0]!, 'peer')];
+    if (this.#founders.length === 1) return [];
+    return ['--cluster', this.#founders.map((founder) => `${founder}=${this.#address(founder, 'peer')}`).join(',')];
+  }
+
+  async #ready(build: Build, name: string): Promise<void> {
+    const { child, ended } = this.#running.get(name)!;
+    const deadline = performance.now() + PATIENCE_MS;
+    for (; ; await pause(100)) {
+      const [status, text] = await answerTo(`http://${this.#address(name, 'management')}/readyz`);
+      if (status === 200) return;
+      if (children.has(child) && performance.now() < deadline) continue;
+      child.kill('SIGKILL');
+      const { code, out, err } = await ended;
+      assert.fail(`${name} of ${build.name} did not get ready (${text}). Exit code ${code}:\n${out}${err}`);
+    }
+  }
+
+  #port(name: string, port: (typeof PORTS)[number]): number {
+    return this.#firstPort + (Number(name.slice(1)) - 1) * PORTS.length + PORTS.indexOf(port);
+  }
+
+  #address(name: string, port: (typeof PORTS)[number]): string {
+    return `${this.#host}:${this.#port(name, port)}`;
+  }
+}
+
+/** They and their folder are gone when the test ends. */
+export async function nodesOf(t: TestContext, founders: readonly string[]): Promise<Nodes> {
+  const nodes = await Nodes.claim(temporaryDirectory(t), founders);
+  afterwards(t, () => nodes.close());
+  return nodes;
+}
+
+function commandOf({ root }: Build): string {
+  return join(root, 'dist/src/cli/cairn.js');
+}
+
+/** The status is 0 without an answer. */
+async function answerTo(url: string, request: RequestInit = {}): Promise<[status: number, text: string]> {
+  try {
+    const response = await fetch(url, request);
+    return [response.status, await response.text()];
+  } catch (error) {
+    return [0, String((error as Error).cause ?? error)];
+  }
+}

@@ -1,0 +1,69 @@
+// What programs do with the client and the command of a release. The node is one of today's build,
+// and alone: it never loses its leadership, so every call has one right answer.
+import assert from 'node:assert/strict';
+import type { CairnClient } from '../../src/client/index.js';
+import type { Build } from './builds.js';
+import type { Nodes } from './nodes.js';
+import { LATER } from './stored-state.js';
+
+export async function runOldClient(nodes: Nodes, build: Build): Promise<void> {
+  const client = nodes.client(build);
+  const prefix = `${LATER}client:`;
+  const [a, b, c] = ['a', 'b', 'c'].map((name) => prefix + name) as [string, string, string];
+  const first = await client.put(a, { n: 1 }, { ifAbsent: true });
+  const { revision } = await client.put(a, { n: 2 }, { ifRevision: first.revision });
+  await assert.rejects(client.put(a, 0, { ifRevision: first.revision }), { currentRevision: revision });
+  assert.deepEqual(await client.get(a, { at: first.revision }), { value: { n: 1 }, revision: first.revision });
+  assert.deepEqual((await client.get(a, { consistency: 'stale' }))?.value, { n: 2 });
+  const results = await client.batch([{ put: b, value: 2, ttlSeconds: 3600 }, { delete: c }]);
+  assert.deepEqual(
+    results.map(({ error }) => error),
+    [undefined, undefined],
+  );
+  const [, expiring, none] = await client.getMany([a, b, c]);
+  assert.ok(expiring?.expiresAt instanceof Date);
+  assert.equal(none, null);
+  const keys = [];
+  for await (const { key } of client.range({ prefix, reverse: true, pageItems: 1 })) keys.push(key);
+  assert.deepEqual(keys, [b, a]);
+  assert.equal((await client.delete(b, { ifExists: true })).deleted, true);
+  if (build.version !== null) await runCallsOfVersion5(client, prefix, revision);
+}
+
+/** The key `a` below the prefix has `{"n":2}` from `revision` on. */
+async function runCallsOfVersion5(client: CairnClient, prefix: string, revision: number): Promise<void> {
+  const key = `${prefix}a`;
+  await client.patch(key, { m: 1 });
+  await client.lock(prefix, {}, () =>
+    client.transaction(async (tx) => tx.put(`${prefix}copy`, (await tx.get(key))?.value)),
+  );
+  assert.deepEqual((await client.get(`${prefix}copy`))?.value, { n: 2, m: 1 });
+  for await (const { type, value, previous } of client.watch({ key, since: revision, previous: true })) {
+    assert.deepEqual({ type, value, previous }, { type: 'put', value: { n: 2, m: 1 }, previous: { n: 2 } });
+    break;
+  }
+  await assert.rejects(client.put(`log:user:${LATER}`, {}), { code: 'schema_violation' });
+  assert.equal((await client.count({ prefix })).count, 2);
+  assert.equal((await client.deleteRange({ prefix })).deleted, 2);
+}
+
+export async function runOldCommand(nodes: Nodes, build: Build): Promise<void> {
+  const cairn = async (args: string[], code = 0, input = ''): Promise<string> => {
+    const ended = await nodes.cairn(build, [...args, '--timeout-ms', '120000'], input);
+    assert.equal(ended.code, code, `cairn ${args.join(' ')}: ${ended.out}${ended.err}`);
+    return ended.out;
+  };
+  const prefix = `${LATER}command:`;
+  await cairn(['put', `${prefix}a`, '{"n":1}']);
+  await cairn(['put', `${prefix}a`, '2', '--if-absent'], 4);
+  assert.deepEqual(JSON.parse(await cairn(['get', `${prefix}a`, '-o', 'raw'])), { n: 1 });
+  await cairn(['batch'], 0, `{"key":"${prefix}b","value":2,"ttl":3600}\n{"delete":"${prefix}a"}\n`);
+  await cairn(['get', `${prefix}a`], 3);
+  const { key, value } = JSON.parse(await cairn(['range', prefix])) as { key: string; value: unknown };
+  assert.deepEqual([key, value], [`${prefix}b`, 2]);
+  assert.match(await cairn(['cluster', 'status']), /^n1 +serving /m);
+  if (build.version === null) return;
+  assert.match(await cairn(['schema', 'get', 'log:user:']), /"required"/);
+  assert.match(await cairn(['user', 'list']), /^ann +clerk/m);
+  assert.match(await cairn(['export', prefix]), /"done":true,"count":1/);
+}

@@ -1,0 +1,15 @@
+export interface Release {
+  readonly commit: string;
+  /** The highest cluster version that it can run. Null for data format 1, which has none. */
+  readonly version: number | null;
+}
+
+/** Every release, the oldest first. All tests of upgrades follow from this list. */
+export const RELEASES: readonly Release[] = [
+  { commit: '9a5227425df8ec3c14f4d58d527f6be03451d9f7', version: null },
+  { commit: '21ecdda4beb56967606106175c8ef8ece7fffc37', version: 5 },
+];
+
+export function nameOf({ commit }: Release): string {
+  return commit.slice(0, 7);
+}

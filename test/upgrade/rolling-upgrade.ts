@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import type { TestContext } from 'node:test';
+import { afterwards, listing, until } from '../integration/data-directory.js';
+import { assertRestored, backUpTo, restore, startBackup } from './backups.js';
+import { TODAY, type Build } from './builds.js';
+import { checkData } from './check-data.js';
+import { CheckedLoad } from './checked-load.js';
+import { nodesOf, type Nodes } from './nodes.js';
+import { newestRevision, readState } from './stored-state.js';
+import type { Written } from './write-data.js';
+
+/** Takes running nodes of a release to today's build, back, and forward for good. A backup runs all the time. */
+export async function rollUnderLoad(t: TestContext, nodes: Nodes, old: Build, written: Written): Promise<void> {
+  const backup = join(nodes.folder, 'backup');
+  await startBackup(nodes, backup);
+  const load = new CheckedLoad(nodes, [nodes.client(old), nodes.client(TODAY)], newestRevision(written.state));
+  afterwards(t, () => load.close());
+  const roll = async (build: Build, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> => {
+    for (const name of nodes.names) {
+      await nodes.stop(signal, [name]);
+      await nodes.start(build, [name]);
+      await load.goesOn();
+    }
+    await checkData(nodes, written);
+  };
+  await load.goesOn();
+  await roll(TODAY, 'SIGTERM');
+  // The release has to read the tables of the check, and a log tail that today's build has written.
+  await load.goesOn();
+  await roll(old, 'SIGKILL');
+  await roll(TODAY, 'SIGTERM');
+  if (old.version !== TODAY.version) await upgradeCluster(nodes, old, load);
+  await load.finish();
+  await checkData(nodes, written);
+
+  await backUpTo(nodes, load.lastRevision);
+  const restored = await nodesOf(t, ['n1']);
+  await restore(restored, backup);
+  const client = restored.client(TODAY);
+  assertRestored(await readState(client), written.state);
+  await load.checkValues(client);
+}
+
+async function upgradeCluster(nodes: Nodes, old: Build, load: CheckedLoad): Promise<void> {
+  assert.equal(await clusterVersion(nodes), old.version);
+  // On a busy machine a node may not answer in time. The command is safe to repeat.
+  for (let attempt = 1; ; attempt++) {
+    const { code, out, err } = await nodes.cairn(TODAY, ['cluster', 'upgrade', '--yes']);
+    if (code === 0) break;
+    assert.ok(attempt < 5, `cairn cluster upgrade: exit code ${code}: ${out}${err}`);
+  }
+  await until('the cluster has the new version', async () => (await clusterVersion(nodes)) === TODAY.version);
+  await load.goesOn();
+
+  const name = nodes.names.at(-1)!;
+  await nodes.stop('SIGTERM', [name]);
+  const before = listing(nodes.directory(name));
+  const { code, out, err } = await nodes.failToStart(old, name);
+  assert.equal(code, 1);
+  assert.match(out + err, /^[^\n]*Start it with the newer version that wrote it[^\n]*\n$/);
+  assert.deepEqual(listing(nodes.directory(name)), before);
+  await nodes.start(TODAY, [name]);
+  await load.goesOn();
+}
+
+async function clusterVersion(nodes: Nodes): Promise<number> {
+  return (await nodes.ask<{ clusterVersion: number }>('management', 'GET', '/cluster')).clusterVersion;
+}
