@@ -8,7 +8,7 @@ import { nothingHappened, send, startApi, type Call } from './every-route.js';
 const CONDITIONS = ['if-match', 'if-none-match', 'if-unmodified-since', 'if-new'];
 /** The management calls of the first release ignore a query and an Idempotency-Key. */
 const TOLERANT =
-  /^(?:(?:GET|HEAD) \/(?:livez|metrics|openapi.json|api\/v1\/cluster)$|(?:POST|DELETE) \/api\/v1\/(?:cluster|compact))/;
+  /^(?:(?:GET|HEAD) \/(?:livez|metrics|openapi.json|api\/v1\/cluster)$|(?:POST|DELETE) \/api\/v1\/(?:cluster\/(?:nodes|partitions)|compact))/;
 
 function isRead({ name }: Call): boolean {
   return /^(?:GET|HEAD) |\/batch\/get$/.test(name);
