@@ -97,8 +97,15 @@ export const LOGGED_IN = 'l-';
 
 /** `iss` and `sub` of another issuer's token: `https://login.example#ann`. OpenID Connect allows 255 in `sub`. */
 export const FOREIGN_USER_NAME: RegExp = /^[\x21-\x7e]{1,200}#[\x20-\x7e]{1,255}$/;
+/** The part of these names that cluster version 5 can store. */
+const SHORT_FOREIGN_USER_NAME = /^[\x21-\x7e]{1,200}#[\x21-\x7e]{1,100}$/;
 
 const NOBODY: AccessSet = { epoch: 0, isEnabled: false, users: [], roles: [], tokens: [], revoked: [], keys: [] };
+
+/** Whether a user can be stored under this name only with the feature `long-subjects`. */
+export function hasLongSubject(name: string): boolean {
+  return FOREIGN_USER_NAME.test(name) && !SHORT_FOREIGN_USER_NAME.test(name);
+}
 
 /** Whether every user may do this: change the own password, and make and revoke the own tokens. */
 export function isOwn(user: string, change: AccessChange, set: AccessSet | null): boolean {

@@ -11,7 +11,7 @@ import type { Ask } from '../peers/rpc.js';
 import { Attempts, succeedsWithin } from '../ports/attempts.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Random } from '../ports/random.js';
-import { FOREIGN_USER_NAME, changed, isOwn, type AccessChange, type AccessSet, type SigningKey } from './access-set.js';
+import { changed, hasLongSubject, isOwn, type AccessChange, type AccessSet, type SigningKey } from './access-set.js';
 import type { KnownAccess } from './known-access.js';
 import { ACCESS, type AccessAnswer, type AccessRequest } from './requests.js';
 
@@ -86,8 +86,9 @@ export class Access {
 
   /** Resolves when it is stored, and all nodes know it or `KNOWN_MS` have passed. */
   async change(by: Principal, change: AccessChange): Promise<Stored> {
-    if (change.what === 'user' && FOREIGN_USER_NAME.test(change.name)) {
-      requireFeature(this.#options.features, 'foreign-users', 'a stored user of another issuer');
+    if (change.what === 'user' && hasLongSubject(change.name)) {
+      const what = 'a user name with a space or more than 100 characters behind its "#"';
+      requireFeature(this.#options.features, 'long-subjects', what);
     }
     if (change.what === 'enabled' && change.isEnabled) await this.#mustAllKnowUsers();
     const { nodeId, host, ask, document } = this.#options;

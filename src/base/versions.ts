@@ -42,8 +42,11 @@ const VERSIONS = {
      * another store, or with other keys.
      */
     'backup-profiles',
-    /** Stored users that are named after another issuer's tokens. 21ecdda could neither change nor remove them. */
-    'foreign-users',
+    /**
+     * Stored users of another issuer whose subject has a space or more than 100 characters. 21ecdda could neither
+     * change nor remove them.
+     */
+    'long-subjects',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

@@ -16,7 +16,7 @@ test('each version above the lowest has a feature, and the features of a release
     assert.ok(Object.values(FEATURE_VERSIONS).includes(version), `version ${version}`);
   }
   const ofSix = Object.entries(FEATURE_VERSIONS).flatMap(([feature, version]) => (version === 6 ? [feature] : []));
-  assert.deepEqual(ofSix, ['write-claims', 'store-begin', 'backup-profiles', 'foreign-users']);
+  assert.deepEqual(ofSix, ['write-claims', 'store-begin', 'backup-profiles', 'long-subjects']);
 });
 
 test('the directories of release 21ecdda and of each later version have a known format (rule old-data-always-opens)', () => {
@@ -40,8 +40,8 @@ test('the readers accept the files of release 21ecdda (rule old-data-always-open
 });
 
 test('a call that needs a higher version is refused with that version and the command', () => {
-  requireFeature(featuresOf(6), 'foreign-users', 'this');
-  assert.throws(() => requireFeature(featuresOf(5), 'foreign-users', 'this'), {
+  requireFeature(featuresOf(6), 'long-subjects', 'this');
+  assert.throws(() => requireFeature(featuresOf(5), 'long-subjects', 'this'), {
     code: 'not_implemented',
     message: /^this needs cluster version 6: .*`cairn cluster upgrade`/,
   });

@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { CairnError } from '../../../src/base/errors.js';
 import { MUTATIONS, plantMutations } from '../../../src/base/mutations.js';
 import { HIGHEST_VERSION as NEW, LOWEST_VERSION as OLD } from '../../../src/base/versions.js';
 import { atVersion, writeIdentity } from '../../../src/members/node-identity.js';
+import { withRetry } from '../../../src/store/retries/idempotency-keys.js';
+import { putOf, write } from '../../store/writing.js';
 import { storedIdentity } from '../checkers/cluster-version.js';
 import { DATA_DIR, type Host } from './sim-cluster.js';
 import { StagedCluster } from './staged-cluster.js';
@@ -11,7 +14,7 @@ const MAP_MS = 10_000;
 
 /** A cluster whose founders have these releases, when all of them have the map. */
 async function founded(t: TestContext, ...releases: number[]): Promise<StagedCluster> {
-  const world = new StagedCluster(1, { nodes: releases.length, groups: 1 });
+  const world = new StagedCluster(1, { nodes: releases.length, groups: 2 });
   t.after(() => world.cluster.stopAll());
   releases.forEach((release, i) => (world.cluster.hosts[i]!.highestVersion = release));
   await world.run(world.cluster.startAll());
@@ -126,14 +129,40 @@ test('after a power cut every node knows the version before there is a leader', 
   }
 });
 
-test('a stored user of another issuer gets to the leader only after the upgrade', async (t) => {
+test('only users whose names the older release refuses have to wait for the upgrade', async (t) => {
   const world = await readyToUpgrade(t);
   const { access } = follower(world).running!.node;
-  const store = (): Promise<unknown> =>
-    world.run(access.change('', { what: 'user', name: 'https://login.example#ann', roles: [] }));
-  await assert.rejects(store(), { code: 'not_implemented', message: /cairn cluster upgrade/ });
+  const store = (subject: string): Promise<unknown> =>
+    world.run(access.change('', { what: 'user', name: `https://login.example#${subject}`, roles: [] }));
+  const answerOfLeader = { code: 'access_refused', message: /no administrator yet/ };
+  const longSubjects = ['Ann Lee', 'a'.repeat(101)];
+  for (const subject of ['ann', 'a'.repeat(100)]) await assert.rejects(store(subject), answerOfLeader);
+  for (const subject of longSubjects) {
+    await assert.rejects(store(subject), { code: 'not_implemented', message: /cairn cluster upgrade/ });
+  }
   await upgrade(world);
-  await assert.rejects(store(), { code: 'access_refused', message: /no administrator yet/ });
+  for (const subject of longSubjects) await assert.rejects(store(subject), answerOfLeader);
+});
+
+test('a write from before the upgrade keeps its answer, also if another request claims its idempotency key', async (t) => {
+  const world = await readyToUpgrade(t);
+  const { service } = follower(world).running!.node;
+  const put = async (key: string, name: string): Promise<number | string> => {
+    const outcome = await world.run(write(service, withRetry(putOf(service.partitionCount, key, '1'), name)));
+    return outcome instanceof CairnError ? outcome.code : outcome.revision;
+  };
+  const names = Array.from({ length: 12 }, (_, i) => `k${i}`);
+  const putEach = async (prefix: string): Promise<(number | string)[]> => {
+    const answers = [];
+    for (const name of names) answers.push(await put(`${prefix}/${name}`, name));
+    return answers;
+  };
+  const revisions = await putEach('first');
+  assert.ok(revisions.every(Number.isSafeInteger));
+  await upgrade(world);
+  // Without a claim, a request in another partition does not meet the record.
+  assert.ok((await putEach('other')).some(Number.isSafeInteger));
+  assert.deepEqual(await putEach('first'), revisions);
 });
 
 /** Whether the leader talks to an older release that starts on a copy of a directory from before the upgrade. */
