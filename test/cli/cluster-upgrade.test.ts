@@ -24,7 +24,12 @@ interface Cluster {
 }
 
 /** The management port of a cluster of n1, n2 and so on, with releases that no build of today can stand for. */
-async function cluster(t: TestContext, clusterVersion: number, nodes: readonly Runs[]): Promise<Cluster> {
+async function cluster(
+  t: TestContext,
+  clusterVersion: number,
+  nodes: readonly Runs[],
+  raisedTo = Math.min(...nodes.map(Number)),
+): Promise<Cluster> {
   const ids = nodes.map((_, i) => `n${i + 1}`);
   const items = nodes.flatMap((runs, i) => {
     if (runs === 'silent') return [];
@@ -41,7 +46,7 @@ async function cluster(t: TestContext, clusterVersion: number, nodes: readonly R
     if (request !== 'POST /api/v1/cluster/upgrade') return [404, {}];
     upgrades++;
     if (unreachable.length > 0) return [409, { code: 'upgrade_refused', detail: 'a node does not answer' }];
-    return [200, { version: Math.min(...nodes.map(Number)) }];
+    return [200, { version: raisedTo }];
   };
   const server = createServer(({ method, url }, response) => {
     const [status, body] = answerTo(`${method} ${url}`);
@@ -114,6 +119,12 @@ test('a node of the old release, or a silent one, ends the upgrade with exit cod
     assert.deepEqual([code, out], [4, '']);
     assert.match(err, reason);
   }
+});
+
+test('an old release that appears behind the status ends the upgrade with exit code 4', async (t) => {
+  const { code, out, err } = await (await cluster(t, 5, [6, 6], 5)).cairn('cluster', 'upgrade', '--yes');
+  assert.deepEqual([code, out], [4, '']);
+  assert.match(err, /expected cluster version 6 after the upgrade, found 5/);
 });
 
 test('doctor warns of an upgrade that is not finished', async (t) => {

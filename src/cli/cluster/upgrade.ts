@@ -57,6 +57,11 @@ async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
     throw new SaidError(EXIT_CODES.error);
   }
   const { version } = await callManagement<{ version: number }>(options, 'POST', '/api/v1/cluster/upgrade');
+  // A node has gone back or joined since the status, or a silent one has started with the old release.
+  if (version < state.version) {
+    const found = `found ${version}, as a node can run no higher one: see \`cairn cluster status\``;
+    throw refusal(`expected cluster version ${state.version} after the upgrade, ${found}`);
+  }
   await print(version);
 }
 
