@@ -91,10 +91,14 @@ export class KeyvCairn {
     return this;
   }
 
-  /** The value is text. Keyv's types want it to be generic. */
-  async get<Value = string>(key: string): Promise<Value | undefined> {
+  // The types of Keyv 5 and 6 want other results than the first signatures have. Generic overloads give them
+  // these, and still let a subclass override a method with its first signature alone.
+
+  get(key: string): Promise<string | undefined>;
+  get<Value>(key: string): Promise<Value | undefined>;
+  async get(key: string): Promise<unknown> {
     try {
-      return (await this.#read(key)) as Value | undefined;
+      return await this.#read(key);
     } catch (error) {
       // Keyv reports or throws all other errors itself. Keyv 5 hides this one.
       if (!this.#isKeyv6) this.#emit(error);
@@ -102,8 +106,12 @@ export class KeyvCairn {
     }
   }
 
-  async getMany<Value = string>(keys: readonly string[]): Promise<(Value | undefined)[]> {
-    return (await Promise.all(keys.map((key) => this.#read(key)))) as (Value | undefined)[];
+  getMany(keys: readonly string[]): Promise<(string | undefined)[]>;
+  getMany<Value>(keys: readonly string[]): Promise<(Value | undefined)[]>;
+  async getMany(keys: readonly string[]): Promise<unknown[]> {
+    // The `get` of a subclass may decode values. The own one would report a failure once for each key.
+    const isOwn = this.get === KeyvCairn.prototype.get;
+    return Promise.all(keys.map((key) => (isOwn ? this.#read(key) : this.get(key))));
   }
 
   /** `ttl` in milliseconds. With a negative one the value has expired already. */
@@ -130,7 +138,8 @@ export class KeyvCairn {
   }
 
   /** Keyv passes the result on to the program. Only the types of Keyv 5 expect none. */
-  setMany(entries: readonly KeyvEntry[]): Promise<boolean[]> & Promise<void>;
+  setMany(entries: readonly KeyvEntry[]): Promise<void>;
+  setMany<Stored extends boolean[] | void>(entries: readonly KeyvEntry[]): Promise<Stored>;
   async setMany(entries: readonly KeyvEntry[]): Promise<unknown> {
     return Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
   }
@@ -144,7 +153,8 @@ export class KeyvCairn {
   }
 
   /** Whether one of them was there. Keyv 6 gets an answer for each key. */
-  deleteMany(keys: readonly string[]): Promise<boolean> & Promise<boolean[]>;
+  deleteMany(keys: readonly string[]): Promise<boolean>;
+  deleteMany<Deleted extends boolean[] | boolean>(keys: readonly string[]): Promise<Deleted>;
   async deleteMany(keys: readonly string[]): Promise<unknown> {
     const deleted = await Promise.all(keys.map((key) => this.delete(key)));
     return this.#isKeyv6 ? deleted : deleted.includes(true);

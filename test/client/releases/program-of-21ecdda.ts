@@ -136,3 +136,29 @@ export async function adapt(cairn: CairnClient, options: ClientOptions): Promise
   const entries: AsyncIterable<[string, string]> = store.iterator('app');
   return [driver, text?.length, texts, await stored, flags, entries];
 }
+
+export class UpperCaseStore extends KeyvCairn {
+  override on(): this {
+    return this;
+  }
+
+  override async get(key: string): Promise<string | undefined> {
+    return key.toUpperCase();
+  }
+
+  override getMany(keys: readonly string[]): Promise<(string | undefined)[]> {
+    return super.getMany(keys);
+  }
+
+  override set(key: string, value: unknown, ttl?: number): Promise<boolean> {
+    return super.set(key, value, ttl);
+  }
+
+  override async setMany(entries: readonly { key: string; value: unknown }[]): Promise<void> {
+    await super.setMany(entries);
+  }
+
+  override async deleteMany(keys: readonly string[]): Promise<boolean> {
+    return super.deleteMany(keys);
+  }
+}

@@ -22,3 +22,9 @@ test('a program of release 21ecdda reads `violations` from `extra`', () => {
   const error = new SchemaError('schema_violation', 'message', 'refused', { extra: { violations } });
   assert.deepEqual(second.describe(error, violations).slice(0, 3), [violations, violations, violations]);
 });
+
+test('`getMany` of the Keyv adapter uses the `get` of a subclass', async (t) => {
+  const store = new second.UpperCaseStore({ endpoints, maxAttempts: 1 });
+  t.after(() => store.disconnect());
+  assert.deepEqual(await store.getMany(['a', 'b']), ['A', 'B']);
+});
