@@ -46,7 +46,7 @@ export function defineBatch(batch: Command, terminal: Terminal): void {
       `
 Each line is {"key": ..., "value": ...} or {"delete": key}. A "ttl" in seconds or an "expiresAt"
 makes a key expire. Binary data has "keyBase64", and "valueBase64" with a "contentType".
-Other members are ignored, with a warning.
+Other members are ignored, with a warning. A condition such as "ifRevision" is an error.
 
 The file may come from \`cairn range\` or from an export by HTTP. An item that has expired leaves its
 key absent. An HTTP export ends with a line that counts the others, and a wrong count is an error. With --whole-export

@@ -4,6 +4,8 @@
  * rest to the strict reader.
  */
 import { parseAnyLine, type ExportEnd, type OperationLine } from '../backup/line-reader.js';
+import { isConditionName } from '../base/condition-name.js';
+import { CairnError } from '../base/errors.js';
 import { timeToMs } from '../base/times.js';
 import { fromBase64 } from '../codec/base64.js';
 import { JsonScanner } from '../codec/json-scan.js';
@@ -16,11 +18,12 @@ const MAX_WHOLE_TTL_SECONDS = 0xffff_ffff;
 
 const scanner = new JsonScanner();
 
-/** `line` is one JSON object. Throws a CairnError if it names no operation. */
+/** `line` is one JSON object. Throws a CairnError if it names no operation, or has a condition. */
 export function parseLooseLine(line: Buffer, onMistake: OnMistake): OperationLine | ExportEnd {
   const members = membersOf(line, onMistake);
   const used = usedNames(members);
   if (used.length === 0) return parseAnyLine(line);
+  refuseConditions(members);
   for (const name of members.keys()) {
     if (used.includes(name) || name === 'revision') continue;
     onMistake('ignored', `the member ${JSON.stringify(name.slice(0, 100))} has no effect here, and is ignored`);
@@ -49,6 +52,17 @@ function membersOf(line: Buffer, onMistake: OnMistake): Map<string, string> {
   }
   scanner.finish();
   return members;
+}
+
+function refuseConditions(members: ReadonlyMap<string, string>): void {
+  for (const [name, json] of members) {
+    if (!isConditionName(name) || json === 'false') continue;
+    const problem = `expected no condition, found ${JSON.stringify(name.slice(0, 100))}`;
+    throw new CairnError(
+      'invalid_request',
+      `${problem}; a batch can't honour it, so use \`cairn put\` or \`cairn txn\``,
+    );
+  }
 }
 
 /** The members that count. None if the line lacks a key, or has a key and no value. */

@@ -7,6 +7,7 @@
  * Calls and options that the release did not have are always checked. So are conditions: to ignore
  * one would overwrite data.
  */
+import { isConditionName } from '../base/condition-name.js';
 import { OPERATIONS, OPTIONS, fits, isCorrect, notAnObject, unknownMember, wrongMember } from './check-options.js';
 import type { RuleSet } from './check-options.js';
 import { found, kindOf } from './found.js';
@@ -33,7 +34,6 @@ const LEFT_OUT: Meaning = { value: undefined };
 const LONGEST_MS = 24 * 86_400_000;
 /** Of `ttl_seconds` and `page_items` in the protocol. */
 const MAX_UINT32 = 0xffff_ffff;
-const CONDITION = /^if[A-Z]/;
 
 const doubtful = (value: unknown): Meaning => ({ value, warning: 'CAIRN_OPTION_VALUE' });
 const isNumeric = (value: unknown): boolean => typeof value === 'number' || typeof value === 'string';
@@ -164,7 +164,7 @@ function ignoreUnknown(members: Members, { rules, isWrite }: Tolerance, where: s
   for (const name in members) {
     const value = members[name];
     if (Object.hasOwn(rules, name) || value === undefined) continue;
-    if (isWrite && CONDITION.test(name) && value !== false) throw unknownMember(name, rules, where);
+    if (isWrite && isConditionName(name) && value !== false) throw unknownMember(name, rules, where);
     warnOnce('CAIRN_IGNORED_OPTION', () => `${unknownMember(name, rules, where).message}, which is ignored`);
   }
 }

@@ -64,6 +64,8 @@ test('a wrong line is refused with its number and what is wrong; the lines befor
     ['{"key":"\\ud800","value":1}', /line 3: expected a string of Unicode characters in "key"/],
     ['{"key":"a","valueBase64":"a*b"}', /line 3: expected base64 in "valueBase64", found "a\*b"/],
     ['{"key":"a","value":1,"ttl":"5"}', /line 3: expected "ttl" in seconds .* found "5"/],
+    ['{"key":"a","value":1,"ifRevision":5}', /line 3: expected no condition, found "ifRevision"/],
+    ['{"delete":"a","if_match":"5"}', /line 3: expected no condition, found "if_match"/],
     ['[1]', /line 3: not a JSON object: offset 0: expected an object/],
   ] as const) {
     const { code, out, err } = await cairn(
@@ -80,7 +82,7 @@ test('members without effect are ignored, with one warning for each kind', async
   const cairn = await node(t);
   const lines = [
     '{"key":"a","value":1.10,"ttl":0}',
-    '{"key":"b","value":1,"tll":5,"done":true,"contentType":"text/plain","ttl":0}',
+    '{"key":"b","value":1,"tll":5,"iface":1,"ifAbsent":false,"done":true,"contentType":"text/plain","ttl":0}',
     '{"key":"c","value":1,"value":2,"expiresAt":null}',
     '{"key":"other","keyBase64":"ZA","valueBase64":"-_8"}',
     '{"key":"e","value":1}\r{"delete":"e","key":"f","value":1}',
