@@ -9,6 +9,7 @@ import { CairnError } from './base/errors.js';
 import type { Logger } from './base/logger.js';
 import { isOpenSinceFormat1, isReachable, type Config } from './config.js';
 import { defaultSizes, LARGE_MACHINE, type Machine } from './config/default-sizes.js';
+import { forgetFormat1 } from './members/node-identity.js';
 import { readPlace } from './node/claim-identity.js';
 import type { NodeJobs } from './node/node-jobs.js';
 import { openNode, type Node } from './node/node.js';
@@ -162,6 +163,7 @@ export async function startNode(
     });
     running = node;
     open.push(() => node.close());
+    if (tls !== null && node.identity.upgradedFrom === 1) forgetFormat1(disk.blocking, config.dataDir);
     tls?.followMembers(() => (node.membership.map?.nodes ?? node.identity.members).length > 1);
     // They start in the same loop turn, so their timers also fire together and wake the process once.
     const [loopDelay, historyLoopDelay] = [startLoopDelay(), startLoopDelay()];

@@ -40,7 +40,7 @@ export interface NodeIdentity {
    * was acknowledged before that.
    */
   readonly logId: string;
-  /** The directory was made with data format 1, by a release without TLS and authentication. */
+  /** The directory comes from data format 1, which had no TLS and no authentication, and has never run with TLS. */
   readonly upgradedFrom?: 1;
 }
 
@@ -153,6 +153,14 @@ export function changeIdentity(
   const changed = change(stored);
   writeIdentity(disk, directory, changed);
   return changed;
+}
+
+/**
+ * Ends the right of a directory from format 1 to serve the network without TLS. Otherwise a start that has lost
+ * its TLS options would also turn off the authentication that they enforce.
+ */
+export function forgetFormat1(disk: SyncDisk, directory: string): void {
+  changeIdentity(disk, directory, ({ upgradedFrom: _, ...identity }) => identity);
 }
 
 function randomId(random: Random): string {

@@ -5,6 +5,7 @@ import { SILENT_LOGGER, type Logger } from '../../../src/base/logger.js';
 import { format1Warning } from '../../../src/cli/doctor-format-1.js';
 import { encodeCheckedJson } from '../../../src/codec/checked-json.js';
 import { isOpenSinceFormat1, loadConfig, type Config } from '../../../src/config.js';
+import { runCli } from '../../cli/run-cli.js';
 import { temporaryDirectory } from '../../integration/data-directory.js';
 import { startInProcess } from '../../integration/node-in-process.js';
 
@@ -48,4 +49,14 @@ test('only a directory from format 1 is open without --insecure, and only while 
   assert.throws(() => configOf(upgraded, { ...tls, 'peer-tls': 'off' }), /expected TLS/);
   assert.throws(() => configOf(directoryWith(t, { format: 2 })), /expected TLS/);
   assert.throws(() => configOf(temporaryDirectory(t)), /expected TLS/);
+});
+
+test('a directory from format 1 that has run with TLS does not fall open when it loses its TLS options', async (t) => {
+  const dataDir = directoryWith(t, { format: 1, bornOn: 'the ring' });
+  const dir = `${temporaryDirectory(t)}/certs`;
+  for (const words of [['ca'], ['node', 'n1']]) assert.equal((await runCli(['cert', ...words, '--dir', dir])).code, 0);
+  const tls = ['--tls-cert', `${dir}/node-n1.crt`, '--tls-key', `${dir}/node-n1.key`, '--tls-ca', `${dir}/ca.crt`];
+  await (await startInProcess(dataDir, tls)).stop();
+  const flags = { 'data-dir': dataDir, host: '0.0.0.0' };
+  assert.throws(() => loadConfig({ flags, environment: {} }), /expected TLS/);
 });
