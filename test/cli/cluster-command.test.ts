@@ -164,6 +164,12 @@ test('a node that does not answer is named; none that answers is exit code 6', a
   assert.ok(none.err.includes(`no node answered; ${gone}: nobody listens there`));
 });
 
+test('a node of release 9a52274 is named as the probable cause, with the remedy', async (t) => {
+  const { code, err } = await status([await serve(t, { code: 'method_not_allowed' }, 405)]);
+  assert.equal(code, 6);
+  assert.match(err, /as release 9a52274 does: use the `cairn` command of that release, or upgrade the nodes/);
+});
+
 test('another port than a management port, another cluster and a wrong address are told', async (t) => {
   const other = await serve(t, { code: 'route_not_found' }, 404);
   const wrong = await status([other]);

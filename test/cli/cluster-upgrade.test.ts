@@ -110,7 +110,7 @@ test('an upgrade that is done may be repeated', async (t) => {
 
 test('a node of the old release, or a silent one, ends the upgrade with exit code 4', async (t) => {
   const cases: [Runs[], RegExp][] = [
-    [['21ecdda', '21ecdda'], /a release without cluster versions/],
+    [['21ecdda', '21ecdda'], /an earlier release; first restart them/],
     [[6, '21ecdda'], /restart n2 with the new release/],
     [[6, 'silent'], /a node does not answer/],
   ];

@@ -55,6 +55,13 @@ async function fetchStatuses(url: URL, timeoutMs: number, access: AccessOptions)
   const answer = await fetchNode(url, { signal: AbortSignal.timeout(timeoutMs) }, access);
   if (answer.status === 401 || answer.status === 403) throw await errorOf(answer);
   const text = await answer.text();
+  // Release 9a52274 has this route for POST only.
+  if (answer.status === 405) {
+    throw new Error(
+      'expected a management port, found one that answers 405, as release 9a52274 does: ' +
+        'use the `cairn` command of that release, or upgrade the nodes (docs/compatibility.md)',
+    );
+  }
   if (!answer.ok) throw new Error(`expected a management port, found one that answers ${answer.status}`);
   const statuses = JSON.parse(text) as NodeStatuses;
   if (!Array.isArray(statuses.items) || !Array.isArray(statuses.unreachable))

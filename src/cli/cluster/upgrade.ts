@@ -39,7 +39,7 @@ async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
   }
   const overview = await fetchOverview(options.management, options.timeoutMs, options);
   const state = upgradeState(overview);
-  if (state === null) throw refusal('the nodes run a release without cluster versions; restart them with the new one');
+  if (state === null) throw refusal('the nodes run an earlier release; first restart them one by one with the new one');
   // A script must not take a half-done upgrade for a success.
   if (state.step === 'rolling') throw refusal(state.sentence);
   const print = (version: number): Promise<void> =>
