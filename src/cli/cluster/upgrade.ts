@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { ConflictError } from '../../client/errors.js';
+import { AuthError, ConflictError } from '../../client/errors.js';
 import { EXIT_CODES, SaidError, UsageError } from '../exit-code.js';
 import { say, writeRows, type Terminal } from '../output.js';
 import { agrees } from '../questions.js';
@@ -37,7 +37,7 @@ async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
   if (options.yes !== true && terminal.stdin.isTTY !== true) {
     throw new UsageError('expected --yes, because standard input is no terminal, so nobody can be asked');
   }
-  const overview = await fetchOverview(options.management, options.timeoutMs, options);
+  const overview = await fetchOverview(options.management, options.timeoutMs, options).catch(askForAdministrator);
   const state = upgradeState(overview);
   if (state === null) throw refusal('the nodes run an earlier release; first restart them one by one with the new one');
   // A script must not take a half-done upgrade for a success.
@@ -63,6 +63,13 @@ async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
     throw refusal(`expected cluster version ${state.version} after the upgrade, ${found}`);
   }
   await print(version);
+}
+
+/** The status needs only the right `metrics`, so its refusal alone would have the user ask for too little. */
+function askForAdministrator(error: unknown): never {
+  if (!(error instanceof AuthError) || error.code !== 'forbidden') throw error;
+  const reason = 'an upgrade needs the right "admin", which this token lacks: log in as an administrator';
+  throw new AuthError(error.code, reason, 'refused');
 }
 
 function refusal(reason: string): ConflictError {
