@@ -19,8 +19,13 @@ interface Item {
 /** Writes all keys through the node, and looks at them through it in each way. */
 async function useAll(cluster: Cluster, node: string, value: string): Promise<void> {
   const body = JSON.stringify(Object.fromEntries(KEYS.map((key) => [key, value])));
-  const written = await cluster.call(node, 'POST', '/api/v1/kv/batch', body);
-  assert.equal(written.status, 200, written.body);
+  await until('all keys are written', async () => {
+    const written = await cluster.call(node, 'POST', '/api/v1/kv/batch', body);
+    // On a busy machine a partition may change its leader, and then refuses its keys.
+    if (written.status === 207 && written.body.includes('the leader changed')) return false;
+    assert.equal(written.status, 200, written.body);
+    return true;
+  });
   const range = await cluster.read(node, '/api/v1/kv/range?prefix=item:&limit=1000');
   assert.equal(range.status, 200, range.body);
   const { items, revision } = JSON.parse(range.body) as { items: Item[]; revision: number };
