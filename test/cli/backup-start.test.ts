@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import fs from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import path from 'node:path';
+import { json } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { temporaryDirectory } from '../integration/data-directory.js';
 import { WatchedNode } from '../node/watched-node.js';
@@ -32,6 +36,27 @@ test('a backup goes to the store that the shell names, and start and status prin
     assert.ok((await backup({}, 'status')).out.includes(`\nendpoint: ${store.endpoint}\n`));
   }
   await backup({}, 'stop');
+});
+
+test("a profile's addressing style goes only to a cluster whose version has it", async (t) => {
+  let clusterVersion: number | undefined;
+  let sent: Promise<unknown> | undefined;
+  const management = createServer((request, response) => {
+    if (request.method === 'PUT') sent = json(request);
+    response.end(JSON.stringify({ clusterVersion, address: PLACE, state: 'starting' }));
+  });
+  await once(management.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => management.close());
+  const config = path.join(temporaryDirectory(t), 'config');
+  fs.writeFileSync(config, '[default]\nendpoint_url = https://store.example\ns3 =\n  addressing_style = virtual\n');
+  const words = ['backup', 'start', PLACE, '--management', `127.0.0.1:${(management.address() as AddressInfo).port}`];
+  // Release 21ecdda reports no version.
+  for (clusterVersion of [undefined, 5, 6]) {
+    const { code, err } = await runCli(words, '', { HOME: '/nonexistent', AWS_CONFIG_FILE: config });
+    assert.equal(code, 0, err);
+    assert.equal(((await sent) as { addressing?: string }).addressing, clusterVersion === 6 ? 'virtual' : undefined);
+    assert.equal(err.includes('addressing_style = virtual is ignored'), clusterVersion !== 6);
+  }
 });
 
 test('the store of the shell does not matter for a folder', async (t) => {

@@ -1,9 +1,10 @@
 import path from 'node:path';
 import type { Command } from 'commander';
+import { featuresOf, LOWEST_VERSION } from '../../base/versions.js';
 import { DEFAULT_KEEP } from '../../backup/keep.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../cluster/call-management.js';
 import { EXIT_CODES, SaidError } from '../exit-code.js';
-import { say, write, type Terminal } from '../output.js';
+import { say, warn, write, type Terminal } from '../output.js';
 import { readToken } from '../token-option.js';
 import { addPlaceOptions, locationForNodes, placeText, type PlaceOptions } from './backup-place.js';
 
@@ -61,12 +62,26 @@ async function start(terminal: Terminal, place: string, options: StartOptions): 
   // A node has another working directory.
   const address = /^[a-z0-9]+:\/\//i.test(place) ? place : path.resolve(place);
   const location = locationForNodes(terminal, address, options);
-  const wanted = { address, keep, baseEvery, ...location, accessKeyId, secretAccessKey };
+  const addressing = options.s3Addressing ?? (await styleOfProfile(terminal, options, location.addressing));
+  const wanted = { address, keep, baseEvery, ...location, addressing, accessKeyId, secretAccessKey };
   const status = await callManagement<Status>(options, 'PUT', PATH, wanted);
   if (options.output === 'json' || status.state !== 'starting') await show(terminal, options, status);
   const endpoint = status.endpoint ?? location.endpoint;
   const where = placeText({ address: status.address ?? address, ...(endpoint && { endpoint }) });
   say(terminal, `the backup to ${where} has begun; \`cairn backup status\` says how far it is`);
+}
+
+/** Cluster version 5 has no addressing style. There the profile's is left out, so that the command is not refused. */
+async function styleOfProfile(
+  terminal: Terminal,
+  call: ManagementOptions,
+  style?: string,
+): Promise<string | undefined> {
+  if (style === undefined) return undefined;
+  const { clusterVersion } = await callManagement<{ clusterVersion?: number }>(call, 'GET', '/api/v1/cluster');
+  if (featuresOf(clusterVersion ?? LOWEST_VERSION).has('backup-profiles')) return style;
+  if (style !== 'path') warn(terminal, `addressing_style = ${style} is ignored until \`cairn cluster upgrade\``);
+  return undefined;
 }
 
 async function show(terminal: Terminal, { output }: ManagementOptions, status: Status): Promise<void> {
