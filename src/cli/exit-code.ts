@@ -12,6 +12,7 @@ import {
   UnavailableError,
   DeadlineError,
 } from '../client/errors.js';
+import { NotTextError } from '../platform/user-text.js';
 import { mayComeBack } from './backup/patient-place.js';
 
 /** Scripts rely on these. `cairn --help` lists them, but `lockLost`, which only `cairn lock` has. */
@@ -59,7 +60,7 @@ export class NotServingError extends Error {
 
 export function exitCodeOf(error: unknown): number {
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_CODES.ok : EXIT_CODES.usage;
-  if (error instanceof UsageError) return EXIT_CODES.usage;
+  if (error instanceof UsageError || error instanceof NotTextError) return EXIT_CODES.usage;
   if (error instanceof CairnError && error.extra?.['lacksCredentials'] === true) return EXIT_CODES.usage;
   if (error instanceof NotFoundError) return EXIT_CODES.notFound;
   if (error instanceof ClientError && error.code === 'key_not_found') return EXIT_CODES.notFound;

@@ -1,6 +1,7 @@
 import { createReadStream } from 'node:fs';
 import { Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
+import { uncheckedUtf8Chunks, utf8Bytes } from '../platform/user-text.js';
 import { UsageError } from './exit-code.js';
 import { say, type Terminal } from './output.js';
 
@@ -43,6 +44,16 @@ export async function readAll(name: string, terminal: Terminal): Promise<Buffer>
   return Buffer.concat(chunks);
 }
 
+/** As `readAll`, for text in any encoding that `utf8Bytes` reads. Returns UTF-8. */
+export async function readText(name: string, terminal: Terminal): Promise<Buffer> {
+  return utf8Bytes(await readAll(name, terminal), sourceName(name));
+}
+
+/** What messages call a file. */
+export function sourceName(file: string): string {
+  return file === '-' ? 'standard input' : file;
+}
+
 /** The chunks of gzip data, unpacked. Other input comes as it is: no JSON begins with these two bytes. */
 async function* unpacked(name: string, terminal: Terminal): AsyncGenerator<Buffer> {
   const chunks = read(name, terminal);
@@ -74,11 +85,11 @@ async function* unpacked(name: string, terminal: Terminal): AsyncGenerator<Buffe
   }
 }
 
-/** Yields lines as bytes, each with its line feed. The last one may have none. Unpacks gzip. */
+/** Yields lines as bytes, each with its line feed. The last one may have none. Unpacks gzip, and reads UTF-16. */
 export async function* readLines(name: string, terminal: Terminal): AsyncGenerator<Buffer> {
   let parts: Buffer[] = [];
   let partsBytes = 0;
-  for await (const chunk of unpacked(name, terminal)) {
+  for await (const chunk of uncheckedUtf8Chunks(unpacked(name, terminal), sourceName(name))) {
     let start = 0;
     for (let end = chunk.indexOf(LINE_FEED) + 1; end > 0; end = chunk.indexOf(LINE_FEED, start) + 1) {
       const tail = chunk.subarray(start, end);

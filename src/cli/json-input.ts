@@ -1,13 +1,13 @@
 import { jsonProblem } from '../codec/json-scan.js';
 import { UsageError } from './exit-code.js';
-import { readAll, sayIfTyped } from './input.js';
+import { readText, sayIfTyped, sourceName } from './input.js';
 import type { Terminal } from './output.js';
 
 /** Reads JSON text from a file, or from stdin for `-`. Throws a UsageError that names the line of a mistake. */
 export async function readJson(file: string, terminal: Terminal): Promise<Buffer> {
   sayIfTyped(terminal, file, 'JSON');
-  const text = await readAll(file, terminal);
-  checkJson(text, file === '-' ? 'standard input' : file);
+  const text = await readText(file, terminal);
+  checkJson(text, sourceName(file));
   return text;
 }
 
@@ -17,6 +17,6 @@ export function checkJson(text: Buffer, name: string): void {
   if (problem === null) return;
   const [, offset, reason] = /^offset (\d+): (.*)$/s.exec(problem.message) ?? [];
   if (offset === undefined) throw problem;
-  const lines = text.toString('utf8', 0, Number(offset)).split('\n');
+  const lines = text.toString('utf8', 0, Number(offset)).split(/\r\n?|\n/);
   throw new UsageError(`${name}:${lines.length}:${lines.at(-1)!.length + 1}: ${reason}`);
 }

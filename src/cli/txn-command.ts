@@ -12,7 +12,7 @@ import {
   type OutputOptions,
 } from './connection-options.js';
 import { EXIT_CODES, SaidError, UsageError } from './exit-code.js';
-import { readAll, sayIfTyped } from './input.js';
+import { readText, sayIfTyped } from './input.js';
 import { entryMembers, jsonObject, keyCell, say, table, valueCell, write, type Terminal } from './output.js';
 
 type Options = ConnectionOptions & OutputOptions;
@@ -50,7 +50,7 @@ Examples:
 
 async function runTxn(terminal: Terminal, file: string, options: Options): Promise<void> {
   sayIfTyped(terminal, file, 'a transaction in JSON');
-  const txn = parse(await readAll(file, terminal));
+  const txn = parse(await readText(file, terminal));
   const answer = await withClient(options, (client) => client.txnRaw(requestOf(txn)));
   const operations = answer.succeeded ? txn.success : txn.failure;
   if (options.output === 'json') await write(terminal, `${answerJson(answer)}\n`);
