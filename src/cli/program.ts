@@ -67,8 +67,8 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./diff-command.js')).defineDiff,
   },
   {
-    usage: 'restore <key-or-backup>',
-    summary: 'write an earlier value of a key again, or restore a backup',
+    usage: 'restore [key-or-backup]',
+    summary: 'take a key or a prefix back to an earlier moment, or restore a backup',
     load: async () => (await import('./restore-command.js')).defineRestore,
   },
   {

@@ -1,7 +1,7 @@
 import type { PresentKey } from '../../backup/differences.js';
 import type { KeySpan } from '../../backup/past-state.js';
 import type { CairnClient, CountOptions } from '../../client/index.js';
-import { keyAfter } from '../../store/reads/user-keys.js';
+import { keyAfter, successorOfPrefix } from '../../store/reads/user-keys.js';
 
 const KEYS_AT_ONCE = 10_000;
 
@@ -27,4 +27,15 @@ export async function* presentKeys(
     if (keys.length < KEYS_AT_ONCE) return;
     start = keyAfter(keys.at(-1)!.keyBytes);
   }
+}
+
+/** Everything that is written from now on has a higher revision. `key`: one that may be read. */
+export async function revisionNow(client: CairnClient, key: Uint8Array): Promise<number> {
+  const { revision } = await client.count({ startKey: key, endKey: Buffer.from([...key, 0]) });
+  return revision;
+}
+
+export function spanOf(prefix = ''): KeySpan {
+  const start = Buffer.from(prefix);
+  return { start, end: successorOfPrefix(start) };
 }

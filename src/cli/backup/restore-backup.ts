@@ -3,16 +3,16 @@ import { settingsAt, type PastSettings } from '../../backup/past-settings.js';
 import { clusterOf, planRestore, type RestoreTarget } from '../../backup/restore-plan.js';
 import type { CairnClient } from '../../client/index.js';
 import { NodeClock } from '../../platform/node-clock.js';
-import { successorOfPrefix } from '../../store/reads/user-keys.js';
 import { commandName } from '../command-name.js';
 import { withClient } from '../connection.js';
 import { beforeEndBySignal } from '../end-signals.js';
-import { EXIT_CODES, NotServingError, SaidError, UsageError } from '../exit-code.js';
-import { keyCell, say, timeOf, write, type Terminal } from '../output.js';
+import { NotServingError, UsageError } from '../exit-code.js';
+import { say, timeOf, type Terminal } from '../output.js';
 import { startProgress } from '../progress.js';
 import { openBackup, placeText, type PlaceOptions } from './backup-place.js';
-import type { KeyCount } from './careful-writes.js';
 import { mayComeBack, patientPlace } from './patient-place.js';
+import { revisionNow, spanOf } from './present-keys.js';
+import { report } from './restore-report.js';
 import { checkRestoreRights } from './restore-rights.js';
 import {
   checkSchemaPort,
@@ -162,34 +162,4 @@ function mustBeNamed({ unnamed }: RestoreBackupOptions, port: 'http' | 'manageme
 async function hasNoKeys(client: CairnClient): Promise<boolean> {
   for await (const _ of client.rangeKeys({ limit: 1 })) return false;
   return true;
-}
-
-/** Everything that is written from now on has a higher revision. `key`: one that may be read. */
-async function revisionNow(client: CairnClient, key: Uint8Array): Promise<number> {
-  const { revision } = await client.count({ startKey: key, endKey: Buffer.from([...key, 0]) });
-  return revision;
-}
-
-function spanOf(prefix = ''): KeySpan {
-  const start = Buffer.from(prefix);
-  return { start, end: successorOfPrefix(start) };
-}
-
-async function report(terminal: Terminal, result: Written, isDry: boolean, revision: number): Promise<void> {
-  const { written, deleted, same, changed, failed } = result;
-  if (isDry) {
-    sayKeys(terminal, 'would write', written);
-    sayKeys(terminal, 'would delete', deleted);
-  }
-  sayKeys(terminal, 'left as others have written them meanwhile:', changed);
-  const counts = { written: written.count, deleted: deleted.count, same: same.count, changed: changed.count, failed };
-  await write(terminal, `${JSON.stringify({ ...(isDry && { dryRun: true }), ...counts, revision })}\n`);
-  if (failed > 0) throw new Error(`${failed} keys ${isDry ? 'would be refused' : 'could not be restored'}`);
-  if (changed.count > 0) throw new SaidError(EXIT_CODES.conflict);
-}
-
-function sayKeys(terminal: Terminal, what: string, { count, first }: KeyCount): void {
-  if (count === 0) return;
-  const names = first.map(keyCell).join(', ');
-  say(terminal, `${what} ${count} ${count === 1 ? 'key' : 'keys'}: ${names}${count > first.length ? ', ...' : ''}`);
 }

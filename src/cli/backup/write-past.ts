@@ -41,7 +41,16 @@ export interface Written {
 }
 
 /** Makes the keys of a cluster what they were. Rejects with a NotServingError when the cluster can't serve. */
-export async function writePast(client: CairnClient, first: Past, options: WriteOptions): Promise<Written> {
+export function writePast(client: CairnClient, first: Past, options: WriteOptions): Promise<Written> {
+  return writeDifferences(client, allDifferences(client, first, options.beganAt), options);
+}
+
+/** As `writePast`, for keys that are compared already. Each key comes once. */
+export async function writeDifferences(
+  client: CairnClient,
+  found: AsyncIterable<Difference>,
+  options: WriteOptions,
+): Promise<Written> {
   const { beganAt, isSameCluster, isDry, gate, progress } = options;
   const foresee = gate?.foresee.bind(gate);
   const careful = new CarefulWrites(client, { beganAt: beganAt ?? Infinity, isDry, foresee });
@@ -54,19 +63,16 @@ export async function writePast(client: CairnClient, first: Past, options: Write
     options.say,
   );
   let number = 0;
-  for (let past: Past | null = first; past !== null; past = sender.isStopped ? null : await past.rest()) {
-    const present = beganAt === null ? nothing() : presentKeys(client, past.span);
-    for await (const difference of differences(past, present, Date.now())) {
-      progress.update(++number);
-      if (isSameCluster && difference.past.revision === difference.nowRevision) {
-        careful.same.add(difference.past.key);
-        continue;
-      }
-      const operation = operationOf(difference);
-      if (!isPlain) careful.expect(operation, difference.nowRevision);
-      await sender.add({ number, operation, bytes: bytesOf(difference) });
-      if (sender.isStopped) break;
+  for await (const difference of found) {
+    progress.update(++number);
+    if (isSameCluster && difference.past.revision === difference.nowRevision) {
+      careful.same.add(difference.past.key);
+      continue;
     }
+    const operation = operationOf(difference);
+    if (!isPlain) careful.expect(operation, difference.nowRevision);
+    await sender.add({ number, operation, bytes: bytesOf(difference) });
+    if (sender.isStopped) break;
   }
   await sender.finish();
   if (sender.isStopped) throw new NotServingError('the restore has stopped');
@@ -82,19 +88,22 @@ export async function firstToWrite(
   { beganAt, isSameCluster }: Pick<WriteOptions, 'beganAt' | 'isSameCluster'>,
 ): Promise<Buffer | null> {
   const careful = new CarefulWrites(client, { beganAt: beganAt ?? Infinity, isDry: true });
-  for (let past: Past | null = first; past !== null; past = await past.rest()) {
-    const present = beganAt === null ? nothing() : presentKeys(client, past.span);
-    for await (const difference of differences(past, present, Date.now())) {
-      if (isSameCluster && difference.past.revision === difference.nowRevision) continue;
-      const operation = operationOf(difference);
-      careful.expect(operation, difference.nowRevision);
-      const [result] = await careful.batch([operation]);
-      if (result?.error !== undefined) throw result.error;
-      const key = careful.written.first[0] ?? careful.deleted.first[0];
-      if (key !== undefined) return key;
-    }
+  for await (const difference of allDifferences(client, first, beganAt)) {
+    if (isSameCluster && difference.past.revision === difference.nowRevision) continue;
+    const operation = operationOf(difference);
+    careful.expect(operation, difference.nowRevision);
+    const [result] = await careful.batch([operation]);
+    if (result?.error !== undefined) throw result.error;
+    const key = careful.written.first[0] ?? careful.deleted.first[0];
+    if (key !== undefined) return key;
   }
   return null;
+}
+
+async function* allDifferences(client: CairnClient, first: Past, beganAt: number | null): AsyncGenerator<Difference> {
+  for (let past: Past | null = first; past !== null; past = await past.rest()) {
+    yield* differences(past, beganAt === null ? nothing() : presentKeys(client, past.span), Date.now());
+  }
 }
 
 function operationOf({ past: { key, value } }: Difference): BatchOperation {
@@ -103,7 +112,7 @@ function operationOf({ past: { key, value } }: Difference): BatchOperation {
 
 async function* nothing(): AsyncGenerator<never> {}
 
-function bytesOf({ past: { key, value } }: Difference): number {
+export function bytesOf({ past: { key, value } }: Difference): number {
   return key.length + (value?.bytes.length ?? 0) + KEY_BYTES;
 }
 
