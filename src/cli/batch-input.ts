@@ -12,20 +12,16 @@ const CARRIAGE_RETURN = 0x0d;
 const SPACE = 0x20;
 const OPENING_BRACE = 0x7b;
 
-/** How the last line of an export begins. No operation has this member. */
-const EXPORT_END = Buffer.from('{"done":');
-
 /**
- * Reads the operations of a file and checks that each export in it is complete. Only counts the
- * lines before `fromLine`, so a mistake in them does not matter. Throws a UsageError that names the
- * line. A whole export comes from Cairn, so it must have nothing else. Other input gets one warning for
+ * Reads the operations of a file and checks that each export in it is complete. Throws a UsageError
+ * that names the line. A whole export comes from Cairn, so it must have nothing else. Other input gets one warning for
  * each kind of mistake that leaves its meaning clear.
  */
 export async function* readOperations(
   file: string,
   terminal: Terminal,
   isWholeExport: boolean,
-  { fromLine = 1, isQuiet = false } = {},
+  { isQuiet = false } = {},
 ): AsyncGenerator<Line> {
   let number = 0;
   /** Operations of the current export. A file may hold several exports. */
@@ -39,11 +35,6 @@ export async function* readOperations(
   for await (const line of splitAtReturns(readLines(file, terminal))) {
     number++;
     if (isBlank(line)) continue;
-    if (number < fromLine) {
-      hasEnded = line.subarray(0, EXPORT_END.length).equals(EXPORT_END);
-      count = hasEnded ? 0 : count + 1;
-      continue;
-    }
     const parsed = parse(number, line, isWholeExport ? null : onMistake);
     hasEnded = 'count' in parsed;
     if ('count' in parsed) {

@@ -1,20 +1,17 @@
 import { finished } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { Option, type Command } from 'commander';
+import type { Command } from 'commander';
 import type { RawRangeItem } from '../client/index.js';
-import { addSenderOptions, writeLines, type BatchOptions } from './batch-command.js';
 import { withClient } from './connection.js';
 import { addConnectionOptions } from './connection-options.js';
 import { beforeEndBySignal } from './end-signals.js';
 import { FileTarget } from './file-target.js';
-import { wholeNumber } from './numbers.js';
 import { say, write, type Terminal } from './output.js';
 import { startProgress } from './progress.js';
 import { addKeysOptions, itemLine, keysOf, type KeysOptions } from './range-command.js';
 import { printLines } from './streamed-output.js';
 
 type ExportOptions = KeysOptions & { readonly output?: string; readonly gzip?: true };
-type ImportOptions = Omit<BatchOptions, 'wholeExport' | 'skipsExpired'> & { readonly partial?: true };
 
 export function defineExport(command: Command, terminal: Terminal): void {
   addKeysOptions(command)
@@ -32,33 +29,6 @@ Examples:
   cairn export --endpoints a:9090 | cairn import --endpoints b:9090`,
     )
     .action((prefix: string | undefined, options: ExportOptions) => runExport(terminal, prefix, options));
-  addConnectionOptions(command);
-}
-
-export function defineImport(command: Command, terminal: Terminal): void {
-  addSenderOptions(command)
-    .addOption(
-      new Option('--from-line <number>', 'leave out the lines before this one').argParser(wholeNumber(1)).default(1),
-    )
-    .option('--partial', 'accept a file without the last line of an export')
-    .addHelpText(
-      'after',
-      `
-The file comes from \`cairn export\`, and may be compressed. Expired items are skipped. A key that exists
-gets the value of the file, and other keys stay. You can run an import again: it writes the same values.
-
-Examples:
-  cairn import all.ndjson.gz
-  cairn import all.ndjson.gz --from-line 120001  go on where an import has stopped
-  head -100 all.ndjson | cairn import --partial`,
-    )
-    .action((file: string | undefined, { partial, ...options }: ImportOptions) =>
-      writeLines(terminal, file ?? '-', {
-        ...options,
-        skipsExpired: true,
-        ...(partial !== true && { wholeExport: true }),
-      }),
-    );
   addConnectionOptions(command);
 }
 

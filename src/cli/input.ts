@@ -17,10 +17,15 @@ const REASONS: Readonly<Record<string, string>> = {
 };
 
 /** Reads a file, or stdin for `-`, in chunks. Throws a UsageError that names the file. */
-async function* read(name: string, terminal: Terminal): AsyncGenerator<Buffer> {
+async function* read(name: string, terminal: Terminal, onRead?: (bytes: number) => void): AsyncGenerator<Buffer> {
   try {
     const input = name === '-' ? terminal.stdin : createReadStream(name);
-    for await (const chunk of input) yield Buffer.from(chunk);
+    let bytes = 0;
+    for await (const chunk of input) {
+      bytes += chunk.length;
+      onRead?.(bytes);
+      yield Buffer.from(chunk);
+    }
   } catch (error) {
     const { code = '', message } = error as NodeJS.ErrnoException;
     const what = name === '-' ? 'standard input' : JSON.stringify(name);
@@ -54,9 +59,16 @@ export function sourceName(file: string): string {
   return file === '-' ? 'standard input' : file;
 }
 
-/** The chunks of gzip data, unpacked. Other input comes as it is: no JSON begins with these two bytes. */
-async function* unpacked(name: string, terminal: Terminal): AsyncGenerator<Buffer> {
-  const chunks = read(name, terminal);
+/**
+ * The chunks of gzip data, unpacked. Other input comes as it is: no text begins with these two bytes. `onRead` is told
+ * how many bytes of the file have been read.
+ */
+export async function* unpacked(
+  name: string,
+  terminal: Terminal,
+  onRead?: (bytes: number) => void,
+): AsyncGenerator<Buffer> {
+  const chunks = read(name, terminal, onRead);
   let head = Buffer.alloc(0);
   let next = await chunks.next();
   for (; next.done !== true && head.length < GZIP_MAGIC.length; next = await chunks.next()) {

@@ -52,8 +52,8 @@ export class OperationSender {
   /** When a node has last taken something, or the first request began after a pause of the input. */
   #servedMs = performance.now();
   #hasSaidThatItWaits = false;
-  /** The first line of each request that waits for its turn or its answer. */
-  readonly #open = new Set<number>();
+  /** The first line of each request that waits for its turn or its answer. Several may have the same number. */
+  readonly #open = new Set<Line>();
 
   constructor(client: Pick<CairnClient, 'batch'>, options: SenderOptions, say: (text: string) => void) {
     this.#client = client;
@@ -63,12 +63,12 @@ export class OperationSender {
 
   /** All added lines before this one are answered. Infinity if every line is. */
   get firstUnanswered(): number {
-    return Math.min(this.firstLeft, this.#lines[0]?.number ?? Infinity, ...this.#open);
+    return Math.min(this.firstLeft, this.#lines[0]?.number ?? Infinity, ...[...this.#open].map(({ number }) => number));
   }
 
   async add(line: Line): Promise<void> {
     if (this.#options.hasEachKeyOnce !== true) {
-      const key = keyOf(line.operation);
+      const key = keyBytesOf(line.operation).toString('latin1');
       if (this.#keys.has(key)) await this.#flush();
       this.#keys.add(key);
     }
@@ -88,13 +88,13 @@ export class OperationSender {
     this.#lines = [];
     this.#keys = new Set();
     this.#bytes = 0;
-    const first = lines[0]!.number;
+    const first = lines[0]!;
     this.#open.add(first);
     while (this.#running.size >= this.#options.parallel || this.#isUnderWay(keys)) {
       await Promise.race(this.#running.keys());
     }
     if (this.isStopped) {
-      this.firstLeft = Math.min(this.firstLeft, first);
+      this.firstLeft = Math.min(this.firstLeft, first.number);
       return;
     }
     if (this.#running.size === 0) this.#servedMs = performance.now();
@@ -165,9 +165,8 @@ function mayPass({ code, outcome, cause }: ClientError): boolean {
   return MAY_PASS.has(code) || (code === 'unavailable' && cause instanceof ClientError && MAY_PASS.has(cause.code));
 }
 
-function keyOf(operation: BatchOperation): string {
-  const key = 'delete' in operation ? operation.delete : operation.put;
-  return Buffer.from(key).toString('latin1');
+export function keyBytesOf(operation: BatchOperation): Buffer {
+  return Buffer.from('delete' in operation ? operation.delete : operation.put);
 }
 
 function byNumber(lines: readonly Line[]): string {

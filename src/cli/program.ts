@@ -103,8 +103,8 @@ const COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'import [file]',
-    summary: 'write what a file from `cairn export` has',
-    load: async () => (await import('./export-command.js')).defineImport,
+    summary: 'write the keys of a file: an export, JSON, or data from etcd, Consul or MongoDB',
+    load: async () => (await import('./import/import-command.js')).defineImport,
   },
   {
     usage: 'backup',

@@ -70,10 +70,11 @@ test('a prefix is exported alone', async (t) => {
 
 test('a file that was cut off is told, and accepted with --partial', async (t) => {
   const { cairn } = await node(t);
-  const cut = await cairn(['import'], LINES.join(''));
+  const part = LINES.join('').replaceAll('}\n', ',"revision":7}\n');
+  const cut = await cairn(['import'], part);
   assert.deepEqual([cut.code, cut.out], [2, '{"written":3,"failed":0}\n']);
   assert.match(cut.err, /the export was cut off/);
-  assert.equal((await cairn(['import', '--partial'], LINES.join(''))).code, 0);
+  assert.equal((await cairn(['import', '--partial'], part)).code, 0);
   const packed = gzipSync(`${LINES.join('')}{"done":true,"count":3}\n`);
   const { code, err } = await cairn(['import'], packed.subarray(0, -12));
   assert.equal(code, 2);

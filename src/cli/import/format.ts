@@ -1,0 +1,44 @@
+import type { Line } from '../operation-sender.js';
+
+/** One key of a file. `number` is the line in which it begins, and `bytes` about its size. */
+export interface Item extends Line {
+  /** Counts the items of an array or an object from 1: they may all be in one line. */
+  readonly ordinal?: number;
+}
+
+/** The options of `cairn import` that say how a file is read. */
+export interface ReadOptions {
+  /** Absent if the content decides. */
+  readonly format?: string;
+  /** Makes the keys of plain records (key-template.ts). */
+  readonly key?: string;
+  readonly partial?: true;
+  readonly leased?: 'keep' | 'skip';
+  /** Items that begin before this line are dropped. A reader may yield them or not. */
+  readonly fromLine: number;
+}
+
+export interface Source {
+  /** A path, or "standard input". */
+  readonly name: string;
+  /** The text from its first byte on, in UTF-8 without a byte order mark. It can be read once. */
+  readonly chunks: AsyncIterable<Buffer>;
+  /** Reads the same text once more. Null for a pipe. */
+  readonly again: (() => AsyncIterable<Buffer>) | null;
+  /** Tells the user of what is lost or doubtful. Only the first text of each `kind` is shown. */
+  readonly warn: (kind: string, text: string) => void;
+}
+
+export interface Format {
+  /** For messages: "an export of Consul". */
+  readonly title: string;
+  /** Options that only some formats have, as commander names them. With another format they are refused. */
+  readonly options: readonly (keyof ReadOptions)[];
+  /** Takes bounded memory. Yields the items before a mistake, then throws a UsageError that names its line. */
+  readonly read: (source: Source, options: ReadOptions) => AsyncIterable<Item>;
+}
+
+/** "line 7", or "line 1, item 5031". */
+export function placeOf({ number, ordinal }: Pick<Item, 'number' | 'ordinal'>): string {
+  return ordinal === undefined ? `line ${number}` : `line ${number}, item ${ordinal}`;
+}

@@ -1,0 +1,16 @@
+import { readConsul } from './consul.js';
+import { readEtcd } from './etcd.js';
+import type { Format } from './format.js';
+import { readArray, readObject } from './json-collections.js';
+import { readJsonLines } from './json-lines.js';
+
+/** What `--format` takes. recognise.ts chooses without it. */
+export const FORMATS = {
+  lines: { title: 'JSON lines', options: ['key'], read: readJsonLines },
+  array: { title: 'a JSON array', options: ['key'], read: readArray },
+  object: { title: 'a JSON object whose member names are the keys', options: [], read: readObject },
+  etcd: { title: 'the output of `etcdctl get -w json`', options: ['leased'], read: readEtcd },
+  consul: { title: 'the output of `consul kv export`', options: [], read: readConsul },
+} as const satisfies Record<string, Format>;
+
+export type FormatName = keyof typeof FORMATS;
