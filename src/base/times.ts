@@ -6,7 +6,10 @@ export const REVISION_EPOCH_MS = 1_735_689_600_000;
 export const REVISIONS_PER_MS = 4096;
 
 const RFC_3339 = /^(\d{4}-\d\d-\d\d)[Tt](?:[01]\d|2[0-4]):\d\d:\d\d(?:\.\d+)?(?:[Zz]|[+-]\d\d:\d\d)$/;
-const UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const DURATION = /^(\d+(?:\.\d+)?(?:[eE][+-]?\d+)?)(ms|s|m|h|d)?$/;
+const UNITS_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
+
+export type DurationUnit = keyof typeof UNITS_MS;
 
 export function revisionAtMs(wallMs: number): number {
   return Math.max(0, (wallMs - REVISION_EPOCH_MS) * REVISIONS_PER_MS);
@@ -35,8 +38,26 @@ function isDay(day: string): boolean {
   return new Date(`${day}T00:00:00Z`).getUTCDate() === Number(day.slice(-2));
 }
 
-/** The milliseconds of a duration such as 500ms, 10m or 1.5h; NaN for other text. */
+/**
+ * Reads every duration that a user gives: 90, 500ms, 10m, 1.5h or 30d. The result has `unit`, and so has a bare
+ * number. NaN for other text.
+ */
+export function parseDuration(text: string, unit: DurationUnit): number {
+  const match = DURATION.exec(text);
+  if (match === null) return Number.NaN;
+  const count = Number(match[1]);
+  const given = (match[2] ?? unit) as DurationUnit;
+  // The rounding keeps 1.1h from becoming 3960.0000000000005 seconds.
+  const value = given === unit ? count : Number(((count * UNITS_MS[given]) / UNITS_MS[unit]).toPrecision(15));
+  return Number.isFinite(value) ? value : Number.NaN;
+}
+
+/** The whole milliseconds of a duration, where a bare number is seconds. */
+export function secondsOrDurationToMs(text: string): number {
+  return Math.round(parseDuration(text, 's') * 1000);
+}
+
+/** The whole milliseconds of a duration where a bare number would be ambiguous, and so gives NaN. */
 export function durationToMs(text: string): number {
-  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text);
-  return match === null ? Number.NaN : Math.round(Number(match[1]) * UNITS_MS[match[2]!]!);
+  return /\d$/.test(text) ? Number.NaN : Math.round(parseDuration(text, 'ms'));
 }

@@ -7,7 +7,7 @@ import {
 } from './connection-options.js';
 import { binaryTargets, httpTargets, type LoadTarget } from './load-targets.js';
 import { runLoad, type LoadPlan } from './load.js';
-import { positiveNumber, wholeNumber } from './numbers.js';
+import { positiveNumber, positiveSeconds, wholeNumber } from './numbers.js';
 import { say, table, write, type Terminal } from './output.js';
 import { startProgress } from './progress.js';
 
@@ -43,7 +43,7 @@ export function defineBench(bench: Command, terminal: Terminal): void {
         .default(8)
         .argParser(wholeNumber(1)),
     )
-    .addOption(new Option('--seconds <seconds>', 'how long the load lasts').default(10).argParser(positiveNumber))
+    .addOption(new Option('--seconds <duration>', 'how long the load lasts').default(10).argParser(positiveSeconds))
     .addOption(
       new Option('--rate <per second>', 'send requests at this rate, without waiting for answers').argParser(
         positiveNumber,

@@ -1,7 +1,7 @@
 import { Option, type Command } from 'commander';
 import { addClientTlsOptions, type ClientTlsOptions } from './client-tls.js';
 import { OUTPUT_FORMATS, type OutputFormat } from './output.js';
-import { wholeNumber } from './numbers.js';
+import { milliseconds } from './numbers.js';
 import { addAccessOptions, type AccessOptions } from './token-option.js';
 
 export interface ConnectionOptions extends AccessOptions, ClientTlsOptions {
@@ -33,7 +33,9 @@ export function managementOption(description = 'management port of any node, as 
 
 /** The default is longer than a node's --request-timeout (10 s), so that the node can tell the outcome. */
 export function timeoutOption(defaultMs = 15_000): Option {
-  return new Option('--timeout-ms <ms>', 'how long to wait for an answer').default(defaultMs).argParser(wholeNumber(1));
+  return new Option('--timeout-ms <duration>', 'how long to wait for an answer: 500 (ms), 30s, 2m')
+    .default(defaultMs)
+    .argParser(milliseconds);
 }
 
 export function addOutputOption(command: Command, format: OutputFormat = 'json'): Command {

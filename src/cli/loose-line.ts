@@ -6,7 +6,7 @@
 import { parseAnyLine, type ExportEnd, type OperationLine } from '../backup/line-reader.js';
 import { isConditionName } from '../base/condition-name.js';
 import { CairnError } from '../base/errors.js';
-import { timeToMs } from '../base/times.js';
+import { parseDuration, timeToMs } from '../base/times.js';
 import { fromBase64 } from '../codec/base64.js';
 import { JsonScanner } from '../codec/json-scan.js';
 
@@ -30,6 +30,7 @@ export function parseLooseLine(line: Buffer, onMistake: OnMistake): OperationLin
     members.delete(name);
   }
   for (const name of used) if (name.endsWith('Base64')) mendBase64(members, name, onMistake);
+  mendDuration(members);
   const ttlText = members.get('ttl') ?? '';
   const ttl = /^\d+$/.test(ttlText) && Number(ttlText) <= MAX_WHOLE_TTL_SECONDS ? Number(ttlText) : null;
   if (ttl !== null) members.delete('ttl');
@@ -52,6 +53,13 @@ function membersOf(line: Buffer, onMistake: OnMistake): Map<string, string> {
   }
   scanner.finish();
   return members;
+}
+
+/** A ttl such as "10m" becomes its seconds. */
+function mendDuration(members: Map<string, string>): void {
+  const json = members.get('ttl') ?? '';
+  const seconds = json.startsWith('"') ? parseDuration(json.slice(1, -1), 's') : Number.NaN;
+  if (!Number.isNaN(seconds)) members.set('ttl', String(seconds));
 }
 
 function refuseConditions(members: ReadonlyMap<string, string>): void {

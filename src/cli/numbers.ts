@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from 'commander';
-import { durationToMs } from '../base/times.js';
+import { parseDuration, type DurationUnit } from '../base/times.js';
 
 /** A parser for commander: a whole number from `least` to `most`. */
 export function wholeNumber(least: number, most = Number.MAX_SAFE_INTEGER): (text: string) => number {
@@ -24,21 +24,41 @@ export function wholeValue(least: number, most: number): (text: string) => numbe
 }
 
 /** A parser for commander: a number above 0. */
-export const positiveNumber = (text: string): number => numberAbove0(text, 'a number above 0');
-
-/** As `positiveNumber`, and 0 for never. */
-export const ttlOrNever = (text: string): number =>
-  text === '0' ? 0 : numberAbove0(text, 'a number of seconds above 0, or 0 for never');
-
-function numberAbove0(text: string, expected: string): number {
+export function positiveNumber(text: string): number {
   const value = Number(text);
-  if (text.trim() !== '' && Number.isFinite(value) && value > 0) return value;
-  throw new InvalidArgumentError(`expected ${expected}, found "${text}"`);
+  if (Number.isFinite(value) && value > 0) return value;
+  throw new InvalidArgumentError(`expected a number above 0, found "${text}"`);
 }
 
-/** A parser for commander: 15s, 2m or 15. */
-export function seconds(text: string): number {
-  const value = /^\d+(?:\.\d+)?$/.test(text) ? Number(text) : durationToMs(text) / 1000;
-  if (Number.isNaN(value)) throw new InvalidArgumentError(`expected a time such as 15s or 2m, found "${text}"`);
-  return value;
+/** A parser for commander: a duration, in seconds. */
+export const seconds = duration('s', (value) => value >= 0, 'a duration');
+
+export const positiveSeconds = duration('s', (value) => value > 0, 'a duration above 0');
+
+/** As `positiveSeconds`, and 0 for never. */
+export const ttlOrNever = duration('s', (value) => value >= 0, '0 for never, or a duration');
+
+/** Almost 25 days. A timer of Node for a longer time fires at once. */
+export const LONGEST_TIMER_MS = 2 ** 31 - 1;
+
+/** A parser for commander: a time to wait, in whole milliseconds. */
+export function milliseconds(text: string): number {
+  const value = duration('ms', (each) => each >= 1, 'a duration from 1ms')(text);
+  return Math.min(Math.round(value), LONGEST_TIMER_MS);
+}
+
+/** A parser for commander: a duration, in days. */
+export const days = duration('d', (value) => value >= 1 / 1440 && value <= 36_500, 'a duration from 1m to 36500d');
+
+/** The result has `unit`, and so has a bare number. That may have any notation, such as .5. */
+function duration(
+  unit: DurationUnit,
+  isAllowed: (value: number) => boolean,
+  expected: string,
+): (text: string) => number {
+  return (text) => {
+    const value = Number(text) > 0 && Number(text) < Infinity ? Number(text) : parseDuration(text, unit);
+    if (isAllowed(value)) return value;
+    throw new InvalidArgumentError(`expected ${expected}, such as 90 (90${unit}), 10m or 30d; found "${text}"`);
+  };
 }

@@ -26,7 +26,11 @@ const FOR_BACKUPS = ['all', 'withUsers', 's3Endpoint', 's3Region', 's3Addressing
 export function defineRestore(restore: Command, terminal: Terminal): void {
   restore
     .addOption(instantOption('--at', 'of a key or a prefix: the moment to go back to').conflicts('to'))
-    .addOption(new Option('--ttl <seconds>', 'the key expires after this many seconds; 0: never').argParser(ttlOrNever))
+    .addOption(
+      new Option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d; 0: never').argParser(
+        ttlOrNever,
+      ),
+    )
     .option('--delete', 'delete the key if there was none then')
     .addOption(toOption())
     .option('--prefix <prefix>', 'the keys that begin with this, from the history (--at) or a backup (--to)')

@@ -1,4 +1,5 @@
 import { CairnError } from '../../base/errors.js';
+import { parseDuration } from '../../base/times.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, type Expiry, type Patch } from '../../store/command.js';
 import { ROUTE_PATCH } from '../metrics.js';
 import type { AnswerTarget } from './answer.js';
@@ -57,10 +58,10 @@ function formatOf(contentType: string): Patch['format'] {
 function expiryParameter(query: Query): Expiry | null {
   const text = query.get('ttl');
   if (text === undefined) return null;
-  const ttlSeconds = /^\d+(\.\d+)?(e[+-]?\d+)?$/i.test(text) ? Number(text) : Number.NaN;
+  const ttlSeconds = parseDuration(text, 's');
   if (ttlSeconds === 0 || (ttlSeconds >= MIN_TTL_SECONDS && ttlSeconds <= MAX_TTL_SECONDS)) {
     return { ttlSeconds, expiresAtMs: 0 };
   }
-  const expected = `0 for never, or seconds from ${MIN_TTL_SECONDS} to ${MAX_TTL_SECONDS}`;
+  const expected = `0 for never, or seconds from ${MIN_TTL_SECONDS} to ${MAX_TTL_SECONDS}, or a duration such as 10m`;
   throw new CairnError('invalid_request', `ttl: expected ${expected}, found "${text.slice(0, 40)}"`);
 }

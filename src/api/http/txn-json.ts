@@ -12,7 +12,7 @@ import { placeKey, type Key } from '../../store/key.js';
 import { inList, lengthProblem } from '../../store/transactions/evaluate-txn.js';
 import { JsonMembers, quoted, refusal } from './json-members.js';
 import { checkedKeyLength, keyBytes } from './key.js';
-import { parseTtl } from './ttl.js';
+import { parseTtl, secondsOfJson } from './ttl.js';
 
 const EXPECTED = 'expected {"compare": [...], "success": [...], "failure": [...]}';
 const OPERATORS: readonly CompareOperator[] = ['=', '!=', '<', '<=', '>', '>='];
@@ -131,7 +131,7 @@ function operationOf(members: Members): TxnOperation {
       members.check('a touch', ['op', 'key', 'ttl']);
       const ttl = members.source('ttl');
       // As PATCH with `?ttl=0`: the key never expires.
-      const expiry = expiryOf(ttl === '0' ? 0 : parseTtl(ttl));
+      const expiry = expiryOf(secondsOfJson(ttl) === 0 ? 0 : parseTtl(ttl));
       return { kind: 'patch', key: members.key(), format: 'merge', patch: NO_PATCH, expiry, condition: null };
     }
   }

@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import { durationToMs } from '../../base/times.js';
+import { secondsOrDurationToMs } from '../../base/times.js';
 import { readBody } from '../http/body.js';
 import { Exchange } from '../http/exchange.js';
 import type { Routes } from '../http/routes.js';
@@ -85,7 +85,7 @@ export function addBackupRoutes(routes: Routes, backups: BackupCalls): void {
         // Each node would understand a relative path in its own way.
         if (!/^(?:\/|s3:\/\/|file:\/\/\/)/.test(address ?? '')) throw wrong('address', 's3://bucket/prefix or /folder');
         if (!backups.isKeep(keep)) throw wrong('keep', 'for example 7d,4w,12m');
-        const baseEveryMs = durationToMs(baseEvery);
+        const baseEveryMs = secondsOrDurationToMs(baseEvery);
         if (!(baseEveryMs >= LEAST_BASE_MS)) throw wrong('baseEvery', 'a duration of at least 1m, for example 1d');
         set(exchange, { address: address!, settings, keep, baseEveryMs }).catch((error: unknown) =>
           exchange.fail(error),
@@ -103,7 +103,7 @@ export function addBackupRoutes(routes: Routes, backups: BackupCalls): void {
   });
 }
 
-/** All members are strings. Errors show none of them, as there are credentials. */
+/** All members are strings, but `baseEvery` may be a number. Errors show none of them, as there are credentials. */
 function membersOf(body: Uint8Array): Readonly<Record<string, string>> {
   let found: unknown;
   try {
@@ -116,9 +116,11 @@ function membersOf(body: Uint8Array): Readonly<Record<string, string>> {
   if (strange !== undefined) {
     throw new CairnError('invalid_request', `expected ${MEMBERS.join(', ')}; found "${strange[0].slice(0, 100)}"`);
   }
-  const odd = members.find(([, value]) => typeof value !== 'string');
+  const odd = members.find(
+    ([name, value]) => typeof value !== 'string' && (name !== 'baseEvery' || typeof value !== 'number'),
+  );
   if (odd !== undefined) throw wrong(odd[0], 'a string');
-  return Object.fromEntries(members);
+  return Object.fromEntries(members.map(([name, value]) => [name, String(value)]));
 }
 
 function wrong(name: string, expected: string): CairnError {

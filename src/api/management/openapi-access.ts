@@ -1,5 +1,16 @@
 import { CLUSTER_RIGHTS, KEY_RIGHTS } from '../../access/roles.js';
-import { array, boolean, integer, json, object, parameter, problem, string, type Schema } from './openapi-parts.js';
+import {
+  array,
+  boolean,
+  duration,
+  integer,
+  json,
+  object,
+  parameter,
+  problem,
+  string,
+  type Schema,
+} from './openapi-parts.js';
 
 const time: Schema = { ...string, format: 'date-time' };
 const pending: Schema = { ...array(string), description: 'with 202: nodes that have not confirmed the change' };
@@ -206,9 +217,9 @@ export const ACCESS_PATHS: Record<string, Schema> = {
             user: { ...string, description: 'without it: who asks' },
             note: { ...string, description: 'what it is for' },
             ttl: {
-              type: 'number',
+              ...duration,
               minimum: 1,
-              description: 'seconds, at most a year; without it: 90 days',
+              description: 'seconds, or a duration such as "30d", at most a year; without it: 90 days',
               examples: [3600],
             },
           },

@@ -1,4 +1,4 @@
-import { integer, json, object, problem, string, type Schema } from './openapi-parts.js';
+import { duration, integer, json, object, problem, string, type Schema } from './openapi-parts.js';
 
 const tags = ['management'];
 const status: Schema = object(
@@ -44,7 +44,7 @@ export const BACKUP_PATHS: Record<string, Schema> = {
                 description: 'every second of 7 days, then a state a week and a month',
                 examples: ['7d,4w,12m'],
               },
-              baseEvery: { ...string, description: 'time between two whole copies', examples: ['1d'] },
+              baseEvery: { ...duration, description: 'time between two whole copies', examples: ['1d'] },
               endpoint: {
                 ...string,
                 description: 'this and the next: for S3; without them the environment of the nodes counts',

@@ -7,6 +7,9 @@ export const boolean: Schema = { type: 'boolean' };
 export const integer: Schema = { type: 'integer', minimum: 0 };
 export const revision: Schema = { $ref: '#/components/schemas/Revision' };
 
+/** A number of seconds, or a string with a unit. */
+export const duration: Schema = { type: ['number', 'string'], pattern: '^\\d+(\\.\\d+)?(ms|s|m|h|d)?$' };
+
 export function object(properties: Record<string, Schema>, required: string[] = Object.keys(properties)): Schema {
   return { type: 'object', properties, required };
 }
