@@ -2,9 +2,10 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, w
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { Option, type Command } from 'commander';
+import { decodeAsciiFormat } from '../platform/user-text.js';
 import type { KeyAndCertificate } from './cert/make-certificate.js';
 import { UsageError } from './exit-code.js';
-import { wholeNumber } from './numbers.js';
+import { days as parseDays } from './numbers.js';
 import { say, type Terminal } from './output.js';
 
 interface Options {
@@ -42,7 +43,9 @@ Examples:
       .command(name)
       .description(description)
       .addOption(new Option('--dir <folder>', 'folder of the keys and certificates').default('certs'))
-      .addOption(new Option('--days <days>', 'how long it is valid').default(days).argParser(wholeNumber(1, 36_500)));
+      .addOption(
+        new Option('--days <duration>', 'how long it is valid; a number is days').default(days).argParser(parseDays),
+      );
   add('ca', 'make the authority of a cluster', 3650).action((options: Options) => makeCa(terminal, options));
   add('node <node>', 'make the key and the certificate of a node', 365)
     .option('--host <names>', 'names and addresses by which clients call the node, separated by commas')
@@ -127,7 +130,7 @@ function refuseExisting(dir: string, name: string): void {
 function read(dir: string, name: string, hint: string): KeyAndCertificate {
   const [cert, key] = [`${name}.crt`, `${name}.key`].map((file) => {
     try {
-      return readFileSync(join(dir, file), 'utf8');
+      return decodeAsciiFormat(readFileSync(join(dir, file)), file);
     } catch (error) {
       throw new UsageError(`can't read ${join(dir, file)}: ${(error as Error).message}; ${hint}`, { cause: error });
     }

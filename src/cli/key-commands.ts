@@ -1,13 +1,15 @@
 import { isUtf8 } from 'node:buffer';
 import { Option, type Command } from 'commander';
+import { encodingOf } from '../base/text-encoding.js';
 import { jsonProblem } from '../codec/json-scan.js';
 import type { RawEntry, WriteOptions } from '../client/index.js';
+import { NotTextError, utf8Bytes } from '../platform/user-text.js';
 import { withClient } from './connection.js';
 import { NotFoundError, UsageError } from './exit-code.js';
-import { readAll } from './input.js';
+import { readAll, sourceName } from './input.js';
 import { momentOption, readAt, type Moment } from './instant-option.js';
 import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from './key-argument.js';
-import { positiveNumber, ttlOrNever, wholeNumber } from './numbers.js';
+import { positiveSeconds, ttlOrNever, wholeNumber } from './numbers.js';
 import {
   entryMembers,
   jsonObject,
@@ -65,7 +67,11 @@ export function definePut(put: Command, terminal: Terminal): void {
     .option('--string', 'store the value as a JSON string')
     .option('--file <path>', 'read the value from a file; - is standard input')
     .option('--content-type <type>', 'store bytes of this type instead of JSON')
-    .addOption(new Option('--ttl <seconds>', 'the key expires after this many seconds').argParser(positiveNumber));
+    .addOption(
+      new Option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d').argParser(
+        positiveSeconds,
+      ),
+    );
   addConditions(put)
     .addHelpText(
       'after',
@@ -85,7 +91,9 @@ export function definePatch(patch: Command, terminal: Terminal): void {
   patch
     .option('--file <path>', 'read the patch from a file; - is standard input')
     .addOption(
-      new Option('--ttl <seconds>', 'the key expires after this many seconds; 0: never').argParser(ttlOrNever),
+      new Option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d; 0: never').argParser(
+        ttlOrNever,
+      ),
     );
   addConditions(patch)
     .addHelpText(
@@ -108,7 +116,7 @@ Examples:
 
 export function defineTouch(touch: Command, terminal: Terminal): void {
   touch.addOption(
-    new Option('--ttl <seconds>', 'the key expires after this many seconds; 0: never')
+    new Option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d; 0: never')
       .argParser(ttlOrNever)
       .makeOptionMandatory(),
   );
@@ -236,11 +244,8 @@ async function runPut(terminal: Terminal, text: string, value: string | undefine
     throw new UsageError('expected --string or --content-type, found both');
   if (options.contentType === '') warn(terminal, '--content-type is empty, so the value is stored as JSON');
   const given = Buffer.from(await givenBytes(terminal, 'value', value, options.file));
-  if (options.string && !isUtf8(given)) {
-    throw new UsageError('expected a text in UTF-8. Use --content-type for other bytes');
-  }
-  const bytes = options.string ? Buffer.from(JSON.stringify(given.toString('utf8')), 'utf8') : given;
   const contentType = options.contentType || JSON_TYPE;
+  const bytes = contentType === JSON_TYPE ? jsonValueOf(given, options) : given;
   const problem = contentType === JSON_TYPE ? jsonProblem(bytes, 0, bytes.length) : null;
   if (problem !== null) {
     throw new UsageError(
@@ -257,6 +262,19 @@ async function runPut(terminal: Terminal, text: string, value: string | undefine
   await writeRevision(terminal, key, revision, options.output);
 }
 
+/** JSON in UTF-8, from JSON or with `--string` from any text. */
+function jsonValueOf(given: Buffer, { string, file = '-' }: PutOptions): Buffer {
+  // A string may have zero bytes, so only a byte order mark makes it UTF-16.
+  const isPlainString = string && isUtf8(given) && encodingOf(given).markBytes === 0;
+  try {
+    const text = isPlainString ? given : utf8Bytes(given, sourceName(file));
+    return string ? Buffer.from(JSON.stringify(text.toString('utf8')), 'utf8') : text;
+  } catch (error) {
+    if (!(error instanceof NotTextError)) throw error;
+    throw new UsageError(`${error.message}. Use --content-type for other bytes`, { cause: error });
+  }
+}
+
 async function runPatch(
   terminal: Terminal,
   text: string,
@@ -264,7 +282,7 @@ async function runPatch(
   options: PatchCommandOptions,
 ): Promise<void> {
   const key = keyOf(text, options);
-  const bytes = await givenBytes(terminal, 'patch', patch, options.file);
+  const bytes = utf8Bytes(await givenBytes(terminal, 'patch', patch, options.file), sourceName(options.file ?? '-'));
   const problem = jsonProblem(bytes, 0, bytes.length);
   if (problem !== null) throw new UsageError(`the patch is not JSON: ${problem.message}`);
   const { revision } = await withClient(options, (client) =>

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { createSecureContext } from 'node:tls';
 import { CairnError } from '../base/errors.js';
+import { decodeAsciiFormat } from './user-text.js';
 
 export interface CertificateFiles {
   readonly certFile: string;
@@ -89,7 +90,7 @@ export class Certificates {
     this.#rules = rules;
     const texts = optionsOf(files, rules).map(([flag, file]) => {
       try {
-        return file === '' ? '' : readFileSync(file, 'utf8');
+        return file === '' ? '' : decodeAsciiFormat(readFileSync(file), file);
       } catch (error) {
         throw unreadable(flag, file, error);
       }
@@ -143,7 +144,9 @@ export class Certificates {
       const texts = await Promise.all(
         optionsOf(this.#files, this.#rules).map(async ([flag, file]) => {
           if (file === '') return '';
-          return readFile(file, 'utf8').catch((error: unknown) => Promise.reject(unreadable(flag, file, error)));
+          return readFile(file)
+            .then((bytes) => decodeAsciiFormat(bytes, file))
+            .catch((error: unknown) => Promise.reject(unreadable(flag, file, error)));
         }),
       );
       const seen = texts.join('\n');

@@ -3,6 +3,7 @@ import { keysOfSet, type VerifyingKey } from '../access/jwt.js';
 import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import type { Clock, Timer } from '../ports/clock.js';
+import { decodeAsciiFormat } from './user-text.js';
 
 const LOOK_EVERY_MS = 60_000;
 /** Anybody can send tokens with unknown keys. They make a node ask the issuer at most so often. */
@@ -98,7 +99,7 @@ export class JwtKeys {
   /** Whether the JWKS has changed. */
   async #read(): Promise<boolean> {
     const source = this.#source;
-    const text = await textOf(isUrl(source) ? await fetched(source) : createReadStream(source));
+    const text = await textOf(isUrl(source) ? await fetched(source) : createReadStream(source), source);
     if (text === this.#text) return false;
     const keys = keysOfSet(JSON.parse(text));
     if (keys === null) throw new Error('expected a JWKS, found JSON without the list "keys"');
@@ -115,7 +116,7 @@ async function fetched(url: string): Promise<AsyncIterable<Uint8Array>> {
   throw new Error(`expected status 200, found ${response.status}`);
 }
 
-async function textOf(stream: AsyncIterable<Uint8Array>): Promise<string> {
+async function textOf(stream: AsyncIterable<Uint8Array>, name: string): Promise<string> {
   const chunks: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of stream) {
@@ -123,7 +124,7 @@ async function textOf(stream: AsyncIterable<Uint8Array>): Promise<string> {
     if (length > MOST_BYTES) throw new Error(`expected at most ${MOST_BYTES} bytes, found more`);
     chunks.push(chunk);
   }
-  return new TextDecoder().decode(Buffer.concat(chunks));
+  return decodeAsciiFormat(Buffer.concat(chunks), name);
 }
 
 /** `fetch` says only that it failed, and puts the reason into `cause`. */

@@ -24,6 +24,14 @@ export function readTextFile(path: string): string {
   return decodeText(readFileSync(path), path);
 }
 
+/**
+ * As `decodeText`, for formats in which only ASCII counts, such as PEM. Bytes that are not UTF-8 can stand only
+ * in comments there, so they pass, as U+FFFD.
+ */
+export function decodeAsciiFormat(bytes: Uint8Array, name: string): string {
+  return decodeText(encodingOf(bytes).encoding === 'UTF-8' ? Buffer.from(bufferOf(bytes).toString()) : bytes, name);
+}
+
 /** The text, in which every line ends with \n, also one that ended with \r\n or \r. Throws a NotTextError. */
 export function decodeText(bytes: Uint8Array, name: string): string {
   return utf8Bytes(bytes, name).toString('utf8').replace(/\r\n?/g, '\n');

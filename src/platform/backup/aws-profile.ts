@@ -2,6 +2,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { CairnError } from '../../base/errors.js';
+import { decodeAsciiFormat } from '../user-text.js';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -114,7 +115,7 @@ export class AwsProfile {
 
 function readText(file: string): string {
   try {
-    return fs.readFileSync(file, 'utf8');
+    return decodeAsciiFormat(fs.readFileSync(file), file);
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ENOTDIR') return '';
@@ -134,7 +135,7 @@ function parseSection(text: string, titles: readonly string[]): Section {
   const found = new Map<string, string>();
   let isWanted = false;
   let parent: { readonly name: string; readonly indent: number } | null = null;
-  for (const line of text.split(/\r?\n/).map((whole) => whole.replace(COMMENT, ''))) {
+  for (const line of text.split('\n').map((whole) => whole.replace(COMMENT, ''))) {
     const [, title] = /^\s*\[\s*(.*?)\s*\]/.exec(line) ?? [];
     if (title !== undefined) [isWanted, parent] = [titles.includes(title.replace(/\s+/, ' ')), null];
     const [, blanks = '', name, value = ''] = /^(\s*)(\w+)\s*=\s*(.*?)\s*$/.exec(line) ?? [];
