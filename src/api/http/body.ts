@@ -1,4 +1,5 @@
 import { CairnError } from '../../base/errors.js';
+import { encodingOf } from '../../base/text-encoding.js';
 import { lateRefusal } from './authentication.js';
 import type { BodyBudget } from '../body-budget.js';
 import type { Exchange } from './exchange.js';
@@ -10,6 +11,8 @@ const MAX_DROPPED_BYTES = 16 << 20;
  * Collects the body of a request and passes it to `use`. The bytes are valid only during that call.
  * An error that `use` throws becomes the answer. Must be called inside the route handler.
  *
+ * The body is JSON, and loses its byte order mark, unless it `isRaw`.
+ *
  * A body over `limitBytes` is answered with 413, at once when the request declares its length.
  * uWebSockets drops the bytes that still arrive. The connection stays open: closing it would reset
  * it, and a client that is still sending might never see the answer.
@@ -17,7 +20,7 @@ const MAX_DROPPED_BYTES = 16 << 20;
  * A body that arrives in one chunk is not copied. Others take room in the budget of all bodies, and
  * are answered with 503 when there is none.
  */
-export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uint8Array) => void): void {
+export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uint8Array) => void, isRaw = false): void {
   const { contentLength: declaredBytes, contentEncoding } = exchange.context.headers;
   if (declaredBytes > limitBytes) {
     exchange.fail(tooLarge(limitBytes, declaredBytes));
@@ -36,7 +39,7 @@ export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uin
       return;
     }
     if (isLast && before === 0) {
-      run(exchange, use, new Uint8Array(chunk), contentEncoding);
+      run(exchange, use, new Uint8Array(chunk), contentEncoding, isRaw);
       return;
     }
     if (collected === null) {
@@ -46,7 +49,7 @@ export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uin
     }
     const refusal = collected.add(new Uint8Array(chunk));
     if (refusal !== null) exchange.fail(refusal);
-    else if (isLast) run(exchange, use, collected.bytes, contentEncoding);
+    else if (isLast) run(exchange, use, collected.bytes, contentEncoding, isRaw);
     if (refusal !== null || isLast) collected.giveBack();
   });
 }
@@ -94,15 +97,34 @@ class CollectedBody {
   }
 }
 
-function run(exchange: Exchange, use: (body: Uint8Array) => void, body: Uint8Array, contentEncoding: string): void {
+function run(
+  exchange: Exchange,
+  use: (body: Uint8Array) => void,
+  body: Uint8Array,
+  contentEncoding: string,
+  isRaw: boolean,
+): void {
   try {
     const refusal = lateRefusal(exchange);
     if (refusal !== null) throw refusal;
-    use(body);
+    use(isRaw || beginsAsUtf8(body) ? body : withoutMark(body));
   } catch (error) {
     const isCompressed = contentEncoding !== '' && error instanceof CairnError && error.code === 'invalid_json';
     exchange.fail(isCompressed ? compressed(contentEncoding) : error);
   }
+}
+
+/** Every JSON body passes here, so two bytes decide. */
+function beginsAsUtf8(body: Uint8Array): boolean {
+  return body.length < 2 || (body[0]! > 0 && body[0]! < 0x80 && body[1] !== 0);
+}
+
+/** JSON between systems is UTF-8, and a reader may skip a byte order mark (RFC 8259, section 8.1). */
+function withoutMark(body: Uint8Array): Uint8Array {
+  const { encoding, markBytes } = encodingOf(body);
+  if (encoding === 'UTF-8') return body.subarray(markBytes);
+  const message = `the body: expected JSON in UTF-8, found ${encoding}; save the file as UTF-8`;
+  throw new CairnError('invalid_json', message);
 }
 
 function compressed(contentEncoding: string): CairnError {

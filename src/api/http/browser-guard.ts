@@ -72,8 +72,17 @@ export class BrowserGuard {
     if (!this.#allows(origin)) return '\r\nVary: Origin';
     return (
       `\r\nVary: Origin\r\nAccess-Control-Allow-Origin: ${origin}` +
-      `\r\nAccess-Control-Expose-Headers: ${EXPOSED_HEADERS}`
+      `\r\nAccess-Control-Expose-Headers: ${EXPOSED_HEADERS}` +
+      (this.trusts(origin) ? '\r\nAccess-Control-Allow-Credentials: true' : '')
     );
+  }
+
+  /**
+   * Whether pages of another origin may act with the cookie of their reader. The operator must have named it:
+   * "*" names no origin, and any page can call itself "null".
+   */
+  trusts(origin: string): boolean {
+    return origin !== 'null' && origin !== '*' && this.#origins.has(origin);
   }
 
   #allows(origin: string): boolean {

@@ -4,7 +4,7 @@ import type { Logins } from '../../access/logins.js';
 import { addressText, networkOf } from '../client-address.js';
 import { ROUTE_LOGIN } from '../metrics.js';
 import { writeAnswer } from './answer.js';
-import { tokenCookie } from './authentication.js';
+import { cookieScope, tokenCookie } from './authentication.js';
 import { receiveJson } from './batch.js';
 import { JsonMembers } from './json-members.js';
 import type { Route } from './routes.js';
@@ -22,7 +22,8 @@ export function loginRoute(logins: Pick<Logins, 'login' | 'knows'>): Route {
     right: 'anybody',
     isUnlimited: true,
     takesBody: true,
-    handle(target) {
+    handle(target, request) {
+      const scope = cookieScope(request, target.context.guard);
       const address = networkOf(addressText(target.response.getRemoteAddress()));
       receiveJson(
         target,
@@ -50,7 +51,7 @@ export function loginRoute(logins: Pick<Logins, 'login' | 'knows'>): Route {
               if (wantsCookie) {
                 exchange.answer(
                   200,
-                  `${headers}\r\nSet-Cookie: ${tokenCookie(token, LOGIN_MS / 1000)}`,
+                  `${headers}\r\nSet-Cookie: ${tokenCookie(token, LOGIN_MS / 1000, scope)}`,
                   JSON.stringify({ expiresAt }),
                 );
               } else exchange.answer(200, headers, JSON.stringify({ token, expiresAt }));
@@ -73,8 +74,9 @@ export const LOGOUT: Route = {
   metric: ROUTE_LOGIN,
   right: 'anybody',
   isUnlimited: true,
-  handle(target) {
+  handle(target, request) {
+    const cookie = tokenCookie('', 0, cookieScope(request, target.context.guard));
     const headers = `application/json${target.context.dataHeaders(-1)}\r\nCache-Control: no-store`;
-    writeAnswer(target, 200, `${headers}\r\nSet-Cookie: ${tokenCookie('', 0)}`, '{"loggedOut":true}');
+    writeAnswer(target, 200, `${headers}\r\nSet-Cookie: ${cookie}`, '{"loggedOut":true}');
   },
 };

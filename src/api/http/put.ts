@@ -7,6 +7,7 @@ import type { AnswerTarget } from './answer.js';
 import { readBody } from './body.js';
 import { writeCondition } from './conditions.js';
 import { checkRawContentType, isJsonContentType } from './content-type.js';
+import { envelopeHint } from './envelope-hint.js';
 import { Exchange } from './exchange.js';
 import { KEY_OFFSET } from './get.js';
 import type { Route } from './routes.js';
@@ -38,14 +39,24 @@ function handlePut(target: AnswerTarget, request: HttpRequest): void {
     if (!isJson) checkRawContentType(contentType);
     const condition = writeCondition(target);
     const { maxValueBytes } = limits;
-    readBody(exchange, isJson ? maxValueBytes + ENVELOPE_BYTES : maxValueBytes, (body) => {
-      if (isJson) putJson(exchange, put, body, condition);
-      else write(exchange, put, { value: body, contentType, expiry: NEVER, condition });
-    });
+    readBody(
+      exchange,
+      isJson ? maxValueBytes + ENVELOPE_BYTES : maxValueBytes,
+      (body) => {
+        if (isJson) putJson(exchange, put, body, condition);
+        else putRaw(exchange, put, { value: body, contentType, expiry: NEVER, condition });
+      },
+      !isJson,
+    );
   } catch (error) {
     // This answers before the body is complete. uWebSockets drops the rest of it.
     exchange.fail(error);
   }
+}
+
+function putRaw(exchange: Exchange, put: WrittenKey, raw: Omit<Put, 'kind' | 'key'>): void {
+  const hint = envelopeHint(raw.contentType, raw.value);
+  write(exchange, hint === null ? put : { ...put, hint }, raw);
 }
 
 function putJson(exchange: Exchange, put: WrittenKey, body: Uint8Array, condition: Condition | null): void {

@@ -158,7 +158,7 @@ export class Routes {
     let identity: Identity | null = null;
     if (refusal === null && context.access !== null) {
       try {
-        identity = identify(context.access, route, request);
+        identity = identify(context.access, route, request, context.guard);
       } catch (error) {
         refusal = error;
       }

@@ -12,6 +12,8 @@ export interface WrittenKey {
   readonly key: Key;
   /** The key as JSON text. */
   readonly keyJson: string;
+  /** Tells the client that the write is probably not what it wanted. */
+  readonly hint?: string;
 }
 
 /** The answer to a PUT or PATCH of one key, with the new value if the client prefers that. */
@@ -21,10 +23,14 @@ export function answerWritten(exchange: Exchange, written: WrittenKey, outcome: 
   else answerRevision(exchange, written, outcome.revision);
 }
 
-function answerRevision(exchange: Exchange, { keyJson }: WrittenKey, revision: Revision): void {
+function answerRevision(exchange: Exchange, { keyJson, hint }: WrittenKey, revision: Revision): void {
   const digits = String(revision);
   const head = exchange.context.jsonHead(exchange.partition);
-  exchange.answer(200, `${head}${digits}"`, `{"key":${keyJson},"revision":${digits}}`);
+  exchange.answer(200, `${head}${digits}"`, `{"key":${keyJson},"revision":${digits}${endOf(hint)}`);
+}
+
+function endOf(hint: string | undefined): string {
+  return hint === undefined ? '}' : `,"hint":${JSON.stringify(hint)}}`;
 }
 
 /**
@@ -45,7 +51,7 @@ async function answerValue(exchange: Exchange, written: WrittenKey, revision: Re
   writer.reset();
   writer.utf8(`{"key":${written.keyJson},`);
   writeVersionMembers(writer, viewOf(version));
-  writer.ascii('}');
+  writer.utf8(endOf(written.hint));
   const applied = '\r\nPreference-Applied: return=representation';
   exchange.answer(200, `${context.jsonHead(partition)}${revision}"${applied}`, writer.view());
 }

@@ -20,6 +20,7 @@ import { successorOfPrefix } from '../../store/reads/user-keys.js';
 import type { AnswerTarget } from '../http/answer.js';
 import { tokenOf } from '../http/authentication.js';
 import { readBody } from '../http/body.js';
+import { secondsOfJson } from '../http/ttl.js';
 import { Exchange } from '../http/exchange.js';
 import { decodePercent, keyBytes } from '../http/key.js';
 import type { Query } from '../http/query.js';
@@ -81,7 +82,7 @@ export function addAccessRoutes(routes: Routes, calls: AccessCalls, backups?: Pi
     right: 'anybody',
     takesBody: true,
     handle(target, request) {
-      const token = tokenOf(request);
+      const token = tokenOf(request, target.context.guard);
       // Strangers must not hold bodies back here: they would take the room of administrators.
       kindOf(calls, token);
       withBody(target, ['user', 'password'], [], (members) => init(calls, target, token, members, backups));
@@ -266,9 +267,9 @@ function addTokenRoutes(
     handle: (target) =>
       withBody(target, [], ['user', 'note', 'ttl'], async (members) => {
         const user = textOf(members, 'user') ?? mustBe(target.identity).user;
-        const { ttl = DEFAULT_TOKEN_SECONDS } = members;
-        if (typeof ttl !== 'number' || ttl < 1 || ttl * 1000 > MOST_TOKEN_MS) {
-          throw wrong('ttl', `seconds from 1 to ${MOST_TOKEN_MS / 1000}`);
+        const ttl = 'ttl' in members ? secondsOfJson(JSON.stringify(members['ttl'])) : DEFAULT_TOKEN_SECONDS;
+        if (!(ttl >= 1 && ttl * 1000 <= MOST_TOKEN_MS)) {
+          throw wrong('ttl', `seconds from 1 to ${MOST_TOKEN_MS / 1000}, or a duration such as "30d"`);
         }
         const note = (textOf(members, 'note') ?? '').slice(0, 200);
         const createdAtMs = access.known.nowMs;

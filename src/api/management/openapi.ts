@@ -4,6 +4,7 @@ import { BACKUP_PATHS } from './openapi-backup.js';
 import {
   array,
   boolean,
+  duration,
   header,
   integer,
   json,
@@ -226,7 +227,15 @@ const groupPrefixes: Schema = {
   description: 'with delimiter: what the keys of each group begin with; an object if it is not UTF-8',
 };
 const written = object(
-  { key: string, revision, value: {}, valueBase64: string, contentType: string, expiresAt: string },
+  {
+    key: string,
+    revision,
+    value: {},
+    valueBase64: string,
+    contentType: string,
+    expiresAt: string,
+    hint: { ...string, description: 'of a PUT: a body like {"value": ...} came as text, and was stored as bytes' },
+  },
   ['key', 'revision'],
 );
 const pastVersion = object(
@@ -255,7 +264,7 @@ const ATOMIC = parameter('atomic', 'all keys in one transaction: one revision, a
   default: false,
 });
 const operator: Schema = { enum: ['=', '!=', '<', '<=', '>', '>='] };
-const ttl: Schema = { type: 'number', minimum: 0.001, maximum: 1e9, description: 'seconds' };
+const ttl: Schema = { ...duration, minimum: 0.001, maximum: 1e9, description: 'seconds, or a duration such as "10m"' };
 /** One kind of operation in a transaction. */
 const txnOperation = (op: string, members: Record<string, Schema> = {}, optional: string[] = []): Schema => {
   const properties = { op: { const: op }, key: string, ...members };
@@ -274,7 +283,9 @@ const txnOperations: Schema = {
       txnOperation('get'),
       txnOperation('patch', { patch: { description: 'an object is a merge patch, an array a JSON patch' } }),
       txnOperation('increment', { path: string, by: { type: 'integer', default: 1 } }, ['path', 'by']),
-      txnOperation('touch', { ttl: { ...ttl, minimum: 0, description: 'seconds; 0: never expires' } }),
+      txnOperation('touch', {
+        ttl: { ...ttl, minimum: 0, description: 'seconds, or a duration such as "10m"; 0: never expires' },
+      }),
     ],
   },
 };
@@ -395,11 +406,7 @@ export const OPENAPI: Schema = {
         requestBody: {
           required: true,
           content: {
-            ...json(
-              object({ value: {}, ttl: { type: 'number', minimum: 0.001, maximum: 1e9, description: 'seconds' } }, [
-                'value',
-              ]),
-            ),
+            ...json(object({ value: {}, ttl }, ['value'])),
             '*/*': { schema: { description: 'any other content type: raw bytes' } },
           },
         },
@@ -414,11 +421,15 @@ export const OPENAPI: Schema = {
         tags: ['data'],
         operationId: 'patch',
         parameters: [
-          parameter('ttl', 'seconds until the key expires; 0: never; missing: its expiry stays', {
-            type: 'number',
-            minimum: 0,
-            maximum: 1e9,
-          }),
+          parameter(
+            'ttl',
+            'seconds until the key expires, or a duration such as 10m; 0: never; missing: its expiry stays',
+            {
+              ...duration,
+              minimum: 0,
+              maximum: 1e9,
+            },
+          ),
           IF_MATCH,
           IF_NONE_MATCH,
           IDEMPOTENCY_KEY,
