@@ -1,6 +1,6 @@
 // `npm run pack:client`: makes a package with the TypeScript client and its adapters alone, without
 // dependencies, and prints its path. It bears the name of the whole package, so that programs import
-// `cairn-kv/client` from either.
+// `cairn-kv` or `cairn-kv/client` from either.
 //   client.cjs    the bundle; keyv.cjs and unstorage.cjs are the adapters, which use it
 //   client.js     the same for `import`: one implementation, so that `instanceof` holds between both kinds of modules
 //   client.d.cts  the types, client.d.ts for `import`; TypeScript's older resolution (`node`) finds them by these names
@@ -29,6 +29,22 @@ const usesClient = {
   },
 };
 
+/**
+ * A program that is bundled into an ES module has no `require` for the modules of Node.js.
+ * `process.getBuiltinModule` works in both kinds of modules; Node.js 21 to 22.2 lack it.
+ */
+const builtinModules = {
+  name: 'builtin-modules',
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^node:/ }, ({ path: name, namespace }) =>
+      namespace === 'builtin' ? { path: name, external: true } : { path: name, namespace: 'builtin' },
+    );
+    onLoad({ filter: /^/, namespace: 'builtin' }, ({ path: name }) => ({
+      contents: `module.exports = process.getBuiltinModule?.('${name}') ?? require('${name}');`,
+    }));
+  },
+};
+
 prepare();
 fs.rmSync(FOLDER, { recursive: true, force: true });
 fs.mkdirSync(FOLDER, { recursive: true });
@@ -45,7 +61,7 @@ for (const [name, entry] of Object.entries(ENTRIES)) {
     target: 'node20.19',
     format: 'cjs',
     metafile: true,
-    plugins: name === 'client' ? [] : [usesClient],
+    plugins: name === 'client' ? [builtinModules] : [builtinModules, usesClient],
   });
   inputs.push(...Object.keys(metafile.inputs));
   const { default: main, ...named } = await import(pathToFileURL(path.join(root, `${entry}.js`)).href);
@@ -72,16 +88,11 @@ write(
       license,
       type: 'module',
       engines,
+      // For TypeScript's older resolution, which ignores `exports`.
+      types: './client.d.ts',
       exports: {
-        ...Object.fromEntries(
-          Object.keys(ENTRIES).map((name) => [
-            `./${name}`,
-            {
-              import: { types: `./${name}.d.ts`, default: `./${name}.js` },
-              require: { types: `./${name}.d.cts`, default: `./${name}.cjs` },
-            },
-          ]),
-        ),
+        '.': filesOf('client'),
+        ...Object.fromEntries(Object.keys(ENTRIES).map((name) => [`./${name}`, filesOf(name)])),
         './package.json': './package.json',
       },
     },
@@ -93,6 +104,13 @@ write('README.md', fs.readFileSync(path.join(root, 'docs/client.md'), 'utf8'));
 fs.copyFileSync(path.join(root, 'LICENSE'), path.join(FOLDER, 'LICENSE'));
 write('THIRD-PARTY-LICENSES', bundledLicenses(inputs));
 process.stdout.write(`${pack(`cairn-kv-client-${version}.tgz`)}\n`);
+
+function filesOf(name) {
+  return {
+    import: { types: `./${name}.d.ts`, default: `./${name}.js` },
+    require: { types: `./${name}.d.cts`, default: `./${name}.cjs` },
+  };
+}
 
 function write(name, text) {
   const file = path.join(FOLDER, name);

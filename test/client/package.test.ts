@@ -4,6 +4,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
+import { build } from 'esbuild';
 import { afterwards, temporaryDirectory } from '../integration/data-directory.js';
 import { startServer } from '../integration/server-process.js';
 import { projectRoot } from '../tidy/source-tree.js';
@@ -31,7 +32,7 @@ const ADAPTERS = `
     .then(() => Promise.all([own.close(), driver.dispose()]));`;
 
 const TYPED = `
-  import { CairnClient, ConflictError, type Entry } from 'cairn-kv/client';
+  import { CairnClient, ConflictError, type Entry } from 'cairn-kv';
   import { KeyvCairn } from 'cairn-kv/keyv';
   import cairnDriver from 'cairn-kv/unstorage';
   export const adapters = [new KeyvCairn({ endpoints: ['a:1'] }), cairnDriver({ endpoints: ['a:1'], base: 'b' })];
@@ -49,7 +50,7 @@ function firstProgramOf(page: string): string {
   return program;
 }
 
-test('the package of the client alone installs offline, runs with import and require, and brings its types', async (t) => {
+test('the package of the client alone installs offline, runs with import, require and in a bundle, and brings its types', async (t) => {
   const { stdout } = await run(process.execPath, [path.join(root, '.ci/pack-client.mjs')]);
   const folder = temporaryDirectory(t);
   const inFolder = { cwd: folder };
@@ -68,8 +69,8 @@ test('the package of the client alone installs offline, runs with import and req
   const server = await startServer(temporaryDirectory(t));
   afterwards(t, () => server.stop('SIGTERM'));
   const names = '{ CairnClient, ConflictError }';
-  fs.writeFileSync(path.join(folder, 'a.mjs'), `import ${names} from 'cairn-kv/client';${PROGRAM}`);
-  fs.writeFileSync(path.join(folder, 'a.cjs'), `const ${names} = require('cairn-kv/client');${PROGRAM}`);
+  fs.writeFileSync(path.join(folder, 'a.mjs'), `import ${names} from 'cairn-kv';${PROGRAM}`);
+  fs.writeFileSync(path.join(folder, 'a.cjs'), `const ${names} = require('cairn-kv');${PROGRAM}`);
   const address = `${server.host}:${server.clientPort}`;
   const imports = [
     ['{ CairnClient }', 'client'],
@@ -83,11 +84,13 @@ test('the package of the client alone installs offline, runs with import and req
   });
   fs.writeFileSync(path.join(folder, 'b.mjs'), imported + ADAPTERS);
   fs.writeFileSync(path.join(folder, 'b.cjs'), required.join('') + ADAPTERS);
-  for (const program of ['b.mjs', 'b.cjs']) {
+  const bundled = { bundle: true, platform: 'node', format: 'esm', outExtension: { '.js': '.mjs' } } as const;
+  await build({ ...bundled, absWorkingDir: folder, entryPoints: ['a.mjs', 'b.mjs'], outdir: 'bundled' });
+  for (const program of ['b.mjs', 'b.cjs', 'bundled/b.mjs']) {
     const { stdout: printed } = await run(process.execPath, [program, address], inFolder);
     assert.equal(printed, '"from Keyv",from unstorage\n', program);
   }
-  for (const program of ['a.mjs', 'a.cjs']) {
+  for (const program of ['a.mjs', 'a.cjs', 'bundled/a.mjs']) {
     assert.equal((await run(process.execPath, [program, address, program], inFolder)).stdout, `${program}\ntrue\n`);
   }
 
