@@ -5,10 +5,10 @@
 FROM node:24-trixie-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
-RUN npm ci
+RUN npm ci --ignore-scripts
 COPY . .
 # The build, then only what runs: production dependencies without native binaries of other platforms.
-RUN npm run build && npm prune --omit=dev && node .ci/image-trim.mjs
+RUN npm run build && npm prune --omit=dev --ignore-scripts && node .ci/image-trim.mjs
 
 FROM node:24-trixie-slim
 ENV NODE_ENV=production \

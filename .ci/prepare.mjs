@@ -17,6 +17,11 @@ export const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
 const SOURCE_FOLDERS = ['src', 'workers', 'bench', 'test'];
 const GENERATED = 'src/codec/generated';
 const STAMP = 'dist/.stamp';
+/**
+ * What programs import (`exports` in package.json). In a package that npm made without a build, no code of ours runs
+ * before an import fails. The error of Node.js or of a bundler shows this name, so the name gives the remedy.
+ */
+const ENTRIES = 'dist/if-missing-reinstall-with-npm-scripts-on';
 /** Code for browsers. */
 const CONSOLE = 'src/console';
 const CONSOLE_STAMP = 'dist/.console-stamp';
@@ -126,7 +131,9 @@ function installed() {
 
 function install() {
   say('installing dependencies (npm ci)');
-  run('npm', ['ci', '--loglevel=error'], 'The dependencies could not be installed.');
+  // An npm that runs this script hands its own settings down, as those of `npm install --global --omit=dev`.
+  const here = ['--global=false', '--location=project', '--dry-run=false', '--include=dev', '--include=optional'];
+  run('npm', ['ci', '--ignore-scripts', ...here, '--loglevel=error'], 'The dependencies could not be installed.');
 }
 
 function generate() {
@@ -154,10 +161,20 @@ function build() {
   // tsc leaves plain JavaScript (the generated protobuf code) and its types where they are.
   for (const file of list(GENERATED, () => true)) copyInto('dist', file);
   run(process.execPath, ['.ci/bundle.mjs'], 'The command could not be bundled.');
-  // An executable bit, since npm links the command straight to this file.
+  writeEntries();
+  // An executable bit, since `linkCommand` and the image link the command straight to this file.
   const command = path.join(root, 'dist/src/cli/cairn.js');
   if (fs.existsSync(command)) fs.chmodSync(command, 0o755);
   fs.writeFileSync(path.join(root, STAMP), stamp);
+}
+
+function writeEntries() {
+  fs.mkdirSync(path.join(root, ENTRIES), { recursive: true });
+  const write = (name, text) => fs.writeFileSync(path.join(root, ENTRIES, name), text);
+  write('client.js', "export * from '../src/client/index.js';\n");
+  write('keyv.js', "export * from '../src/client/keyv.js';\n");
+  const driver = "from '../src/client/unstorage.js';\n";
+  write('unstorage.js', `export * ${driver}export { default } ${driver}`);
 }
 
 function buildConsole() {

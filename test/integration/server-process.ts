@@ -41,8 +41,12 @@ export interface ServerProcess {
   stop(signal: NodeJS.Signals): Promise<number | null>;
 }
 
-function spawnServer(flags: readonly string[], environment: Readonly<Record<string, string>>): ChildProcess {
-  const child = spawn(process.execPath, [CAIRN, 'serve', ...flags], {
+function spawnServer(
+  flags: readonly string[],
+  environment: Readonly<Record<string, string>>,
+  command = CAIRN,
+): ChildProcess {
+  const child = spawn(process.execPath, [command, 'serve', ...flags], {
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...process.env, NO_COLOR: '1', ...SMALL_LOG, ...environment },
   });
@@ -73,9 +77,10 @@ export async function startServer(
   flags: readonly string[] = [],
   environment: Readonly<Record<string, string>> = {},
   host = '127.0.0.1',
+  command = CAIRN,
 ): Promise<ServerProcess> {
   const hosts = ['--host', host, '--management-host', host];
-  const child = spawnServer(['--data-dir', dataDir, ...hosts, ...FREE_PORTS, ...flags], environment);
+  const child = spawnServer(['--data-dir', dataDir, ...hosts, ...FREE_PORTS, ...flags], environment, command);
   const lines: string[] = [];
   let errorOutput = '';
   const limit = setTimeout(() => child.kill('SIGKILL'), START_LIMIT_MS);

@@ -128,7 +128,7 @@ const ENTRIES = [
   /^src\/console\/main\.tsx$/,
 ];
 const BENCH_ENTRIES = [/^bench\/main\.ts$/, /^bench\/micro\/[^/]+\.ts$/];
-const TEST_ENTRIES = [/^test\/.*\.test\.ts$/, /^test\/upgrade\/main\.ts$/];
+const TEST_ENTRIES = [/^test\/.*\.test\.ts$/, /^test\/(?:install|upgrade)\/main\.ts$/];
 
 /**
  * Modules of src/ that only tests reach today, each with the reason why it lies there. An entry
@@ -252,7 +252,7 @@ export function unevenTests(tree: SourceTree): string[] {
 
 const TOP_LEVEL = new Set(
   (
-    'package.json package-lock.json tsconfig.json Dockerfile README.md LICENSE compose.yaml ' +
+    'package.json package-lock.json tsconfig.json Dockerfile README.md LICENSE compose.yaml bin ' +
     'src workers proto bench test deploy docs'
   ).split(' '),
 );

@@ -1,0 +1,51 @@
+// The script `prepare` of package.json: builds what a package holds, since git has no build output.
+// It is the only script that npm runs both for `npm pack` and for a git URL. Whose settings decide:
+//
+//   command                   npm 10                      npm 11
+//   npm pack                  runs it always              runs it unless .npmrc here has ignore-scripts
+//   npm install [-g] GIT_URL  runs it always              runs it unless the user has ignore-scripts
+//
+// For a git URL, npm clones into its cache, runs a second npm there to install the dependencies, then
+// runs this script, packs the clone and removes it.
+import fs from 'node:fs';
+import path from 'node:path';
+import { prepare, root } from './prepare.mjs';
+
+const { env } = process;
+const isSecondNpm = env._PACOTE_NO_PREPARE_ !== undefined;
+// npm names the source of a package that it packs. It names none after `npm ci` or `npm install` in a clone.
+const isAfterInstall = env.npm_package_resolved === undefined && ['ci', 'install'].includes(env.npm_command);
+
+if (!isAfterInstall) {
+  prepare();
+  leaveOutUnusedFolders();
+}
+if (!isSecondNpm && env.npm_config_global === 'true' && root.includes(`${path.sep}_cacache${path.sep}`))
+  replaceGlobalLink();
+
+/**
+ * The second npm inherits `--global`, so it links the clone into the global folder. The first one
+ * would unpack through that link into the clone that it then removes, and report success.
+ */
+function replaceGlobalLink() {
+  const folder = path.join(env.npm_config_global_prefix, 'lib/node_modules', env.npm_package_name);
+  if (!fs.lstatSync(folder, { throwIfNoEntry: false })?.isSymbolicLink() || fs.realpathSync(folder) !== root) return;
+  fs.unlinkSync(folder);
+  fs.mkdirSync(folder);
+}
+
+/**
+ * The package carries the packages of AWS (`bundleDependencies`). npm walks each of them once for every package that
+ * needs it, which takes over a minute of CPU time. Most of their files are for TypeScript and for bundlers of
+ * browsers, and Node.js loads none of these.
+ */
+function leaveOutUnusedFolders() {
+  const { packages } = JSON.parse(fs.readFileSync(path.join(root, 'package-lock.json'), 'utf8'));
+  for (const [name, { inBundle }] of Object.entries(packages)) {
+    if (inBundle !== true || !/^node_modules\/@(?:aws-sdk|smithy)\//.test(name)) continue;
+    for (const unused of ['dist-types', 'dist-es']) {
+      const folder = path.join(root, name, unused);
+      if (fs.existsSync(folder)) fs.writeFileSync(path.join(folder, '.npmignore'), '*\n');
+    }
+  }
+}

@@ -1,0 +1,120 @@
+// `npm run test:install`: installs Cairn outside the checkout in each way of docs/install.md, with the npm on the PATH.
+// Each way builds the project from nothing, which is why `npm test` leaves this out.
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { after, describe, test, type TestContext } from 'node:test';
+import { promisify } from 'node:util';
+import { temporaryDirectory } from '../integration/data-directory.js';
+import { projectRoot } from '../tidy/source-tree.js';
+import { checkInstalled } from './installed-package.js';
+import { startLockedRegistry } from './locked-registry.js';
+import { commitSnapshot, hasGit } from './snapshot.js';
+
+/** It ends an npm that hangs. */
+const LIMIT_MS = 1_200_000;
+const run = promisify(execFile);
+
+if (!hasGit()) {
+  console.log('git is not installed; the tests of installing are skipped');
+  process.exit(0);
+}
+const registry = await startLockedRegistry(projectRoot());
+const shared = fs.mkdtempSync(path.join(os.tmpdir(), 'cairn-install-'));
+const repository = path.join(shared, 'repository');
+commitSnapshot(projectRoot(), repository);
+const url = `git+file://${repository}`;
+const { stdout: cache } = await run('npm', ['config', 'get', 'cache']);
+// Neither the settings of the user count, nor those that `npm run` hands down.
+const env = {
+  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(?:npm|git)_/i.test(name))),
+  npm_config_userconfig: path.join(shared, 'no-user-settings'),
+  npm_config_globalconfig: path.join(shared, 'no-global-settings'),
+  npm_config_cache: cache.trim(),
+  npm_config_registry: registry.url,
+  npm_config_noproxy: '127.0.0.1',
+  npm_config_audit: 'false',
+  npm_config_update_notifier: 'false',
+};
+
+describe('installing', { concurrency: true }, () => {
+  after(() => {
+    registry.close();
+    fs.rmSync(shared, { recursive: true, force: true });
+  });
+
+  test('npm pack in a fresh clone makes a package that works', async (t) => {
+    const folder = await install(t, await pack(await clone(t)));
+    await checkInstalled(t, path.join(folder, 'node_modules/.bin/cairn'), folder);
+  });
+
+  test('npm install of a git URL gives a package that works', async (t) => {
+    const folder = await install(t, url);
+    await checkInstalled(t, path.join(folder, 'node_modules/.bin/cairn'), folder);
+  });
+
+  test('npm install --global of a git URL gives a package that works', async (t) => {
+    const prefix = temporaryDirectory(t);
+    await npm(prefix, 'install', '--global', '--prefix', prefix, url);
+    await checkInstalled(t, path.join(prefix, 'bin/cairn'), path.join(prefix, 'lib'));
+  });
+
+  test('a package that npm made without scripts says what to do, as a command and as an import', async (t) => {
+    const cloned = await clone(t);
+    // npm 10 runs this script in spite of --ignore-scripts.
+    await npm(cloned, 'pkg', 'delete', 'scripts.prepare');
+    const folder = temporaryDirectory(t);
+    const unpacked = path.join(folder, 'node_modules/cairn-kv');
+    fs.mkdirSync(unpacked, { recursive: true });
+    await run('tar', ['-xzf', await pack(cloned), '--strip-components=1', '-C', unpacked]);
+    await assert.rejects(run(path.join(unpacked, 'bin/cairn.js'), ['--version']), {
+      code: 1,
+      stderr: /^error: this copy of Cairn is not built: npm ran no scripts.*\nRun `npm run build && npm pack`/,
+    });
+    await assert.rejects(run(process.execPath, ['--eval', "import('cairn-kv')"], { cwd: folder }), {
+      stderr: /reinstall-with-npm-scripts-on/,
+    });
+  });
+
+  test('with the settings of a clone, npm install runs no script of a dependency and builds nothing', async (t) => {
+    const cloned = await clone(t);
+    const dependency = temporaryDirectory(t);
+    const mark = path.join(dependency, 'ran');
+    const scripts = { postinstall: `touch '${mark}'` };
+    fs.writeFileSync(path.join(dependency, 'package.json'), JSON.stringify({ name: 'a', version: '1.0.0', scripts }));
+    await npm(cloned, 'pkg', 'delete', 'dependencies', 'devDependencies', 'bundleDependencies', 'overrides');
+    await npm(cloned, 'install');
+    assert.ok(!fs.existsSync(path.join(cloned, 'dist')));
+    const version = (await npm(cloned, '--version')).trim();
+    if (/^11\.(?:[6-9]|1[0-5])\./.test(version)) return t.diagnostic(`npm ${version} has no allowScripts`);
+    await npm(cloned, 'install', await pack(dependency)).catch((error: Error) => {
+      assert.match(error.message, /ESTRICTALLOWSCRIPTS/);
+    });
+    assert.ok(!fs.existsSync(mark));
+  });
+});
+
+async function npm(cwd: string, ...args: string[]): Promise<string> {
+  return (await run('npm', args, { cwd, env, timeout: LIMIT_MS, maxBuffer: 1 << 26 })).stdout;
+}
+
+async function clone(t: TestContext): Promise<string> {
+  const folder = temporaryDirectory(t);
+  await run('git', ['clone', '--quiet', repository, folder], { env });
+  return folder;
+}
+
+/** Returns the path of the package. Scripts of users take its name from the output, so nothing else may be there. */
+async function pack(folder: string): Promise<string> {
+  return path.join(folder, (await npm(folder, 'pack', '--silent')).trim());
+}
+
+/** Returns the folder of a new program that depends on `source`. */
+async function install(t: TestContext, source: string): Promise<string> {
+  const folder = temporaryDirectory(t);
+  fs.writeFileSync(path.join(folder, 'package.json'), '{}');
+  await npm(folder, 'install', source);
+  return folder;
+}
