@@ -33,7 +33,7 @@ export function defineCluster(cluster: Command, terminal: Terminal): void {
         .default('127.0.0.1:8081'),
     )
     .option('--endpoints <list>', 'the same as --management')
-    .option('--partitions', 'list all partitions, not only those without a leader or with lag')
+    .option('--partitions', 'list all partitions, not only a few of those without a leader or with lag')
     .option('--json', 'the same as -o json')
     .option('--watch', 'repeat until Ctrl-C')
     .addOption(
@@ -51,7 +51,7 @@ export function defineCluster(cluster: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-One address is enough: that node asks all others. Nodes that do not answer are listed too.
+One address is enough: that node asks all others. Nodes that do not answer are named first.
 VERSION is the release of a node, and CAN RUN the highest cluster version that it knows.
 
 The exit code is 6 when no node answers, or when a partition has no leader: a majority of its nodes
@@ -59,7 +59,7 @@ is down, or an election is running.
 
 Examples:
   cairn cluster status
-  cairn cluster status --management a:8081 --partitions
+  cairn cluster status --url http://db1:8080 --partitions
   cairn cluster status --watch
   cairn cluster status --json | jq .withoutLeader`,
     )

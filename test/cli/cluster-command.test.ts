@@ -93,8 +93,23 @@ test('a node that does not answer is shown with the reason; what only it knows i
   assert.match(out, /^n2 +connected +1 +0\.5 ms +-/m);
   assert.match(out, /^n3 +not reached +0 /m);
   assert.match(out, /2 partitions: each with a leader, terms 1 to 1, at most 4 entries behind \(1 not known/);
-  assert.match(out, /^PARTITION .*\n0 +n1 +1 +0 +n2 0, n3 4\n$/m);
   assert.match(out, /^no answer from n3: there is no connection$/m);
+});
+
+test('with a node down the cause comes first, and partitions that only lack this node are not listed', async (t) => {
+  const groups = Array.from({ length: 64 }, () => ({ leader: 'n1', followerLags: { n2: 0, n3: 4 } }));
+  const n1 = await node(t, answerOf('n1', groups, ['n3']), answerOf('n2', groups, ['n3']));
+  const { out } = await status([n1]);
+  assert.match(out, /^no answer from n3: there is no connection\n/);
+  assert.doesNotMatch(out, /PARTITION/);
+  assert.equal((await status([n1], '--partitions')).out.match(/^\d+ +n1 .* n2 0, n3 4$/gm)?.length, 64);
+});
+
+test('of many partitions in trouble the worst five are listed', async (t) => {
+  const groups = Array.from({ length: 64 }, (_, i) => ({ leader: i === 9 ? null : 'n1', followerLags: { n2: i } }));
+  const { out } = await status([await node(t, answerOf('n1', groups))]);
+  assert.deepEqual(out.match(/^\d+(?=  )/gm), ['9', '63', '62', '61', '60']);
+  assert.match(out, /\nand 58 more; --partitions lists all\n$/);
 });
 
 test('several nodes make one picture: each knows itself, a later term counts more than an earlier one', async (t) => {

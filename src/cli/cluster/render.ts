@@ -4,14 +4,18 @@ import { upgradeState } from './versions.js';
 
 const MEBIBYTE = 1 << 20;
 const NODE_COLUMNS = ['NODE', 'STATE', 'LEADS', 'ROUND TRIP', 'VERSION', 'CAN RUN', 'UPTIME', 'SIZE'];
+/** Without --partitions. */
+const MOST_GROUPS = 5;
 
-/** Lists the nodes, then the partitions: all of them, or those without a leader or with lag. */
+/** Says what is wrong, then lists the nodes, then the partitions: all of them, or a few of those in trouble. */
 export function renderOverview(overview: Overview, allGroups: boolean, nowMs: number): string {
-  const { clusterId, revision, nodes, groups, failures, waiting, moving } = overview;
+  const { clusterId, revision, nodes, groups, waiting, moving } = overview;
   const isMoving = waiting + moving > 0;
-  const shown = allGroups ? groups : groups.filter(isInTrouble);
+  const troubled = groupsInTrouble(overview);
+  const shown = allGroups ? groups : troubled.slice(0, MOST_GROUPS);
   const upgrade = upgradeState(overview);
   const parts = [
+    causes(overview),
     `cluster ${clusterId}, revision ${revision}\n${upgrade === null ? '' : `${upgrade.sentence}\n`}`,
     table(
       [...NODE_COLUMNS, ...(isMoving ? ['TO COME', 'TO GO'] : [])],
@@ -21,14 +25,31 @@ export function renderOverview(overview: Overview, allGroups: boolean, nowMs: nu
     ...(isMoving ? [`partitions that move to other nodes: ${moving} now, ${waiting} waiting\n`] : []),
   ];
   if (shown.length > 0) {
-    parts.push(table(['PARTITION', 'LEADER', 'TERM', 'COMMITTED', 'LAG'], shown.map(groupRow)));
+    const hidden = allGroups ? 0 : troubled.length - shown.length;
+    const more = hidden === 0 ? '' : `and ${hidden} more; --partitions lists all\n`;
+    parts.push(table(['PARTITION', 'LEADER', 'TERM', 'COMMITTED', 'LAG'], shown.map(groupRow)) + more);
   }
-  const silent = [
+  return parts.filter((part) => part !== '').join('\n');
+}
+
+/** The nodes that are silent, and what follows from that; '' if all answer. */
+function causes({ nodes, failures, groups, withoutLeader }: Overview): string {
+  const lines = [
     ...nodes.flatMap(({ id, reason }) => (reason === undefined ? [] : `no answer from ${id}: ${reason}\n`)),
     ...failures.map(({ endpoint, reason }) => `no answer from ${endpoint}: ${reason}\n`),
   ];
-  if (silent.length > 0) parts.push(silent.join(''));
-  return parts.join('\n');
+  const down = nodesDown(nodes);
+  const affected = groups.filter(({ replicas }) => replicas.some((id) => down.has(id))).length;
+  if (withoutLeader.length > 0) {
+    lines.push(`${withoutLeader.length} of ${groups.length} partitions have no leader and do not serve\n`);
+  } else if (affected > 0) {
+    lines.push(`${affected} of ${groups.length} partitions lack a replica; each has a leader\n`);
+  }
+  return lines.join('');
+}
+
+function nodesDown(nodes: readonly NodeView[]): ReadonlySet<string> {
+  return new Set(nodes.filter(({ state }) => state === 'not_reached').map(({ id }) => id));
 }
 
 /** For scripts: a line for each partition with its leader, term and largest lag. */
@@ -49,8 +70,14 @@ function groupsInWords({ groups, withoutLeader }: Overview): string {
   return `${count}: ${led}, terms ${Math.min(...terms)} to ${Math.max(...terms)}${lag}${rest}`;
 }
 
-function isInTrouble(group: GroupView): boolean {
-  return group.leader === null || (largestLag(group) ?? 0) > 0;
+/** Those without a leader, then those with the most lag. The lag of a node that is down tells nothing new. */
+function groupsInTrouble({ nodes, groups }: Overview): GroupView[] {
+  const down = nodesDown(nodes);
+  const weight = ({ leader, followers }: GroupView): number =>
+    leader === null
+      ? Number.MAX_SAFE_INTEGER
+      : Math.max(0, ...(followers ?? []).map(({ id, lag }) => (down.has(id) ? 0 : lag)));
+  return groups.filter((group) => weight(group) > 0).sort((a, b) => weight(b) - weight(a));
 }
 
 /** Entries that the slowest follower is behind; null when the leader did not answer. */
