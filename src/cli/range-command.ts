@@ -9,6 +9,7 @@ import {
 } from './connection-options.js';
 import { UsageError } from './exit-code.js';
 import { momentOption, readAt, type Moment } from './instant-option.js';
+import { listGroups } from './list-groups.js';
 import { wholeNumber } from './numbers.js';
 import {
   entryMembers,
@@ -39,6 +40,7 @@ type Options = KeysOptions &
 
 type ListCommandOptions = Pick<Options, 'endpoints' | 'token' | 'timeoutMs' | 'output' | 'at' | 'limit' | 'reverse'> & {
   readonly delimiter: string;
+  readonly also?: readonly string[];
 };
 
 export function defineRange(range: Command, terminal: Terminal): void {
@@ -79,7 +81,8 @@ Examples:
 }
 
 export function defineList(ls: Command, terminal: Terminal): void {
-  ls.option('--delimiter <text>', 'ends the name of a group', '/')
+  ls.option('-d, --delimiter <text>', 'ends the name of a group', '/')
+    .option('--also <text>', 'a further delimiter; may be repeated', (text, more: string[] = []) => [...more, text])
     .addOption(new Option('--limit <count>', 'print at most this many lines').argParser(wholeNumber(1)))
     .option('--reverse', 'print the list backward')
     .addOption(momentOption('--at', 'list the keys as they were then'))
@@ -93,22 +96,29 @@ Examples:
                                      readme
   cairn ls photos/                   photos/2025/
                                      photos/2026/
-  cairn ls user: --delimiter :       for keys such as user:123:name`,
+  cairn ls user: --delimiter :       for keys such as user:123:name
+  cairn ls --also :                  photos/
+                                     user:`,
     )
     .action((prefix: string | undefined, options: ListCommandOptions) => runList(terminal, prefix, options));
   addOutputOption(addConnectionOptions(ls), 'raw');
 }
 
 async function runList(terminal: Terminal, prefix: string | undefined, options: ListCommandOptions): Promise<void> {
-  const { delimiter, limit, reverse, output } = options;
-  if (delimiter === '') throw new UsageError('expected a delimiter such as /, found none');
+  const { delimiter, also = [], limit, reverse, output } = options;
+  const delimiters = [delimiter, ...also];
+  if (delimiters.includes('')) throw new UsageError('expected a delimiter such as /, found none');
   const wishes = {
     delimiter,
     ...(limit === undefined ? {} : { limit }),
     reverse: reverse ?? false,
   };
   await withClient(options, async (client) => {
-    const entries = client.list({ ...(await keysOf(terminal, client, prefix, options)), ...wishes });
+    const keys = await keysOf(terminal, client, prefix, options);
+    const entries =
+      also.length === 0
+        ? client.list({ ...keys, ...wishes })
+        : listGroups(client, { limit: Infinity, ...wishes, prefix: prefix ?? '', delimiters, at: keys.at });
     if (output === 'table') {
       await printTable(terminal, ['KEY', 'REVISION'], entries, (entry) => [
         keyCell(entry.keyBytes),
