@@ -38,6 +38,15 @@ test('a backup goes to the store that the shell names, and start and status prin
   await backup({}, 'stop');
 });
 
+test('when the nodes have no keys for S3, start says that it is not this shell that lacks them', async (t) => {
+  const store = await S3Server.start();
+  t.after(() => store.close());
+  const shell = { AWS_ENDPOINT_URL: store.endpoint, AWS_ACCESS_KEY_ID: 'a', AWS_SECRET_ACCESS_KEY: 'b' };
+  const { code, err } = await backup(shell, 'start', PLACE);
+  assert.equal(code, 2, err);
+  assert.match(err, /^error: the nodes have no keys for S3\. .* this shell are not sent/);
+});
+
 test("a profile's addressing style goes only to a cluster whose version has it", async (t) => {
   let clusterVersion: number | undefined;
   let sent: Promise<unknown> | undefined;

@@ -30,6 +30,8 @@ interface Status {
 const PATH = '/api/v1/backup';
 /** To reach a store that is far away, and its retries. */
 const START_MS = 30_000;
+/** What a node without keys says; the second text is that of release 21ecdda. */
+const NO_KEYS = /expected credentials for S3|credentials.* found no access key id/;
 
 /** Commands about the backup that the cluster itself keeps up to date. */
 export function addClusterBackup(backup: Command, terminal: Terminal): void {
@@ -64,11 +66,22 @@ async function start(terminal: Terminal, place: string, options: StartOptions): 
   const location = locationForNodes(terminal, address, options);
   const addressing = options.s3Addressing ?? (await styleOfProfile(terminal, options, location.addressing));
   const wanted = { address, keep, baseEvery, ...location, addressing, accessKeyId, secretAccessKey };
-  const status = await callManagement<Status>(options, 'PUT', PATH, wanted);
+  const status = await callManagement<Status>(options, 'PUT', PATH, wanted).catch(blameNodes);
   if (options.output === 'json' || status.state !== 'starting') await show(terminal, options, status);
   const endpoint = status.endpoint ?? location.endpoint;
   const where = placeText({ address: status.address ?? address, ...(endpoint && { endpoint }) });
   say(terminal, `the backup to ${where} has begun; \`cairn backup status\` says how far it is`);
+}
+
+/** The words of a node about its variables and files read as if they were about this shell. */
+function blameNodes(error: unknown): never {
+  if (!(error instanceof Error) || !NO_KEYS.test(error.message)) throw error;
+  error.message = [
+    'the nodes have no keys for S3. They write the backup, and the keys of this shell are not sent to them.',
+    'Give each node its own keys and restart it, or send keys with --access-key-id and --secret-key-file.',
+    `A node says: ${error.message}`,
+  ].join('\n  ');
+  throw error;
 }
 
 /** Cluster version 5 has no addressing style. There the profile's is left out, so that the command is not refused. */
