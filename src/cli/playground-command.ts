@@ -7,7 +7,8 @@ import { wholeNumber } from './numbers.js';
 import { limitExitWait } from './exit-wait.js';
 import { colour, table, write, type Terminal } from './output.js';
 import { openHome, type Home } from './playground/home.js';
-import { Playground, type PlaygroundNode } from './playground/playground.js';
+import { Playground, quoted, type PlaygroundNode } from './playground/playground.js';
+import { admitAdministrator, makeCertificates, passwordIn, type Administrator } from './playground/secure.js';
 import { asWrittenTo } from './terminal-guard.js';
 
 type Options = OutputOptions & {
@@ -15,6 +16,7 @@ type Options = OutputOptions & {
   readonly port?: number;
   readonly dir?: string;
   readonly keep?: true;
+  readonly secure?: true;
   readonly verbose?: true;
 };
 
@@ -33,6 +35,7 @@ export function definePlayground(playground: Command, terminal: Terminal): void 
     )
     .option('--dir <path>', 'keep data and logs here (default: a temporary directory, removed at the end)')
     .option('--keep', 'keep the temporary directory')
+    .option('--secure', 'with TLS, authentication and an administrator')
     .option('--verbose', 'print every line of the logs, not only warnings')
     .addHelpText(
       'after',
@@ -48,6 +51,7 @@ Ctrl-C or SIGTERM stops the nodes one after the other. Again, a second later or 
 
 Examples:
   cairn playground
+  cairn playground --secure                  prints how to log in
   cairn playground --nodes 5 --port 7000
   cairn playground --dir ./playground        the next run has the same data and ports
   cairn playground -- --memtable-size-mb 100 --log-level debug`,
@@ -65,7 +69,14 @@ async function runPlayground(terminal: Terminal, serveFlags: readonly string[], 
     nodes: options.nodes === undefined ? undefined : Number(options.nodes),
     defaultNodes: DEFAULT_NODES,
     firstPort: options.port,
+    secure: options.secure === true,
   });
+  if (home.isSecure) {
+    await makeCertificates(home).catch((error: unknown) => {
+      home.removeAtOnce();
+      throw error;
+    });
+  }
   // A stopped terminal must keep the playground neither from reading the logs of its nodes nor from ending them.
   const output = openLineOutput(process.stderr, (lostLines) =>
     say(`${lostLines} lines were dropped; the log files have those of the nodes`),
@@ -98,9 +109,10 @@ async function runPlayground(terminal: Terminal, serveFlags: readonly string[], 
     );
   });
   try {
-    const isReady = await Promise.race([playground.ready().then(() => true), interrupted.then(() => false)]);
-    if (isReady) {
-      await Promise.race([tell(terminal, options, home, playground.nodes), interrupted]);
+    const started = playground.ready().then(() => (home.isSecure ? admitAdministrator(home) : null));
+    const administrator = await Promise.race([started, interrupted.then(() => 'interrupted' as const)]);
+    if (administrator !== 'interrupted') {
+      await Promise.race([tell(terminal, options, home, playground.nodes, administrator), interrupted]);
       const after = home.staysBehind
         ? `data and logs stay in ${home.directory}`
         : `its data in ${home.directory} is removed`;
@@ -127,9 +139,10 @@ async function tell(
   { output }: Options,
   home: Home,
   nodes: readonly PlaygroundNode[],
+  administrator: Administrator | null,
 ): Promise<void> {
   if (output === 'json') {
-    await write(terminal, `${JSON.stringify({ directory: home.directory, nodes })}\n`);
+    await write(terminal, `${JSON.stringify({ directory: home.directory, nodes, ...administrator })}\n`);
   } else if (output === 'raw') {
     await write(terminal, nodes.map(({ http }) => `${http}\n`).join(''));
   } else {
@@ -137,21 +150,42 @@ async function tell(
       ...[id, http, management, client, String(pid), dataDir],
     ]);
     await write(terminal, table(['NODE', 'HTTP', 'MANAGEMENT', 'CLIENT', 'PID', 'DATA'], rows));
-    await write(terminal, `\n${examples(nodes, commandName(terminal.environment))}\n`);
+    await write(terminal, `\n${examples(nodes, commandName(terminal.environment), administrator)}\n`);
+    if (administrator !== null) await write(terminal, `${consoleLogin(nodes[0]!, administrator)}\n`);
   }
 }
 
 /** Commands to try. `cairn` is the command that the user types for this program. */
-export function examples(nodes: readonly PlaygroundNode[], cairn: string): string {
+export function examples(
+  nodes: readonly PlaygroundNode[],
+  cairn: string,
+  administrator: Administrator | null = null,
+): string {
   const [first, last] = [nodes[0]!, nodes.at(-1)!];
+  const curl =
+    administrator === null ? 'curl' : 'curl --cacert "$CAIRN_TLS_CA" -H "Authorization: Bearer $CAIRN_TOKEN"';
   const lines = [
-    `curl -X PUT ${first.http}/api/v1/kv/${KEY} -d '{"value": {"name": "John", "age": 30}}'`,
-    `curl ${last.http}/api/v1/kv/${KEY}`,
-    `${cairn} get ${KEY} --endpoints ${nodes.map(({ client }) => client).join(',')}`,
-    `${cairn} cluster status --management ${first.management.slice('http://'.length)}`,
+    `export CAIRN_URL=${nodes.map(({ http }) => http).join(',')}`,
+    ...(administrator === null
+      ? []
+      : [
+          `export CAIRN_TLS_CA=${quoted(administrator.caFile)}`,
+          `export CAIRN_TOKEN=$(cat ${quoted(administrator.tokenFile)})`,
+        ]),
+    `${curl} -X PUT ${first.http}/api/v1/kv/${KEY} -d '{"value": {"name": "John", "age": 30}}'`,
+    `${curl} ${last.http}/api/v1/kv/${KEY}`,
+    `${cairn} get ${KEY}`,
+    `${cairn} cluster status`,
     ...(nodes.length < 3 ? [] : [`kill -9 ${last.pid}    # ${last.id} dies, the others go on`]),
   ];
   // In another directory npx would install a foreign package of that name.
   const where = cairn === 'cairn' ? 'another terminal' : 'another terminal, in the same directory';
   return `Try, in ${where}:\n${lines.map((line) => `  ${line}\n`).join('')}`;
+}
+
+function consoleLogin({ management }: PlaygroundNode, { caFile, user, passwordFile }: Administrator): string {
+  return `The console is ${management}. Log in as ${user} with the password ${passwordIn(passwordFile)}
+Your browser warns until it trusts ${caFile}.
+The token counts for 12 hours. \`auth login --user ${user}\` prints another one.
+`;
 }

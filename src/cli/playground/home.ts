@@ -19,6 +19,8 @@ export interface HomeOptions {
   readonly defaultNodes: number;
   /** As in `choosePorts`; a directory of an earlier run keeps its ports. */
   readonly firstPort: number | undefined;
+  /** For a new directory; one of an earlier run stays as it is. */
+  readonly secure?: boolean;
 }
 
 /** Where a playground lives: below one directory, a folder and a log file for each node. */
@@ -26,6 +28,8 @@ export interface Home {
   readonly directory: string;
   readonly ports: readonly Ports[];
   readonly staysBehind: boolean;
+  /** The nodes have TLS and authentication. */
+  readonly isSecure: boolean;
   dataDirectory(nodeId: string): string;
   logFile(nodeId: string): string;
   /** Removes a directory that is not to be kept. Returns why that was not possible, or null. */
@@ -40,7 +44,14 @@ export interface Home {
  */
 export async function openHome(options: HomeOptions): Promise<Home> {
   const given = options.directory === null ? null : path.resolve(options.directory);
-  const known = given === null ? null : readPlan(given);
+  const plan = given === null ? null : readPlan(given);
+  const known = plan?.nodes ?? null;
+  const isSecure = plan === null ? options.secure === true : plan.secure === true;
+  if (options.secure === true && !isSecure) {
+    throw new UsageError(
+      `--secure: ${given} has a playground without it; leave --secure out, or take another directory`,
+    );
+  }
   if (known !== null) {
     refuseOther('--nodes', options.nodes, known.length, given!);
     refuseOther('--port', options.firstPort, known[0]!.http, given!);
@@ -52,7 +63,10 @@ export async function openHome(options: HomeOptions): Promise<Home> {
   if (known === null) {
     try {
       makeDirectoryDurablySync(new NodeSyncDisk(), directory);
-      writeFileSync(path.join(directory, PLAN_FILE), `${JSON.stringify({ nodes: ports })}\n`);
+      writeFileSync(
+        path.join(directory, PLAN_FILE),
+        `${JSON.stringify({ nodes: ports, ...(isSecure && { secure: true }) })}\n`,
+      );
     } catch (error) {
       throw new UsageError(`${directory} can't be used: ${(error as Error).message}`);
     }
@@ -65,6 +79,7 @@ export async function openHome(options: HomeOptions): Promise<Home> {
     directory,
     ports,
     staysBehind,
+    isSecure,
     dataDirectory,
     logFile: (nodeId) => path.join(directory, `${nodeId}.log`),
     remove() {
@@ -96,16 +111,22 @@ function refuseOther(flag: string, wanted: number | undefined, known: number, di
   );
 }
 
-/** The ports of each node, or null when no playground was here before. */
-function readPlan(directory: string): Ports[] | null {
+interface Plan {
+  readonly nodes: Ports[];
+  readonly secure?: true;
+}
+
+/** Null when no playground was here before. */
+function readPlan(directory: string): Plan | null {
   const file = path.join(directory, PLAN_FILE);
   if (!existsSync(file)) return null;
   try {
-    const { nodes } = JSON.parse(readFileSync(file, 'utf8')) as { nodes: Ports[] };
+    const plan = JSON.parse(readFileSync(file, 'utf8')) as Plan;
+    const { nodes } = plan;
     const isWhole = (ports: Ports): boolean => PORT_NAMES.every((name) => Number.isInteger(ports[name]));
     if (!Array.isArray(nodes) || nodes.length === 0 || !nodes.every(isWhole))
       throw new Error('expected ports of nodes');
-    return nodes;
+    return plan;
   } catch (error) {
     throw new UsageError(`${file} is not from a playground: ${(error as Error).message}`);
   }

@@ -1,9 +1,11 @@
 import { OPTIONS } from '../../config.js';
 import { commandName } from '../command-name.js';
+import { fetchNode } from '../fetch-node.js';
 import { HOST } from './addresses.js';
 import type { Home } from './home.js';
 import { readLogLine } from './log-line.js';
 import { NodeProcess } from './node-process.js';
+import { caFileOf, tlsFlags } from './secure.js';
 
 const READY_LIMIT_MS = 60_000;
 const READY_POLL_MS = 100;
@@ -50,7 +52,7 @@ export class Playground {
     const { home, serveFlags, environment } = options;
     const ids = home.ports.map((_, i) => `n${i + 1}`);
     const members = ids.map((id, i) => `${id}=${HOST}:${home.ports[i]!.peer}`).join(',');
-    // All its ports are on loopback, and it has no certificates.
+    // All its ports are on loopback, and it has no certificates but its own.
     const settings = Object.entries(environment).filter(([name]) => !name.startsWith('CAIRN_TLS_'));
     const inherited = { ...SMALL_NODE, ...Object.fromEntries(settings) };
     this.#processes = home.ports.map(({ http, management, client, peer }, i) => {
@@ -61,6 +63,7 @@ export class Playground {
         ...['--http-port', String(http), '--management-port', String(management)],
         ...['--client-port', String(client), '--peer-port', String(peer)],
         ...(ids.length === 1 ? [] : [`--${OPTIONS.cluster.flag}`, members]),
+        ...(home.isSecure ? tlsFlags(home, nodeId) : []),
       ];
       return new NodeProcess({
         nodeId,
@@ -77,12 +80,13 @@ export class Playground {
 
   get nodes(): PlaygroundNode[] {
     const { home } = this.#options;
+    const scheme = home.isSecure ? 'https' : 'http';
     return this.#processes.map(({ nodeId, pid }, i) => {
       const { http, management, client, peer } = home.ports[i]!;
       return {
         id: nodeId,
-        http: `http://${HOST}:${http}`,
-        management: `http://${HOST}:${management}`,
+        http: `${scheme}://${HOST}:${http}`,
+        management: `${scheme}://${HOST}:${management}`,
         client: `${HOST}:${client}`,
         peer: `${HOST}:${peer}`,
         pid,
@@ -97,12 +101,18 @@ export class Playground {
   async ready(): Promise<void> {
     const waiting = new Map(this.nodes.map(({ id, management }) => [id, management]));
     const until = performance.now() + READY_LIMIT_MS;
+    const { home } = this.#options;
+    const trust = home.isSecure ? { tlsCa: caFileOf(home) } : {};
     let found = '';
     while (waiting.size > 0) {
       const dead = this.#processes.find(({ hasEnded }) => hasEnded);
       if (dead !== undefined) throw new Error(`node ${dead.nodeId} ended before the playground was ready`);
       for (const [id, management] of waiting) {
-        const [answer, body] = await fetch(`${management}/readyz`, { signal: AbortSignal.timeout(1000) })
+        const [answer, body] = await fetchNode(
+          new URL('/readyz', management),
+          { signal: AbortSignal.timeout(1000) },
+          trust,
+        )
           .then(async (response) => [response.ok, await response.text()] as const)
           .catch((error: Error) => [false, error.message] as const);
         if (answer) waiting.delete(id);
@@ -147,6 +157,6 @@ export class Playground {
 }
 
 /** Quotes a word for a shell. */
-function quoted(word: string): string {
+export function quoted(word: string): string {
   return /^[\w./:=,@%+-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }
