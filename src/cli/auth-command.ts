@@ -13,6 +13,7 @@ import { CredentialsError, EXIT_CODES, SaidError, UsageError } from './exit-code
 import { addTlsOption, tlsOptionsOf, type TlsOptions } from './fetch-node.js';
 import { say, write, writeRows, type Terminal } from './output.js';
 import { agrees, readPassword } from './questions.js';
+import { contextNamed, readContexts, writeContexts } from './target/contexts.js';
 
 type LoginOptions = OutputOptions &
   TlsOptions & {
@@ -20,6 +21,9 @@ type LoginOptions = OutputOptions &
     readonly http: string;
     readonly timeoutMs: number;
     readonly passwordFile?: string;
+    readonly save?: true;
+    /** `takeTarget` sets it: the context whose address `http` is. */
+    readonly usedContext?: string;
   };
 type CanIOptions = ManagementOptions & { readonly as?: string; readonly prefix?: string };
 
@@ -39,6 +43,7 @@ export function defineAuth(auth: Command, terminal: Terminal): void {
 
 Examples:
   export CAIRN_TOKEN=$(cairn auth login --user ann)
+  cairn auth login --user ann --save    keep the token in the context
   cairn auth enable                     from now on every request needs a token
   cairn auth can-i write orders/7       exit code 5 if not
   cairn auth can-i read --prefix orders/ --as ben
@@ -78,6 +83,7 @@ function defineLogin(login: Command, terminal: Terminal): void {
     .description('print a token that counts for 12 hours')
     .requiredOption('--user <name>', 'who you are')
     .option('--password-file <file>', 'file with the password; - is standard input')
+    .option('--save', 'keep the token in the context, and do not print it')
     .addOption(httpOption())
     .addOption(timeoutOption())
     .action((options: LoginOptions) => runLogin(terminal, options));
@@ -105,7 +111,10 @@ async function enable(terminal: Terminal, options: ManagementOptions, isEnabled:
 }
 
 async function runLogin(terminal: Terminal, options: LoginOptions): Promise<void> {
-  const { user, http, timeoutMs, output } = options;
+  const { user, http, timeoutMs, output, save, usedContext } = options;
+  if (save === true && usedContext === undefined) {
+    throw new UsageError('--save: expected a context to keep the token in, found none in use; see `cairn context`');
+  }
   const password = await readPassword(terminal, options.passwordFile, `Password of ${user}`, false);
   const response = await callHttp(
     { address: http, port: 'an HTTP port', timeoutMs, hasPassword: true, ...tlsOptionsOf(options) },
@@ -120,12 +129,25 @@ async function runLogin(terminal: Terminal, options: LoginOptions): Promise<void
     throw error instanceof AuthError ? new CredentialsError(error.message) : error;
   });
   const { token, expiresAt } = (await response.json()) as { token: string; expiresAt: string };
+  if (save === true) {
+    saveToken(terminal, usedContext!, token);
+    say(terminal, `${user} is logged in to the context ${usedContext} until ${expiresAt}.`);
+    return;
+  }
   if (output === 'json') await write(terminal, `${JSON.stringify({ token, expiresAt })}\n`);
   else await write(terminal, output === 'raw' ? `${token}\n` : `TOKEN\n${token}\n`);
   say(terminal, `${user} is logged in until ${expiresAt}.`);
   if (terminal.stdout.isTTY !== true) return;
+  if (usedContext !== undefined) return say(terminal, `With --save the context ${usedContext} keeps the token.`);
   say(terminal, 'Commands find the token in CAIRN_TOKEN:');
   say(terminal, `  export CAIRN_TOKEN=$(${commandName(terminal.environment)} auth login --user ${user})`);
+}
+
+function saveToken(terminal: Terminal, name: string, token: string): void {
+  const contexts = readContexts(terminal);
+  const { tokenFile: _, ...context } = contextNamed(contexts, name);
+  contexts.byName.set(name, { ...context, token });
+  writeContexts(terminal, contexts);
 }
 
 async function canI(terminal: Terminal, right: string, key: string | undefined, options: CanIOptions): Promise<void> {

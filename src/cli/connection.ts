@@ -28,7 +28,7 @@ export async function withClient<T>(options: ClientOptions, work: (client: Cairn
     clientName: 'cairn-cli',
     deadlineMs: options.timeoutMs,
     connectTimeoutMs: Math.min(options.timeoutMs, CONNECT_TIMEOUT_MS),
-    ...(options.isBulk === true ? {} : { maxAttempts: 3, routing: false }),
+    ...(options.isBulk === true ? { routing: options.isMapped !== true } : { maxAttempts: 3, routing: false }),
   });
   try {
     await connect(client, endpoints, options);

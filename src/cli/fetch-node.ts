@@ -12,16 +12,20 @@ export interface TlsOptions {
 }
 
 /** Those that Node.js trusts. PostgreSQL has the same word for them. */
-const PUBLIC_AUTHORITIES = 'system';
+export const PUBLIC_AUTHORITIES = 'system';
 
 /** HTTP ports don't see it. */
 export const NO_CLIENT_CERTIFICATE = 'this command uses HTTP, where a token says who you are, and no certificate can';
 
-/** Whom a command takes for a node. */
+/** Where a command finds its nodes (target/take-target.ts), and whom it takes for one. */
 export function addTrustOptions(command: Command): Command {
   const ca = `for nodes with TLS: certificate of the authority that has signed theirs, or "${PUBLIC_AUTHORITIES}" for a public one`;
   const name = 'the name in the certificates of the nodes, if the address has another one';
   return command
+    .option('--url <urls>', 'URL of a node, or several with commas; the other ports are found from it [env: CAIRN_URL]')
+    .addOption(
+      new Option('--context <context>', 'a cluster from `cairn context set` [env: CAIRN_CONTEXT]').conflicts('url'),
+    )
     .addOption(new Option('--tls-ca <file>', ca).env('CAIRN_TLS_CA'))
     .addOption(
       new Option('--tls-server-name <name>', name)
@@ -31,7 +35,7 @@ export function addTrustOptions(command: Command): Command {
     );
 }
 
-function serverNameOf(text: string): string {
+export function serverNameOf(text: string): string {
   if (/^[^\s/:]+$/.test(text) && isIP(text) === 0) return text;
   throw new InvalidArgumentError('expected the name of a host without a port, such as db.example');
 }

@@ -24,6 +24,7 @@ export function binaryTargets(options: ConnectionOptions & { readonly connection
       clientName: 'cairn-bench',
       deadlineMs: options.timeoutMs,
       maxAttempts: 1,
+      routing: options.isMapped !== true,
     });
     return {
       async get(key) {

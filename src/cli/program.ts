@@ -4,10 +4,11 @@ import { mayNameOptions } from '../config/option-names.js';
 import { AuthError } from '../client/errors.js';
 import { checkArguments } from './arguments.js';
 import { commandName } from './command-name.js';
-import { exitCodeOf, messageOf, SaidError } from './exit-code.js';
+import { exitCodeOf, messageOf, SaidError, UsageError } from './exit-code.js';
+import { commandInsteadOf } from './foreign-commands.js';
 import { colour, say, warn, type Terminal } from './output.js';
+import { takeTarget } from './target/take-target.js';
 import { guardTerminal } from './terminal-guard.js';
-import { takeToken } from './token-option.js';
 
 const MANIFEST = new URL('../../../package.json', import.meta.url);
 
@@ -167,6 +168,19 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./token-command.js')).defineToken,
   },
   {
+    usage: 'context',
+    summary: 'give clusters names, and choose the one that commands talk to',
+    load: async () => (await import('./context-command.js')).defineContext,
+  },
+  {
+    usage: 'completion <shell>',
+    summary: 'print a script with which bash, zsh or fish completes commands',
+    load: async () => {
+      const { defineCompletion } = await import('./completion-command.js');
+      return (command, terminal) => defineCompletion(command, terminal, buildProgram);
+    },
+  },
+  {
     usage: 'bench',
     summary: 'measure a node under load; writes keys that begin with bench:',
     load: async () => (await import('./bench-command.js')).defineBench,
@@ -183,6 +197,8 @@ const COMMANDS: readonly CommandEntry[] = [
   },
 ];
 
+const NAMES = COMMANDS.map(({ usage }) => usage.split(' ')[0]!);
+
 /** Loads only the commands that are named: loading all of them takes longer than a `get`. */
 export async function buildProgram(commandLine: readonly string[], terminal: Terminal): Promise<Command> {
   const { version } = JSON.parse(readFileSync(MANIFEST, 'utf8')) as { version: string };
@@ -193,9 +209,7 @@ export async function buildProgram(commandLine: readonly string[], terminal: Ter
     .exitOverride()
     .hook('preAction', async (_, command) => {
       await checkVariables(command.name(), terminal);
-      // `doctor` also runs before anybody has made the token file.
-      const isLocal = command.name() === 'doctor' && command.getOptionValue('management') === undefined;
-      if (!isLocal) takeToken(command, terminal);
+      await takeTarget(command, terminal);
     })
     .configureOutput({
       writeOut: (text) => void terminal.stdout.write(text),
@@ -204,11 +218,10 @@ export async function buildProgram(commandLine: readonly string[], terminal: Ter
     .addHelpText(
       'after',
       `
-Commands talk to a node on this machine. CAIRN_ENDPOINTS (client port, default 127.0.0.1:9090),
-CAIRN_MANAGEMENT (management port, default 127.0.0.1:8081) and CAIRN_HTTP (HTTP port, default
-127.0.0.1:8080; only for \`schema\` and \`auth login\`) name another one. Nodes with authentication
-need a token: in CAIRN_TOKEN, or in a file for --token-file. Data goes to standard output, messages
-to standard error.
+Commands talk to a node on this machine. --url or CAIRN_URL names another one, and \`cairn context\`
+keeps several clusters. CAIRN_ENDPOINTS, CAIRN_HTTP and CAIRN_MANAGEMENT name single ports, and go
+before both. Nodes with authentication need a token: in CAIRN_TOKEN, in a file for --token-file, or in
+the context. Data goes to standard output, messages to standard error.
 
 Exit codes: 0 done, 1 error, 2 wrong usage, 3 not found, 4 condition failed, 5 not allowed,
 6 unavailable.
@@ -224,6 +237,7 @@ Examples:
   cairn schema set user: user.schema.json         refuse values that do not fit
   cairn lock nightly -- ./backup.sh               on one machine at a time
   cairn cluster status                            nodes, leaders, lag
+  cairn count --url http://db1:8080               a node on another machine
   cairn node list                                 who belongs to the cluster
   cairn auth login --user ann                     a token for nodes with authentication
   cairn bench --op put --seconds 5
@@ -252,21 +266,35 @@ async function checkVariables(command: string, terminal: Terminal): Promise<void
  * `cairn --endpoints a:9090 get key`.
  */
 function inOrder(commandLine: readonly string[]): string[] {
-  const names = COMMANDS.map(({ usage }) => usage.split(' ')[0]!);
-  const at = commandLine.findIndex((word) => names.includes(word));
+  // A context may be named as a command is.
+  const at = commandLine.findIndex((word, i) => NAMES.includes(word) && commandLine[i - 1] !== '--context');
   if (at <= 0 || !commandLine[0]!.startsWith('-')) return [...commandLine];
   const [options, rest] = [commandLine.slice(0, at), commandLine.slice(at)];
   const end = rest.includes('--') ? rest.indexOf('--') : rest.length;
   return [...rest.slice(0, end), ...options, ...rest.slice(end)];
 }
 
+/** Throws a UsageError for a command that other stores have, with the one that Cairn has for it. */
+function refuseForeign([first = '']: readonly string[], { environment }: Terminal): void {
+  if (NAMES.includes(first)) return;
+  const instead = NAMES.find((name) => name === first.toLowerCase()) ?? commandInsteadOf(first);
+  if (instead === null) return;
+  throw new UsageError(`unknown command '${first}'; did you mean \`${commandName(environment)} ${instead}\`?`);
+}
+
 /** Runs one command line (without node and script); resolves with the exit code. */
 export async function run(commandLine: readonly string[], streams: Terminal): Promise<number> {
   const terminal = guardTerminal(streams);
+  let context: string | undefined;
   try {
     checkArguments(commandLine, terminal);
     const words = inOrder(commandLine);
+    refuseForeign(words, terminal);
     const program = await buildProgram(words, terminal);
+    program.hook(
+      'preAction',
+      (_, command) => void (context = command.getOptionValue('usedContext') as string | undefined),
+    );
     await program.parseAsync(words, { from: 'user' });
     return 0;
   } catch (error) {
@@ -274,7 +302,11 @@ export async function run(commandLine: readonly string[], streams: Terminal): Pr
     const isSaid = error instanceof SaidError || (error instanceof Error && error.name === 'CommanderError');
     if (!isSaid) say(terminal, `${colour(terminal, 'red', 'error')}: ${messageOf(error)}`);
     if (error instanceof AuthError && error.code === 'unauthenticated') {
-      say(terminal, `Log in: export CAIRN_TOKEN=$(${commandName(terminal.environment)} auth login --user NAME)`);
+      const login = `${commandName(terminal.environment)} auth login --user NAME`;
+      say(
+        terminal,
+        `Log in: ${context === undefined ? `export CAIRN_TOKEN=$(${login})` : `${login} --context ${context} --save`}`,
+      );
     }
     return exitCodeOf(error);
   }

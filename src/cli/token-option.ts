@@ -6,6 +6,8 @@ import { warn, type Terminal } from './output.js';
 
 /** What a command needs to talk to nodes with TLS and authentication. */
 export interface AccessOptions extends TlsOptions {
+  /** `takeTarget` sets it: the addresses in the cluster map lead elsewhere from here, so no call goes to them. */
+  readonly isMapped?: boolean;
   /** `takeToken` sets it. */
   readonly token?: string;
 }
@@ -38,8 +40,8 @@ export function takeToken(command: Command, terminal: Terminal): void {
   if (given !== undefined) {
     const instead = `put it into the variable CAIRN_TOKEN, or into a file for ${FILE_FLAG}`;
     warn(terminal, `--token: everybody on this machine can see the command line of a process; ${instead}`);
-    token = usable(given, '--token', terminal);
-  } else if (!isOption && own !== '') token = usable(own, 'CAIRN_TOKEN', terminal);
+    token = usableToken(given, '--token', terminal);
+  } else if (!isOption && own !== '') token = usableToken(own, 'CAIRN_TOKEN', terminal);
   else if (file !== undefined && (isOption || file !== '')) token = readToken(file, FILE_FLAG);
   command.setOptionValue('token', token);
 }
@@ -60,7 +62,7 @@ export function readToken(file: string, option: string): string {
 }
 
 /** Nodes without authentication need no token, so a wrong one does not stop the command. */
-function usable(token: string, where: string, terminal: Terminal): string | undefined {
+export function usableToken(token: string, where: string, terminal: Terminal): string | undefined {
   if (isToken(token)) return token;
   warn(terminal, `${where}: ${noToken(token)}; going on without one`);
   return undefined;

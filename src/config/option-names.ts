@@ -6,12 +6,14 @@ const COMMAND_FLAGS: readonly string[] = [
   'client-cert',
   'client-key',
   'config',
+  'context',
   'endpoints',
   'http',
   'management',
   'tls-server-name',
   'token',
   'token-file',
+  'url',
 ];
 /**
  * Variables of the tests and the benchmarks, one that a parent process sets for a node, and those

@@ -29,15 +29,17 @@ test('a variable that is nearly an option, also of another command, gets a hint,
 
 test('a variable that is like no option is named in a warning, and the command runs', async () => {
   for (const commandLine of COMMANDS) {
-    const { code, err } = await runCli(commandLine, '', { CAIRN_URL: 'http://a', CAIRN_HOME: '/opt' });
+    const { code, err } = await runCli(commandLine, '', { CAIRN_FLAVOUR: 'a', CAIRN_HOME: '/opt' });
     assert.equal(code, 6, err);
-    assert.match(err, /^warning: unknown variables are ignored: CAIRN_URL, CAIRN_HOME\n/);
+    assert.match(err, /^warning: unknown variables are ignored: CAIRN_FLAVOUR, CAIRN_HOME\n/);
   }
 });
 
 test('variables of nodes, tools and Kubernetes are nothing to say a word about', async () => {
   const environment = {
     CAIRN_HTTP_PORT: '8180',
+    CAIRN_URL: 'anything, as --endpoints goes before it',
+    CAIRN_CONTEXT: 'prod',
     CAIRN_TEST_SEEDS: '5',
     CAIRN_PORT: 'tcp://10.0.0.1:8080',
     CAIRN_SERVICE_HOST: '10.0.0.1',

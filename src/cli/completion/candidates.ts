@@ -1,0 +1,94 @@
+import type { Argument, Command, Option } from 'commander';
+
+export interface Candidate {
+  readonly word: string;
+  readonly description: string;
+}
+
+/** The shell itself completes files and folders. */
+export type Completion = 'files' | 'folders' | readonly Candidate[];
+
+/** Names of values, as in `--tls-ca <file>`. */
+const FILES = /\bfiles?\b|^(?:place|path)$|backup$|^command$/;
+/** Names of options and arguments, as in `--data-dir`. */
+const FOLDERS = /\b(?:folder|dir)$/;
+
+/** The words of a command line up to the cursor, without quotes. The last one is being typed, and may be ''. */
+export function wordsOf(line: string): string[] {
+  const found = [...line.matchAll(/(?:[^\s'"\\]|\\[^]?|'[^']*'?|"(?:[^"\\]|\\[^]?)*"?)+/g)];
+  const words = found.map(([word]) => word.replaceAll(/\\([^])|['"]/g, '$1'));
+  const last = found.at(-1);
+  return last !== undefined && last.index + last[0].length === line.length ? words : [...words, ''];
+}
+
+/** What the last of `words` can become. They stand behind `cairn`, and `program` has the commands that they name. */
+export function complete(program: Command, words: readonly string[], contexts: () => readonly Candidate[]): Completion {
+  const typed = words.at(-1) ?? '';
+  const { command, waiting, position, hasOptions } = read(program, words.slice(0, -1));
+  const valuesOf = (source: Option | Argument | undefined, begin: string): Completion => {
+    if (source === undefined) return [];
+    const name = 'flags' in source ? (/[<[](.*)[>\]]/.exec(source.flags)?.[1] ?? '') : source.name();
+    if (source.argChoices !== undefined) return matching(source.argChoices.map(plain), begin);
+    if (name === 'context') return matching(contexts(), begin);
+    if (FOLDERS.test(source.name())) return 'folders';
+    return FILES.test(name) ? 'files' : [];
+  };
+  if (waiting !== undefined) return valuesOf(waiting, typed);
+  const help = command.createHelp();
+  if (hasOptions && typed.startsWith('-')) {
+    const [, flag, value = ''] = /^(--[^=]+)=(.*)$/.exec(typed) ?? [];
+    if (flag !== undefined) return valuesOf(optionOf(command, flag), value);
+    const options = help.visibleOptions(command);
+    return matching(
+      options.map(({ long, short, description }) => ({ word: long ?? short!, description })),
+      typed,
+    );
+  }
+  if (command.commands.length > 0) {
+    return matching(
+      help.visibleCommands(command).map((each) => ({ word: each.name(), description: each.description() })),
+      typed,
+    );
+  }
+  const last = command.registeredArguments.at(-1);
+  return valuesOf(command.registeredArguments[position] ?? (last?.variadic === true ? last : undefined), typed);
+}
+
+interface Place {
+  command: Command;
+  /** The option whose value comes next. */
+  waiting: Option | undefined;
+  /** Of the next argument. */
+  position: number;
+  /** False behind `--`. */
+  hasOptions: boolean;
+}
+
+function read(program: Command, words: readonly string[]): Place {
+  const place: Place = { command: program, waiting: undefined, position: 0, hasOptions: true };
+  for (const word of words) {
+    const child = place.command.commands.find((each) => each.name() === word);
+    if (place.waiting !== undefined) place.waiting = undefined;
+    else if (place.hasOptions && word === '--') place.hasOptions = false;
+    else if (place.hasOptions && /^-./.test(word)) {
+      const option = optionOf(place.command, word);
+      if (option?.required === true) place.waiting = option;
+    } else if (child !== undefined) place.command = child;
+    else if (place.command.commands.length === 0) place.position++;
+  }
+  return place;
+}
+
+/** An option may stand in front of its command, so those of the commands below count too. */
+function optionOf(command: Command, flag: string): Option | undefined {
+  const own = command.options.find(({ long, short }) => long === flag || short === flag);
+  return own ?? command.commands.map((child) => optionOf(child, flag)).find((option) => option !== undefined);
+}
+
+function plain(word: string): Candidate {
+  return { word, description: '' };
+}
+
+function matching(candidates: readonly Candidate[], begin: string): Candidate[] {
+  return candidates.filter(({ word }) => word.startsWith(begin));
+}

@@ -1,0 +1,37 @@
+/** What Cairn has for the commands of redis-cli, etcdctl and the shell. They are no aliases, as their arguments differ. */
+export const INSTEAD: Readonly<Record<string, string>> = {
+  'set create update write add': 'put KEY VALUE',
+  'setex psetex': 'put KEY VALUE --ttl SECONDS',
+  setnx: 'put KEY VALUE --if-absent',
+  'mset msetnx pipe': 'batch FILE',
+  'cat read exists hget hgetall json.get': 'get KEY',
+  'mget values': 'range PREFIX',
+  'ttl pttl': 'get KEY --ttl',
+  'expire pexpire lease': 'touch KEY --ttl SECONDS',
+  persist: 'touch KEY --ttl 0',
+  'hset hmset hdel json.set json.merge': 'patch KEY PATCH',
+  'delete rm remove unlink': 'del KEY',
+  'flushall flushdb': 'del --all',
+  'keys scan': 'range PREFIX --keys-only',
+  'list dir': 'ls PREFIX',
+  dbsize: 'count',
+  'subscribe psubscribe monitor': 'watch PREFIX',
+  'multi exec transaction incr incrby decr decrby': 'txn FILE',
+  history: 'log KEY',
+  'info ping status health endpoint alarm': 'cluster status',
+  'member members nodes': 'node list',
+  'move-leader': 'node lead NODE PARTITION',
+  elect: 'lock NAME -- COMMAND',
+  'snapshot save bgsave': 'backup start PLACE',
+  dump: 'export',
+  load: 'import FILE',
+  acl: 'role list',
+  login: 'auth login --user NAME',
+  'server start': 'serve',
+  version: '--version',
+};
+
+/** The words behind `cairn` that do what `word` does elsewhere, or null. */
+export function commandInsteadOf(word: string): string | null {
+  return Object.entries(INSTEAD).find(([words]) => words.split(' ').includes(word.toLowerCase()))?.[1] ?? null;
+}
