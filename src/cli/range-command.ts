@@ -82,7 +82,7 @@ Examples:
 
 export function defineList(ls: Command, terminal: Terminal): void {
   ls.option('-d, --delimiter <text>', 'ends the name of a group', '/')
-    .option('--also <text>', 'a further delimiter; may be repeated', (text, more: string[] = []) => [...more, text])
+    .option('--also <text>', 'a further delimiter; may be repeated', (text, more?: string[]) => [...(more ?? []), text])
     .addOption(new Option('--limit <count>', 'print at most this many lines').argParser(wholeNumber(1)))
     .option('--reverse', 'print the list backward')
     .addOption(momentOption('--at', 'list the keys as they were then'))

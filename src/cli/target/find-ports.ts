@@ -53,7 +53,7 @@ export async function findNodes(
   const asked = urls.map(async (url, i) => {
     const result = await findNode(url, wanted, search).catch((error: Error) => error);
     results[i] = result;
-    if (result instanceof Error || !result.ready) throw result;
+    if (result instanceof Error || !result.ready) throw new Error('the node does not serve');
   });
   const all = Promise.allSettled(asked);
   const grace = Promise.any(asked).then(() => after(GRACE_MS, undefined, { signal }));
