@@ -4,6 +4,7 @@ import { DELETE } from './delete.js';
 import { GET } from './get.js';
 import { loginRoute, LOGOUT } from './login.js';
 import { PATCH } from './patch.js';
+import { portsRoute, type HttpPortName, type OpenPorts } from './ports.js';
 import { PUT } from './put.js';
 import { RANGE_DELETE } from './range-delete.js';
 import { RANGE_PATH, rangeOrKey } from './range.js';
@@ -16,10 +17,12 @@ export interface DataCalls {
   readonly schemas: SchemaCalls;
   /** Undefined: nobody can log in. */
   readonly logins?: Pick<Logins, 'login' | 'knows'> | undefined;
+  /** Default: the node tells none. */
+  readonly openPorts?: OpenPorts | undefined;
 }
 
 /** The calls for data. Both ports have them: the console may only call the port that it comes from. */
-export function addDataRoutes(routes: Routes, { schemas, logins }: DataCalls): void {
+export function addDataRoutes(routes: Routes, port: HttpPortName, { schemas, logins, openPorts }: DataCalls): void {
   const key = '/api/v1/kv/*';
   routes.read(key, GET);
   routes.read(RANGE_PATH, rangeOrKey);
@@ -32,6 +35,7 @@ export function addDataRoutes(routes: Routes, { schemas, logins }: DataCalls): v
   routes.write('post', `${RANGE_PATH}/delete`, RANGE_DELETE);
   routes.write('post', '/api/v1/kv/txn', TXN);
   routes.read('/api/v1/watch', WATCH);
+  routes.read('/api/v1/ports', portsRoute(port, openPorts));
   addSchemaRoutes(routes, schemas);
   if (logins === undefined) return;
   routes.write('post', '/api/v1/auth/login', loginRoute(logins));

@@ -48,7 +48,7 @@ const DEFAULT_MAX_BODIES_BYTES = 256 << 20;
 /** The public HTTP API (docs/http-api.md). Rejects with `configuration` when the port is taken. */
 export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
   return openServer(options, contextOf(options), (routes) => {
-    addDataRoutes(routes, options);
+    addDataRoutes(routes, 'http', options);
     routes.others('keys are under /api/v1/kv/');
   });
 }

@@ -59,7 +59,7 @@ export async function startManagementServer(options: ManagementServerOptions): P
 
   return openServer(options, context, (routes) => {
     addConsoleRoutes(routes, options.consoleFiles ?? []);
-    addDataRoutes(routes, { schemas: options.schemas, logins: accessCalls?.logins });
+    addDataRoutes(routes, 'management', { ...options, logins: accessCalls?.logins });
     routes.read('/livez', {
       metric,
       right: 'anybody',

@@ -15,6 +15,7 @@ import {
   string,
   type Schema,
 } from './openapi-parts.js';
+import { PORTS_PATHS } from './openapi-ports.js';
 
 const LIST_HEADERS: Schema = {
   'X-Cairn-Node': { schema: string, description: 'the node that answered' },
@@ -702,6 +703,7 @@ export const OPENAPI: Schema = {
       },
     },
     ...BACKUP_PATHS,
+    ...PORTS_PATHS,
     '/livez': {
       get: {
         tags: ['management'],

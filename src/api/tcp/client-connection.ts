@@ -318,7 +318,10 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     try {
       this.#identify(hello.token ?? '');
     } catch (error) {
-      this.#fail(request.id, expected(error));
+      // So a client can find out whose port this is before it sends a token.
+      const { code, message, extra } = expected(error);
+      const { clusterId } = service.status();
+      this.#fail(request.id, new CairnError(code, message, { extra: { ...extra, clusterId } }));
       return;
     }
     const status = service.status();

@@ -8,7 +8,7 @@ import { send, startApi, type Api, type Call } from './every-route.js';
 const FOREIGN = { issuer: ISSUER, audience: AUDIENCE, keys: () => FOREIGN_KEYS };
 const JSON_BODY = { 'Content-Type': 'application/json' };
 /** Those that need no token. */
-const OPEN = /^(?:GET|HEAD) \/(?:livez|readyz|openapi\.json|console\/\{file\})?$|auth\/(?:login|init)$/;
+const OPEN = /^(?:GET|HEAD) \/(?:livez|readyz|api\/v1\/ports|openapi\.json|console\/\{file\})?$|auth\/(?:login|init)$/;
 
 async function secureApi(t: TestContext): Promise<{ api: Api; access: MemoryAccess; guarded: readonly Call[] }> {
   const access = peopledAccess({ foreign: FOREIGN });
