@@ -15,7 +15,11 @@ export function encodingOf(head: Uint8Array): { readonly encoding: TextEncoding;
   if (a === 0xff && b === 0xfe) return { encoding: 'UTF-16LE', markBytes: 2 };
   if (a === 0xfe && b === 0xff) return { encoding: 'UTF-16BE', markBytes: 2 };
   if (b === 0 && c === 0 && (a === 0) !== (d === 0) && d !== undefined) return { encoding: 'UTF-32', markBytes: 0 };
-  if (a !== 0 && b === 0 && (d ?? 0) === 0) return { encoding: 'UTF-16LE', markBytes: 0 };
-  if (a === 0 && (b ?? 0) !== 0 && (c ?? 0) === 0) return { encoding: 'UTF-16BE', markBytes: 0 };
+  if (isAscii(a) && b === 0 && (d ?? 0) === 0) return { encoding: 'UTF-16LE', markBytes: 0 };
+  if (a === 0 && isAscii(b) && (c ?? 0) === 0) return { encoding: 'UTF-16BE', markBytes: 0 };
   return { encoding: 'UTF-8', markBytes: 0 };
+}
+
+function isAscii(byte = 0): boolean {
+  return byte > 0 && byte < 0x80;
 }

@@ -63,7 +63,7 @@ test('a wrong line is refused with its number and what is wrong; the lines befor
     ['{"key":7,"value":1}', /line 3: expected a string of Unicode characters in "key", found 7/],
     ['{"key":"\\ud800","value":1}', /line 3: expected a string of Unicode characters in "key"/],
     ['{"key":"a","valueBase64":"a*b"}', /line 3: expected base64 in "valueBase64", found "a\*b"/],
-    ['{"key":"a","value":1,"ttl":"5"}', /line 3: expected "ttl" in seconds .* found "5"/],
+    ['{"key":"a","value":1,"ttl":"x"}', /line 3: expected "ttl" in seconds .* found "x"/],
     ['{"key":"a","value":1,"ifRevision":5}', /line 3: expected no condition, found "ifRevision"/],
     ['{"delete":"a","if_match":"5"}', /line 3: expected no condition, found "if_match"/],
     ['[1]', /line 3: not a JSON object: offset 0: expected an object/],

@@ -138,7 +138,7 @@ test('options may stand in front of the command', async (t) => {
 test('bytes are printed and stored as they are', async (t) => {
   const port = await node(t);
   const bytes = Buffer.from([0xff, 0x00, 0x0a]);
-  assert.match((await cairn(port, ['put', 'a', '--string'], bytes)).err, /expected a text in UTF-8/);
+  assert.match((await cairn(port, ['put', 'a', '--string'], bytes)).err, /expected UTF-8.*Use --content-type/);
   const put = await cairn(port, ['put', '/w==', '--key-base64', '--content-type', 'image/png'], bytes);
   assert.match(put.out, /^\{"keyBase64":"\/w==","revision":\d+\}\n$/);
   assert.match((await cairn(port, ['get', '/w==', '--key-base64'])).out, /"keyBase64":"\/w==","valueBase64":"\/wAK"/);
@@ -211,7 +211,7 @@ test('touch renews an expiry, and get --ttl shows how long a key still lives', a
   );
   assert.equal((await cairn(port, ['get', 'a', '--ttl', '--at', '5m'])).code, 2);
   const wrong = await cairn(port, ['touch', 'a', '--ttl', '-1']);
-  assert.match(wrong.err, /expected a number of seconds above 0, or 0 for never, found "-1"/);
+  assert.match(wrong.err, /expected 0 for never, or a duration, such as .*; found "-1"/);
 });
 
 test('ls lists keys and groups of keys', async (t) => {

@@ -57,7 +57,7 @@ test('lock says who has the lock, and does not run the command if it should not 
   for (const [words, code, message] of [
     [['no-such-program'], 127, /can't run "no-such-program": there is no such program/],
     [['/'], 126, /can't run "\/"/],
-    [['true', '--ttl', 'soon'], 2, /expected a time such as 15s or 2m, found "soon"/],
+    [['true', '--ttl', 'soon'], 2, /expected a duration, such as .*; found "soon"/],
   ] as const) {
     const ran = await runCli(['lock', 'job', '--endpoints', endpoint, ...words]);
     assert.equal(ran.code, code, ran.err);

@@ -175,7 +175,7 @@ test('ttl sets the time of expiry, which GET shows as RFC 3339, and the key is g
 
 test('a ttl that is not a positive number of seconds is 400', async (t) => {
   const { fetch } = await startFixture(t);
-  for (const ttl of ['0', '-1', '"5"', 'null', 'true', '1e300', '0.0001', '[]']) {
+  for (const ttl of ['0', '-1', '"0s"', '"5 weeks"', 'null', 'true', '1e300', '0.0001', '[]']) {
     const response = await fetch('/api/v1/kv/a', {
       method: 'PUT',
       headers: JSON_TYPE,

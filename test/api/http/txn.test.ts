@@ -188,7 +188,7 @@ const REFUSED: readonly (readonly [string, RegExp])[] = [
   [one('{"op":"delete","key":"\\ud800"}'), /^success\[1\]: the key: .* half of a surrogate pair/],
   [one('{"op":"put","key":"a","value":1e400}'), /^success\[1\]: offset \d+: expected a number within .*, found 1e400/],
   [one('{"op":"put","key":"a","value":1,"ttl":0}'), /^success\[1\]: ttl: expected a number of seconds .*, found 0/],
-  [one('{"op":"put","key":"a","value":1,"ttl":"5"}'), /^success\[1\]: ttl: expected .*, found "5"/],
+  [one('{"op":"put","key":"a","value":1,"ttl":"x"}'), /^success\[1\]: ttl: expected .*, found "x"/],
   [one('{"op":"touch","key":"a"}'), /^success\[1\]: expected a touch with .*; found no "ttl"/],
   [one('{"op":"patch","key":"a","patch":"x"}'), /^success\[1\]: "patch": expected an object .*, found "x"/],
   [
