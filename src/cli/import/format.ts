@@ -1,4 +1,5 @@
 import type { Line } from '../operation-sender.js';
+import type { Decimal } from '../table/column-type.js';
 
 /** One key of a file. `number` is the line in which it begins, and `bytes` about its size. */
 export interface Item extends Line {
@@ -14,6 +15,13 @@ export interface ReadOptions {
   readonly key?: string;
   readonly partial?: true;
   readonly leased?: 'keep' | 'skip';
+  readonly delimiter?: string;
+  readonly decimal?: Decimal;
+  /** The columns that stay text. Each entry is a name, or several between commas. */
+  readonly text?: readonly string[];
+  /** The names for a table without a header, between commas. */
+  readonly columns?: string;
+  readonly literalQuotes?: true;
   /** Items that begin before this line are dropped. A reader may yield them or not. */
   readonly fromLine: number;
 }

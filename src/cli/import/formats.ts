@@ -3,6 +3,9 @@ import { readEtcd } from './etcd.js';
 import type { Format } from './format.js';
 import { readArray, readObject } from './json-collections.js';
 import { readJsonLines } from './json-lines.js';
+import { readTable } from './table.js';
+
+const TABLE_OPTIONS = ['key', 'decimal', 'text', 'columns', 'literalQuotes'] as const;
 
 /** What `--format` takes. recognise.ts chooses without it. */
 export const FORMATS = {
@@ -11,6 +14,8 @@ export const FORMATS = {
   object: { title: 'a JSON object whose member names are the keys', options: [], read: readObject },
   etcd: { title: 'the output of `etcdctl get -w json`', options: ['leased'], read: readEtcd },
   consul: { title: 'the output of `consul kv export`', options: [], read: readConsul },
+  csv: { title: 'a table', options: [...TABLE_OPTIONS, 'delimiter'], read: readTable },
+  tsv: { title: 'a table with tabs', options: TABLE_OPTIONS, read: readTable },
 } as const satisfies Record<string, Format>;
 
 export type FormatName = keyof typeof FORMATS;

@@ -1,5 +1,5 @@
 import { stat } from 'node:fs/promises';
-import { Option, type Command } from 'commander';
+import { InvalidArgumentError, Option, type Command } from 'commander';
 import { addSenderOptions } from '../batch-command.js';
 import { addConnectionOptions } from '../connection-options.js';
 import { sayIfTyped } from '../input.js';
@@ -29,6 +29,24 @@ export function defineImport(command: Command, terminal: Terminal): void {
     .addOption(
       new Option('--leased <rule>', 'for keys with a lease in etcd; kept ones never expire').choices(['keep', 'skip']),
     )
+    .option(
+      '--delimiter <character>',
+      'of a table: what stands between cells, or tab; by default its header tells',
+      delimiterOf,
+    )
+    .addOption(
+      new Option('--decimal <sign>', 'of a table: the decimal sign; the other one separates thousands').choices([
+        'point',
+        'comma',
+      ]),
+    )
+    .option(
+      '--text <columns>',
+      'of a table: these columns stay text, as in zip,phone',
+      (names, earlier: string[] | undefined) => [...(earlier ?? []), names],
+    )
+    .option('--columns <names>', 'of a table without a header: the names of its columns, as in id,name')
+    .option('--literal-quotes', 'of a table: a quote is a character like any other')
     .option('--dry-run', 'check the file and show its first keys; write nothing')
     .addOption(
       new Option('--from-line <number>', 'leave out the lines before this one').argParser(wholeNumber(1)).default(1),
@@ -44,7 +62,9 @@ The file may be compressed with gzip. Its content tells the format:
   object   {"a key": its value, ...}
   etcd     from \`etcdctl get --prefix '' -w json\`
   consul   from \`consul kv export\`
-With --key, lines and arrays hold plain records, such as those of mongoexport. Each record is one value.
+  csv      a table with a header, and commas, semicolons or tabs; tsv: with tabs
+With --key, lines, arrays and tables hold plain records, such as those of mongoexport. Each record is one
+value. Without it, a table has the columns key and value, or comes from \`cairn export --format csv\`.
 
 Expired items are skipped. A key that exists gets the value of the file, and other keys stay. You can run an
 import again: it writes the same values.
@@ -52,12 +72,19 @@ import again: it writes the same values.
 Examples:
   cairn import all.ndjson.gz
   cairn import users.json --key 'user:{id}' --dry-run
+  cairn import prices.csv --key 'price:{sku}' --decimal comma
   consul kv export app/ | cairn import
   cairn import all.ndjson.gz --from-line 120001  go on where an import has stopped
   head -100 all.ndjson | cairn import --partial`,
     )
     .action((file: string | undefined, options: ImportOptions) => runImport(terminal, command, file ?? '-', options));
   addConnectionOptions(command);
+}
+
+function delimiterOf(text: string): string {
+  if (text === 'tab' || text === String.raw`\t`) return '\t';
+  if (/^[^"\r\n]$/u.test(text)) return text;
+  throw new InvalidArgumentError('expected tab, or one character that is no quote and no line end');
 }
 
 async function runImport(terminal: Terminal, command: Command, file: string, options: ImportOptions): Promise<void> {

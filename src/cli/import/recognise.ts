@@ -38,6 +38,11 @@ export function recognise(head: Buffer, options: ReadOptions): FormatName {
 }
 
 function formatOfOtherText(text: string): FormatName {
+  if (/^(?:PK\p{Cc}{2}|\ufffd+\p{Cc}\ufffd+\p{Cc})/u.test(text)) {
+    throw new UsageError('expected text, found a workbook or a ZIP archive. Save the sheet as CSV in UTF-8');
+  }
+  // A title or a column may begin with words in brackets.
+  if (!/^\s*\[(?![^\]\r\n"[{]*\p{L}[^\]\r\n]*\])/u.test(text)) return 'csv';
   const found = JSON.stringify(/\S.{0,39}/.exec(text)![0]);
   throw new UsageError(`expected JSON objects, alone or in an array, found ${found}. --format names the format`);
 }
