@@ -135,7 +135,8 @@ function typedColumn(name: string, { names }: Layout, { typed }: RowReader): num
 async function* dataRows(chunks: AsyncIterable<Buffer>, layout: Layout, { warn }: Source): AsyncGenerator<Row[]> {
   const { header, headerLine } = layout;
   const isData = ({ line, cells }: Row): boolean => {
-    if (line <= headerLine) return false;
+    // A table that was copied from Markdown ends with its fence.
+    if (line <= headerLine || (cells.length === 1 && header.length > 1 && cells[0] === '```')) return false;
     if (!header.every((name, column) => cells[column]?.trim() === name)) return true;
     warn('header', `line ${line} repeats the header, and is left out. Further lines like it get no warning`);
     return false;

@@ -40,6 +40,7 @@ test('a table reads the same however it was saved', async () => {
     'id;name\r\n1;Lee, Ann\r\n2;Zoë',
     'id\tname\r1\tLee, Ann\r2\tZoë\r',
     '\ufeff"id","name"\n"1","Lee, Ann"\n"2","Zoë"\n',
+    '```csv\nid;name\n1;Lee, Ann\n2;Zoë\n```\n',
     'sep=:\nid:name\n1:Lee, Ann\n2:Zoë\n',
     'Users, by id; all of them\n\nid;name;;\n1;Lee, Ann;;\n;;;\n\n2;Zoë\n',
     'id\nExported:,today\nid,name\n1,"Lee, Ann"\nid,name\n2,Zoë\n',
