@@ -1,6 +1,8 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { AccessView } from './access/access-view.js';
 import { ApiError, isLoginNeeded } from './api/request.js';
+import { BackupsView } from './backups/backups-view.js';
 import { clusterError, currentCluster, followCluster, currentHealth } from './cluster/current-cluster.js';
 import { ClusterView } from './cluster/cluster-view.js';
 import { DataView } from './data/data-view.js';
@@ -10,37 +12,49 @@ import { Button } from './parts/button.js';
 import { Logo } from './parts/icons.js';
 import { shortcuts } from './parts/shortcuts.js';
 import { sayError, Toasts } from './parts/toasts.js';
+import { followSchemas } from './schemas/current-schemas.js';
+import { hasSchemaDrafts } from './schemas/schema-editor.js';
+import { SchemasView } from './schemas/schemas-view.js';
 import { ShortcutsDialog } from './shortcuts-dialog.js';
 import { addressOf, go, place, type View } from './state/address.js';
 import { loadSession, logOut, session } from './state/session.js';
 import { nextTheme, settings } from './state/settings.js';
 
-const VIEWS: readonly (readonly [View, string])[] = [
-  ['data', 'Data'],
-  ['cluster', 'Cluster'],
-];
+/** In the order of the navigation, and of the keys 1 to 5. */
+const VIEWS: Readonly<Record<View, { readonly title: string; readonly Page: () => JSX.Element }>> = {
+  data: { title: 'Data', Page: DataView },
+  cluster: { title: 'Cluster', Page: ClusterView },
+  schemas: { title: 'Schemas', Page: SchemasView },
+  access: { title: 'Access', Page: AccessView },
+  backups: { title: 'Backups', Page: BackupsView },
+};
+const VIEW_NAMES = Object.keys(VIEWS) as View[];
 
 addEventListener('beforeunload', (event) => {
-  if (hasDrafts.peek()) event.preventDefault();
+  if (hasDrafts.peek() || hasSchemaDrafts()) event.preventDefault();
 });
 
 export function App(): JSX.Element {
   const isOut = isLoginNeeded.value;
   const [isHelp, setHelp] = useState(false);
-  const { view, key, prefix } = place.value;
+  const { view, key, prefix, name } = place.value;
+  const { title, Page } = VIEWS[view];
+  const subject = isOut ? 'Log in' : (key ?? (prefix || name || title));
+  const needsSchemas = !isOut && (view === 'data' || view === 'schemas');
   useEffect(() => {
     loadSession().catch(() => {
       // The views say what is wrong.
     });
   }, []);
   useEffect(() => (isOut ? undefined : followCluster()), [isOut, view]);
-  useEffect(
-    () => shortcuts({ '?': () => setHelp(true), 1: () => go({ view: 'data' }), 2: () => go({ view: 'cluster' }) }),
-    [],
-  );
+  useEffect(() => (needsSchemas ? followSchemas() : undefined), [needsSchemas, view]);
   useEffect(() => {
-    document.title = `${isOut ? 'Log in' : view === 'cluster' ? 'Cluster' : (key ?? (prefix || 'Data'))} · Cairn`;
-  }, [isOut, view, key, prefix]);
+    const views = Object.fromEntries(VIEW_NAMES.map((next, i) => [i + 1, () => go({ view: next })]));
+    return shortcuts({ '?': () => setHelp(true), ...views });
+  }, []);
+  useEffect(() => {
+    document.title = `${subject} · Cairn`;
+  }, [subject]);
 
   return (
     <>
@@ -49,7 +63,7 @@ export function App(): JSX.Element {
       ) : (
         <div class="app">
           <Header onHelp={() => setHelp(true)} />
-          {view === 'cluster' ? <ClusterView /> : <DataView />}
+          <Page />
         </div>
       )}
       {isHelp && <ShortcutsDialog onClose={() => setHelp(false)} />}
@@ -70,9 +84,9 @@ function Header({ onHelp }: { readonly onHelp: () => void }): JSX.Element {
         <span>Cairn</span>
       </a>
       <nav class="views" aria-label="Views">
-        {VIEWS.map(([name, title]) => (
+        {VIEW_NAMES.map((name) => (
           <a key={name} href={addressOf({ view: name })} aria-current={view === name ? 'page' : undefined}>
-            {title}
+            {VIEWS[name].title}
           </a>
         ))}
       </nav>
@@ -101,7 +115,9 @@ function Header({ onHelp }: { readonly onHelp: () => void }): JSX.Element {
       </button>
       {user !== null && (
         <span class="user">
-          {user}
+          <span class="user-name" title={user}>
+            {user}
+          </span>
           <Button kind="quiet" onClick={() => void logOut().catch(sayError)}>
             Log out
           </Button>

@@ -1,9 +1,16 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { isLoginNeeded } from './api/request.js';
 import { Button } from './parts/button.js';
 import { Logo } from './parts/icons.js';
 import { Failure } from './parts/states.js';
-import { logIn } from './state/session.js';
+import { loadSession, logIn, session } from './state/session.js';
+
+/** Somebody may have turned authentication on meanwhile. Then the login comes back by itself. */
+async function goBack(): Promise<void> {
+  isLoginNeeded.value = false;
+  await loadSession().catch(() => (session.value = null));
+}
 
 /** Shown instead of every view while the node wants to know who asks. */
 export function Login(): JSX.Element {
@@ -60,8 +67,13 @@ export function Login(): JSX.Element {
           Log in
         </Button>
         <p class="note">
-          An administrator makes users with <code>cairn user set</code>.
+          An administrator makes users in the console, or with <code>cairn user set</code>.
         </p>
+        {session.value?.required === false && (
+          <button type="button" class="link" onClick={() => void goBack()}>
+            Go back without logging in
+          </button>
+        )}
       </form>
     </main>
   );

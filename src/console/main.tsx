@@ -4,7 +4,9 @@ import './styles/tokens.css';
 import './styles/base.css';
 import './styles/parts.css';
 import './styles/layout.css';
+import './styles/navigation.css';
 import './styles/data.css';
 import './styles/cluster.css';
+import './styles/admin.css';
 
 render(<App />, document.getElementById('console')!);

@@ -8,6 +8,9 @@ const GROUPS = [
       ['?', 'Show these keys'],
       ['1', 'Data'],
       ['2', 'Cluster'],
+      ['3', 'Schemas'],
+      ['4', 'Access'],
+      ['5', 'Backups'],
       ['Esc', 'Close, or go back'],
     ],
   ],
@@ -21,6 +24,14 @@ const GROUPS = [
       ['l', 'Follow changes live'],
       ['p', 'Pause the live changes'],
       ['r', 'Read the tree again'],
+    ],
+  ],
+  [
+    'Schemas and access',
+    [
+      ['/', 'Filter the list'],
+      ['n', 'New entry'],
+      ['c', 'Copy as code'],
     ],
   ],
   [

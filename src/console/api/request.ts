@@ -10,13 +10,15 @@ export interface RequestOptions {
   readonly signal?: AbortSignal;
   /** A POST that changes nothing. */
   readonly isRead?: boolean;
+  /** If the node wants a user, the request fails and the page stays. */
+  readonly isLoginOptional?: boolean;
 }
 
 /** Why the node, or this page, has refused a request. `code` is one of docs/http-api.md, or: */
 export class ApiError extends Error {
   /** 0: there was no answer. */
   readonly status: number;
-  /** Also `no_answer` and `read_only`. */
+  /** Also `no_answer`, `read_only` and `changed_meanwhile`. */
   readonly code: string;
   /** The members of the answer. */
   readonly details: Readonly<Record<string, unknown>>;
@@ -53,7 +55,9 @@ export async function request(method: Method, path: string, options: RequestOpti
     throw new ApiError(0, 'no_answer', `The node at ${location.host} does not answer.`);
   }
   if (response.ok) return response;
-  throw await errorOf(response);
+  const error = await errorOf(response);
+  if (error.code === 'unauthenticated' && options.isLoginOptional !== true) isLoginNeeded.value = true;
+  throw error;
 }
 
 export async function requestJson<T>(method: Method, path: string, options: RequestOptions = {}): Promise<T> {
@@ -70,7 +74,6 @@ async function errorOf(response: Response): Promise<ApiError> {
     // A proxy in front of the node answers with a page of its own.
   }
   const code = typeof details['code'] === 'string' ? details['code'] : `http_${response.status}`;
-  if (code === 'unauthenticated') isLoginNeeded.value = true;
   const detail = typeof details['detail'] === 'string' ? details['detail'] : `HTTP status ${response.status}`;
   return new ApiError(response.status, code, detail, details);
 }

@@ -3,6 +3,7 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { clusterNow, timeOf } from '../api/instants.js';
 import { deleteKey, keyPath, type Stored } from '../api/keys.js';
 import { query } from '../api/request.js';
+import { violationsOf } from '../api/schemas.js';
 import { CopyButton } from '../code/code-block.js';
 import { CodeDialog } from '../code/code-dialog.js';
 import {
@@ -201,6 +202,7 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
             isJson={open.isJson.value}
             isReadOnly={isPast || blocked !== null}
             label={`Value of ${name}`}
+            violations={violationsOf(open.saveError.value)}
             onChange={(text) => open.edit(text)}
           />
         )}

@@ -4,6 +4,7 @@ import { Icon } from '../parts/icons.js';
 import { describedError, Empty } from '../parts/states.js';
 import { shortNumber, visible } from '../parts/text.js';
 import { VirtualList } from '../parts/virtual-list.js';
+import { SchemaMark } from '../schemas/schema-mark.js';
 import { change, place } from '../state/address.js';
 import { hasDraft } from './open-key.js';
 import { nameOf } from './grouping.js';
@@ -204,6 +205,7 @@ function TreeRow({ row, index, isActive, selected, onPick }: TreeRowProps): JSX.
       )}
       <span class="name">{visible(row.depth === 0 ? name : name.slice(row.parent.length))}</span>
       {hasDraft(name) && <span class="draft" title="Not saved" />}
+      <SchemaMark name={name} />
       {isGroup && <GroupCount prefix={name} />}
     </div>
   );

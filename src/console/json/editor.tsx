@@ -9,7 +9,7 @@ import {
   indentOnInput,
   syntaxHighlighting,
 } from '@codemirror/language';
-import { linter, lintGutter } from '@codemirror/lint';
+import { lintGutter } from '@codemirror/lint';
 import { highlightSelectionMatches, search, searchKeymap } from '@codemirror/search';
 import { Compartment, EditorState, type Extension } from '@codemirror/state';
 import { drawSelection, EditorView, highlightActiveLine, keymap, lineNumbers } from '@codemirror/view';
@@ -17,13 +17,16 @@ import { tags } from '@lezer/highlight';
 import { effect, type ReadonlySignal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import { syntaxProblem } from './syntax.js';
+import type { Violation } from '../api/schemas.js';
+import { errorMarks, placesOf } from './error-marks.js';
 
 interface EditorProps {
   readonly text: ReadonlySignal<string>;
   readonly isJson: boolean;
   readonly isReadOnly: boolean;
   readonly label: string;
+  /** Why a schema has refused this text. The line of each is marked. */
+  readonly violations?: readonly Violation[];
   readonly onChange: (text: string) => void;
 }
 
@@ -74,6 +77,7 @@ const LOOK = EditorView.theme({
     borderRadius: '50%',
     backgroundColor: 'var(--danger)',
   },
+  '.cm-line.cm-violation, &:not(.cm-focused) .cm-line.cm-violation': { backgroundColor: 'var(--danger-ground)' },
   '.cm-diagnostic-error': { borderLeftColor: 'var(--danger)' },
   '.cm-searchMatch': { backgroundColor: 'var(--match)' },
 });
@@ -85,17 +89,6 @@ const COLORS = HighlightStyle.define([
   { tag: [tags.bool, tags.null], color: 'var(--json-word)' },
   { tag: [tags.separator, tags.squareBracket, tags.brace], color: 'var(--muted)' },
 ]);
-
-const CHECK = linter(
-  (view) => {
-    const text = view.state.doc.toString();
-    const problem = text.trim() === '' ? null : syntaxProblem(text);
-    if (problem === null) return [];
-    const from = Math.max(0, Math.min(problem.at, text.length - 1));
-    return [{ from, to: Math.min(text.length, from + 1), severity: 'error', message: problem.message }];
-  },
-  { delay: 250 },
-);
 
 /** To put together the text of a larger value takes longer than people notice, so it waits for a pause. */
 const LARGE_CHARACTERS = 200_000;
@@ -117,8 +110,11 @@ function lineEndOf(text: string): string {
   return text.includes('\r\n') ? '\r\n' : '\n';
 }
 
+const NO_VIOLATIONS: readonly Violation[] = [];
+
 /** Its styles are in a shadow root, as the page allows no style elements. */
-export function Editor({ text, isJson, isReadOnly, label, onChange }: EditorProps): JSX.Element {
+export function Editor(props: EditorProps): JSX.Element {
+  const { text, isJson, isReadOnly, label, violations = NO_VIOLATIONS, onChange } = props;
   const host = useRef<HTMLDivElement>(null);
   const view = useRef<EditorView | null>(null);
   const changed = useRef(onChange);
@@ -204,11 +200,17 @@ export function Editor({ text, isJson, isReadOnly, label, onChange }: EditorProp
     const extensions: Extension[] = [
       EditorView.contentAttributes.of({ 'aria-label': label, 'aria-readonly': String(isReadOnly) }),
       EditorState.readOnly.of(isReadOnly),
-      ...(isJson ? [json(), CHECK, lintGutter()] : []),
+      ...(isJson ? [json(), errorMarks(violations), lintGutter()] : []),
       ...(isWrapped ? [EditorView.lineWrapping] : []),
     ];
     view.current?.dispatch({ effects: mode.current.reconfigure(extensions) });
-  }, [text, isJson, isReadOnly, label]);
+  }, [text, isJson, isReadOnly, label, violations]);
+
+  useEffect(() => {
+    const { current } = view;
+    const first = current === null ? undefined : placesOf(current.state, violations)[0];
+    if (first !== undefined) current?.dispatch({ effects: EditorView.scrollIntoView(first.from) });
+  }, [violations]);
 
   return <div ref={host} class="editor" />;
 }

@@ -41,6 +41,49 @@ export function elements(text: string, start = 0): string[] {
   return found;
 }
 
+/**
+ * Makes a function that finds where a JSON Pointer leads in the text: to the name of a member, or to an element.
+ * For what is missing it finds the nearest thing around it. The text must be valid JSON.
+ */
+export function pointerFinder(text: string): (pointer: string) => number {
+  // A hundred pointers may lead into one array of a megabyte.
+  const known = new Map<number, Map<string, Child>>();
+  return (pointer) => {
+    const start = skipSpace(text, 0);
+    let found: Child = { start, valueStart: start };
+    for (const part of pointer.split('/').slice(1)) {
+      const children = known.get(found.valueStart) ?? childrenOf(text, found.valueStart);
+      known.set(found.valueStart, children);
+      const child = children.get(part.replaceAll('~1', '/').replaceAll('~0', '~'));
+      if (child === undefined) break;
+      found = child;
+    }
+    return found.start;
+  };
+}
+
+interface Child {
+  readonly start: number;
+  readonly valueStart: number;
+}
+
+/** The members of an object by name, or the elements of an array by index. */
+function childrenOf(text: string, parent: number): Map<string, Child> {
+  const found = new Map<string, Child>();
+  const isObject = text[parent] === '{';
+  if (!isObject && text[parent] !== '[') return found;
+  let start = skipSpace(text, parent + 1);
+  while (start < text.length && text[start] !== '}' && text[start] !== ']') {
+    const nameEnd = isObject ? endOfString(text, start) : start;
+    const valueStart = isObject ? skipSpace(text, skipSpace(text, nameEnd) + 1) : start;
+    const name = isObject ? (JSON.parse(text.slice(start, nameEnd)) as string) : String(found.size);
+    found.set(name, { start, valueStart });
+    start = skipSpace(text, endOfValue(text, valueStart));
+    if (text[start] === ',') start = skipSpace(text, start + 1);
+  }
+  return found;
+}
+
 const SCALAR_END = /[\s,\]}]/g;
 /** Inside of an array or object only these matter. */
 const BRACKET_OR_STRING = /[{}[\]"]/g;

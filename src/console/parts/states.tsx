@@ -1,5 +1,6 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { ApiError } from '../api/request.js';
+import { violationsOf, violationText } from '../api/schemas.js';
 import { Button } from './button.js';
 import { Icon, type IconName } from './icons.js';
 
@@ -49,13 +50,14 @@ const TITLES: Readonly<Record<string, string>> = {
   schema_violation: 'The value does not fit its schema',
   read_only: 'Read-only mode',
   precondition_failed: 'Somebody has changed the key, so it stays as it is',
+  changed_meanwhile: 'Nothing was overwritten',
   expired: 'This value has expired',
 };
 
 export function Failure({ error, onRetry, isSmall = false }: FailureProps): JSX.Element {
   const { code, title, text } = describedError(error);
   const icon = code === 'forbidden' || code === 'read_only' ? 'lock' : 'warning';
-  const places = violationsOf(error);
+  const places = violationsOf(error).map(violationText);
   if (isSmall) {
     return (
       <div class="failure" role="alert">
@@ -63,7 +65,7 @@ export function Failure({ error, onRetry, isSmall = false }: FailureProps): JSX.
         <div>
           <strong>{title}</strong> {text}
           {places.length > 0 && (
-            <ul>
+            <ul class="violations" tabIndex={0}>
               {places.map((place) => (
                 <li key={place}>{place}</li>
               ))}
@@ -104,15 +106,6 @@ export function describedError(error: unknown): { code: string; title: string; t
     ? `${user} lacks the right "${right}" here. An administrator can add it to a role of ${user}.`
     : sentence(message);
   return { code, title, text };
-}
-
-function violationsOf(error: unknown): string[] {
-  const violations = error instanceof ApiError ? error.details['violations'] : undefined;
-  if (!Array.isArray(violations)) return [];
-  return violations.map((one: unknown) => {
-    const { path = '', message = '' } = one as { path?: string; message?: string };
-    return `${path === '' ? 'the value' : path}: ${message}`;
-  });
 }
 
 function sentence(text: string): string {

@@ -1,6 +1,7 @@
 import { computed, signal } from '@preact/signals';
 
-export type View = 'data' | 'cluster';
+const VIEWS = ['data', 'schemas', 'access', 'backups', 'cluster'] as const;
+export type View = (typeof VIEWS)[number];
 
 /** What the page shows: the part of its address behind `#`. It can be shared and bookmarked. */
 export interface Place {
@@ -14,6 +15,10 @@ export interface Place {
   /** A revision: the data is shown as it was then. */
   readonly at?: number;
   readonly tab?: string;
+  /** The open user or role, or the prefix of the open schema. */
+  readonly name?: string;
+  /** What a list of users, roles, tokens or schemas is searched for. */
+  readonly filter?: string;
 }
 
 const hash = signal(location.hash);
@@ -23,15 +28,17 @@ export const place = computed(() => placeOf(hash.value));
 
 export function placeOf(text: string): Place {
   const [path = '', search = ''] = text.replace(/^#\/?/, '').split('?', 2);
-  if (path === 'cluster') return { view: 'cluster' };
+  const view = VIEWS.find((name) => name === path) ?? 'data';
+  if (view === 'cluster' || view === 'backups') return { view };
   const parameters = new URLSearchParams(search);
   const textOf = (name: string): Record<string, string> => {
     const value = parameters.get(name);
     return value === null ? {} : { [name]: value };
   };
+  if (view !== 'data') return { view, ...textOf('tab'), ...textOf('name'), ...textOf('filter') };
   const at = Number(parameters.get('at') ?? 0);
   return {
-    view: 'data',
+    view,
     ...textOf('key'),
     ...textOf('prefix'),
     ...textOf('find'),

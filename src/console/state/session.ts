@@ -4,8 +4,12 @@ import { ApiError, isLoginNeeded, query, requestJson } from '../api/request.js';
 import { settings } from './settings.js';
 
 interface Session {
-  /** Whether requests need a user. */
+  /** Whether authentication is on in the cluster. */
   readonly enabled: boolean;
+  /** Whether this node wants a user with each request. One that other machines can reach does so from its start. */
+  readonly required: boolean;
+  /** Whether there are users. Then only they may manage access and backups, also while authentication is off. */
+  readonly initialized: boolean;
   readonly user: string | null;
   /** What the user may do. Missing: everything. */
   readonly allow?: readonly Rule[];
@@ -17,13 +21,27 @@ interface Rule {
   readonly rights?: readonly string[];
 }
 
-type Right = 'read' | 'write' | 'metrics' | 'admin';
+type Right = 'read' | 'write' | 'metrics' | 'backup' | 'admin';
+
+const READ_ONLY = 'The console is in read-only mode';
 
 export const session = signal<Session | null>(null);
 
 /** Rejects when the node can't say who asks. */
 export async function loadSession(): Promise<void> {
-  session.value = await requestJson<Session>('GET', '/api/v1/auth');
+  const found = await requestJson<Session>('GET', '/api/v1/auth');
+  session.value = found.initialized && !found.required ? { ...found, user: await voluntaryUser() } : found;
+}
+
+/** Who has logged in although authentication is off. The node looks at that only in calls about access. */
+async function voluntaryUser(): Promise<string | null> {
+  try {
+    const path = '/api/v1/auth/can-i?right=admin';
+    return (await requestJson<{ user: string }>('GET', path, { isLoginOptional: true })).user;
+  } catch (error) {
+    if (error instanceof ApiError && error.code === 'unauthenticated') return null;
+    throw error;
+  }
 }
 
 export async function logIn(user: string, password: string): Promise<void> {
@@ -33,6 +51,9 @@ export async function logIn(user: string, password: string): Promise<void> {
     await loadSession();
   } catch (error) {
     if (!(error instanceof ApiError) || error.code !== 'unauthenticated') throw error;
+    session.value = null;
+  }
+  if ((session.peek()?.user ?? null) === null) {
     const reason =
       'The password is right, but browsers keep a login only on pages with https:// or from the same machine.';
     throw new ApiError(0, 'no_cookie', reason);
@@ -42,6 +63,11 @@ export async function logIn(user: string, password: string): Promise<void> {
 
 export async function logOut(): Promise<void> {
   await requestJson('DELETE', '/api/v1/auth/login', { isRead: true });
+  const last = session.peek();
+  if (last?.required === false) {
+    session.value = { ...last, user: null };
+    return;
+  }
   session.value = null;
   isLoginNeeded.value = true;
 }
@@ -52,17 +78,37 @@ export const readable = computed(() => {
   return rules === undefined || rules.some(({ prefix }) => prefix === '') ? null : rules;
 });
 
-/** Why the user may not do something, or null. Asks the node if there are users. */
-export function useBlocked(
-  right: Right,
-  target: { readonly key?: string; readonly prefix?: string } = {},
-): string | null {
+interface Target {
+  readonly key?: string;
+  readonly prefix?: string;
+}
+
+/** Why the user may not do something, or null. */
+export function useBlocked(right: Right, target: Target = {}): string | null {
+  const reason = useMissingRight(right, target);
+  const isChange = right === 'write' || right === 'admin';
+  return isChange && settings.isReadOnly.value ? READ_ONLY : reason;
+}
+
+/** Why the user may not change users, roles, tokens or the backup, or null. `right` null: every user may. */
+export function useAccessBlocked(right: 'admin' | 'backup' | null): string | null {
+  const { user = null, initialized = false } = session.value ?? {};
+  const reason = useRefusal(user, right, {});
+  if (settings.isReadOnly.value) return READ_ONLY;
+  return initialized && user === null ? 'Log in first' : reason;
+}
+
+/** As `useBlocked`, for what changes nothing and so works in read-only mode too. */
+export function useMissingRight(right: Right, target: Target = {}): string | null {
+  return useRefusal(session.value?.required === true ? session.value.user : null, right, target);
+}
+
+/** Asks the node, if there is a user and a right. */
+function useRefusal(user: string | null, right: Right | null, { key, prefix }: Target): string | null {
   const [reason, setReason] = useState<string | null>(null);
-  const { key, prefix } = target;
-  const user = session.value?.user ?? null;
   useEffect(() => {
     setReason(null);
-    if (user === null) return;
+    if (user === null || right === null) return;
     const stopped = new AbortController();
     requestJson<{ allowed: boolean }>('GET', `/api/v1/auth/can-i${query({ right, key, prefix })}`, {
       signal: stopped.signal,
@@ -74,6 +120,5 @@ export function useBlocked(
     );
     return () => stopped.abort();
   }, [user, right, key, prefix]);
-  const isChange = right === 'write' || right === 'admin';
-  return isChange && settings.isReadOnly.value ? 'The console is in read-only mode' : reason;
+  return reason;
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
-import { compact, elements, exactText, indented, members } from '../../../src/console/json/text.js';
+import { compact, elements, exactText, indented, members, pointerFinder } from '../../../src/console/json/text.js';
 
 test('numbers keep every digit when a value is shown and stored again', () => {
   const text = '{"id":12345678901234567890,"price":1.10,"small":1e-7}';
@@ -49,4 +49,24 @@ test('a string of a megabyte does not exhaust the stack', () => {
   const text = JSON.stringify({ text: 'x\\"'.repeat(350_000) });
   assert.equal(compact(indented(text)), text);
   assert.equal(members(text).size, 1);
+});
+
+test('a JSON Pointer leads to its member or element, or to the nearest thing around what is missing', () => {
+  const text = ' {"a": [1, "],", {"b/~": null}], "": {}, "\\u0063": {"0": 5}}';
+  const find = pointerFinder(text);
+  const beginnings = {
+    '': '{"a"',
+    '/a': '"a"',
+    '/a/1': '"],"',
+    '/a/2/b~1~0': '"b/~"',
+    '/': '"": {}',
+    '/c/0': '"0"',
+    '/none': '{"a"',
+    '/a/3': '"a"',
+    '/a/2/none': '{"b/~"',
+    '/a/0/deeper': '1,',
+  };
+  for (const [pointer, beginning] of Object.entries(beginnings)) {
+    assert.equal(find(pointer), text.indexOf(beginning), pointer);
+  }
 });

@@ -1,0 +1,165 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { setAuthentication } from '../api/access.js';
+import { isLoginNeeded } from '../api/request.js';
+import { authenticationSnippets, initCommand } from '../code/admin-snippets.js';
+import { Code } from '../code/code-block.js';
+import { Button } from '../parts/button.js';
+import { Confirm } from '../parts/confirm.js';
+import { Failure, Loading } from '../parts/states.js';
+import { go, place } from '../state/address.js';
+import { usePolled } from '../state/poll.js';
+import { loadSession, session, useAccessBlocked } from '../state/session.js';
+import { PasswordDialog } from './password-dialog.js';
+import { Roles } from './roles.js';
+import { sayChanged } from './say-changed.js';
+import { Tokens } from './tokens.js';
+import { Users } from './users.js';
+
+const TABS = [
+  { tab: 'users', title: 'Users', List: Users },
+  { tab: 'roles', title: 'Roles', List: Roles },
+  { tab: 'tokens', title: 'Tokens', List: Tokens },
+] as const;
+
+/** The page follows `cairn init` and `cairn auth enable` in a terminal beside it. */
+const EVERY_MS = 5_000;
+
+export function AccessView(): JSX.Element {
+  const { error, again } = usePolled(loadSession, EVERY_MS);
+  const [dialog, setDialog] = useState<'enable' | 'disable' | 'password' | null>(null);
+  const blocked = useAccessBlocked('admin');
+  const ownBlocked = useAccessBlocked(null);
+  const close = (): void => setDialog(null);
+  if (session.value === null) {
+    return (
+      <main class="page">{error === null ? <Loading what="users" /> : <Failure error={error} onRetry={again} />}</main>
+    );
+  }
+  const { enabled, required, initialized, user } = session.value;
+  const shown = TABS.find(({ tab }) => tab === place.value.tab) ?? TABS[0];
+  return (
+    <main class="page admin">
+      <header class="page-head">
+        <div class={`health ${enabled ? 'good' : 'warning'}`}>
+          <span class="health-dot" aria-hidden="true" />
+          <div>
+            <h1>{enabled ? 'Authentication is on' : `Authentication is off${required ? ' in the cluster' : ''}`}</h1>
+            <p>
+              {enabled
+                ? 'Each request needs a user whose roles allow it.'
+                : required
+                  ? 'This node wants a user all the same. Other nodes may not.'
+                  : 'Whoever reaches a port may read and change all keys.'}
+            </p>
+          </div>
+        </div>
+        {user !== null && (
+          <div class="actions">
+            <Button blocked={ownBlocked} onClick={() => setDialog('password')}>
+              Change my password
+            </Button>
+            <Button
+              kind={enabled ? 'plain' : 'primary'}
+              blocked={blocked}
+              onClick={() => setDialog(enabled ? 'disable' : 'enable')}
+            >
+              {enabled ? 'Turn it off' : 'Turn it on'}
+            </Button>
+          </div>
+        )}
+      </header>
+      {user === null ? (
+        <Steps isInitialized={initialized} />
+      ) : (
+        <>
+          <div class="segments" role="group" aria-label="What to show">
+            {TABS.map(({ tab, title }) => (
+              <button
+                key={tab}
+                type="button"
+                aria-pressed={tab === shown.tab}
+                onClick={() => go({ view: 'access', tab })}
+              >
+                {title}
+              </button>
+            ))}
+          </div>
+          <shown.List self={user} />
+        </>
+      )}
+      {dialog === 'password' && user !== null && <PasswordDialog name={user} isOwn onClose={close} />}
+      {(dialog === 'enable' || dialog === 'disable') && (
+        <SwitchDialog isOn={dialog === 'enable'} blocked={blocked} onClose={close} />
+      )}
+    </main>
+  );
+}
+
+function Steps({ isInitialized }: { readonly isInitialized: boolean }): JSX.Element {
+  return (
+    <section class="card" aria-labelledby="steps-title">
+      <h2 id="steps-title">How to turn it on</h2>
+      <ol class="steps">
+        <li>
+          {isInitialized ? (
+            'The first administrator exists.'
+          ) : (
+            <>
+              Make the first administrator, on the machine of this node. A file in the node's data directory proves that
+              you may do this.
+              <Code text={initCommand()} />
+            </>
+          )}
+        </li>
+        <li>
+          Log in here. Make roles and users, and give each program a token.
+          {isInitialized && (
+            <p>
+              <Button kind="primary" onClick={() => (isLoginNeeded.value = true)}>
+                Log in
+              </Button>
+            </p>
+          )}
+        </li>
+        <li>
+          Turn authentication on, on this page or with <code>cairn auth enable</code>. From then on the nodes refuse
+          requests without a token.
+        </li>
+      </ol>
+    </section>
+  );
+}
+
+interface SwitchDialogProps {
+  readonly isOn: boolean;
+  readonly blocked: string | null;
+  readonly onClose: () => void;
+}
+
+function SwitchDialog({ isOn, blocked, onClose }: SwitchDialogProps): JSX.Element {
+  const state = isOn ? 'on' : 'off';
+  return (
+    <Confirm
+      title={`Turn authentication ${state}`}
+      action={`Turn it ${state}`}
+      isDangerous={!isOn}
+      blocked={blocked}
+      snippets={authenticationSnippets(isOn)}
+      onClose={onClose}
+      onConfirm={async () => {
+        sayChanged(`Authentication is ${state}`, await setAuthentication(isOn));
+        await loadSession();
+      }}
+    >
+      {isOn ? (
+        <p>All nodes then refuse requests without a token. Give your programs their tokens first.</p>
+      ) : (
+        <p>
+          Whoever reaches a port may then read and change all keys. Users, roles and tokens stay. A node that other
+          machines can reach still wants a user, unless it runs with <code>--insecure</code>.
+        </p>
+      )}
+    </Confirm>
+  );
+}

@@ -1,0 +1,59 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { setUser } from '../api/access.js';
+import { ApiError, isLoginNeeded } from '../api/request.js';
+import { passwordSnippets } from '../code/admin-snippets.js';
+import { Confirm } from '../parts/confirm.js';
+import { Field } from '../parts/fields.js';
+import { logIn } from '../state/session.js';
+import { sayChanged } from './say-changed.js';
+
+interface PasswordDialogProps {
+  readonly name: string;
+  /** Then the node wants the current password too. */
+  readonly isOwn: boolean;
+  readonly onSaved?: () => void;
+  readonly onClose: () => void;
+}
+
+export function PasswordDialog({ name, isOwn, onSaved, onClose }: PasswordDialogProps): JSX.Element {
+  const [currentPassword, setCurrent] = useState('');
+  const [password, setPassword] = useState('');
+  const [repeated, setRepeated] = useState('');
+  const save = async (): Promise<void> => {
+    const done = await setUser(name, { password, ...(isOwn && { currentPassword }) }).catch((error: unknown) => {
+      if (!(error instanceof ApiError) || !error.message.startsWith('currentPassword')) throw error;
+      throw new ApiError(error.status, 'wrong_password', 'the current password is another one');
+    });
+    sayChanged(`${name} has a new password`, done);
+    // The change has ended this login too.
+    if (isOwn) await logIn(name, password).catch(() => (isLoginNeeded.value = true));
+    onSaved?.();
+  };
+  return (
+    <Confirm
+      title={`New password of ${name}`}
+      action="Set the password"
+      blocked={password === '' ? 'Type a password first' : password === repeated ? null : 'The two passwords differ'}
+      snippets={passwordSnippets(name, isOwn)}
+      onClose={onClose}
+      onConfirm={save}
+    >
+      <p>
+        All {isOwn && 'other '}logins of {name} end. Tokens of programs go on.
+      </p>
+      {isOwn && (
+        <Field
+          label="Current password"
+          type="password"
+          autocomplete="current-password"
+          value={currentPassword}
+          onInput={setCurrent}
+          isFirst
+        />
+      )}
+      <Field label="New password" type="password" value={password} onInput={setPassword} isFirst={!isOwn} />
+      <Field label="Repeat it" type="password" value={repeated} onInput={setRepeated} />
+    </Confirm>
+  );
+}

@@ -1,0 +1,149 @@
+import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { readBackupPlan, stopBackup, type Backup } from '../api/backup.js';
+import { clusterNow } from '../api/instants.js';
+import { isLoginNeeded } from '../api/request.js';
+import { sentenceOf } from '../cluster/backup-state.js';
+import { backupStatusSnippets, startBackupSnippets, stopBackupSnippets } from '../code/admin-snippets.js';
+import { CodeDialog } from '../code/code-dialog.js';
+import { Button } from '../parts/button.js';
+import { Confirm } from '../parts/confirm.js';
+import { shortcuts } from '../parts/shortcuts.js';
+import { Failure, Loading } from '../parts/states.js';
+import { say } from '../parts/toasts.js';
+import { duration } from '../parts/text.js';
+import { usePolled } from '../state/poll.js';
+import { session, useAccessBlocked } from '../state/session.js';
+import { RestoreCommands } from './restore-commands.js';
+import { planOf, StartDialog } from './start-dialog.js';
+
+const EVERY_MS = 2_000;
+
+const HEADLINES = {
+  none: ['warning', 'There is no backup'],
+  starting: ['moving', 'The backup is starting'],
+  copying: ['moving', 'The backup copies all keys'],
+  following: ['good', 'The backup follows every change'],
+  trouble: ['bad', 'The backup is in trouble'],
+  unknown: ['stale', 'The state of the backup is not known'],
+} as const;
+
+export function BackupsView(): JSX.Element {
+  const { value: backup, error, again } = usePolled(readBackupPlan, EVERY_MS);
+  const [dialog, setDialog] = useState<'start' | 'stop' | 'code' | null>(null);
+  const blocked = useAccessBlocked('backup');
+  const close = (): void => setDialog(null);
+  useEffect(() => shortcuts({ c: () => setDialog('code') }), []);
+  if (backup === null) {
+    return (
+      <main class="page">
+        {error === null ? <Loading what="the backup" /> : <Failure error={error} onRetry={again} />}
+      </main>
+    );
+  }
+  const { address } = backup;
+  const [level, headline] = HEADLINES[error === null ? stateOf(backup) : 'unknown'];
+  return (
+    <main class="page admin">
+      <header class="page-head">
+        <div class={`health ${level}`}>
+          <span class="health-dot" aria-hidden="true" />
+          <div>
+            <h1 aria-live="polite">{headline}</h1>
+            <p>
+              {address === null
+                ? 'A backup copies all keys once a day, and the changes every 5 s. Any second of it can be restored.'
+                : sentenceOf(backup, clusterNow())}
+            </p>
+          </div>
+        </div>
+        <div class="actions">
+          {session.value?.initialized === true && session.value.user === null && (
+            <Button onClick={() => (isLoginNeeded.value = true)}>Log in</Button>
+          )}
+          <Button kind={address === null ? 'primary' : 'plain'} blocked={blocked} onClick={() => setDialog('start')}>
+            {address === null ? 'Start a backup' : 'Change'}
+          </Button>
+          {address !== null && (
+            <Button blocked={blocked} onClick={() => setDialog('stop')}>
+              Stop
+            </Button>
+          )}
+          <Button
+            kind="quiet"
+            icon="code"
+            label="Copy as curl, TypeScript or command (c)"
+            onClick={() => setDialog('code')}
+          />
+        </div>
+      </header>
+      {error !== null && <Failure error={error} isSmall />}
+      {typeof backup.trouble === 'string' && (
+        <p class="failure" role="alert">
+          {backup.trouble}
+        </p>
+      )}
+      {address !== null && <Plan backup={backup} />}
+      <RestoreCommands backup={backup} />
+      {dialog === 'start' && <StartDialog backup={backup} blocked={blocked} onStarted={again} onClose={close} />}
+      {dialog === 'stop' && address !== null && (
+        <Confirm
+          title="Stop the backup"
+          action="Stop the backup"
+          isDangerous
+          blocked={blocked}
+          snippets={stopBackupSnippets()}
+          onClose={close}
+          onConfirm={async () => {
+            await stopBackup();
+            again();
+            say(`Stopped. The files stay in ${address}`);
+          }}
+        >
+          <p>
+            What is written from now on can't be restored. The files stay in <code>{address}</code>, and nothing deletes
+            them any more.
+          </p>
+        </Confirm>
+      )}
+      {dialog === 'code' && (
+        <CodeDialog
+          onClose={close}
+          actions={[
+            ['Ask for the state', backupStatusSnippets()],
+            ['Start', startBackupSnippets(address === null ? { address: 's3://BUCKET/PREFIX' } : planOf(backup))],
+            ['Stop', stopBackupSnippets()],
+          ]}
+        />
+      )}
+    </main>
+  );
+}
+
+function stateOf({ address, state = 'starting', trouble }: Backup): keyof typeof HEADLINES {
+  return address === null ? 'none' : typeof trouble === 'string' ? 'trouble' : state;
+}
+
+function Plan({ backup }: { readonly backup: Backup }): JSX.Element {
+  const { address, endpoint, keep, baseEverySeconds, node } = backup;
+  const facts = [
+    ['Target', address],
+    ['Endpoint', endpoint],
+    ['Keeps', keep],
+    ['Full backup every', baseEverySeconds === undefined ? null : duration(baseEverySeconds * 1000)],
+    ['Runs on', node],
+  ].filter(([, value]) => typeof value === 'string');
+  return (
+    <section class="card" aria-labelledby="plan-title">
+      <h2 id="plan-title">Settings</h2>
+      <dl class="card-body settings">
+        {facts.map(([name, value]) => (
+          <div key={name}>
+            <dt class="note">{name}</dt>
+            <dd>{value}</dd>
+          </div>
+        ))}
+      </dl>
+    </section>
+  );
+}

@@ -1,0 +1,96 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Backup } from '../api/backup.js';
+import { backupFilesCommand } from '../code/admin-snippets.js';
+import { Code } from '../code/code-block.js';
+import { Checkbox, Field, Select } from '../parts/fields.js';
+import { clockTime } from '../parts/text.js';
+
+const SCOPES = {
+  new: 'Everything, into a new cluster',
+  prefix: 'A prefix, in a running cluster',
+  all: 'Everything, in a running cluster',
+};
+
+/** The `cairn` command reads the files of a backup itself, and no node does. So the page can only write the command. */
+export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.Element {
+  const [scope, setScope] = useState<keyof typeof SCOPES>('new');
+  const [typedTarget, setTarget] = useState('');
+  const [prefix, setPrefix] = useState('');
+  const [time, setTime] = useState('');
+  const [isDryRun, setDryRun] = useState(true);
+  const [hasUsers, setUsers] = useState(false);
+  const target = backup.address ?? (typedTarget.trim() || 'TARGET');
+  const timeMs = new Date(time).getTime();
+  const to = Number.isNaN(timeMs) ? 'newest' : new Date(timeMs).toISOString();
+  const untilMs = Date.parse(backup.restorableUntil ?? '');
+  const restore = backupFilesCommand('restore', target, backup.endpoint, {
+    to,
+    prefix: scope === 'prefix' && (prefix || 'PREFIX'),
+    all: scope === 'all',
+    'with-users': scope !== 'prefix' && hasUsers,
+    'dry-run': isDryRun,
+  });
+  return (
+    <>
+      <section class="card" aria-labelledby="restore-title">
+        <h2 id="restore-title">Restore</h2>
+        <div class="card-body">
+          <div class="field-row">
+            {backup.address === null && (
+              <Field
+                label="Target of an earlier backup"
+                value={typedTarget}
+                onInput={setTarget}
+                placeholder="s3://bucket/prefix"
+              />
+            )}
+            <Select label="What" value={scope} options={SCOPES} onChange={setScope} />
+            {scope === 'prefix' && <Field label="Prefix" value={prefix} onInput={setPrefix} placeholder="user:" />}
+            <label class="field">
+              <span>As it was at (empty: the newest state)</span>
+              <input
+                type="datetime-local"
+                step={1}
+                value={time}
+                onInput={(event) => setTime(event.currentTarget.value)}
+              />
+            </label>
+          </div>
+          <Checkbox isChecked={isDryRun} onChange={setDryRun}>
+            Only tell what would change
+          </Checkbox>
+          {scope !== 'prefix' && (
+            <Checkbox isChecked={hasUsers} onChange={setUsers}>
+              Users and roles too
+            </Checkbox>
+          )}
+          <Code text={restore} label="Copy the command to restore" />
+          {timeMs > untilMs && <p class="warning">The backup reaches only up to {clockTime(untilMs)} so far.</p>}
+          {scope !== 'new' && (
+            <p class="warning">
+              Keys that did not exist at that time are deleted.
+              {to === 'newest' && ' To undo a mistake, choose a time before it: the newest state may include it.'}
+            </p>
+          )}
+          <p class="note">
+            Run it on a machine that can read the target. It writes to the node of that machine, unless you add{' '}
+            <code>--endpoints</code> and <code>--http</code>, and for users <code>--management</code>.
+          </p>
+        </div>
+      </section>
+      <section class="card" aria-labelledby="files-title">
+        <h2 id="files-title">Check the files</h2>
+        <div class="card-body">
+          <p>List all times that can be restored:</p>
+          <Code text={backupFilesCommand('backup list', target, backup.endpoint)} label="Copy the command to list" />
+          <p>Restore into a temporary node, and compare counts and checksums:</p>
+          <Code
+            text={backupFilesCommand('backup verify', target, backup.endpoint)}
+            label="Copy the command to verify"
+          />
+        </div>
+      </section>
+    </>
+  );
+}

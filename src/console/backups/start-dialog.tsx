@@ -1,0 +1,121 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { startBackup, type Backup, type BackupPlan } from '../api/backup.js';
+import { startBackupSnippets } from '../code/admin-snippets.js';
+import { Confirm } from '../parts/confirm.js';
+import { Field, Select } from '../parts/fields.js';
+import { say } from '../parts/toasts.js';
+
+interface StartDialogProps {
+  /** The backup that runs, if any. The new plan replaces its plan. */
+  readonly backup: Backup;
+  readonly blocked: string | null;
+  readonly onStarted: () => void;
+  readonly onClose: () => void;
+}
+
+const ADDRESSING = { '': 'As the nodes choose', path: 'path', virtual: 'virtual: the host name has the bucket' };
+const UNITS = [
+  ['d', 86_400],
+  ['h', 3_600],
+  ['m', 60],
+] as const;
+
+/** What the node tells of the plan. It does not tell the region, the addressing and the keys. */
+export function planOf({ address, endpoint, keep = '7d,4w,12m', baseEverySeconds = 86_400 }: Backup): BackupPlan {
+  const [unit, seconds] = UNITS.find(([, each]) => baseEverySeconds % each === 0) ?? ['s', 1];
+  const baseEvery = `${baseEverySeconds / seconds}${unit}`;
+  return { address: address ?? '', keep, baseEvery, ...(endpoint !== undefined && { endpoint }) };
+}
+
+export function StartDialog({ backup, blocked, onStarted, onClose }: StartDialogProps): JSX.Element {
+  const [form, setForm] = useState(() => planOf(backup));
+  const [running] = useState(backup.address);
+  const field = (name: keyof BackupPlan): { value: string; onInput: (value: string) => void } => ({
+    value: form[name] ?? '',
+    onInput: (value) => setForm((last) => ({ ...last, [name]: value })),
+  });
+  const wanted = filledIn(form);
+  const { secretAccessKey: _, ...withoutSecret } = wanted;
+  const problem = whyNotStarted(wanted);
+  return (
+    <Confirm
+      title={running === null ? 'Start a backup' : 'Change the backup'}
+      action={running === null ? 'Start' : 'Replace the settings'}
+      isDangerous={running !== null}
+      blocked={blocked ?? problem}
+      {...(problem === null && { snippets: startBackupSnippets(withoutSecret) })}
+      onClose={onClose}
+      onConfirm={async () => {
+        await startBackup(wanted);
+        onStarted();
+        say(`The backup to ${wanted.address} has begun`);
+      }}
+    >
+      {running !== null && (
+        <p>
+          This replaces all settings. With another target, nothing more is copied to <code>{running}</code>. With
+          shorter times to keep, older files are deleted.
+          {isS3(running) &&
+            ' The region, the addressing and the keys are not shown: if you gave some, give them again.'}
+        </p>
+      )}
+      <Field
+        label="Target"
+        {...field('address')}
+        placeholder="s3://bucket/prefix"
+        isFirst
+        hint="A bucket, or a folder such as /mnt/backup that exists on all nodes. It gets all keys and the hashes of passwords."
+      />
+      <Field
+        label="Keep"
+        {...field('keep')}
+        hint="7d,4w,12m keeps every second of 7 days, then a full backup for each of 4 weeks and 12 months."
+      />
+      <Field label="Full backup every" {...field('baseEvery')} />
+      {isS3(wanted.address) && (
+        <>
+          <Field
+            label="Endpoint"
+            {...field('endpoint')}
+            hint="The URL of the store. Empty: that of the nodes, or Amazon."
+          />
+          <Field label="Region" {...field('region')} />
+          <Select
+            label="Addressing"
+            value={field('addressing').value as keyof typeof ADDRESSING}
+            options={ADDRESSING}
+            onChange={field('addressing').onInput}
+          />
+          <Field
+            label="Access key ID"
+            {...field('accessKeyId')}
+            hint="Empty: each node takes its own variables, ~/.aws or role."
+          />
+          <Field
+            label="Secret access key"
+            type="password"
+            {...field('secretAccessKey')}
+            hint="All nodes store it unencrypted. Prefer a role, or a key that reaches only this bucket."
+          />
+        </>
+      )}
+    </Confirm>
+  );
+}
+
+function isS3(address: string): boolean {
+  return address.startsWith('s3://');
+}
+
+/** Without the empty fields, and without those that the form does not show for this target. */
+function filledIn({ address, keep, baseEvery, ...store }: BackupPlan): BackupPlan {
+  const fields = Object.entries({ keep, baseEvery, ...(isS3(address.trim()) && store) });
+  const filled = fields.map(([name, value = '']) => [name, value.trim()] as const).filter(([, value]) => value !== '');
+  return { address: address.trim(), ...Object.fromEntries(filled) };
+}
+
+function whyNotStarted({ address, accessKeyId, secretAccessKey }: BackupPlan): string | null {
+  if (!/^(?:\/|s3:\/\/.|file:\/\/\/)/.test(address)) return 'Type a target first: s3://bucket/prefix or /folder';
+  return (accessKeyId === undefined) === (secretAccessKey === undefined) ? null : 'Give both parts of the key, or none';
+}

@@ -1,0 +1,209 @@
+// Code for users, roles, tokens, schemas and backups. No function here takes a secret: the code reads it
+// from a variable or a file.
+import type { Role } from '../../access/roles.js';
+import { accessPath, AUTH, questionPath, type Kind, type RightQuestion, type TokenWish } from '../api/access.js';
+import { BACKUP, type BackupPlan } from '../api/backup.js';
+import { schemaPath, SCHEMAS, type SchemaMode } from '../api/schemas.js';
+import { compact } from '../json/text.js';
+import { session } from '../state/session.js';
+import { shell, type Snippets } from './snippets.js';
+
+/** Those without a value are left out. */
+type Options = Readonly<Record<string, string | boolean | undefined>>;
+
+interface Call {
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
+  readonly path: string;
+  /** JSON. */
+  readonly body?: string;
+  /** Further members of the body, each with the environment variable that has its value. */
+  readonly secrets?: Readonly<Record<string, string>>;
+}
+
+const NOUNS = { users: 'user', roles: 'role', tokens: 'token' } as const;
+
+export function listSnippets(kind: Kind): Snippets {
+  return snippets({ method: 'GET', path: accessPath(kind) }, manage(`${NOUNS[kind]} list`));
+}
+
+export function removeSnippets(kind: Kind, name: string): Snippets {
+  const words = `${NOUNS[kind]} ${kind === 'tokens' ? 'revoke' : 'delete'}`;
+  return snippets({ method: 'DELETE', path: accessPath(kind, name) }, manage(words, [name]));
+}
+
+export function userSnippets(name: string, roles: readonly string[], hasPassword: boolean): Snippets {
+  const secrets = hasPassword ? { password: 'NEW_PASSWORD' } : {};
+  return snippets(
+    { method: 'PUT', path: accessPath('users', name), body: JSON.stringify({ roles }), secrets },
+    manage('user set', [name], { roles: roles.join(), 'password-file': hasPassword && 'password.txt' }),
+  );
+}
+
+export function passwordSnippets(name: string, isOwn: boolean): Snippets {
+  const secrets = { password: 'NEW_PASSWORD', ...(isOwn && { currentPassword: 'CURRENT_PASSWORD' }) };
+  return snippets(
+    { method: 'PUT', path: accessPath('users', name), body: '{}', secrets },
+    manage('user password', isOwn ? [] : [name]),
+  );
+}
+
+export function roleSnippets({ name, ...role }: Role): Snippets {
+  return snippets(
+    { method: 'PUT', path: accessPath('roles', name), body: JSON.stringify(role) },
+    manage('role set', [name], { allow: JSON.stringify(role.allow), 'rate-limit': role.rateLimit }),
+  );
+}
+
+export function tokenSnippets(wish: TokenWish): Snippets {
+  return snippets(
+    { method: 'POST', path: accessPath('tokens'), body: JSON.stringify(wish) },
+    manage('token create', [], { user: wish.user, note: wish.note || undefined, ttl: `${wish.ttl}s` }),
+  );
+}
+
+export function questionSnippets(question: RightQuestion): Snippets {
+  const { user, right, key, prefix } = question;
+  const command = manage('auth can-i', key === undefined ? [right] : [right, key], { prefix, as: user });
+  return snippets({ method: 'GET', path: questionPath(question) }, command);
+}
+
+export function authenticationSnippets(enabled: boolean): Snippets {
+  const command = manage(enabled ? 'auth enable' : 'auth disable');
+  return snippets({ method: 'PUT', path: AUTH, body: JSON.stringify({ enabled }) }, command);
+}
+
+export function replaceKeysSnippets(): Snippets {
+  return snippets({ method: 'POST', path: `${AUTH}/keys` }, manage('auth replace-keys'));
+}
+
+export function initCommand(): string {
+  return manage('init', [], { user: 'admin', 'data-dir': './data' });
+}
+
+export function listSchemasSnippets(): Snippets {
+  return snippets({ method: 'GET', path: SCHEMAS }, schemaCommand('get', []));
+}
+
+export function getSchemaSnippets(prefix: string): Snippets {
+  return snippets({ method: 'GET', path: schemaPath(prefix) }, schemaCommand('get', [prefix]));
+}
+
+export function setSchemaSnippets(prefix: string, text: string, mode: SchemaMode): Snippets {
+  const body = compact(text);
+  return snippets(
+    { method: 'PUT', path: `${schemaPath(prefix)}?mode=${mode}`, body },
+    `printf %s ${shell(body)} \\\n  | ${schemaCommand('set', [prefix], { warn: mode === 'warn' })}`,
+  );
+}
+
+export function checkSchemaSnippets(prefix: string, text: string): Snippets {
+  const body = compact(text);
+  return snippets(
+    { method: 'PUT', path: `${schemaPath(prefix)}?dryRun=true`, body },
+    `printf %s ${shell(body)} \\\n  | ${schemaCommand('check', [prefix, '-'])}`,
+  );
+}
+
+export function deleteSchemaSnippets(prefix: string): Snippets {
+  return snippets({ method: 'DELETE', path: schemaPath(prefix) }, schemaCommand('del', [prefix]));
+}
+
+export function typesCommand(prefix: string): string {
+  return schemaCommand('types', [prefix]);
+}
+
+export function backupStatusSnippets(): Snippets {
+  return snippets({ method: 'GET', path: BACKUP }, manage('backup status'));
+}
+
+export function startBackupSnippets(plan: Omit<BackupPlan, 'secretAccessKey'>): Snippets {
+  const { keep, baseEvery, region, addressing, accessKeyId } = plan;
+  const [address, endpoint] = [withoutLogin(plan.address), plan.endpoint && withoutLogin(plan.endpoint)];
+  const body = JSON.stringify({ address, keep, baseEvery, endpoint, region, addressing, accessKeyId });
+  const hasKey = accessKeyId !== undefined;
+  return snippets(
+    { method: 'PUT', path: BACKUP, body, secrets: hasKey ? { secretAccessKey: 'AWS_SECRET_ACCESS_KEY' } : {} },
+    manage('backup start', [address], {
+      keep,
+      'base-every': baseEvery,
+      's3-endpoint': endpoint,
+      's3-region': region,
+      's3-addressing': addressing,
+      'access-key-id': accessKeyId,
+      'secret-key-file': hasKey && 'secret-key.txt',
+    }),
+  );
+}
+
+export function stopBackupSnippets(): Snippets {
+  return snippets({ method: 'DELETE', path: BACKUP }, manage('backup stop'));
+}
+
+/** A command that reads the files of a backup itself. */
+export function backupFilesCommand(words: string, address: string, endpoint?: string, options: Options = {}): string {
+  return command(words, [withoutLogin(address)], { ...options, 's3-endpoint': endpoint && withoutLogin(endpoint) });
+}
+
+/** People paste URLs with `key:secret@` in them. */
+function withoutLogin(url: string): string {
+  return url.replace(/^(s3|https?):\/\/[^@]*:[^@]*@/i, '$1://');
+}
+
+function snippets(call: Call, cli: string): Snippets {
+  return { curl: curl(call), typescript: typescript(call), cli };
+}
+
+function curl({ method, path, body, secrets = {} }: Call): string {
+  const login = hasUser() ? '-H "Authorization: Bearer $CAIRN_TOKEN" ' : '';
+  const call = `curl ${login}${method === 'GET' ? '' : `-X ${method} `}${shell(location.origin + path)}`;
+  if (body === undefined) return call;
+  const hidden = Object.entries(secrets).map(([member, variable]) => `${member}: env.${variable}`);
+  if (hidden.length === 0) return `${call} \\\n  -d ${shell(body)}`;
+  return `jq -n ${shell(`${body} + {${hidden.join(', ')}}`)} \\\n  | ${call} -d @-`;
+}
+
+function typescript({ method, path, body, secrets = {} }: Call): string {
+  const hidden = Object.entries(secrets).map(([member, variable]) => `${member}: process.env.${variable}`);
+  const headers = [
+    ...(hasUser() ? ['Authorization: `Bearer ${process.env.CAIRN_TOKEN}`'] : []),
+    ...(body === undefined ? [] : [`'Content-Type': 'application/json'`]),
+  ];
+  const lines = [`  method: '${method}',`];
+  if (headers.length > 0) lines.push(`  headers: { ${headers.join(', ')} },`);
+  if (body !== undefined) lines.push(`  body: ${bodyExpression(body, hidden)},`);
+  return `await fetch(${JSON.stringify(location.origin + path)}, {\n${lines.join('\n')}\n});`;
+}
+
+function bodyExpression(body: string, hidden: readonly string[]): string {
+  // JavaScript would write some numbers with other digits.
+  if (JSON.stringify(JSON.parse(body)) !== body) return JSON.stringify(body);
+  if (hidden.length === 0) return `JSON.stringify(${body})`;
+  return `JSON.stringify({ ${[body.slice(1, -1), ...hidden].filter((part) => part !== '').join(', ')} })`;
+}
+
+function hasUser(): boolean {
+  return (session.peek()?.user ?? null) !== null;
+}
+
+/** With `http://` in front, a command would send a token to another machine unencrypted without objecting. */
+function portAddress(): string {
+  return location.protocol === 'https:' ? location.origin : location.host;
+}
+
+function manage(words: string, operands: readonly string[] = [], options: Options = {}): string {
+  return command(words, operands, { ...options, management: portAddress() });
+}
+
+/** The management port serves the calls about schemas too, and it is the only port that the page knows. */
+function schemaCommand(word: string, operands: readonly string[], options: Options = {}): string {
+  return command(`schema ${word}`, operands, { ...options, http: portAddress() });
+}
+
+function command(words: string, operands: readonly string[], options: Options): string {
+  const flags = Object.entries(options).flatMap(([name, value]) =>
+    value === undefined || value === false ? [] : value === true ? `--${name}` : `--${name} ${shell(value)}`,
+  );
+  const quoted = operands.map(shell);
+  const looksLikeOption = operands.some((operand) => /^-./s.test(operand));
+  return ['cairn', words, ...(looksLikeOption ? [...flags, '--', ...quoted] : [...quoted, ...flags])].join(' ');
+}

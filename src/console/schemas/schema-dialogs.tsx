@@ -1,0 +1,118 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { ApiError } from '../api/request.js';
+import {
+  deleteSchema,
+  readSchemas,
+  setSchema,
+  type PrefixSchema,
+  type SchemaChange,
+  type SchemaMode,
+} from '../api/schemas.js';
+import { deleteSchemaSnippets, setSchemaSnippets } from '../code/admin-snippets.js';
+import { Confirm } from '../parts/confirm.js';
+import { Select } from '../parts/fields.js';
+import { count, visible } from '../parts/text.js';
+import { say } from '../parts/toasts.js';
+import { go } from '../state/address.js';
+import { currentSchemas, readSchemasAgain } from './current-schemas.js';
+
+const MODES: Readonly<Record<SchemaMode, string>> = {
+  enforce: 'enforce: refuse values that do not fit',
+  warn: 'warn: accept them, but count and log them',
+};
+
+interface SetSchemaDialogProps {
+  readonly prefix: string;
+  readonly text: string;
+  readonly replaced: PrefixSchema | undefined;
+  /** The mode that is proposed. */
+  readonly mode: SchemaMode;
+  readonly blocked: string | null;
+  readonly onSaved?: () => void;
+  readonly onClose: () => void;
+}
+
+export function SetSchemaDialog(props: SetSchemaDialogProps): JSX.Element {
+  const { prefix, text, blocked, onSaved, onClose } = props;
+  const [replaced] = useState(props.replaced);
+  const [mode, setMode] = useState(props.mode);
+  return (
+    <Confirm
+      title={`Set the schema of ${visible(prefix)}`}
+      action="Set the schema"
+      blocked={blocked}
+      {...(blocked === null && { snippets: setSchemaSnippets(prefix, text, mode) })}
+      onClose={onClose}
+      onConfirm={async () => {
+        await mustBeUnchanged(prefix, replaced);
+        const done = await setSchema(prefix, text, mode);
+        await readSchemasAgain();
+        onSaved?.();
+        say(sentenceOf(`The schema of ${visible(prefix)} ${mode === 'warn' ? 'only warns' : 'is enforced'}`, done));
+      }}
+    >
+      {blocked !== null && <p class="warning">{blocked}.</p>}
+      <Select label="Mode" value={mode} options={MODES} onChange={setMode} />
+      <p>Stored values stay as they are, also those that do not fit. They are checked when somebody writes them.</p>
+    </Confirm>
+  );
+}
+
+interface DeleteSchemaDialogProps {
+  readonly schema: PrefixSchema;
+  readonly blocked: string | null;
+  readonly onDeleted: () => void;
+  readonly onClose: () => void;
+}
+
+export function DeleteSchemaDialog({ schema, blocked, onDeleted, onClose }: DeleteSchemaDialogProps): JSX.Element {
+  const [shown] = useState(schema);
+  const { prefix, text, mode } = shown;
+  const above = currentSchemas.value?.findLast((each) => each.prefix !== prefix && prefix.startsWith(each.prefix));
+  const undo = async (): Promise<void> => {
+    await mustBeUnchanged(prefix, undefined);
+    await setSchema(prefix, text, mode);
+    await readSchemasAgain();
+  };
+  return (
+    <Confirm
+      title={`Delete the schema of ${visible(prefix)}`}
+      action="Delete"
+      isDangerous
+      blocked={blocked}
+      snippets={deleteSchemaSnippets(prefix)}
+      onClose={onClose}
+      onConfirm={async () => {
+        await mustBeUnchanged(prefix, shown);
+        const done = await deleteSchema(prefix);
+        await readSchemasAgain();
+        onDeleted();
+        go({ view: 'schemas' });
+        say(sentenceOf(`Deleted the schema of ${visible(prefix)}`, done), { label: 'Undo', run: undo });
+      }}
+    >
+      <p>
+        {above === undefined
+          ? 'Any value can then be written under this prefix.'
+          : `The schema of ${visible(above.prefix)} then counts for this prefix.`}{' '}
+        Stored values stay as they are.
+      </p>
+    </Confirm>
+  );
+}
+
+/** The API has no conditions for schemas, so a change in the moment between this read and the write is not noticed. */
+async function mustBeUnchanged(prefix: string, shown: PrefixSchema | undefined): Promise<void> {
+  const found = (await readSchemas()).find((schema) => schema.prefix === prefix);
+  if (found?.text === shown?.text && found?.mode === shown?.mode) return;
+  void readSchemasAgain();
+  throw new ApiError(0, 'changed_meanwhile', 'somebody has changed this schema meanwhile. Look at it first');
+}
+
+function sentenceOf(done: string, { unchecked = [], pending = [] }: SchemaChange): string {
+  const sentences = [done];
+  if (pending.length > 0) sentences.push(`It does not hold in ${count(pending.length, 'partition')} yet`);
+  if (unchecked.length > 0) sentences.push(`Nothing checks these keywords: ${unchecked.join(', ')}`);
+  return sentences.join('. ');
+}

@@ -1,0 +1,213 @@
+import { signal, useComputed } from '@preact/signals';
+import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { PrefixSchema, SchemaMode } from '../api/schemas.js';
+import {
+  checkSchemaSnippets,
+  deleteSchemaSnippets,
+  getSchemaSnippets,
+  setSchemaSnippets,
+  typesCommand,
+} from '../code/admin-snippets.js';
+import { Code } from '../code/code-block.js';
+import { CodeDialog, type Action } from '../code/code-dialog.js';
+import { Diff } from '../json/diff.js';
+import { Editor } from '../json/editor.js';
+import { syntaxProblem } from '../json/syntax.js';
+import { indented } from '../json/text.js';
+import { Button } from '../parts/button.js';
+import { Icon } from '../parts/icons.js';
+import { shortcuts } from '../parts/shortcuts.js';
+import { Failure } from '../parts/states.js';
+import { visible } from '../parts/text.js';
+import { addressOf, go } from '../state/address.js';
+import { useBlocked } from '../state/session.js';
+import { currentSchemas, schemasError } from './current-schemas.js';
+import { SchemaCheck } from './schema-check.js';
+import { DeleteSchemaDialog, SetSchemaDialog } from './schema-dialogs.js';
+import { ModeLabel } from './schema-mark.js';
+
+export const FIRST_TEXT = '{\n  "type": "object",\n  "required": [],\n  "properties": {}\n}';
+
+interface Draft {
+  readonly text: string;
+  /** What the text was changed from; undefined: there was no schema. */
+  readonly base: PrefixSchema | undefined;
+}
+
+/** Changes that are not saved yet, by prefix. They survive a visit to another page. */
+const drafts = signal<ReadonlyMap<string, Draft>>(new Map());
+
+export function hasSchemaDrafts(): boolean {
+  return drafts.peek().size > 0;
+}
+
+function setDraft(prefix: string, draft: Draft | null): void {
+  const next = new Map(drafts.peek());
+  if (draft === null) next.delete(prefix);
+  else next.set(prefix, draft);
+  drafts.value = next;
+}
+
+function storedSchema(prefix: string): PrefixSchema | undefined {
+  return currentSchemas.value?.find((schema) => schema.prefix === prefix);
+}
+
+function shownText(schema: PrefixSchema | undefined): string {
+  if (schema === undefined) return FIRST_TEXT;
+  return schema.text.includes('\n') ? schema.text : indented(schema.text);
+}
+
+function edit(prefix: string, text: string): void {
+  const { base } = drafts.peek().get(prefix) ?? { base: storedSchema(prefix) };
+  setDraft(prefix, text === shownText(base) ? null : { text, base });
+}
+
+export function SchemaEditor({ prefix }: { readonly prefix: string }): JSX.Element {
+  const [dialog, setDialog] = useState<'save' | 'delete' | 'code' | SchemaMode | null>(null);
+  const blocked = useBlocked('admin');
+  const text = useComputed(() => drafts.value.get(prefix)?.text ?? shownText(storedSchema(prefix)));
+  const stored = storedSchema(prefix);
+  const draft = drafts.value.get(prefix);
+  const problem = syntaxProblem(text.value);
+  const noJson = problem === null ? null : `This is no JSON: ${problem.message}`;
+  const isConflict = draft !== undefined && draft.base?.text !== stored?.text;
+  const saveBlocked =
+    blocked ??
+    noJson ??
+    (isConflict ? 'Say first what to do with the change of somebody else' : null) ??
+    (stored !== undefined && draft === undefined ? 'Nothing has changed' : null);
+  const otherMode = stored?.mode === 'warn' ? 'enforce' : 'warn';
+  const close = (): void => setDialog(null);
+  const discard = (): void => setDraft(prefix, null);
+  useEffect(
+    () =>
+      shortcuts({
+        'mod+s': () => setDialog('save'),
+        c: () => setDialog('code'),
+        Escape: () => go({ view: 'schemas' }),
+      }),
+    [],
+  );
+  return (
+    <>
+      <header class="page-head">
+        <div class="schema-title">
+          <a class="button quiet only-icon" href={addressOf({ view: 'schemas' })} aria-label="All schemas">
+            <Icon name="back" />
+          </a>
+          <h1>
+            Schema of <span class="mono">{visible(prefix)}</span>
+          </h1>
+          {stored === undefined ? <span class="label">not set</span> : <ModeLabel mode={stored.mode} />}
+        </div>
+        <div class="actions">
+          {draft !== undefined && <Button onClick={discard}>Discard</Button>}
+          {stored !== undefined && (
+            <Button blocked={blocked} onClick={() => setDialog(otherMode)}>
+              {otherMode === 'warn' ? 'Only warn' : 'Enforce'}
+            </Button>
+          )}
+          <Button kind="primary" title="Save (Ctrl S)" blocked={saveBlocked} onClick={() => setDialog('save')}>
+            Save
+          </Button>
+          {stored !== undefined && (
+            <Button
+              kind="quiet"
+              icon="trash"
+              label="Delete this schema"
+              blocked={blocked}
+              onClick={() => setDialog('delete')}
+            />
+          )}
+          <Button
+            kind="quiet"
+            icon="code"
+            label="Copy as curl, TypeScript or command (c)"
+            onClick={() => setDialog('code')}
+          />
+        </div>
+      </header>
+      {schemasError.value !== null && <Failure error={schemasError.value} isSmall />}
+      {isConflict && (
+        <div class="conflict card" role="alert">
+          <div class="conflict-head">
+            <p>
+              <strong>Somebody has {stored === undefined ? 'deleted' : 'changed'} this schema</strong> while you edited
+              it. Nothing is overwritten.
+            </p>
+            <div class="actions">
+              <Button onClick={discard}>Take theirs</Button>
+              <Button kind="primary" onClick={() => setDraft(prefix, { ...draft, base: stored })}>
+                Keep mine
+              </Button>
+            </div>
+          </div>
+          <Diff
+            before={stored?.text ?? null}
+            after={draft.text}
+            isJson={problem === null}
+            label="From their schema to yours"
+          />
+        </div>
+      )}
+      <div class="card schema-text">
+        <Editor
+          text={text}
+          isJson
+          isReadOnly={blocked !== null}
+          label={`Schema of ${visible(prefix)}`}
+          onChange={(next) => edit(prefix, next)}
+        />
+      </div>
+      <SchemaCheck prefix={prefix} text={text.value} blocked={noJson} />
+      {stored !== undefined && (
+        <section class="card" aria-labelledby="types-title">
+          <h2 id="types-title">TypeScript types for these values</h2>
+          <div class="card-body">
+            <Code text={typesCommand(prefix)} />
+          </div>
+        </section>
+      )}
+      {dialog === 'save' && (
+        <SetSchemaDialog
+          prefix={prefix}
+          text={text.value}
+          replaced={stored}
+          mode={stored?.mode ?? 'enforce'}
+          blocked={saveBlocked}
+          onSaved={discard}
+          onClose={close}
+        />
+      )}
+      {(dialog === 'warn' || dialog === 'enforce') && stored !== undefined && (
+        <SetSchemaDialog
+          prefix={prefix}
+          text={stored.text}
+          replaced={stored}
+          mode={dialog}
+          blocked={blocked}
+          onClose={close}
+        />
+      )}
+      {dialog === 'delete' && stored !== undefined && (
+        <DeleteSchemaDialog schema={stored} blocked={blocked} onDeleted={discard} onClose={close} />
+      )}
+      {dialog === 'code' && (
+        <CodeDialog actions={actionsOf(prefix, problem === null ? text.value : null, stored)} onClose={close} />
+      )}
+    </>
+  );
+}
+
+/** `text` null: the editor has no JSON. */
+function actionsOf(prefix: string, text: string | null, stored: PrefixSchema | undefined): Action[] {
+  const withText: Action[] =
+    text === null
+      ? []
+      : [
+          ['Check the stored values', checkSchemaSnippets(prefix, text)],
+          ['Set', setSchemaSnippets(prefix, text, stored?.mode ?? 'enforce')],
+        ];
+  return [['Read', getSchemaSnippets(prefix)], ...withText, ['Delete', deleteSchemaSnippets(prefix)]];
+}

@@ -1,0 +1,39 @@
+import type { JSX } from 'preact';
+import type { PrefixSchema, SchemaMode } from '../api/schemas.js';
+import { visible } from '../parts/text.js';
+import { addressOf } from '../state/address.js';
+import { schemaOf } from './current-schemas.js';
+
+/** In the tree, beside a key or a group that a schema checks. */
+export function SchemaMark({ name }: { readonly name: string }): JSX.Element | null {
+  const schema = schemaOf(name);
+  if (schema === undefined) return null;
+  return (
+    <span class={`schema-mark ${schema.mode}`} role="img" aria-label={sentenceOf(schema)} title={sentenceOf(schema)}>
+      {'{}'}
+    </span>
+  );
+}
+
+/** Leads from an open key or group to its schema. */
+export function SchemaLink({ name }: { readonly name: string }): JSX.Element | null {
+  const schema = schemaOf(name);
+  if (schema === undefined) return null;
+  return (
+    <a
+      class={`schema-link label ${schema.mode === 'warn' ? 'warning' : 'moving'}`}
+      href={addressOf({ view: 'schemas', name: schema.prefix })}
+      title={sentenceOf(schema)}
+    >
+      schema
+    </a>
+  );
+}
+
+export function ModeLabel({ mode }: { readonly mode: SchemaMode }): JSX.Element {
+  return <span class={`label ${mode === 'warn' ? 'warning' : 'good'}`}>{mode}</span>;
+}
+
+function sentenceOf({ prefix, mode }: PrefixSchema): string {
+  return `The schema of ${visible(prefix)} ${mode === 'warn' ? 'only warns' : 'is enforced'}`;
+}

@@ -1,0 +1,115 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { listSchemasSnippets, setSchemaSnippets } from '../code/admin-snippets.js';
+import { compact } from '../json/text.js';
+import { Confirm } from '../parts/confirm.js';
+import { Entry, EntryList } from '../parts/entry-list.js';
+import { Field } from '../parts/fields.js';
+import { Empty, Failure, Loading } from '../parts/states.js';
+import { visible } from '../parts/text.js';
+import { addressOf, go, place } from '../state/address.js';
+import { useBlocked } from '../state/session.js';
+import { currentSchemas, readSchemasAgain, schemasError } from './current-schemas.js';
+import { FIRST_TEXT, SchemaEditor } from './schema-editor.js';
+import { ModeLabel } from './schema-mark.js';
+
+const MOST_PREFIX_BYTES = 1_024;
+const PREVIEW_CHARACTERS = 240;
+
+export function SchemasView(): JSX.Element {
+  const { name } = place.value;
+  const error = schemasError.value;
+  return (
+    <main class="page admin">
+      {name === undefined || whyNoPrefix(name) !== null ? (
+        <SchemaList />
+      ) : currentSchemas.value !== null ? (
+        <SchemaEditor key={name} prefix={name} />
+      ) : error === null ? (
+        <Loading what="the schema" />
+      ) : (
+        <Failure error={error} onRetry={() => void readSchemasAgain()} />
+      )}
+    </main>
+  );
+}
+
+function SchemaList(): JSX.Element {
+  const [isNew, setNew] = useState(false);
+  const blocked = useBlocked('admin');
+  return (
+    <>
+      <header class="page-head">
+        <div class="health">
+          <div>
+            <h1>Schemas</h1>
+            <p>A JSON Schema checks each value that is written under its prefix. The longest prefix counts.</p>
+          </div>
+        </div>
+      </header>
+      <EntryList
+        noun="schema"
+        entries={{ value: currentSchemas.value, error: schemasError.value, again: () => void readSchemasAgain() }}
+        idOf={({ prefix }) => prefix}
+        textOf={({ prefix }) => prefix}
+        empty={
+          <Empty icon="check" title="No schemas yet">
+            <p>Give a prefix a schema, and Cairn refuses every value under it that does not fit.</p>
+          </Empty>
+        }
+        blocked={blocked}
+        onNew={() => setNew(true)}
+        code={() => [
+          ['List the schemas', listSchemasSnippets()],
+          ['Set one', setSchemaSnippets('PREFIX', FIRST_TEXT, 'enforce')],
+        ]}
+        render={({ prefix, mode, text }) => (
+          <Entry
+            name={visible(prefix)}
+            address={addressOf({ view: 'schemas', name: prefix })}
+            label={<ModeLabel mode={mode} />}
+            detail={compact(text).slice(0, PREVIEW_CHARACTERS)}
+          >
+            <a
+              class="button quiet"
+              href={addressOf({ view: 'data', prefix })}
+              aria-label={`Keys of ${visible(prefix)}`}
+            >
+              Keys
+            </a>
+          </Entry>
+        )}
+      />
+      {isNew && <NewSchemaDialog onClose={() => setNew(false)} />}
+    </>
+  );
+}
+
+/** Asks for the prefix only. The schema is written in the editor. */
+function NewSchemaDialog({ onClose }: { readonly onClose: () => void }): JSX.Element {
+  const [prefix, setPrefix] = useState('');
+  return (
+    <Confirm
+      title="New schema"
+      action="Write the schema"
+      blocked={whyNoPrefix(prefix)}
+      onClose={onClose}
+      onConfirm={async () => go({ view: 'schemas', name: prefix })}
+    >
+      <Field
+        label="Prefix"
+        value={prefix}
+        onInput={setPrefix}
+        placeholder="user:"
+        isFirst
+        hint="If the prefix has a schema, you see it and nothing is overwritten."
+      />
+    </Confirm>
+  );
+}
+
+function whyNoPrefix(prefix: string): string | null {
+  if (prefix === '') return 'Type a prefix first. There is no schema for all keys';
+  if (prefix === '.' || prefix === '..') return "A browser can't send this prefix in a path";
+  return new Blob([prefix]).size > MOST_PREFIX_BYTES ? `A prefix has at most ${MOST_PREFIX_BYTES} bytes` : null;
+}
