@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
 import type { Locator } from 'playwright-core';
-import { temporaryDirectory } from '../integration/data-directory.js';
+import { temporaryDirectory, until } from '../integration/data-directory.js';
 import { NO_BROWSER, openConsole } from './console-page.js';
 
 const SCHEMA =
@@ -71,8 +71,9 @@ test('schemas, backups and access in the console', { skip: NO_BROWSER }, async (
   /** Axe finds nothing, and nothing is wider than a phone. */
   const looksRight = async (what: string): Promise<void> => {
     await page.setViewportSize({ width: 390, height: 844 });
-    const tooWide = `[...document.querySelectorAll('html, .top, .page, dialog')].filter((e) => e.scrollWidth > e.clientWidth).length`;
-    assert.equal(await page.evaluate(tooWide), 0, what);
+    const tooWide = `[...document.querySelectorAll('html, .top, .page, dialog')].some((e) => e.scrollWidth > e.clientWidth)`;
+    // Some parts follow the new width only with the next frame.
+    await until(`${what} fits`, async () => !(await page.evaluate<boolean>(tooWide)));
     assert.deepEqual(await accessibilityFindings(), [], what);
     await page.setViewportSize({ width: 1280, height: 720 });
   };

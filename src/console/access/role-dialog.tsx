@@ -132,7 +132,7 @@ function RuleRow({ row, number, onChange, onRemove }: RuleRowProps): JSX.Element
           <Checkbox
             key={right}
             isChecked={row.rights.includes(right)}
-            onChange={(isIn) => onChange({ ...row, rights: toggled(row.rights, right, isIn).sort() })}
+            onChange={(isIn) => onChange({ ...row, rights: toggled(row.rights, right, isIn) })}
           >
             {right}
           </Checkbox>
