@@ -21,18 +21,18 @@ if (!hasGit()) {
   console.log('git is not installed; the tests of installing are skipped');
   process.exit(0);
 }
-const registry = await startLockedRegistry(projectRoot());
+const cache = process.env['npm_config_cache'] ?? (await run('npm', ['config', 'get', 'cache'])).stdout.trim();
+const registry = await startLockedRegistry(projectRoot(), cache);
 const shared = fs.mkdtempSync(path.join(os.tmpdir(), 'cairn-install-'));
 const repository = path.join(shared, 'repository');
 commitSnapshot(projectRoot(), repository);
 const url = `git+file://${repository}`;
-const { stdout: cache } = await run('npm', ['config', 'get', 'cache']);
 // Neither the settings of the user count, nor those that `npm run` hands down.
 const env = {
   ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(?:npm|git)_/i.test(name))),
   npm_config_userconfig: path.join(shared, 'no-user-settings'),
   npm_config_globalconfig: path.join(shared, 'no-global-settings'),
-  npm_config_cache: cache.trim(),
+  npm_config_cache: cache,
   npm_config_registry: registry.url,
   npm_config_noproxy: '127.0.0.1',
   npm_config_audit: 'false',
