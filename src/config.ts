@@ -1,11 +1,11 @@
-import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { CairnError } from './base/errors.js';
-import { durationToMs } from './base/times.js';
+import { parseDuration, type DurationUnit } from './base/times.js';
 import { parseAddresses, parseMembers, type Member } from './members/members.js';
-import type { NodeIdentity } from './members/node-identity.js';
 import type { PeerAddress } from './peers/host.js';
+import { readConfigFile, type FileValues } from './config/config-file.js';
 import { defaultSizes, LARGE_MACHINE, type Machine } from './config/default-sizes.js';
+import { chooseReading, storedIdentity } from './config/earlier-reading.js';
+import type { OptionDefinition } from './config/option-definition.js';
 import {
   environmentName,
   nearestOption,
@@ -17,23 +17,7 @@ import { normalOrigin, originWarning } from './config/origins.js';
 import { RateLimit } from './access/rate-limits.js';
 import { hostName, isLoopback } from './base/host-name.js';
 
-/**
- * An option of `cairn serve`. Its value comes from the flag, else from the environment variable
- * (CAIRN_ + the flag in capitals), else from the file of `--config`, else it is the default.
- */
-export interface OptionDefinition {
-  /** Without the leading dashes. Also the name of the option in a file. */
-  readonly flag: string;
-  readonly placeholder: string;
-  readonly defaultText: string;
-  readonly help: string;
-  /** Throws an Error that names what was expected and what was found. */
-  readonly parse: (text: string) => unknown;
-  /** The flag stands alone. In the environment and in a file it has the value `true`. */
-  readonly isSwitch?: true;
-  /** Other programs may have a variable of this name, and the default is safe. So a wrong value there only warns. */
-  readonly hasCommonName?: true;
-}
+export type { OptionDefinition };
 
 export interface Config {
   readonly nodeId: string;
@@ -123,11 +107,14 @@ function mebibytes(least: number, most: number): Parser<number> {
   return (text) => parse(text) * MEBIBYTE;
 }
 
-function durationMs(least: number): Parser<number> {
+/** A bare number has `unit`. */
+function durationMs(least: number, unit: Extract<DurationUnit, 's' | 'ms'> = 's'): Parser<number> {
   return (text) => {
-    const value = durationToMs(text);
+    const value = Math.round(parseDuration(text, unit) * (unit === 's' ? 1000 : 1));
     if (value >= least) return value;
-    throw new Error(`expected a duration of at least ${least}ms such as 500ms, 10s, 10m or 24h, found "${text}"`);
+    throw new Error(
+      `expected a duration of at least ${least}ms such as 90 (90${unit}), 500ms, 10m or 30d, found "${text}"`,
+    );
   };
 }
 
@@ -186,6 +173,7 @@ export const OPTIONS = {
     defaultText: './data',
     help: 'directory for all data; each node needs its own',
     parse: matching(/./, 'a path'),
+    isPath: true,
   },
   host: {
     flag: 'host',
@@ -250,6 +238,7 @@ export const OPTIONS = {
     defaultText: '',
     help: 'first nodes of a new cluster, the same list on each of them: n1=host:9091,n2=host:9091,n3=host:9091',
     parse: parseMembers,
+    isList: true,
   },
   join: {
     flag: 'join',
@@ -257,6 +246,7 @@ export const OPTIONS = {
     defaultText: '',
     help: 'nodes of a running cluster that this node joins: host:9091,host:9091 (ignored after it has joined)',
     parse: parseAddresses,
+    isList: true,
   },
   deadAfterMs: {
     flag: 'dead-after',
@@ -345,10 +335,10 @@ export const OPTIONS = {
   },
   slowRequestMs: {
     flag: 'slow-request-ms',
-    placeholder: '<ms>',
+    placeholder: '<duration>',
     defaultText: '1000',
-    help: 'log requests that take at least this many milliseconds, without key and value; 0: log none',
-    parse: integer(0, 86_400_000),
+    help: 'log requests that take at least this long (a number is milliseconds), without key and value; 0: log none',
+    parse: durationMs(0, 'ms'),
   },
   corsOrigins: {
     flag: 'cors-origin',
@@ -356,6 +346,7 @@ export const OPTIONS = {
     defaultText: '',
     help: 'sites whose web pages may call the HTTP ports, separated by commas: https://app.example; * for all',
     parse: (text: string) => listed(text).map(normalOrigin),
+    isList: true,
   },
   allowedHosts: {
     flag: 'allow-host',
@@ -363,6 +354,7 @@ export const OPTIONS = {
     defaultText: '',
     help: 'names by which clients and proxies call this node, separated by commas: db.example',
     parse: parseHosts,
+    isList: true,
   },
   tlsCert: {
     flag: 'tls-cert',
@@ -370,6 +362,7 @@ export const OPTIONS = {
     defaultText: '',
     help: 'certificate of this node (PEM): all ports speak TLS; `cairn cert` makes one, and a node alone takes any. A new file is taken without a restart',
     parse: (text: string) => text,
+    isPath: true,
   },
   tlsKey: {
     flag: 'tls-key',
@@ -377,6 +370,7 @@ export const OPTIONS = {
     defaultText: '',
     help: 'its private key',
     parse: (text: string) => text,
+    isPath: true,
   },
   tlsCa: {
     flag: 'tls-ca',
@@ -384,6 +378,7 @@ export const OPTIONS = {
     defaultText: '',
     help: 'certificate of the authority that has signed those of all nodes; needed in a cluster',
     parse: (text: string) => text,
+    isPath: true,
   },
   tlsServerCert: {
     flag: 'tls-server-cert',
@@ -391,6 +386,7 @@ export const OPTIONS = {
     defaultText: '',
     help: 'another certificate for the HTTP, management and client ports, as from a public authority (default: --tls-cert)',
     parse: (text: string) => text,
+    isPath: true,
   },
   tlsServerKey: {
     flag: 'tls-server-key',
@@ -398,6 +394,7 @@ export const OPTIONS = {
     defaultText: '',
     help: 'its private key',
     parse: (text: string) => text,
+    isPath: true,
   },
   peerTls: {
     flag: 'peer-tls',
@@ -430,6 +427,7 @@ export const OPTIONS = {
     defaultText: '',
     help: 'public keys (JWKS) of another issuer whose tokens this node accepts; needs --jwt-issuer and --jwt-audience',
     parse: (text: string) => text,
+    isPath: true,
   },
   jwtIssuer: {
     flag: 'jwt-issuer',
@@ -465,6 +463,7 @@ export const OPTIONS = {
     defaultText: '',
     help: 'add a line of JSON to this file for each request: who, what, when, never values; SIGHUP opens it again, for logrotate',
     parse: (text: string) => text,
+    isPath: true,
   },
   logLevel: {
     flag: 'log-level',
@@ -478,7 +477,8 @@ export const OPTIONS = {
 export type OptionName = keyof typeof OPTIONS;
 const OPTION_NAMES = Object.keys(OPTIONS) as OptionName[];
 
-const FLAGS: readonly string[] = OPTION_NAMES.map((name) => OPTIONS[name].flag);
+const DEFINITIONS: readonly OptionDefinition[] = Object.values(OPTIONS);
+const FLAGS: readonly string[] = DEFINITIONS.map(({ flag }) => flag);
 
 /** Where the values come from. The names of `flags` have no leading dashes. */
 export interface ConfigSources {
@@ -488,15 +488,17 @@ export interface ConfigSources {
   readonly file?: string | undefined;
   /** Sets the defaults of sizes. Default: a large one. */
   readonly machine?: Machine;
+  /** Gets what is wrong with the file, but does not stop a start. */
+  readonly warn?: (text: string) => void;
 }
 
 /** Throws CairnError 'configuration' with the option, its source, what was expected and found. */
 export function loadConfig(sources: ConfigSources): Config {
   const fileName = sources.file ?? sources.environment['CAIRN_CONFIG'];
-  const fileValues = fileName === undefined || fileName === '' ? {} : readConfigFile(fileName);
+  const environment = readEnvironment(sources.environment, FLAGS).values;
+  const fileValues = fileName === undefined || fileName === '' ? {} : valuesOfFile(fileName, sources, environment);
   refuseUnknown(Object.keys(sources.flags), '');
   refuseUnknown(Object.keys(fileValues), `${fileName}: `);
-  const environment = readEnvironment(sources.environment, FLAGS).values;
   const sizes = defaultSizes(sources.machine ?? LARGE_MACHINE);
   const values: Partial<Record<OptionName, unknown>> = {};
   for (const name of OPTION_NAMES) {
@@ -533,6 +535,16 @@ export function loadConfig(sources: ConfigSources): Config {
   checkTls(config);
   checkAccess(config);
   return config;
+}
+
+function valuesOfFile(
+  path: string,
+  { flags, warn = () => undefined }: ConfigSources,
+  environment: ReadEnvironment['values'],
+): FileValues {
+  const effective = (values: FileValues, flag: string): string =>
+    flags[flag] ?? environment.get(flag) ?? values[flag] ?? DEFINITIONS[FLAGS.indexOf(flag)]!.defaultText;
+  return chooseReading(readConfigFile(path, DEFINITIONS), { path, options: DEFINITIONS, effective, warn });
 }
 
 /** Variables that begin with CAIRN_ but are no options. */
@@ -632,17 +644,12 @@ export function isOpenSinceFormat1(config: Config): boolean {
 
 /**
  * Whether a data directory has format 1, or had it before its upgrade. Null if it is any other, or
- * can't be read. The checksum is left to the node, which refuses a damaged identity.
+ * can't be read.
  */
 export function format1State(dataDir: string): 'due' | 'upgraded' | null {
-  try {
-    const [line = ''] = readFileSync(`${dataDir}/identity.json`, 'utf8').split('\n');
-    const { format, upgradedFrom } = JSON.parse(line) as NodeIdentity;
-    if (format < 2) return 'due';
-    return upgradedFrom === 1 ? 'upgraded' : null;
-  } catch {
-    return null;
-  }
+  const identity = storedIdentity(dataDir);
+  if (identity !== null && identity.format < 2) return 'due';
+  return identity?.upgradedFrom === 1 ? 'upgraded' : null;
 }
 
 function checkAccess(config: Config): void {
@@ -685,31 +692,4 @@ function checkPorts(config: Config): void {
     }
     flags.set(value, flag);
   }
-}
-
-function readConfigFile(path: string): Record<string, string> {
-  // Loaded only here: it takes 30 ms, and most nodes have no such file.
-  const { parse: parseYaml } = createRequire(import.meta.url)('yaml') as typeof import('yaml');
-  let document: unknown;
-  try {
-    document = parseYaml(readFileSync(path, 'utf8'));
-  } catch (error) {
-    const reason = error instanceof Error ? error.message.split('\n')[0] : String(error);
-    throw new CairnError('configuration', `--config ${path}: ${reason}`, { cause: error });
-  }
-  if (document === null) return {};
-  if (typeof document !== 'object' || Array.isArray(document)) {
-    throw new CairnError('configuration', `--config ${path}: expected "option: value" lines, found ${typeof document}`);
-  }
-  const values: Record<string, string> = {};
-  for (const [name, value] of Object.entries(document)) {
-    if (typeof value === 'object') {
-      throw new CairnError(
-        'configuration',
-        `--config ${path}: ${name}: expected one value, found ${JSON.stringify(value)}`,
-      );
-    }
-    values[name] = String(value);
-  }
-  return values;
 }

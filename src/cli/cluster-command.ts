@@ -4,7 +4,7 @@ import { renderOverview, renderRaw } from './cluster/render.js';
 import { defineUpgrade } from './cluster/upgrade.js';
 import { addOutputOption, timeoutOption, type OutputOptions } from './connection-options.js';
 import { messageOf, NotServingError } from './exit-code.js';
-import { positiveNumber, wholeNumber } from './numbers.js';
+import { LONGEST_TIMER_MS, positiveSeconds, wholeNumber } from './numbers.js';
 import { say, write, type Terminal } from './output.js';
 import { ownSequence } from './terminal-guard.js';
 import { addAccessOptions, type AccessOptions } from './token-option.js';
@@ -37,9 +37,9 @@ export function defineCluster(cluster: Command, terminal: Terminal): void {
     .option('--json', 'the same as -o json')
     .option('--watch', 'repeat until Ctrl-C')
     .addOption(
-      new Option('--interval <seconds>', 'seconds between two updates; implies --watch')
+      new Option('--interval <duration>', 'time between two updates: 2 (seconds), 500ms, 1m; implies --watch')
         .default(2)
-        .argParser(positiveNumber)
+        .argParser(positiveSeconds)
         .implies({ watch: true }),
     )
     .addOption(
@@ -80,7 +80,7 @@ async function runStatus(terminal: Terminal, options: Options): Promise<void> {
       if (!(error instanceof NotServingError) || i >= times) throw error;
       say(terminal, messageOf(error));
     }
-    await new Promise((resolve) => setTimeout(resolve, options.interval * 1000));
+    await new Promise((resolve) => setTimeout(resolve, Math.min(options.interval * 1000, LONGEST_TIMER_MS)));
   }
 }
 

@@ -72,9 +72,16 @@ function readConfig(
   terminal: Terminal,
   options: Readonly<Record<string, string | undefined>>,
   machine: MachineLimits,
+  warn: (text: string) => void,
 ): Config {
   try {
-    return loadConfig({ flags: flagsOf(options), environment: terminal.environment, file: options['config'], machine });
+    return loadConfig({
+      flags: flagsOf(options),
+      environment: terminal.environment,
+      file: options['config'],
+      machine,
+      warn,
+    });
   } catch (error) {
     if (error instanceof CairnError) throw new UsageError(error.message, { cause: error });
     throw error;
@@ -83,13 +90,14 @@ function readConfig(
 
 async function runServe(terminal: Terminal, options: Readonly<Record<string, string | undefined>>): Promise<void> {
   const machine = machineLimits();
-  const config = readConfig(terminal, options, machine);
+  const warnings: string[] = [];
+  const config = readConfig(terminal, options, machine, (text) => warnings.push(text));
   const { logger, output } = await openNodeLog(config.logLevel);
   tellSizes(config, machine, logger);
   const ignored = ignoredVariables(terminal.environment);
   const hints = variableHints(terminal.environment);
   if (ignored.length > 0) logger.warn({ variables: ignored, hints }, 'unknown variables are ignored');
-  for (const warning of configWarnings(config, terminal.environment)) logger.warn({}, warning);
+  for (const warning of [...warnings, ...configWarnings(config, terminal.environment)]) logger.warn({}, warning);
   // The node's own modules are loaded only here: the other commands start faster without them.
   const { startNode } = await import('../main.js');
   let node: RunningNode | null = null;

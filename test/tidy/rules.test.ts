@@ -131,7 +131,6 @@ const BANNED = [
 for (const source of BANNED) {
   test(`the port rule finds: ${source}`, () => {
     for (const file of ['src/base/x.ts', 'src/engine/x.ts', 'src/api/http/x.ts', 'src/client/x.ts', 'src/config.ts']) {
-      if (file === 'src/config.ts' && source.includes("'node:fs'")) continue;
       const found = bannedUses(withFile(file, source));
       assert.ok(found.length > 0 && found.every((line) => line.startsWith(file)), file);
     }

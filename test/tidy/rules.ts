@@ -59,6 +59,7 @@ const PLATFORM_IMPORTERS = [
   /^src\/main\.ts$/,
   /^src\/client\/(?:index|keyv)\.ts$/,
   /^src\/cli\//,
+  /^src\/config\/config-file\.ts$/,
   /^src\/platform\//,
   /^workers\//,
 ];
@@ -196,8 +197,8 @@ const ALLOWED: readonly { readonly files: RegExp; readonly modules: readonly str
   { files: /^src\/main\.ts$/, modules: 'all' },
   // Runs in browsers: the simulator never sees it, and esbuild finds none of these modules.
   { files: /^src\/console\//, modules: 'all' },
-  // Reads the file that --config names, once, before anything runs.
-  { files: /^src\/config\.ts$/, modules: ['fs'] },
+  // They read the file that --config names and look at the data directory, once, before anything runs.
+  { files: /^src\/config\/(?:config-file|earlier-reading)\.ts$/, modules: ['fs'] },
 ];
 
 /**
