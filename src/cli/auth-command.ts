@@ -12,7 +12,7 @@ import { addOutputOption, httpOption, timeoutOption, type OutputOptions } from '
 import { CredentialsError, EXIT_CODES, SaidError, UsageError } from './exit-code.js';
 import { addTlsOption, tlsOptionsOf, type TlsOptions } from './fetch-node.js';
 import { say, write, writeRows, type Terminal } from './output.js';
-import { agrees, readPassword } from './questions.js';
+import { agrees, readCurrentPassword, tryPassword } from './questions.js';
 import { contextNamed, readContexts, writeContexts } from './target/contexts.js';
 
 type LoginOptions = OutputOptions &
@@ -115,17 +115,19 @@ async function runLogin(terminal: Terminal, options: LoginOptions): Promise<void
   if (save === true && usedContext === undefined) {
     throw new UsageError('--save: expected a context to keep the token in, found none in use; see `cairn context`');
   }
-  const password = await readPassword(terminal, options.passwordFile, `Password of ${user}`, false);
-  const response = await callHttp(
-    { address: http, port: 'an HTTP port', timeoutMs, hasPassword: true, ...tlsOptionsOf(options) },
-    '/api/v1/auth/login',
-    {
-      method: 'POST',
-      headers: { 'Content-Type': 'application/json' },
-      body: JSON.stringify({ user, password }),
-    },
-    '; name the HTTP port of a node with --http or CAIRN_HTTP',
-  ).catch((error: unknown) => {
+  const given = await readCurrentPassword(terminal, options.passwordFile, `Password of ${user}`);
+  const logIn = (password: string): ReturnType<typeof callHttp> =>
+    callHttp(
+      { address: http, port: 'an HTTP port', timeoutMs, hasPassword: true, ...tlsOptionsOf(options) },
+      '/api/v1/auth/login',
+      {
+        method: 'POST',
+        headers: { 'Content-Type': 'application/json' },
+        body: JSON.stringify({ user, password }),
+      },
+      '; name the HTTP port of a node with --http or CAIRN_HTTP',
+    );
+  const response = await tryPassword(terminal, given, logIn).catch((error: unknown) => {
     throw error instanceof AuthError ? new CredentialsError(error.message) : error;
   });
   const { token, expiresAt } = (await response.json()) as { token: string; expiresAt: string };

@@ -3,6 +3,7 @@ import { request } from 'node:https';
 import { isIP } from 'node:net';
 import { Readable } from 'node:stream';
 import { InvalidArgumentError, Option, type Command } from 'commander';
+import { decodeAsciiFormat } from '../platform/user-text.js';
 import { UsageError } from './exit-code.js';
 
 export interface TlsOptions {
@@ -75,7 +76,7 @@ export function addTlsOption(command: Command): Command {
 export function readPem(flag: string, file: string): string {
   if (file === '') throw new UsageError(`--${flag}: expected a file, found an empty name`);
   try {
-    return readFileSync(file, 'utf8');
+    return decodeAsciiFormat(readFileSync(file), file);
   } catch (error) {
     throw new UsageError(`--${flag}: can't read ${file}: ${(error as Error).message}`, { cause: error });
   }

@@ -9,7 +9,7 @@ import { commandName } from './command-name.js';
 import { CredentialsError, NotFoundError } from './exit-code.js';
 import { tlsOptionsOf } from './fetch-node.js';
 import { say, writeRows, type Terminal } from './output.js';
-import { readPassword } from './questions.js';
+import { readNewPassword } from './questions.js';
 import { readToken } from './token-option.js';
 
 type Options = ManagementOptions & {
@@ -51,7 +51,7 @@ Examples:
 async function runInit(terminal: Terminal, options: Options): Promise<void> {
   const { user, management, timeoutMs } = options;
   const secret = readSecret(options);
-  const password = await readPassword(terminal, options.passwordFile, `New password of ${user}`, true);
+  const password = await readNewPassword(terminal, options.passwordFile, `New password of ${user}`);
   const call = { address: management, port: MANAGEMENT_PORT, timeoutMs, ...tlsOptionsOf(options) };
   const response = await callHttp({ ...call, token: secret }, '/api/v1/auth/init', {
     method: 'POST',

@@ -1,5 +1,5 @@
-import { readFileSync } from 'node:fs';
 import { Option, type Command } from 'commander';
+import { readTextFile } from '../platform/user-text.js';
 import { UsageError } from './exit-code.js';
 import { addTlsOption, type TlsOptions } from './fetch-node.js';
 import { warn, type Terminal } from './output.js';
@@ -50,7 +50,7 @@ export function takeToken(command: Command, terminal: Terminal): void {
 export function readToken(file: string, option: string): string {
   let text: string;
   try {
-    text = readFileSync(file, 'utf8');
+    text = readTextFile(file);
   } catch (error) {
     throw new UsageError(`${option}: can't read ${JSON.stringify(file)}: ${(error as Error).message}`, {
       cause: error,

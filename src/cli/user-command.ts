@@ -5,7 +5,7 @@ import { addManagementOptions, type ManagementOptions } from './cluster/call-man
 import { commandName } from './command-name.js';
 import { NotFoundError, UsageError } from './exit-code.js';
 import { say, writeRows, type Terminal } from './output.js';
-import { readPassword } from './questions.js';
+import { readCurrentPassword, readNewPassword, tryPassword, type Password } from './questions.js';
 
 interface User {
   readonly name: string;
@@ -71,7 +71,7 @@ async function set(terminal: Terminal, name: string, options: SetOptions): Promi
   if (roles === undefined && passwordFile === undefined) {
     throw new UsageError(`expected --roles with what "${name}" may do; --roles '' for nothing`);
   }
-  const text = passwordFile === undefined ? undefined : await readPassword(terminal, passwordFile, name, true);
+  const text = passwordFile === undefined ? undefined : await readNewPassword(terminal, passwordFile, name);
   const isNew = await callAccess(terminal, options, 'GET', pathOf('users', name)).then(
     () => false,
     (error: unknown) => {
@@ -102,16 +102,18 @@ async function password(terminal: Terminal, given: string | undefined, options: 
   }
   const hadPassword =
     !self.allowed || (await callAccess<User>(terminal, options, 'GET', pathOf('users', name))).hasPassword;
-  let currentPassword: string | undefined;
+  let current: Password | null = null;
   if (isOwn && hadPassword) {
     const { currentPasswordFile: file } = options;
     if (file === undefined && terminal.stdin.isTTY !== true) {
       throw new UsageError('expected --current-password-file: standard input has the new password');
     }
-    currentPassword = await readPassword(terminal, file, 'Current password', false);
+    current = await readCurrentPassword(terminal, file, 'Current password');
   }
-  const text = await readPassword(terminal, options.passwordFile, `New password of ${name}`, true);
-  const answer = await callAccess(terminal, options, 'PUT', pathOf('users', name), { password: text, currentPassword });
+  const text = await readNewPassword(terminal, options.passwordFile, `New password of ${name}`);
+  const change = (currentPassword?: string): Promise<object> =>
+    callAccess(terminal, options, 'PUT', pathOf('users', name), { password: text, currentPassword });
+  const answer = await (current === null ? change() : tryPassword(terminal, current, change));
   await writeRows(terminal, options.output, answer, ['USER'], [[name]]);
   say(terminal, hadPassword ? `"${name}" has to log in again.` : `"${name}" can log in now.`);
 }

@@ -1,5 +1,6 @@
-import { mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { readTextFile } from '../../platform/user-text.js';
 import { UsageError } from '../exit-code.js';
 import { warn, type Terminal } from '../output.js';
 
@@ -35,7 +36,7 @@ export function readContexts(terminal: Terminal): Contexts {
   if (file === null || mode === null) return { current: null, byName: new Map() };
   let contexts: Contexts;
   try {
-    contexts = parse(readFileSync(file, 'utf8'));
+    contexts = parse(readTextFile(file));
   } catch (error) {
     const reason = error instanceof SyntaxError ? 'it is not JSON' : (error as Error).message;
     throw new UsageError(`can't read the contexts in ${file}: ${reason}; correct the file or delete it`);

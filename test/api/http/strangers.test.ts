@@ -88,16 +88,39 @@ test('a browser gets its token as a cookie that no script sees, and other sites 
   assert.match(logout.headers.get('set-cookie')!, /^__Host-cairn=; Path=\/; Max-Age=0; Secure;/);
 });
 
-test('a page of another site can not use the cookie, even if it may call the node', async (t) => {
+test('the cookie counts for pages of the node and of named origins, never for "*" or "null"', async (t) => {
   const access = peopledAccess();
-  const [origin, token] = ['https://app.example', access.tokenOf('ann')];
-  const { data } = await startApi(t, { accessCalls: access, corsOrigins: [origin] });
-  const path = '/api/v1/kv/orders/1';
-  const cookie = { Cookie: `__Host-cairn=${token}` };
-  assert.equal((await data.fetch(path, { headers: { ...cookie, Origin: origin } })).status, 401);
-  assert.equal((await data.fetch(path, { headers: { Authorization: `Bearer ${token}`, Origin: origin } })).status, 404);
-  const own = `http://127.0.0.1:${data.port}`;
-  assert.equal((await data.fetch(path, { headers: { ...cookie, Origin: own } })).status, 404);
+  const [named, token] = ['https://app.example', access.tokenOf('ann')];
+  const { data } = await startApi(t, { accessCalls: access, corsOrigins: [named, '*', 'null'] });
+  const read = async (headers: Record<string, string>): Promise<unknown[]> => {
+    const response = await data.fetch('/api/v1/kv/orders/1', {
+      headers: { Cookie: `__Host-cairn=${token}`, ...headers },
+    });
+    return [response.status, response.headers.get('access-control-allow-credentials')];
+  };
+  assert.deepEqual(await read({ Origin: named }), [404, 'true']);
+  assert.deepEqual(await read({ Origin: `http://127.0.0.1:${data.port}` }), [404, null]);
+  for (const Origin of ['https://other.example', 'https://app.example:8443', 'null', '*']) {
+    assert.deepEqual(await read({ Origin }), [401, null], Origin);
+    assert.deepEqual(await read({ Origin, Authorization: `Bearer ${token}` }), [404, null], Origin);
+  }
+  assert.deepEqual(await read({ 'Sec-Fetch-Site': 'cross-site' }), [401, null], 'a link or an image on another site');
+});
+
+test('only a named origin of another site gets a cookie that other sites can send, and it is partitioned', async (t) => {
+  const { data } = await startApi(t, { accessCalls: peopledAccess(), corsOrigins: ['https://app.example', '*'] });
+  const body = JSON.stringify({ user: 'ann', password: 'correct horse', cookie: true });
+  for (const [Origin, site, scope] of [
+    ['https://app.example', 'cross-site', 'SameSite=None; Partitioned'],
+    ['https://app.example', 'same-site', 'SameSite=Strict'],
+    ['https://other.example', 'cross-site', 'SameSite=Strict'],
+  ] as const) {
+    const headers = { ...JSON_BODY, Origin, 'Sec-Fetch-Site': site };
+    for (const request of [{ method: 'POST', body }, { method: 'DELETE' }]) {
+      const response = await data.fetch('/api/v1/auth/login', { ...request, headers });
+      assert.equal(response.headers.get('set-cookie')!.split('HttpOnly; ')[1], scope);
+    }
+  }
 });
 
 test('wrong passwords are answered alike, whoever they are for, and then their sender has to wait', async (t) => {
