@@ -94,10 +94,10 @@ export function reasonOf(error: unknown, port: string, timeoutMs: number): strin
   // `fetch` puts the reason into `cause`, which has only a code after several addresses were tried.
   const { code, message: below } = (cause ?? {}) as { code?: string; message?: string };
   if (code === 'ECONNREFUSED') return 'nobody listens there';
-  if (code?.startsWith('HPE_') === true) return `expected ${port}, found one that does not speak HTTP`;
+  const anyCode = code ?? (error as { code?: string }).code ?? '';
+  if (String(anyCode).startsWith('HPE_')) return `expected ${port}, found one that does not speak HTTP`;
   if (code === 'UND_ERR_SOCKET') return `${below}; nodes with TLS need --tls-ca`;
   const text = below || code || message;
-  const tlsCode = code ?? (error as { code?: string }).code ?? '';
-  if (tlsCode === 'ERR_TLS_CERT_ALTNAME_INVALID') return `${text}; --tls-server-name says which name to expect`;
-  return UNTRUSTED.has(tlsCode) ? `${text}; ${WRONG_CA}` : text;
+  if (anyCode === 'ERR_TLS_CERT_ALTNAME_INVALID') return `${text}; --tls-server-name says which name to expect`;
+  return UNTRUSTED.has(anyCode) ? `${text}; ${WRONG_CA}` : text;
 }
