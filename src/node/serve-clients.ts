@@ -4,7 +4,7 @@ import type { AuditLog } from '../api/audit-log.js';
 import type { DirectoryToken, RecordedChange } from '../api/management/access-routes.js';
 import { startHttpServer } from '../api/http/http-server.js';
 import type { ConsoleFile } from '../api/management/console-files.js';
-import { History } from '../api/management/history.js';
+import { History, HISTORY } from '../api/management/history.js';
 import { startManagementServer } from '../api/management/management-server.js';
 import { delaySeconds, type LoopDelay, type Metrics } from '../api/metrics.js';
 import { RecentSlowRequests } from '../api/recent-slow-requests.js';
@@ -118,6 +118,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
     corsOrigins,
   };
   const history = historyOf(node, options);
+  node.peers.serve(HISTORY, async () => ({ nodeId: service.nodeId, samples: history.samples }));
   const open: { close(): void }[] = [...watches, slowRequestLog, history];
   const close = (): void => {
     for (const part of open.splice(0).reverse()) part.close();
@@ -163,6 +164,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
         onChanged: (change) => recordChange(change, options),
       },
       askStatus: (nodeId, timeoutMs) => node.peers.ask(STATUS, nodeId, null, timeoutMs),
+      askHistory: (nodeId, timeoutMs) => node.peers.ask(HISTORY, nodeId, null, timeoutMs),
       upgrade: () => node.upgrade.run(),
       compact: () => node.engine.compact(),
       history,

@@ -20,9 +20,10 @@ export const RANGE_PARAMETERS: ReadonlySet<string> = new Set([
   'consistency',
   'count',
   'delimiter',
+  'download',
 ]);
 /** What has no meaning for a number. */
-const NOT_WITH_COUNT = ['limit', 'cursor', 'reverse', 'keysOnly', 'delimiter'];
+const NOT_WITH_COUNT = ['limit', 'cursor', 'reverse', 'keysOnly', 'delimiter', 'download'];
 const EMPTY = new Uint8Array(0);
 
 export interface RangeRequest {
@@ -31,6 +32,8 @@ export interface RangeRequest {
   readonly limit: number;
   /** False when the client gave no `limit`: a stream then has none. */
   readonly hasLimit: boolean;
+  /** A stream that a browser saves as a file. A link can't ask for one by `Accept`. */
+  readonly isDownload: boolean;
   /** As `cursorParameters`. */
   readonly parameters: string;
 }
@@ -80,6 +83,7 @@ export function readRangeQuery(query: Query, storeBegin: number): RangeRequest {
     isStale,
     limit,
     hasLimit: query.has('limit'),
+    isDownload: booleanParameter(query, 'download'),
     parameters,
   };
 }

@@ -28,7 +28,8 @@ export function streamRange(exchange: Exchange, range: RangeRequest, scan: Scan,
     count++;
   };
   const staleness = stalenessHeader(range.isStale, scan.stalenessMs);
-  return streamLines(exchange, writer, staleness, async (flush) => {
+  const disposition = range.isDownload ? '\r\nContent-Disposition: attachment' : '';
+  return streamLines(exchange, writer, staleness + disposition, async (flush) => {
     while (!scan.done && count < limit) {
       await scan.read(Math.min(CHUNK_ITEMS, limit - count), CHUNK_BYTES, take);
       if (!(await flush())) return;

@@ -30,7 +30,7 @@ function handleRange(target: AnswerTarget, request: HttpRequest, query: Query): 
   const exchange = new Exchange(target);
   try {
     const range = readRangeQuery(query, target.context.storeBegin());
-    const isStream = !target.headOnly && acceptsNdjson(request.getHeader('accept'));
+    const isStream = !target.headOnly && (range.isDownload || acceptsNdjson(request.getHeader('accept')));
     const answer = range.scan.countOnly ? answerCount : isStream ? streamRange : answerPage;
     void run(exchange, range, answer);
   } catch (error) {

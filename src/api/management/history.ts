@@ -1,3 +1,5 @@
+import { peerWire } from '../../codec/peer-protocol.js';
+import { jsonCodec, NOTHING, type Rpc } from '../../peers/rpc.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { quantileMs } from '../durations.js';
 import type { Traffic, TrafficTotals } from '../traffic.js';
@@ -35,6 +37,18 @@ export interface HistorySample {
   /** In a second: what compactions have written. */
   readonly compactedBytes: number;
 }
+
+/** An item of `GET /api/v1/cluster/history`. */
+export interface NodeHistory {
+  readonly nodeId: string;
+  readonly samples: readonly HistorySample[];
+}
+
+export const HISTORY: Rpc<null, NodeHistory> = {
+  number: peerWire.Rpc.HISTORY,
+  question: NOTHING,
+  answer: jsonCodec('the history of a node', ({ samples }) => Array.isArray(samples)),
+};
 
 export interface HistoryOptions {
   readonly clock: Pick<Clock, 'wallMs' | 'monotonicMs' | 'setTimer'>;

@@ -9,9 +9,9 @@ import { addAccessRoutes, type AccessCalls } from './access-routes.js';
 import { addBackupRoutes, type BackupCalls } from './backup-routes.js';
 import { clusterStatus, type ClusterStatus } from './cluster-status.js';
 import { addConsoleRoutes, type ConsoleFile } from './console-files.js';
-import { STEP_SECONDS, type History } from './history.js';
+import { STEP_SECONDS, type History, type NodeHistory } from './history.js';
 import { changeLeader, changeNode, membersStatus, removeNode, type Members } from './members.js';
-import { nodeStatuses } from './node-statuses.js';
+import { askAllNodes } from './node-statuses.js';
 import { OPENAPI } from './openapi.js';
 
 export interface ManagementServerOptions extends Omit<HttpServerOptions, 'access' | 'logins'> {
@@ -22,6 +22,8 @@ export interface ManagementServerOptions extends Omit<HttpServerOptions, 'access
   readonly backups?: BackupCalls;
   /** Asks another node for its status. */
   readonly askStatus: (nodeId: string, timeoutMs: number) => Promise<ClusterStatus>;
+  /** Asks another node for its last hour. */
+  readonly askHistory: (nodeId: string, timeoutMs: number) => Promise<NodeHistory>;
   /** Raises the cluster version as far as all nodes can run it, and resolves with that version. */
   readonly upgrade: () => Promise<number>;
   /** Merges all tables; resolves when that is done. */
@@ -104,8 +106,21 @@ export async function startManagementServer(options: ManagementServerOptions): P
       right: 'metrics',
       handle(target) {
         const exchange = new Exchange(target);
-        nodeStatuses(ownStatus(), options.askStatus).then(
+        const status = ownStatus();
+        askAllNodes(status, status, options.askStatus).then(
           (statuses) => exchange.answer(200, 'application/json', JSON.stringify(statuses)),
+          (error: unknown) => exchange.fail(error),
+        );
+      },
+    });
+    routes.read('/api/v1/cluster/history', {
+      metric,
+      right: 'metrics',
+      handle(target) {
+        const exchange = new Exchange(target);
+        const own = { nodeId: service.nodeId, samples: options.history.samples };
+        askAllNodes(ownStatus(), own, options.askHistory).then(
+          (all) => exchange.answer(200, 'application/json', JSON.stringify({ stepSeconds: STEP_SECONDS, ...all })),
           (error: unknown) => exchange.fail(error),
         );
       },
@@ -162,7 +177,7 @@ export async function startManagementServer(options: ManagementServerOptions): P
     if (accessCalls !== undefined) addAccessRoutes(routes, accessCalls, options.backups);
     if (options.backups !== undefined) addBackupRoutes(routes, options.backups);
     routes.others(
-      'there are / for browsers, /api/v1/kv/ and the other calls for data, /livez, /readyz, /metrics, /openapi.json, /api/v1/cluster, /api/v1/cluster/nodes, /api/v1/history, /api/v1/slow-requests, ' +
+      'there are / for browsers, /api/v1/kv/ and the other calls for data, /livez, /readyz, /metrics, /openapi.json, /api/v1/cluster, /api/v1/cluster/nodes, /api/v1/cluster/history, /api/v1/history, /api/v1/slow-requests, ' +
         'POST /api/v1/cluster/nodes, DELETE /api/v1/cluster/nodes/{id}, POST /api/v1/cluster/partitions/{partition}/leader, POST /api/v1/cluster/upgrade, POST /api/v1/compact, /api/v1/auth, /api/v1/backup',
     );
   });

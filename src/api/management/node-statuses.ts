@@ -1,34 +1,40 @@
 import { CairnError } from '../../base/errors.js';
 import type { ClusterStatus } from './cluster-status.js';
 
-/** What `GET /api/v1/cluster/nodes` answers: the cluster as each of its nodes knows it. */
-export interface NodeStatuses {
+/** What each node of the cluster has answered to one question. */
+export interface NodeAnswers<Answer> {
   /** The node that was asked comes first. */
-  readonly items: readonly ClusterStatus[];
+  readonly items: readonly Answer[];
   /** Nodes that did not answer. */
   readonly unreachable: readonly { readonly id: string; readonly reason: string }[];
 }
 
+/** What `GET /api/v1/cluster/nodes` answers: the cluster as each of its nodes knows it. */
+export type NodeStatuses = NodeAnswers<ClusterStatus>;
+
 /** A healthy node answers at once, and one that hangs must not delay the answer. */
 const ANSWER_MS = 1000;
 
-/** Asks all other nodes for their status. `own` is the status of this node. */
-export async function nodeStatuses(
-  own: ClusterStatus,
-  ask: (nodeId: string, timeoutMs: number) => Promise<ClusterStatus>,
-): Promise<NodeStatuses> {
-  const others = own.nodes.filter(({ id }) => id !== own.nodeId);
-  const answers = await Promise.all(
-    others.map(({ id }) => ask(id, ANSWER_MS).catch((error: Error) => ({ id, reason: reasonOf(error) }))),
-  );
+/** Asks all other nodes that `status` names. `own` is the answer of this node. */
+export async function askAllNodes<Answer extends { readonly nodeId: string }>(
+  status: ClusterStatus,
+  own: Answer,
+  ask: (nodeId: string, timeoutMs: number) => Promise<Answer>,
+): Promise<NodeAnswers<Answer>> {
+  const others = status.nodes.filter(({ id }) => id !== status.nodeId);
+  const outcomes = await Promise.allSettled(others.map(({ id }) => ask(id, ANSWER_MS)));
   return {
-    items: [own, ...answers.filter((answer) => 'nodeId' in answer)],
-    unreachable: answers.filter((answer) => 'reason' in answer),
+    items: [own, ...outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []))],
+    unreachable: outcomes.flatMap((outcome, i) =>
+      outcome.status === 'rejected' ? [{ id: others[i]!.id, reason: reasonOf(outcome.reason as Error) }] : [],
+    ),
   };
 }
 
-/** The message of a lost request is written for writes, whose outcome would be unknown. */
 function reasonOf(error: Error): string {
-  const isSilent = error instanceof CairnError && error.code === 'deadline_exceeded';
-  return isSilent ? `no answer within ${ANSWER_MS} ms` : error.message;
+  const code = error instanceof CairnError ? error.code : null;
+  // The message of a lost request is written for writes, whose outcome would be unknown.
+  if (code === 'deadline_exceeded') return `no answer within ${ANSWER_MS} ms`;
+  if (code === 'not_implemented') return 'it runs an earlier release, which shows this only on its own management port';
+  return error.message;
 }

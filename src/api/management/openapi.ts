@@ -116,22 +116,26 @@ const clusterStatus = object(
 );
 const measured: Schema = { type: ['number', 'null'], description: 'null: there was nothing to measure' };
 const rate: Schema = { type: 'number', minimum: 0, description: 'in a second' };
-const nodeHistory = object({
+const samples = array(
+  object({
+    at: { ...string, format: 'date-time', description: 'the end of the step' },
+    requests: object({ reads: rate, writes: rate }),
+    latencyMs: object({ readP50: measured, readP99: measured, writeP50: measured, writeP99: measured }),
+    errors: { ...rate, description: 'in a second: requests that the node could not carry out' },
+    logBytes: integer,
+    tableBytes: integer,
+    freeBytes: { type: ['integer', 'null'], description: 'of the disk with the data; null: it did not answer' },
+    memoryBytes: integer,
+    loopDelayP99Ms: measured,
+    compactedBytes: { ...rate, description: 'in a second: what compactions have written' },
+  }),
+);
+const nodeHistory = object({ stepSeconds: integer, samples });
+const unreachable = array(object({ id: string, reason: string }));
+const clusterHistory = object({
   stepSeconds: integer,
-  samples: array(
-    object({
-      at: { ...string, format: 'date-time', description: 'the end of the step' },
-      requests: object({ reads: rate, writes: rate }),
-      latencyMs: object({ readP50: measured, readP99: measured, writeP50: measured, writeP99: measured }),
-      errors: { ...rate, description: 'in a second: requests that the node could not carry out' },
-      logBytes: integer,
-      tableBytes: integer,
-      freeBytes: { type: ['integer', 'null'], description: 'of the disk with the data; null: it did not answer' },
-      memoryBytes: integer,
-      loopDelayP99Ms: measured,
-      compactedBytes: { ...rate, description: 'in a second: what compactions have written' },
-    }),
-  ),
+  items: { ...array(object({ nodeId: string, samples })), description: 'the node that answers comes first' },
+  unreachable,
 });
 const slowRequests = object({
   thresholdMs: { type: ['number', 'null'], description: 'from here on a request is slow; null: none is' },
@@ -549,7 +553,8 @@ export const OPENAPI: Schema = {
           parameter('keysOnly', 'without values', boolean),
           AT,
           CONSISTENCY,
-          parameter('count', 'only count the keys; not with limit, cursor, reverse, keysOnly and delimiter', {
+          parameter('download', 'as Accept: application/x-ndjson, and a browser saves it as a file', boolean),
+          parameter('count', 'only count the keys; not with limit, cursor, reverse, keysOnly, delimiter and download', {
             ...boolean,
             default: false,
           }),
@@ -746,7 +751,7 @@ export const OPENAPI: Schema = {
             content: json(
               object({
                 items: { ...array(clusterStatus), description: 'the node that answers comes first' },
-                unreachable: array(object({ id: string, reason: string })),
+                unreachable,
               }),
             ),
           },
@@ -833,6 +838,14 @@ export const OPENAPI: Schema = {
           },
           507: problem('disk_full: too little space to write all tables again'),
         },
+      },
+    },
+    '/api/v1/cluster/history': {
+      get: {
+        tags: ['management'],
+        operationId: 'clusterHistory',
+        description: 'What each node has measured in the last hour. The node that is called asks the others.',
+        responses: { 200: { description: 'the samples of each node', content: json(clusterHistory) } },
       },
     },
     '/api/v1/history': {

@@ -219,6 +219,24 @@ test('any node gives the statuses of all, and says who did not answer', async (t
   assert.deepEqual(unreachable, [{ id: 'n3', reason: 'there is no connection' }]);
 });
 
+test('any node gives the last hour of all, and names a node of an earlier release', async (t) => {
+  const service = new MemoryService();
+  const own = service.status();
+  service.status = () => ({ ...own, peers: ['n2', 'n3'].map((nodeId) => ({ nodeId, isUp: true, roundTripMs: null })) });
+  const { port } = await startMemoryManagement(t, {
+    service,
+    askHistory: (nodeId) =>
+      nodeId === 'n2'
+        ? Promise.resolve({ nodeId, samples: [] })
+        : Promise.reject(new CairnError('not_implemented', 'this node does not know question 19')),
+  });
+  assert.deepEqual(await (await fetch(`http://127.0.0.1:${port}/api/v1/cluster/history`)).json(), {
+    stepSeconds: 10,
+    items: [own.nodeId, 'n2'].map((nodeId) => ({ nodeId, samples: [] })),
+    unreachable: [{ id: 'n3', reason: 'it runs an earlier release, which shows this only on its own management port' }],
+  });
+});
+
 test('compact answers when the compaction is done, or with its problem', async (t) => {
   const { fetch, compact } = await startFixture(t);
   const response = await fetch('/api/v1/compact', { method: 'POST' });

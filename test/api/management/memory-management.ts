@@ -28,6 +28,7 @@ export async function startMemoryManagement(
     members: { map: null, moves: null, request: unexpected, lead: unexpected },
     upgrade: unexpected,
     askStatus: unexpected,
+    askHistory: unexpected,
     compact: unexpected,
     history: { samples: [] },
     recentSlowRequests: { items: [], thresholdMs: Infinity },
