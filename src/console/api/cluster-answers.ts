@@ -67,6 +67,11 @@ export interface Sample {
   readonly compactedBytes: Measured;
 }
 
+export interface Histories {
+  readonly items: readonly { readonly nodeId: string; readonly samples: readonly Sample[] }[];
+  readonly unreachable: NodeViews['unreachable'];
+}
+
 export interface SlowRequest {
   readonly at: string;
   readonly protocol: string;

@@ -1,4 +1,4 @@
-import type { BackupStatus, NodeViews, Sample, SlowRequest } from './cluster-answers.js';
+import type { BackupStatus, Histories, NodeViews, Sample, SlowRequest } from './cluster-answers.js';
 import { request, requestJson } from './request.js';
 
 const CLUSTER = '/api/v1/cluster';
@@ -9,6 +9,11 @@ export function readCluster(signal: AbortSignal): Promise<NodeViews> {
 
 export async function readSamples(signal: AbortSignal): Promise<readonly Sample[]> {
   return (await requestJson<{ samples: Sample[] }>('GET', '/api/v1/history', { signal })).samples;
+}
+
+/** The node asks all others. */
+export function readHistories(signal: AbortSignal): Promise<Histories> {
+  return requestJson('GET', `${CLUSTER}/history`, { signal });
 }
 
 export async function readSlowRequests(signal: AbortSignal): Promise<readonly SlowRequest[]> {

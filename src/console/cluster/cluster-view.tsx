@@ -11,9 +11,9 @@ import { useBlocked } from '../state/session.js';
 import { AddNodeDialog } from './add-node-dialog.js';
 import { BackupState } from './backup-state.js';
 import { clusterError, currentCluster, currentHealth, readClusterAgain } from './current-cluster.js';
+import { LastHour } from './last-hour.js';
 import { NodeTable } from './node-table.js';
 import { PartitionMap } from './partition-map.js';
-import { Plots } from './plots.js';
 import { SlowRequests } from './slow-requests.js';
 import { UpgradeReminder } from './upgrade-reminder.js';
 
@@ -50,8 +50,8 @@ export function ClusterView(): JSX.Element {
         </div>
       </header>
       <UpgradeReminder state={state} />
-      <Plots node={state.asked} />
       <NodeTable state={state} />
+      <LastHour state={state} />
       <PartitionMap state={state} />
       <BackupState />
       <SlowRequests node={state.asked} />

@@ -17,6 +17,7 @@ export function NodeTable({ state }: { readonly state: ClusterState }): JSX.Elem
   const [planned, setPlanned] = useState<Planned | null>(null);
   const blocked = useBlocked('admin');
   const now = useNow();
+  const failedFirst = state.nodes.toSorted((a, b) => Number(a.state === 'serving') - Number(b.state === 'serving'));
   return (
     <section class="card" aria-labelledby="nodes-title">
       <h2 id="nodes-title">Nodes</h2>
@@ -51,7 +52,7 @@ export function NodeTable({ state }: { readonly state: ClusterState }): JSX.Elem
             </tr>
           </thead>
           <tbody>
-            {state.nodes.map((node) => (
+            {failedFirst.map((node) => (
               <tr key={node.id}>
                 <th scope="row">
                   <span class={`node-dot ${colorOf(state, node.id)}`} aria-hidden="true" />

@@ -2,11 +2,8 @@ import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
 import 'uplot/dist/uPlot.min.css';
-import { readSamples } from '../api/cluster.js';
 import type { Sample } from '../api/cluster-answers.js';
-import { Failure, Loading } from '../parts/states.js';
 import { bytes, shortNumber } from '../parts/text.js';
-import { usePolled } from '../state/poll.js';
 import { settings } from '../state/settings.js';
 
 interface Line {
@@ -17,6 +14,8 @@ interface Line {
 
 interface PlotOptions {
   readonly title: string;
+  /** What the lines are when the whole cluster is shown. */
+  readonly ofCluster: string;
   readonly lines: readonly Line[];
   readonly text: (value: number) => string;
   /** Steps of the axis are powers of two. */
@@ -30,6 +29,7 @@ const milliseconds = (value: number): string => `${value < 10 ? Number(value.toF
 const PLOTS: readonly PlotOptions[] = [
   {
     title: 'Requests',
+    ofCluster: 'sum of the nodes',
     text: rate,
     lines: [
       { name: 'Reads', color: 'a', of: ({ requests }) => requests.reads },
@@ -39,6 +39,7 @@ const PLOTS: readonly PlotOptions[] = [
   },
   {
     title: 'Latency (p99)',
+    ofCluster: 'slowest node',
     text: milliseconds,
     lines: [
       { name: 'Reads', color: 'a', of: ({ latencyMs }) => latencyMs.readP99 },
@@ -47,6 +48,7 @@ const PLOTS: readonly PlotOptions[] = [
   },
   {
     title: 'On disk',
+    ofCluster: 'sum of the nodes',
     text: bytes,
     isBinary: true,
     lines: [
@@ -56,18 +58,21 @@ const PLOTS: readonly PlotOptions[] = [
   },
   {
     title: 'Compaction',
+    ofCluster: 'sum of the nodes',
     isBinary: true,
     text: (value) => `${bytes(value)}/s`,
     lines: [{ name: 'Written', color: 'a', of: ({ compactedBytes }) => compactedBytes }],
   },
   {
     title: 'Memory',
+    ofCluster: 'sum of the nodes',
     text: bytes,
     isBinary: true,
     lines: [{ name: 'Resident', color: 'a', of: ({ memoryBytes }) => memoryBytes }],
   },
   {
     title: 'Free disk space',
+    ofCluster: 'node with the least',
     text: bytes,
     isBinary: true,
     lines: [{ name: 'Free', color: 'a', of: ({ freeBytes }) => freeBytes }],
@@ -75,32 +80,32 @@ const PLOTS: readonly PlotOptions[] = [
 ];
 /** In seconds. */
 const TIME_STEPS = [60, 120, 300, 600, 900, 1_800, 3_600];
-const EVERY_MS = 10_000;
 const HEIGHT_PX = 120;
 
-/** The last hour of the node that answers. */
-export function Plots({ node }: { readonly node: string }): JSX.Element {
-  const { value, error, again } = usePolled(readSamples, EVERY_MS);
+/** `node`: whose samples these are. Null: those of all nodes, as combined-samples.ts puts them together. */
+export function Plots({
+  node,
+  samples,
+}: {
+  readonly node: string | null;
+  readonly samples: readonly Sample[];
+}): JSX.Element {
   return (
-    <section class="plots" aria-label={`The last hour of ${node}`}>
-      {value === null ? (
-        <div class="card">
-          {error === null ? <Loading what="the last hour" /> : <Failure error={error} onRetry={again} />}
-        </div>
-      ) : (
-        PLOTS.map((options) => <Plot key={options.title} options={options} samples={value} />)
-      )}
-    </section>
+    <div class="plots">
+      {PLOTS.map((options) => (
+        <Plot key={options.title} options={options} whose={node ?? options.ofCluster} samples={samples} />
+      ))}
+    </div>
   );
 }
 
-function Plot({
-  options,
-  samples,
-}: {
+interface PlotProps {
   readonly options: PlotOptions;
+  readonly whose: string;
   readonly samples: readonly Sample[];
-}): JSX.Element {
+}
+
+function Plot({ options, whose, samples }: PlotProps): JSX.Element {
   const { title, lines, text } = options;
   const host = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | null>(null);
@@ -137,7 +142,9 @@ function Plot({
   return (
     <figure class="card plot">
       <figcaption>
-        <h2>{title}</h2>
+        <h3>
+          {title} <small>{whose}</small>
+        </h3>
         <ul>
           {now.map(({ name, color, value }) => (
             <li key={name}>
@@ -147,7 +154,7 @@ function Plot({
           ))}
         </ul>
       </figcaption>
-      <div ref={host} class="canvas" role="img" aria-label={`${title} in the last hour. Now: ${summary}`} />
+      <div ref={host} class="canvas" role="img" aria-label={`${title}, ${whose}, in the last hour. Now: ${summary}`} />
     </figure>
   );
 }
