@@ -1,16 +1,19 @@
 import { listedKey, type ListedKey, type WatchTarget } from './keys.js';
-import { query } from './request.js';
+import { ApiError, query, request } from './request.js';
 
 export interface Change {
   readonly kind: 'put' | 'delete' | 'expire';
   readonly item: ListedKey;
 }
 
+/** `forbidden`: the user may not read all of these keys. */
+export type WatchState = 'connecting' | 'live' | 'forbidden';
+
 export interface Watcher {
   readonly onChange: (change: Change) => void;
   /** All changes up to this revision have come. At least once a second. */
   readonly onProgress?: (revision: number) => void;
-  readonly onState?: (state: 'connecting' | 'live') => void;
+  readonly onState?: (state: WatchState) => void;
   /** Changes are missing: they are not in the history any more. */
   readonly onGap?: () => void;
 }
@@ -24,6 +27,8 @@ const KINDS = ['put', 'delete', 'expire'] as const;
 /** The node sends something each second. */
 const SILENCE_MS = 5_000;
 const RETRY_MS = 1_500;
+/** An administrator may add the right. */
+const FORBIDDEN_RETRY_MS = 15_000;
 /** A browser has six connections to a node for all its tabs, so hidden ones must give theirs back. */
 const HIDDEN_MS = 10_000;
 
@@ -42,10 +47,10 @@ export function watchKeys(target: WatchTarget, options: WatchOptions, watcher: W
     source?.close();
     source = null;
   };
-  const reopenIn = (ms: number): void => {
+  const reopenIn = (ms: number, state: WatchState = 'connecting'): void => {
     close();
     if (hasEnded) return;
-    watcher.onState?.('connecting');
+    watcher.onState?.(state);
     timer = setTimeout(open, ms);
   };
   const heard = (): void => {
@@ -54,7 +59,8 @@ export function watchKeys(target: WatchTarget, options: WatchOptions, watcher: W
   };
   const open = (): void => {
     const keysOnly = options.keysOnly ?? false;
-    const opened = new EventSource(`/api/v1/watch${query({ ...target, since, keysOnly })}`);
+    const path = `/api/v1/watch${query({ ...target, since, keysOnly })}`;
+    const opened = new EventSource(path);
     source = opened;
     opened.onopen = () => {
       refusals = 0;
@@ -77,14 +83,19 @@ export function watchKeys(target: WatchTarget, options: WatchOptions, watcher: W
     });
     // Also an event of the node: it could not go on.
     opened.onerror = () => {
-      // A refusal has no reason here. The usual one is that the history after `since` is gone.
-      if (opened.readyState === EventSource.CLOSED && since !== undefined && ++refusals > 1) {
-        since = undefined;
-        watcher.onGap?.();
-      }
-      reopenIn(RETRY_MS);
+      if (opened.readyState !== EventSource.CLOSED) reopenIn(RETRY_MS);
+      else void refusalOf(path).then((status) => source === opened && refused(status));
     };
     heard();
+  };
+  const refused = (status: number | null): void => {
+    if (status === 403) return reopenIn(FORBIDDEN_RETRY_MS, 'forbidden');
+    // The usual reason is that the history after `since` is gone.
+    if (since !== undefined && ++refusals > 1) {
+      since = undefined;
+      watcher.onGap?.();
+    }
+    reopenIn(RETRY_MS);
   };
   const onVisibility = (): void => {
     clearTimeout(hiddenTimer);
@@ -100,4 +111,15 @@ export function watchKeys(target: WatchTarget, options: WatchOptions, watcher: W
     clearTimeout(hiddenTimer);
     close();
   };
+}
+
+/** An EventSource does not tell why it was refused, so this asks again. Null: the node takes the watch this time. */
+async function refusalOf(path: string): Promise<number | null> {
+  try {
+    const response = await request('GET', path, { signal: AbortSignal.timeout(SILENCE_MS) });
+    await response.body?.cancel();
+    return null;
+  } catch (error) {
+    return error instanceof ApiError ? error.status : null;
+  }
 }

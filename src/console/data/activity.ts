@@ -1,13 +1,8 @@
-import { signal, type ReadonlySignal } from '@preact/signals';
+import { computed, signal, type ReadonlySignal } from '@preact/signals';
 import { clusterNow, revisionAt, timeOf } from '../api/instants.js';
 import { historyBegin, type WatchTarget } from '../api/keys.js';
-import { watchKeys, type Change } from '../api/watch.js';
-
-export interface Mark {
-  readonly revision: number;
-  readonly kind: Change['kind'];
-  readonly key: string;
-}
+import { watchKeys, type WatchState } from '../api/watch.js';
+import type { Mark } from './time-steps.js';
 
 interface Gap {
   readonly from: number;
@@ -21,6 +16,7 @@ export interface Activity {
   readonly begin: ReadonlySignal<number | null>;
   /** Between these revisions there were more changes than `marks` can hold. Null: none is missing. */
   readonly gap: ReadonlySignal<Gap | null>;
+  readonly state: ReadonlySignal<WatchState>;
   /** Whether changes come at once now. */
   readonly isLive: ReadonlySignal<boolean>;
   readonly stop: () => void;
@@ -38,7 +34,7 @@ export function followActivity(target: WatchTarget): Activity {
   const marks = signal<readonly Mark[]>([]);
   const begin = signal<number | null>(null);
   const gap = signal<Gap | null>(null);
-  const isLive = signal(true);
+  const state = signal<WatchState>('live');
   const stopped = new AbortController();
   let found: Mark[] = [];
   let timer = 0;
@@ -54,7 +50,7 @@ export function followActivity(target: WatchTarget): Activity {
       target,
       { keysOnly: true, ...(since === undefined ? {} : { since }) },
       {
-        onState: (state) => (isLive.value = state === 'live'),
+        onState: (next) => (state.value = next),
         onChange({ kind, item }) {
           found.push({ revision: item.revision, kind, key: item.key });
           timer ||= setTimeout(draw, DRAW_MS);
@@ -100,7 +96,8 @@ export function followActivity(target: WatchTarget): Activity {
     marks,
     begin,
     gap,
-    isLive,
+    state,
+    isLive: computed(() => state.value === 'live'),
     stop() {
       stopped.abort();
       clearTimeout(timer);

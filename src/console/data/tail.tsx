@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { timeOf } from '../api/instants.js';
-import { watchKeys, type Change } from '../api/watch.js';
+import { watchKeys, type Change, type WatchState } from '../api/watch.js';
 import { Button } from '../parts/button.js';
 import { Empty } from '../parts/states.js';
 import { clockTime, count, shortNumber, visible } from '../parts/text.js';
@@ -9,6 +9,7 @@ import { VirtualList } from '../parts/virtual-list.js';
 import { addressOf } from '../state/address.js';
 import { shortcuts } from '../parts/shortcuts.js';
 import { preview } from './key-table.js';
+import { WatchLabel } from './watch-label.js';
 
 const MOST_ROWS = 1_000;
 const ROW_PX = 30;
@@ -31,7 +32,7 @@ function copied(text: string): string {
 /** Shows changes as they happen, the newest first. */
 export function Tail({ prefix }: { readonly prefix: string }): JSX.Element {
   const [rows, setRows] = useState<readonly Shown[]>([]);
-  const [state, setState] = useState<'connecting' | 'live'>('connecting');
+  const [state, setState] = useState<WatchState>('connecting');
   const [isPaused, setPaused] = useState(false);
   const [rate, setRate] = useState(0);
   const [hasGap, setGap] = useState(false);
@@ -80,8 +81,8 @@ export function Tail({ prefix }: { readonly prefix: string }): JSX.Element {
   return (
     <div class="tail">
       <div class="tail-bar">
-        <span class={`live-dot ${isPaused ? 'paused' : state}`} role="status">
-          {isPaused ? 'Paused' : state === 'live' ? 'Live' : 'Connecting…'}
+        <span role="status">
+          <WatchLabel state={isPaused ? 'paused' : state} />
         </span>
         <span>{rate >= 10 ? `${shortNumber(Math.round(rate))} changes/s` : count(total.current, 'change')}</span>
         {hasGap && <span class="warning">Some changes are missing: the connection was lost for too long.</span>}
@@ -91,7 +92,11 @@ export function Tail({ prefix }: { readonly prefix: string }): JSX.Element {
         </Button>
         <Button onClick={() => setRows([])}>Clear</Button>
       </div>
-      {rows.length === 0 ? (
+      {state === 'forbidden' ? (
+        <Empty icon="lock" title="You may not read all of these keys">
+          <p>Open a group in the tree to follow its changes.</p>
+        </Empty>
+      ) : rows.length === 0 ? (
         <Empty icon="pulse" title="Waiting for changes">
           <p>Every write, delete and expiry of these keys appears here at once.</p>
         </Empty>

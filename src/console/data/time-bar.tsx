@@ -4,7 +4,9 @@ import { clusterNow, revisionAt, timeOf } from '../api/instants.js';
 import { Button } from '../parts/button.js';
 import { ago, clockTime, duration } from '../parts/text.js';
 import { change } from '../state/address.js';
-import type { Activity, Mark } from './activity.js';
+import type { Activity } from './activity.js';
+import { momentAfter, momentBefore, type Mark } from './time-steps.js';
+import { WatchLabel } from './watch-label.js';
 
 const BARS = 120;
 const TICK_MS = 1_000;
@@ -30,7 +32,7 @@ export function TimeBar({
   const span = Math.max(1, now - from);
   const shownAt = at === undefined ? now : timeOf(at);
   const bars = useMemo(() => heights(marks, from, span), [marks, Math.floor(now / 5_000), begin]);
-  const earlier = marks.findLast(({ revision }) => revision <= (at ?? Infinity));
+  const hasEarlier = marks[0] !== undefined && marks[0].revision <= (at ?? Infinity);
   const gap = activity.gap.value;
   const percent = (revision: number): number => Math.min(100, Math.max(0, ((timeOf(revision) - from) / span) * 100));
   const isGone = at !== undefined && begin !== null && at < begin;
@@ -40,7 +42,6 @@ export function TimeBar({
     if (value >= now - span / 400) change({ at: undefined }, 'replace');
     else change({ at: Math.max(revisionAt(value), begin ?? 0) }, 'replace');
   };
-  const later = at === undefined ? undefined : marks.find(({ revision }) => revision > at);
 
   return (
     <section class={`time-bar${at === undefined ? '' : ' past'}`} aria-label="Time">
@@ -49,15 +50,15 @@ export function TimeBar({
           kind="quiet"
           icon="previous"
           label="Before the previous change"
-          blocked={earlier === undefined ? 'There is no earlier change in the history' : null}
-          onClick={() => change({ at: earlier!.revision - 1 }, 'replace')}
+          blocked={hasEarlier ? null : 'There is no earlier change in the history'}
+          onClick={() => change({ at: momentBefore(marks, at)! }, 'replace')}
         />
         <Button
           kind="quiet"
           icon="next"
           label="After the next change"
           blocked={at === undefined ? 'You see the present' : null}
-          onClick={() => change({ at: later === marks.at(-1) ? undefined : later?.revision }, 'replace')}
+          onClick={() => change({ at: momentAfter(marks, at!) }, 'replace')}
         />
       </div>
       <div class="time-track">
@@ -89,9 +90,7 @@ export function TimeBar({
       </div>
       <div class="time-shown">
         {at === undefined ? (
-          <span class={`live-dot ${activity.isLive.value ? 'live' : 'connecting'}`}>
-            {activity.isLive.value ? 'Live' : 'Connecting…'}
-          </span>
+          <WatchLabel state={activity.state.value} />
         ) : (
           <>
             <strong>{clockTime(shownAt)}</strong>

@@ -1,0 +1,9 @@
+import type { JSX } from 'preact';
+import type { WatchState } from '../api/watch.js';
+
+const TEXTS = { live: 'Live', connecting: 'Connecting…', paused: 'Paused', forbidden: 'No right to follow this' };
+
+/** Whether changes come at once. */
+export function WatchLabel({ state }: { readonly state: WatchState | 'paused' }): JSX.Element {
+  return <span class={`live-dot ${state}`}>{TEXTS[state]}</span>;
+}
