@@ -3,12 +3,15 @@ import { query } from '../api/request.js';
 import { compact } from '../json/text.js';
 import { session } from '../state/session.js';
 import type { Language } from '../state/settings.js';
+import { clientAddress } from './client-address.js';
 
 /** One action as people would do it elsewhere. */
 export type Snippets = Readonly<Record<Language, string>>;
 
 /** The code reads a longer value from a file. */
 const LONGEST_VALUE = 2_000;
+/** Of the HTTP API, whose default is 100. */
+const LARGEST_PAGE = 10_000;
 
 export function getSnippets(key: string, at: number | undefined): Snippets {
   return {
@@ -100,7 +103,7 @@ export function restoreSnippets(key: string, at: number, contentType: string, tt
 
 export function historySnippets(key: string): Snippets {
   return {
-    curl: curl('GET', `${keyPath(key)}?versions=true`),
+    curl: curl('GET', keyPath(key) + query({ versions: true, limit: LARGEST_PAGE })),
     typescript: typescript(`for await (const version of cairn.versions(${literal(key)})) console.log(version);`),
     cli: cli(`log ${keyWord(key)}`),
   };
@@ -109,25 +112,50 @@ export function historySnippets(key: string): Snippets {
 export function rangeSnippets({ prefix, at }: Pick<RangeOptions, 'prefix' | 'at'>): Snippets {
   const moment = at === undefined ? '' : `, at: ${at}`;
   return {
-    curl: curl('GET', `/api/v1/kv/range${query({ prefix, at })}`),
+    curl: curlAllKeys(prefix, at),
     typescript: typescript(
       `for await (const { key, value } of cairn.range({ prefix: ${literal(prefix)}${moment} })) console.log(key, value);`,
     ),
-    cli: cli(`range ${shell(prefix)}${at === undefined ? '' : ` --at ${at}`}`),
+    cli: cliWithPrefix(`range${atFlag(at)}`, prefix),
   };
 }
 
-export function countSnippets(prefix: string): Snippets {
+/** Without the header the answer is one page of 100 keys. */
+function curlAllKeys(prefix: string, at: number | undefined): string {
+  return `${curl('GET', `/api/v1/kv/range${query({ prefix, at })}`)} \\\n  -H 'Accept: application/x-ndjson'`;
+}
+
+export function exportSnippets(prefix: string, at: number | undefined, file: string): Snippets {
+  const path = `/api/v1/kv/range${query({ prefix, at, download: true })}`;
+  const headers = hasUser() ? ', {\n  headers: { Authorization: `Bearer ${process.env.CAIRN_TOKEN}` },\n}' : '';
   return {
-    curl: curl('GET', `/api/v1/kv/range${query({ prefix, count: true })}`),
-    typescript: typescript(`const { count } = await cairn.count({ prefix: ${literal(prefix)} });`),
-    cli: cli(`count ${shell(prefix)}`),
+    curl: `${curlAllKeys(prefix, at)} --fail -o ${shell(file)}`,
+    typescript: [
+      `import { writeFile } from 'node:fs/promises';\n`,
+      `const response = await fetch(${literal(location.origin + path)}${headers});`,
+      'if (!response.ok || response.body === null) throw new Error(await response.text());',
+      `await writeFile(${literal(file)}, response.body);`,
+    ].join('\n'),
+    cli: cliWithPrefix(`export${atFlag(at)} --output ${shell(file)}`, prefix),
+  };
+}
+
+export function countSnippets(prefix: string, at: number | undefined): Snippets {
+  const moment = at === undefined ? '' : `, at: ${at}`;
+  return {
+    curl: curl('GET', `/api/v1/kv/range${query({ prefix, at, count: true })}`),
+    typescript: typescript(`const { count } = await cairn.count({ prefix: ${literal(prefix)}${moment} });`),
+    cli: cliWithPrefix(`count${atFlag(at)}`, prefix),
   };
 }
 
 export function deletePrefixSnippets(prefix: string): Snippets {
   return {
-    curl: `${curl('POST', '/api/v1/kv/range/delete')} \\\n  -d ${shell(JSON.stringify({ prefix }))}`,
+    curl: [
+      '# A call deletes about 10,000 keys. Its answer has a cursor while more are left.',
+      `while answer=$(${curl('POST', '/api/v1/kv/range/delete')} -sS \\\n  -d ${shell(JSON.stringify({ prefix }))})`,
+      `do echo "$answer"; echo "$answer" | grep -q '"cursor":' || break; done`,
+    ].join('\n'),
     typescript: typescript(`await cairn.deleteRange({ prefix: ${literal(prefix)} });`),
     cli: cli(prefix === '' ? 'del --all' : `del --prefix ${shell(prefix)}`),
   };
@@ -138,7 +166,7 @@ export function watchSnippets(target: { readonly key: string } | { readonly pref
   return {
     curl: `curl -N ${authorization()}${shell(`${location.origin}/api/v1/watch${query({ [name]: text })}`)}`,
     typescript: typescript(`for await (const event of cairn.watch({ ${name}: ${literal(text)} })) console.log(event);`),
-    cli: cli(`watch ${name === 'key' ? `--key ${keyWord(text)}` : shell(text)}`),
+    cli: name === 'key' ? cli(`watch --key ${shell(text)}`) : cliWithPrefix('watch', text),
   };
 }
 
@@ -158,7 +186,7 @@ export function managementSnippets(
   return {
     curl: curl(method, path) + data,
     typescript: `await fetch('${location.origin}${path}', {\n${options.join('\n')}\n});`,
-    cli: command === '' ? '' : `npx cairn ${command} --management ${location.host}`,
+    cli: command === '' ? '' : `cairn ${command} --management ${location.host}`,
   };
 }
 
@@ -177,16 +205,27 @@ function hasUser(): boolean {
 
 function typescript(line: string, imports = ''): string {
   const options = [
-    `endpoints: ['${location.hostname}:9090']`,
+    `endpoints: ['${clientAddress()}']`,
     ...(location.protocol === 'https:' ? ['tls: true'] : []),
     ...(hasUser() ? ['token: process.env.CAIRN_TOKEN'] : []),
   ];
-  return `${imports}import { CairnClient } from 'cairn-kv/client';\n\nconst cairn = new CairnClient({ ${options.join(', ')} });\n${line}`;
+  return `${imports}import { CairnClient } from 'cairn-kv/client';\n\nconst cairn = new CairnClient({ ${options.join(', ')} });\n${line}\nawait cairn.close();`;
 }
 
 function cli(command: string): string {
-  const isLocal = /^(?:localhost|127\.0\.0\.1)$/.test(location.hostname);
-  return `npx cairn ${command}${isLocal ? '' : ` --endpoints ${location.hostname}:9090`}`;
+  const isDefault = /^(?:localhost|127\.0\.0\.1):9090$/.test(clientAddress());
+  return `cairn ${command}${isDefault ? '' : ` --endpoints ${clientAddress()}`}`;
+}
+
+/** A prefix like `-a` must not become an option. */
+function cliWithPrefix(command: string, prefix: string): string {
+  return prefix.startsWith('-')
+    ? `${cli(command)} -- ${shell(prefix)}`
+    : cli(command.replace(/^\w+/, (name) => `${name} ${shell(prefix)}`));
+}
+
+function atFlag(at: number | undefined): string {
+  return at === undefined ? '' : ` --at ${at}`;
 }
 
 function literal(text: string): string {

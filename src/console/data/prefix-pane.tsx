@@ -13,6 +13,8 @@ import { say } from '../parts/toasts.js';
 import { clockTime, count } from '../parts/text.js';
 import { change } from '../state/address.js';
 import { useBlocked } from '../state/session.js';
+import { ExportDialog } from '../transfer/export-dialog.js';
+import { ImportDialog } from '../transfer/import-dialog.js';
 import type { Activity } from './activity.js';
 import { KeyTable } from './key-table.js';
 import { NewKeyDialog } from './new-key-dialog.js';
@@ -29,13 +31,18 @@ interface PrefixPaneProps {
 }
 
 export function PrefixPane({ prefix, at, tab, activity }: PrefixPaneProps): JSX.Element {
-  const [dialog, setDialog] = useState<'code' | 'delete' | 'new' | 'restore' | null>(null);
+  const [dialog, setDialog] = useState<'code' | 'delete' | 'export' | 'import' | 'new' | 'restore' | null>(null);
   const [number, setNumber] = useState<number | null>(null);
   const [version, setVersion] = useState(0);
   const [recounts, setRecounts] = useState(0);
   const blocked = useBlocked('write', { prefix });
+  const unreadable = useBlocked('read', { prefix });
   const isLive = tab === 'live' && at === undefined;
   const close = (): void => setDialog(null);
+  const readAgain = (): void => {
+    setVersion((last) => last + 1);
+    void refreshTree();
+  };
 
   useEffect(() => setNumber(null), [at]);
   useEffect(() => {
@@ -50,6 +57,15 @@ export function PrefixPane({ prefix, at, tab, activity }: PrefixPaneProps): JSX.
     [isLive],
   );
 
+  const exportButton = (
+    <Button
+      kind="quiet"
+      icon="save"
+      label="Export these keys to a file"
+      blocked={unreadable}
+      onClick={() => setDialog('export')}
+    />
+  );
   return (
     <section class="pane" aria-label={prefix === '' ? 'All keys' : `Keys with the prefix ${prefix}`}>
       <header class="pane-head">
@@ -70,6 +86,14 @@ export function PrefixPane({ prefix, at, tab, activity }: PrefixPaneProps): JSX.
               </div>
               <Button
                 kind="quiet"
+                icon="upload"
+                label="Import keys from a file"
+                blocked={blocked}
+                onClick={() => setDialog('import')}
+              />
+              {exportButton}
+              <Button
+                kind="quiet"
                 icon="trash"
                 label="Delete all these keys"
                 blocked={blocked}
@@ -77,9 +101,12 @@ export function PrefixPane({ prefix, at, tab, activity }: PrefixPaneProps): JSX.
               />
             </>
           ) : (
-            <Button kind="primary" icon="restore" blocked={blocked} onClick={() => setDialog('restore')}>
-              Restore all
-            </Button>
+            <>
+              <Button kind="primary" icon="restore" blocked={blocked} onClick={() => setDialog('restore')}>
+                Restore all
+              </Button>
+              {exportButton}
+            </>
           )}
           <Button
             kind="quiet"
@@ -110,24 +137,17 @@ export function PrefixPane({ prefix, at, tab, activity }: PrefixPaneProps): JSX.
           onClose={close}
           actions={[
             [at === undefined ? 'Read all keys' : 'Read all keys as they were', rangeSnippets({ prefix, at })],
-            ['Count them', countSnippets(prefix)],
+            ['Count them', countSnippets(prefix, at)],
             ['Follow changes', watchSnippets({ prefix })],
             ['Delete them all', deletePrefixSnippets(prefix)],
           ]}
         />
       )}
+      {dialog === 'export' && <ExportDialog prefix={prefix} at={at} onClose={close} />}
+      {dialog === 'import' && <ImportDialog prefix={prefix} onClose={close} onWritten={readAgain} />}
       {dialog === 'new' && <NewKeyDialog prefix={prefix} onClose={close} />}
       {dialog === 'restore' && at !== undefined && <RestoreDialog prefix={prefix} at={at} onClose={close} />}
-      {dialog === 'delete' && (
-        <DeleteDialog
-          prefix={prefix}
-          onClose={close}
-          onDeleted={() => {
-            setVersion(version + 1);
-            void refreshTree();
-          }}
-        />
-      )}
+      {dialog === 'delete' && <DeleteDialog prefix={prefix} onClose={close} onDeleted={readAgain} />}
     </section>
   );
 }

@@ -1,0 +1,17 @@
+import { signal } from '@preact/signals';
+import { requestJson } from '../api/request.js';
+
+/** The default, until the node has told its own. */
+const port = signal(9090);
+
+requestJson<{ ports: { client?: number } }>('GET', '/api/v1/ports').then(
+  ({ ports }) => (port.value = ports.client ?? port.peek()),
+  () => {
+    // The views say what is wrong.
+  },
+);
+
+/** Where the TypeScript client and the `cairn` command find the node of this page. */
+export function clientAddress(): string {
+  return `${location.hostname}:${port.value}`;
+}

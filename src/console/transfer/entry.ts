@@ -1,0 +1,108 @@
+import { syntaxProblem } from '../json/syntax.js';
+import { FileError } from './file-text.js';
+
+/** One key of a file. */
+export interface Entry {
+  readonly line: number;
+  readonly key: string;
+  /** The text of JSON, or other bytes. */
+  readonly value: string | Uint8Array<ArrayBuffer>;
+  /** '' for JSON. */
+  readonly contentType: string;
+  readonly ttlSeconds: number | null;
+  readonly expiresAtMs: number | null;
+}
+
+/** The members of an object, each as JSON text. */
+export type Members = ReadonlyMap<string, string>;
+
+export const OTHER_FORMATS = '“cairn import” also reads CSV, records without a key, and files of etcd and Consul.';
+const MEMBERS = ['key', 'keyBase64', 'value', 'valueBase64', 'contentType', 'ttl', 'expiresAt', 'revision'];
+/** With these types a node expects `{"value": ...}` in a PUT. */
+const JSON_BODY = /^\s*(?:application\/(?:json|x-www-form-urlencoded)\s*)?(?:;|$)/i;
+const TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/i;
+const UTF_8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+/** A line as docs/backup.md describes it. Throws a FileError. */
+export function entryOf(line: number, members: Members): Entry {
+  try {
+    const other = [...members.keys()].find((name) => !MEMBERS.includes(name));
+    if (other === 'delete' || other === 'deleteBase64') throw new Error(onlyByCommand('a line that deletes a key'));
+    if (other !== undefined) {
+      throw new Error(`expected "key" and "value", found the member ${JSON.stringify(other)}. ${OTHER_FORMATS}`);
+    }
+    return { line, key: keyOf(members), ...valueOf(members), ...expiryOf(members) };
+  } catch (error) {
+    throw new FileError(line, (error as Error).message);
+  }
+}
+
+export function onlyByCommand(what: string): string {
+  return `a browser can't import ${what}. Use “cairn import”.`;
+}
+
+function keyOf(members: Members): string {
+  if (members.has('key') === members.has('keyBase64')) throw new Error('expected one of "key" and "keyBase64"');
+  const key = textOf(members, 'key') ?? utf8(bytesOf(members, 'keyBase64'));
+  if (key === null) throw new Error(onlyByCommand('a key that is not UTF-8'));
+  return key;
+}
+
+function valueOf(members: Members): Pick<Entry, 'value' | 'contentType'> {
+  const value = members.get('value');
+  if (members.has('value') === members.has('valueBase64')) throw new Error('expected one of "value" and "valueBase64"');
+  if (value !== undefined) {
+    if (members.has('contentType')) throw new Error('expected "contentType" beside "valueBase64", found "value"');
+    return { value, contentType: '' };
+  }
+  const bytes = bytesOf(members, 'valueBase64');
+  const contentType = textOf(members, 'contentType') ?? 'application/octet-stream';
+  if (contentType === 'application/json') {
+    const text = utf8(bytes);
+    if (text === null || syntaxProblem(text) !== null) throw new Error('expected JSON in "valueBase64"');
+    return { value: text, contentType: '' };
+  }
+  if (JSON_BODY.test(contentType) || /[^ -~]/.test(contentType)) {
+    throw new Error(onlyByCommand(`bytes of the type ${JSON.stringify(contentType)}`));
+  }
+  return { value: bytes, contentType };
+}
+
+function expiryOf(members: Members): Pick<Entry, 'ttlSeconds' | 'expiresAtMs'> {
+  const ttl = members.get('ttl');
+  const time = textOf(members, 'expiresAt');
+  if (ttl !== undefined && time !== null) throw new Error('expected "ttl" or "expiresAt", found both');
+  if (ttl !== undefined && !(Number(ttl) > 0)) throw new Error(`expected seconds above 0 in "ttl", found ${clip(ttl)}`);
+  if (time !== null && (!TIME.test(time) || Number.isNaN(Date.parse(time)))) {
+    throw new Error(`expected "expiresAt" as 2030-01-31T12:00:00.000Z, found "${clip(time)}"`);
+  }
+  return { ttlSeconds: ttl === undefined ? null : Number(ttl), expiresAtMs: time === null ? null : Date.parse(time) };
+}
+
+function textOf(members: Members, name: string): string | null {
+  const json = members.get(name);
+  if (json === undefined) return null;
+  if (!json.startsWith('"')) throw new Error(`expected a string in "${name}", found ${clip(json)}`);
+  return JSON.parse(json) as string;
+}
+
+function bytesOf(members: Members, name: string): Uint8Array<ArrayBuffer> {
+  const text = textOf(members, name)!;
+  try {
+    return Uint8Array.from(atob(text), (byte) => byte.charCodeAt(0));
+  } catch {
+    throw new Error(`expected base64 in "${name}", found "${clip(text)}"`);
+  }
+}
+
+function utf8(bytes: Uint8Array): string | null {
+  try {
+    return UTF_8.decode(bytes);
+  } catch {
+    return null;
+  }
+}
+
+function clip(text: string): string {
+  return text.length > 40 ? `${text.slice(0, 40)}…` : text;
+}

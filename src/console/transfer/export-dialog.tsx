@@ -1,0 +1,62 @@
+import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { timeOf } from '../api/instants.js';
+import { countKeys } from '../api/keys.js';
+import { query } from '../api/request.js';
+import { exportSnippets } from '../code/snippets.js';
+import { Confirm } from '../parts/confirm.js';
+import { Failure } from '../parts/states.js';
+import { clockTime, count } from '../parts/text.js';
+
+interface ExportDialogProps {
+  readonly prefix: string;
+  readonly at: number | undefined;
+  readonly onClose: () => void;
+}
+
+const LONGEST_NAME = 80;
+
+/** The browser downloads the keys by itself, so none of them passes through the page. */
+export function ExportDialog({ prefix, at, onClose }: ExportDialogProps): JSX.Element {
+  const [number, setNumber] = useState<number | null>(null);
+  const [error, setError] = useState<unknown>(null);
+  // A download that is refused does not tell the page why. The count is refused for the same reasons.
+  useEffect(() => {
+    const stopped = new AbortController();
+    countKeys(prefix, at, stopped.signal).then(setNumber, setError);
+    return () => stopped.abort();
+  }, [prefix, at]);
+  const name = fileName(prefix);
+  const download = async (): Promise<void> => {
+    const link = document.createElement('a');
+    link.href = `/api/v1/kv/range${query({ prefix, at, download: true })}`;
+    link.download = name;
+    link.click();
+  };
+  return (
+    <Confirm
+      title={prefix === '' ? 'Export all keys' : `Export the keys with the prefix ${prefix}`}
+      action={number === null ? 'Export' : `Export ${count(number, 'key')}`}
+      blocked={error !== null ? "The keys can't be read" : number === null ? 'Counting the keys' : null}
+      snippets={exportSnippets(prefix, at, name)}
+      onClose={onClose}
+      onConfirm={download}
+    >
+      {error !== null && <Failure error={error} isSmall />}
+      <p>
+        Your browser saves <code>{name}</code>, with one key in each line. It shows the keys{' '}
+        {at === undefined ? 'at one instant' : `as they were at ${clockTime(timeOf(at))}`}, with their content types and
+        expiry times.
+      </p>
+      <p>
+        “Import” and <code>cairn import</code> write it again, also into another cluster. Both notice if the download
+        was cut off.
+      </p>
+    </Confirm>
+  );
+}
+
+function fileName(prefix: string): string {
+  const words = prefix.slice(0, LONGEST_NAME).match(/[\p{L}\p{N}_]+/gu) ?? [prefix === '' ? 'all' : 'keys'];
+  return `${words.join('-')}.ndjson`;
+}

@@ -1,0 +1,129 @@
+// The formats that the console imports, which it tells apart by their content:
+//   {"key": "a", "value": 1} {"key": "b", "value": 2}     an export, or lines made by hand
+//   [{"key": "a", "value": 1}, {"key": "b", "value": 2}]
+//   {"a": 1, "b": 2}
+// The first and the last one both begin with an object. Its first members decide.
+
+import { members } from '../json/text.js';
+import { entryOf, OTHER_FORMATS, type Entry, type Members } from './entry.js';
+import { FileError } from './file-text.js';
+import { JsonReader } from './json-reader.js';
+
+interface Member {
+  readonly line: number;
+  readonly name: string;
+  readonly value: string;
+}
+
+interface Item {
+  readonly line: number;
+  readonly members: Members;
+}
+
+/** No line has more members. */
+const DECIDING_MEMBERS = 8;
+
+/** The keys of a file, one after the other. Throws a FileError, also at the end of an export that was cut off. */
+export async function* fileEntries(text: AsyncGenerator<string>): AsyncGenerator<Entry> {
+  const reader = new JsonReader(text);
+  try {
+    const first = await reader.peek();
+    if (first === '') throw new FileError(null, 'The file is empty.');
+    if (first === '[') yield* entriesOfItems(elementsOf(reader), false);
+    else if (first === '{') yield* entriesOfObjects(reader);
+    else throw new FileError(reader.line, `expected JSON that begins with { or [. ${OTHER_FORMATS}`);
+    if ((await reader.peek()) !== '') {
+      throw new FileError(reader.line, `expected the end of the file, or "key" in every line. ${OTHER_FORMATS}`);
+    }
+  } finally {
+    await text.return(undefined);
+  }
+}
+
+async function* entriesOfObjects(reader: JsonReader): AsyncGenerator<Entry> {
+  const { line } = reader;
+  const rest = membersOf(reader);
+  const first: Member[] = [];
+  for (let next = await rest.next(); next.done !== true; next = await rest.next()) {
+    if (next.value.name === 'header' && next.value.value.includes('"cluster_id"')) {
+      throw new FileError(null, 'This is a file of etcd. “cairn import” reads it.');
+    }
+    if (first.push(next.value) > DECIDING_MEMBERS) break;
+  }
+  const found = new Map(first.map(({ name, value }) => [name, value]));
+  if (first.length <= DECIDING_MEMBERS && isLine(found)) {
+    yield* entriesOfItems(linesOf(reader, { line, members: found }), true);
+    return;
+  }
+  yield* first.map(entryOfMember);
+  for await (const member of rest) yield entryOfMember(member);
+}
+
+function isLine(found: Members): boolean {
+  const hasKey = ['key', 'keyBase64', 'delete'].some((name) => found.get(name)?.startsWith('"'));
+  const isEnd = found.has('done') && (found.has('count') || found.has('error'));
+  return hasKey || isEnd || (found.has('key') && found.has('value'));
+}
+
+function entryOfMember({ line, name, value }: Member): Entry {
+  return { line, key: name, value, contentType: '', ttlSeconds: null, expiresAtMs: null };
+}
+
+/** `needsEnd`: lines with a `revision` come from an export, whose last line counts them. */
+async function* entriesOfItems(items: AsyncIterable<Item>, needsEnd: boolean): AsyncGenerator<Entry> {
+  let count = 0;
+  let lastOfExport: number | null = null;
+  for await (const { line, members: found } of items) {
+    if (found.has('done')) {
+      checkEnd(line, found, count);
+      count = 0;
+      lastOfExport = null;
+      continue;
+    }
+    count++;
+    if (found.has('revision')) lastOfExport = line;
+    yield entryOf(line, found);
+  }
+  if (needsEnd && lastOfExport !== null) {
+    const remedy = 'Export again, or write this part with “cairn import --partial”.';
+    throw new FileError(lastOfExport, `the export was cut off here: its last line {"done":true} is missing. ${remedy}`);
+  }
+}
+
+function checkEnd(line: number, end: Members, count: number): void {
+  if (end.get('done') !== 'true') throw new FileError(line, 'the export was cut off here by an error. Export again.');
+  if (end.get('count') === String(count)) return;
+  throw new FileError(line, `the export counts ${end.get('count') ?? 'no'} keys, but the file has ${count} of them.`);
+}
+
+async function* linesOf(reader: JsonReader, first: Item): AsyncGenerator<Item> {
+  yield first;
+  while ((await reader.peek()) !== '') yield await itemOf(reader);
+}
+
+async function* elementsOf(reader: JsonReader): AsyncGenerator<Item> {
+  await reader.skip('[');
+  if (await reader.skip(']')) return;
+  do yield await itemOf(reader);
+  while (await reader.skip(','));
+  if (!(await reader.skip(']'))) throw await reader.unexpected(', or ]');
+}
+
+async function itemOf(reader: JsonReader): Promise<Item> {
+  if ((await reader.peek()) !== '{') throw await reader.unexpected('{"key": …, "value": …}');
+  const { line } = reader;
+  return { line, members: members(await reader.value()) };
+}
+
+async function* membersOf(reader: JsonReader): AsyncGenerator<Member> {
+  await reader.skip('{');
+  if (await reader.skip('}')) return;
+  do {
+    if ((await reader.peek()) !== '"') throw await reader.unexpected('a name in quotes');
+    const { line } = reader;
+    const name = JSON.parse(await reader.value()) as string;
+    if (!(await reader.skip(':'))) throw await reader.unexpected(':');
+    yield { line, name, value: await reader.value() };
+  } while (await reader.skip(','));
+  if (!(await reader.skip('}'))) throw await reader.unexpected(', or }');
+}

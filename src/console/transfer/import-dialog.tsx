@@ -1,0 +1,179 @@
+import type { JSX } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import { clusterNow } from '../api/instants.js';
+import { ApiError } from '../api/request.js';
+import { Confirm } from '../parts/confirm.js';
+import { Failure } from '../parts/states.js';
+import { count, visible } from '../parts/text.js';
+import { say } from '../parts/toasts.js';
+import { useBlocked } from '../state/session.js';
+import { FileError, MAX_FILE_BYTES } from './file-text.js';
+import { planImport, type ImportPlan } from './import-plan.js';
+import { ImportWriter } from './import-writer.js';
+
+interface ImportDialogProps {
+  readonly prefix: string;
+  readonly onClose: () => void;
+  /** Some keys were written, also if the import has not reached its end. */
+  readonly onWritten: () => void;
+}
+
+type Check = { readonly share: number } | { readonly plan: ImportPlan } | { readonly error: unknown };
+
+/** Closing it stops the import. */
+export function ImportDialog({ prefix, onClose, onWritten }: ImportDialogProps): JSX.Element {
+  const [file, setFile] = useState<File | null>(null);
+  const [isPrepended, setPrepended] = useState(false);
+  const [progress, setProgress] = useState<{ written: number; isRunning: boolean } | null>(null);
+  const check = useCheck(file, prefix, isPrepended);
+  const mayNot = useBlocked('write', { prefix });
+  const closed = useMemo(() => new AbortController(), []);
+  useEffect(() => () => closed.abort(), [closed]);
+  const isRunning = progress?.isRunning === true;
+  useEffect(() => {
+    if (!isRunning) return;
+    const ask = (event: Event): void => event.preventDefault();
+    addEventListener('beforeunload', ask);
+    return () => removeEventListener('beforeunload', ask);
+  }, [isRunning]);
+
+  const plan = check !== null && 'plan' in check ? check.plan : null;
+  const run = async (): Promise<void> => {
+    if (file === null || plan === null) return;
+    setProgress({ written: 0, isRunning: true });
+    const writer = new ImportWriter((written) => setProgress({ written, isRunning: true }), closed.signal);
+    try {
+      await writer.write(file, { prefix, isPrepended });
+      say(`Imported ${count(writer.written, 'key')}`);
+    } catch (error) {
+      if (!closed.signal.aborted) throw error;
+      say(`The import was stopped after ${count(writer.written, 'key')}`);
+    } finally {
+      setProgress({ written: writer.written, isRunning: false });
+      onWritten();
+    }
+  };
+  return (
+    <Confirm
+      title={prefix === '' ? 'Import keys' : `Import keys into ${prefix}`}
+      action={plan === null ? 'Import' : `Import ${count(plan.keys, 'key')}`}
+      blocked={mayNot ?? whyNotReady(check)}
+      onClose={onClose}
+      onConfirm={run}
+    >
+      <p>
+        The file is an export, or JSON: lines of <code>{'{"key", "value"}'}</code>, an array of them, or an object of
+        keys. It may be compressed with gzip, and has at most {MAX_FILE_BYTES >> 20} MiB unpacked. For larger files and
+        other formats, such as CSV, use <code>cairn import</code>.
+      </p>
+      <label class="field">
+        <span>File</span>
+        <input
+          type="file"
+          disabled={isRunning}
+          onChange={(event) => {
+            setProgress(null);
+            setFile(event.currentTarget.files?.[0] ?? null);
+          }}
+        />
+      </label>
+      {prefix !== '' && (
+        <label class="choice">
+          <input
+            type="checkbox"
+            checked={isPrepended}
+            disabled={isRunning}
+            onChange={(event) => {
+              setProgress(null);
+              setPrepended(event.currentTarget.checked);
+            }}
+          />
+          <span>
+            Put <code>{visible(prefix)}</code> in front of each key
+          </span>
+        </label>
+      )}
+      {check !== null && 'share' in check && <Progress text="Checking the file…" share={check.share} />}
+      {check !== null && 'error' in check && <Failure error={check.error} isSmall />}
+      {plan !== null && <Preview plan={plan} prefix={prefix} />}
+      {plan !== null && progress !== null && (
+        <Progress
+          text={`${progress.written.toLocaleString('en')} of ${count(plan.keys, 'key')} written`}
+          share={progress.written / plan.keys}
+        />
+      )}
+    </Confirm>
+  );
+}
+
+/** Null without a file. */
+function useCheck(file: File | null, prefix: string, isPrepended: boolean): Check | null {
+  // A result counts only for what it was made of, so that no old plan is shown for a new file.
+  const stopped = useMemo(() => new AbortController(), [file, prefix, isPrepended]);
+  const [last, setLast] = useState<{ of: AbortController; check: Check } | null>(null);
+  useEffect(() => {
+    if (file === null) return;
+    const show = (check: Check): void => void (stopped.signal.aborted || setLast({ of: stopped, check }));
+    const end = (check: Check): void => {
+      show(check);
+      // A part of the file that was read ahead must not bring the progress back.
+      stopped.abort();
+    };
+    planImport(file, { prefix, isPrepended }, clusterNow(), (share) => show({ share }), stopped.signal).then(
+      (plan) => end({ plan }),
+      (error: unknown) => end({ error: error instanceof FileError ? refusalOf(error) : error }),
+    );
+    return () => stopped.abort();
+  }, [stopped]);
+  if (file === null) return null;
+  return last?.of === stopped ? last.check : { share: 0 };
+}
+
+function refusalOf({ message }: FileError): ApiError {
+  return new ApiError(0, 'invalid_file', message, { title: 'Nothing was imported.' });
+}
+
+function whyNotReady(check: Check | null): string | null {
+  if (check === null) return 'Choose a file first';
+  if ('share' in check) return 'Checking the file';
+  if ('error' in check) return "This file can't be imported";
+  return check.plan.keys === 0 ? 'There is no key to write' : null;
+}
+
+function Progress({ text, share }: { readonly text: string; readonly share: number }): JSX.Element {
+  return (
+    <label class="field">
+      <span>{text}</span>
+      <progress value={share} />
+    </label>
+  );
+}
+
+function Preview({ plan, prefix }: { readonly plan: ImportPlan; readonly prefix: string }): JSX.Element {
+  const { keys, outside, expired, first } = plan;
+  return (
+    <>
+      <p role="status">
+        This writes <strong>{count(keys, 'key')}</strong>.
+        {keys > 0 && ' A key that exists gets the value of the file, and other keys stay.'}
+        {expired > 0 && ` Left out: ${count(expired, 'key that has', 'keys that have')} expired.`}
+      </p>
+      {outside > 0 && (
+        <p class="warning">
+          Left out: {count(outside, 'key')} without the prefix <code>{visible(prefix)}</code>. To keep their names,
+          import the file in “All keys”.
+        </p>
+      )}
+      {keys > 0 && (
+        <ul class="differences imported" tabIndex={0} aria-label="What will be written">
+          {first.map(({ key, preview }, i) => (
+            <li key={i}>
+              {visible(key)} <span class="preview">{preview}</span>
+            </li>
+          ))}
+          {keys > first.length && <li>and {count(keys - first.length, 'more', 'more')}</li>}
+        </ul>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,73 @@
+// An import reads its file twice. The first pass checks all of it and tells what would be written, so a
+// file with a mistake writes nothing. The second one writes. Neither keeps the file in memory.
+
+import { onlyByCommand, type Entry } from './entry.js';
+import { fileEntries } from './file-entries.js';
+import { FileError, fileText } from './file-text.js';
+
+/** An import writes only keys with this prefix. */
+export interface Destination {
+  readonly prefix: string;
+  /** The prefix is put in front of each key. Otherwise keys without it are left out. */
+  readonly isPrepended: boolean;
+}
+
+export interface ImportPlan {
+  readonly keys: number;
+  /** Left out, as they lack the prefix. */
+  readonly outside: number;
+  /** Left out, as their expiry has passed. */
+  readonly expired: number;
+  readonly first: readonly { readonly key: string; readonly preview: string }[];
+}
+
+const SHOWN_KEYS = 20;
+const PREVIEW_CHARACTERS = 120;
+const MAX_KEY_BYTES = 4096;
+const UTF_8 = new TextEncoder();
+
+/** The first pass. Throws a FileError. */
+export async function planImport(
+  file: Blob,
+  destination: Destination,
+  nowMs: number,
+  onRead: (share: number) => void,
+  signal: AbortSignal,
+): Promise<ImportPlan> {
+  const plan = { keys: 0, outside: 0, expired: 0, first: [] as ImportPlan['first'][number][] };
+  for await (const found of fileEntries(fileText(file, onRead))) {
+    signal.throwIfAborted();
+    const entry = placed(found, destination);
+    if (entry === null) plan.outside++;
+    else if (hasExpired(entry, nowMs)) plan.expired++;
+    else if (plan.keys++ < SHOWN_KEYS) plan.first.push({ key: entry.key, preview: previewOf(entry) });
+  }
+  return plan;
+}
+
+/** The entry with the key that is written; null if it is left out. Throws a FileError. */
+export function placed(entry: Entry, { prefix, isPrepended }: Destination): Entry | null {
+  const key = isPrepended ? prefix + entry.key : entry.key;
+  if (!key.startsWith(prefix)) return null;
+  if (key === '' || (key.length > MAX_KEY_BYTES / 3 && UTF_8.encode(key).length > MAX_KEY_BYTES)) {
+    throw new FileError(entry.line, `expected a key of 1 to ${MAX_KEY_BYTES} bytes, found ${UTF_8.encode(key).length}`);
+  }
+  if (/\p{Surrogate}/u.test(key)) throw new FileError(entry.line, 'the key has half of a surrogate pair');
+  if ((key === '.' || key === '..') && !fitsBatch(entry)) {
+    throw new FileError(entry.line, onlyByCommand(`the key "${key}" with bytes or an expiry`));
+  }
+  return { ...entry, key };
+}
+
+export function hasExpired({ expiresAtMs }: Entry, nowMs: number): boolean {
+  return expiresAtMs !== null && expiresAtMs <= nowMs;
+}
+
+/** A batch of the HTTP API takes only JSON that never expires. */
+export function fitsBatch(entry: Entry): entry is Entry & { readonly value: string } {
+  return entry.contentType === '' && entry.ttlSeconds === null && entry.expiresAtMs === null;
+}
+
+function previewOf({ value, contentType }: Entry): string {
+  return typeof value === 'string' ? value.slice(0, PREVIEW_CHARACTERS).replace(/\s+/g, ' ') : `bytes, ${contentType}`;
+}

@@ -1,0 +1,127 @@
+import { clusterNow } from '../api/instants.js';
+import { writeKey } from '../api/keys.js';
+import { ApiError, requestJson } from '../api/request.js';
+import type { Entry } from './entry.js';
+import { fileEntries } from './file-entries.js';
+import { fileText } from './file-text.js';
+import { fitsBatch, hasExpired, placed, type Destination } from './import-plan.js';
+
+const CHUNK_KEYS = 1_000;
+const CHUNK_LENGTH = 1 << 20;
+/** A browser has six connections to a node, and the view needs some for its watches. */
+const CONCURRENT_PUTS = 3;
+/** The node is busy or has no leader. A second write of the same value does no harm. */
+const PASSING_STATUSES = new Set([429, 503, 504]);
+const MAX_ATTEMPTS = 20;
+const RETRY_MS = 1_000;
+
+interface BatchResults {
+  readonly results: Readonly<Record<string, { readonly error?: Problem }>>;
+}
+
+type Problem = { readonly status: number; readonly code: string; readonly detail: string };
+
+/** The second pass of an import (import-plan.ts). */
+export class ImportWriter {
+  written = 0;
+  readonly #onWritten: (written: number) => void;
+  readonly #signal: AbortSignal;
+
+  /** After `signal` no further request is sent. */
+  constructor(onWritten: (written: number) => void, signal: AbortSignal) {
+    this.#onWritten = onWritten;
+    this.#signal = signal;
+  }
+
+  /** Ends at the first chunk with a key that the node refuses. The error names its line. */
+  async write(file: Blob, destination: Destination): Promise<void> {
+    const chunk = new Map<string, Entry>();
+    let length = 0;
+    for await (const found of fileEntries(fileText(file, () => {}))) {
+      const entry = placed(found, destination);
+      if (entry === null) continue;
+      // The keys of a chunk are written in any order, but of two lines with one key the later one counts.
+      if (chunk.has(entry.key) || chunk.size === CHUNK_KEYS || length + entry.value.length > CHUNK_LENGTH) {
+        await this.#writeChunk([...chunk.values()]);
+        chunk.clear();
+        length = 0;
+      }
+      chunk.set(entry.key, entry);
+      length += entry.key.length + entry.value.length;
+    }
+    await this.#writeChunk([...chunk.values()]);
+  }
+
+  async #writeChunk(entries: readonly Entry[]): Promise<void> {
+    await this.#writeBatch(entries.filter(fitsBatch));
+    const waiting = entries.filter((entry) => !fitsBatch(entry));
+    const putNext = async (): Promise<void> => {
+      try {
+        for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) await this.#put(next);
+      } finally {
+        waiting.length = 0;
+      }
+    };
+    const outcomes = await Promise.allSettled(Array.from({ length: CONCURRENT_PUTS }, putNext));
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+  }
+
+  async #writeBatch(entries: readonly (Entry & { readonly value: string })[]): Promise<void> {
+    if (entries.length === 0) return;
+    let left = entries;
+    try {
+      await this.#patiently(async () => {
+        const body = `{${left.map(({ key, value }) => `${JSON.stringify(key)}:${value}`).join()}}`;
+        const { results } = await requestJson<BatchResults>('POST', '/api/v1/kv/batch', { body });
+        const failed = left.filter(({ key }) => results[key]!.error !== undefined);
+        this.#count(left.length - failed.length);
+        left = failed;
+        const problem = left[0] && results[left[0].key]!.error;
+        if (problem !== undefined) throw new ApiError(problem.status, problem.code, problem.detail, problem);
+      });
+    } catch (error) {
+      // A value such as 1e400 has the node refuse the whole batch. Its halves tell which one it is.
+      if (!(error instanceof ApiError) || error.code !== 'invalid_json' || left.length === 1) throw at(left[0]!, error);
+      await this.#writeBatch(left.slice(0, left.length >> 1));
+      await this.#writeBatch(left.slice(left.length >> 1));
+    }
+  }
+
+  async #put(entry: Entry): Promise<void> {
+    const { key, value, contentType, expiresAtMs } = entry;
+    try {
+      await this.#patiently(async () => {
+        const nowMs = clusterNow();
+        if (hasExpired(entry, nowMs)) return;
+        const ttlSeconds = expiresAtMs === null ? entry.ttlSeconds : (expiresAtMs - nowMs) / 1000;
+        await writeKey(key, typeof value === 'string' ? value : new Blob([value]), { contentType, ttlSeconds });
+        this.#count(1);
+      });
+    } catch (error) {
+      throw at(entry, error);
+    }
+  }
+
+  async #patiently(send: () => Promise<void>): Promise<void> {
+    for (let attempt = 1; ; attempt++) {
+      this.#signal.throwIfAborted();
+      try {
+        return await send();
+      } catch (error) {
+        if (!(error instanceof ApiError) || !PASSING_STATUSES.has(error.status) || attempt === MAX_ATTEMPTS)
+          throw error;
+      }
+      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    }
+  }
+
+  #count(keys: number): void {
+    this.written += keys;
+    this.#onWritten(this.written);
+  }
+}
+
+function at({ line }: Entry, error: unknown): unknown {
+  if (!(error instanceof ApiError)) return error;
+  return new ApiError(error.status, error.code, `Line ${line}: ${error.message}`, error.details);
+}
