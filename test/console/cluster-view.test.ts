@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { NO_BROWSER, openConsole } from './console-page.js';
+import { temporaryDirectory, until } from '../integration/data-directory.js';
+import { NO_BROWSER, openConsole, openSharedConsole, tooWide } from './console-page.js';
 
 test('a killed node is seen, and so is its return', { skip: NO_BROWSER }, async (t) => {
   const { page, cluster, expected, accessibilityFindings } = await openConsole(t, { nodes: 3, view: '#/cluster' });
@@ -13,13 +13,16 @@ test('a killed node is seen, and so is its return', { skip: NO_BROWSER }, async 
   await cluster.stopNode('n3', 'SIGKILL');
   await health.filter({ hasText: 'n3 does not answer; all 64 partitions still serve' }).waitFor();
   await page.getByRole('row', { name: /^n3/ }).getByText('no answer').waitFor();
+  assert.match(await page.locator('main').innerText(), /n3\s+no answer[^]*n1[^]*The last hour of n1/, 'it comes first');
+  await page.getByLabel('Whose plots to show').selectOption('Whole cluster');
+  await page.getByText(/^n3 is left out: /).waitFor();
   assert.deepEqual(await accessibilityFindings(), [], 'a cluster without a node');
   await cluster.startNode('n3');
   await health.filter({ hasText: 'All 64 partitions have 3 replicas' }).waitFor();
 });
 
 test('a partition gets another leader', { skip: NO_BROWSER }, async (t) => {
-  const { page } = await openConsole(t, { nodes: 3, view: '#/cluster' });
+  const { page } = await openSharedConsole(t, { nodes: 3, view: '#/cluster' });
   const partition = page.getByRole('button', { name: /^Partition 17\b/ });
   await partition.click();
   const action = page.getByRole('button', { name: /^Make n\d the leader/ });
@@ -28,20 +31,81 @@ test('a partition gets another leader', { skip: NO_BROWSER }, async (t) => {
   await page.getByRole('button', { name: `Partition 17 , leader ${node}` }).waitFor();
 });
 
-test('dark colors and a phone have no accessibility findings either', { skip: NO_BROWSER }, async (t) => {
+test('on a phone nothing is too wide, and dark colors have no findings', { skip: NO_BROWSER }, async (t) => {
   const browser = { colorScheme: 'dark', viewport: { width: 390, height: 844 } } as const;
-  const { page, accessibilityFindings } = await openConsole(t, { view: '#/cluster', browser });
-  await page.getByRole('heading', { name: 'All 64 partitions are on this one node' }).waitFor();
+  const { page, cluster, origin, expected, accessibilityFindings } = await openSharedConsole(t, {
+    nodes: 3,
+    view: '#/cluster',
+    browser,
+  });
+  expected.push(/ 503 /);
+  const fits = async (what: string): Promise<void> => assert.deepEqual(await tooWide(page), [], what);
+  const dialogFits = async (name: string | RegExp): Promise<void> => {
+    await page.getByRole('button', { name }).first().click();
+    await page.getByRole('dialog').waitFor();
+    await fits(`the dialog of ${name}`);
+    await page.keyboard.press('Escape');
+    await page.getByRole('dialog').waitFor({ state: 'detached' });
+  };
+  await page.getByRole('heading', { name: 'Requests n1' }).waitFor();
+  await fits('the cluster');
   assert.deepEqual(await accessibilityFindings(), [], 'the cluster');
-  await page.getByRole('link', { name: 'Data' }).click();
-  await page.getByText('No keys yet').waitFor();
+  for (const name of ['Add a node', 'Drain', /^Partition 17\b/]) await dialogFits(name);
+
+  const prefix = `tenants/${'0123456789abcdef'.repeat(4)}/orders/`;
+  const key = prefix + 'x'.repeat(200);
+  const body = JSON.stringify({ value: { note: 'y'.repeat(300) }, ttl: 3600 });
+  await until(
+    'the key is written',
+    async () => (await cluster.call('n1', 'PUT', `/api/v1/kv/${key}`, body)).status === 200,
+  );
+  await page.goto(`${origin}/#/data?prefix=${prefix}`);
+  await page.locator('.key-row').waitFor();
+  await fits('a group');
   assert.deepEqual(await accessibilityFindings(), [], 'the data');
-  const width = await page.evaluate('document.documentElement.scrollWidth');
-  assert.equal(width, 390, 'nothing is wider than the phone');
+  for (const name of ['Import keys', 'Export these keys', 'Delete all these keys', 'Copy as curl'])
+    await dialogFits(name);
+  await page.getByRole('button', { name: 'Live', exact: true }).click();
+  await page.getByText('Waiting for changes').waitFor();
+  await fits('live changes');
+  await page.goto(`${origin}/#/data?key=${key}`);
+  await page.locator('.cm-line').first().waitFor();
+  await fits('a key');
+  await dialogFits(/^Expires in/);
+  await page.getByRole('button', { name: 'Before the previous change' }).click();
+  await page.getByRole('button', { name: 'Compare with now' }).waitFor();
+  await fits('the past');
+  await page.getByRole('button', { name: 'Back to now' }).click();
+  await page.getByRole('link', { name: 'Back to the tree' }).click();
+  await page.getByRole('tree').getByText('xxxxxxxx').waitFor();
+  await fits('the tree');
+});
+
+test('the plots show this node, another one or the whole cluster, and say which', { skip: NO_BROWSER }, async (t) => {
+  const { page, cluster, expected } = await openSharedConsole(t, { nodes: 3 });
+  expected.push(/ 503 /);
+  await until('each node has told a sample', async () => {
+    const { items } = JSON.parse((await cluster.manage('n1', '/api/v1/cluster/history')).body) as {
+      items: { samples: unknown[] }[];
+    };
+    return items.filter(({ samples }) => samples.length > 0).length === 3;
+  });
+  const asked: string[] = [];
+  page.on('request', (request) => asked.push(request.url()));
+  await page.getByRole('link', { name: 'Cluster', exact: true }).click();
+  await page.getByRole('img', { name: /^Memory, n1, .*Resident \d/ }).waitFor();
+  assert.ok(!asked.some((url) => url.endsWith('/cluster/history')), 'other nodes are not asked unless they are chosen');
+  await page.getByLabel('Whose plots to show').selectOption('n2');
+  await page.getByRole('img', { name: /^Memory, n2, .*Resident \d/ }).waitFor();
+  await page.getByLabel('Whose plots to show').selectOption('Whole cluster');
+  await page.getByRole('heading', { name: 'The last hour of the whole cluster' }).waitFor();
+  await page.getByRole('img', { name: /^Memory, sum of the nodes, .*Resident \d/ }).waitFor();
+  await page.getByRole('heading', { name: 'Latency (p99) slowest node' }).waitFor();
 });
 
 test('the page says how far the backup reaches', { skip: NO_BROWSER }, async (t) => {
   const { page, origin } = await openConsole(t, { view: '#/cluster' });
+  await page.getByRole('heading', { name: 'All 64 partitions are on this one node' }).waitFor();
   await page.getByText('None yet. “cairn backup start').waitFor();
   const body = JSON.stringify({ address: temporaryDirectory(t) });
   const headers = { 'Content-Type': 'application/json' };

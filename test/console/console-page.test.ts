@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { NO_BROWSER, openConsole } from './console-page.js';
+import { NO_BROWSER, openSharedConsole } from './console-page.js';
 
 test('the console loads from a node and shows something', { skip: NO_BROWSER }, async (t) => {
-  const { page } = await openConsole(t);
+  const { page } = await openSharedConsole(t);
   await page.getByRole('heading').first().waitFor();
   assert.match(await page.title(), /Cairn/);
 });
@@ -12,7 +12,7 @@ test(
   'scripts of others do not run in the console, and no request leaves for another host',
   { skip: NO_BROWSER },
   async (t) => {
-    const { page, problems, expected } = await openConsole(t);
+    const { page, problems, expected } = await openSharedConsole(t);
     expected.push(/evil\.example|Content Security Policy/);
     assert.deepEqual(problems, []);
     await page.evaluate(`new Promise((resolve) => {
@@ -35,8 +35,7 @@ test(
 );
 
 test('the fixture finds what people with a screen reader would miss', { skip: NO_BROWSER }, async (t) => {
-  const { page, cluster, accessibilityFindings } = await openConsole(t, { nodes: 3, browser: { colorScheme: 'dark' } });
-  assert.equal(cluster.servers.size, 3);
+  const { page, accessibilityFindings } = await openSharedConsole(t, { browser: { colorScheme: 'dark' } });
   await page.evaluate(`document.body.insertAdjacentHTML('beforeend', '<main><img src="data:,"></main>')`);
   assert.match((await accessibilityFindings()).join('\n'), /^image-alt: .*<img src="data:,">$/m);
 });

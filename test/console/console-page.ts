@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { after, type TestContext } from 'node:test';
 import { chromium, type Browser, type BrowserContextOptions, type ConsoleMessage, type Page } from 'playwright-core';
 import { missing, pathOf } from '../deploy/tool.js';
@@ -42,17 +44,58 @@ export interface ConsolePage {
 let browser: Promise<Browser> | null = null;
 after(async () => (await browser)?.close());
 
-/** Starts nodes on a loopback address of their own, and opens the console in a browser. Both end with the test. */
-export async function openConsole(t: TestContext, options: ConsolePageOptions = {}): Promise<ConsolePage> {
-  const names = NODES.slice(0, options.nodes ?? 1);
-  const cluster = await Cluster.start(temporaryDirectory(t), '5s', names, names);
-  afterwards(t, () => cluster.stopAll());
+const sharedClusters = new Map<number, Promise<Cluster>>();
+const sharedCleanUps: (() => unknown)[] = [];
+after(async () => {
+  for (const cleanUp of sharedCleanUps.reverse()) await cleanUp();
+});
+
+async function startCluster(nodes: number, directory: string, atEnd: (stop: () => unknown) => void): Promise<Cluster> {
+  const names = NODES.slice(0, nodes);
+  const cluster = await Cluster.start(directory, '5s', names, names);
+  atEnd(() => cluster.stopAll());
   for (const name of names) {
     await until(`${name} is ready`, async () => (await cluster.manage(name, '/readyz')).status === 200);
   }
   // The page asks where the history begins, which a new cluster knows a moment after it is ready.
   const beforeBegin = '/api/v1/kv/range?prefix=a&at=2';
   await until('n1 knows the begin', async () => (await cluster.call('n1', 'GET', beforeBegin)).status === 410);
+  return cluster;
+}
+
+async function emptySharedCluster(nodes: number): Promise<Cluster> {
+  if (!sharedClusters.has(nodes)) {
+    const directory = fs.mkdtempSync(join(tmpdir(), 'cairn-console-'));
+    sharedCleanUps.push(() => fs.rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
+    sharedClusters.set(
+      nodes,
+      startCluster(nodes, directory, (stop) => sharedCleanUps.push(stop)),
+    );
+  }
+  const cluster = await sharedClusters.get(nodes)!;
+  await until('the keys of other tests are deleted', async () => {
+    const { status, body } = await cluster.call('n1', 'POST', '/api/v1/kv/range/delete', '{"prefix":""}');
+    return status === 200 && !body.includes('"cursor"');
+  });
+  return cluster;
+}
+
+/**
+ * As `openConsole`, but the tests of a file use the same nodes, one test after the other. Each begins
+ * without keys. The history stays, so a test that steps through it needs keys of its own. Not for tests
+ * that stop nodes, or add users, schemas or backups.
+ */
+export async function openSharedConsole(t: TestContext, options: ConsolePageOptions = {}): Promise<ConsolePage> {
+  return openPage(t, await emptySharedCluster(options.nodes ?? 1), options);
+}
+
+/** Starts nodes on a loopback address of their own, and opens the console in a browser. Both end with the test. */
+export async function openConsole(t: TestContext, options: ConsolePageOptions = {}): Promise<ConsolePage> {
+  const cluster = await startCluster(options.nodes ?? 1, temporaryDirectory(t), (stop) => afterwards(t, stop));
+  return openPage(t, cluster, options);
+}
+
+async function openPage(t: TestContext, cluster: Cluster, options: ConsolePageOptions): Promise<ConsolePage> {
   const origin = `http://${cluster.host}:${cluster.servers.get('n1')!.managementPort}`;
 
   browser ??= chromium.launch({ executablePath: pathOf('chromium'), chromiumSandbox: process.getuid?.() !== 0 });
@@ -83,6 +126,16 @@ export async function openConsole(t: TestContext, options: ConsolePageOptions = 
 
 function isRefusedCall(message: ConsoleMessage): boolean {
   return REFUSED_CALL.test(message.text()) && message.location().url.includes('/api/v1/');
+}
+
+/** What reaches beyond the right edge of the window, or makes a view or a dialog scroll sideways. Tables may scroll. */
+export function tooWide(page: Page): Promise<string[]> {
+  return page.evaluate<string[]>(`[
+    ...[...document.querySelectorAll('html, main, dialog[open], .virtual-list')]
+      .filter((box) => box.scrollWidth > box.clientWidth),
+    ...[...document.querySelectorAll('button, input, select, .toast')]
+      .filter((part) => part.closest('.scroll-x') === null && part.getBoundingClientRect().right > innerWidth),
+  ].map((part) => part.cloneNode().outerHTML)`);
 }
 
 const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js');

@@ -3,7 +3,7 @@ import test from 'node:test';
 import type { Locator, Page, Route } from 'playwright-core';
 import type { Cluster } from '../integration/cluster-processes.js';
 import { until } from '../integration/data-directory.js';
-import { NO_BROWSER, openConsole } from './console-page.js';
+import { NO_BROWSER, openConsole, openSharedConsole } from './console-page.js';
 
 async function put(cluster: Cluster, key: string, value: string): Promise<number> {
   const { status, body } = await cluster.call('n1', 'PUT', `/api/v1/kv/${key}`, `{"value":${value}}`);
@@ -39,7 +39,7 @@ async function stepBefore(page: Page, newestRevision: number): Promise<void> {
 }
 
 test('keys are browsed as a tree, by mouse and by keyboard', { skip: NO_BROWSER }, async (t) => {
-  const { page, cluster, accessibilityFindings } = await openConsole(t);
+  const { page, cluster, accessibilityFindings } = await openSharedConsole(t);
   await page.getByText('No keys here yet').waitFor();
   assert.deepEqual(await accessibilityFindings(), [], 'an empty node');
   for (const key of ['orders/2026/1', 'orders/2026/2', 'orders/2025/1', 'user:1', 'user:2']) {
@@ -74,7 +74,7 @@ test('keys are browsed as a tree, by mouse and by keyboard', { skip: NO_BROWSER 
 });
 
 test('a change of somebody else is shown as a difference, and not overwritten', { skip: NO_BROWSER }, async (t) => {
-  const { page, cluster, accessibilityFindings } = await openConsole(t, { view: '#/data?key=config' });
+  const { page, cluster, accessibilityFindings } = await openSharedConsole(t, { view: '#/data?key=config' });
   await page.getByText('There is no such key').waitFor();
   await put(cluster, 'config', '{"retries":3}');
   const editor = page.getByRole('textbox', { name: 'Value of config' });
@@ -101,7 +101,7 @@ test(
   'what is typed while the node saves stays, and an undo replaces nothing of others',
   { skip: NO_BROWSER },
   async (t) => {
-    const { page, cluster } = await openConsole(t);
+    const { page, cluster } = await openSharedConsole(t);
     await put(cluster, 'config', '1');
     await page.goto(`${page.url()}#/data?key=config`);
     const editor = page.getByRole('textbox', { name: 'Value of config' });
@@ -129,7 +129,7 @@ test(
 );
 
 test('a look at the past leaves an unsaved text alone, whatever its line ends', { skip: NO_BROWSER }, async (t) => {
-  const { page, cluster } = await openConsole(t);
+  const { page, cluster } = await openSharedConsole(t);
   await put(cluster, 'config', '{\r\n"a":1\r\n}');
   const newest = await put(cluster, 'config', '{\r\n"a":2\r\n}');
   await page.goto(`${page.url()}#/data?key=config`);
@@ -149,7 +149,7 @@ test('a look at the past leaves an unsaved text alone, whatever its line ends', 
 });
 
 test('an answer that comes late does not replace a newer value', { skip: NO_BROWSER }, async (t) => {
-  const { page, cluster } = await openConsole(t);
+  const { page, cluster } = await openSharedConsole(t);
   await put(cluster, 'config', '1');
   await page.goto(`${page.url()}#/data?key=config`);
   await until('the value is shown', async () => (await shownValue(page)) === '1');
@@ -168,7 +168,7 @@ test('an answer that comes late does not replace a newer value', { skip: NO_BROW
 });
 
 test('what changed while the page could not follow is read when it is live again', { skip: NO_BROWSER }, async (t) => {
-  const { page, cluster } = await openConsole(t);
+  const { page, cluster } = await openSharedConsole(t);
   await put(cluster, 'a/1', '1');
   for (const [view, change, isShown] of [
     ['key=a/1', 'a/1', async () => (await shownValue(page)) === '2'],
@@ -191,7 +191,7 @@ test('what changed while the page could not follow is read when it is live again
 });
 
 test('the keys of a group and their number follow one change after another', { skip: NO_BROWSER }, async (t) => {
-  const { page, cluster } = await openConsole(t);
+  const { page, cluster } = await openSharedConsole(t);
   await put(cluster, 'shop/a', '0');
   await page.goto(`${page.url()}#/data?prefix=shop/`);
   const names = page.locator('.key-row .name');
@@ -206,7 +206,7 @@ test('the keys of a group and their number follow one change after another', { s
 });
 
 test('code to copy changes no digit, and never replaces a text by JSON', { skip: NO_BROWSER }, async (t) => {
-  const { page, cluster } = await openConsole(t);
+  const { page, cluster } = await openSharedConsole(t);
   await put(cluster, 'id', '12345678901234567890');
   await page.evaluate(() =>
     fetch('/api/v1/kv/names.csv', { method: 'PUT', headers: { 'Content-Type': 'text/csv' }, body: 'a,b' }),
@@ -226,7 +226,7 @@ test('code to copy changes no digit, and never replaces a text by JSON', { skip:
 });
 
 test('a new key with the name of an old one shows what is there', { skip: NO_BROWSER }, async (t) => {
-  const { page, cluster } = await openConsole(t);
+  const { page, cluster } = await openSharedConsole(t);
   await page.getByText('No keys here yet').waitFor();
   await put(cluster, 'config', '"old"');
   await page.keyboard.press('n');
@@ -238,7 +238,7 @@ test('a new key with the name of an old one shows what is there', { skip: NO_BRO
 });
 
 test('a text that is no JSON can not be saved, and the reason is there', { skip: NO_BROWSER }, async (t) => {
-  const { page, cluster } = await openConsole(t);
+  const { page, cluster } = await openSharedConsole(t);
   await put(cluster, 'a', '1');
   await page.goto(`${page.url()}#/data?key=a`);
   await replaceText(page.getByRole('textbox', { name: 'Value of a' }), '{"x": tru}');
@@ -252,14 +252,14 @@ test('a text that is no JSON can not be saved, and the reason is there', { skip:
 });
 
 test('the slider shows a key and a group as they were, and restores them', { skip: NO_BROWSER }, async (t) => {
-  const { page, cluster, accessibilityFindings } = await openConsole(t);
-  await put(cluster, 'shop/a', '{"n":1}');
-  await put(cluster, 'shop/b', '{"n":1}');
-  const second = await put(cluster, 'shop/a', '{"n":2}');
-  await cluster.call('n1', 'DELETE', '/api/v1/kv/shop/b');
-  await put(cluster, 'shop/c', '{"n":1}');
+  const { page, cluster, accessibilityFindings } = await openSharedConsole(t);
+  await put(cluster, 'past/a', '{"n":1}');
+  await put(cluster, 'past/b', '{"n":1}');
+  const second = await put(cluster, 'past/a', '{"n":2}');
+  await cluster.call('n1', 'DELETE', '/api/v1/kv/past/b');
+  await put(cluster, 'past/c', '{"n":1}');
 
-  await page.goto(`${page.url()}#/data?key=shop/a`);
+  await page.goto(`${page.url()}#/data?key=past/a`);
   await until('the present is shown', async () => (await shownValue(page)) === '{"n": 2}');
   await stepBefore(page, second);
   await until('the value before is shown', async () => (await shownValue(page)) === '{"n": 1}');
@@ -267,11 +267,11 @@ test('the slider shows a key and a group as they were, and restores them', { ski
   await page.locator('.diff .added', { hasText: '"n": 2' }).waitFor();
   assert.deepEqual(await accessibilityFindings(), [], 'the past');
   await page.getByRole('button', { name: 'Restore' }).click();
-  await page.getByText('shop/a is as it was').waitFor();
-  assert.equal(await stored(cluster, 'shop/a'), '{"n":1}');
+  await page.getByText('past/a is as it was').waitFor();
+  assert.equal(await stored(cluster, 'past/a'), '{"n":1}');
 
-  const newest = await put(cluster, 'shop/a', '{"n":3}');
-  await page.goto(`${page.url().split('#')[0]}#/data?prefix=shop/`);
+  const newest = await put(cluster, 'past/a', '{"n":3}');
+  await page.goto(`${page.url().split('#')[0]}#/data?prefix=past/`);
   const names = page.locator('.key-row .name');
   await until('both keys are shown', async () => (await names.allTextContents()).join() === 'a,c');
   // a = 3, a restored, c, and b deleted: before that there were a and b.
@@ -283,13 +283,32 @@ test('the slider shows a key and a group as they were, and restores them', { ski
   assert.deepEqual(await accessibilityFindings(), [], 'what a restore will do');
   await page.getByRole('button', { name: 'Restore 3 keys' }).click();
   await page.getByText('Restored 3 keys').waitFor();
-  assert.equal(await stored(cluster, 'shop/a'), '{"n":2}');
-  assert.equal(await stored(cluster, 'shop/b'), '{"n":1}');
-  assert.equal((await cluster.call('n1', 'GET', '/api/v1/kv/shop/c')).status, 404);
+  assert.equal(await stored(cluster, 'past/a'), '{"n":2}');
+  assert.equal(await stored(cluster, 'past/b'), '{"n":1}');
+  assert.equal((await cluster.call('n1', 'GET', '/api/v1/kv/past/c')).status, 404);
+});
+
+test('one step back leads before the deletion of a whole group', { skip: NO_BROWSER }, async (t) => {
+  const { page, cluster } = await openSharedConsole(t, { view: '#/data?prefix=seats/' });
+  const seats = Object.fromEntries(Array.from({ length: 23 }, (_, i) => [`seats/${i}`, i]));
+  await cluster.call('n1', 'POST', '/api/v1/kv/batch', JSON.stringify(seats));
+  const written = await put(cluster, 'other', '1');
+  await cluster.call('n1', 'POST', '/api/v1/kv/range/delete', '{"prefix":"seats/"}');
+  // Until the page has heard of the deletion, the step leads before the batch.
+  await until('the page knows the deletion', async () => {
+    await page.getByRole('button', { name: 'Before the previous change' }).click();
+    const at = Number(/at=(\d+)/.exec(await page.evaluate<string>('location.hash'))![1]);
+    if (at >= written) return true;
+    await page.getByRole('button', { name: 'Back to now' }).click();
+    return false;
+  });
+  await page.getByRole('button', { name: 'Restore all' }).click();
+  await page.getByRole('button', { name: 'Restore 23 keys' }).click();
+  await page.getByText('Restored 23 keys').waitFor();
 });
 
 test('a change of the address keeps the link that was followed just before', { skip: NO_BROWSER }, async (t) => {
-  const { page, cluster } = await openConsole(t);
+  const { page, cluster } = await openSharedConsole(t);
   const revision = await put(cluster, 'shop/a', '1');
   await page.goto(`${page.url()}#/data?key=shop/a&at=${revision}`);
   await page.getByRole('button', { name: 'Back to now' }).waitFor();
@@ -302,7 +321,7 @@ test('a change of the address keeps the link that was followed just before', { s
 });
 
 test('a prefix is followed live under load, and can be paused', { skip: NO_BROWSER }, async (t) => {
-  const { page, cluster, accessibilityFindings } = await openConsole(t, { view: '#/data?prefix=load:&tab=live' });
+  const { page, cluster, accessibilityFindings } = await openSharedConsole(t, { view: '#/data?prefix=load:&tab=live' });
   await page.getByText('Waiting for changes').waitFor();
   await page.getByRole('status').filter({ hasText: 'Live' }).waitFor();
   const writes = 3_000;
@@ -332,7 +351,7 @@ test('a prefix is followed live under load, and can be paused', { skip: NO_BROWS
 });
 
 test('a key is created, expires later, and comes back after it was deleted', { skip: NO_BROWSER }, async (t) => {
-  const { page, cluster, accessibilityFindings } = await openConsole(t);
+  const { page, cluster, accessibilityFindings } = await openSharedConsole(t);
   await page.getByText('No keys here yet').waitFor();
   await page.keyboard.press('n');
   await page.getByRole('textbox', { name: 'Key', exact: true }).fill('cart:7');
@@ -365,7 +384,7 @@ test('a key is created, expires later, and comes back after it was deleted', { s
 });
 
 test('in read-only mode nothing can be changed', { skip: NO_BROWSER }, async (t) => {
-  const { page, cluster } = await openConsole(t);
+  const { page, cluster } = await openSharedConsole(t);
   await put(cluster, 'a', '1');
   await page.getByRole('button', { name: 'Read-only mode' }).click();
   await page.goto(`${page.url()}#/data?key=a`);

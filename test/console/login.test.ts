@@ -40,7 +40,23 @@ test('a user logs in, sees what the roles allow, and logs out', { skip: NO_BROWS
   const names = page.getByRole('tree').locator('.name');
   await names.filter({ hasText: 'orders/' }).waitFor();
   assert.deepEqual(await names.allTextContents(), ['orders/', 'config']);
+  const timeBar = page.getByRole('region', { name: 'Time' });
+  await timeBar.getByText('No right to follow this').waitFor();
   assert.deepEqual(await accessibilityFindings(), [], 'a part of the keys');
+  for (const name of ['Import keys', 'Export these keys'])
+    await page.getByRole('button', { name, disabled: true }).waitFor();
+  await page.getByRole('button', { name: 'Live', exact: true }).click();
+  await page.getByText('You may not read all of these keys').waitFor();
+  await names.filter({ hasText: 'orders/' }).click();
+  await page.getByRole('status').filter({ hasText: 'Live' }).waitFor();
+  await page.getByRole('button', { name: 'Export these keys' }).click();
+  const [download] = await Promise.all([
+    page.waitForEvent('download'),
+    page.getByRole('button', { name: 'Export 1 key' }).click(),
+  ]);
+  assert.match(fs.readFileSync(await download.path(), 'utf8'), /^{"key":"orders\/7".*\n{"done":true,"count":1,/);
+  assert.equal((await fetch(`${origin}/api/v1/cluster/history`)).status, 401);
+  assert.equal(await page.evaluate(`fetch('/api/v1/cluster/history').then(({ status }) => status)`), 403);
   await names.filter({ hasText: 'config' }).click();
   await page.getByRole('textbox', { name: 'Value of config' }).waitFor();
   const remove = page.getByRole('button', { name: 'Delete this key' });

@@ -1,0 +1,132 @@
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import fs from 'node:fs';
+import test from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { gzipSync } from 'node:zlib';
+import type { Page, Route } from 'playwright-core';
+import type { Cluster } from '../integration/cluster-processes.js';
+import { until } from '../integration/data-directory.js';
+import { NO_BROWSER, openSharedConsole } from './console-page.js';
+
+const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
+
+async function run(program: string, ...words: string[]): Promise<string> {
+  // There `cairn-kv/client` is this package.
+  const cwd = fileURLToPath(new URL('../../..', import.meta.url));
+  return (await promisify(execFile)(program, words, { cwd })).stdout;
+}
+
+async function putMany(cluster: Cluster, prefix: string, keys: number): Promise<void> {
+  const body = JSON.stringify(Object.fromEntries(Array.from({ length: keys }, (_, i) => [prefix + i, i])));
+  assert.equal((await cluster.call('n1', 'POST', '/api/v1/kv/batch', body)).status, 200);
+}
+
+/** All keys as lines, without revisions. Of an expiry only the year counts. */
+async function contents(cluster: Cluster): Promise<string> {
+  const { body } = await cluster.call('n1', 'GET', '/api/v1/kv/range?prefix=&download=true');
+  return body.replaceAll(/,"revision":\d+|(?<="expiresAt":"\d{4})[^"]*/g, '');
+}
+
+async function choose(page: Page, content: string | Buffer): Promise<void> {
+  await page
+    .getByRole('dialog')
+    .getByLabel('File', { exact: true })
+    .setInputFiles({ name: 'keys', mimeType: 'text/plain', buffer: Buffer.from(content) });
+}
+
+test('an export is read whole by the command and by the page', { skip: NO_BROWSER }, async (t) => {
+  const { page, cluster, origin, accessibilityFindings } = await openSharedConsole(t, { view: '#/data?prefix=shop/' });
+  const deleteAll = (): Promise<unknown> => cluster.call('n1', 'POST', '/api/v1/kv/range/delete', '{"prefix":""}');
+  await putMany(cluster, 'shop/', 1_200);
+  await cluster.call('n1', 'PUT', '/api/v1/kv/shop/digits', '{"value":[1.10,12345678901234567890]}');
+  const ttl = Math.round((Date.UTC(new Date().getUTCFullYear() + 1, 6) - Date.now()) / 1000);
+  await cluster.call('n1', 'PUT', '/api/v1/kv/shop/expires', `{"value":1.0,"ttl":${ttl}}`);
+  await fetch(`${origin}/api/v1/kv/shop/logo`, {
+    method: 'PUT',
+    headers: { 'Content-Type': 'image/png' },
+    body: Buffer.from([0, 255]),
+  });
+  const before = await contents(cluster);
+  await putMany(cluster, 'other/', 1);
+
+  await page.getByRole('button', { name: 'Export these keys' }).click();
+  const action = page.getByRole('button', { name: 'Export 1,203 keys' });
+  await action.waitFor();
+  assert.deepEqual(await accessibilityFindings(), [], 'an export');
+  const [download] = await Promise.all([page.waitForEvent('download'), action.click()]);
+  assert.equal(download.suggestedFilename(), 'shop.ndjson');
+  assert.ok(download.url().startsWith(`${origin}/api/`), 'the keys do not pass through the page');
+  const file = await download.path();
+  await deleteAll();
+  await run(process.execPath, CAIRN, 'import', file, '--endpoints', cluster.endpoint('n1'));
+  assert.equal(await contents(cluster), before);
+
+  await deleteAll();
+  await page.getByRole('button', { name: 'Import keys' }).click();
+  const text = fs.readFileSync(file, 'utf8');
+  await choose(page, text.slice(0, text.indexOf('{"done"')));
+  await page.getByRole('alert').getByText('Line 1203: the export was cut off').waitFor();
+  await page.getByRole('button', { name: 'Import', exact: true, disabled: true }).waitFor();
+  await choose(page, gzipSync(text));
+  await page.getByRole('list', { name: 'What will be written' }).getByText('and 1,183 more').waitFor();
+  assert.deepEqual(await accessibilityFindings(), [], 'an import');
+  assert.equal(await contents(cluster), '{"done":true,"count":0}\n');
+  const batches: Route[] = [];
+  await page.route('**/kv/batch', (route) => (batches.push(route) === 1 ? route.continue() : undefined));
+  await page.getByRole('button', { name: 'Import 1,203 keys' }).click();
+  await page.getByText('1,000 of 1,203 keys written').waitFor();
+  await until('the rest is sent', () => batches.length === 2);
+  await batches[1]!.continue();
+  await page.getByText('Imported 1,203 keys').waitFor();
+  await page.locator('.pane-title .count').getByText('1,203 keys').waitFor();
+  assert.equal(await contents(cluster), before);
+});
+
+test('an import stays within its prefix, and names the line that the node refuses', { skip: NO_BROWSER }, async (t) => {
+  const { page, cluster } = await openSharedConsole(t, { view: '#/data?prefix=in/' });
+  const open = page.getByRole('button', { name: 'Import keys' });
+  await open.click();
+  await choose(page, '\ufeff{"a": 1,\n"a": 2.0,\n"b": 1e400,\n"c": 4}');
+  await page.getByText('Left out: 4 keys without the prefix').waitFor();
+  await page.getByRole('checkbox').check();
+  await page.getByRole('button', { name: 'Import 4 keys' }).click();
+  await page.getByRole('alert').getByText('Line 3: ').waitFor();
+  await page.getByText('2 of 4 keys written').waitFor();
+  assert.equal(await contents(cluster), '{"key":"in/a","value":2.0}\n{"done":true,"count":1}\n');
+  await page.getByRole('button', { name: 'Cancel' }).click();
+
+  await page.getByRole('button', { name: 'Read-only mode' }).click();
+  await open.and(page.locator('[aria-disabled=true]')).waitFor();
+  await page.getByRole('button', { name: 'Export these keys' }).click();
+  await page.getByRole('button', { name: 'Export 1 key', disabled: false }).waitFor();
+});
+
+test('the code for a group reads, counts and deletes all of its keys', { skip: NO_BROWSER }, async (t) => {
+  // It begins like an option, and has signs of the shell and of curl.
+  const prefix = "-it's {a}/";
+  const { page, cluster } = await openSharedConsole(t, { view: `#/data?prefix=${encodeURIComponent(prefix)}` });
+  await putMany(cluster, prefix, 150);
+  await page.getByRole('button', { name: 'Copy as curl' }).click();
+  const execute = async (language: string, title: string): Promise<string> => {
+    await page.getByRole('button', { name: language, exact: true }).click();
+    await page.getByRole('button', { name: language, exact: true, pressed: true }).waitFor();
+    const address = language === 'curl' ? new URL(page.url()).host : cluster.endpoint('n1');
+    const shown = await page.locator('.code-action', { hasText: title }).locator('pre').innerText();
+    // Until the node has told its port, the code has the default one, which is not of this test.
+    const code = shown.replace(`${cluster.host}:9090`, address);
+    assert.ok(code.includes(address), `expected the address ${address}, found ${code}`);
+    if (language === 'TypeScript') return run(process.execPath, '--input-type=module', '-e', code);
+    return run('sh', '-c', `cairn() { "${process.execPath}" "${CAIRN}" "$@"; }\n${code}`);
+  };
+  for (const language of ['curl', 'TypeScript', 'Command line']) {
+    assert.equal((await execute(language, 'Read all keys')).split(prefix).length - 1, 150, language);
+  }
+  assert.match(await execute('curl', 'Count them'), /"count":150\b/);
+  // More than one call deletes.
+  await putMany(cluster, `${prefix}a`, 6_000);
+  await putMany(cluster, `${prefix}b`, 6_000);
+  await execute('curl', 'Delete them all');
+  assert.equal(await contents(cluster), '{"done":true,"count":0}\n');
+});
