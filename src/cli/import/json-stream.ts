@@ -116,7 +116,7 @@ export class JsonStream {
     for (let ordinal = 1; next !== close; ordinal++) {
       if (ordinal > 1) this.#at++;
       const first = await this.peek();
-      if (!beginsValue(first)) throw this.#unexpected(first, `item ${ordinal}`);
+      if (!beginsValue(first)) throw this.#unexpected(first, ordinal === 1 ? 'an item' : "an item after ','");
       yield ordinal;
       next = await this.peek();
       if (next !== COMMA && next !== close) throw this.#unexpected(next, `${separators} after item ${ordinal}`);

@@ -5,7 +5,7 @@ import { OPEN_BRACE, OPEN_BRACKET } from './json-stream.js';
 import { KeyTemplate, type KeyMember } from './key-template.js';
 
 /** MongoDB's Extended JSON wraps these types in an object of one string. */
-const WRAPPED_TEXTS = ['$oid', '$numberLong', '$numberInt', '$numberDouble', '$numberDecimal', '$uuid'];
+const WRAPPED_TEXTS = ['$oid', '$numberLong', '$numberInt', '$numberDecimal', '$uuid'];
 const UUID_SUBTYPE = '04';
 const MAX_NAMED_MEMBERS = 20;
 
@@ -34,7 +34,6 @@ function find(record: ReadonlyMap<string, Buffer>, { name, path }: KeyMember): B
   throw new UsageError(`expected ${JSON.stringify(name)} for --key, found ${found}`);
 }
 
-/** A number stands in the key as it is written. */
 function textOf({ name }: KeyMember, value: Buffer): string {
   const text = value[0] === OPEN_BRACE ? unwrapped(membersOf(value)) : (stringOf(value) ?? wordOf(value));
   if (text !== null) return text;
@@ -45,7 +44,12 @@ function textOf({ name }: KeyMember, value: Buffer): string {
 
 function wordOf(value: Buffer): string | null {
   const word = value[0] === OPEN_BRACKET ? 'null' : value.toString();
-  return word === 'null' ? null : word;
+  return word === 'null' ? null : withoutZeroFraction(word);
+}
+
+/** Tools that hold all numbers as doubles write the id 7 as 7.0. Other numbers stay as they are written. */
+function withoutZeroFraction(number: string): string {
+  return number.replace(/\.0+$/, '');
 }
 
 /** The relaxed and the canonical form of a value from mongoexport give the same text. Null for another object. */
@@ -53,6 +57,7 @@ function unwrapped(members: ReadonlyMap<string, Buffer>): string | null {
   if (members.size !== 1) return null;
   const [type, value] = [...members][0]!;
   if (WRAPPED_TEXTS.includes(type)) return stringOf(value);
+  if (type === '$numberDouble') return withoutZeroFraction(stringOf(value) ?? '');
   if (type === '$date') return dateOf(value);
   return type === '$binary' && value[0] === OPEN_BRACE ? uuidOf(membersOf(value)) : null;
 }
