@@ -1,15 +1,14 @@
-import { stat } from 'node:fs/promises';
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { addSenderOptions } from '../batch-command.js';
 import { addConnectionOptions } from '../connection-options.js';
 import { sayIfTyped } from '../input.js';
 import { wholeNumber } from '../numbers.js';
 import type { Terminal } from '../output.js';
-import { startProgress, type Progress } from '../progress.js';
 import { writeLines, type WriteOptions } from '../write-lines.js';
 import { dryRun } from './dry-run.js';
 import { placeOf } from './format.js';
 import { FORMATS } from './formats.js';
+import { importProgress } from './import-progress.js';
 import { FORMAT_OPTIONS, readItems, type ItemOptions } from './read-items.js';
 
 type ImportOptions = WriteOptions & ItemOptions & { readonly dryRun?: true };
@@ -89,23 +88,14 @@ function delimiterOf(text: string): string {
 
 async function runImport(terminal: Terminal, command: Command, file: string, options: ImportOptions): Promise<void> {
   sayIfTyped(terminal, file, 'one JSON object per line');
-  const stats = file === '-' ? null : await stat(file).catch(() => null);
-  const size = stats?.isFile() === true ? stats.size : 0;
-  let bytesRead = 0;
-  const onRead = (bytes: number): void => void (bytesRead = bytes);
-  // Not lines: all of an array may be in one.
-  const progress = (): Progress => {
-    const shown = startProgress(terminal, size > 0 ? 'bytes' : 'keys', size);
-    let keys = 0;
-    return { update: () => shown.update(size > 0 ? bytesRead : ++keys), stop: () => shown.stop() };
-  };
-  if (options.dryRun === true) return dryRun(terminal, readItems(terminal, file, options, { onRead }), progress());
+  const progress = await importProgress(terminal, file);
+  if (options.dryRun === true) return dryRun(terminal, readItems(terminal, file, options, { progress }), progress);
   return writeLines(terminal, options, {
     file,
-    read: (isAhead) => readItems(terminal, file, options, isAhead ? { isQuiet: true } : { onRead }),
+    read: (isAhead) => readItems(terminal, file, options, isAhead ? { isQuiet: true } : { progress }),
     placeOf,
     skipsExpired: true,
-    startProgress: progress,
+    startProgress: () => progress,
     importCommand: ['cairn import', ...readingFlags(command)].join(' '),
   });
 }

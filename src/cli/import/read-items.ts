@@ -7,6 +7,7 @@ import { keyBytesOf } from '../operation-sender.js';
 import { keyCell, say, warn, type Terminal } from '../output.js';
 import { placeOf, type Format, type Item, type ReadOptions, type Source } from './format.js';
 import { FORMATS, type FormatName } from './formats.js';
+import type { ImportProgress } from './import-progress.js';
 import { HEAD_BYTES, isPlainlyLines, recognise } from './recognise.js';
 import { MAX_SEEN_KEYS, SeenKeys } from './seen-keys.js';
 
@@ -18,8 +19,7 @@ export interface ItemOptions extends ReadOptions {
 export interface Reading {
   /** Says and warns of nothing, as the file is read once more. */
   readonly isQuiet?: boolean;
-  /** Is told how many bytes of the file have been read. */
-  readonly onRead?: (bytes: number) => void;
+  readonly progress?: ImportProgress;
 }
 
 /** The options that only some formats have. */
@@ -30,10 +30,10 @@ export async function* readItems(
   terminal: Terminal,
   file: string,
   options: ItemOptions,
-  { isQuiet = false, onRead }: Reading = {},
+  { isQuiet = false, progress }: Reading = {},
 ): AsyncGenerator<Item> {
   const name = sourceName(file);
-  const text = uncheckedUtf8Chunks(unpacked(file, terminal, onRead), name);
+  const text = uncheckedUtf8Chunks(unpacked(file, terminal, progress?.onRead), name);
   try {
     const { head, chunks } = await withHead(text);
     const formatName = options.format ?? recognise(head, options);
@@ -50,8 +50,10 @@ export async function* readItems(
       chunks: formatName === 'lines' && options.fromLine > 1 ? chunks : utf8Chunks(chunks, name),
       again: isFile ? () => utf8Chunks(unpacked(file, terminal), name) : null,
       warn(kind, message) {
-        if (!isQuiet && !warned.has(kind)) warn(terminal, message);
+        if (isQuiet || warned.has(kind)) return;
         warned.add(kind);
+        progress?.stop();
+        warn(terminal, message);
       },
     };
     const { duplicates = options.key === undefined ? 'last' : 'error' } = options;

@@ -12,7 +12,8 @@ import { severalObjects } from './json-collections.js';
 export const HEAD_BYTES = 2 << 20;
 
 const OPERATION_MEMBERS = ['key', 'keyBase64', 'delete', 'deleteBase64', 'done'];
-const VALUE_MEMBERS = ['value', 'valueBase64', 'contentType', 'ttl', 'expiresAt', 'revision'];
+/** Also in another case, or one of the two alone: a misspelt item must not pass as an object of keys. */
+const ITEM_MEMBER = new RegExp(`^(?:${OPERATION_MEMBERS.join('|')}|value|valueBase64)$`, 'i');
 const OPERATION = String.raw`\{\s*"(?:${OPERATION_MEMBERS.join('|')})"\s*:`;
 const BEGINS_WITH_OPERATION = new RegExp(String.raw`^\s*${OPERATION}`);
 const HAS_OPERATION_LINE = new RegExp(`^${OPERATION}`, 'm');
@@ -54,7 +55,7 @@ function formatOfArray(json: Buffer): FormatName {
 
 function formatOfObject(json: Buffer, text: string): FormatName {
   const { names, rest } = firstObject(json);
-  if (names.some((name) => OPERATION_MEMBERS.includes(name))) return 'lines';
+  if (names.some((name) => ITEM_MEMBER.test(name))) return 'lines';
   if (names.every((name) => ETCD_MEMBERS.has(name)) && /"(?:cluster_id|create_revision)"\s*:/.test(text)) return 'etcd';
   if (RANGE_ANSWER.test(text)) {
     throw new UsageError(
@@ -62,11 +63,8 @@ function formatOfObject(json: Buffer, text: string): FormatName {
         'To store it under the key "items", use --format object',
     );
   }
-  // The key may follow a long value, or the first line is damaged.
-  if (rest === null) {
-    const isLine = names.every((name) => VALUE_MEMBERS.includes(name)) || HAS_OPERATION_LINE.test(text);
-    return isLine ? 'lines' : 'object';
-  }
+  // The object is longer than the head, or it is a damaged first line.
+  if (rest === null) return HAS_OPERATION_LINE.test(text) ? 'lines' : 'object';
   const more = rest.toString().trimStart();
   if (more === '') return 'object';
   if (HAS_OPERATION_LINE.test(more)) return 'lines';
