@@ -3,6 +3,7 @@ import { RateLimits, type RateLimit } from '../access/rate-limits.js';
 import type { AuditLog } from '../api/audit-log.js';
 import type { DirectoryToken, RecordedChange } from '../api/management/access-routes.js';
 import { startHttpServer } from '../api/http/http-server.js';
+import type { PortName } from '../api/http/ports.js';
 import type { ConsoleFile } from '../api/management/console-files.js';
 import { History, HISTORY } from '../api/management/history.js';
 import { startManagementServer } from '../api/management/management-server.js';
@@ -101,7 +102,9 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
   const { access } = node;
   const { audit } = options;
   const logins = new Logins(access, options.passwords, clock);
+  const ports: Partial<Record<PortName, number>> = {};
   const common = {
+    openPorts: { clusterId: node.identity.clusterId, ports },
     service,
     storeBegin: () => node.historyBegin.revision,
     schemas: node.schemas,
@@ -133,6 +136,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
       allowedHosts,
     });
     open.push(http);
+    ports.http = http.port;
     const tcp = await TcpServer.listen({
       ...common,
       network,
@@ -148,6 +152,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
     });
     // After `drain` nothing is left to close.
     open.push({ close: () => void tcp.close(0) });
+    ports.client = tcp.port;
     const management = await startManagementServer({
       ...common,
       host: options.managementHost,
@@ -172,6 +177,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
       consoleFiles: options.consoleFiles,
     });
     open.push(management);
+    ports.management = management.port;
     return {
       httpPort: http.port,
       clientPort: tcp.port,
