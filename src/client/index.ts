@@ -1,5 +1,5 @@
 /** The published entry `cairn-kv`, also named `cairn-kv/client`, and the composition root of the client. */
-import { HoldingClock } from '../platform/holding-clock.js';
+import { NodeClock } from '../platform/node-clock.js';
 import { NodeNetwork, type NodeNetworkOptions } from '../platform/node-network.js';
 import { NodeRandom } from '../platform/node-random.js';
 import { problemOfCredentials } from '../platform/secure-sockets.js';
@@ -18,7 +18,8 @@ export class CairnClient extends BinaryClient {
         connectsInBackground: true,
         ...tlsOf(options.tls),
       }),
-      clock: new HoldingClock(),
+      // A client that waits before it connects again must keep the process alive.
+      clock: new NodeClock({ keepsAlive: true }),
       random: new NodeRandom(),
     });
   }
