@@ -59,6 +59,13 @@ test('an export without keys is a table without rows', async (t) => {
   assert.match(await cairn(['import'], table), /"written":0/);
 });
 
+// A search that looked from each tab to the end of the run would take many minutes.
+test('a value of very many tabs is exported', async (t) => {
+  const tabs = '\t'.repeat(500_000);
+  const cairn = await node(t, [JSON.stringify({ key: 'a', value: tabs })]);
+  assert.ok((await cairn(['export', '--format', 'csv'])).includes(`a,"'${tabs}",`));
+});
+
 test('any keys and values come back, and no cell is a formula under any delimiter', async (t) => {
   const parts = [...Array.from('=+-@\t\r\n ;,"\'\\1.e[]{}aé\0\ufeff'), 'true', 'TRUE', 'null', '1,5', 'key'];
   const text = fc.string({ unit: fc.constantFrom(...parts), maxLength: 4 });

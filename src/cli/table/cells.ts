@@ -28,7 +28,7 @@ export const MEMBER_PREFIX = 'value.';
 /** A formula, also in full-width characters; or what a spreadsheet or `jsonOfCell` would not take as this string. */
 const NEEDS_APOSTROPHE = /^(?:[\s=+\-@＝＋－＠'"[{]|(?:true|false|null)\s*$|[\d.,]+(?:e[+-]?\d+)?\s*$|$)/i;
 /** A spreadsheet that expects another delimiter ignores the quotes, and begins a cell behind these characters. */
-const BEFORE_FORMULA = /[;\t\n](?=["\t]*[=+\-@])/g;
+const BEFORE_FORMULA = /[;\t\n](?="*[=+\-@])/g;
 const NOT_KEPT = /[^\P{Cc}\t\n]|\p{Surrogate}/u;
 
 export function cellOfText(text: string): string {
