@@ -1,6 +1,6 @@
 import { equalRanges } from '../base/bytes.js';
 import { CairnError } from '../base/errors.js';
-import { timeToMs } from '../base/times.js';
+import { parseDuration, timeToMs } from '../base/times.js';
 import type { BatchOperation } from '../client/options.js';
 import { jsonProblem, JsonScanner } from '../codec/json-scan.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../store/command.js';
@@ -118,7 +118,7 @@ function expiryOf(members: Members): { ttlSeconds?: number; expiresAt?: Date } {
   const expiresAt = members.text('expiresAt');
   if (ttl !== undefined && expiresAt !== undefined) throw wrong('expected "ttl" or "expiresAt", found both');
   if (ttl !== undefined) {
-    const seconds = /^\d/.test(ttl) ? Number(ttl) : Number.NaN;
+    const seconds = parseDuration(ttl.startsWith('"') ? ttl.slice(1, -1) : ttl, 's');
     if (seconds >= MIN_TTL_SECONDS && seconds <= MAX_TTL_SECONDS) return { ttlSeconds: seconds };
     throw wrong(`expected "ttl" in seconds from ${MIN_TTL_SECONDS} to ${MAX_TTL_SECONDS}, found ${ttl}`);
   }

@@ -1,7 +1,8 @@
 /** What a row of a table becomes: a record under the key of `--key`, a value under its `key`, or a key of an export. */
-import { timeToMs } from '../../base/times.js';
+import { parseDuration, timeToMs } from '../../base/times.js';
 import type { BatchOperation } from '../../client/index.js';
 import { fromBase64 } from '../../codec/base64.js';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../store/command.js';
 import { UsageError } from '../exit-code.js';
 import { EXPORT_COLUMNS, jsonOfCell, MEMBER_PREFIX, textOfCell, type ExportColumn } from '../table/cells.js';
 import { numberOf, type Decimal, type ToJson } from '../table/column-type.js';
@@ -73,6 +74,8 @@ export function exportReader(names: Cells, decimal: Decimal | undefined): RowRea
   const members = [...names.entries()]
     .filter(([, name]) => name.startsWith(MEMBER_PREFIX))
     .map(([column, name]) => ({ column, label: `${JSON.stringify(name.slice(MEMBER_PREFIX.length))}:` }));
+  // An export has no such column, but a user may add one.
+  const ttl = columnOf(names, 'ttl');
   const jsonOf = (cell: string): string => {
     // An export marks such a string with an apostrophe, so a spreadsheet has written this.
     if (!/^-?\d+,\d+$/.test(cell)) return jsonOfCell(cell);
@@ -93,18 +96,22 @@ export function exportReader(names: Cells, decimal: Decimal | undefined): RowRea
         `expected value, valueBase64 or members of a value, found ${kinds === 0 ? 'none' : 'several'}`,
       );
     }
-    const expiry = expiryOf('', text('expiresAt'));
+    const expiry = expiryOf(cells[ttl]?.trim() ?? '', text('expiresAt'));
     if (cell('valueBase64') === '') {
       return { ...jsonPut(put, found.length > 0 ? `{${found.join(',')}}` : jsonOf(cell('value'))), ...expiry };
     }
     const contentType = text('contentType');
     return { put, bytes: bytesOf('valueBase64'), ...(contentType !== '' && { contentType }), ...expiry };
   };
-  const used = new Set([...columns.values(), ...members.map(({ column }) => column)]);
+  const used = new Set([...columns.values(), ttl, ...members.map(({ column }) => column)]);
   return {
     typed: [],
     unused: [...names.keys()].filter((column) => !used.has(column)),
-    check: putOf,
+    check(cells) {
+      // The revision is the last cell of a row, so the cells before it are whole.
+      if (cells.length > columns.get('revision')!) return putOf(cells);
+      throw new UsageError('expected a cell for the revision, found the end of the row: the export was cut off');
+    },
     with: () => putOf,
   };
 }
@@ -116,9 +123,9 @@ function jsonPut(put: Put['put'], json: string): Put {
 function expiryOf(ttl: string, expiresAt: string): Expiry {
   if (ttl !== '' && expiresAt !== '') throw new UsageError('expected ttl or expiresAt, found both');
   if (ttl !== '') {
-    return /^\d+(?:\.\d+)?$/.test(ttl) && Number(ttl) > 0
-      ? { ttlSeconds: Number(ttl) }
-      : refuse('seconds above 0 in ttl', ttl);
+    const ttlSeconds = parseDuration(ttl, 's');
+    if (ttlSeconds >= MIN_TTL_SECONDS && ttlSeconds <= MAX_TTL_SECONDS) return { ttlSeconds };
+    refuse(`seconds from ${MIN_TTL_SECONDS} to ${MAX_TTL_SECONDS} in ttl, or a duration such as 10m`, ttl);
   }
   if (expiresAt === '') return {};
   const ms = timeToMs(expiresAt);

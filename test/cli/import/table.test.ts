@@ -158,3 +158,20 @@ test('any table is read back with its lines, however its bytes are cut', async (
   });
   await fc.assert(property, { seed: 33, numRuns: 100 });
 });
+
+test('a ttl is any duration, in JSON and in tables', async () => {
+  const inputs = ['{"key":"a","value":1,"ttl":"10m"}', 'key,value,ttl\na,1,10m', 'key,value,ttl,revision\na,1,10m,7'];
+  for (const input of inputs) assert.equal((await dryRun(input)).out, '{"key":"a","value":1,"ttl":600}\n', input);
+});
+
+test('a ttl that a node would refuse is found before the first key', async () => {
+  const { code, out, err } = await dryRun('key,value,ttl\na,1,5\nb,2,1767225600000\n');
+  assert.deepEqual([code, out], [2, '']);
+  assert.match(err, /line 3: expected seconds from 0.001 to 1000000000 in ttl/);
+});
+
+test('an export that ends within a value is refused', async () => {
+  const { code, out, err } = await dryRun('key,value,revision\na,1,\nb,123');
+  assert.deepEqual([code, out], [2, '']);
+  assert.match(err, /line 3: .* the export was cut off/);
+});
