@@ -26,9 +26,9 @@ test('a variable that is nearly an option is ignored, with the name that was mea
 });
 
 test('a variable that is like no option is named, not refused', () => {
-  const environment = { CAIRN_URL: 'http://a', CAIRN_HOME: '/opt/cairn', CAIRN_NODE_ID: 'n2', PATH: '/bin' };
+  const environment = { CAIRN_WEBSITE: 'http://a', CAIRN_HOME: '/opt/cairn', CAIRN_NODE_ID: 'n2', PATH: '/bin' };
   const { values, ignored } = readEnvironment(environment, FLAGS);
-  assert.deepEqual(ignored, ['CAIRN_URL', 'CAIRN_HOME']);
+  assert.deepEqual(ignored, ['CAIRN_WEBSITE', 'CAIRN_HOME']);
   assert.deepEqual([...values], [['node-id', 'n2']]);
 });
 
