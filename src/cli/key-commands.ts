@@ -163,7 +163,9 @@ Examples:
   cairn del --prefix tmp: --yes      {"deleted":1204,"revision":96839417856128}
 
 --prefix deletes what is there when the command begins. Keys that are written meanwhile stay.
-After an error, run the command again: it goes on with the rest.`,
+After an error, run the command again: it goes on with the rest.
+To undo it, give the revision that it printed to \`cairn restore --prefix tmp: --at REVISION\`.
+Nodes keep old versions for 10 minutes, or as long as their --history-window says.`,
     )
     .action(async (key: string | undefined, options: DeleteOptions) => {
       const { prefix, all } = options;

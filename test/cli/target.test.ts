@@ -59,7 +59,9 @@ test('of several nodes one may be down; if all are, each is named', async () => 
   const gone = urlOf(await localPort());
   await assertAllRun(['--url', `${gone},${urlOf(httpPort)}`]);
   const { code, err } = await runCli(['count', '--url', gone]);
-  assert.deepEqual([code, err], [6, `error: ${gone}: nobody listens there\n`]);
+  assert.equal(code, 6);
+  assert.ok(err.startsWith(`error: ${gone}: nobody listens there\n`), err);
+  assert.match(err, /comes from --url, CAIRN_URL or a context/);
 });
 
 test('ports that are all mapped by the same distance are found', async (t) => {

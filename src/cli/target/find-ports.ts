@@ -36,6 +36,9 @@ const HIGHEST_PORT = 65_535;
 const MOST_WAIT_MS = 5000;
 /** How long the other nodes may take after the first one that is ready. */
 const GRACE_MS = 250;
+/** A variable or the current context is easily forgotten. */
+const WHERE_URLS_COME_FROM =
+  'The URL comes from --url, CAIRN_URL or a context; `cairn context list` shows the contexts';
 
 /**
  * The nodes that answer, at least one: those that are ready first, else in the order of `urls`.
@@ -62,7 +65,8 @@ export async function findNodes(
   const found = results.filter((result): result is Found => result !== null && !(result instanceof Error));
   if (found.length === 0) {
     const errors = results.filter((result) => result instanceof Error);
-    throw errors.find((error) => error instanceof UsageError) ?? new NotServingError(errors.map(messageOf).join('\n'));
+    const lines = [...errors.map(messageOf), WHERE_URLS_COME_FROM];
+    throw errors.find((error) => error instanceof UsageError) ?? new NotServingError(lines.join('\n'));
   }
   const clusters = new Set(found.flatMap(({ clusterId }) => clusterId ?? []));
   if (clusters.size > 1) {
