@@ -162,7 +162,8 @@ test('schemas, backups and access in the console', { skip: NO_BROWSER }, async (
     assert.deepEqual({ address, keep }, { address: backupFolder, keep: '2d' });
     await page.getByLabel('What', { exact: true }).selectOption('prefix');
     await page.getByRole('textbox', { name: 'Prefix' }).fill("it's/");
-    await page.getByText(`cairn restore ${backupFolder} --to newest --prefix 'it'\\''s/' --dry-run`).waitFor();
+    const flags = `--to newest --prefix 'it'\\''s/' --dry-run --url ${new URL(page.url()).origin}`;
+    await page.getByText(`cairn restore ${backupFolder} ${flags}`).waitFor();
     await looksRight('a backup');
     await button('Stop').click();
     await confirm('Stop the backup');

@@ -112,10 +112,10 @@ test('the code for a group reads, counts and deletes all of its keys', { skip: N
   const execute = async (language: string, title: string): Promise<string> => {
     await page.getByRole('button', { name: language, exact: true }).click();
     await page.getByRole('button', { name: language, exact: true, pressed: true }).waitFor();
-    const address = language === 'curl' ? new URL(page.url()).host : cluster.endpoint('n1');
+    const address = language === 'TypeScript' ? cluster.endpoint('n1') : new URL(page.url()).origin;
     const shown = await page.locator('.code-action', { hasText: title }).locator('pre').innerText();
     // Until the node has told its port, the code has the default one, which is not of this test.
-    const code = shown.replace(`${cluster.host}:9090`, address);
+    const code = language === 'TypeScript' ? shown.replace(`${cluster.host}:9090`, address) : shown;
     assert.ok(code.includes(address), `expected the address ${address}, found ${code}`);
     if (language === 'TypeScript') return run(process.execPath, '--input-type=module', '-e', code);
     return run('sh', '-c', `cairn() { "${process.execPath}" "${CAIRN}" "$@"; }\n${code}`);

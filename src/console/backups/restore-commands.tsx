@@ -30,6 +30,7 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
     all: scope === 'all',
     'with-users': scope !== 'prefix' && hasUsers,
     'dry-run': isDryRun,
+    url: scope === 'new' ? 'NEW_CLUSTER_URL' : location.origin,
   });
   return (
     <>
@@ -74,8 +75,7 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
             </p>
           )}
           <p class="note">
-            Run it on a machine that can read the target. It writes to the node of that machine, unless you add{' '}
-            <code>--endpoints</code> and <code>--http</code>, and for users <code>--management</code>.
+            Run it on a machine that can read the target. It writes to the cluster that <code>--url</code> names.
           </p>
         </div>
       </section>

@@ -11,7 +11,7 @@ requestJson<{ ports: { client?: number } }>('GET', '/api/v1/ports').then(
   },
 );
 
-/** Where the TypeScript client and the `cairn` command find the node of this page. */
+/** Where the TypeScript client finds the node of this page. */
 export function clientAddress(): string {
   return `${location.hostname}:${port.value}`;
 }

@@ -212,9 +212,9 @@ function typescript(line: string, imports = ''): string {
   return `${imports}import { CairnClient } from 'cairn-kv/client';\n\nconst cairn = new CairnClient({ ${options.join(', ')} });\n${line}\nawait cairn.close();`;
 }
 
+/** Without the URL, a variable or the current context would send the command to another cluster. */
 function cli(command: string): string {
-  const isDefault = /^(?:localhost|127\.0\.0\.1):9090$/.test(clientAddress());
-  return `cairn ${command}${isDefault ? '' : ` --endpoints ${clientAddress()}`}`;
+  return `cairn ${command} --url ${shell(location.origin)}`;
 }
 
 /** A prefix like `-a` must not become an option. */
