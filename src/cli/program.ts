@@ -219,9 +219,9 @@ export async function buildProgram(commandLine: readonly string[], terminal: Ter
       'after',
       `
 Commands talk to a node on this machine. --url or CAIRN_URL names another one, and \`cairn context\`
-keeps several clusters. CAIRN_ENDPOINTS, CAIRN_HTTP and CAIRN_MANAGEMENT name single ports, and go
-before both. Nodes with authentication need a token: in CAIRN_TOKEN, in a file for --token-file, or in
-the context. Data goes to standard output, messages to standard error.
+keeps several clusters. CAIRN_ENDPOINTS, CAIRN_HTTP and CAIRN_MANAGEMENT name single ports, unless
+--url or --context is given. Nodes with authentication need a token: in CAIRN_TOKEN, in a file for
+--token-file, or in the context. Data goes to standard output, messages to standard error.
 
 Exit codes: 0 done, 1 error, 2 wrong usage, 3 not found, 4 condition failed, 5 not allowed,
 6 unavailable.

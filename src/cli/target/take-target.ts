@@ -1,6 +1,6 @@
 /**
  * Turns --url, CAIRN_URL or a context into the options that commands read: `endpoints`, `http`, `management`,
- * `token` and those of TLS. An address that the user has named stays as it is.
+ * `token` and those of TLS. An address that the user has named stays as it is, but flags go before variables.
  *
  * A token goes only where it was meant to go. That of a context goes to the addresses of this context and to
  * no other. That of a variable goes to no context, unless CAIRN_CONTEXT names it in the same environment.
@@ -38,6 +38,7 @@ export async function takeTarget(command: Command, terminal: Terminal): Promise<
   if (!has(command, 'context')) return;
   // `doctor` checks this machine, also before anybody has made the token file.
   if (command.name() === 'doctor' && !['management', 'url', 'context'].some((name) => isNamed(command, name))) return;
+  if (isNamed(command, 'url') || isNamed(command, 'context')) forgetAddressVariables(command);
   const needed = neededAddresses(command);
   const target = targetOf(command, terminal, needed);
   if (target?.name === undefined) takeToken(command, terminal);
@@ -51,6 +52,16 @@ function has(command: Command, name: string): boolean {
 
 function isNamed(command: Command, name: string): boolean {
   return ['cli', 'env'].includes(command.getOptionValueSource(name) ?? '');
+}
+
+/** They may have been set for another cluster than the one that the command line names. */
+function forgetAddressVariables(command: Command): void {
+  for (const option of command.options) {
+    const name = ADDRESS_OPTIONS.find((each) => each === option.attributeName());
+    if (name !== undefined && command.getOptionValueSource(name) === 'env') {
+      command.setOptionValueWithSource(name, option.defaultValue, 'default');
+    }
+  }
 }
 
 /** The first one is what the command is about. */
@@ -69,12 +80,9 @@ function targetOf(command: Command, terminal: Terminal, needed: readonly Address
   const main = needed[0]!;
   if (isNamed(command, main)) {
     const isVariable = command.getOptionValueSource(main) === 'env';
-    if (context !== undefined || (url !== undefined && isVariable)) {
-      const winner = isVariable ? `CAIRN_${main.toUpperCase()}` : `--${main}`;
-      warn(terminal, `${winner} goes before ${url === undefined ? '--context, which is not used' : '--url'}`);
-    }
+    if (context !== undefined) warn(terminal, `--${main} goes before --context, which is not used`);
     // A URL that is given in another way may well be that of another cluster.
-    const beside = isVariable ? (url === undefined ? CAIRN_URL : undefined) : url;
+    const beside = isVariable ? CAIRN_URL : url;
     if (!beside || needed.every((name) => isNamed(command, name))) return null;
     return urlTarget(beside, isVariable ? 'variable' : 'flag');
   }
