@@ -18,9 +18,9 @@ export const RANGE_PARAMETERS: ReadonlySet<string> = new Set([
   'keysOnly',
   'at',
   'consistency',
+  'download',
   'count',
   'delimiter',
-  'download',
 ]);
 /** What has no meaning for a number. */
 const NOT_WITH_COUNT = ['limit', 'cursor', 'reverse', 'keysOnly', 'delimiter', 'download'];
