@@ -151,6 +151,7 @@ class PrefixRestore {
   #tooEarly(error: HistoryGoneError): Error {
     const backup = `\`${commandName(this.#terminal.environment)} restore BACKUP --to WHEN --prefix PREFIX\``;
     const found = `It does not reach back to ${timeOf(this.#options.at)}, so nothing was changed`;
-    return new Error(`${messageOf(error)}. ${found}. Take a later moment, or a backup: ${backup}`, { cause: error });
+    const remedy = `Take a later moment, such as the revision that \`del --prefix\` printed, or a backup: ${backup}`;
+    return new Error(`${messageOf(error)}. ${found}. ${remedy}`, { cause: error });
   }
 }

@@ -51,7 +51,7 @@ export async function* readObject(source: Source, { format }: ReadOptions): Asyn
 
 export function severalObjects(line: number): UsageError {
   return new UsageError(
-    `line ${line}: expected the end after an object without "key" and "value", found more. ` +
-      `If these are records, name their key: --key 'user:{id}'. If the member names are keys, use --format object`,
+    `line ${line}: expected objects with "key" and "value", found several without. ` +
+      `If these are records, name their key: --key 'user:{id}', or '{_id}' for MongoDB. If the member names are keys, use --format object`,
   );
 }
