@@ -12,16 +12,18 @@ import path from 'node:path';
 import { prepare, root } from './prepare.mjs';
 
 const { env } = process;
+const isCloneOfNpm = root.includes(`${path.sep}_cacache${path.sep}`);
 const isSecondNpm = env._PACOTE_NO_PREPARE_ !== undefined;
 // npm names the source of a package that it packs. It names none after `npm ci` or `npm install` in a clone.
 const isAfterInstall = env.npm_package_resolved === undefined && ['ci', 'install'].includes(env.npm_command);
+// npx in a clone links the clone for each command.
+const isForNpx = env.npm_command === 'exec' && !isCloneOfNpm;
 
-if (!isAfterInstall) {
+if (!isAfterInstall && !isForNpx) {
   prepare();
   leaveOutUnusedFolders();
 }
-if (!isSecondNpm && env.npm_config_global === 'true' && root.includes(`${path.sep}_cacache${path.sep}`))
-  replaceGlobalLink();
+if (!isSecondNpm && env.npm_config_global === 'true' && isCloneOfNpm) replaceGlobalLink();
 
 /**
  * The second npm inherits `--global`, so it links the clone into the global folder. The first one

@@ -80,19 +80,18 @@ describe('installing', { concurrency: true }, () => {
 
   test('with the settings of a clone, npm install runs no script of a dependency and builds nothing', async (t) => {
     const cloned = await clone(t);
-    const dependency = temporaryDirectory(t);
-    const mark = path.join(dependency, 'ran');
-    const scripts = { postinstall: `touch '${mark}'` };
-    fs.writeFileSync(path.join(dependency, 'package.json'), JSON.stringify({ name: 'a', version: '1.0.0', scripts }));
     await npm(cloned, 'pkg', 'delete', 'dependencies', 'devDependencies', 'bundleDependencies', 'overrides');
-    await npm(cloned, 'install');
+    await npm(cloned, 'pkg', 'set', 'dependencies.bufferutil=*');
+    const output = await npm(cloned, 'install', '--foreground-scripts');
+    assert.ok(fs.existsSync(path.join(cloned, 'node_modules/bufferutil/binding.gyp')));
     assert.ok(!fs.existsSync(path.join(cloned, 'dist')));
     const version = (await npm(cloned, '--version')).trim();
-    if (/^11\.(?:[6-9]|1[0-5])\./.test(version)) return t.diagnostic(`npm ${version} has no allowScripts`);
-    await npm(cloned, 'install', await pack(dependency)).catch((error: Error) => {
-      assert.match(error.message, /ESTRICTALLOWSCRIPTS/);
-    });
-    assert.ok(!fs.existsSync(mark));
+    if (/^11\.(?:[6-9]|1[0-5])\./.test(version)) t.diagnostic(`npm ${version} has no allowScripts`);
+    else assert.doesNotMatch(output, /^> bufferutil@/m);
+  });
+
+  test('npx in a clone runs the command of the clone', async () => {
+    assert.match(await npm(projectRoot(), 'exec', '--no', '--', 'cairn', '--version'), /^\d+\.\d+\.\d+/);
   });
 });
 
