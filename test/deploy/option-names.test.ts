@@ -21,6 +21,9 @@ const FLAGS: readonly string[] = Object.values(OPTIONS).map(({ flag }) => flag);
 
 test('every CAIRN_ variable of the project is an option, or one of others that a node may inherit', () => {
   const known = new Set(FLAGS.map(environmentName));
+  // The codes of the client's warnings look like variables.
+  for (const file of below('src/client'))
+    for (const [, code] of read(file).matchAll(/'(CAIRN_\w+)'/g)) known.add(code!);
   let found = 0;
   const folders = [
     'docs',
