@@ -1,3 +1,4 @@
+import { shell } from '../code/shell-argument.js';
 import type { NodeState } from './health.js';
 
 /** How one more node joins. */
@@ -34,8 +35,8 @@ export function joining(
   const lines = [
     `cairn serve --node-id ${name} --data-dir ./data-${name}`,
     ...(isReachable
-      ? [`--host ITS_ADDRESS --join ${reachable.slice(0, 2).join(',') || 'NODE_ADDRESS:9091'}`, safety]
-      : [ports.join(' '), `--join ${all.slice(0, 2).join(',')}`, ...(isSecure ? [safety] : [])]),
+      ? [`--host ITS_ADDRESS --join ${shell(reachable.slice(0, 2).join(',') || 'NODE_ADDRESS:9091')}`, safety]
+      : [ports.join(' '), `--join ${shell(all.slice(0, 2).join(','))}`, ...(isSecure ? [safety] : [])]),
   ];
   return { isReachable, command: lines.join(' \\\n  ') };
 }

@@ -6,7 +6,8 @@ import { BACKUP, type BackupPlan } from '../api/backup.js';
 import { schemaPath, SCHEMAS, type SchemaMode } from '../api/schemas.js';
 import { compact } from '../json/text.js';
 import { session } from '../state/session.js';
-import { shell, type Snippets } from './snippets.js';
+import { shell } from './shell-argument.js';
+import type { Snippets } from './snippets.js';
 
 /** Those without a value are left out. */
 type Options = Readonly<Record<string, string | boolean | undefined>>;

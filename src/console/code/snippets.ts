@@ -4,6 +4,7 @@ import { compact } from '../json/text.js';
 import { session } from '../state/session.js';
 import type { Language } from '../state/settings.js';
 import { clientAddress } from './client-address.js';
+import { shell } from './shell-argument.js';
 
 /** One action as people would do it elsewhere. */
 export type Snippets = Readonly<Record<Language, string>>;
@@ -236,9 +237,4 @@ function literal(text: string): string {
 export function keyWord(key: string): string {
   if (!key.startsWith('-')) return shell(key);
   return `--key-base64 ${btoa(String.fromCharCode(...new TextEncoder().encode(key)))}`;
-}
-
-/** One argument of a POSIX shell. */
-export function shell(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -31,7 +31,7 @@ test('a cluster on loopback gets a command for its own machine, with other ports
     const ports = '--http-port 8180 --management-port 8181 --client-port 9190 --peer-port 9191';
     assert.deepEqual(joiningAt('http://db1:8081', address), {
       isReachable: false,
-      command: `cairn serve --node-id n2 --data-dir ./data-n2 ${ports} --join ${address}`,
+      command: `cairn serve --node-id n2 --data-dir ./data-n2 ${ports} --join ${address.includes('[') ? `'${address}'` : address}`,
     });
   }
 });
