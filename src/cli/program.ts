@@ -7,7 +7,6 @@ import { commandName } from './command-name.js';
 import { exitCodeOf, messageOf, SaidError, UsageError } from './exit-code.js';
 import { commandInsteadOf } from './foreign-commands.js';
 import { colour, say, warn, type Terminal } from './output.js';
-import { takeTarget } from './target/take-target.js';
 import { guardTerminal } from './terminal-guard.js';
 
 const MANIFEST = new URL('../../../package.json', import.meta.url);
@@ -209,6 +208,7 @@ export async function buildProgram(commandLine: readonly string[], terminal: Ter
     .exitOverride()
     .hook('preAction', async (_, command) => {
       await checkVariables(command.name(), terminal);
+      const { takeTarget } = await import('./target/take-target.js');
       await takeTarget(command, terminal);
     })
     .configureOutput({
