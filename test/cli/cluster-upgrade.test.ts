@@ -68,7 +68,8 @@ test('the status says how far an upgrade has come', async (t) => {
   ];
   for (const [version, nodes, line] of steps) {
     const { code, out } = await (await cluster(t, version, nodes)).cairn('cluster', 'status');
-    assert.deepEqual([code, out.split('\n')[1]], [0, line]);
+    const lines = out.split('\n');
+    assert.deepEqual([code, lines[lines.findIndex((each) => each.includes(', revision ')) + 1]], [0, line]);
   }
 });
 

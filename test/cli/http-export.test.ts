@@ -38,7 +38,11 @@ test('an export that lacks lines or its end is told', async (t) => {
   const missing = await importInto(t, a + c + end);
   assert.deepEqual(
     [missing.code, missing.out, missing.err],
-    [2, '{"written":2,"failed":0}\n', 'error: line 3: expected 3 lines of this export before it, found 2\n'],
+    [
+      2,
+      '{"written":2,"failed":0}\n',
+      'error: line 3: expected 3 lines of this export before it, found 2. 2 keys before it were written\n',
+    ],
   );
   const cutOff = await importInto(t, a + b + c, '--whole-export');
   assert.deepEqual([cutOff.code, cutOff.out], [2, '{"written":3,"failed":0}\n']);
