@@ -8,7 +8,7 @@ COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts
 COPY . .
 # The build, then only what runs: production dependencies without native binaries of other platforms.
-RUN npm run build && npm prune --omit=dev --ignore-scripts && node .ci/image-trim.mjs
+RUN npm run build && npm prune --omit=dev --ignore-scripts && node scripts/image-trim.mjs
 
 FROM node:24-trixie-slim
 ENV NODE_ENV=production \

@@ -4,7 +4,7 @@ import module from 'node:module';
 // Node.js 22.8 and newer can keep the compiled code of the modules below for the next run.
 const { enableCompileCache } = module as { readonly enableCompileCache?: () => unknown };
 enableCompileCache?.();
-// The build joins the modules of the program into few files (.ci/bundle.mjs).
+// The build joins the modules of the program into few files (scripts/bundle.mjs).
 const program = new URL('../../bundle/src/cli/program.js', import.meta.url);
 const { run } = (await import(program.href)) as typeof import('./program.js');
 

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
-/** Where `.ci/console.mjs` puts the built console. */
+/** Where `scripts/console.mjs` puts the built console. */
 const FOLDER = fileURLToPath(new URL('../../console/', import.meta.url));
 
 interface BuiltFile {

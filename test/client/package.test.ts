@@ -51,7 +51,7 @@ function firstProgramOf(page: string): string {
 }
 
 test('the package of the client alone installs offline, runs with import, require and in a bundle, and brings its types', async (t) => {
-  const { stdout } = await run(process.execPath, [path.join(root, '.ci/pack-client.mjs')]);
+  const { stdout } = await run(process.execPath, [path.join(root, 'scripts/pack-client.mjs')]);
   const folder = temporaryDirectory(t);
   const inFolder = { cwd: folder };
   fs.writeFileSync(path.join(folder, 'package.json'), '{}');

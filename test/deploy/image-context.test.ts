@@ -17,6 +17,6 @@ test('the image can be built from the files that .dockerignore lets through', as
     else if (rule.includes('/')) fs.rmSync(path.join(context, rule), { recursive: true, force: true });
   }
   fs.symlinkSync(path.join(root, 'node_modules'), path.join(context, 'node_modules'));
-  await promisify(execFile)(process.execPath, ['.ci/prepare.mjs'], { cwd: context });
+  await promisify(execFile)(process.execPath, ['scripts/prepare.mjs'], { cwd: context });
   assert.ok(fs.existsSync(path.join(context, 'dist/src/cli/cairn.js')));
 });

@@ -29,6 +29,7 @@ test('every CAIRN_ variable of the project is an option, or one of others that a
     'docs',
     'deploy',
     '.ci',
+    'scripts',
     'bench',
     'workers',
     'test/chaos',

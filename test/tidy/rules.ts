@@ -254,7 +254,7 @@ export function unevenTests(tree: SourceTree): string[] {
 const TOP_LEVEL = new Set(
   (
     'package.json package-lock.json tsconfig.json Dockerfile README.md LICENSE compose.yaml bin ' +
-    'src workers proto bench test deploy docs'
+    'src workers proto bench test deploy docs scripts'
   ).split(' '),
 );
 const UNTRACKED = new Set(['node_modules', 'dist', 'data']);

@@ -18,7 +18,7 @@ interface CheckSteps {
 }
 
 const root = projectRoot();
-const steps = (await import(pathToFileURL(path.join(root, '.ci/check-steps.mjs')).href)) as CheckSteps;
+const steps = (await import(pathToFileURL(path.join(root, 'scripts/check-steps.mjs')).href)) as CheckSteps;
 
 const CLEAN = `export async function answer(): Promise<number> {\n  return await Promise.resolve(42);\n}\n`;
 

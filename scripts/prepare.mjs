@@ -1,6 +1,6 @@
 // Brings a checkout to the state "installed and built", doing only what is missing. Needs nothing
 // but Node and npm, so it runs on a fresh clone, before `npm ci`.
-//   node .ci/prepare.mjs
+//   node scripts/prepare.mjs
 // Four steps, each skipped when its inputs have not changed:
 //   1. install: node_modules holds exactly what package-lock.json names
 //   2. generate: src/codec/generated/ from proto/*.proto
@@ -152,7 +152,7 @@ function build() {
   const sources = SOURCE_FOLDERS.flatMap((folder) => list(folder, () => true)).filter(
     (file) => !file.startsWith(`${CONSOLE}/`) || file.endsWith('.ts'),
   );
-  const stamp = fingerprint([...sources, 'tsconfig.json', 'package-lock.json', '.ci/prepare.mjs', '.ci/bundle.mjs']);
+  const stamp = fingerprint([...sources, 'tsconfig.json', 'package-lock.json', 'scripts/prepare.mjs', 'scripts/bundle.mjs']);
   if (readText(STAMP) === stamp) return;
   say('building (tsc)');
   fs.rmSync(path.join(root, STAMP), { force: true });
@@ -160,7 +160,7 @@ function build() {
   removeStaleOutput();
   // tsc leaves plain JavaScript (the generated protobuf code) and its types where they are.
   for (const file of list(GENERATED, () => true)) copyInto('dist', file);
-  run(process.execPath, ['.ci/bundle.mjs'], 'The command could not be bundled.');
+  run(process.execPath, ['scripts/bundle.mjs'], 'The command could not be bundled.');
   writeEntries();
   // An executable bit, since `linkCommand` and the image link the command straight to this file.
   const command = path.join(root, 'dist/src/cli/cairn.js');
@@ -178,11 +178,11 @@ function writeEntries() {
 }
 
 function buildConsole() {
-  const stamp = fingerprint([...list(CONSOLE, () => true), 'package-lock.json', '.ci/console.mjs']);
+  const stamp = fingerprint([...list(CONSOLE, () => true), 'package-lock.json', 'scripts/console.mjs']);
   if (readText(CONSOLE_STAMP) === stamp) return;
   say('building the console (esbuild)');
   fs.rmSync(path.join(root, CONSOLE_STAMP), { force: true });
-  run(process.execPath, ['.ci/console.mjs'], 'The console could not be built.');
+  run(process.execPath, ['scripts/console.mjs'], 'The console could not be built.');
   fs.writeFileSync(path.join(root, CONSOLE_STAMP), stamp);
 }
 
