@@ -3,7 +3,7 @@
 #   docker compose -f deploy/compose-secure.yaml exec n1 cairn init --user admin --data-dir /data
 #   docker compose -f deploy/compose-secure.yaml cp n1:/tls/ca.crt ca.crt
 #   curl --cacert ca.crt https://localhost:8080/api/v1/auth/login -d '{"user":"admin","password":"..."}'
-# docs/security.md says how to go on. Docker Compose 2.20 or newer.
+# docs/operate/security.md says how to go on. Docker Compose 2.20 or newer.
 name: cairn-secure
 
 x-node: &node # n1 builds the image for all. It is never looked for in a registry.

@@ -100,7 +100,7 @@ write(
     2,
   )}\n`,
 );
-write('README.md', fs.readFileSync(path.join(root, 'docs/client.md'), 'utf8'));
+write('README.md', fs.readFileSync(path.join(root, 'docs/guides/client.md'), 'utf8'));
 fs.copyFileSync(path.join(root, 'LICENSE'), path.join(FOLDER, 'LICENSE'));
 write('THIRD-PARTY-LICENSES', bundledLicenses(inputs));
 process.stdout.write(`${pack(`cairn-kv-client-${version}.tgz`)}\n`);

@@ -76,7 +76,7 @@ const CLOSING_MS = 500;
 const OPEN_SINCE_FORMAT_1 =
   'THIS NODE IS OPEN TO THE NETWORK: it has no TLS, and without users whoever reaches a port may read, change and ' +
   'delete all data. It starts so only because its data directory comes from format 1. Turn on TLS and users ' +
-  '(docs/security.md), or confirm with --insecure that you trust the network';
+  '(docs/operate/security.md), or confirm with --insecure that you trust the network';
 const LSM_WORKER = new URL('../bundle/workers/lsm-worker.js', import.meta.url);
 
 /**

@@ -10,7 +10,7 @@ rule_files:
 scrape_configs:
   - job_name: cairn
     # For nodes with TLS and users, remove the "# " before the next three lines, and put both files beside this one.
-    # docs/security.md#prometheus makes them.
+    # docs/operate/security.md#prometheus makes them.
     # scheme: https
     # tls_config: { ca_file: ca.crt }
     # authorization: { credentials_file: token }

@@ -7,7 +7,7 @@ export const FORMAT_1_MAJOR = 1;
 export function format1Problem(who: string): string {
   return (
     `${who} runs release 9a52274 with data format 1, which can't work beside later releases. ` +
-    'Stop all nodes of that release, and start them with the new one: each upgrades its data (docs/compatibility.md)'
+    'Stop all nodes of that release, and start them with the new one: each upgrades its data (docs/reference/compatibility.md)'
   );
 }
 

@@ -95,7 +95,7 @@ test('the package of the client alone installs offline, runs with import, requir
   }
 
   for (const name of ['typed.mts', 'typed.cts', 'typed.ts']) fs.writeFileSync(path.join(folder, name), TYPED);
-  const pages = ['README.md', 'docs/client.md', 'docs/transactions.md'];
+  const pages = ['README.md', 'docs/guides/client.md', 'docs/guides/transactions.md'];
   for (const [i, page] of pages.entries()) fs.writeFileSync(path.join(folder, `page${i}.mts`), firstProgramOf(page));
   const tsc = path.join(root, 'node_modules/typescript/lib/tsc.js');
   const types = ['--types', 'node', '--typeRoots', path.join(root, 'node_modules/@types')];

@@ -1,4 +1,4 @@
-// `npm run test:install`: installs Cairn outside the checkout in each way of docs/install.md, with the npm on the PATH.
+// `npm run test:install`: installs Cairn outside the checkout in each way of docs/operate/install.md, with the npm on the PATH.
 // Each way builds the project from nothing, which is why `npm test` leaves this out.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';

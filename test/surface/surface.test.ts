@@ -7,7 +7,7 @@ const built = await builtSurface();
 
 test('the product has every line of the public surface', () => {
   const lost = without(listed, built);
-  const remedy = 'Programs rely on them. Bring them back, if need be as aliases (docs/compatibility.md)';
+  const remedy = 'Programs rely on them. Bring them back, if need be as aliases (docs/reference/compatibility.md)';
   assert.ok(lost.length === 0, `the product has lost these lines of ${SURFACE_FILE}. ${remedy}:\n${lost.join('\n')}`);
 });
 

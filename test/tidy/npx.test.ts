@@ -10,7 +10,7 @@ const FETCHES_BY_NAME =
 
 const ALLOWED = new Set([
   // Says where it is safe.
-  'docs/install.md',
+  'docs/operate/install.md',
   // Prints it only to a user who has just run Cairn in this way.
   'src/cli/command-name.ts',
 ]);

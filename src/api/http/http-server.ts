@@ -45,7 +45,7 @@ const DEFAULT_MAX_VALUE_BYTES = 1 << 20;
 const DEFAULT_MAX_BODY_BYTES = 16 << 20;
 const DEFAULT_MAX_BODIES_BYTES = 256 << 20;
 
-/** The public HTTP API (docs/http-api.md). Rejects with `configuration` when the port is taken. */
+/** The public HTTP API (docs/reference/http-api.md). Rejects with `configuration` when the port is taken. */
 export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
   return openServer(options, contextOf(options), (routes) => {
     addDataRoutes(routes, 'http', options);

@@ -70,7 +70,7 @@ const MOST_HASH_KIB = 64 << 10;
 const MOST_HASH_PASSES = 4;
 const ROLE_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
 
-/** Users, roles and tokens (docs/security.md). */
+/** Users, roles and tokens (docs/operate/security.md). */
 export function addAccessRoutes(routes: Routes, calls: AccessCalls, backups?: Pick<BackupCalls, 'status'>): void {
   const { access } = calls;
   const common = { metric: ROUTE_MANAGEMENT, isAboutAccess: true } as const;

@@ -47,7 +47,7 @@ const REPEATABLE = {
 const MAX_BODIES_BYTES = 64 << 20;
 
 /**
- * The management API (docs/http-api.md), the calls for data and the console. Rejects with
+ * The management API (docs/reference/http-api.md), the calls for data and the console. Rejects with
  * `configuration` when the port is taken.
  */
 export async function startManagementServer(options: ManagementServerOptions): Promise<HttpServer> {

@@ -59,7 +59,7 @@ async function fetchStatuses(url: URL, timeoutMs: number, access: AccessOptions)
   if (answer.status === 405) {
     throw new Error(
       'expected a management port, found one that answers 405, as release 9a52274 does: ' +
-        'use the `cairn` command of that release, or upgrade the nodes (docs/compatibility.md)',
+        'use the `cairn` command of that release, or upgrade the nodes (docs/reference/compatibility.md)',
     );
   }
   if (!answer.ok) throw new Error(`expected a management port, found one that answers ${answer.status}`);

@@ -1,4 +1,4 @@
-// What the management port answers (docs/http-api.md).
+// What the management port answers (docs/reference/http-api.md).
 
 /** As `GET /api/v1/cluster` answers: the cluster as one of its nodes knows it. */
 export interface NodeView {

@@ -14,7 +14,7 @@ export interface RequestOptions {
   readonly isLoginOptional?: boolean;
 }
 
-/** Why the node, or this page, has refused a request. `code` is one of docs/http-api.md, or: */
+/** Why the node, or this page, has refused a request. `code` is one of docs/reference/http-api.md, or: */
 export class ApiError extends Error {
   /** 0: there was no answer. */
   readonly status: number;

@@ -1,6 +1,6 @@
 /**
  * Finds a build of uWebSockets.js that runs here. Its makers publish it on GitHub only, so the two
- * copies that Cairn depends on are builds by others (docs/http-servers.md). A release of the makers that
+ * copies that Cairn depends on are builds by others (docs/operate/http-servers.md). A release of the makers that
  * the operator has installed goes first.
  */
 import { existsSync } from 'node:fs';

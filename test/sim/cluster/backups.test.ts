@@ -20,7 +20,7 @@ async function found(mutation: Mutation, firstSeed: number): Promise<string> {
   return `${mutation} was not found`;
 }
 
-// Each run takes long, so these are the bugs that are found at once. docs/simulator.md lists all.
+// Each run takes long, so these are the bugs that are found at once. docs/internals/simulator.md lists all.
 test('Rule backups-restore-what-was: a backup that lacks or invents something is found', async () => {
   assert.match(await found('backup-expiry-left-out', 20), /^backup: .* expires at 0 ms, expected/);
   assert.match(await found('backup-base-whole-early', 88), /^backup: .* can not be restored/);
