@@ -152,7 +152,13 @@ function build() {
   const sources = SOURCE_FOLDERS.flatMap((folder) => list(folder, () => true)).filter(
     (file) => !file.startsWith(`${CONSOLE}/`) || file.endsWith('.ts'),
   );
-  const stamp = fingerprint([...sources, 'tsconfig.json', 'package-lock.json', 'scripts/prepare.mjs', 'scripts/bundle.mjs']);
+  const stamp = fingerprint([
+    ...sources,
+    'tsconfig.json',
+    'package-lock.json',
+    'scripts/prepare.mjs',
+    'scripts/bundle.mjs',
+  ]);
   if (readText(STAMP) === stamp) return;
   say('building (tsc)');
   fs.rmSync(path.join(root, STAMP), { force: true });

@@ -33,7 +33,7 @@ const runner = spawn(
   process.execPath,
   [
     '--enable-source-maps',
-    '--import=./.ci/light-node-test.mjs',
+    '--import=./scripts/light-node-test.mjs',
     '--test-reporter=spec',
     '--test',
     `--test-concurrency=${concurrency}`,

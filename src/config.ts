@@ -1,6 +1,6 @@
 import { CairnError } from './base/errors.js';
 import { parseDuration, type DurationUnit } from './base/times.js';
-import { parseAddresses, parseMembers, type Member } from './members/members.js';
+import { parseAddresses, parseMembers, type Member } from './cluster/members/members.js';
 import type { PeerAddress } from './peers/host.js';
 import { readConfigFile, type FileValues } from './config/config-file.js';
 import { defaultSizes, LARGE_MACHINE, type Machine } from './config/default-sizes.js';

@@ -3,13 +3,13 @@ import { statfs } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { monitorEventLoopDelay, type IntervalHistogram } from 'node:perf_hooks';
 import type { ForeignIssuer } from './access/foreign-issuer.js';
-import { AuditLog } from './api/audit-log.js';
-import { LOOP_DELAY_RESOLUTION_MS, Metrics } from './api/metrics.js';
+import { AuditLog } from './observability/audit-log.js';
+import { LOOP_DELAY_RESOLUTION_MS, Metrics } from './observability/metrics.js';
 import { CairnError } from './base/errors.js';
 import type { Logger } from './base/logger.js';
 import { isOpenSinceFormat1, isReachable, type Config } from './config.js';
 import { defaultSizes, LARGE_MACHINE, type Machine } from './config/default-sizes.js';
-import { forgetFormat1 } from './members/node-identity.js';
+import { forgetFormat1 } from './cluster/members/node-identity.js';
 import { readPlace } from './node/claim-identity.js';
 import type { NodeJobs } from './node/node-jobs.js';
 import { openNode, type Node } from './node/node.js';
@@ -35,8 +35,8 @@ import { NodeRandom } from './platform/node-random.js';
 import { NodeTls } from './platform/node-tls.js';
 import { PiscinaExecutor } from './platform/piscina-executor.js';
 import { Complaints } from './peers/complaints.js';
-import { sleep } from './ports/attempts.js';
-import type { NodeService } from './store/node-service.js';
+import { sleep } from './ports/backoff.js';
+import type { NodeService } from './service/node-service.js';
 
 export interface RunningNode {
   readonly httpPort: number;

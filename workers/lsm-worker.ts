@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { workerData } from 'node:worker_threads';
-import { createBackupJobs, type BackupJobs } from '../src/backup/copy-job.js';
+import { createBackupJobs, type BackupJobs } from '../src/backup/write/copy-job.js';
 import { createEngineJobs, engineJobSteps, type EngineJobs } from '../src/engine/jobs/jobs.js';
 import { gzipNow } from '../src/platform/backup/compressor.js';
 import { answerOf, type JobAnswer } from '../src/platform/job-errors.js';

@@ -5,10 +5,10 @@ import { principalOf, rolesField, userField, type Principal } from '../base/prin
 import { revisionToMs } from '../base/times.js';
 import { requireFeature, type Features } from '../base/versions.js';
 import type { GroupHost } from '../groups/group-host.js';
-import { askLeader, latestOf } from '../members/ask-leader.js';
-import type { MetaDocument } from '../members/meta-document.js';
+import { askLeader, latestOf } from '../cluster/ask-leader.js';
+import type { MetaDocument } from '../cluster/meta-document.js';
 import type { Ask } from '../peers/rpc.js';
-import { Attempts, succeedsWithin } from '../ports/attempts.js';
+import { Attempts, succeedsWithin } from '../ports/backoff.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Random } from '../ports/random.js';
 import { changed, hasLongSubject, isOwn, type AccessChange, type AccessSet, type SigningKey } from './access-set.js';

@@ -1,5 +1,5 @@
 import { compareBytes, compareRanges } from '../base/bytes.js';
-import { keyAfter, successorOfPrefix } from '../store/reads/user-keys.js';
+import { keyAfter, successorOfPrefix } from '../reads/user-keys.js';
 import { RateLimit } from './rate-limits.js';
 import type { ClusterRight, KeyRight, Role } from './roles.js';
 

@@ -1,7 +1,7 @@
 import type { CairnError } from '../base/errors.js';
 import type { VersionView, StoredVersion } from '../codec/versions.js';
-import type { BatchOperation, Command, Done, TxnOperation } from '../store/command.js';
-import type { Key } from '../store/key.js';
+import type { BatchOperation, Command, Done, TxnOperation } from '../commands/command.js';
+import type { Key } from '../commands/key.js';
 import type {
   MultiGetResult,
   NodeStatus,
@@ -13,9 +13,9 @@ import type {
   TakeItem,
   VersionsOptions,
   VersionsPage,
-} from '../store/service.js';
-import type { Watch } from '../store/watch/watch.js';
-import type { WatchOptions } from '../store/watch/watches.js';
+} from '../service/service.js';
+import type { Watch } from '../watch/watch.js';
+import type { WatchOptions } from '../watch/watches.js';
 import type { Identity } from './identity.js';
 
 /** Calls about single keys, which nodes also forward to each other. */

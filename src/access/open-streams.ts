@@ -1,7 +1,7 @@
 import { bugPlanted } from '../base/mutations.js';
-import type { StreamGuard } from '../store/routing/routed-service.js';
-import type { Scan } from '../store/service.js';
-import type { Watch } from '../store/watch/watch.js';
+import type { StreamGuard } from '../service/routing/routed-service.js';
+import type { Scan } from '../service/service.js';
+import type { Watch } from '../watch/watch.js';
 import { GuardedScan } from './guarded-service.js';
 import type { KnownAccess } from './known-access.js';
 

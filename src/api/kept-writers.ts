@@ -1,4 +1,4 @@
-import { ByteWriter } from './byte-writer.js';
+import { ByteWriter } from '../codec/items/byte-writer.js';
 
 const FIRST_BYTES = 16 << 10;
 const KEPT_BYTES = 256 << 10;

@@ -1,24 +1,24 @@
 import { CairnError } from '../base/errors.js';
 import type { Features } from '../base/versions.js';
 import type { GroupHost } from '../groups/group-host.js';
-import { askLeader, latestOf } from '../members/ask-leader.js';
+import { askLeader, latestOf } from '../cluster/ask-leader.js';
 import type { Revision } from '../lsm/row-key.js';
-import type { MetaDocument } from '../members/meta-document.js';
+import type { MetaDocument } from '../cluster/meta-document.js';
 import type { Ask } from '../peers/rpc.js';
 import type { BackupPlace, Compressor } from '../ports/backup-place.js';
 import type { Timer } from '../ports/clock.js';
 import type { Executor } from '../ports/executor.js';
 import type { Random } from '../ports/random.js';
-import { BackupRun, claim, type BackupProgress, type BackupRunOptions } from './backup-run.js';
-import type { CopiedService } from './change-copier.js';
-import type { BackupJobs } from './copy-job.js';
-import { DEFAULT_KEEP, parseKeep } from './keep.js';
-import { KeptHistory, type KeptHistoryOptions } from './kept-history.js';
-import { LeasedPlace, refuseCopy } from './leased-place.js';
-import { PlaceReach } from './place-reach.js';
+import { BackupRun, claim, type BackupProgress, type BackupRunOptions } from './write/backup-run.js';
+import type { CopiedService } from './write/change-copier.js';
+import type { BackupJobs } from './write/copy-job.js';
+import { DEFAULT_KEEP, parseKeep } from './write/keep.js';
+import { KeptHistory, type KeptHistoryOptions } from './write/kept-history.js';
+import { LeasedPlace, refuseCopy } from './write/leased-place.js';
+import { PlaceReach } from './write/place-reach.js';
 import { planAt, type BackupPlan, type BackupWishes, type PlaceSettings } from './plan.js';
 import { BACKUP, type BackupAnswer, type BackupRequest } from './requests.js';
-import { isOurs, nextLease, type BackupWriters } from './writers.js';
+import { isOurs, nextLease, type BackupWriters } from './write/writers.js';
 
 export interface BackupsOptions
   extends Pick<BackupRunOptions, 'settings' | 'clusterId' | 'tuning'>, Omit<KeptHistoryOptions, 'isOn' | 'copiedUpTo'> {

@@ -1,7 +1,7 @@
 import { peerWire } from '../codec/peer-protocol.js';
 import { jsonCodec, type Rpc } from '../peers/rpc.js';
 import type { Revision } from '../lsm/row-key.js';
-import type { BackupProgress } from './backup-run.js';
+import type { BackupProgress } from './write/backup-run.js';
 import type { BackupWishes } from './plan.js';
 
 /** For the leader of the meta group, which keeps the backup up to date; `find` is for any node. JSON, as it is rare. */

@@ -6,7 +6,7 @@ import { CairnError } from './errors.js';
  *
  * A cluster is upgraded node by node, so two releases work on the same data, and an operator may want the older
  * one back. Therefore a node writes and sends only what the *cluster version* allows (rule
- * nothing-new-before-the-version). Only `cairn cluster upgrade` raises that (members/upgrade.ts).
+ * nothing-new-before-the-version). Only `cairn cluster upgrade` raises that (cluster/members/upgrade.ts).
  *
  * A change of a file format, of a row, of a document of the meta group or of the protocol between nodes takes the
  * next number and a feature here, and asks `has` where it writes. The leader asks when it evaluates. Replicas

@@ -2,12 +2,12 @@ import { readFileSync } from 'node:fs';
 import { Command } from 'commander';
 import { mayNameOptions } from '../config/option-names.js';
 import { AuthError } from '../client/errors.js';
-import { checkArguments } from './arguments.js';
+import { checkArguments } from './input/arguments.js';
 import { commandName } from './command-name.js';
 import { exitCodeOf, messageOf, SaidError, UsageError } from './exit-code.js';
 import { commandInsteadOf } from './foreign-commands.js';
-import { colour, say, warn, type Terminal } from './output.js';
-import { guardTerminal } from './terminal-guard.js';
+import { colour, say, warn, type Terminal } from './terminal/output.js';
+import { guardTerminal } from './terminal/terminal-guard.js';
 
 const MANIFEST = new URL('../../../package.json', import.meta.url);
 
@@ -24,175 +24,175 @@ const COMMANDS: readonly CommandEntry[] = [
   {
     usage: 'serve',
     summary: 'run a node',
-    load: async () => (await import('./serve-command.js')).defineServe,
+    load: async () => (await import('./commands/admin/serve-command.js')).defineServe,
   },
   {
     usage: 'playground [serve-options...]',
     summary: 'run a whole cluster on this machine until Ctrl-C',
-    load: async () => (await import('./playground-command.js')).definePlayground,
+    load: async () => (await import('./commands/dev/playground-command.js')).definePlayground,
   },
   {
     usage: 'get <key>',
     summary: 'print the value of a key; exit code 3 if there is none',
-    load: async () => (await import('./key-commands.js')).defineGet,
+    load: async () => (await import('./commands/data/key-commands.js')).defineGet,
   },
   {
     usage: 'put <key> [value]',
     summary: 'store a value: JSON, a file, or standard input',
-    load: async () => (await import('./key-commands.js')).definePut,
+    load: async () => (await import('./commands/data/key-commands.js')).definePut,
   },
   {
     usage: 'patch <key> [patch]',
     summary: 'change parts of a JSON value; the patch may come on standard input',
-    load: async () => (await import('./key-commands.js')).definePatch,
+    load: async () => (await import('./commands/data/key-commands.js')).definePatch,
   },
   {
     usage: 'touch <key>',
     summary: 'renew the expiry of a key',
-    load: async () => (await import('./key-commands.js')).defineTouch,
+    load: async () => (await import('./commands/data/key-commands.js')).defineTouch,
   },
   {
     usage: 'del [key]',
     summary: 'delete a key, or all keys with a prefix',
-    load: async () => (await import('./key-commands.js')).defineDelete,
+    load: async () => (await import('./commands/data/key-commands.js')).defineDelete,
   },
   {
     usage: 'log <key>',
     summary: 'print the versions of a key, newest first',
-    load: async () => (await import('./log-command.js')).defineLog,
+    load: async () => (await import('./commands/data/log-command.js')).defineLog,
   },
   {
     usage: 'diff <key> [from] [to]',
     summary: 'show what has changed in a value',
-    load: async () => (await import('./diff-command.js')).defineDiff,
+    load: async () => (await import('./commands/data/diff-command.js')).defineDiff,
   },
   {
     usage: 'restore [key-or-backup]',
     summary: 'take a key or a prefix back to an earlier moment, or restore a backup',
-    load: async () => (await import('./restore-command.js')).defineRestore,
+    load: async () => (await import('./commands/backup/restore-command.js')).defineRestore,
   },
   {
     usage: 'range [prefix]',
     summary: 'print keys and values in order, as they are at one instant',
-    load: async () => (await import('./range-command.js')).defineRange,
+    load: async () => (await import('./commands/data/range-command.js')).defineRange,
   },
   {
     usage: 'ls [prefix]',
     summary: 'list keys as a folder lists files, grouped by /',
-    load: async () => (await import('./range-command.js')).defineList,
+    load: async () => (await import('./commands/data/range-command.js')).defineList,
   },
   {
     usage: 'count [prefix]',
     summary: 'print how many keys there are',
-    load: async () => (await import('./range-command.js')).defineCount,
+    load: async () => (await import('./commands/data/range-command.js')).defineCount,
   },
   {
     usage: 'watch [prefix...]',
     summary: 'print what happens to keys, as it happens, until Ctrl-C',
-    load: async () => (await import('./watch-command.js')).defineWatch,
+    load: async () => (await import('./commands/data/watch-command.js')).defineWatch,
   },
   {
     usage: 'batch [file]',
     summary: 'put and delete many keys, one JSON object per line',
-    load: async () => (await import('./batch-command.js')).defineBatch,
+    load: async () => (await import('./commands/data/batch-command.js')).defineBatch,
   },
   {
     usage: 'export [prefix]',
     summary: 'write keys and values to a file, one JSON object per line',
-    load: async () => (await import('./export-command.js')).defineExport,
+    load: async () => (await import('./commands/transfer/export-command.js')).defineExport,
   },
   {
     usage: 'import [file]',
     summary: 'write the keys of a file: an export, JSON, or data from etcd, Consul or MongoDB',
-    load: async () => (await import('./import/import-command.js')).defineImport,
+    load: async () => (await import('./commands/transfer/import/import-command.js')).defineImport,
   },
   {
     usage: 'backup',
     summary: 'keep a backup, list what it has, and test it',
-    load: async () => (await import('./backup-command.js')).defineBackup,
+    load: async () => (await import('./commands/backup/backup-command.js')).defineBackup,
   },
   {
     usage: 'txn [file]',
     summary: 'compare keys, then change several of them in one atomic step',
-    load: async () => (await import('./txn-command.js')).defineTxn,
+    load: async () => (await import('./commands/data/txn-command.js')).defineTxn,
   },
   {
     usage: 'schema',
     summary: 'check values with JSON Schema; print their TypeScript types',
-    load: async () => (await import('./schema-command.js')).defineSchema,
+    load: async () => (await import('./commands/data/schema-command.js')).defineSchema,
   },
   {
     usage: 'lock <name> <command...>',
     summary: 'run a command while it holds a lock; the others wait',
-    load: async () => (await import('./lock-command.js')).defineLock,
+    load: async () => (await import('./commands/data/lock-command.js')).defineLock,
   },
   {
     usage: 'cluster',
     summary: 'show the state of a cluster; finish an upgrade',
-    load: async () => (await import('./cluster-command.js')).defineCluster,
+    load: async () => (await import('./commands/admin/cluster-command.js')).defineCluster,
   },
   {
     usage: 'node',
     summary: 'list, weigh, drain and remove nodes, and choose leaders',
-    load: async () => (await import('./node-command.js')).defineNode,
+    load: async () => (await import('./commands/admin/node-command.js')).defineNode,
   },
   {
     usage: 'cert',
     summary: 'make keys and certificates for nodes with TLS',
-    load: async () => (await import('./cert-command.js')).defineCert,
+    load: async () => (await import('./commands/admin/cert-command.js')).defineCert,
   },
   {
     usage: 'init',
     summary: 'make the first administrator of a cluster',
-    load: async () => (await import('./init-command.js')).defineInit,
+    load: async () => (await import('./commands/admin/init-command.js')).defineInit,
   },
   {
     usage: 'auth',
     summary: 'log in; turn authentication on and off; ask who may do what',
-    load: async () => (await import('./auth-command.js')).defineAuth,
+    load: async () => (await import('./commands/admin/auth-command.js')).defineAuth,
   },
   {
     usage: 'user',
     summary: 'list, add, change and delete users',
-    load: async () => (await import('./user-command.js')).defineUser,
+    load: async () => (await import('./commands/admin/user-command.js')).defineUser,
   },
   {
     usage: 'role',
     summary: 'say what the users of a role may do',
-    load: async () => (await import('./role-command.js')).defineRole,
+    load: async () => (await import('./commands/admin/role-command.js')).defineRole,
   },
   {
     usage: 'token',
     summary: 'make, list and revoke tokens for programs',
-    load: async () => (await import('./token-command.js')).defineToken,
+    load: async () => (await import('./commands/admin/token-command.js')).defineToken,
   },
   {
     usage: 'context',
     summary: 'give clusters names, and choose the one that commands talk to',
-    load: async () => (await import('./context-command.js')).defineContext,
+    load: async () => (await import('./commands/admin/context-command.js')).defineContext,
   },
   {
     usage: 'completion <shell>',
     summary: 'print a script with which bash, zsh or fish completes commands',
     load: async () => {
-      const { defineCompletion } = await import('./completion-command.js');
+      const { defineCompletion } = await import('./commands/admin/completion-command.js');
       return (command, terminal) => defineCompletion(command, terminal, buildProgram);
     },
   },
   {
     usage: 'bench',
     summary: 'measure a node under load; writes keys that begin with bench:',
-    load: async () => (await import('./bench-command.js')).defineBench,
+    load: async () => (await import('./commands/dev/bench-command.js')).defineBench,
   },
   {
     usage: 'doctor',
     summary: 'check that a node can run here: disk, clock, ports, libraries',
-    load: async () => (await import('./doctor-command.js')).defineDoctor,
+    load: async () => (await import('./commands/admin/doctor-command.js')).defineDoctor,
   },
   {
     usage: 'sim [options...]',
     summary: 'test Cairn in simulated clusters with faults',
-    load: async () => (await import('./sim-command.js')).defineSim,
+    load: async () => (await import('./commands/dev/sim-command.js')).defineSim,
   },
 ];
 
@@ -208,7 +208,7 @@ export async function buildProgram(commandLine: readonly string[], terminal: Ter
     .exitOverride()
     .hook('preAction', async (_, command) => {
       await checkVariables(command.name(), terminal);
-      const { takeTarget } = await import('./target/take-target.js');
+      const { takeTarget } = await import('./connect/take-target.js');
       await takeTarget(command, terminal);
     })
     .configureOutput({

@@ -1,5 +1,5 @@
 import { CairnError } from '../base/errors.js';
-import { backOffMs, sleep } from '../ports/attempts.js';
+import { backOffMs, sleep } from '../ports/backoff.js';
 import { Channel, type ChannelOptions, type Connecting } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
 import { AuthError, type ClientError, UnavailableError, clientError, outcomeOf } from './errors.js';

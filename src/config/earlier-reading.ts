@@ -5,7 +5,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { CairnError } from '../base/errors.js';
-import { IDENTITY_FILE, type NodeIdentity } from '../members/node-identity.js';
+import { IDENTITY_FILE, type NodeIdentity } from '../cluster/members/node-identity.js';
 import type { OptionDefinition } from './option-definition.js';
 import type { ConfigFile, FileValues } from './config-file.js';
 

@@ -16,7 +16,7 @@ import { PayloadSlabs } from '../base/payload-slabs.js';
  *   record               lsm/record.ts
  *
  * Only rows that a transaction has written have a revision of their own: that of its decision, which
- * is below the entry's (store/transactions/README.md).
+ * is below the entry's (transactions/README.md).
  */
 const ROW_HEADER_BYTES = 7;
 const REVISION_BYTES = 8;

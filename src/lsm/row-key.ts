@@ -30,9 +30,9 @@ export const MAX_ROW_KEY_BYTES = SPACE_BYTES + MAX_USER_KEY_BYTES;
 /** Namespaces, below 256. */
 export const USER_DATA = 0;
 export const CLUSTER_DATA = 1;
-/** Locks and decisions of transactions (store/transactions/records.ts). */
+/** Locks and decisions of transactions (transactions/records.ts). */
 export const TRANSACTIONS = 2;
-/** Answers to writes that may be repeated (store/retries/). */
+/** Answers to writes that may be repeated (writes/idempotency/). */
 export const RETRIES = 3;
 /** Which keys expire, in the order in which they do (store/watch/expiry-rows.ts). */
 export const EXPIRIES = 4;

@@ -2,8 +2,8 @@ import { createHash } from 'node:crypto';
 import { CairnError, CorruptionError } from '../base/errors.js';
 import { HIGHEST_VERSION } from '../base/versions.js';
 import { CURRENT_NAME, CURRENT_TEMPORARY_NAME, parseManifestName } from '../engine/manifest/format.js';
-import { joinCluster, type JoinClusterOptions } from '../members/join-cluster.js';
-import type { Member } from '../members/members.js';
+import { joinCluster, type JoinClusterOptions } from '../cluster/members/join-cluster.js';
+import type { Member } from '../cluster/members/members.js';
 import {
   createIdentity,
   DEFAULT_PARTITIONS,
@@ -14,7 +14,7 @@ import {
   type Contact,
   type IdentityWishes,
   type NodeIdentity,
-} from '../members/node-identity.js';
+} from '../cluster/members/node-identity.js';
 import type { PeerAddress } from '../peers/host.js';
 import type { SyncDisk } from '../ports/disk.js';
 

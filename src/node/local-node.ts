@@ -27,7 +27,7 @@ import { Raft } from '../raft/raft.js';
 import { UncommittedBytes } from '../raft/uncommitted-bytes.js';
 import { Group } from '../groups/group.js';
 import { RevisionClock } from '../groups/revision-clock.js';
-import { birthplaces } from '../members/birth.js';
+import { birthplaces } from '../cluster/members/bootstrap.js';
 import type { Leaders } from '../groups/leaders.js';
 import { GroupHost } from '../groups/group-host.js';
 import { groupIds, partitionOfGroup } from '../groups/group-ids.js';
@@ -36,9 +36,9 @@ import { LogRelease } from '../groups/log-release.js';
 import type { RaftTransport } from '../groups/host/raft-transport.js';
 import { GARBAGE_INTERVAL_MS, GarbageRounds } from './garbage-rounds.js';
 import type { NodeJobs } from './node-jobs.js';
-import { writeIdentity, type NodeIdentity } from '../members/node-identity.js';
-import { GroupRecovery, type RecoveredGroup } from './recover-groups.js';
-import { Repairs } from './repairs.js';
+import { writeIdentity, type NodeIdentity } from '../cluster/members/node-identity.js';
+import { GroupRecovery, type RecoveredGroup } from '../groups/recovery/recover-groups.js';
+import { Repairs } from '../groups/recovery/repairs.js';
 
 const LOG_DIRECTORY = 'log';
 /** When the log is about this many times as large as a memtable, the engine flushes. */

@@ -1,4 +1,4 @@
-import { createBackupJobs, type BackupJobs } from '../backup/copy-job.js';
+import { createBackupJobs, type BackupJobs } from '../backup/write/copy-job.js';
 import { createEngineJobs, type EngineJobs } from '../engine/jobs/jobs.js';
 import type { SyncDisk } from '../ports/disk.js';
 import { schemaJobs, type SchemaJobs } from '../json/schema/jobs.js';

@@ -1,8 +1,8 @@
-import type { ClusterVersion } from '../members/cluster-version.js';
-import type { Directory, HeardReport } from '../members/directory.js';
+import type { ClusterVersion } from '../cluster/members/cluster-version.js';
+import type { Directory, HeardReport } from '../cluster/members/directory.js';
 import type { LocalNode } from './local-node.js';
 import type { Group } from '../groups/group.js';
-import type { NodeStatus } from '../store/service.js';
+import type { NodeStatus } from '../service/service.js';
 
 export interface NodeStatusOptions {
   readonly node: LocalNode;

@@ -1,20 +1,20 @@
 import { Logins } from '../access/logins.js';
 import { RateLimits, type RateLimit } from '../access/rate-limits.js';
-import type { AuditLog } from '../api/audit-log.js';
+import type { AuditLog } from '../observability/audit-log.js';
 import type { DirectoryToken, RecordedChange } from '../api/management/access-routes.js';
 import { startHttpServer } from '../api/http/http-server.js';
-import type { PortName } from '../api/http/ports.js';
+import type { PortName } from '../api/http/handlers/ports.js';
 import type { ConsoleFile } from '../api/management/console-files.js';
-import { History, HISTORY } from '../api/management/history.js';
+import { History, HISTORY } from '../observability/metrics-history.js';
 import { startManagementServer } from '../api/management/management-server.js';
-import { delaySeconds, type LoopDelay, type Metrics } from '../api/metrics.js';
-import { RecentSlowRequests } from '../api/recent-slow-requests.js';
+import { delaySeconds, type LoopDelay, type Metrics } from '../observability/metrics.js';
+import { RecentSlowRequests } from '../observability/recent-slow-requests.js';
 import type { BackupCalls } from '../api/management/backup-routes.js';
-import { SlowRequests } from '../api/slow-requests.js';
-import { clusterMapFields } from '../api/tcp/cluster-map-answer.js';
-import { TcpServer } from '../api/tcp/tcp-server.js';
+import { SlowRequests } from '../observability/slow-requests.js';
+import { clusterMapFields } from '../api/binary/cluster-map-answer.js';
+import { TcpServer } from '../api/binary/tcp-server.js';
 import type { Backups } from '../backup/backups.js';
-import { parseKeep } from '../backup/keep.js';
+import { parseKeep } from '../backup/write/keep.js';
 import type { Logger } from '../base/logger.js';
 import { jsonProblem } from '../codec/json-scan.js';
 import { STATUS } from '../api/management/cluster-status.js';
@@ -34,10 +34,10 @@ import {
   observeTransactions,
   observeVersion,
   observeWatches,
-} from './cluster-metrics.js';
+} from '../observability/cluster-metrics.js';
 import { LeaderWatch } from './leader-watch.js';
 import type { Node } from './node.js';
-import { observeProcess, residentBytes, type ObservedProcess } from './process-metrics.js';
+import { observeProcess, residentBytes, type ObservedProcess } from '../observability/process-metrics.js';
 import { WriteWatch } from './write-watch.js';
 
 export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'diskSpace'> {

@@ -3,7 +3,7 @@ import { CairnError } from '../base/errors.js';
 import { PEER_HEADER_BYTES, writePeerHeader, type PeerFrameSplitter } from '../codec/peer-frame.js';
 import { TAG, decodePeerFrame } from '../codec/peer-protocol.js';
 import { varintBytes, writeVarint } from '../codec/varint.js';
-import { sleep } from '../ports/attempts.js';
+import { sleep } from '../ports/backoff.js';
 import type { Bandwidth } from './bandwidth.js';
 import type { PeerIdentity } from './handshake.js';
 import type { PeerHost } from './host.js';

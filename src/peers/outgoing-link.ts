@@ -4,7 +4,7 @@ import type { PeerFrameSplitter } from '../codec/peer-frame.js';
 import { MAX_FRAME_ITEMS, TAG } from '../codec/peer-protocol.js';
 import { varintBytes, writeVarint } from '../codec/varint.js';
 import type { Message } from '../raft/message.js';
-import { backOffMs } from '../ports/attempts.js';
+import { backOffMs } from '../ports/backoff.js';
 import type { Timer } from '../ports/clock.js';
 import { Dial, type DialOutcome } from './dial.js';
 import { FrameBuilder } from './frame-builder.js';

@@ -5,10 +5,10 @@ import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { CairnClient } from '../../src/client/index.js';
 import { startFixture } from '../api/http/http-fixture.js';
-import { startServer } from '../api/tcp/harness.js';
+import { startServer } from '../api/binary/harness.js';
 import { runCli } from '../cli/run-cli.js';
-import type { MemoryService } from '../store/memory-service.js';
-import { put } from '../store/writing.js';
+import type { MemoryService } from '../service/memory-service.js';
+import { put } from '../sim/writing.js';
 import { peopledAccess, type MemoryAccess } from './memory-access.js';
 
 /** Deletes the keys that begin with `b`, as ann. Resolves with their number, or with the code of the error. */

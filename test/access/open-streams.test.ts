@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { OpenStreams } from '../../src/access/open-streams.js';
 import type { CairnError } from '../../src/base/errors.js';
-import type { Scan } from '../../src/store/service.js';
-import type { Watch } from '../../src/store/watch/watch.js';
+import type { Scan } from '../../src/service/service.js';
+import type { Watch } from '../../src/watch/watch.js';
 import { peopledAccess } from './memory-access.js';
 
 function scanOf(): Scan {

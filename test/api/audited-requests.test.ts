@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { AuditedFields } from '../../src/api/audit-log.js';
+import type { AuditedFields } from '../../src/observability/audit-log.js';
 import { peopledAccess } from '../access/memory-access.js';
 import { send, startApi } from './http/every-route.js';
 import { startFixture } from './http/http-fixture.js';
-import { bytes, RawClient, startServer } from './tcp/harness.js';
+import { bytes, RawClient, startServer } from './binary/harness.js';
 
 /** Keeps what the audit log would get, without times. */
 function recorder(): { lines: object[]; record: (fields: AuditedFields) => boolean } {

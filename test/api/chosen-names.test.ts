@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
 import { parseJsonString } from '../../src/base/chosen-names.js';
-import { commandOf } from '../../src/api/tcp/requests.js';
-import { problemOf } from '../../src/store/evaluate.js';
+import { commandOf } from '../../src/api/binary/requests.js';
+import { problemOf } from '../../src/commands/evaluate.js';
 import { merged } from '../json/text.js';
-import { deletionOf } from '../store/writing.js';
+import { deletionOf } from '../sim/writing.js';
 import { startFixture } from './http/http-fixture.js';
 
 // V8 may hash a string of digits to its number (src/base/chosen-names.ts). No test measures time,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { continuationOf, findInterruption } from '../../src/backup/interrupted-base.js';
-import { partName, type Base } from '../../src/backup/names.js';
+import { continuationOf, findInterruption } from '../../src/backup/write/interrupted-base.js';
+import { partName, type Base } from '../../src/backup/format/names.js';
 import { REVISIONS_PER_MS } from '../../src/base/times.js';
 import { compressor, MemoryBackup, put } from './backup-fixture.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { outdated, parseKeep } from '../../src/backup/keep.js';
-import type { Base, ChangesFile } from '../../src/backup/names.js';
+import { outdated, parseKeep } from '../../src/backup/write/keep.js';
+import type { Base, ChangesFile } from '../../src/backup/format/names.js';
 import { plantMutations } from '../../src/base/mutations.js';
 import { revisionAtMs } from '../../src/base/times.js';
 

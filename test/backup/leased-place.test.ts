@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { LeasedPlace } from '../../src/backup/leased-place.js';
-import { USUAL_TUNING } from '../../src/backup/tuning.js';
-import { isOurs, nextLease, type BackupWriters } from '../../src/backup/writers.js';
+import { LeasedPlace } from '../../src/backup/write/leased-place.js';
+import { USUAL_TUNING } from '../../src/backup/write/tuning.js';
+import { isOurs, nextLease, type BackupWriters } from '../../src/backup/write/writers.js';
 import { Prng } from '../../src/base/prng.js';
 import { MemoryPlace, type PlaceFault } from '../sim/ports/memory-place.js';
 import { SimMachine } from '../sim/sim-machine.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { parseAnyLine, parseLine } from '../../src/backup/line-reader.js';
+import { parseAnyLine, parseLine } from '../../src/backup/format/line-reader.js';
 import { Prng } from '../../src/base/prng.js';
 
 const LINES = [

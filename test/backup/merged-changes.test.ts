@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { outdated, parseKeep } from '../../src/backup/keep.js';
-import { mergeable, mergeChanges } from '../../src/backup/merged-changes.js';
-import { changesName, changesOf, withoutParts, type ChangesFile } from '../../src/backup/names.js';
-import { PastState } from '../../src/backup/past-state.js';
-import { planRestore } from '../../src/backup/restore-plan.js';
+import { outdated, parseKeep } from '../../src/backup/write/keep.js';
+import { mergeable, mergeChanges } from '../../src/backup/restore/merged-changes.js';
+import { changesName, changesOf, withoutParts, type ChangesFile } from '../../src/backup/format/names.js';
+import { PastState } from '../../src/backup/restore/past-state.js';
+import { planRestore } from '../../src/backup/restore/restore-plan.js';
 import { plantMutations } from '../../src/base/mutations.js';
 import { REVISIONS_PER_MS, revisionToMs } from '../../src/base/times.js';
 import { PromptClock } from '../platform/backup/prompt-clock.js';

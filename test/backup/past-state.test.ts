@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { differences, type PresentKey } from '../../src/backup/differences.js';
-import { PastState, type KeySpan, type PastItem } from '../../src/backup/past-state.js';
-import { planRestore } from '../../src/backup/restore-plan.js';
-import { successorOfPrefix } from '../../src/store/reads/user-keys.js';
+import { differences, type PresentKey } from '../../src/backup/restore/differences.js';
+import { PastState, type KeySpan, type PastItem } from '../../src/backup/restore/past-state.js';
+import { planRestore } from '../../src/backup/restore/restore-plan.js';
+import { successorOfPrefix } from '../../src/reads/user-keys.js';
 import { compressor, deletion, MemoryBackup, put } from './backup-fixture.js';
 
 const ALL: KeySpan = { start: Buffer.alloc(0), end: null };

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { PlaceReach, type PlaceReachOptions } from '../../src/backup/place-reach.js';
+import { PlaceReach, type PlaceReachOptions } from '../../src/backup/write/place-reach.js';
 import { AwsProfile } from '../../src/platform/backup/aws-profile.js';
 import { openPlace } from '../../src/platform/backup/open-place.js';
 import { temporaryDirectory } from '../integration/data-directory.js';

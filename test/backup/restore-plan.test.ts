@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clusterOf, planRestore } from '../../src/backup/restore-plan.js';
+import { clusterOf, planRestore } from '../../src/backup/restore/restore-plan.js';
 import { MemoryBackup, put } from './backup-fixture.js';
 
 test('a plan has the newest whole base at or below the revision and the changes from there on', async () => {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { ByteWriter } from '../../src/api/byte-writer.js';
-import { addKey, joinRuns } from '../../src/backup/sorted-runs.js';
+import { ByteWriter } from '../../src/codec/items/byte-writer.js';
+import { addKey, joinRuns } from '../../src/backup/write/sorted-runs.js';
 import { compareBytes } from '../../src/base/bytes.js';
 import type { Cursor } from '../../src/lsm/cursor.js';
-import type { SortedRun } from '../../src/store/reads/runs/run-rpc.js';
+import type { SortedRun } from '../../src/reads/runs/run-rpc.js';
 
 /** What a node answers that has these keys: at least one from `start` on, and up to `most`. */
 function runOf(own: readonly Buffer[], start: Uint8Array, most: number): SortedRun {

@@ -1,6 +1,6 @@
 import { Prng } from '../../src/base/prng.js';
 import { CairnError } from '../../src/base/errors.js';
-import { putOf } from '../store/writing.js';
+import { putOf } from '../sim/writing.js';
 import { Reached } from '../sim/cluster/reached.js';
 import { SimCluster, type Host } from '../sim/cluster/sim-cluster.js';
 import { drawSwarm } from '../sim/cluster/swarm.js';

@@ -1,6 +1,6 @@
 import type { Prng } from '../../src/base/prng.js';
-import { firstMap, type NodeFacts } from '../../src/members/cluster-map.js';
-import { goalsOf, type Goal } from '../../src/members/goals.js';
+import { firstMap, type NodeFacts } from '../../src/cluster/members/cluster-map.js';
+import { goalsOf, type Goal } from '../../src/cluster/members/goals.js';
 import type { ClusterStatus } from '../../src/api/management/cluster-status.js';
 import type { Bank } from './bank.js';
 import type { Tally } from './chaos-client.js';

@@ -10,7 +10,7 @@ import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.js';
 import { startServer, type ServerProcess } from '../integration/server-process.js';
-import { nodeUrl } from '../../src/cli/call-http.js';
+import { nodeUrl } from '../../src/cli/connect/call-http.js';
 import { runCli, type Ran } from './run-cli.js';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));

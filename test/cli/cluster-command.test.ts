@@ -4,10 +4,10 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { localPort } from '../../bench/runner/loopback.js';
-import type { Overview } from '../../src/cli/cluster/overview.js';
+import type { Overview } from '../../src/cli/commands/admin/cluster/overview.js';
 import { clusterStatus, type ClusterStatus } from '../../src/api/management/cluster-status.js';
-import { MemoryService } from '../store/memory-service.js';
-import { startServer } from '../api/tcp/harness.js';
+import { MemoryService } from '../service/memory-service.js';
+import { startServer } from '../api/binary/harness.js';
 import { runCli, type Ran } from './run-cli.js';
 
 interface GroupPart {

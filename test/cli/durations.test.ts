@@ -3,7 +3,7 @@ import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
 import type { Command, Option } from 'commander';
 import { parseDuration } from '../../src/base/times.js';
-import { LONGEST_TIMER_MS } from '../../src/cli/numbers.js';
+import { LONGEST_TIMER_MS } from '../../src/cli/input/numbers.js';
 import { buildProgram } from '../../src/cli/program.js';
 import { loadConfig, OPTIONS } from '../../src/config.js';
 import { environmentName } from '../../src/config/option-names.js';

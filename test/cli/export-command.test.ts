@@ -8,9 +8,9 @@ import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { CairnError } from '../../src/base/errors.js';
-import { startServer } from '../api/tcp/harness.js';
+import { startServer } from '../api/binary/harness.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
-import type { MemoryService } from '../store/memory-service.js';
+import type { MemoryService } from '../service/memory-service.js';
 import { runCli, type Ran } from './run-cli.js';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));

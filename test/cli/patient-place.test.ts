@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
-import { patientPlace } from '../../src/cli/backup/patient-place.js';
+import { patientPlace } from '../../src/cli/commands/backup/patient-place.js';
 import type { Clock } from '../../src/ports/clock.js';
 import { MemoryPlace } from '../sim/ports/memory-place.js';
 

@@ -3,7 +3,7 @@ import { readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 import { localPort } from '../../bench/runner/loopback.js';
-import type { Administrator } from '../../src/cli/playground/secure.js';
+import type { Administrator } from '../../src/cli/commands/dev/playground/secure.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
 import { PlaygroundProcess } from './playground-process.js';
 import { runCli } from './run-cli.js';

@@ -3,11 +3,11 @@ import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { startFixture } from '../api/http/http-fixture.js';
 import { peopledAccess } from '../access/memory-access.js';
-import { startServer } from '../api/tcp/harness.js';
+import { startServer } from '../api/binary/harness.js';
 import { deletion, folderOf, MemoryBackup, put } from '../backup/backup-fixture.js';
-import { NEVER } from '../../src/store/command.js';
-import { placeKey } from '../../src/store/key.js';
-import type { MemoryService } from '../store/memory-service.js';
+import { NEVER } from '../../src/commands/command.js';
+import { placeKey } from '../../src/commands/key.js';
+import type { MemoryService } from '../service/memory-service.js';
 import { runCli, type Ran } from './run-cli.js';
 
 interface Node {

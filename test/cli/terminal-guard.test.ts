@@ -5,9 +5,9 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { harmless } from '../../src/cli/terminal-guard.js';
+import { harmless } from '../../src/cli/terminal/terminal-guard.js';
 import { CairnClient } from '../../src/client/index.js';
-import { startServer } from '../api/tcp/harness.js';
+import { startServer } from '../api/binary/harness.js';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
 import { CTRL_C, obstacle, onTerminal } from './on-terminal.js';
 
@@ -62,7 +62,7 @@ test('the error of a node is cleaned, and the colours of the command stay', asyn
 test('the log of a node on a terminal is cleaned', async (t) => {
   if (obstacle !== false) return t.skip(obstacle);
   const file = join(temporaryDirectory(t), 'log.mjs');
-  const module = JSON.stringify(new URL('../../src/cli/serve/node-log.js', import.meta.url).href);
+  const module = JSON.stringify(new URL('../../src/cli/commands/admin/serve/node-log.js', import.meta.url).href);
   const text = JSON.stringify(SEQUENCES);
   const log = `logger.warn({ user: ${text}, err: new Error(${text}) }, ${text})`;
   writeFileSync(file, `const { logger } = await (await import(${module})).openNodeLog('info'); ${log};`);

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { makeAuthority, makeNodeCertificate } from '../../src/cli/cert/make-certificate.js';
-import { readPem } from '../../src/cli/fetch-node.js';
-import { readToken } from '../../src/cli/token-option.js';
+import { makeAuthority, makeNodeCertificate } from '../../src/cli/commands/admin/make-certificate.js';
+import { readPem } from '../../src/cli/connect/fetch-node.js';
+import { readToken } from '../../src/cli/connect/token-option.js';
 import { AwsProfile } from '../../src/platform/backup/aws-profile.js';
 import { Certificates } from '../../src/platform/certificates.js';
 import { peopledAccess } from '../access/memory-access.js';
 import { startApi } from '../api/http/every-route.js';
-import { startServer } from '../api/tcp/harness.js';
+import { startServer } from '../api/binary/harness.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
 import { runCli, type Ran } from './run-cli.js';
 

@@ -20,10 +20,10 @@ import {
 import { encodeResponseFrame } from '../../src/codec/client-protocol.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
 import { NodeNetwork } from '../../src/platform/node-network.js';
-import { Metrics } from '../../src/api/metrics.js';
-import { TcpServer } from '../../src/api/tcp/tcp-server.js';
+import { Metrics } from '../../src/observability/metrics.js';
+import { TcpServer } from '../../src/api/binary/tcp-server.js';
 import { NodeRandom } from '../../src/platform/node-random.js';
-import { ManualClock, startServer } from '../api/tcp/harness.js';
+import { ManualClock, startServer } from '../api/binary/harness.js';
 import { proxy } from './proxy.js';
 
 function clientFor(t: TestContext, port: number, options: Partial<ClientOptions> = {}): CairnClient {

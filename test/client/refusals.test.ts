@@ -8,7 +8,7 @@ import { encodeResponseFrame, type ResponseFields } from '../../src/codec/client
 import { loadConfig } from '../../src/config.js';
 import { NodeNetwork } from '../../src/platform/node-network.js';
 import { NodeRandom } from '../../src/platform/node-random.js';
-import { ManualClock, startServer } from '../api/tcp/harness.js';
+import { ManualClock, startServer } from '../api/binary/harness.js';
 
 /** A node that answers the hello so, and hears each later request. Returns its endpoint. */
 async function scriptedNode(

@@ -5,7 +5,7 @@ import { KeyvCairn } from '../../src/client/keyv.js';
 import { cairnDriver } from '../../src/client/unstorage.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
 import { peopledAccess, type MemoryAccess } from '../access/memory-access.js';
-import { startServer } from '../api/tcp/harness.js';
+import { startServer } from '../api/binary/harness.js';
 import { GuardedNode } from '../node/guarded-node.js';
 import { proxy } from './proxy.js';
 

@@ -10,8 +10,8 @@ import {
   type Transaction,
 } from '../../src/client/index.js';
 import { NodeNetwork } from '../../src/platform/node-network.js';
-import { ManualClock, startServer } from '../api/tcp/harness.js';
-import type { MemoryService } from '../store/memory-service.js';
+import { ManualClock, startServer } from '../api/binary/harness.js';
+import type { MemoryService } from '../service/memory-service.js';
 
 async function clientOf(t: TestContext): Promise<{ client: CairnClient; service: MemoryService }> {
   const { server, service } = await startServer(t);

@@ -10,7 +10,7 @@ import {
 import { BinaryClient } from '../../src/client/client.js';
 import { NodeNetwork } from '../../src/platform/node-network.js';
 import { NodeRandom } from '../../src/platform/node-random.js';
-import { ManualClock, startServer } from '../api/tcp/harness.js';
+import { ManualClock, startServer } from '../api/binary/harness.js';
 import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.js';
 import { startInProcess } from '../integration/node-in-process.js';
 import { WatchedNode } from '../node/watched-node.js';

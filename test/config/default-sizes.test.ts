@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
-import { tellSizes } from '../../src/cli/serve/tell-sizes.js';
+import { tellSizes } from '../../src/cli/commands/admin/serve/tell-sizes.js';
 import { loadConfig } from '../../src/config.js';
 import { defaultSizes, neededBytes } from '../../src/config/default-sizes.js';
 

@@ -28,7 +28,7 @@ async function servePage(t: TestContext, host: string, html: () => string): Prom
 test('the examples of the docs work in pages of other origins', { skip: missing('chromium') }, async (t) => {
   let api = '';
   const withAddress = (text: string): string => text.replaceAll('http://localhost:8080', api);
-  const livePage = (): string => withAddress(example('watch.md', 'html'));
+  const livePage = (): string => withAddress(example('guides/watch.md', 'html'));
   const sameSite = await servePage(t, '127.0.0.1', livePage);
   const otherSite = await servePage(t, '127.0.0.2', livePage);
   const unnamed = await servePage(t, '127.0.0.1', livePage);
@@ -54,7 +54,7 @@ test('the examples of the docs work in pages of other origins', { skip: missing(
   page.setDefaultTimeout(PATIENCE_MS);
 
   await page.goto(otherSite);
-  await page.evaluate(`(async () => {${withAddress(example('http-api.md', 'js'))}})()`);
+  await page.evaluate(`(async () => {${withAddress(example('reference/http-api.md', 'js'))}})()`);
   await page.locator('pre').getByText('"name": "Ann"').waitFor();
   assert.ok('expiresAt' in ((await (await fetch(`${api}/api/v1/kv/user:1`)).json()) as object));
 

@@ -81,7 +81,12 @@ test('what a cluster under load tells Prometheus', async (t) => {
 
   await t.test('every metric that alerts and pages name exists', () => {
     // An alert without data never fires.
-    for (const text of ['deploy/prometheus/alerts.yml', 'docs/operate/operate.md', 'docs/operate/cluster.md', 'docs/operate/deploy.md']) {
+    for (const text of [
+      'deploy/prometheus/alerts.yml',
+      'docs/operate/operate.md',
+      'docs/operate/cluster.md',
+      'docs/operate/deploy.md',
+    ]) {
       for (const [name] of readFileSync(join(root, text), 'utf8').matchAll(/\b(?:cairn|process)_[a-z_]+/g)) {
         const family = name.replace(/_(?:bucket|count|sum)$/, '');
         assert.ok(metrics.includes(`# HELP ${family} `), `${text}: there is no metric ${name}`);

@@ -8,7 +8,7 @@ import {
   makeNodeCertificate,
   makeUserCertificate,
   type KeyAndCertificate,
-} from '../../src/cli/cert/make-certificate.js';
+} from '../../src/cli/commands/admin/make-certificate.js';
 import { AuthError, CairnClient, type ClientOptions } from '../../src/client/index.js';
 import { runCli } from '../cli/run-cli.js';
 import { GuardedNode } from '../node/guarded-node.js';

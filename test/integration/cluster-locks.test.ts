@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterStatus } from '../../src/api/management/cluster-status.js';
 import { CairnClient, type HeldLock } from '../../src/client/index.js';
-import { placeKey } from '../../src/store/key.js';
+import { placeKey } from '../../src/commands/key.js';
 import { Cluster, NODES } from './cluster-processes.js';
 import { afterwards, temporaryDirectory, until } from './data-directory.js';
 import { PARTITIONS } from './partition-keys.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { fetchNode } from '../../src/cli/fetch-node.js';
+import { fetchNode } from '../../src/cli/connect/fetch-node.js';
 import type { RunningNode } from '../../src/main.js';
 import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.js';
 import { startInProcess } from '../integration/node-in-process.js';

@@ -1,12 +1,12 @@
 import { openNode, type Node, type NodeOptions } from '../../src/node/node.js';
-import type { NodeService } from '../../src/store/node-service.js';
-import type { BatchOperation, Condition } from '../../src/store/command.js';
-import { placeKey } from '../../src/store/key.js';
+import type { NodeService } from '../../src/service/node-service.js';
+import type { BatchOperation, Condition } from '../../src/commands/command.js';
+import { placeKey } from '../../src/commands/key.js';
 import type { SimMachine } from '../sim/sim-machine.js';
 import { aloneOn } from './alone.js';
-import { collectItems } from '../../src/store/reads/scan-items.js';
-import { LocalOnly } from '../store/local-only.js';
-import { batch, put, remove, type PutWishes, type Written } from '../store/writing.js';
+import { collectItems } from '../../src/reads/scan-items.js';
+import { LocalOnly } from '../service/local-only.js';
+import { batch, put, remove, type PutWishes, type Written } from '../sim/writing.js';
 
 /**
  * A node on a simulated machine, for tests of one situation. All its keys are in one partition by

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { makeAuthority, makeNodeCertificate, renewCertificate } from '../../src/cli/cert/make-certificate.js';
+import { makeAuthority, makeNodeCertificate, renewCertificate } from '../../src/cli/commands/admin/make-certificate.js';
 import { Certificates, type CertificateFiles } from '../../src/platform/certificates.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
 

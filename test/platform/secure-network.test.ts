@@ -6,7 +6,7 @@ import {
   makeNodeCertificate,
   makeUserCertificate,
   type KeyAndCertificate,
-} from '../../src/cli/cert/make-certificate.js';
+} from '../../src/cli/commands/admin/make-certificate.js';
 import { NodeNetwork } from '../../src/platform/node-network.js';
 import type { Connection } from '../../src/ports/network.js';
 

@@ -5,7 +5,7 @@ import { networkInterfaces } from 'node:os';
 import { test, type TestContext } from 'node:test';
 import type { TLSSocket } from 'node:tls';
 import { addressText } from '../../src/api/client-address.js';
-import { makeUserCertificate } from '../../src/cli/cert/make-certificate.js';
+import { makeUserCertificate } from '../../src/cli/commands/admin/make-certificate.js';
 import {
   MAX_HEAD_BYTES,
   MAX_HEADERS,

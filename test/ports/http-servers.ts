@@ -4,7 +4,11 @@ import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import tls from 'node:tls';
-import { makeAuthority, makeNodeCertificate, type KeyAndCertificate } from '../../src/cli/cert/make-certificate.js';
+import {
+  makeAuthority,
+  makeNodeCertificate,
+  type KeyAndCertificate,
+} from '../../src/cli/commands/admin/make-certificate.js';
 import type { ServerCertificate } from '../../src/platform/http/http-options.js';
 import { NodeHttp } from '../../src/platform/http/node-http.js';
 import { UwsHttp } from '../../src/platform/http/uws-http.js';

@@ -3,15 +3,15 @@ import { test } from 'node:test';
 import type { CairnError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import type { StoredVersion } from '../../src/codec/versions.js';
-import type { Condition } from '../../src/store/command.js';
-import { placeKey } from '../../src/store/key.js';
+import type { Condition } from '../../src/commands/command.js';
+import { placeKey } from '../../src/commands/key.js';
 import { SimNode } from '../node/sim-node.js';
 import { NodeHistory, type Item, type Write } from './node-history.js';
 import { PowerLoss } from './ports/power-loss.js';
 import { isMutation } from './ports/sim-disk.js';
 import { SimLogWriter } from './ports/sim-log-writer.js';
 import { SimMachine } from './sim-machine.js';
-import { collectItems } from '../../src/store/reads/scan-items.js';
+import { collectItems } from '../../src/reads/scan-items.js';
 
 /** Thousands in the long runs; a few in the everyday one. */
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 25);

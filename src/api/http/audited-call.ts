@@ -1,6 +1,6 @@
 import { FOREIGN_USER_NAME } from '../../access/access-set.js';
 import type { Identity } from '../../access/identity.js';
-import type { AnswerTarget } from './answer.js';
+import type { AnswerTarget } from './response/answer.js';
 import type { HttpRequest } from '../../ports/http.js';
 
 /** What the audit log says of a request. It is noted when the request comes, and written when it ends. */

@@ -1,7 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import type { Identity } from '../../access/identity.js';
 import type { KnownAccess } from '../../access/known-access.js';
-import type { AnswerTarget } from './answer.js';
+import type { AnswerTarget } from './response/answer.js';
 import { isSameHost, type BrowserGuard } from './browser-guard.js';
 import type { Route } from './routes.js';
 import type { HttpRequest } from '../../ports/http.js';

@@ -1,21 +1,21 @@
 import type { Logger } from '../../base/logger.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
-import type { Metrics } from '../metrics.js';
+import type { Metrics } from '../../observability/metrics.js';
 import type { Identity } from '../../access/identity.js';
 import type { KnownAccess } from '../../access/known-access.js';
-import type { Service } from '../../store/service.js';
+import type { Service } from '../../service/service.js';
 import { NO_RATE_LIMITS, type RateLimits } from '../../access/rate-limits.js';
-import type { AuditLog } from '../audit-log.js';
-import type { SlowRequestLog } from '../slow-requests.js';
-import { ByteWriter } from '../byte-writer.js';
+import type { AuditLog } from '../../observability/audit-log.js';
+import type { SlowRequestLog } from '../../observability/slow-requests.js';
+import { ByteWriter } from '../../codec/items/byte-writer.js';
 import { KeptWriters } from '../kept-writers.js';
 import { BodyBudget } from '../body-budget.js';
 import type { BrowserGuard } from './browser-guard.js';
-import { KeyDecoder } from './key.js';
-import { Mistakes } from './mistakes.js';
-import { RequestHeaders } from './request-headers.js';
-import { RequestIds } from './request-id.js';
+import { KeyDecoder } from './request/key.js';
+import { Mistakes } from './request/mistakes.js';
+import { RequestHeaders } from './request/request-headers.js';
+import { RequestIds } from './request/request-id.js';
 import { JsonScanner } from '../../codec/json-scan.js';
 
 export interface HttpLimits {

@@ -1,17 +1,17 @@
 import type { Logins } from '../../access/logins.js';
-import { BATCH_DELETE, BATCH_GET, BATCH_PUT } from './batch.js';
-import { DELETE } from './delete.js';
-import { GET } from './get.js';
-import { loginRoute, LOGOUT } from './login.js';
-import { PATCH } from './patch.js';
-import { portsRoute, type HttpPortName, type OpenPorts } from './ports.js';
-import { PUT } from './put.js';
-import { RANGE_DELETE } from './range-delete.js';
-import { RANGE_PATH, rangeOrKey } from './range.js';
+import { BATCH_DELETE, BATCH_GET, BATCH_PUT } from './handlers/batch.js';
+import { DELETE } from './handlers/delete.js';
+import { GET } from './handlers/get.js';
+import { loginRoute, LOGOUT } from './handlers/login.js';
+import { PATCH } from './handlers/patch.js';
+import { portsRoute, type HttpPortName, type OpenPorts } from './handlers/ports.js';
+import { PUT } from './handlers/put.js';
+import { RANGE_DELETE } from './handlers/range-delete.js';
+import { RANGE_PATH, rangeOrKey } from './handlers/range.js';
 import type { Routes } from './routes.js';
-import { addSchemaRoutes, type SchemaCalls } from './schemas.js';
-import { TXN } from './txn.js';
-import { WATCH } from './watch.js';
+import { addSchemaRoutes, type SchemaCalls } from './handlers/schemas.js';
+import { TXN } from './handlers/txn.js';
+import { WATCH } from './handlers/watch.js';
 
 export interface DataCalls {
   readonly schemas: SchemaCalls;

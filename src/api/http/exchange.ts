@@ -1,11 +1,11 @@
 import { CairnError } from '../../base/errors.js';
-import type { Command, Done } from '../../store/command.js';
-import { withRetry } from '../../store/retries/idempotency-keys.js';
-import { requestEnded, writeAnswer, writeProblem, type AnswerTarget } from './answer.js';
+import type { Command, Done } from '../../commands/command.js';
+import { withRetry } from '../../writes/idempotency/idempotency-keys.js';
+import { requestEnded, writeAnswer, writeProblem, type AnswerTarget } from './response/answer.js';
 import type { Identity } from '../../access/identity.js';
 import type { Allowance } from '../../access/rate-limits.js';
 import type { AuditedCall } from './audited-call.js';
-import type { Service } from '../../store/service.js';
+import type { Service } from '../../service/service.js';
 import type { HttpContext } from './context.js';
 import type { HttpResponse } from '../../ports/http.js';
 

@@ -1,4 +1,4 @@
-import { sleep } from '../../ports/attempts.js';
+import { sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Http } from '../../ports/http.js';
 import type { HttpContext } from './context.js';

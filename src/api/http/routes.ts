@@ -3,13 +3,13 @@ import type { ClusterRight } from '../../access/roles.js';
 import type { Allowance } from '../../access/rate-limits.js';
 import { CairnError } from '../../base/errors.js';
 import { addressText, networkOf } from '../client-address.js';
-import { ROUTE_OTHER } from '../metrics.js';
+import { ROUTE_OTHER } from '../../observability/metrics.js';
 import { identify } from './authentication.js';
-import { commonHeaders, requestEnded, writeLastAnswer, writeProblem, type AnswerTarget } from './answer.js';
+import { commonHeaders, requestEnded, writeLastAnswer, writeProblem, type AnswerTarget } from './response/answer.js';
 import { auditedCall, pathTemplate } from './audited-call.js';
 import type { HttpContext } from './context.js';
-import { EMPTY_QUERY, parseQuery, type Query } from './query.js';
-import { headerName } from './request-headers.js';
+import { EMPTY_QUERY, parseQuery, type Query } from './request/query.js';
+import { headerName } from './request/request-headers.js';
 import type { HttpRequest, HttpResponse, HttpRoute, RouteHandler } from '../../ports/http.js';
 
 /**

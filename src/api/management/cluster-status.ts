@@ -1,6 +1,6 @@
 import { peerWire } from '../../codec/peer-protocol.js';
 import { NOTHING, jsonCodec, type Rpc } from '../../peers/rpc.js';
-import type { NodeStatus } from '../../store/service.js';
+import type { NodeStatus } from '../../service/service.js';
 import type { MembersStatus } from './members.js';
 
 /** What GET /api/v1/cluster answers: the cluster as one node knows it. */

@@ -1,10 +1,10 @@
 import { CairnError } from '../../base/errors.js';
-import type { ClusterMap, MapNode } from '../../members/cluster-map.js';
-import { addressText } from '../../members/members.js';
-import type { Membership } from '../../members/membership.js';
-import type { NodeMoves } from '../../members/moves.js';
-import type { ClusterAnswer } from '../../members/requests.js';
-import { readBody } from '../http/body.js';
+import type { ClusterMap, MapNode } from '../../cluster/members/cluster-map.js';
+import { addressText } from '../../cluster/members/members.js';
+import type { Membership } from '../../cluster/members/membership.js';
+import type { NodeMoves } from '../../cluster/members/moves.js';
+import type { ClusterAnswer } from '../../cluster/members/requests.js';
+import { readBody } from '../http/request/body.js';
 import type { Exchange } from '../http/exchange.js';
 import { parseObject, unexpected } from './json-body.js';
 

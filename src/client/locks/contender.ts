@@ -1,4 +1,4 @@
-import { sleep } from '../../ports/attempts.js';
+import { sleep } from '../../ports/backoff.js';
 import type { Timer } from '../../ports/clock.js';
 import type { ClientPorts } from '../client-ports.js';
 import { DeadlineError, LockHeldError, UnavailableError, lockHeld } from '../errors.js';

@@ -42,7 +42,7 @@ const OLDEST_CURSOR_MS = 5_000;
  * or above the floor sees everything that it must see. Flushes and compactions don't change the
  * result, because the floor is pinned.
  *
- * The cursor is closed when it is old or nobody asks for chunks, as in store/reads/node-scan.ts. So
+ * The cursor is closed when it is old or nobody asks for chunks, as in reads/node-scan.ts. So
  * a slow receiver keeps neither arenas nor removed tables in use. The next cursor continues after
  * the last entry.
  */

@@ -7,8 +7,8 @@ import { TableCursor } from '../../lsm/cursors/table-cursor.js';
 import { recordHeaderBytes, writeRecordHeader } from '../../lsm/record.js';
 import { EXPIRIES, readSpace, SPACE_BYTES, spaceOf, writeSpace, type Revision } from '../../lsm/row-key.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
-import { PLACE_BYTES, readPlace, writePlace } from '../../store/expiry-rows.js';
-import { placeKey } from '../../store/key.js';
+import { PLACE_BYTES, readPlace, writePlace } from '../../commands/expiry-rows.js';
+import { placeKey } from '../../commands/key.js';
 import type { NewTables } from './new-tables.js';
 
 const ROW_KEY_BYTES = SPACE_BYTES + PLACE_BYTES;
@@ -20,7 +20,7 @@ const OBJECT_BYTES = 112;
 const RUN_OPTIONS = { blockSizeBytes: 32 * 1024, bloomBitsPerRow: 0 };
 
 /**
- * Makes the expiry rows (store/expiry-rows.ts) that format 1 lacks. Values come in the order of their
+ * Makes the expiry rows (commands/expiry-rows.ts) that format 1 lacks. Values come in the order of their
  * keys, and the rows are needed in the order of expiry. So this is an external merge sort: sorted runs
  * go to temporary tables, and one pass merges them.
  */

@@ -8,7 +8,7 @@ import { isOutOfSpace } from '../../engine/retry.js';
 import { parseLogFileName, unfinishedPath, type LogFileKind } from '../../log/file-names.js';
 import { encodeEdit } from '../../lsm/version/edit-codec.js';
 import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
-import type { NodeIdentity } from '../../members/node-identity.js';
+import type { NodeIdentity } from '../../cluster/members/node-identity.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Disk, SyncDisk } from '../../ports/disk.js';
 import { ExpirySorter } from './expiry-sorter.js';

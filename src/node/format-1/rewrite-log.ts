@@ -9,8 +9,8 @@ import { recoverSegments, type LogRecoverySink } from '../../log/recovery.js';
 import { isTombstone, recordContentType, recordExpiresAt, recordPayloadStart } from '../../lsm/record.js';
 import { CLUSTER_DATA, MAX_USER_KEY_BYTES, USER_DATA, type Revision } from '../../lsm/row-key.js';
 import type { SyncDisk } from '../../ports/disk.js';
-import { writeValue } from '../../store/expiry-rows.js';
-import { placeKey } from '../../store/key.js';
+import { writeValue } from '../../commands/expiry-rows.js';
+import { placeKey } from '../../commands/key.js';
 import type { ExpirySorter } from './expiry-sorter.js';
 import type { SegmentWriter } from './segment-writer.js';
 

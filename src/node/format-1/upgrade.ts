@@ -3,7 +3,7 @@ import { bugPlanted } from '../../base/mutations.js';
 import { segmentPath, unfinishedPath } from '../../log/file-names.js';
 import { decodeEdit } from '../../lsm/version/edit-codec.js';
 import { applyEdit } from '../../lsm/version/version.js';
-import { IDENTITY_FILE, writeIdentity, type NodeIdentity } from '../../members/node-identity.js';
+import { IDENTITY_FILE, writeIdentity, type NodeIdentity } from '../../cluster/members/node-identity.js';
 import type { Disk, SyncDisk } from '../../ports/disk.js';
 import {
   logDirectory,

@@ -1,7 +1,7 @@
 import { AwsV4Signer } from 'aws4fetch';
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import { backOffMs, sleep } from '../../ports/attempts.js';
+import { backOffMs, sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
 import { bucketUrl, DEFAULT_REGION, type S3Location } from './s3-address.js';

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { CairnError } from '../../base/errors.js';
-import { succeedsWithin } from '../../ports/attempts.js';
+import { succeedsWithin } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 import { AwsProfile, type Environment, type S3Settings } from './aws-profile.js';
 import { DEFAULT_REGION, wrongPlace } from './s3-address.js';

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { writeAnswer } from '../../../src/api/http/answer.js';
+import { writeAnswer } from '../../../src/api/http/response/answer.js';
 import { BrowserGuard } from '../../../src/api/http/browser-guard.js';
 import { HttpContext, type HttpContextOptions } from '../../../src/api/http/context.js';
 import { Exchange } from '../../../src/api/http/exchange.js';
 import type { HttpResponse } from '../../../src/ports/http.js';
-import { Metrics, ROUTE_GET } from '../../../src/api/metrics.js';
-import { NO_SLOW_REQUEST_LOG } from '../../../src/api/slow-requests.js';
-import { MemoryService } from '../../store/memory-service.js';
+import { Metrics, ROUTE_GET } from '../../../src/observability/metrics.js';
+import { NO_SLOW_REQUEST_LOG } from '../../../src/observability/slow-requests.js';
+import { MemoryService } from '../../service/memory-service.js';
 
 /** A socket that takes a few bytes of a body at a time. */
 class SlowSocket {

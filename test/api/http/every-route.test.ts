@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { DIRECTORY_TOKEN } from '../../access/memory-access.js';
-import { headerName } from '../../../src/api/http/request-headers.js';
+import { headerName } from '../../../src/api/http/request/request-headers.js';
 import { nothingHappened, send, startApi, type Call } from './every-route.js';
 
 /** Those of RFC 9110 for writes, and one that nobody knows. */

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import test from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import { placeKey } from '../../../src/store/key.js';
-import { SlowRequests } from '../../../src/api/slow-requests.js';
+import { placeKey } from '../../../src/commands/key.js';
+import { SlowRequests } from '../../../src/observability/slow-requests.js';
 import { LogLines } from '../log-lines.js';
-import { ManualClock } from '../tcp/harness.js';
+import { ManualClock } from '../binary/harness.js';
 import { send, startApi } from './every-route.js';
 import { problemOf, rawExchange, startFixture } from './http-fixture.js';
 

@@ -1,4 +1,4 @@
-import { put } from '../../store/writing.js';
+import { put } from '../../sim/writing.js';
 import assert from 'node:assert/strict';
 import { connect, type Socket } from 'node:net';
 import { once } from 'node:events';

@@ -6,9 +6,9 @@ import { NodeClock } from '../../../src/platform/node-clock.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
 import { startHttpServer, type HttpServerOptions } from '../../../src/api/http/http-server.js';
 import type { HttpServer } from '../../../src/api/http/open-server.js';
-import { Metrics } from '../../../src/api/metrics.js';
+import { Metrics } from '../../../src/observability/metrics.js';
 import { memorySchemas } from './memory-schemas.js';
-import { MemoryService } from '../../store/memory-service.js';
+import { MemoryService } from '../../service/memory-service.js';
 
 export interface Fixture {
   readonly service: MemoryService;

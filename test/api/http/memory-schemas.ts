@@ -1,9 +1,9 @@
-import type { SchemaCalls } from '../../../src/api/http/schemas.js';
+import type { SchemaCalls } from '../../../src/api/http/handlers/schemas.js';
 import { schemaJobs } from '../../../src/json/schema/jobs.js';
-import { LongChecks } from '../../../src/store/schemas/long-checks.js';
-import { rulesOf } from '../../../src/store/schemas/prefix-rule.js';
-import { withoutSchema, withSchema, type SchemaSet } from '../../../src/store/schemas/schema-set.js';
-import { Trial } from '../../../src/store/schemas/trial.js';
+import { LongChecks } from '../../../src/schemas/long-checks.js';
+import { rulesOf } from '../../../src/schemas/prefix-rule.js';
+import { withoutSchema, withSchema, type SchemaSet } from '../../../src/schemas/schema-set.js';
+import { Trial } from '../../../src/schemas/trial.js';
 
 /** The schemas of a cluster without partitions: they can be set and listed, and no write is checked. */
 export function memorySchemas(): SchemaCalls {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { put as write } from '../../store/writing.js';
+import { put as write } from '../../sim/writing.js';
 import { problemOf, startFixture, type Fixture } from './http-fixture.js';
 
 interface Page {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RateLimit, RateLimits } from '../../../src/access/rate-limits.js';
 import { peopledAccess } from '../../access/memory-access.js';
-import { ManualClock } from '../tcp/harness.js';
+import { ManualClock } from '../binary/harness.js';
 import { problemOf, rawExchange, startFixture } from './http-fixture.js';
 
 test('whoever sends too much gets 429 with the headers that say when to come again', async (t) => {

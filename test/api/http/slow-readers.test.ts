@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import type { RequestOptions } from 'node:http';
 import { test } from 'node:test';
-import type { Watch, WatchNews } from '../../../src/store/watch/watch.js';
+import type { Watch, WatchNews } from '../../../src/watch/watch.js';
 import { ask, readSlowly } from '../../ports/http-client.js';
 import { SERVERS, type TestedServer } from '../../ports/http-servers.js';
-import { put } from '../../store/writing.js';
+import { put } from '../../sim/writing.js';
 import { startFixture, type Fixture } from './http-fixture.js';
 
 const RETRY = 'retry: 1000\n\n';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import type { Watch, WatchNews } from '../../../src/store/watch/watch.js';
+import type { Watch, WatchNews } from '../../../src/watch/watch.js';
 import { EventReader, type SentEvent } from './event-reader.js';
 import { startFixture } from './http-fixture.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clusterStatus } from '../../../src/api/management/cluster-status.js';
-import { MemoryService } from '../../store/memory-service.js';
+import { MemoryService } from '../../service/memory-service.js';
 
 test('a leader tells how far the others are behind, an unknown leader is null, a peer is connected or not reached', () => {
   const status = new MemoryService().status();

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import test, { type TestContext } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import { firstMap, withNode } from '../../../src/members/cluster-map.js';
-import type { MembershipRequest } from '../../../src/members/requests.js';
+import { firstMap, withNode } from '../../../src/cluster/members/cluster-map.js';
+import type { MembershipRequest } from '../../../src/cluster/members/requests.js';
 import { clusterStatus } from '../../../src/api/management/cluster-status.js';
 import type { Members } from '../../../src/api/management/members.js';
 import type { NodeStatuses } from '../../../src/api/management/node-statuses.js';
-import { Metrics } from '../../../src/api/metrics.js';
+import { Metrics } from '../../../src/observability/metrics.js';
 import { CONSOLE } from './console-fixture.js';
 import { startMemoryManagement } from './memory-management.js';
-import { MemoryService } from '../../store/memory-service.js';
+import { MemoryService } from '../../service/memory-service.js';
 
 interface Fixture {
   readonly service: MemoryService;

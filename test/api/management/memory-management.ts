@@ -1,12 +1,12 @@
 import type { TestContext } from 'node:test';
-import { Metrics } from '../../../src/api/metrics.js';
+import { Metrics } from '../../../src/observability/metrics.js';
 import { startManagementServer, type ManagementServerOptions } from '../../../src/api/management/management-server.js';
 import type { HttpServer } from '../../../src/api/http/open-server.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { NodeHttp } from '../../../src/platform/http/node-http.js';
 import { NodeClock } from '../../../src/platform/node-clock.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
-import { MemoryService } from '../../store/memory-service.js';
+import { MemoryService } from '../../service/memory-service.js';
 import { memorySchemas } from '../http/memory-schemas.js';
 
 /** A management port over an in-memory service, closed when the test ends. */

@@ -5,7 +5,7 @@ import { Readable } from 'node:stream';
 import test from 'node:test';
 import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
-import { readTable } from '../../../src/cli/import/table.js';
+import { readTable } from '../../../src/cli/commands/transfer/import/table.js';
 import { temporaryDirectory } from '../../integration/data-directory.js';
 import { runCli, type Ran } from '../run-cli.js';
 

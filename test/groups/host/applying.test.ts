@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
 import type { Clock } from '../../../src/ports/clock.js';
-import { placeKey } from '../../../src/store/key.js';
+import { placeKey } from '../../../src/commands/key.js';
 import { SimMachine } from '../../sim/sim-machine.js';
 import { SimNode } from '../../node/sim-node.js';
 

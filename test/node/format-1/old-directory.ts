@@ -12,7 +12,7 @@ import { emptyGroupState, type AddedTable } from '../../../src/lsm/version/versi
 import { applyEdit, EMPTY_VERSION } from '../../../src/lsm/version/version.js';
 import type { SyncDisk } from '../../../src/ports/disk.js';
 import { makeDirectoryDurablySync, writeNewFileSync } from '../../../src/ports/file-io.js';
-import { placeKey } from '../../../src/store/key.js';
+import { placeKey } from '../../../src/commands/key.js';
 import type { SimMachine } from '../../sim/sim-machine.js';
 
 // A small data directory of format 1, with all that an upgrade must carry over. Blocks, records and the

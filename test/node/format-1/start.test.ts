@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { test, type TestContext } from 'node:test';
 import { SILENT_LOGGER, type Logger } from '../../../src/base/logger.js';
-import { format1Warning } from '../../../src/cli/doctor-format-1.js';
+import { format1Warning } from '../../../src/cli/commands/admin/doctor-format-1.js';
 import { encodeCheckedJson } from '../../../src/codec/checked-json.js';
 import { isOpenSinceFormat1, loadConfig, type Config } from '../../../src/config.js';
 import { runCli } from '../../cli/run-cli.js';

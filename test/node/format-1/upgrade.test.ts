@@ -11,12 +11,12 @@ import { ITEM_ENTRY, ITEM_HEADER_BYTES, writeItemHeader } from '../../../src/log
 import { recoverSegments } from '../../../src/log/recovery.js';
 import { recordPayloadStart, writeRecordHeader } from '../../../src/lsm/record.js';
 import { CLUSTER_DATA, EXPIRIES, LATEST, spaceOf, USER_DATA } from '../../../src/lsm/row-key.js';
-import type { NodeIdentity } from '../../../src/members/node-identity.js';
+import type { NodeIdentity } from '../../../src/cluster/members/node-identity.js';
 import { logFiles } from '../../../src/node/format-1/prepare.js';
 import { isOfFormat1, upgradeFormat1 } from '../../../src/node/format-1/upgrade.js';
 import type { Node } from '../../../src/node/node.js';
 import { readFileSync } from '../../../src/ports/file-io.js';
-import { readPlace } from '../../../src/store/expiry-rows.js';
+import { readPlace } from '../../../src/commands/expiry-rows.js';
 import { PowerLoss } from '../../sim/ports/power-loss.js';
 import { isMutation } from '../../sim/ports/sim-disk.js';
 import { SimMachine } from '../../sim/sim-machine.js';

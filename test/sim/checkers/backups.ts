@@ -1,5 +1,5 @@
 import { revisionAtMs, revisionToMs } from '../../../src/base/times.js';
-import { endOf } from '../../../src/store/content.js';
+import { endOf } from '../../../src/commands/content.js';
 import { describeWrite, KnownWrites, type KnownWrite } from './known-writes.js';
 import { shorten, type Operation } from './operation.js';
 import { isInRange, type Scan, type ScanItem } from './scan.js';

@@ -3,8 +3,8 @@ import { readCheckedJson } from '../../../src/codec/checked-json.js';
 import type { Group } from '../../../src/groups/group.js';
 import { RowReader } from '../../../src/groups/rows.js';
 import { CLUSTER_DATA, RETRIES } from '../../../src/lsm/row-key.js';
-import { nodeOf, versionOf, type ClusterMap } from '../../../src/members/cluster-map.js';
-import { IDENTITY_FILE, type NodeIdentity } from '../../../src/members/node-identity.js';
+import { nodeOf, versionOf, type ClusterMap } from '../../../src/cluster/members/cluster-map.js';
+import { IDENTITY_FILE, type NodeIdentity } from '../../../src/cluster/members/node-identity.js';
 import { DATA_DIR, type Host } from '../cluster/sim-cluster.js';
 import { InvariantViolation } from './invariant-violation.js';
 

@@ -1,4 +1,4 @@
-import { endOf } from '../../../src/store/content.js';
+import { endOf } from '../../../src/commands/content.js';
 import { KnownWrites } from './known-writes.js';
 import type { Operation } from './operation.js';
 import { isInRange, type Scan } from './scan.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import type { Access, Stored } from '../../../src/access/access.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { put } from '../../store/writing.js';
+import { put } from '../writing.js';
 import { HistoryViolation } from './check-history.js';
 import { changesAccess, runCluster } from './run.js';
 import type { Host } from './sim-cluster.js';

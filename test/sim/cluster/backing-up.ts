@@ -1,9 +1,9 @@
 import { gzipSync } from 'node:zlib';
-import { BackupRun } from '../../../src/backup/backup-run.js';
-import { parseKeep } from '../../../src/backup/keep.js';
+import { BackupRun } from '../../../src/backup/write/backup-run.js';
+import { parseKeep } from '../../../src/backup/write/keep.js';
 import type { BackupWishes } from '../../../src/backup/plan.js';
-import { PastState, type PastItem } from '../../../src/backup/past-state.js';
-import { planRestore } from '../../../src/backup/restore-plan.js';
+import { PastState, type PastItem } from '../../../src/backup/restore/past-state.js';
+import { planRestore } from '../../../src/backup/restore/restore-plan.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import type { Prng } from '../../../src/base/prng.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { USUAL_TUNING } from '../../../src/backup/tuning.js';
+import { USUAL_TUNING } from '../../../src/backup/write/tuning.js';
 import { Prng } from '../../../src/base/prng.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
 import { MemoryPlace, type PlaceFault } from '../ports/memory-place.js';

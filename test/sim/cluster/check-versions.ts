@@ -1,6 +1,6 @@
 import { CairnError } from '../../../src/base/errors.js';
-import type { Service } from '../../../src/store/service.js';
-import { versionsOf, type History } from '../../store/versions-of.js';
+import type { Service } from '../../../src/service/service.js';
+import { versionsOf, type History } from '../versions-of.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
 import { byKey } from '../checkers/linearizability.js';
 import { shorten, type Operation } from '../checkers/operation.js';

@@ -2,7 +2,7 @@ import type { StoredItem as ServiceItem } from '../../../src/codec/versions.js';
 import type { ScanItem } from '../checkers/scan.js';
 import type { ScanOutcome, ScanRange } from './cluster-client.js';
 import type { ClientCalls } from './front-door.js';
-import { collectItems } from '../../../src/store/reads/scan-items.js';
+import { collectItems } from '../../../src/reads/scan-items.js';
 
 const MAX_PAGE_BYTES = 1 << 20;
 

@@ -1,7 +1,7 @@
 import { CairnError } from '../../../src/base/errors.js';
-import type { Answer, Txn, TxnOperation } from '../../../src/store/command.js';
-import { placeKey, type Key } from '../../../src/store/key.js';
-import { putOf, write, type WriteTarget } from '../../store/writing.js';
+import type { Answer, Txn, TxnOperation } from '../../../src/commands/command.js';
+import { placeKey, type Key } from '../../../src/commands/key.js';
+import { putOf, write, type WriteTarget } from '../writing.js';
 import { keysOf, type TransactionCall, type TransactionOutcome } from '../checkers/transaction.js';
 
 /** Asks a node for one transaction. If a comparison does not hold, it reads all keys. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
-import { remove } from '../../store/writing.js';
+import { remove } from '../writing.js';
 import type { Host } from './sim-cluster.js';
 import { ROOMY, StagedCluster } from './staged-cluster.js';
 

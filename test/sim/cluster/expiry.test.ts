@@ -3,7 +3,7 @@ import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
 import { revisionToMs } from '../../../src/groups/revision-clock.js';
-import { put as write, type PutWishes } from '../../store/writing.js';
+import { put as write, type PutWishes } from '../writing.js';
 import { Scheduler } from '../ports/scheduler.js';
 import { Reached } from './reached.js';
 import { SimCluster, type Host } from './sim-cluster.js';

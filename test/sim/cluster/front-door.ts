@@ -1,10 +1,10 @@
 import { CairnError } from '../../../src/base/errors.js';
 import type { StoredVersion } from '../../../src/codec/versions.js';
-import type { Command, Done, TxnOperation } from '../../../src/store/command.js';
-import type { Key } from '../../../src/store/key.js';
-import type { ReadOptions, Scan, ScanOptions, Service } from '../../../src/store/service.js';
-import type { Watch, WatchNews } from '../../../src/store/watch/watch.js';
-import type { WatchOptions } from '../../../src/store/watch/watches.js';
+import type { Command, Done, TxnOperation } from '../../../src/commands/command.js';
+import type { Key } from '../../../src/commands/key.js';
+import type { ReadOptions, Scan, ScanOptions, Service } from '../../../src/service/service.js';
+import type { Watch, WatchNews } from '../../../src/watch/watch.js';
+import type { WatchOptions } from '../../../src/watch/watches.js';
 import type { AccessCall, Need } from '../checkers/access.js';
 import type { Running } from './sim-cluster.js';
 

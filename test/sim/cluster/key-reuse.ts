@@ -1,8 +1,8 @@
 import { CairnError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
-import type { Command } from '../../../src/store/command.js';
-import { withRetry } from '../../../src/store/retries/idempotency-keys.js';
-import { deletionOf, putOf, write } from '../../store/writing.js';
+import type { Command } from '../../../src/commands/command.js';
+import { withRetry } from '../../../src/writes/idempotency/idempotency-keys.js';
+import { deletionOf, putOf, write } from '../writing.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import { OperatorCalls } from './operator-calls.js';
 import type { Reached } from './reached.js';

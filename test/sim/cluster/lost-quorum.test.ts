@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Host } from './sim-cluster.js';
-import { placeKey } from '../../../src/store/key.js';
+import { placeKey } from '../../../src/commands/key.js';
 import { StagedCluster } from './staged-cluster.js';
 
 const PARTITIONS = 8;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { remove } from '../../store/writing.js';
+import { remove } from '../writing.js';
 import { StagedCluster } from './staged-cluster.js';
 
 afterEach(() => plantMutations([]));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
-import { PATIENCE_MS } from '../../../src/store/instants/all-reached.js';
+import { PATIENCE_MS } from '../../../src/reads/timestamps/all-reached.js';
 import { Scheduler } from '../ports/scheduler.js';
 import { Reached } from './reached.js';
 import { SimCluster } from './sim-cluster.js';

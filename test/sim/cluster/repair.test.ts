@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
-import { put } from '../../store/writing.js';
+import { put } from '../writing.js';
 import { Scheduler } from '../ports/scheduler.js';
 import { FlippedRecord } from './flipped-record.js';
 import { Reached } from './reached.js';

@@ -3,14 +3,14 @@ import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
 import { REVISIONS_PER_MS } from '../../../src/groups/revision-clock.js';
-import { placeKey } from '../../../src/store/key.js';
-import { put, remove } from '../../store/writing.js';
+import { placeKey } from '../../../src/commands/key.js';
+import { put, remove } from '../writing.js';
 import { Scheduler } from '../ports/scheduler.js';
 import type { ScanOutcome } from './cluster-client.js';
 import { Reached } from './reached.js';
 import { SimCluster, type Host } from './sim-cluster.js';
 import { drawSwarm } from './swarm.js';
-import { collectItems } from '../../../src/store/reads/scan-items.js';
+import { collectItems } from '../../../src/reads/scan-items.js';
 
 const SEEDS = 3;
 const RANGE = { startKey: '', endKey: null, at: null, pageLimit: 100 } as const;

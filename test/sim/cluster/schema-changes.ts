@@ -1,5 +1,5 @@
 import type { Prng } from '../../../src/base/prng.js';
-import type { SchemaChange as StoredChange } from '../../../src/store/schemas/schemas.js';
+import type { SchemaChange as StoredChange } from '../../../src/schemas/schemas.js';
 import { SCHEMA_PREFIX, type SchemaChange, type SchemaRule } from '../checkers/schemas.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import type { ClientHistory } from './client-history.js';

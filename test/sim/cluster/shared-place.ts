@@ -1,6 +1,6 @@
-import { restorable, type Restorable } from '../../../src/backup/keep.js';
-import { basesOf, changesOf, LEASE, withoutParts } from '../../../src/backup/names.js';
-import type { BackupTuning } from '../../../src/backup/tuning.js';
+import { restorable, type Restorable } from '../../../src/backup/write/keep.js';
+import { basesOf, changesOf, LEASE, withoutParts } from '../../../src/backup/format/names.js';
+import type { BackupTuning } from '../../../src/backup/write/tuning.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { REVISIONS_PER_MS } from '../../../src/base/times.js';
 import type { NodeOptions } from '../../../src/node/node.js';

@@ -1,8 +1,8 @@
 import { CairnError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
-import type { Service } from '../../../src/store/service.js';
-import type { Condition as StoreCondition } from '../../../src/store/command.js';
-import { placeKey, type Key } from '../../../src/store/key.js';
+import type { Service } from '../../../src/service/service.js';
+import type { Condition as StoreCondition } from '../../../src/commands/command.js';
+import { placeKey, type Key } from '../../../src/commands/key.js';
 import { WriteNames, type NamedWrite } from '../../../src/client/write-names.js';
 import {
   batch,
@@ -14,7 +14,7 @@ import {
   remove,
   type WriteTarget,
   type Written,
-} from '../../store/writing.js';
+} from '../writing.js';
 import type { Condition, Outcome } from '../checkers/operation.js';
 import type { TransactionCall, TransactionOutcome } from '../checkers/transaction.js';
 import type { Scheduler } from '../ports/scheduler.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { Prng } from '../../../src/base/prng.js';
 import type { GroupHost } from '../../../src/groups/group-host.js';
-import { placeKey } from '../../../src/store/key.js';
-import { put } from '../../store/writing.js';
+import { placeKey } from '../../../src/commands/key.js';
+import { put } from '../writing.js';
 import type { Group } from '../../../src/groups/group.js';
 import { Scheduler } from '../ports/scheduler.js';
 import { Reached } from './reached.js';

@@ -1,8 +1,8 @@
 import { CairnError } from '../../../src/base/errors.js';
 import type { KeyRange } from '../../../src/base/key-ranges.js';
-import { keyAfter } from '../../../src/store/reads/user-keys.js';
-import type { Watch } from '../../../src/store/watch/watch.js';
-import type { WatchOptions } from '../../../src/store/watch/watches.js';
+import { keyAfter } from '../../../src/reads/user-keys.js';
+import type { Watch } from '../../../src/watch/watch.js';
+import type { WatchOptions } from '../../../src/watch/watches.js';
 import type { WatchedEvent } from '../checkers/watches.js';
 import type { Host } from './sim-cluster.js';
 import { eventOf } from './watching.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { holdsUnlike } from '../../base/holds-unlike.js';
-import { put } from '../../store/writing.js';
+import { put } from '../writing.js';
 import { MAX_UNCOMMITTED_BYTES } from './sim-cluster.js';
 import { StagedCluster } from './staged-cluster.js';
 

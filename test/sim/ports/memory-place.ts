@@ -1,6 +1,6 @@
 import { CairnError } from '../../../src/base/errors.js';
 import { checkFileName, checkPrefix } from '../../../src/platform/backup/file-name.js';
-import { sleep } from '../../../src/ports/attempts.js';
+import { sleep } from '../../../src/ports/backoff.js';
 import type { BackupFile, BackupPlace } from '../../../src/ports/backup-place.js';
 import type { Clock } from '../../../src/ports/clock.js';
 

@@ -1,0 +1,87 @@
+import { CairnError } from '../../base/errors.js';
+import { maxPageItemBytes, writePageItem } from '../../codec/client-hot-codec.js';
+import type { Request } from '../../codec/client-protocol.js';
+import type { ItemView } from '../../codec/versions.js';
+import { countItems, giveItem } from '../../reads/scan-items.js';
+import { shortBound } from '../../reads/user-keys.js';
+import type { Scan, Service } from '../../service/service.js';
+import type { TcpLimits } from './limits.js';
+import { PageStream, type StreamOwner } from './page-stream.js';
+import { checkBounds, readOptionsOf } from './requests.js';
+
+export type RangeFields = NonNullable<Request['range']>;
+
+export interface RangePage {
+  /** Written by `writePageItem`. Valid only during the call. */
+  readonly items: Uint8Array;
+  readonly revision: number;
+  readonly done: boolean;
+  readonly stalenessMs: number;
+}
+
+export interface RangeOwner extends StreamOwner {
+  sendPage(id: number, page: RangePage): void;
+}
+
+/** One range under way. */
+export class RangeStream extends PageStream {
+  readonly #rangeOwner: RangeOwner;
+  readonly #pageItems: number;
+  readonly #pageBytes: number;
+  readonly #countOnly: boolean;
+  #scan: Scan | null = null;
+  #remaining: number;
+
+  constructor(id: number, fields: RangeFields, owner: RangeOwner, limits: TcpLimits) {
+    super(id, fields.credits ?? 0, owner);
+    this.#rangeOwner = owner;
+    this.#pageItems = Math.min(fields.pageItems || limits.rangePageItems, limits.rangePageItems);
+    this.#pageBytes = limits.rangePageBytes;
+    this.#countOnly = fields.countOnly ?? false;
+    this.#remaining = fields.limit && !this.#countOnly ? fields.limit : Number.MAX_SAFE_INTEGER;
+  }
+
+  start(service: Service, fields: RangeFields): void {
+    this.begin(async () => {
+      const options = readOptionsOf(fields);
+      if (options instanceof CairnError) throw options;
+      checkBounds(fields.delimiter);
+      this.#scan = await service.openScan({
+        startKey: shortBound(fields.startKey ?? new Uint8Array(0)),
+        endKey: fields.endKey ? shortBound(fields.endKey) : null,
+        reverse: fields.reverse ?? false,
+        keysOnly: this.#countOnly || (fields.keysOnly ?? false),
+        ...(this.#countOnly && { countOnly: true }),
+        ...(fields.delimiter?.length && { groups: { delimiter: fields.delimiter, from: fields.groupFrom ?? 0 } }),
+        expectedItems: Math.min(this.#remaining, this.#pageItems),
+        ...options,
+      });
+    });
+  }
+
+  protected override async sendPage(): Promise<boolean> {
+    const scan = this.#scan!;
+    const { writers } = this.#rangeOwner;
+    const writer = writers.take();
+    const take = (item: ItemView): void => {
+      const target = writer.room(maxPageItemBytes(item.keyLength, item.length, item.contentType.length));
+      writer.length = writePageItem(target, writer.length, item);
+      this.#remaining--;
+    };
+    try {
+      if (this.#countOnly) for (const item of await countItems(scan)) giveItem(item, take);
+      else await scan.read(Math.min(this.#remaining, this.#pageItems), this.#pageBytes, take);
+      if (this.isStopped) return false;
+      const { revision, stalenessMs = 0 } = scan;
+      const done = scan.done || this.#remaining <= 0;
+      this.#rangeOwner.sendPage(this.id, { items: writer.view(), revision, done, stalenessMs });
+      return done;
+    } finally {
+      writers.giveBack(writer);
+    }
+  }
+
+  protected override close(): void {
+    this.#scan?.close();
+  }
+}

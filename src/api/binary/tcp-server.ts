@@ -1,0 +1,175 @@
+import type { KnownAccess } from '../../access/known-access.js';
+import { NO_RATE_LIMITS, type RateLimits } from '../../access/rate-limits.js';
+import { CairnError } from '../../base/errors.js';
+import { SILENT_LOGGER, type Logger } from '../../base/logger.js';
+import { HotRequestReader } from '../../codec/client-hot-codec.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import type { Listener, Network } from '../../ports/network.js';
+import { BodyBudget } from '../body-budget.js';
+import { KeptWriters } from '../kept-writers.js';
+import type { Metrics } from '../../observability/metrics.js';
+import type { Service } from '../../service/service.js';
+import type { AuditLog } from '../../observability/audit-log.js';
+import { NO_SLOW_REQUEST_LOG, type SlowRequestLog } from '../../observability/slow-requests.js';
+import { AnswerWriter } from './answer-writer.js';
+import { ClientConnection, type ConnectionHost } from './client-connection.js';
+import { DEFAULT_TCP_LIMITS, type TcpLimits } from './limits.js';
+import type { ClusterMapFields } from './cluster-map-answer.js';
+import type { JsonCheck } from './requests.js';
+import { RequestKinds } from './request-kinds.js';
+import { UnaryRequests } from './unary-requests.js';
+
+export interface TcpServerOptions {
+  readonly service: Service;
+  /** Default: nobody has to say who he is. */
+  readonly access?: KnownAccess | null;
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly host: string;
+  /** 0 picks a free port. */
+  readonly port: number;
+  readonly checkJson: JsonCheck;
+  /** The leaders of all partitions, as this node knows them. Default: an empty map. */
+  readonly clusterMap?: () => ClusterMapFields;
+  readonly metrics: Metrics;
+  /** Default: slow requests are not logged. */
+  readonly slowRequests?: SlowRequestLog;
+  /** Default: none. */
+  readonly audit?: Pick<AuditLog, 'record'> | null;
+  /** Default: none. */
+  readonly rateLimits?: RateLimits;
+  readonly limits?: Partial<TcpLimits>;
+  readonly logger?: Logger;
+}
+
+/** Time between the notice of a shutdown and the end of idle connections. */
+const DRAIN_NOTICE_MS = 100;
+const DRAIN_POLL_MS = 20;
+
+/** The server of the binary client protocol (proto/README.md). */
+export class TcpServer implements ConnectionHost {
+  readonly service: Service;
+  readonly access: KnownAccess | null;
+  readonly limits: TcpLimits;
+  readonly logger: Logger;
+  readonly requests: UnaryRequests;
+  readonly kinds: RequestKinds;
+  readonly clock: Clock;
+  readonly slowRequests: SlowRequestLog;
+  readonly audit: Pick<AuditLog, 'record'> | null;
+  readonly rateLimits: RateLimits;
+  readonly clusterMap: () => ClusterMapFields;
+  readonly writer = new AnswerWriter();
+  readonly writers = new KeptWriters();
+  readonly reader = new HotRequestReader();
+  readonly bodies: BodyBudget;
+  draining = false;
+  unreadBytes = 0;
+  readonly #checkJson: JsonCheck;
+  readonly #network: Network;
+  readonly #connections = new Set<ClientConnection>();
+  #awake: ClientConnection[] = [];
+  #listener: Listener | null = null;
+  #sweepTimer: Timer | null = null;
+  #onEmpty: (() => void) | null = null;
+
+  private constructor(options: TcpServerOptions) {
+    this.service = options.service;
+    this.access = options.access ?? null;
+    this.limits = { ...DEFAULT_TCP_LIMITS, ...options.limits };
+    this.bodies = new BodyBudget(this.limits.maxBodiesBytes);
+    this.logger = options.logger ?? SILENT_LOGGER;
+    this.clusterMap = options.clusterMap ?? (() => ({}));
+    this.#checkJson = options.checkJson;
+    this.requests = this.requestsOf(this.service, '');
+    this.#network = options.network;
+    this.clock = options.clock;
+    this.kinds = new RequestKinds(options.metrics);
+    this.slowRequests = options.slowRequests ?? NO_SLOW_REQUEST_LOG;
+    this.audit = options.audit ?? null;
+    this.rateLimits = options.rateLimits ?? NO_RATE_LIMITS;
+  }
+
+  /** Rejects with a NetworkError when the port is taken. */
+  static async listen(options: TcpServerOptions): Promise<TcpServer> {
+    const server = new TcpServer(options);
+    server.#listener = await server.#network.listen(options.host, options.port, (stream) => {
+      const connection = new ClientConnection(stream, server, server.clock.monotonicMs());
+      server.#connections.add(connection);
+      if (server.#connections.size > server.limits.maxConnections) {
+        const problem = `expected at most ${server.limits.maxConnections} connections, found one more`;
+        connection.refuse(new CairnError('overloaded', problem));
+      }
+    });
+    server.#sweepLater();
+    return server;
+  }
+
+  requestsOf(service: Service, user: string): UnaryRequests {
+    return new UnaryRequests({ service, user, limits: this.limits, checkJson: this.#checkJson });
+  }
+
+  get port(): number {
+    return this.#listener!.port;
+  }
+
+  get connectionCount(): number {
+    return this.#connections.size;
+  }
+
+  wake(connection: ClientConnection): void {
+    this.#awake.push(connection);
+    if (this.#awake.length === 1) this.clock.defer(() => this.#finishTurn());
+  }
+
+  #finishTurn(): void {
+    const awake = this.#awake;
+    this.#awake = [];
+    for (const connection of awake) connection.finishTurn();
+  }
+
+  closed(connection: ClientConnection): void {
+    this.#connections.delete(connection);
+    if (this.#connections.size === 0) this.#onEmpty?.();
+  }
+
+  #sweepLater(): void {
+    this.#sweepTimer = this.clock.setTimer(this.limits.sweepMs, () => {
+      const nowMs = this.clock.monotonicMs();
+      for (const connection of this.#connections) connection.sweep(nowMs);
+      this.#sweepLater();
+    });
+  }
+
+  /**
+   * Refuses new connections and requests, answers those under way, then closes. Cuts connections
+   * that are not done after `timeoutMs`.
+   */
+  async close(timeoutMs: number): Promise<void> {
+    this.draining = true;
+    const deadlineMs = this.clock.monotonicMs() + timeoutMs;
+    const listening = this.#listener!.close();
+    for (const connection of this.#connections) connection.startDrain();
+    await this.#emptyWithin(Math.min(DRAIN_NOTICE_MS, timeoutMs));
+    while (this.#connections.size > 0 && this.clock.monotonicMs() < deadlineMs) {
+      for (const connection of this.#connections) connection.endDrain();
+      await this.#emptyWithin(DRAIN_POLL_MS);
+    }
+    for (const connection of this.#connections) connection.destroy();
+    this.#sweepTimer?.cancel();
+    await listening;
+  }
+
+  /** Resolves when the last connection has closed, or after `delayMs`. */
+  async #emptyWithin(delayMs: number): Promise<void> {
+    if (this.#connections.size === 0 || delayMs <= 0) return;
+    await new Promise<void>((resolve) => {
+      const timer = this.clock.setTimer(delayMs, resolve);
+      this.#onEmpty = () => {
+        timer.cancel();
+        resolve();
+      };
+    });
+    this.#onEmpty = null;
+  }
+}

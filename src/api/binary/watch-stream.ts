@@ -1,0 +1,129 @@
+import { CairnError } from '../../base/errors.js';
+import { copyBytes } from '../../base/bytes.js';
+import { wire, type Request, type ResponseFields } from '../../codec/client-protocol.js';
+import { RecordView } from '../../reads/record-view.js';
+import type { Service } from '../../service/service.js';
+import type { Change, ChangeKind } from '../../watch/change.js';
+import type { Watch } from '../../watch/watch.js';
+import { checkBounds } from './requests.js';
+import { PageStream, type StreamOwner } from './page-stream.js';
+
+export type WatchFields = NonNullable<Request['watch']>;
+type Part = NonNullable<ResponseFields['watch']>;
+type EventFields = NonNullable<Part['events']>[number];
+
+const MAX_RANGES = 100;
+const NO_BYTES = new Uint8Array(0);
+/** One revision can have more than a frame may hold. */
+const PART_BYTES = 1 << 20;
+
+const KINDS: Readonly<Record<ChangeKind, number>> = {
+  put: wire.WatchKind.PUT,
+  delete: wire.WatchKind.DELETE,
+  expire: wire.WatchKind.EXPIRE,
+};
+
+export interface WatchOwner extends StreamOwner {
+  /** The node shuts down, so clients should go to another one. */
+  readonly isDraining: boolean;
+  /** The watch has begun. It may go on for days, so it counts as answered. */
+  watchBegan(id: number): void;
+  sendPart(id: number, part: Part): void;
+  /** Everything up to this revision was told. The watches of a connection share one write for this. */
+  sendProgress(id: number, revision: number): void;
+}
+
+/** One watch under way. */
+export class WatchStream extends PageStream {
+  readonly #watchOwner: WatchOwner;
+  readonly #keysOnly: boolean;
+  #watch: Watch | null = null;
+
+  constructor(id: number, fields: WatchFields, owner: WatchOwner) {
+    super(id, fields.credits ?? 0, owner);
+    this.#watchOwner = owner;
+    this.#keysOnly = fields.keysOnly ?? false;
+  }
+
+  start(service: Service, { ranges: given, since, previous }: WatchFields): void {
+    this.begin(async () => {
+      const count = given?.length ?? 0;
+      if (count === 0 || count > MAX_RANGES) {
+        throw new CairnError('invalid_request', `expected 1 to ${MAX_RANGES} ranges to watch, found ${count}`);
+      }
+      const ranges = given!.map(({ startKey, endKey }) => {
+        checkBounds(startKey, endKey);
+        // Views would keep the whole request.
+        return { startKey: copyBytes(startKey ?? NO_BYTES), endKey: endKey ? copyBytes(endKey) : null };
+      });
+      const options = { ranges, since: since ?? 0, withState: false, withPrevious: previous ?? false };
+      this.#watch = await service.openWatch(options);
+      this.#watch.onProgress = (revision) => this.#tellProgress(revision);
+      this.#watchOwner.watchBegan(this.id);
+    });
+  }
+
+  /** A watch waits for its next page most of the time. This ends the wait. */
+  override stop(): void {
+    super.stop();
+    this.close();
+  }
+
+  protected override async sendPage(): Promise<boolean> {
+    const watch = this.#watch!;
+    const before = watch.told;
+    const news = await watch.next();
+    if (news === null || this.isStopped) return false;
+    const owner = this.#watchOwner;
+    if (owner.isDraining) throw new CairnError('shutting_down', 'the node is shutting down; watch at another one');
+    if (news.kind === 'stalled') owner.sendPart(this.id, { revision: before, stalled: [...news.partitions] });
+    else if (news.kind === 'progress') owner.sendProgress(this.id, news.revision);
+    else this.#sendChanges(news.changes, watch.told);
+    return false;
+  }
+
+  #tellProgress(revision: number): boolean {
+    if (!this.mayAdd || this.#watchOwner.isDraining) return false;
+    this.takeCredit();
+    this.#watchOwner.sendProgress(this.id, revision);
+    return true;
+  }
+
+  #sendChanges(changes: readonly Change[], told: number): void {
+    let events: EventFields[] = [];
+    let bytes = 0;
+    for (const [i, change] of changes.entries()) {
+      if (bytes >= PART_BYTES) {
+        // A client that loses the connection now goes on behind the last revision that it has whole.
+        const last = changes[i - 1]!.revision;
+        this.#watchOwner.sendPart(this.id, { events, revision: change.revision > last ? last : last - 1 });
+        this.takeCredit();
+        events = [];
+        bytes = 0;
+      }
+      events.push(eventFields(change, this.#keysOnly));
+      bytes += change.keyLength + change.recordLength + (change.previous?.value.length ?? 0);
+    }
+    this.#watchOwner.sendPart(this.id, { events, revision: told });
+  }
+
+  protected override close(): void {
+    this.#watch?.close();
+  }
+}
+
+const view = new RecordView();
+
+function eventFields(change: Change, keysOnly: boolean): EventFields {
+  const { kind, revision, bytes, keyStart, keyLength, recordStart, recordLength, previous } = change;
+  const event: EventFields = { kind: KINDS[kind], revision, key: copyBytes(bytes, keyStart, keyLength) };
+  if (previous !== undefined) event.previous = previous ?? {};
+  if (kind !== 'put') return event;
+  view.set(bytes, recordStart, recordLength, revision);
+  const { start, length, expiresAtMs, contentType } = view;
+  return {
+    ...event,
+    expiresAtMs,
+    ...(!keysOnly && { value: view.bytes.subarray(start, start + length), contentType }),
+  };
+}

@@ -1,0 +1,132 @@
+import { compareBytes } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import type { Key } from '../../../commands/key.js';
+import type { VersionsPage } from '../../../service/service.js';
+import type { ByteWriter } from '../../../codec/items/byte-writer.js';
+import { ROUTE_VERSIONS } from '../../../observability/metrics.js';
+import type { AnswerTarget } from '../response/answer.js';
+import { decodeCursor, encodeCursor } from '../request/cursor-token.js';
+import { Exchange } from '../exchange.js';
+import { writePastVersion } from '../response/list-item.js';
+import { cursorParameters, limitParameter, MAX_PAGE_BYTES, nextPageHeader } from './pages.js';
+import { booleanParameter, isStaleRead, type Query } from '../request/query.js';
+
+/** `GET /kv/{key}?versions=true`, checked. */
+interface VersionsRequest {
+  readonly key: Key;
+  /** The key as JSON text. */
+  readonly keyJson: string;
+  readonly path: string;
+  readonly limit: number;
+  /** As in VersionsOptions. */
+  readonly before: number;
+  /** As `cursorParameters`. */
+  readonly parameters: string;
+}
+
+/** Throws `invalid_request` for parameters that need `versions=true`. */
+export function isVersionsQuery(query: Query): boolean {
+  if (booleanParameter(query, 'versions')) return true;
+  const extra = ['limit', 'cursor'].find((name) => query.has(name));
+  if (extra === undefined) return false;
+  throw new CairnError('invalid_request', `${extra}: expected versions=true with it, found none`);
+}
+
+/** Lists the versions of the key in the context's decoder. */
+export function answerVersions(target: AnswerTarget, query: Query): void {
+  const exchange = new Exchange({ ...target, route: ROUTE_VERSIONS });
+  try {
+    const request = readVersionsQuery(exchange, query);
+    exchange.partition = request.key.partition;
+    void run(exchange, request);
+  } catch (error) {
+    exchange.fail(error);
+  }
+}
+
+function readVersionsQuery({ context }: Exchange, query: Query): VersionsRequest {
+  if (query.has('at')) {
+    throw new CairnError('invalid_request', 'expected at or versions, found both; each version has its revision');
+  }
+  if (booleanParameter(query, 'raw')) {
+    throw new CairnError('invalid_request', 'expected raw or versions, found both');
+  }
+  if (isStaleRead(query)) {
+    throw new CairnError('invalid_request', 'consistency: expected linearizable with versions, found "stale"');
+  }
+  const key = context.key.placed(context.partitionCount);
+  const parameters = cursorParameters(query);
+  const cursor = query.get('cursor');
+  const position = cursor === undefined ? null : decodeCursor(cursor, parameters);
+  if (position !== null && compareBytes(position.lastKey, key.bytes) !== 0) {
+    throw new CairnError('invalid_cursor', 'cursor: expected one of this key, found one of another');
+  }
+  return {
+    key,
+    keyJson: context.key.jsonText(),
+    path: `/api/v1/kv/${encodeURIComponent(context.key.text())}`,
+    limit: limitParameter(query),
+    before: position?.revision ?? 0,
+    parameters,
+  };
+}
+
+async function run(exchange: Exchange, request: VersionsRequest): Promise<void> {
+  const { writers } = exchange.context;
+  const writer = writers.take();
+  try {
+    await answerPage(exchange, request, writer);
+  } catch (error) {
+    exchange.fail(error);
+  } finally {
+    writers.giveBack(writer);
+  }
+}
+
+/** The service gives smaller pages, so that the event loop can go on between them. */
+async function answerPage(exchange: Exchange, request: VersionsRequest, writer: ByteWriter): Promise<void> {
+  const { context } = exchange;
+  const { key, limit } = request;
+  let { before } = request;
+  let count = 0;
+  let isCut = false;
+  let page: VersionsPage;
+  writer.ascii('{"key":');
+  writer.utf8(request.keyJson);
+  writer.ascii(',"versions":[');
+  do {
+    page = await exchange.service.versions(key, { before, limit: limit - count, caller: exchange });
+    if (!exchange.isOpen) return;
+    for (const version of page.versions) {
+      const start = writer.length;
+      if (count > 0) writer.ascii(',');
+      writePastVersion(writer, version);
+      // Each page has at least one version.
+      isCut = count > 0 && writer.length > MAX_PAGE_BYTES;
+      if (isCut) {
+        writer.length = start;
+        break;
+      }
+      count++;
+      before = version.revision;
+    }
+    if (!page.done) await new Promise<void>((resolve) => context.clock.defer(resolve));
+  } while (!page.done && !isCut && count < limit && writer.length < MAX_PAGE_BYTES);
+  const { minRevision } = page;
+  if (before === 0) throw notFound(request.keyJson, minRevision);
+  writer.ascii('],"minRevision":');
+  writer.integer(minRevision);
+  let headers = `application/json${context.dataHeaders(key.partition)}`;
+  if (isCut || !page.done) {
+    const cursor = encodeCursor({ revision: before, lastKey: key.bytes }, request.parameters);
+    writer.ascii(`,"cursor":"${cursor}"`);
+    headers += nextPageHeader(request.path, request.parameters, cursor);
+  }
+  writer.ascii('}');
+  exchange.answer(200, headers, writer.view());
+}
+
+function notFound(keyJson: string, minRevision: number): CairnError {
+  const problem = `there is no key ${keyJson}, and there was none since revision ${minRevision}`;
+  return new CairnError('key_not_found', problem, { extra: { minRevision } });
+}

@@ -1,0 +1,147 @@
+import { CairnError } from '../../../base/errors.js';
+import type { JsonScanner } from '../../../codec/json-scan.js';
+import { MAX_USER_KEY_BYTES } from '../../../lsm/row-key.js';
+import { ROUTE_PUT } from '../../../observability/metrics.js';
+import { NEVER, type Condition, type Put } from '../../../commands/command.js';
+import type { AnswerTarget } from '../response/answer.js';
+import { readBody } from '../request/body.js';
+import { writeCondition } from '../request/conditions.js';
+import { checkRawContentType, isJsonContentType } from '../request/content-type.js';
+import { envelopeHint } from '../request/envelope-hint.js';
+import { Exchange } from '../exchange.js';
+import { KEY_OFFSET } from './get.js';
+import type { Route } from '../routes.js';
+import { parseTtl } from '../request/ttl.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import { answerWritten, type WrittenKey } from '../response/written-answer.js';
+
+/** What a body may have beyond its value: names, braces, the ttl and white space. */
+const ENVELOPE_BYTES = MAX_USER_KEY_BYTES + 1024;
+
+export const PUT: Route = {
+  metric: ROUTE_PUT,
+  right: 'keys',
+  honouredHeaders: new Set(['if-match', 'if-none-match', 'idempotency-key']),
+  takesBody: true,
+  handle: handlePut,
+};
+
+function handlePut(target: AnswerTarget, request: HttpRequest): void {
+  const exchange = new Exchange(target);
+  const { headers, key, limits, partitionCount } = target.context;
+  try {
+    // Copies the key: other requests may use the decoder before the body is complete.
+    key.decode(request.getUrl(), KEY_OFFSET);
+    const put: WrittenKey = { key: key.placed(partitionCount), keyJson: key.jsonText() };
+    exchange.partition = put.key.partition;
+    const { contentType } = headers;
+    const isJson = isJsonContentType(contentType);
+    if (!isJson) checkRawContentType(contentType);
+    const condition = writeCondition(target);
+    const { maxValueBytes } = limits;
+    readBody(
+      exchange,
+      isJson ? maxValueBytes + ENVELOPE_BYTES : maxValueBytes,
+      (body) => {
+        if (isJson) putJson(exchange, put, body, condition);
+        else putRaw(exchange, put, { value: body, contentType, expiry: NEVER, condition });
+      },
+      !isJson,
+    );
+  } catch (error) {
+    // This answers before the body is complete. uWebSockets drops the rest of it.
+    exchange.fail(error);
+  }
+}
+
+function putRaw(exchange: Exchange, put: WrittenKey, raw: Omit<Put, 'kind' | 'key'>): void {
+  const hint = envelopeHint(raw.contentType, raw.value);
+  write(exchange, hint === null ? put : { ...put, hint }, raw);
+}
+
+function putJson(exchange: Exchange, put: WrittenKey, body: Uint8Array, condition: Condition | null): void {
+  const { scanner, limits } = exchange.context;
+  scanner.reset(body, 0, body.length);
+  let valueStart = -1;
+  let valueEnd = 0;
+  let ttlSeconds = 0;
+  try {
+    scanner.enterObject();
+  } catch (error) {
+    throw noEnvelope(error as CairnError);
+  }
+  while (scanner.nextMember()) {
+    switch (envelopeMember(scanner, body)) {
+      case 'value':
+        if (valueStart !== -1) throw repeated('value');
+        scanner.value();
+        valueStart = scanner.valueStart;
+        valueEnd = scanner.valueEnd;
+        break;
+      case 'ttl':
+        if (ttlSeconds !== 0) throw repeated('ttl');
+        scanner.value();
+        ttlSeconds = parseTtl(scanner.valueText());
+        break;
+    }
+  }
+  scanner.finish();
+  scanner.release();
+  if (valueStart === -1) {
+    throw new CairnError('invalid_request', `${EXPECTED}, found no "value"`);
+  }
+  checkValueSize(valueEnd - valueStart, limits.maxValueBytes);
+  const expiry = ttlSeconds === 0 ? NEVER : { ttlSeconds, expiresAtMs: 0 };
+  write(exchange, put, { value: body.subarray(valueStart, valueEnd), contentType: '', expiry, condition });
+}
+
+/** Names each member, as a spread would take 0.4 us. */
+function write(
+  exchange: Exchange,
+  written: WrittenKey,
+  { value, contentType, expiry, condition }: Omit<Put, 'kind' | 'key'>,
+): void {
+  const { key } = written;
+  exchange.write({ kind: 'put', key, value, contentType, expiry, condition }, (outcome) =>
+    answerWritten(exchange, written, outcome),
+  );
+}
+
+const EXPECTED = 'the body: expected {"value": ..., "ttl"?: seconds}';
+
+/** Adds the expected form of the body. The usual mistake is to send the value alone. */
+function noEnvelope(error: CairnError): CairnError {
+  return new CairnError(error.code, `${EXPECTED}; ${error.message}`, { extra: error.extra ?? {}, cause: error });
+}
+
+const VALUE = Buffer.from('value');
+const TTL = Buffer.from('ttl');
+
+function envelopeMember(scanner: JsonScanner, body: Uint8Array): 'value' | 'ttl' {
+  if (nameIs(scanner, body, VALUE)) return 'value';
+  if (nameIs(scanner, body, TTL)) return 'ttl';
+  const name = scanner.name();
+  // The body may write the same names with escapes.
+  if (name === 'value' || name === 'ttl') return name;
+  throw new CairnError('invalid_request', `${EXPECTED}, found a member ${JSON.stringify(name)}`);
+}
+
+function nameIs(scanner: JsonScanner, body: Uint8Array, name: Uint8Array): boolean {
+  const start = scanner.nameStart;
+  if (scanner.nameEnd - start !== name.length) return false;
+  for (let i = 0; i < name.length; i++) if (body[start + i] !== name[i]) return false;
+  return true;
+}
+
+function repeated(name: string): CairnError {
+  return new CairnError('invalid_request', `the body: expected "${name}" once, found it twice`);
+}
+
+/** Throws `too_large`. */
+export function checkValueSize(bytes: number, maxBytes: number): void {
+  if (bytes > maxBytes) {
+    throw new CairnError('too_large', `the value: expected at most ${maxBytes} bytes, found ${bytes}`, {
+      extra: { limitBytes: maxBytes },
+    });
+  }
+}

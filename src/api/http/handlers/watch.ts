@@ -1,0 +1,198 @@
+import { CairnError } from '../../../base/errors.js';
+import { copyBytes } from '../../../base/bytes.js';
+import type { Change } from '../../../watch/change.js';
+import type { Watch, WatchNews } from '../../../watch/watch.js';
+import type { ByteWriter } from '../../../codec/items/byte-writer.js';
+import { ROUTE_WATCH } from '../../../observability/metrics.js';
+import { asCairnError, problemObject } from '../../problem.js';
+import { commonHeaders, reportUnexpected, type AnswerTarget } from '../response/answer.js';
+import { BodyStream } from '../request/body-stream.js';
+import { writeChangeEvent, writeMark, writeStateEvent } from '../response/event-writer.js';
+import { Exchange } from '../exchange.js';
+import type { Query } from '../request/query.js';
+import type { Route } from '../routes.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import { readWatchQuery, WATCH_PARAMETERS, type WatchRequest } from '../request/watch-query.js';
+
+const EVENT_STREAM = 'text/event-stream';
+/** A browser reconnects after this time. */
+const RETRY = Buffer.from('retry: 1000\n\n');
+const STATE_BYTES = 128 << 10;
+const STATE_ITEMS = 1000;
+
+export const WATCH: Route = {
+  metric: ROUTE_WATCH,
+  right: 'keys',
+  parameters: WATCH_PARAMETERS,
+  repeatable: 'prefix',
+  handle: handleWatch,
+};
+
+/** Clients that watch the same get the same bytes, which are made once. */
+const written = new WeakMap<readonly Change[], Uint8Array>();
+const writtenKeys = new WeakMap<readonly Change[], Uint8Array>();
+
+let lastProgress = { revision: 0, bytes: new Uint8Array(0) };
+
+/** Most watches are at the same revision. */
+function progressBytes(revision: number): Uint8Array {
+  if (lastProgress.revision !== revision) {
+    const text = `id: ${revision}\nevent: progress\ndata: {"revision":${revision}}\n\n`;
+    lastProgress = { revision, bytes: Buffer.from(text) };
+  }
+  return lastProgress.bytes;
+}
+
+function handleWatch(target: AnswerTarget, request: HttpRequest, query: Query): void {
+  const options = readWatchQuery(
+    query,
+    request.getQuery(),
+    request.getHeader('last-event-id'),
+    target.context.storeBegin(),
+  );
+  const exchange = new Exchange(target);
+  if (target.headOnly) exchange.answer(200, EVENT_STREAM, '');
+  else void run(exchange, options);
+}
+
+async function run(exchange: Exchange, options: WatchRequest): Promise<void> {
+  let watch: Watch | null = null;
+  try {
+    watch = await exchange.service.openWatch(options);
+    if (exchange.isOpen) await new EventStream(exchange, watch, options.keysOnly).run();
+  } catch (error) {
+    exchange.fail(error);
+  } finally {
+    watch?.close();
+  }
+}
+
+/** Sends what a watch tells, as fast as the client reads. */
+class EventStream {
+  readonly #exchange: Exchange;
+  readonly #watch: Watch;
+  readonly #keysOnly: boolean;
+  readonly #stream: BodyStream;
+
+  constructor(exchange: Exchange, watch: Watch, keysOnly: boolean) {
+    this.#exchange = exchange;
+    this.#watch = watch;
+    this.#keysOnly = keysOnly;
+    this.#stream = new BodyStream(exchange, {
+      begin: () => this.#begin(),
+      filler: RETRY,
+      onAborted: () => watch.close(),
+    });
+    watch.onProgress = (revision) => this.#tellProgress(revision);
+  }
+
+  /** Rejects if nothing was sent yet. Then the answer can still be an ordinary error. */
+  async run(): Promise<void> {
+    const { context } = this.#exchange;
+    try {
+      await this.#sendState();
+      while (this.#exchange.isOpen && !context.draining) {
+        const news = await this.#watch.next();
+        if (news === null) break;
+        await this.#send(this.#bytesOf(news));
+      }
+      // The client reconnects to another node, with the id of the last event.
+      await this.#stream.end(this.#framed(new Uint8Array(0)));
+    } catch (error) {
+      if (!this.#stream.hasBegun) throw error;
+      await this.#fail(error);
+    }
+  }
+
+  async #sendState(): Promise<void> {
+    const { state, from } = this.#watch;
+    if (state === null) return;
+    while (!state.done) {
+      if (this.#exchange.context.draining) return;
+      const bytes = await this.#written(async (writer) => {
+        await state.read(STATE_ITEMS, STATE_BYTES, (item) => writeStateEvent(writer, item, this.#keysOnly));
+      });
+      if (!this.#exchange.isOpen) return;
+      await this.#send(bytes);
+    }
+    await this.#send(await this.#written((writer) => writeMark(writer, 'live', { revision: from }, from)));
+  }
+
+  #bytesOf(news: WatchNews): Uint8Array {
+    const { writer } = this.#exchange.context;
+    const cache = this.#keysOnly ? writtenKeys : written;
+    const known = news.kind === 'changes' ? cache.get(news.changes) : undefined;
+    if (known !== undefined) return known;
+    writer.reset();
+    switch (news.kind) {
+      case 'progress':
+        return progressBytes(news.revision);
+      case 'stalled':
+        writeMark(writer, 'stalled', { partitions: news.partitions }, 0);
+        // It may have to wait until the client can take it.
+        return copyBytes(writer.view());
+      case 'changes': {
+        const { changes, isWhole } = news;
+        changes.forEach((change, i) => {
+          const next = changes[i + 1];
+          const hasId = next === undefined ? isWhole : next.revision > change.revision;
+          writeChangeEvent(writer, change, hasId, this.#keysOnly);
+        });
+        const bytes = copyBytes(writer.view());
+        cache.set(changes, bytes);
+        return bytes;
+      }
+    }
+  }
+
+  async #written(write: (writer: ByteWriter) => void | Promise<void>): Promise<Uint8Array> {
+    const { writers } = this.#exchange.context;
+    const writer = writers.take();
+    try {
+      await write(writer);
+      return copyBytes(writer.view());
+    } finally {
+      writers.giveBack(writer);
+    }
+  }
+
+  /** Resolves when the client can take more. */
+  #send(bytes: Uint8Array): Promise<void> {
+    return this.#stream.send(this.#framed(bytes));
+  }
+
+  /** The stream begins with `retry`. */
+  #framed(bytes: Uint8Array): Uint8Array {
+    return this.#stream.hasBegun ? bytes : Buffer.concat([RETRY, bytes]);
+  }
+
+  /** While nothing else happens. A client that does not read needs no marks. */
+  #tellProgress(revision: number): boolean {
+    const { isOpen, context } = this.#exchange;
+    if (!isOpen || context.draining) return false;
+    if (!this.#stream.isBusy) void this.#send(progressBytes(revision));
+    return true;
+  }
+
+  /** Counts the request as answered, and returns its headers. */
+  #begin(): string {
+    const exchange = this.#exchange;
+    exchange.streamBegins(200);
+    return (
+      `${EVENT_STREAM}${exchange.context.dataHeaders(-1)}${commonHeaders(exchange)}` +
+      '\r\nCache-Control: no-store\r\nX-Accel-Buffering: no\r\nX-Content-Type-Options: nosniff'
+    );
+  }
+
+  /** The history may be gone for a client that reads too slowly. It has to begin anew. */
+  #fail(error: unknown): Promise<void> {
+    const known = asCairnError(error);
+    const isLagging = error instanceof CairnError && error.code === 'history_gone';
+    if (!isLagging) reportUnexpected(this.#exchange, error);
+    const { writer } = this.#exchange.context;
+    writer.reset();
+    if (isLagging) writeMark(writer, 'lagging', { revision: this.#watch.told, ...known.extra }, 0);
+    else writeMark(writer, 'error', { ...problemObject(known), requestId: this.#exchange.requestId }, 0);
+    return this.#stream.end(copyBytes(writer.view()));
+  }
+}

@@ -1,0 +1,128 @@
+import { compareBytes } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import { MAX_USER_KEY_BYTES } from '../../../lsm/row-key.js';
+import type { ScanOptions } from '../../../service/service.js';
+import { rangeBehind, shortBound, successorOfPrefix } from '../../../reads/user-keys.js';
+import { decodeCursor } from './cursor-token.js';
+import { keyBytes } from './key.js';
+import { cursorParameters, limitParameter } from '../handlers/pages.js';
+import { booleanParameter, instantParameter, isStaleRead, type Query } from './query.js';
+
+export const RANGE_PARAMETERS: ReadonlySet<string> = new Set([
+  'startKey',
+  'endKey',
+  'prefix',
+  'limit',
+  'cursor',
+  'reverse',
+  'keysOnly',
+  'at',
+  'consistency',
+  'download',
+  'count',
+  'delimiter',
+]);
+/** What has no meaning for a number. */
+const NOT_WITH_COUNT = ['limit', 'cursor', 'reverse', 'keysOnly', 'delimiter', 'download'];
+const EMPTY = new Uint8Array(0);
+
+export interface RangeRequest {
+  readonly scan: ScanOptions;
+  readonly isStale: boolean;
+  readonly limit: number;
+  /** False when the client gave no `limit`: a stream then has none. */
+  readonly hasLimit: boolean;
+  /** A stream that a browser saves as a file. A link can't ask for one by `Accept`. */
+  readonly isDownload: boolean;
+  /** As `cursorParameters`. */
+  readonly parameters: string;
+}
+
+/** Reads and checks the parameters of a range. Throws `invalid_request`, `invalid_cursor`. */
+export function readRangeQuery(query: Query, storeBegin: number): RangeRequest {
+  const reverse = booleanParameter(query, 'reverse');
+  const countOnly = booleanParameter(query, 'count');
+  if (countOnly) refuseWithCount(query);
+  const keysOnly = countOnly || booleanParameter(query, 'keysOnly');
+  const limit = limitParameter(query);
+  const prefix = boundOf(query, 'prefix');
+  let startKey = boundOf(query, 'startKey');
+  // An empty `endKey` means the same as a missing one: to the end.
+  let endKey = nonEmpty(boundOf(query, 'endKey'));
+  if (prefix.length > 0) {
+    if (compareBytes(startKey, prefix) < 0) startKey = prefix;
+    const prefixEnd = successorOfPrefix(prefix);
+    if (prefixEnd !== null && (endKey === null || compareBytes(prefixEnd, endKey) < 0)) endKey = prefixEnd;
+  }
+  const groups = query.has('delimiter') ? { from: prefix.length, delimiter: delimiterOf(query) } : undefined;
+  const parameters = cursorParameters(query);
+  const isStale = isStaleRead(query);
+  let at = instantParameter(query, storeBegin);
+  const cursor = query.get('cursor');
+  if (cursor !== undefined) {
+    const position = decodeCursor(cursor, parameters);
+    at = position.revision;
+    ({ startKey, endKey } = rangeBehind(
+      { startKey, endKey, reverse, keysOnly, ...(groups && { groups }) },
+      position.lastKey,
+    ));
+  }
+  if (endKey !== null && compareBytes(startKey, endKey) > 0) endKey = startKey;
+  return {
+    scan: {
+      startKey,
+      endKey,
+      reverse,
+      keysOnly,
+      at,
+      expectedItems: limit,
+      ...(isStale ? { consistency: 'stale' } : {}),
+      ...(countOnly && { countOnly }),
+      ...(groups && { groups }),
+    },
+    isStale,
+    limit,
+    hasLimit: query.has('limit'),
+    isDownload: booleanParameter(query, 'download'),
+    parameters,
+  };
+}
+
+/** The bound of a range may be longer than a key. */
+function boundOf(query: Query, name: string): Uint8Array {
+  const text = query.get(name);
+  return text === undefined ? EMPTY : shortBound(keyBytes(text));
+}
+
+function delimiterOf(query: Query): Uint8Array {
+  const delimiter = boundary(query, 'delimiter');
+  if (delimiter.length > 0) return delimiter;
+  throw new CairnError('invalid_request', 'delimiter: expected at least one character such as "/", found none');
+}
+
+function refuseWithCount(query: Query): void {
+  const found = NOT_WITH_COUNT.find((name) => query.has(name));
+  if (found === undefined) return;
+  throw new CairnError('invalid_request', `expected no ${NOT_WITH_COUNT.join(', ')} with count=true, found ${found}`);
+}
+
+export function boundary(query: Query, name: string): Uint8Array {
+  const text = query.get(name);
+  return text === undefined ? EMPTY : boundaryBytes(text, name);
+}
+
+/** The bytes of a part of a key. `name`: of the parameter. */
+export function boundaryBytes(text: string, name: string): Uint8Array {
+  const bytes = keyBytes(text);
+  if (bytes.length > MAX_USER_KEY_BYTES) {
+    throw new CairnError(
+      'invalid_request',
+      `${name}: expected at most ${MAX_USER_KEY_BYTES} bytes, found ${bytes.length}`,
+    );
+  }
+  return bytes;
+}
+
+function nonEmpty(bytes: Uint8Array): Uint8Array | null {
+  return bytes.length === 0 ? null : bytes;
+}

@@ -1,0 +1,160 @@
+import { CairnError } from '../../../base/errors.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import type { Mistake } from './mistakes.js';
+
+/**
+ * The headers that matter on a GET or HEAD. uWebSockets looks a name up in 28 ns when it is given
+ * as bytes and in 75 ns as a string. `read` takes 2 us for all headers of a browser.
+ */
+const SEEN_ON_READS: readonly ArrayBuffer[] = ['content-length', 'transfer-encoding', 'if-none-match'].map(
+  (name) => new TextEncoder().encode(name).buffer,
+);
+
+/** HTTP gives these a meaning only on GET and HEAD (RFC 9110 section 13.1), so they are no conditions of a write. */
+const ONLY_OF_READS: ReadonlySet<string> = new Set(['if-modified-since', 'if-range']);
+
+const RETURN_REPRESENTATION = /(?:^|,)\s*return\s*=\s*"?representation"?\s*(?:[;,]|$)/i;
+
+/**
+ * The request headers that this server acts on. It reads them in one pass, so it also sees repeated
+ * ones. One instance serves one request after the other.
+ */
+export class RequestHeaders {
+  contentType = '';
+  /** '' for none and for `identity`. */
+  contentEncoding = '';
+  /** -1 when there is none. */
+  contentLength = -1;
+  isChunked = false;
+  ifMatch = '';
+  ifNoneMatch = '';
+  idempotencyKey = '';
+  /** `Prefer: return=representation` (RFC 7240): a write answers with the new value. */
+  wantsValue = false;
+  /**
+   * The names of the conditions and of `Idempotency-Key`, in lower case. A write either honours each of
+   * them or refuses the request.
+   */
+  readonly toHonour: string[] = [];
+  /** What is probably wrong if the request is a write. */
+  mistake: Mistake | null = null;
+  #hasHost = false;
+  #isPart = false;
+  #contentLengthText = '';
+  #framingProblem = '';
+  #problem: CairnError | null = null;
+
+  /**
+   * Returns an error when two servers could disagree about the end of the request (RFC 9112 section
+   * 6.3) or about its host. The rest of the connection must not be served then.
+   */
+  read(request: HttpRequest): CairnError | null {
+    this.#reset();
+    request.forEach(this.#take);
+    if (this.#contentLengthText !== '') this.contentLength = Number(this.#contentLengthText);
+    return this.#framingProblem === '' ? null : new CairnError('invalid_request', this.#framingProblem);
+  }
+
+  /** As `read`, but faster for a GET or HEAD that has none of the headers that matter there. */
+  readFew(request: HttpRequest): CairnError | null {
+    for (const name of SEEN_ON_READS) if (request.getHeader(name) !== '') return this.read(request);
+    this.#reset();
+    return null;
+  }
+
+  get hasBody(): boolean {
+    return this.contentLength > 0 || this.isChunked;
+  }
+
+  #reset(): void {
+    this.contentType = '';
+    this.contentEncoding = '';
+    this.contentLength = -1;
+    this.isChunked = false;
+    this.ifMatch = '';
+    this.ifNoneMatch = '';
+    this.idempotencyKey = '';
+    this.wantsValue = false;
+    if (this.toHonour.length > 0) this.toHonour.length = 0;
+    this.mistake = null;
+    this.#hasHost = false;
+    this.#isPart = false;
+    this.#contentLengthText = '';
+    this.#framingProblem = '';
+    this.#problem = null;
+  }
+
+  /** Throws `invalid_request` when a write has several idempotency keys, or its body is a part of a value. */
+  checkWrite(takesBody: boolean): void {
+    if (this.#isPart && takesBody) throw invalid('Content-Range: expected a whole value, found a part of one');
+    if (this.#problem !== null) throw this.#problem;
+  }
+
+  readonly #take = (name: string, value: string): void => {
+    switch (name) {
+      case 'host':
+        if (this.#hasHost) this.#framingProblem = 'expected one Host, found several';
+        this.#hasHost = true;
+        break;
+      case 'content-type':
+        if (this.contentType !== '') this.mistake = 'contentTypes';
+        this.contentType = value;
+        break;
+      case 'content-encoding':
+        if (value === '' || value.toLowerCase() === 'identity') break;
+        this.contentEncoding = value;
+        this.mistake = 'contentEncoding';
+        break;
+      case 'content-range':
+        this.#isPart ||= !isWholeRange(value);
+        break;
+      case 'content-length':
+        if (this.#contentLengthText !== '') this.#framingProblem = 'expected one Content-Length, found several';
+        if (!/^\d{1,15}$/.test(value)) this.#framingProblem = `Content-Length: expected a number, found "${value}"`;
+        this.#contentLengthText = value;
+        break;
+      case 'prefer':
+        if (RETURN_REPRESENTATION.test(value)) this.wantsValue = true;
+        break;
+      case 'transfer-encoding':
+        this.isChunked = true;
+        if (value.toLowerCase() !== 'chunked') {
+          this.#framingProblem = `Transfer-Encoding: expected "chunked", found "${value}"`;
+        }
+        break;
+      default:
+        if (name.startsWith('if-') || name === 'idempotency-key') this.#takeToHonour(name, value);
+    }
+  };
+
+  #takeToHonour(name: string, value: string): void {
+    if (ONLY_OF_READS.has(name)) return;
+    if (value === '') {
+      // It usually comes from an empty variable of a client that wants a condition.
+      this.mistake = 'emptyHeader';
+      return;
+    }
+    this.toHonour.push(name);
+    if (name === 'idempotency-key') {
+      if (this.idempotencyKey !== '') this.#problem = invalid('expected one Idempotency-Key, found several');
+      this.idempotencyKey = value;
+    }
+    if (name === 'if-match') this.ifMatch = this.ifMatch === '' ? value : `${this.ifMatch}, ${value}`;
+    if (name === 'if-none-match') this.ifNoneMatch = this.ifNoneMatch === '' ? value : `${this.ifNoneMatch}, ${value}`;
+  }
+}
+
+/** True for `bytes 0-99/100`, which upload libraries send with a file that fits into one request. */
+function isWholeRange(contentRange: string): boolean {
+  const match = /^bytes 0-(\d+)\/(\d+)$/i.exec(contentRange);
+  return match !== null && Number(match[1]) + 1 === Number(match[2]);
+}
+
+function invalid(message: string): CairnError {
+  return new CairnError('invalid_request', message);
+}
+
+/** Turns "if-match" into "If-Match". */
+export function headerName(lowerCaseName: string): string {
+  return lowerCaseName.replace(/(?<![a-z])[a-z]/g, (letter) => letter.toUpperCase());
+}

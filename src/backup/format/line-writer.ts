@@ -1,0 +1,87 @@
+import { isUtf8 } from 'node:buffer';
+import { ByteWriter } from '../../codec/items/byte-writer.js';
+import { makeOneLine } from '../../codec/items/one-line.js';
+import { writeListItem } from '../../api/http/response/list-item.js';
+import { copyBytes } from '../../base/bytes.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { ItemView } from '../../codec/versions.js';
+import { RecordView } from '../../reads/record-view.js';
+import type { Change } from '../../watch/change.js';
+
+const FIRST_BYTES = 1 << 20;
+
+/** A change as an item, for the function that writes those. */
+class ChangedItem extends RecordView implements ItemView {
+  key: Uint8Array = new Uint8Array(0);
+  keyStart = 0;
+  keyLength = 0;
+}
+
+/** Collects the lines of one file (FORMAT.md). */
+export class LineWriter {
+  readonly #writer: ByteWriter;
+  readonly #item = new ChangedItem();
+  lines = 0;
+
+  /** `reset` keeps so much memory. */
+  constructor(keptBytes = FIRST_BYTES) {
+    this.#writer = new ByteWriter(FIRST_BYTES, keptBytes);
+  }
+
+  get bytes(): number {
+    return this.#writer.length;
+  }
+
+  item(item: ItemView): void {
+    const start = this.#writer.length;
+    writeListItem(this.#writer, item, false);
+    this.#end(start);
+  }
+
+  change(change: Change): void {
+    const { kind, bytes, keyStart, keyLength, recordStart, recordLength, revision, place } = change;
+    if (kind === 'put') {
+      const item = this.#item;
+      item.set(bytes, recordStart, recordLength, revision);
+      if (bugPlanted('backup-expiry-left-out')) item.expiresAtMs = 0;
+      item.key = bytes;
+      item.keyStart = keyStart;
+      item.keyLength = keyLength;
+      this.item(item);
+      return;
+    }
+    // The put of a key says when it expires. A write that expires at once is a delete.
+    if ((kind === 'expire' && place !== null) || bugPlanted('backup-deletes-left-out')) return;
+    const key = Buffer.from(copyBytes(bytes, keyStart, keyLength).buffer);
+    const name = isUtf8(key)
+      ? `"delete":${JSON.stringify(key.toString())}`
+      : `"deleteBase64":"${key.toString('base64')}"`;
+    const start = this.#writer.length;
+    this.#writer.utf8(`{${name},"revision":${revision}}`);
+    this.#end(start);
+  }
+
+  /** Text that a user has stored may have line breaks between its tokens. */
+  #end(start: number): void {
+    makeOneLine(this.#writer, start);
+    this.#writer.ascii('\n');
+    this.lines++;
+  }
+
+  /** The lines so far, until the next `reset`. */
+  view(): Uint8Array {
+    return this.#writer.view();
+  }
+
+  reset(): void {
+    this.#writer.reset();
+    this.lines = 0;
+  }
+
+  /** The lines so far, in memory of their own. Begins anew. */
+  take(): Uint8Array {
+    const bytes = copyBytes(this.view());
+    this.reset();
+    return bytes;
+  }
+}

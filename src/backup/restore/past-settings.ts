@@ -1,0 +1,42 @@
+import { CorruptionError } from '../../base/errors.js';
+import type { BackupPlace } from '../../ports/backup-place.js';
+import { SETTINGS, settingsRevision } from '../format/names.js';
+import { jsonOf } from './restore-plan.js';
+
+/** Schemas, users and roles of a backup (FORMAT.md). */
+export interface PastSettings {
+  /** False if the backup has lost the files with them. Then there are none here. */
+  readonly isKnown: boolean;
+  readonly schemas: readonly { readonly prefix: string; readonly mode: string; readonly schema: string }[];
+  readonly users: readonly { readonly name: string; readonly password: string; readonly roles: readonly string[] }[];
+  readonly roles: readonly { readonly name: string; readonly allow: readonly unknown[] }[];
+}
+
+const MEMBERS = {
+  schemas: ['prefix', 'mode', 'schema'],
+  users: ['name', 'password'],
+  roles: ['name'],
+} as const;
+
+/**
+ * As they were at a revision. The first file also counts for the time before it, as it is written soon after
+ * the first base. Throws `corruption`.
+ */
+export async function settingsAt(place: BackupPlace, revision: number): Promise<PastSettings> {
+  const none = { isKnown: false, schemas: [], users: [], roles: [] };
+  const files = await place.list(SETTINGS);
+  const file = files.findLast(({ name }) => settingsRevision(name) <= revision) ?? files[0];
+  const bytes = file === undefined ? null : await place.read(file.name);
+  if (file === undefined || bytes === null) return none;
+  const settings = { ...none, ...jsonOf(bytes, file.name), isKnown: true } as Readonly<
+    Record<keyof PastSettings, unknown>
+  >;
+  for (const kind of ['schemas', 'users', 'roles'] as const) {
+    const list = settings[kind];
+    const isWhole = (each: Readonly<Record<string, unknown>>): boolean =>
+      typeof each === 'object' && each !== null && MEMBERS[kind].every((name) => typeof each[name] === 'string');
+    if (Array.isArray(list) && list.every(isWhole)) continue;
+    throw new CorruptionError(file.name, `a list of ${kind}, each with ${MEMBERS[kind].join(', ')}`, typeof list);
+  }
+  return settings as PastSettings;
+}

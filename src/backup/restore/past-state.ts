@@ -1,0 +1,196 @@
+import { compareBytes } from '../../base/bytes.js';
+import { CorruptionError } from '../../base/errors.js';
+import type { BackupFile } from '../../ports/backup-place.js';
+import { readFiles, type ReaderOptions } from '../format/file-reader.js';
+import type { OperationLine } from '../format/line-reader.js';
+import type { RestorePlan } from './restore-plan.js';
+
+const PARTS_AHEAD = 2;
+/** There is one for every few seconds, most are small, and a store may take long for each. */
+const CHANGES_AHEAD = 16;
+/** They take some 500 MB. A Map has room for 16.7 million. */
+const MOST_CHANGED = 5_000_000;
+const SAMPLES = 1000;
+
+/** All keys from `start` up to `end`, which is not one of them. Null: no end. */
+export interface KeySpan {
+  readonly start: Uint8Array;
+  readonly end: Uint8Array | null;
+}
+
+export interface PastItem {
+  readonly key: Buffer;
+  readonly revision: number;
+  /** Null: the key was deleted. */
+  readonly value: PastValue | null;
+}
+
+export interface PastValue {
+  /** JSON text as it was stored, or other bytes. */
+  readonly bytes: Uint8Array;
+  readonly contentType: string;
+  readonly expiresAt?: Date;
+}
+
+export interface PastOptions extends ReaderOptions {
+  /** Keys in `changed`; at least 1. */
+  readonly mostChanged?: number;
+}
+
+type Changed = ReadonlyMap<string, number>;
+
+/** A key as text, for maps. */
+export function nameOf(key: Buffer): string {
+  return key.toString('latin1');
+}
+
+/**
+ * The keys and values of a backup at one revision. It keeps in memory only the keys that have changed
+ * since the base, about 100 bytes for each. If too many have changed, its span ends earlier than wanted,
+ * and `rest` has the others.
+ */
+export class PastState {
+  /** Keys that have changed since the base, and the revision of the last change. */
+  readonly changed: Changed;
+  readonly plan: RestorePlan;
+  readonly span: KeySpan;
+  readonly #options: PastOptions;
+  readonly #wanted: KeySpan;
+
+  private constructor(plan: RestorePlan, options: PastOptions, wanted: KeySpan, end: KeySpan['end'], changed: Changed) {
+    this.plan = plan;
+    this.#options = options;
+    this.#wanted = wanted;
+    this.span = { start: wanted.start, end };
+    this.changed = changed;
+  }
+
+  /** Reads the changes once. Throws `corruption` for a damaged file. */
+  static async open(plan: RestorePlan, options: PastOptions, wanted: KeySpan): Promise<PastState> {
+    const { mostChanged = MOST_CHANGED } = options;
+    const changed = new Map<string, number>();
+    let { end } = wanted;
+    for await (const { key, revision } of changesWithin(plan, options, wanted)) {
+      if (end !== null && compareBytes(key, end) >= 0) continue;
+      const name = nameOf(key);
+      if (revision > (changed.get(name) ?? 0)) changed.set(name, revision);
+      if (changed.size > mostChanged) end = removeUpperHalf(changed);
+    }
+    return new PastState(plan, options, wanted, end, changed);
+  }
+
+  /** The state of the keys behind this span; null if it ends where it was wanted. */
+  async rest(): Promise<PastState | null> {
+    const { end } = this.span;
+    if (end === null || end === this.#wanted.end) return null;
+    return PastState.open(this.plan, this.#options, { start: end, end: this.#wanted.end });
+  }
+
+  /** What has not changed since the base, in the order of the keys. */
+  async *unchanged(): AsyncGenerator<PastItem, void, undefined> {
+    const { parts, baseCount, uncounted } = this.plan;
+    const { start, end } = this.span;
+    const first = start.length === 0 ? 0 : await this.#partWith(start);
+    let [count, last]: [number, Buffer | null] = [0, null];
+    let part = first;
+    for await (const { name, lines } of readFiles(parts.slice(first), this.#options, PARTS_AHEAD)) {
+      const isCounted = part++ >= uncounted;
+      for (const line of lines) {
+        const item = itemOf(line);
+        if (item.value === null) throw new CorruptionError(name, 'no delete in a base', `one of ${shown(item.key)}`);
+        if (last !== null && compareBytes(last, item.key) >= 0) {
+          throw new CorruptionError(name, `a key above ${shown(last)}`, shown(item.key));
+        }
+        last = item.key;
+        if (isCounted) count++;
+        if (end !== null && compareBytes(item.key, end) >= 0) return;
+        if (compareBytes(item.key, start) >= 0 && !this.#hasChanged(item.key)) yield item;
+      }
+    }
+    if (first <= uncounted && count !== baseCount) {
+      const where = parts.at(-1)?.name ?? `the base at revision ${this.plan.baseRevision}`;
+      throw new CorruptionError(
+        where,
+        `${baseCount} keys in ${uncounted === 0 ? 'all' : `the last ${parts.length - uncounted}`} parts`,
+        String(count),
+      );
+    }
+  }
+
+  #hasChanged(key: Buffer): boolean {
+    return this.changed.size > 0 && this.changed.has(nameOf(key));
+  }
+
+  /** The last change of each key that has changed since the base, in the order of the revisions. */
+  async *lastChanges(): AsyncGenerator<PastItem, void, undefined> {
+    for await (const item of changesWithin(this.plan, this.#options, this.span)) {
+      if (this.changed.get(nameOf(item.key)) === item.revision) yield item;
+    }
+  }
+
+  /** The last part that begins at or below the key. Reads few parts, as they are in order. */
+  async #partWith(key: Uint8Array): Promise<number> {
+    let [low, high] = [0, this.plan.parts.length];
+    while (high - low > 1) {
+      const middle = (low + high) >> 1;
+      const first = await this.#firstKeyOf(this.plan.parts[middle]!);
+      if (first !== null && compareBytes(first, key) <= 0) low = middle;
+      else high = middle;
+    }
+    return low;
+  }
+
+  async #firstKeyOf(part: BackupFile): Promise<Uint8Array | null> {
+    for await (const { lines } of readFiles([part], this.#options, 1)) {
+      for (const line of lines) return itemOf(line).key;
+    }
+    return null;
+  }
+}
+
+/** Returns the lowest key that it has removed. The lowest key of all stays, so that the rest gets smaller. */
+function removeUpperHalf(changed: Map<string, number>): Buffer {
+  const step = Math.ceil(changed.size / SAMPLES);
+  const sample: Buffer[] = [];
+  let i = 0;
+  for (const name of changed.keys()) if (i++ % step === 0) sample.push(Buffer.from(name, 'latin1'));
+  const middle = sample.sort(compareBytes)[sample.length >> 1]!;
+  const lowest = nameOf(middle);
+  // Text in Latin-1 has the order of its bytes.
+  for (const name of changed.keys()) if (name >= lowest) changed.delete(name);
+  return middle;
+}
+
+/** Each change behind the base once, also if two writers have written it. */
+async function* changesWithin(
+  { changes, baseRevision, revision }: RestorePlan,
+  options: ReaderOptions,
+  { start, end }: KeySpan,
+): AsyncGenerator<PastItem, void, undefined> {
+  let known = baseRevision;
+  let next = 0;
+  for await (const { name, lines } of readFiles(changes, options, CHANGES_AHEAD)) {
+    const { from, to } = changes[next++]!;
+    for (const line of lines) {
+      if (line.revision <= from || line.revision > to) {
+        throw new CorruptionError(name, `revisions above ${from} up to ${to}`, String(line.revision));
+      }
+      if (line.revision <= known || line.revision > revision) continue;
+      const item = itemOf(line);
+      if (compareBytes(item.key, start) >= 0 && (end === null || compareBytes(item.key, end) < 0)) yield item;
+    }
+    known = to;
+  }
+}
+
+function itemOf({ operation, revision }: OperationLine): PastItem {
+  if ('delete' in operation) return { key: Buffer.from(operation.delete), revision, value: null };
+  if (!('bytes' in operation)) throw new TypeError('expected a line with its bytes');
+  const { put, bytes, contentType = '', expiresAt } = operation;
+  const value = expiresAt === undefined ? { bytes, contentType } : { bytes, contentType, expiresAt };
+  return { key: Buffer.from(put), revision, value };
+}
+
+function shown(key: Buffer): string {
+  return JSON.stringify(key.toString());
+}

@@ -1,0 +1,174 @@
+import { CairnError, CorruptionError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { instantOfTime, revisionAtMs, revisionToMs } from '../../base/times.js';
+import type { BackupFile, BackupPlace } from '../../ports/backup-place.js';
+import { restorable, type Restorable } from '../write/keep.js';
+import {
+  BASES,
+  basesOf,
+  CHANGES,
+  changesOf,
+  earlierName,
+  MARKER,
+  partName,
+  reachOf,
+  wholeName,
+  type Base,
+  type BaseInstants,
+  type ChangesFile,
+} from '../format/names.js';
+
+/** A revision, or a time. That means all changes within its millisecond too, as times in a list are cut off. */
+export type RestoreTarget = number | 'newest' | { readonly timeMs: number };
+
+/** The files that have the state at one revision. */
+export interface RestorePlan {
+  /** The state to restore is that after all changes up to this revision. */
+  readonly revision: number;
+  /** Changes up to this one are in the base. */
+  readonly baseRevision: number;
+  /** Keys in the base, but those of the first `uncounted` parts. */
+  readonly baseCount: number;
+  readonly uncounted: number;
+  readonly parts: readonly BackupFile[];
+  /** Together they have every change in (baseRevision, revision], some of them perhaps twice. */
+  readonly changes: readonly ChangesFile[];
+}
+
+/** The id of the cluster whose backup is in the place. Throws `configuration` if there is none. */
+export async function clusterOf(place: BackupPlace): Promise<string> {
+  const marker = await place.read(MARKER);
+  if (marker === null) throw new CairnError('configuration', `${place.address} has no backup: no file ${MARKER}`);
+  return ownerIn(marker).clusterId;
+}
+
+/** What the marker of a backup says. Throws `backup_refused` for anything else. */
+export function ownerIn(marker: Uint8Array): { readonly clusterId: string; readonly id: string } {
+  const text = Buffer.from(marker).toString();
+  try {
+    // Earlier versions wrote no id.
+    const { version, clusterId, id = '' } = JSON.parse(text) as Readonly<Record<string, unknown>>;
+    if (version === 1 && typeof clusterId === 'string' && typeof id === 'string') return { clusterId, id };
+  } catch {
+    // Told below.
+  }
+  const found = JSON.stringify(text.slice(0, 100));
+  throw new CairnError('backup_refused', `${MARKER}: expected version 1 and the id of a cluster, found ${found}`);
+}
+
+/**
+ * Chooses the newest base at or below the target, and the changes from there on. Throws
+ * `history_gone` if the backup does not have the revision, and `corruption` for a missing file.
+ */
+export async function planRestore(place: BackupPlace, target: RestoreTarget): Promise<RestorePlan> {
+  const [bases, changes] = [basesOf(await place.list(BASES)), changesOf(await place.list(CHANGES))];
+  const spans = restorable(bases, changes);
+  const revision = revisionOf(target, spans);
+  if (revision === undefined || !spans.some(({ from, to }) => from <= revision && revision <= to)) {
+    throw notCovered(revision, spans);
+  }
+  const possible = bases.filter((base) => base.isWhole && base.revision <= revision).reverse();
+  let problem: CairnError | null = null;
+  for (const base of possible) {
+    // The changes may begin behind an earlier base.
+    if (reachOf(changes, base.begun) < revision) break;
+    try {
+      return await planFrom(place, base, changes, revision);
+    } catch (error) {
+      // An earlier base and the changes behind it have the same.
+      if (!(error instanceof CairnError) || error.code !== 'corruption') throw error;
+      problem ??= error;
+    }
+  }
+  throw problem ?? notCovered(revision, spans);
+}
+
+/** Undefined: nothing can be restored. */
+function revisionOf(target: RestoreTarget, spans: readonly Restorable[]): number | undefined {
+  if (target === 'newest') return spans.at(-1)?.to;
+  if (typeof target === 'number') return target;
+  const first = revisionAtMs(target.timeMs);
+  const last = instantOfTime(target.timeMs);
+  const span = spans.findLast(({ from, to }) => from <= last && to >= first);
+  return span === undefined ? first : Math.min(span.to, last);
+}
+
+async function planFrom(
+  place: BackupPlace,
+  base: Base,
+  changes: readonly ChangesFile[],
+  revision: number,
+): Promise<RestorePlan> {
+  const whole = wholeName(base);
+  const { parts, count } = jsonOf((await place.read(whole)) ?? missing(whole), whole);
+  if (typeof parts !== 'number' || typeof count !== 'number') {
+    throw new CorruptionError(whole, 'numbers in "parts" and "count"', `${String(parts)} and ${String(count)}`);
+  }
+  const earlier = base.begun === base.revision ? [] : await readEarlier(place, base);
+  const own = Array.from({ length: parts - earlier.length }, (_, i) => partName(base, earlier.length + i + 1));
+  const baseRevision = bugPlanted('backup-interruption-forgotten') ? base.revision : base.begun;
+  return {
+    revision,
+    baseRevision,
+    baseCount: count,
+    uncounted: earlier.length,
+    parts: [...earlier, ...own].map((name) => base.parts.find((part) => part.name === name) ?? missing(name)),
+    changes: covering(changes, baseRevision, revision),
+  };
+}
+
+/** The names of the parts that an interrupted base had when it went on. Throws `corruption`. */
+export async function readEarlier(place: Pick<BackupPlace, 'read'>, base: BaseInstants): Promise<readonly string[]> {
+  const name = earlierName(base);
+  const { parts } = jsonOf((await place.read(name)) ?? missing(name), name);
+  if (Array.isArray(parts) && parts.every((part) => typeof part === 'string')) return parts;
+  throw new CorruptionError(name, 'names in "parts"', JSON.stringify(parts)?.slice(0, 100) ?? 'nothing');
+}
+
+function notCovered(revision: number | undefined, spans: readonly Restorable[]): CairnError {
+  if (revision === undefined) {
+    return new CairnError('history_gone', 'nothing can be restored yet: the backup has no whole base');
+  }
+  const known = spans.map(({ from, to }) => (from === to ? timeOf(from) : `${timeOf(from)} to ${timeOf(to)}`));
+  const expected = `expected a time that the backup has (${known.join(', ') || 'it has none yet'})`;
+  const isNew = revision > (spans.at(-1)?.to ?? Infinity);
+  const advice = isNew ? '; it is not copied yet: try again in a minute, or name one of these times' : '';
+  return new CairnError('history_gone', `${expected}, found ${timeOf(revision)}, revision ${revision}${advice}`);
+}
+
+function timeOf(revision: number): string {
+  return new Date(revisionToMs(revision)).toISOString();
+}
+
+/** Leaves out files whose changes are in others, as two writers make them. */
+function covering(changes: readonly ChangesFile[], from: number, to: number): ChangesFile[] {
+  const chosen: ChangesFile[] = [];
+  let reach = from;
+  /** Of the files that begin without a gap, the one that reaches farthest. */
+  let next: ChangesFile | null = null;
+  for (const file of changes) {
+    if (file.from > reach && next !== null) {
+      chosen.push(next);
+      reach = next.to;
+      next = null;
+    }
+    if (reach >= to) return chosen;
+    if (file.to > (next?.to ?? reach)) next = file;
+  }
+  return next === null || reach >= to ? chosen : [...chosen, next];
+}
+
+function missing(name: string): never {
+  throw new CorruptionError(name, 'a file', 'none');
+}
+
+export function jsonOf(bytes: Uint8Array, name: string): Readonly<Record<string, unknown>> {
+  const text = Buffer.from(bytes).toString();
+  try {
+    const value: unknown = JSON.parse(text);
+    if (typeof value === 'object' && value !== null) return value as Readonly<Record<string, unknown>>;
+  } catch {
+    // Told below.
+  }
+  throw new CorruptionError(name, 'a JSON object', JSON.stringify(text.slice(0, 100)));
+}

@@ -1,0 +1,94 @@
+import { ByteWriter } from '../../codec/items/byte-writer.js';
+import { copyBytes } from '../../base/bytes.js';
+import { SyncBlockSource } from '../../engine/jobs/sync-block-source.js';
+import { openSharedScan, type SharedScan } from '../../engine/shared-scan.js';
+import type { SyncDisk } from '../../ports/disk.js';
+import { CursorItem } from '../../reads/cursor-item.js';
+import type { SortedRun } from '../../reads/runs/run-rpc.js';
+import type { RunJobs } from '../../reads/runs/run-server.js';
+import { LineWriter } from '../format/line-writer.js';
+import { addKey, joinRuns } from './sorted-runs.js';
+
+/** Of lines. A part may be longer by its last one. */
+const KEPT_BYTES = 9 << 20;
+
+export interface CopyKeysInput {
+  readonly scan: SharedScan;
+  /** Of lines before compression. */
+  readonly partBytes: number;
+  /** For the part, if it fits. Memory that came with each part would make V8 collect garbage all the time. */
+  readonly room: SharedArrayBuffer;
+}
+
+/** A part of a base (FORMAT.md). */
+export interface CopyKeysOutput {
+  /** In `room`, or in memory of its own. */
+  readonly packed: Uint8Array;
+  readonly count: number;
+  /** The first key behind the part; null at the end. */
+  readonly next: Uint8Array | null;
+}
+
+export interface JoinRunsInput {
+  /** They have different keys. */
+  readonly runs: readonly SortedRun[];
+  readonly room: SharedArrayBuffer;
+}
+
+/** The jobs that workers do for backups. */
+export type BackupJobs = RunJobs & {
+  copyKeys: { input: CopyKeysInput; output: CopyKeysOutput };
+  joinRuns: { input: JoinRunsInput; output: CopyKeysOutput };
+};
+
+/** The jobs as functions. They read keys from tables, and write them as lines of a backup. */
+export function createBackupJobs(
+  disk: SyncDisk,
+  gzip: (bytes: Uint8Array) => Uint8Array,
+): { readonly [Name in keyof BackupJobs]: (input: BackupJobs[Name]['input']) => BackupJobs[Name]['output'] } {
+  // Kept for the next part.
+  const lines = new LineWriter(KEPT_BYTES);
+  const keys = new ByteWriter(KEPT_BYTES >> 3, KEPT_BYTES >> 3);
+  const item = new CursorItem();
+
+  /** Returns the first key behind the lines; null at the end. */
+  const read = (scan: SharedScan, maxBytes: number): Uint8Array | null => {
+    const source = new SyncBlockSource(disk);
+    lines.reset();
+    keys.reset();
+    try {
+      const cursor = openSharedScan(source, scan);
+      for (cursor.seekToFirst(); cursor.valid && lines.bytes < maxBytes; cursor.next()) {
+        const start = lines.bytes;
+        item.show(cursor, false);
+        lines.item(item);
+        addKey(keys, cursor, lines.bytes - start);
+      }
+      return cursor.valid ? copyBytes(cursor.key, cursor.keyStart, cursor.keyLength) : scan.range.endKey;
+    } finally {
+      source.close();
+    }
+  };
+
+  return {
+    copyKeys({ scan, partBytes, room }) {
+      const next = read(scan, partBytes);
+      return { packed: movedTo(room, gzip(lines.view())), count: lines.lines, next };
+    },
+    readRun({ scan, maxBytes }) {
+      const next = read(scan, maxBytes);
+      return { keys: copyBytes(keys.view()), lines: copyBytes(lines.view()), next };
+    },
+    joinRuns({ runs, room }) {
+      const { joined, count, next } = joinRuns(runs);
+      return { packed: movedTo(room, gzip(joined)), count, next };
+    },
+  };
+}
+
+function movedTo(room: SharedArrayBuffer, bytes: Uint8Array): Uint8Array {
+  if (bytes.length > room.byteLength) return bytes;
+  const moved = new Uint8Array(room, 0, bytes.length);
+  moved.set(bytes);
+  return moved;
+}

@@ -1,0 +1,64 @@
+import type { BackupPlace } from '../../ports/backup-place.js';
+import { SETTINGS, settingsName } from '../format/names.js';
+
+export interface Settings {
+  /** Schemas, users and roles as JSON. */
+  readonly text: string;
+  /** Since when they hold. */
+  readonly revision: number;
+}
+
+/** A script may change users all the time while the place is away. */
+const MOST_WAITING = 20;
+
+/** Copies schemas, users and roles when they change. */
+export class SettingsCopier {
+  readonly #place: BackupPlace;
+  readonly #now: () => Settings;
+  /** The last file in the place; null before the first copy. */
+  #copied: { readonly name: string; readonly text: string } | null = null;
+  /** What the place does not have yet. The oldest come first. */
+  readonly #waiting: Settings[] = [];
+
+  /** `now`: the settings as they are at each call. */
+  constructor(place: BackupPlace, now: () => Settings) {
+    this.#place = place;
+    this.#now = now;
+  }
+
+  /** Notes the settings if they have changed. The name of their file must say since when they hold. */
+  note(): void {
+    const { text, revision } = this.#now();
+    if (text === (this.#waiting.at(-1) ?? this.#copied)?.text) return;
+    const replaced = this.#waiting.length < MOST_WAITING ? undefined : this.#waiting.pop();
+    this.#waiting.push({ text, revision: replaced?.revision ?? revision });
+  }
+
+  /** Writes all that `note` has seen. */
+  async copy(): Promise<void> {
+    for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
+      const { text, revision } = next;
+      const last = this.#copied ?? (await this.#lastCopied());
+      if (last?.text === text) {
+        this.#copied = last;
+      } else {
+        const name = settingsName(revision);
+        await this.#place.write(name, Buffer.from(text));
+        this.#copied = { name, text };
+      }
+      this.#waiting.shift();
+    }
+  }
+
+  /** Writes the last file again if somebody has deleted it. */
+  async keep(): Promise<void> {
+    if (this.#copied !== null) await this.#place.create(this.#copied.name, Buffer.from(this.#copied.text));
+  }
+
+  /** By another process, or before the last start. */
+  async #lastCopied(): Promise<{ readonly name: string; readonly text: string } | null> {
+    const last = (await this.#place.list(SETTINGS)).at(-1);
+    const bytes = last === undefined ? null : await this.#place.read(last.name);
+    return bytes === null ? null : { name: last!.name, text: Buffer.from(bytes).toString() };
+  }
+}

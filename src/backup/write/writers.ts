@@ -1,0 +1,92 @@
+import { CorruptionError } from '../../base/errors.js';
+import type { DocumentKind, MetaDocument } from '../../cluster/meta-document.js';
+
+/** Who writes to a place. The number rises all the time, and never begins anew for another place. */
+export interface Lease {
+  /** The random id of a process. */
+  readonly writer: string;
+  readonly beat: number;
+}
+
+/**
+ * Which processes of this cluster have written backups, with their last beats: a document of the meta group. A copy
+ * of the cluster's data lacks what came later, and so knows that it is a copy.
+ */
+export interface BackupWriters {
+  /** Rises by one with each change. */
+  readonly epoch: number;
+  /** The newest writer last. */
+  readonly leases: readonly KnownLease[];
+}
+
+interface KnownLease extends Lease {
+  /** The address. Earlier versions did not store it. */
+  readonly place?: string;
+}
+
+/** Some of the newest ones may still come to write. */
+const RECENT_WRITERS = 50;
+/** The last one may have ended before it could write. Then the place still has the lease of the one before. */
+const KEPT_OF_PLACE = 2;
+/** The oldest places are forgotten. A cluster that returns to them needs another place. */
+const MOST_LEASES = 100;
+
+/** JSON, the value of one row. */
+export const BACKUP_WRITERS: DocumentKind<BackupWriters> = {
+  name: 'backup-writers',
+  encode: (writers) => Buffer.from(JSON.stringify(writers)),
+  decode(bytes) {
+    const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8');
+    try {
+      const writers = JSON.parse(text) as BackupWriters;
+      if (Number.isSafeInteger(writers.epoch) && writers.leases.every(isLease)) return writers;
+    } catch {
+      // Reported below.
+    }
+    throw new CorruptionError('backup-writers', 'processes that have written to a backup', text.slice(0, 100));
+  },
+};
+
+export function isLease(value: unknown): value is Lease {
+  const { writer, beat } = (value ?? {}) as Partial<Lease>;
+  return typeof writer === 'string' && Number.isSafeInteger(beat);
+}
+
+/** Whether a process of this cluster has written the lease, as a quorum knows it. */
+export async function isOurs(
+  document: Pick<MetaDocument<BackupWriters>, 'latest'>,
+  { writer, beat }: Lease,
+): Promise<boolean> {
+  const leases = (await document.latest())?.leases ?? [];
+  return leases.some((known) => known.writer === writer && beat <= known.beat);
+}
+
+/**
+ * The next lease of this process for a place. Resolves when a quorum knows it. `before`: the lease that the place has
+ * now, if it is that of another process.
+ */
+export async function nextLease(
+  document: Pick<MetaDocument<BackupWriters>, 'change'>,
+  writer: string,
+  place: string,
+  before: Lease | null,
+): Promise<Lease> {
+  const changed = await document.change((current) => {
+    const leases = current?.leases ?? [];
+    const beat = Math.max(0, ...leases.filter((known) => known.writer === writer).map((known) => known.beat)) + 1;
+    const others = leases.filter((known) => known.writer !== writer || known.place !== place);
+    const isBefore = (known: Lease): boolean => known.writer === before?.writer;
+    const next = [...others.filter((known) => !isBefore(known)), ...others.filter(isBefore), { writer, beat, place }];
+    return { epoch: (current?.epoch ?? 0) + 1, leases: keptOf(next) };
+  });
+  const { beat } = changed!.leases.at(-1)!;
+  return { writer, beat };
+}
+
+function keptOf(leases: readonly KnownLease[]): KnownLease[] {
+  const isKept = ({ place }: KnownLease, i: number): boolean =>
+    place === undefined ||
+    i >= leases.length - RECENT_WRITERS ||
+    leases.slice(i + 1).filter((later) => later.place === place).length < KEPT_OF_PLACE;
+  return leases.filter(isKept).slice(-MOST_LEASES);
+}

@@ -1,0 +1,212 @@
+import { existsSync } from 'node:fs';
+import path from 'node:path';
+import { Option, type Command } from 'commander';
+import { CairnError } from '../../../base/errors.js';
+import { AuthError } from '../../../client/errors.js';
+import type { DataDirectoryLock } from '../../../platform/data-directory-lock.js';
+import { callAccess } from './access-call.js';
+import { callHttp } from '../../connect/call-http.js';
+import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
+import { commandName } from '../../command-name.js';
+import { addOutputOption, httpOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
+import { CredentialsError, EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
+import { addTlsOption, tlsOptionsOf, type TlsOptions } from '../../connect/fetch-node.js';
+import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
+import { agrees, readCurrentPassword, tryPassword } from '../../terminal/questions.js';
+import { contextNamed, readContexts, writeContexts } from '../../connect/contexts.js';
+
+type LoginOptions = OutputOptions &
+  TlsOptions & {
+    readonly user: string;
+    readonly http: string;
+    readonly timeoutMs: number;
+    readonly passwordFile?: string;
+    readonly save?: true;
+    /** `takeTarget` sets it: the context whose address `http` is. */
+    readonly usedContext?: string;
+  };
+type CanIOptions = ManagementOptions & { readonly as?: string; readonly prefix?: string };
+
+interface Status {
+  readonly enabled: boolean;
+  readonly required: boolean;
+  readonly initialized: boolean;
+  readonly user: string | null;
+}
+
+export function defineAuth(auth: Command, terminal: Terminal): void {
+  auth.addHelpText(
+    'after',
+    `
+\`cairn init\` makes the first administrator. Commands find a token in CAIRN_TOKEN, or in the file that
+--token-file or CAIRN_TOKEN_FILE names.
+
+Examples:
+  export CAIRN_TOKEN=$(cairn auth login --user ann)
+  cairn auth login --user ann --save    keep the token in the context
+  cairn auth enable                     from now on every request needs a token
+  cairn auth can-i write orders/7       exit code 5 if not
+  cairn auth can-i read --prefix orders/ --as ben
+  cairn auth can-i admin
+  cairn auth reset --data-dir ./data    the password of the only administrator is lost`,
+  );
+  const add = (name: string, description: string): Command =>
+    addManagementOptions(auth.command(name).description(description));
+  add('status', 'show whether requests need a token, and who you are').action((options: ManagementOptions) =>
+    status(terminal, options),
+  );
+  add('enable', 'let nobody in without a token').action((options: ManagementOptions) =>
+    enable(terminal, options, true),
+  );
+  add('disable', 'let everybody in who reaches a port').action((options: ManagementOptions) =>
+    enable(terminal, options, false),
+  );
+  defineLogin(auth.command('login'), terminal);
+  add('can-i <right> [key]', 'tell whether you, or another user, may do something; exit code 5 if not')
+    .option('--as <user>', 'ask about another user, as an administrator')
+    .option('--prefix <prefix>', 'ask about all keys with this prefix')
+    .action((right: string, key: string | undefined, options: CanIOptions) => canI(terminal, right, key, options));
+  add('replace-keys', 'end all tokens at once, those of programs too; everybody has to log in again')
+    .option('--yes', 'do not ask')
+    .action((options: ManagementOptions & { readonly yes?: true }) => replaceKeys(terminal, options));
+  auth
+    .command('reset')
+    .description('let `cairn init` set a new password of an administrator; needs a stopped node')
+    .addOption(
+      new Option('--data-dir <path>', 'data directory of the stopped node').env('CAIRN_DATA_DIR').default('./data'),
+    )
+    .action(({ dataDir }: { readonly dataDir: string }) => reset(terminal, dataDir));
+}
+
+function defineLogin(login: Command, terminal: Terminal): void {
+  login
+    .description('print a token that counts for 12 hours')
+    .requiredOption('--user <name>', 'who you are')
+    .option('--password-file <file>', 'file with the password; - is standard input')
+    .option('--save', 'keep the token in the context, and do not print it')
+    .addOption(httpOption())
+    .addOption(timeoutOption())
+    .action((options: LoginOptions) => runLogin(terminal, options));
+  addOutputOption(addTlsOption(login), 'raw');
+}
+
+async function status(terminal: Terminal, options: ManagementOptions): Promise<void> {
+  const found = await callAccess<Status>(terminal, options, 'GET', '');
+  const { enabled, required, initialized, user } = found;
+  const row = [enabled ? 'on' : 'off', initialized ? 'yes' : 'no', user ?? ''];
+  await writeRows(terminal, options.output, found, ['AUTHENTICATION', 'ADMINISTRATOR', 'YOU'], [row]);
+  const cairn = commandName(terminal.environment);
+  if (!initialized) say(terminal, `\`${cairn} init\` makes the first administrator`);
+  else if (!enabled) {
+    const now = required
+      ? 'this node needs tokens already, as strangers can reach it'
+      : 'everybody may use all keys, while users, roles and backups need a token';
+    say(terminal, `${now}; \`${cairn} auth enable\` turns authentication on for the cluster`);
+  }
+}
+
+async function enable(terminal: Terminal, options: ManagementOptions, isEnabled: boolean): Promise<void> {
+  const answer = await callAccess<{ enabled: boolean }>(terminal, options, 'PUT', '', { enabled: isEnabled });
+  await writeRows(terminal, options.output, answer, ['AUTHENTICATION'], [[answer.enabled ? 'on' : 'off']]);
+}
+
+async function runLogin(terminal: Terminal, options: LoginOptions): Promise<void> {
+  const { user, http, timeoutMs, output, save, usedContext } = options;
+  if (save === true && usedContext === undefined) {
+    throw new UsageError('--save: expected a context to keep the token in, found none in use; see `cairn context`');
+  }
+  const given = await readCurrentPassword(terminal, options.passwordFile, `Password of ${user}`);
+  const logIn = (password: string): ReturnType<typeof callHttp> =>
+    callHttp(
+      { address: http, port: 'an HTTP port', timeoutMs, hasPassword: true, ...tlsOptionsOf(options) },
+      '/api/v1/auth/login',
+      {
+        method: 'POST',
+        headers: { 'Content-Type': 'application/json' },
+        body: JSON.stringify({ user, password }),
+      },
+      '; name the HTTP port of a node with --http or CAIRN_HTTP',
+    );
+  const response = await tryPassword(terminal, given, logIn).catch((error: unknown) => {
+    throw error instanceof AuthError ? new CredentialsError(error.message) : error;
+  });
+  const { token, expiresAt } = (await response.json()) as { token: string; expiresAt: string };
+  if (save === true) {
+    saveToken(terminal, usedContext!, token);
+    say(terminal, `${user} is logged in to the context ${usedContext} until ${expiresAt}.`);
+    return;
+  }
+  if (output === 'json') await write(terminal, `${JSON.stringify({ token, expiresAt })}\n`);
+  else await write(terminal, output === 'raw' ? `${token}\n` : `TOKEN\n${token}\n`);
+  say(terminal, `${user} is logged in until ${expiresAt}.`);
+  if (terminal.stdout.isTTY !== true) return;
+  if (usedContext !== undefined) return say(terminal, `With --save the context ${usedContext} keeps the token.`);
+  say(terminal, 'Commands find the token in CAIRN_TOKEN:');
+  say(terminal, `  export CAIRN_TOKEN=$(${commandName(terminal.environment)} auth login --user ${user})`);
+}
+
+function saveToken(terminal: Terminal, name: string, token: string): void {
+  const contexts = readContexts(terminal);
+  const { tokenFile: _, ...context } = contextNamed(contexts, name);
+  contexts.byName.set(name, { ...context, token });
+  writeContexts(terminal, contexts);
+}
+
+async function canI(terminal: Terminal, right: string, key: string | undefined, options: CanIOptions): Promise<void> {
+  const { as: user, prefix, output } = options;
+  const parameters = Object.entries({ right, key, prefix, user }).flatMap(([name, value]) =>
+    value === undefined ? [] : `${name}=${encodeURIComponent(value)}`,
+  );
+  const path = `/can-i?${parameters.join('&')}`;
+  const answer = await callAccess<{ allowed: boolean; reason?: string }>(terminal, options, 'GET', path);
+  const { allowed, reason = '' } = answer;
+  const word = allowed ? 'yes' : 'no';
+  if (output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
+  else await write(terminal, output === 'raw' || allowed ? `${word}\n` : `${word}: ${reason}\n`);
+  if (!allowed) throw new SaidError(EXIT_CODES.auth);
+}
+
+async function replaceKeys(terminal: Terminal, options: ManagementOptions & { readonly yes?: true }): Promise<void> {
+  if (options.yes !== true) {
+    if (terminal.stdin.isTTY !== true) {
+      throw new UsageError('expected --yes, because standard input is no terminal, so nobody can be asked');
+    }
+    if (!(await agrees(terminal, 'End the tokens of all users and programs?'))) {
+      say(terminal, 'Nothing was changed.');
+      throw new SaidError(EXIT_CODES.error);
+    }
+  }
+  const answer = await callAccess<{ key: string }>(terminal, options, 'POST', '/keys');
+  await writeRows(terminal, options.output, answer, ['KEY'], [[answer.key]]);
+  say(terminal, 'All earlier tokens have ended, also the one of this command.');
+}
+
+async function reset(terminal: Terminal, dataDir: string): Promise<void> {
+  const { IDENTITY_FILE } = await import('../../../cluster/members/node-identity.js');
+  if (!existsSync(path.join(dataDir, IDENTITY_FILE))) {
+    throw new UsageError(`--data-dir: expected the data directory of a node, found none in ${dataDir}`);
+  }
+  const { DataDirectoryLock: Lock } = await import('../../../platform/data-directory-lock.js');
+  const { AdminToken } = await import('../../../platform/admin-token.js');
+  let lock: DataDirectoryLock;
+  try {
+    lock = Lock.acquire(dataDir);
+  } catch (error) {
+    if (!(error instanceof CairnError)) throw error;
+    throw new UsageError(`${error.message}; the node must be stopped`, { cause: error });
+  }
+  try {
+    say(terminal, `wrote ${AdminToken.reset(dataDir)}`);
+  } finally {
+    lock.release();
+  }
+  const cairn = commandName(terminal.environment);
+  say(
+    terminal,
+    `
+Next:
+  1. Start the node, and wait until it is ready.
+  2. ${cairn} init --user NAME --data-dir ${dataDir}
+     gives this administrator a new password, or makes another one. Other users keep theirs.`,
+  );
+}

@@ -1,0 +1,154 @@
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { isIP } from 'node:net';
+import { join } from 'node:path';
+import { Option, type Command } from 'commander';
+import { decodeAsciiFormat } from '../../../platform/user-text.js';
+import type { KeyAndCertificate } from './make-certificate.js';
+import { UsageError } from '../../exit-code.js';
+import { days as parseDays } from '../../input/numbers.js';
+import { say, type Terminal } from '../../terminal/output.js';
+
+interface Options {
+  readonly dir: string;
+  readonly days: number;
+}
+
+/** Names by which a node is called on its own machine. */
+const LOCAL_HOSTS = ['localhost', '127.0.0.1', '::1'];
+const HOST_NAME = /^(?:\*\.)?[A-Za-z0-9_-]+(?:\.[A-Za-z0-9_-]+)*$/;
+/** Users of another issuer have its tokens. */
+const USER = /^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$/;
+const CA = 'ca';
+
+export function defineCert(cert: Command, terminal: Terminal): void {
+  cert.addHelpText(
+    'after',
+    `
+Keys and certificates for nodes with TLS, and for users. The authority (ca) signs the certificates of all
+of them. Keep ca.key off the nodes: who has it can make a node of the cluster, and log in as any user.
+
+Examples:
+  cairn cert ca                                 once: certs/ca.crt and certs/ca.key
+  cairn cert node n1 --host db1.example,10.0.0.1
+  cairn cert client ann                         for the user ann, instead of a token
+  cairn cert renew node-n1                      a running node takes the new files by itself
+
+  cairn serve --node-id n1 --tls-cert certs/node-n1.crt --tls-key certs/node-n1.key --tls-ca certs/ca.crt
+  cairn get user:1 --tls-ca certs/ca.crt
+  cairn get user:1 --tls-ca certs/ca.crt --tls-cert certs/client-ann.crt --tls-key certs/client-ann.key
+  curl --cacert certs/ca.crt https://localhost:8080/api/v1/kv/user:1`,
+  );
+  const add = (name: string, description: string, days: number): Command =>
+    cert
+      .command(name)
+      .description(description)
+      .addOption(new Option('--dir <folder>', 'folder of the keys and certificates').default('certs'))
+      .addOption(
+        new Option('--days <duration>', 'how long it is valid; a number is days').default(days).argParser(parseDays),
+      );
+  add('ca', 'make the authority of a cluster', 3650).action((options: Options) => makeCa(terminal, options));
+  add('node <node>', 'make the key and the certificate of a node', 365)
+    .option('--host <names>', 'names and addresses by which clients call the node, separated by commas')
+    .action((node: string, options: Options & { readonly host?: string }) => makeNode(terminal, node, options));
+  add('client <user>', 'make the key and the certificate of a user', 365).action((user: string, options: Options) =>
+    makeClient(terminal, user, options),
+  );
+  add('renew <name>', 'make a new key and certificate with the same names, for example of node-n1', 365).action(
+    (name: string, options: Options) => renew(terminal, name, options),
+  );
+}
+
+async function makeCa(terminal: Terminal, { dir, days }: Options): Promise<void> {
+  const { makeAuthority } = await import('./make-certificate.js');
+  refuseExisting(dir, CA);
+  save(terminal, dir, CA, await makeAuthority(days));
+}
+
+async function makeNode(
+  terminal: Terminal,
+  node: string,
+  { dir, days, host = '' }: Options & { readonly host?: string },
+): Promise<void> {
+  if (!/^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/.test(node)) {
+    throw new UsageError(`expected the name of a node, as --node-id has it, found ${JSON.stringify(node)}`);
+  }
+  const hosts = host.split(',').map((name) => name.trim());
+  const strange = hosts.find((name) => name !== '' && isIP(name) === 0 && !HOST_NAME.test(name));
+  if (strange !== undefined) {
+    throw new UsageError(`--host: expected names such as db1.example or addresses, found ${JSON.stringify(strange)}`);
+  }
+  const { makeNodeCertificate } = await import('./make-certificate.js');
+  const name = `node-${node}`;
+  const authority = read(dir, CA, '`cairn cert ca` makes one');
+  refuseExisting(dir, name);
+  const names = [...new Set([...LOCAL_HOSTS, ...hosts])].filter((each) => each !== '');
+  save(terminal, dir, name, await makeNodeCertificate(authority, node, names, days));
+  if (names.length === LOCAL_HOSTS.length) {
+    say(
+      terminal,
+      'Clients on other machines refuse this certificate: --host adds the names by which they call the node.',
+    );
+  }
+}
+
+async function makeClient(terminal: Terminal, user: string, { dir, days }: Options): Promise<void> {
+  if (!USER.test(user)) {
+    throw new UsageError(`expected the name of a user: letters, digits and ._@-; found ${JSON.stringify(user)}`);
+  }
+  const { makeUserCertificate } = await import('./make-certificate.js');
+  const name = `client-${user}`;
+  const authority = read(dir, CA, '`cairn cert ca` makes one');
+  refuseExisting(dir, name);
+  save(terminal, dir, name, await makeUserCertificate(authority, user, days));
+}
+
+async function renew(terminal: Terminal, given: string, { dir, days }: Options): Promise<void> {
+  const name = given.replace(/\.(?:crt|key)$/, '');
+  if (name === CA)
+    throw new UsageError('a new authority needs new certificates for all nodes and users: use another --dir');
+  const { renewCertificate } = await import('./make-certificate.js');
+  const authority = read(dir, CA, 'it has to sign the new certificate');
+  if (!existsSync(join(dir, `${name}.crt`))) {
+    const found = existsSync(dir)
+      ? readdirSync(dir)
+          .filter((file) => /^(?:node|client)-.*\.crt$/.test(file))
+          .sort((a, b) => a.localeCompare(b))
+      : [];
+    const names = found.map((file) => file.slice(0, -'.crt'.length)).join(', ') || 'none';
+    throw new UsageError(`expected the name of a certificate in ${dir} (${names}), found ${JSON.stringify(given)}`);
+  }
+  const { cert } = read(dir, name, 'it is needed for the names in the certificate');
+  save(terminal, dir, name, await renewCertificate(authority, cert, days));
+}
+
+function refuseExisting(dir: string, name: string): void {
+  for (const file of [join(dir, `${name}.crt`), join(dir, `${name}.key`)]) {
+    if (existsSync(file)) throw new UsageError(`${file} exists; \`cairn cert renew\` replaces a certificate`);
+  }
+}
+
+function read(dir: string, name: string, hint: string): KeyAndCertificate {
+  const [cert, key] = [`${name}.crt`, `${name}.key`].map((file) => {
+    try {
+      return decodeAsciiFormat(readFileSync(join(dir, file)), file);
+    } catch (error) {
+      throw new UsageError(`can't read ${join(dir, file)}: ${(error as Error).message}; ${hint}`, { cause: error });
+    }
+  });
+  return { cert: cert!, key: key! };
+}
+
+/** Only the owner may read the key. Each file has the old content or the new one. */
+function save(terminal: Terminal, dir: string, name: string, { key, cert }: KeyAndCertificate): void {
+  mkdirSync(dir, { recursive: true, mode: 0o700 });
+  for (const [file, text, mode] of [
+    [join(dir, `${name}.key`), key, 0o600],
+    [join(dir, `${name}.crt`), cert, 0o644],
+  ] as const) {
+    // A file that is there already would keep its mode.
+    rmSync(`${file}.new`, { force: true });
+    writeFileSync(`${file}.new`, text, { mode, flag: 'wx' });
+    renameSync(`${file}.new`, file);
+    say(terminal, `wrote ${file}`);
+  }
+}

@@ -1,0 +1,98 @@
+import { Option, type Command } from 'commander';
+import { fetchOverview } from './cluster/fetch-status.js';
+import { renderOverview, renderRaw } from './cluster/render.js';
+import { defineUpgrade } from './cluster/upgrade.js';
+import { addOutputOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
+import { messageOf, NotServingError } from '../../exit-code.js';
+import { LONGEST_TIMER_MS, positiveSeconds, wholeNumber } from '../../input/numbers.js';
+import { say, write, type Terminal } from '../../terminal/output.js';
+import { ownSequence } from '../../terminal/terminal-guard.js';
+import { addAccessOptions, type AccessOptions } from '../../connect/token-option.js';
+
+type Options = OutputOptions &
+  AccessOptions & {
+    readonly management: string;
+    readonly endpoints?: string;
+    readonly timeoutMs: number;
+    readonly partitions?: true;
+    readonly json?: true;
+    readonly watch?: true;
+    readonly interval: number;
+    readonly times?: number;
+  };
+
+const CLEAR_SCREEN = '\u001b[H\u001b[2J';
+
+export function defineCluster(cluster: Command, terminal: Terminal): void {
+  const status = cluster
+    .command('status')
+    .description('show nodes, leaders, terms, and how far followers are behind')
+    .addOption(
+      new Option('--management <list>', 'management port of any node, as host:port')
+        .env('CAIRN_MANAGEMENT')
+        .default('127.0.0.1:8081'),
+    )
+    .option('--endpoints <list>', 'the same as --management')
+    .option('--partitions', 'list all partitions, not only a few of those without a leader or with lag')
+    .option('--json', 'the same as -o json')
+    .option('--watch', 'repeat until Ctrl-C')
+    .addOption(
+      new Option('--interval <duration>', 'time between two updates: 2 (seconds), 500ms, 1m; implies --watch')
+        .default(2)
+        .argParser(positiveSeconds)
+        .implies({ watch: true }),
+    )
+    .addOption(
+      new Option('--times <count>', 'end after this many updates; implies --watch')
+        .argParser(wholeNumber(1))
+        .implies({ watch: true }),
+    )
+    .addOption(timeoutOption(5000))
+    .addHelpText(
+      'after',
+      `
+One address is enough: that node asks all others. Nodes that do not answer are named first.
+VERSION is the release of a node, and CAN RUN the highest cluster version that it knows.
+
+The exit code is 6 when no node answers, or when a partition has no leader: a majority of its nodes
+is down, or an election is running.
+
+Examples:
+  cairn cluster status
+  cairn cluster status --url http://db1:8080 --partitions
+  cairn cluster status --watch
+  cairn cluster status --json | jq .withoutLeader`,
+    )
+    .action((options: Options) => runStatus(terminal, options));
+  addOutputOption(addAccessOptions(status), 'table');
+  defineUpgrade(cluster, terminal);
+}
+
+async function runStatus(terminal: Terminal, options: Options): Promise<void> {
+  if (options.watch !== true) return await look(terminal, options, '');
+  const clear = terminal.stdout.isTTY === true ? ownSequence(terminal.stdout, CLEAR_SCREEN) : '';
+  const times = options.times ?? Infinity;
+  for (let i = 1; ; i++) {
+    try {
+      await look(terminal, options, clear);
+      if (i >= times) return;
+    } catch (error) {
+      if (!(error instanceof NotServingError) || i >= times) throw error;
+      say(terminal, messageOf(error));
+    }
+    await new Promise((resolve) => setTimeout(resolve, Math.min(options.interval * 1000, LONGEST_TIMER_MS)));
+  }
+}
+
+/** Prints one overview; throws when a partition has no leader. */
+async function look(terminal: Terminal, options: Options, clear: string): Promise<void> {
+  const overview = await fetchOverview(options.endpoints ?? options.management, options.timeoutMs, options);
+  const { groups, withoutLeader } = overview;
+  const output = options.json === true ? 'json' : options.output;
+  if (output === 'json') await write(terminal, `${JSON.stringify(overview)}\n`);
+  else if (output === 'raw') await write(terminal, renderRaw(overview));
+  else await write(terminal, clear + renderOverview(overview, options.partitions === true, Date.now()));
+  if (withoutLeader.length > 0) {
+    throw new NotServingError(`${withoutLeader.length} of ${groups.length} partitions have no leader`);
+  }
+}

@@ -1,0 +1,70 @@
+import type { ClusterStatus } from '../../../../api/management/cluster-status.js';
+import type { NodeStatuses } from '../../../../api/management/node-statuses.js';
+import { NotServingError, UsageError } from '../../../exit-code.js';
+import { AuthError } from '../../../../client/errors.js';
+import { errorOf, reasonOf } from '../../../connect/call-http.js';
+import { fetchNode } from '../../../connect/fetch-node.js';
+import type { AccessOptions } from '../../../connect/token-option.js';
+import { MANAGEMENT_PORT, managementUrl } from '../../../connect/call-management.js';
+import { overviewOf, type Overview } from './overview.js';
+
+/**
+ * Asks the nodes at these addresses, each of which asks all others. Several addresses help when the
+ * nodes can't reach each other. Rejects with a NotServingError when none answers, and with an AuthError when
+ * none lets this user in.
+ */
+export async function fetchOverview(
+  management: string,
+  timeoutMs: number,
+  access: AccessOptions = {},
+): Promise<Overview> {
+  const listed = management.split(',').map((endpoint) => endpoint.trim());
+  const endpoints = listed.some((endpoint) => endpoint !== '') ? listed.filter((endpoint) => endpoint !== '') : listed;
+  const urls = endpoints.map((endpoint) => managementUrl(endpoint, '/api/v1/cluster/nodes', access));
+  const answers = new Map<string, ClusterStatus>();
+  const unreachable = new Map<string, string>();
+  const failures: { endpoint: string; reason: string }[] = [];
+  const refusals: AuthError[] = [];
+  await Promise.all(
+    urls.map(async (url, i) => {
+      try {
+        const statuses = await fetchStatuses(url, timeoutMs, access);
+        for (const status of statuses.items) answers.set(`${status.clusterId} ${status.nodeId}`, status);
+        for (const { id, reason } of statuses.unreachable) unreachable.set(id, reason);
+      } catch (error) {
+        if (error instanceof UsageError) throw error;
+        if (error instanceof AuthError) refusals.push(error);
+        failures.push({ endpoint: endpoints[i]!, reason: reasonOf(error, MANAGEMENT_PORT, timeoutMs) });
+      }
+    }),
+  );
+  if (answers.size === 0) {
+    if (refusals[0] !== undefined) throw refusals[0];
+    const reasons = failures.map(({ endpoint, reason }) => `${endpoint}: ${reason}`);
+    throw new NotServingError(`no node answered; ${reasons.join('; ')}`);
+  }
+  const statuses = [...answers.values()].toSorted((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
+  const clusters = new Map(statuses.map(({ clusterId, nodeId }) => [clusterId, nodeId]));
+  if (clusters.size > 1) {
+    throw new UsageError(`expected nodes of one cluster, found ${clusters.size}: ${[...clusters.values()].join(', ')}`);
+  }
+  return overviewOf(statuses, unreachable, failures);
+}
+
+async function fetchStatuses(url: URL, timeoutMs: number, access: AccessOptions): Promise<NodeStatuses> {
+  const answer = await fetchNode(url, { signal: AbortSignal.timeout(timeoutMs) }, access);
+  if (answer.status === 401 || answer.status === 403) throw await errorOf(answer);
+  const text = await answer.text();
+  // Release 9a52274 has this route for POST only.
+  if (answer.status === 405) {
+    throw new Error(
+      'expected a management port, found one that answers 405, as release 9a52274 does: ' +
+        'use the `cairn` command of that release, or upgrade the nodes (docs/reference/compatibility.md)',
+    );
+  }
+  if (!answer.ok) throw new Error(`expected a management port, found one that answers ${answer.status}`);
+  const statuses = JSON.parse(text) as NodeStatuses;
+  if (!Array.isArray(statuses.items) || !Array.isArray(statuses.unreachable))
+    throw new Error('expected a list of nodes, found something else');
+  return statuses;
+}

@@ -1,0 +1,135 @@
+import type { ClusterStatus, NodeEntry, PartitionEntry } from '../../../../api/management/cluster-status.js';
+import type { MembersStatus } from '../../../../api/management/members.js';
+import { LOWEST_VERSION } from '../../../../base/versions.js';
+
+export interface NodeView extends Omit<NodeEntry, 'storage'> {
+  /** Whether the node itself has answered. */
+  readonly answered: boolean;
+  /** Why it did not answer. */
+  readonly reason?: string;
+  /**
+   * Replicas that still have to move to this node, and away from it; 0 for a node that is no
+   * member.
+   */
+  readonly toCome: number;
+  readonly toGo: number;
+}
+
+export interface GroupView {
+  readonly partition: number;
+  readonly leader: string | null;
+  readonly term: number;
+  /** Null when no node with a replica has answered. */
+  readonly commitIndex: number | null;
+  readonly replicas: readonly string[];
+  /** From the leader; null when it has not answered. */
+  readonly followers: PartitionEntry['followers'] | null;
+}
+
+/** The state of the cluster, put together from the answers of its nodes. */
+export interface Overview {
+  readonly clusterId: string;
+  readonly revision: number;
+  /** Null when all nodes run a release that does not report it. */
+  readonly clusterVersion: number | null;
+  readonly nodes: readonly NodeView[];
+  readonly groups: readonly GroupView[];
+  /** Partitions of which no answer names a leader: the majority is gone, or an election runs. */
+  readonly withoutLeader: readonly number[];
+  /** Partitions that have to move to other nodes and have not started, and those that move now. */
+  readonly waiting: number;
+  readonly moving: number;
+  /** Given addresses that did not answer, and why. */
+  readonly failures: readonly { readonly endpoint: string; readonly reason: string }[];
+}
+
+/**
+ * Needs at least one answer. A node's own entry counts before what others say about it, and a later
+ * term before an earlier one.
+ */
+export function overviewOf(
+  answers: readonly ClusterStatus[],
+  /** Why nodes did not answer, by their ids. */
+  unreachable: ReadonlyMap<string, string>,
+  failures: Overview['failures'],
+): Overview {
+  const [first] = answers;
+  const groups = first!.partitions.map(({ partition }) =>
+    groupOf(answers.flatMap((answer) => answer.partitions[partition] ?? [])),
+  );
+  const members = latestMembers(answers);
+  const ids = new Set(answers.flatMap(({ nodes }) => nodes.map(({ id }) => id)));
+  const versions = answers.flatMap(({ clusterVersion }) => clusterVersion ?? []);
+  const nodes = [...ids].toSorted(compareText).map((id) => nodeOf(id, answers, unreachable, groups, members));
+  return {
+    clusterId: first!.clusterId,
+    revision: Math.max(...answers.map(({ revision }) => revision)),
+    clusterVersion: versions.length === 0 ? null : Math.max(...versions),
+    nodes: versions.length === 0 ? nodes : nodes.map(withHighestVersion),
+    groups,
+    withoutLeader: groups.filter(({ leader }) => leader === null).map(({ partition }) => partition),
+    waiting: members?.waiting ?? 0,
+    moving: members?.moving ?? 0,
+    failures,
+  };
+}
+
+function groupOf(entries: readonly PartitionEntry[]): GroupView {
+  const term = Math.max(...entries.map((entry) => entry.term));
+  const latest = entries.filter((entry) => entry.term === term);
+  const replicas = entries.filter(({ role }) => role !== 'none');
+  const known = latest.find(({ leader }) => leader !== null);
+  const leading = latest.find(({ role }) => role === 'leader');
+  return {
+    partition: entries[0]!.partition,
+    leader: known?.leader ?? null,
+    term,
+    commitIndex: replicas.length === 0 ? null : Math.max(...replicas.map(({ commitIndex }) => commitIndex)),
+    replicas: latest[0]!.replicas,
+    followers: leading === undefined ? null : (leading.followers ?? []),
+  };
+}
+
+/** The places of replicas follow from the cluster map, so the answer with the newest map counts. */
+function latestMembers(answers: readonly ClusterStatus[]): MembersStatus | null {
+  const known = answers.flatMap(({ members }) => members ?? []);
+  return known.length === 0 ? null : known.reduce((best, other) => (other.epoch > best.epoch ? other : best));
+}
+
+function nodeOf(
+  id: string,
+  answers: readonly ClusterStatus[],
+  unreachable: ReadonlyMap<string, string>,
+  groups: readonly GroupView[],
+  members: MembersStatus | null,
+): NodeView {
+  const entries = answers.flatMap(({ nodes }) => nodes.filter((node) => node.id === id));
+  const own = answers.find(({ nodeId }) => nodeId === id)?.nodes[0];
+  const state = own?.state ?? (entries.some((entry) => entry.state === 'connected') ? 'connected' : 'not_reached');
+  const member = members?.nodes.find((node) => node.id === id);
+  const trips = entries.flatMap(({ roundTripMs }) => roundTripMs ?? []);
+  const { storage: _, ...said } = own ?? entries[0]!;
+  const reason = own === undefined ? unreachable.get(id) : undefined;
+  return {
+    ...said,
+    state,
+    answered: own !== undefined,
+    ...(reason === undefined ? {} : { reason }),
+    toCome: member?.toCome ?? 0,
+    toGo: member?.toGo ?? 0,
+    partitionsLed: groups.filter(({ leader }) => leader === id).length,
+    ...(trips.length === 0 ? {} : { roundTripMs: Math.max(...trips) }),
+  };
+}
+
+/**
+ * A node of release 21ecdda reports no version. What others remember of a silent node does not count: it may
+ * come back with another release.
+ */
+function withHighestVersion({ highestVersion = LOWEST_VERSION, ...node }: NodeView): NodeView {
+  return node.answered ? { ...node, highestVersion } : node;
+}
+
+function compareText(a: string, b: string): number {
+  return a < b ? -1 : Number(a > b);
+}

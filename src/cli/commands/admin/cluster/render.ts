@@ -1,0 +1,120 @@
+import { table } from '../../../terminal/output.js';
+import type { GroupView, NodeView, Overview } from './overview.js';
+import { upgradeState } from './versions.js';
+
+const MEBIBYTE = 1 << 20;
+const NODE_COLUMNS = ['NODE', 'STATE', 'LEADS', 'ROUND TRIP', 'VERSION', 'CAN RUN', 'UPTIME', 'SIZE'];
+/** Without --partitions. */
+const MOST_GROUPS = 5;
+
+/** Says what is wrong, then lists the nodes, then the partitions: all of them, or a few of those in trouble. */
+export function renderOverview(overview: Overview, allGroups: boolean, nowMs: number): string {
+  const { clusterId, revision, nodes, groups, waiting, moving } = overview;
+  const isMoving = waiting + moving > 0;
+  const troubled = groupsInTrouble(overview);
+  const shown = allGroups ? groups : troubled.slice(0, MOST_GROUPS);
+  const upgrade = upgradeState(overview);
+  const parts = [
+    causes(overview),
+    `cluster ${clusterId}, revision ${revision}\n${upgrade === null ? '' : `${upgrade.sentence}\n`}`,
+    table(
+      [...NODE_COLUMNS, ...(isMoving ? ['TO COME', 'TO GO'] : [])],
+      nodes.map((node) => [...nodeRow(node, nowMs), ...(isMoving ? [String(node.toCome), String(node.toGo)] : [])]),
+    ),
+    `${groupsInWords(overview)}\n`,
+    ...(isMoving ? [`partitions that move to other nodes: ${moving} now, ${waiting} waiting\n`] : []),
+  ];
+  if (shown.length > 0) {
+    const hidden = allGroups ? 0 : troubled.length - shown.length;
+    const more = hidden === 0 ? '' : `and ${hidden} more; --partitions lists all\n`;
+    parts.push(table(['PARTITION', 'LEADER', 'TERM', 'COMMITTED', 'LAG'], shown.map(groupRow)) + more);
+  }
+  return parts.filter((part) => part !== '').join('\n');
+}
+
+/** The nodes that are silent, and what follows from that; '' if all answer. */
+function causes({ nodes, failures, groups, withoutLeader }: Overview): string {
+  const lines = [
+    ...nodes.flatMap(({ id, reason }) => (reason === undefined ? [] : `no answer from ${id}: ${reason}\n`)),
+    ...failures.map(({ endpoint, reason }) => `no answer from ${endpoint}: ${reason}\n`),
+  ];
+  const down = nodesDown(nodes);
+  const affected = groups.filter(({ replicas }) => replicas.some((id) => down.has(id))).length;
+  if (withoutLeader.length > 0) {
+    lines.push(`${withoutLeader.length} of ${groups.length} partitions have no leader and do not serve\n`);
+  } else if (affected > 0) {
+    lines.push(`${affected} of ${groups.length} partitions lack a replica; each has a leader\n`);
+  }
+  return lines.join('');
+}
+
+function nodesDown(nodes: readonly NodeView[]): ReadonlySet<string> {
+  return new Set(nodes.filter(({ state }) => state === 'not_reached').map(({ id }) => id));
+}
+
+/** For scripts: a line for each partition with its leader, term and largest lag. */
+export function renderRaw({ groups }: Overview): string {
+  return groups
+    .map((group) => [group.partition, group.leader ?? '-', group.term, largestLag(group) ?? '-'].join('\t') + '\n')
+    .join('');
+}
+
+function groupsInWords({ groups, withoutLeader }: Overview): string {
+  const terms = groups.map(({ term }) => term);
+  const lags = groups.flatMap((group) => largestLag(group) ?? []);
+  const count = `${groups.length} ${groups.length === 1 ? 'partition' : 'partitions'}`;
+  const led = withoutLeader.length === 0 ? 'each with a leader' : `${withoutLeader.length} WITHOUT A LEADER`;
+  const unknown = groups.length - lags.length - withoutLeader.length;
+  const lag = lags.length === 0 ? '' : `, at most ${Math.max(...lags)} entries behind`;
+  const rest = unknown === 0 ? '' : ` (${unknown} not known: their leaders did not answer)`;
+  return `${count}: ${led}, terms ${Math.min(...terms)} to ${Math.max(...terms)}${lag}${rest}`;
+}
+
+/** Those without a leader, then those with the most lag. The lag of a node that is down tells nothing new. */
+function groupsInTrouble({ nodes, groups }: Overview): GroupView[] {
+  const down = nodesDown(nodes);
+  const weight = ({ leader, followers }: GroupView): number =>
+    leader === null
+      ? Number.MAX_SAFE_INTEGER
+      : Math.max(0, ...(followers ?? []).map(({ id, lag }) => (down.has(id) ? 0 : lag)));
+  return groups.filter((group) => weight(group) > 0).sort((a, b) => weight(b) - weight(a));
+}
+
+/** Entries that the slowest follower is behind; null when the leader did not answer. */
+function largestLag({ followers }: GroupView): number | null {
+  return followers === null || followers === undefined ? null : Math.max(0, ...followers.map(({ lag }) => lag));
+}
+
+function nodeRow(node: NodeView, nowMs: number): string[] {
+  const { id, state, partitionsLed, roundTripMs, version, highestVersion, startedAt, sizeBytes } = node;
+  return [
+    ...[id, state.replaceAll('_', ' '), String(partitionsLed)],
+    roundTripMs === undefined ? '-' : `${roundTripMs.toFixed(1)} ms`,
+    version ?? '-',
+    String(highestVersion ?? '-'),
+    startedAt === undefined ? '-' : duration(nowMs - Date.parse(startedAt)),
+    sizeBytes === undefined ? '-' : `${(sizeBytes / MEBIBYTE).toFixed(1)} MiB`,
+  ];
+}
+
+function groupRow({ partition, leader, term, commitIndex, followers }: GroupView): string[] {
+  const lags = followers?.map(({ id, state, lag }) => `${id} ${lag}${state === 'replicate' ? '' : ` (${state})`}`);
+  return [String(partition), leader ?? 'none', String(term), String(commitIndex ?? '-'), lags?.join(', ') || '-'];
+}
+
+/** The two largest units. */
+function duration(milliseconds: number): string {
+  const seconds = Math.max(0, Math.floor(milliseconds / 1000));
+  const units: [string, number][] = [
+    ['d', Math.floor(seconds / 86_400)],
+    ['h', Math.floor(seconds / 3600) % 24],
+    ['m', Math.floor(seconds / 60) % 60],
+    ['s', seconds % 60],
+  ];
+  const first = units.findIndex(([, count]) => count > 0);
+  if (first === -1) return '0s';
+  return units
+    .slice(first, first + 2)
+    .map(([unit, count]) => `${count}${unit}`)
+    .join(' ');
+}

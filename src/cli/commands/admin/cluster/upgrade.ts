@@ -1,0 +1,77 @@
+import type { Command } from 'commander';
+import { AuthError, ConflictError } from '../../../../client/errors.js';
+import { EXIT_CODES, SaidError, UsageError } from '../../../exit-code.js';
+import { say, writeRows, type Terminal } from '../../../terminal/output.js';
+import { agrees } from '../../../terminal/questions.js';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../../connect/call-management.js';
+import { fetchOverview } from './fetch-status.js';
+import { upgradeState } from './versions.js';
+
+type Options = ManagementOptions & { readonly yes?: true };
+
+export function defineUpgrade(cluster: Command, terminal: Terminal): void {
+  const upgrade = cluster
+    .command('upgrade')
+    .description('raise the cluster version when all nodes run a new release; this ends the way back')
+    .option('--yes', 'do not ask')
+    .addHelpText(
+      'after',
+      `
+First restart the nodes one by one with the new release. Until this command they write only what
+the old release can read, so they can go back to it. Afterwards the only way back is a backup from
+before.
+
+The command needs an administrator, and is safe to repeat. The exit code is 4 when a node does not
+answer or still runs the old release.
+
+Examples:
+  cairn cluster status           which version the nodes can run
+  cairn cluster upgrade
+  cairn cluster upgrade --yes    in a script`,
+    )
+    .action((options: Options) => runUpgrade(terminal, options));
+  addManagementOptions(upgrade);
+}
+
+async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
+  if (options.yes !== true && terminal.stdin.isTTY !== true) {
+    throw new UsageError('expected --yes, because standard input is no terminal, so nobody can be asked');
+  }
+  const overview = await fetchOverview(options.management, options.timeoutMs, options).catch(askForAdministrator);
+  const state = upgradeState(overview);
+  if (state === null) throw refusal('the nodes run an earlier release; first restart them one by one with the new one');
+  // A script must not take a half-done upgrade for a success.
+  if (state.step === 'rolling') throw refusal(state.sentence);
+  const print = (version: number): Promise<void> =>
+    writeRows(terminal, options.output, { version }, ['CLUSTER VERSION'], [[String(version)]]);
+  if (state.step === 'done') {
+    await print(state.version);
+    say(terminal, 'Nothing was changed: the cluster has the highest version that its nodes can run.');
+    return;
+  }
+  const question =
+    `No node can go back to the earlier release after this.\n` +
+    `Raise cluster ${overview.clusterId} from version ${overview.clusterVersion} to ${state.version}?`;
+  if (options.yes !== true && !(await agrees(terminal, question))) {
+    say(terminal, 'Nothing was changed.');
+    throw new SaidError(EXIT_CODES.error);
+  }
+  const { version } = await callManagement<{ version: number }>(options, 'POST', '/api/v1/cluster/upgrade');
+  // A node has gone back or joined since the status, or a silent one has started with the old release.
+  if (version < state.version) {
+    const found = `found ${version}, as a node can run no higher one: see \`cairn cluster status\``;
+    throw refusal(`expected cluster version ${state.version} after the upgrade, ${found}`);
+  }
+  await print(version);
+}
+
+/** The status needs only the right `metrics`, so its refusal alone would have the user ask for too little. */
+function askForAdministrator(error: unknown): never {
+  if (!(error instanceof AuthError) || error.code !== 'forbidden') throw error;
+  const reason = 'an upgrade needs the right "admin", which this token lacks: log in as an administrator';
+  throw new AuthError(error.code, reason, 'refused');
+}
+
+function refusal(reason: string): ConflictError {
+  return new ConflictError('upgrade_refused', reason, 'refused');
+}

@@ -1,0 +1,40 @@
+import { Option, type Command } from 'commander';
+import { complete, wordsOf, type Candidate } from './completion/candidates.js';
+import { SCRIPTS, type Shell } from './completion/scripts.js';
+import { write, type Terminal } from '../../terminal/output.js';
+import { readContexts } from '../../connect/contexts.js';
+
+/** Makes the program with the commands that these words name. */
+type Build = (words: readonly string[], terminal: Terminal) => Promise<Command>;
+
+export function defineCompletion(completion: Command, terminal: Terminal, build: Build): void {
+  completion.registeredArguments[0]!.choices(Object.keys(SCRIPTS));
+  completion
+    .addOption(new Option('--line <text>', 'for the script: print what can follow this text').hideHelp())
+    .addHelpText(
+      'after',
+      `
+Tab then completes commands, flags, their choices, files and the names of contexts. \`cairn\` has to be
+on the PATH.
+
+Examples:
+  source <(cairn completion bash)       in ~/.bashrc
+  source <(cairn completion zsh)        in ~/.zshrc, after compinit
+  cairn completion fish > ~/.config/fish/completions/cairn.fish`,
+    )
+    .action(async (shell: Shell, { line }: { readonly line?: string }) => {
+      await write(terminal, line === undefined ? SCRIPTS[shell] : await answer(terminal, line, build));
+    });
+}
+
+async function answer(terminal: Terminal, line: string, build: Build): Promise<string> {
+  const words = wordsOf(line).slice(1);
+  // For an option in front of the command, `get` stands for the commands that talk to a node.
+  const program = await build(words.length > 1 && words[0]!.startsWith('-') ? [...words, 'get'] : words, terminal);
+  const contexts = (): Candidate[] =>
+    [...readContexts(terminal).byName].map(([word, { url }]) => ({ word, description: url }));
+  const found = complete(program, words, contexts);
+  if (typeof found === 'string') return `${found}\n`;
+  const lines = found.map(({ word, description }) => `${word}\t${description.replaceAll(/\s+/g, ' ')}\n`);
+  return `words\n${lines.join('')}`;
+}

@@ -1,0 +1,117 @@
+import path from 'node:path';
+import { Option, type Command } from 'commander';
+import { clientTls } from '../../connect/client-tls.js';
+import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
+import { UsageError } from '../../exit-code.js';
+import { PUBLIC_AUTHORITIES, serverNameOf } from '../../connect/fetch-node.js';
+import { say, warn, writeRows, type Terminal } from '../../terminal/output.js';
+import { contextNamed, readContexts, writeContexts, type Context } from '../../connect/contexts.js';
+import { parseUrls } from '../../connect/node-urls.js';
+import { readToken } from '../../connect/token-option.js';
+
+const NAME = /^[A-Za-z0-9][\w.@-]{0,62}$/;
+/** They go before the current context. */
+const VARIABLES = ['CAIRN_ENDPOINTS', 'CAIRN_HTTP', 'CAIRN_MANAGEMENT', 'CAIRN_URL', 'CAIRN_CONTEXT'];
+
+export function defineContext(context: Command, terminal: Terminal): void {
+  context.addHelpText(
+    'after',
+    `
+A context has the URL of a cluster, whom to trust there, and your token. Commands use the one that
+--context names, else the one in CAIRN_CONTEXT, else the current one. Contexts are stored in
+~/.config/cairn/contexts.json, which only you can read.
+
+Examples:
+  cairn context set prod --url https://db1:8080,https://db2:8080 --tls-ca ca.crt
+  cairn auth login --context prod --user ann --save
+  cairn get user:1 --context prod
+  cairn context use prod                for all commands, in all shells
+  cairn context unset                   back to the node on this machine`,
+  );
+  context
+    .command('set <context>')
+    .description('make a context, or replace all that it has')
+    .requiredOption('--url <urls>', 'HTTP port or management port of one or more nodes, separated by commas')
+    .option('--endpoints <list>', 'client ports, if they are mapped to numbers that the URL does not lead to')
+    .option('--management <address>', 'the same for a management port')
+    .option('--tls-ca <file>', 'certificate of the authority that has signed those of the nodes')
+    .addOption(new Option('--tls-server-name <name>', 'the name in these certificates').argParser(serverNameOf))
+    .option('--tls-cert <file>', 'certificate that says which user you are')
+    .option('--tls-key <file>', 'its key')
+    .option('--token-file <file>', 'file with your token; each command reads it again')
+    .action((name: string, options: Context) => set(terminal, name, options));
+  context
+    .command('use <context>')
+    .description('make a context the current one')
+    .action((name: string) => use(terminal, name));
+  context
+    .command('unset')
+    .description('have no current context')
+    .action(() => writeContexts(terminal, { ...readContexts(terminal), current: null }));
+  addOutputOption(context.command('list').description('show the contexts, without their tokens'), 'table').action(
+    (options: OutputOptions) => list(terminal, options),
+  );
+  context
+    .command('delete <context>')
+    .description('delete a context with its token')
+    .action((name: string) => remove(terminal, name));
+}
+
+function set(terminal: Terminal, name: string, given: Context): void {
+  if (!NAME.test(name)) {
+    throw new UsageError(`expected the name of a context: letters, digits and ._@-; found ${JSON.stringify(name)}`);
+  }
+  const { tlsCa, tlsServerName, tlsCert, tlsKey, tokenFile } = given;
+  const hasTls = (tlsCa ?? tlsServerName ?? tlsCert) !== undefined;
+  const urls = parseUrls(given.url, '--url', hasTls);
+  if (hasTls && urls[0]!.protocol !== 'https:') {
+    throw new UsageError('--url: expected https:// beside the options of TLS, found http://');
+  }
+  // Both throw for a file that can't be used.
+  clientTls(given);
+  if (tokenFile !== undefined) readToken(tokenFile, '--token-file');
+  const files = Object.entries({ tlsCa: tlsCa === PUBLIC_AUTHORITIES ? undefined : tlsCa, tlsCert, tlsKey, tokenFile });
+  const absolute = files.flatMap(([option, file]) =>
+    file === undefined ? [] : [[option, path.resolve(file)] as const],
+  );
+  const contexts = readContexts(terminal);
+  const hadToken = contexts.byName.get(name)?.token !== undefined;
+  const url = urls.map(({ origin }) => origin).join(',');
+  contexts.byName.set(name, { ...given, ...Object.fromEntries(absolute), url });
+  writeContexts(terminal, contexts);
+  if (hadToken) say(terminal, 'Its saved token is deleted; `cairn auth login --save` gets another one.');
+  if (contexts.current !== name)
+    say(terminal, `Use it with --context ${name}, or after \`cairn context use ${name}\`.`);
+}
+
+function use(terminal: Terminal, name: string): void {
+  const contexts = readContexts(terminal);
+  const { url } = contextNamed(contexts, name);
+  writeContexts(terminal, { ...contexts, current: name });
+  say(terminal, `Commands talk to ${url}.`);
+  const stronger = VARIABLES.filter((variable) => terminal.environment[variable]);
+  if (stronger.length > 0) warn(terminal, `this shell has variables that go before it: ${stronger.join(', ')}`);
+}
+
+async function list(terminal: Terminal, { output }: OutputOptions): Promise<void> {
+  const { current, byName } = readContexts(terminal);
+  const items = [...byName].map(([name, { token, ...context }]) => ({
+    name,
+    current: name === current,
+    ...context,
+    hasSavedToken: token !== undefined,
+  }));
+  const rows = items.map((item) => [
+    ...[item.name, item.current ? 'yes' : '', item.url],
+    item.hasSavedToken ? 'saved' : (item.tokenFile ?? ''),
+  ]);
+  await writeRows(terminal, output, items, ['NAME', 'CURRENT', 'URL', 'TOKEN'], rows);
+}
+
+function remove(terminal: Terminal, name: string): void {
+  const contexts = readContexts(terminal);
+  contextNamed(contexts, name);
+  contexts.byName.delete(name);
+  if (contexts.current === name) contexts.current = null;
+  writeContexts(terminal, contexts);
+}

@@ -1,0 +1,260 @@
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import path from 'node:path';
+import { Option, type Command } from 'commander';
+import { build } from 'hdr-histogram-js';
+import { NodeSyncDisk } from '../../../platform/node-disk.js';
+import { HTTP_SERVERS, type HttpServerName } from '../../../config.js';
+import { descriptorLimit } from '../../../platform/descriptor-reserve.js';
+import { chooseServer } from '../../../platform/http/choose-server.js';
+import { glibcVersion } from '../../../platform/http/uws-library.js';
+import { fetchOverview } from './cluster/fetch-status.js';
+import { upgradeState } from './cluster/versions.js';
+import { addOutputOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
+import { messageOf, UsageError } from '../../exit-code.js';
+import { addTrustOptions } from '../../connect/fetch-node.js';
+import { format1Warning } from './doctor-format-1.js';
+import { portList, wholeNumber } from '../../input/numbers.js';
+import { colour, table, write, type Terminal } from '../../terminal/output.js';
+import { addAccessOptions, type AccessOptions } from '../../connect/token-option.js';
+
+interface Finding {
+  readonly check: string;
+  readonly status: 'ok' | 'warn' | 'fail';
+  readonly detail: string;
+}
+
+type Options = OutputOptions &
+  AccessOptions & {
+    readonly dataDir: string;
+    readonly host: string;
+    readonly ports: readonly number[];
+    readonly syncs: number;
+    readonly httpServer: HttpServerName;
+    readonly tlsCert?: string;
+    readonly management?: string;
+    readonly timeoutMs: number;
+  };
+
+const GIBIBYTE = 2 ** 30;
+const SLOW_SYNC_P99_MS = 20;
+const LITTLE_SPACE_BYTES = 2 * GIBIBYTE;
+const FEW_DESCRIPTORS = 4096;
+const HTTP_CHECK = 'http library';
+const CLUSTER_CHECK = 'cluster version';
+const PROBE_BYTES = 1 << 20;
+const SECTOR_BYTES = 4096;
+
+export function defineDoctor(doctor: Command, terminal: Terminal): void {
+  doctor
+    .addOption(new Option('--data-dir <path>', 'data directory of the node').env('CAIRN_DATA_DIR').default('./data'))
+    .option('--host <host>', 'address that the node listens on', '127.0.0.1')
+    .addOption(
+      new Option('--ports <list>', 'ports of the node, separated by commas')
+        .default([8080, 8081, 9090, 9091], '8080,8081,9090,9091')
+        .argParser(portList),
+    )
+    .addOption(new Option('--syncs <count>', 'synced writes to measure').default(200).argParser(wholeNumber(1)))
+    .addOption(
+      new Option('--http-server <server>', 'as for the node [env: CAIRN_HTTP_SERVER]')
+        .choices(HTTP_SERVERS)
+        .default(HTTP_SERVERS.find((name) => name === terminal.environment['CAIRN_HTTP_SERVER']) ?? 'auto'),
+    )
+    .addOption(new Option('--tls-cert <file>', 'as for the node: TLS can change its HTTP server').env('CAIRN_TLS_CERT'))
+    .option('--management <address>', 'also ask a running cluster whether its upgrade is finished; host:port')
+    .addOption(timeoutOption(5000))
+    .addHelpText(
+      'after',
+      `
+The exit code is 1 when something would keep a node from running. A port that is taken is a warning
+only: the node may be running already. So is an upgrade that is not finished.
+
+Examples:
+  cairn doctor
+  cairn doctor --data-dir /var/lib/cairn -o json
+  cairn doctor --management 127.0.0.1:8081`,
+    )
+    .action((options: Options) => runDoctor(terminal, options));
+  addOutputOption(addAccessOptions(doctor, addTrustOptions), 'table');
+}
+
+async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
+  const findings: Finding[] = [
+    nodeVersion(),
+    glibc(),
+    httpServer(options),
+    descriptors(),
+    ...disk(options.dataDir, options.syncs),
+    ...dataFormat(options.dataDir),
+    clock(),
+    ...(await Promise.all(options.ports.map((port) => portFinding(options.host, port)))),
+    ...(options.management === undefined ? [] : [await clusterVersion(options.management, options)]),
+  ];
+  if (options.output === 'json') await write(terminal, `${JSON.stringify(findings)}\n`);
+  else if (options.output === 'raw')
+    await write(terminal, findings.map((f) => `${f.status}\t${f.check}\t${f.detail}\n`).join(''));
+  else
+    await write(
+      terminal,
+      table(
+        ['CHECK', 'STATUS', 'DETAIL'],
+        findings.map((f) => [f.check, f.status, f.detail]),
+      ),
+    );
+  const failed = findings.filter(({ status }) => status === 'fail');
+  if (failed.length > 0)
+    // The table cuts long details; this error has them in full.
+    throw new Error(failed.map(({ check, detail }) => `${check}: ${detail}`).join('; '));
+  const http = findings.find(({ check }) => check === HTTP_CHECK)!;
+  if (options.output === 'table') terminal.stderr.write(`The HTTP port gets ${http.detail}.\n`);
+  const cluster = findings.find(({ check }) => check === CLUSTER_CHECK);
+  if (options.output === 'table' && cluster?.status === 'warn') {
+    terminal.stderr.write(`${colour(terminal, 'yellow', 'warning')}: ${cluster.detail}\n`);
+  }
+  terminal.stderr.write(`${colour(terminal, 'green', 'A node can run here.')}\n`);
+}
+
+/** Never a failure: a node can run here whatever the cluster says. */
+async function clusterVersion(management: string, options: Options): Promise<Finding> {
+  const check = CLUSTER_CHECK;
+  try {
+    const state = upgradeState(await fetchOverview(management, options.timeoutMs, options));
+    if (state === null) return { check, status: 'warn', detail: 'the nodes run an earlier release than this command' };
+    return { check, status: state.step === 'done' ? 'ok' : 'warn', detail: state.sentence };
+  } catch (error) {
+    if (error instanceof UsageError) throw error;
+    return { check, status: 'warn', detail: messageOf(error) };
+  }
+}
+
+function nodeVersion(): Finding {
+  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
+  const ok = major > 20 || (major === 20 && minor >= 19);
+  return {
+    check: 'node',
+    status: ok ? 'ok' : 'fail',
+    detail: `${process.version}${ok ? '' : '; 20.19 or newer is needed'}`,
+  };
+}
+
+function glibc(): Finding {
+  const version = glibcVersion();
+  if (version !== undefined) return { check: 'glibc', status: 'ok', detail: version };
+  const isLinux = process.platform === 'linux';
+  return {
+    check: 'glibc',
+    status: isLinux ? 'fail' : 'ok',
+    detail: isLinux ? 'none; musl is not supported' : process.platform,
+  };
+}
+
+function httpServer(options: Options): Finding {
+  try {
+    const { description, reason, caveat } = chooseServer(options.httpServer, (options.tlsCert ?? '') !== '');
+    const detail = `${description}: ${reason}`;
+    if (caveat === '') return { check: HTTP_CHECK, status: 'ok', detail };
+    return { check: HTTP_CHECK, status: 'warn', detail: `${detail}. ${caveat}` };
+  } catch (error) {
+    return { check: HTTP_CHECK, status: 'fail', detail: (error as Error).message };
+  }
+}
+
+function descriptors(): Finding {
+  const limit = descriptorLimit();
+  const isFew = limit < FEW_DESCRIPTORS;
+  const remedy = isFew ? `; raise it to ${FEW_DESCRIPTORS} or more with ulimit -n` : '';
+  return { check: 'open files', status: isFew ? 'warn' : 'ok', detail: `at most ${limit}${remedy}` };
+}
+
+/** Measures synced writes in a temporary file, on the disk of the data directory. */
+function disk(dataDir: string, syncs: number): Finding[] {
+  const system = new NodeSyncDisk();
+  // Doctor creates no directory. The nearest parent that exists is on the disk that a new one gets.
+  let directory = path.resolve(dataDir);
+  while (!system.exists(directory)) directory = path.dirname(directory);
+  const probe = path.join(directory, `.cairn-doctor-${process.pid}`);
+  try {
+    const freeBytes = system.freeBytes(directory);
+    const space: Finding = {
+      check: 'free space',
+      status: freeBytes < LITTLE_SPACE_BYTES ? 'warn' : 'ok',
+      detail: `${(freeBytes / GIBIBYTE).toFixed(1)} GiB in ${directory}`,
+    };
+    const file = system.open(probe, 'create');
+    try {
+      file.write(new Uint8Array(PROBE_BYTES), 0);
+      file.sync();
+    } finally {
+      file.close();
+    }
+    return [syncLatency(system, probe, syncs), space];
+  } catch (error) {
+    return [{ check: 'disk', status: 'fail', detail: (error as Error).message }];
+  } finally {
+    if (system.exists(probe)) system.remove(probe);
+  }
+}
+
+function dataFormat(dataDir: string): Finding[] {
+  const detail = format1Warning(dataDir);
+  return detail === null ? [] : [{ check: 'data format', status: 'warn', detail }];
+}
+
+function syncLatency(system: NodeSyncDisk, probe: string, syncs: number): Finding {
+  const histogram = build({
+    lowestDiscernibleValue: 1,
+    highestTrackableValue: 60_000_000,
+    numberOfSignificantValueDigits: 3,
+  });
+  const file = system.open(probe, 'dsync');
+  const sector = new Uint8Array(SECTOR_BYTES).fill(1);
+  try {
+    for (let i = 0; i < syncs; i++) {
+      const start = performance.now();
+      file.write(sector, (i * SECTOR_BYTES) % PROBE_BYTES);
+      histogram.recordValue(Math.round((performance.now() - start) * 1000));
+    }
+  } finally {
+    file.close();
+  }
+  const [p50, p99] = [50, 99].map((percent) => histogram.getValueAtPercentile(percent) / 1000);
+  return {
+    check: 'synced write',
+    status: p99! > SLOW_SYNC_P99_MS ? 'warn' : 'ok',
+    detail: `p50 ${p50!.toFixed(2)} ms, p99 ${p99!.toFixed(2)} ms over ${syncs} writes of ${SECTOR_BYTES} bytes`,
+  };
+}
+
+/** Revisions hold milliseconds since 2025. */
+function clock(): Finding {
+  const now = new Date();
+  const source = linuxFile('/sys/devices/system/clocksource/clocksource0/current_clocksource');
+  const ok = now.getUTCFullYear() >= 2025 && now.getUTCFullYear() < 2094;
+  return {
+    check: 'clock',
+    status: ok ? 'ok' : 'fail',
+    detail: `${now.toISOString()}${source === '' ? '' : `, source ${source}`}`,
+  };
+}
+
+function linuxFile(name: string): string {
+  try {
+    return readFileSync(name, 'utf8').trim();
+  } catch {
+    return '';
+  }
+}
+
+function portFinding(host: string, port: number): Promise<Finding> {
+  return new Promise((resolve) => {
+    const check = `port ${port}`;
+    const server = createServer();
+    server.once('error', (error: NodeJS.ErrnoException) => {
+      const taken = error.code === 'EADDRINUSE';
+      resolve({ check, status: taken ? 'warn' : 'fail', detail: taken ? `taken on ${host}` : error.message });
+    });
+    server.listen({ host, port, exclusive: true }, () =>
+      server.close(() => resolve({ check, status: 'ok', detail: `free on ${host}` })),
+    );
+  });
+}

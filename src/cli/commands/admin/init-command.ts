@@ -1,0 +1,85 @@
+import { existsSync } from 'node:fs';
+import path from 'node:path';
+import { Option, type Command } from 'commander';
+import { AuthError } from '../../../client/errors.js';
+import { sayPending, type Changed } from './access-call.js';
+import { callHttp } from '../../connect/call-http.js';
+import { addManagementOptions, MANAGEMENT_PORT, type ManagementOptions } from '../../connect/call-management.js';
+import { commandName } from '../../command-name.js';
+import { CredentialsError, NotFoundError } from '../../exit-code.js';
+import { tlsOptionsOf } from '../../connect/fetch-node.js';
+import { say, writeRows, type Terminal } from '../../terminal/output.js';
+import { readNewPassword } from '../../terminal/questions.js';
+import { readToken } from '../../connect/token-option.js';
+
+type Options = ManagementOptions & {
+  readonly user: string;
+  readonly dataDir: string;
+  readonly adminTokenFile?: string;
+  readonly passwordFile?: string;
+};
+
+export function defineInit(init: Command, terminal: Terminal): void {
+  init
+    .option('--user <name>', 'name of the administrator', 'admin')
+    .addOption(
+      new Option('--data-dir <path>', 'data directory of the node, which has the file admin-token')
+        .env('CAIRN_DATA_DIR')
+        .default('./data'),
+    )
+    .option('--admin-token-file <file>', 'the file admin-token, if it is elsewhere')
+    .option('--password-file <file>', 'file with the password; - is standard input')
+    .addHelpText(
+      'after',
+      `
+Run it on the machine of a node: the file admin-token in its data directory proves that you may do
+this. --management has to name the same node. The file is gone when there is an administrator, who
+adds the other users.
+
+The command asks for the password, or reads it from standard input if that is no terminal.
+
+Examples:
+  cairn init
+  cairn init --user ann --data-dir /var/lib/cairn
+  export CAIRN_TOKEN=$(cairn auth login --user ann)
+  cairn auth enable                     from now on every request needs a token`,
+    )
+    .action((options: Options) => runInit(terminal, options));
+  addManagementOptions(init, { description: 'management port of the node that has this data directory, as host:port' });
+}
+
+async function runInit(terminal: Terminal, options: Options): Promise<void> {
+  const { user, management, timeoutMs } = options;
+  const secret = readSecret(options);
+  const password = await readNewPassword(terminal, options.passwordFile, `New password of ${user}`);
+  const call = { address: management, port: MANAGEMENT_PORT, timeoutMs, ...tlsOptionsOf(options) };
+  const response = await callHttp({ ...call, token: secret }, '/api/v1/auth/init', {
+    method: 'POST',
+    body: JSON.stringify({ user, password }),
+  }).catch((error: unknown) => {
+    if (!(error instanceof AuthError)) throw error;
+    throw new CredentialsError(`${error.message}; is it the data directory of the node at ${management}?`);
+  });
+  const answer = (await response.json()) as { readonly name: string; readonly warning?: string } & Changed;
+  sayPending(terminal, answer);
+  if (answer.warning !== undefined) say(terminal, answer.warning);
+  await writeRows(terminal, options.output, answer, ['ADMINISTRATOR'], [[answer.name]]);
+  const cairn = commandName(terminal.environment);
+  say(
+    terminal,
+    `
+Next:
+  export CAIRN_TOKEN=$(${cairn} auth login --user ${user})
+  ${cairn} auth enable        every request needs a token, if that is not so yet
+  ${cairn} user --help        how to add other users`,
+  );
+}
+
+function readSecret({ dataDir, adminTokenFile }: Options): string {
+  const file = adminTokenFile ?? path.join(dataDir, 'admin-token');
+  if (existsSync(file)) return readToken(file, '--admin-token-file');
+  throw new NotFoundError(
+    `there is no file ${file}. A node writes it at its first start, into its --data-dir, and removes it ` +
+      'when the cluster has an administrator. `cairn auth reset` helps if the password is lost',
+  );
+}

@@ -1,0 +1,119 @@
+import type { Command } from 'commander';
+import type { MemberEntry, MembersStatus } from '../../../api/management/members.js';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
+import { NotServingError } from '../../exit-code.js';
+import { wholeValue } from '../../input/numbers.js';
+import { say, table, write, type Terminal } from '../../terminal/output.js';
+
+type Options = ManagementOptions & {
+  readonly wait?: boolean;
+  /** True when `management` is the address of the node that leaves. */
+  readonly asksLeaver?: boolean;
+};
+
+const POLL_MS = 500;
+
+export function defineNode(node: Command, terminal: Terminal): void {
+  node.addHelpText(
+    'after',
+    `
+To add a node, start it with --join and the peer address of any node of the cluster. The cluster
+then moves a share of the data to it.
+
+Examples:
+  cairn serve --node-id n4 --host 10.0.0.4 --join 10.0.0.1:9091
+  cairn node list
+  cairn node weight n4 2              twice the data of a node of weight 1
+  cairn node drain n2                 moves its data to other nodes; undrain takes it back
+  cairn node remove n2                the same, then removes n2; also for a node that is lost
+  cairn node lead n2 17               node n2 leads partition 17, and keeps it for 10 minutes`,
+  );
+  const add = (name: string, description: string): Command =>
+    addManagementOptions(node.command(name).description(description)).setOptionValue('mayOmitToken', true);
+  add('list', 'show nodes, their states and weights').action(async (options: Options) => {
+    const { members } = await callManagement<{ members: MembersStatus | null }>(options, 'GET', '/api/v1/cluster');
+    if (members === null)
+      throw new NotServingError('the initial nodes of the cluster have not all reached each other yet');
+    await show(terminal, options, members.nodes);
+  });
+  add('weight', 'change how much of the data a node holds')
+    .argument('<node>')
+    .argument(
+      '<weight>',
+      'from 1 to 100; a node of weight 2 gets twice the data of one of weight 1',
+      wholeValue(1, 100),
+    )
+    .action((id: string, weight: number, options: Options) => change(terminal, options, { id, weight }));
+  add('drain <node>', 'move all data to other nodes; the node stays a member').action((id: string, options: Options) =>
+    change(terminal, options, { id, state: 'draining' }),
+  );
+  add('undrain <node>', 'let a drained node hold data again').action((id: string, options: Options) =>
+    change(terminal, options, { id, state: 'active' }),
+  );
+  add('remove <node>', 'move all data to other nodes, then remove the node from the cluster')
+    .option('--no-wait', 'return before the data has moved')
+    .action((id: string, options: Options) => remove(terminal, options, id));
+  add('lead <node> <partition>', 'make a node the leader of a partition; it must have a voting replica').action(
+    (id: string, partition: string, options: Options) => lead(terminal, options, id, partition),
+  );
+}
+
+async function change(terminal: Terminal, options: Options, fields: Readonly<Record<string, unknown>>): Promise<void> {
+  const path = '/api/v1/cluster/nodes';
+  const { nodes } = await callManagement<MembersStatus>(options, 'POST', path, fields);
+  await show(terminal, options, nodes);
+}
+
+async function lead(terminal: Terminal, options: Options, node: string, partition: string): Promise<void> {
+  const path = `/api/v1/cluster/partitions/${encodeURIComponent(partition)}/leader`;
+  const answer = await callManagement<{ partition: number; leader: string }>(options, 'POST', path, { node });
+  if (options.output === 'json') return await write(terminal, `${JSON.stringify(answer)}\n`);
+  const row = [String(answer.partition), answer.leader];
+  await write(terminal, options.output === 'raw' ? `${row.join('\t')}\n` : table(['PARTITION', 'LEADER'], [row]));
+}
+
+async function remove(terminal: Terminal, given: Options, id: string): Promise<void> {
+  const path = `/api/v1/cluster/nodes/${encodeURIComponent(id)}`;
+  const { nodeId } = await callManagement<{ nodeId: string }>(given, 'GET', '/api/v1/cluster');
+  const options = { ...given, asksLeaver: nodeId === id };
+  let { nodes } = await callManagement<{ nodes: readonly MemberEntry[] }>(options, 'DELETE', path);
+  if (options.wait !== false) {
+    say(terminal, `moving the data of ${id} to other nodes; Ctrl-C does not stop this`);
+    while (nodes.some((node) => node.id === id)) {
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      nodes = await othersThan(id, options, nodes);
+    }
+    say(terminal, `${id} has left the cluster`);
+  }
+  await show(terminal, options, nodes);
+}
+
+/**
+ * Fetches the members. A node that has left ends its process. So when the command asks the node
+ * that leaves and gets no answer, that node has left.
+ */
+async function othersThan(
+  id: string,
+  options: Options,
+  before: readonly MemberEntry[],
+): Promise<readonly MemberEntry[]> {
+  try {
+    const { members } = await callManagement<{ members: MembersStatus }>(options, 'GET', '/api/v1/cluster');
+    return members.nodes;
+  } catch (error) {
+    if (!(error instanceof NotServingError) || !options.asksLeaver) throw error;
+    return before.filter((node) => node.id !== id);
+  }
+}
+
+async function show(terminal: Terminal, { output }: Options, nodes: readonly MemberEntry[]): Promise<void> {
+  if (output === 'json') await write(terminal, `${JSON.stringify(nodes)}\n`);
+  else {
+    const rows = nodes.map(({ id, state, weight, address }) => [id, state, String(weight), address]);
+    const text =
+      output === 'raw'
+        ? rows.map((row) => `${row.join('\t')}\n`).join('')
+        : table(['NODE', 'STATE', 'WEIGHT', 'ADDRESS'], rows);
+    await write(terminal, text);
+  }
+}

@@ -1,0 +1,157 @@
+import { InvalidArgumentError, type Command } from 'commander';
+import {
+  CLUSTER_RIGHTS,
+  KEY_RIGHTS,
+  type ClusterRight,
+  type KeyRight,
+  type Role,
+  type Rule,
+} from '../../../access/roles.js';
+import { callAccess, pathOf } from './access-call.js';
+import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
+import { UsageError } from '../../exit-code.js';
+import { checkJson, readJson } from '../../input/json-input.js';
+import { write, writeRows, type Terminal } from '../../terminal/output.js';
+
+type SetOptions = ManagementOptions & {
+  readonly allow?: string;
+  readonly read?: readonly string[];
+  readonly write?: readonly string[];
+  readonly readKey?: readonly string[];
+  readonly writeKey?: readonly string[];
+  readonly cluster?: readonly ClusterRight[];
+  readonly rateLimit?: string;
+};
+
+export function defineRole(role: Command, terminal: Terminal): void {
+  role.addHelpText(
+    'after',
+    `
+A role allows its users to read or write keys, or to do something with the cluster: ${CLUSTER_RIGHTS.join(', ')}.
+"read" includes watching. No role forbids anything.
+
+Examples:
+  cairn role set clerk --read orders/ --write orders/ --read-key config
+  cairn role set monitor --cluster metrics
+  cairn role set importer --write orders/ --rate-limit 20000/s
+  cairn role get clerk > clerk.json
+  cairn role set clerk clerk.json              replaces all that the role allows
+  cairn role set clerk --allow '[{"prefix":"orders/","rights":["read","write"]}]'
+  cairn user set ann --roles clerk`,
+  );
+  const add = (name: string, description: string): Command =>
+    addManagementOptions(role.command(name).description(description));
+  add('list', 'show all roles and what they allow').action((options: ManagementOptions) => list(terminal, options));
+  add('get <name>', 'print what a role allows, as JSON').action((name: string, options: ManagementOptions) =>
+    get(terminal, name, options),
+  );
+  add('set <name> [file]', 'make or replace a role; - is standard input')
+    .option('--allow <json>', 'what it allows, as JSON')
+    .option('--read <prefix>', 'read and watch keys with this prefix; may be repeated', prefix)
+    .option('--write <prefix>', 'write keys with this prefix; may be repeated', prefix)
+    .option('--read-key <key>', 'read and watch one key; may be repeated', appended)
+    .option('--write-key <key>', 'write one key; may be repeated', appended)
+    .option('--cluster <rights>', `${CLUSTER_RIGHTS.join(', ')}; separated by commas`, clusterRights)
+    .option(
+      '--rate-limit <requests>',
+      'what each user may send to each node: 5000/s or 300/m (default: the limit of the node)',
+    )
+    .action((name: string, file: string | undefined, options: SetOptions) => set(terminal, name, file, options));
+  add('delete <name>', 'delete a role that no user has').action((name: string, options: ManagementOptions) =>
+    remove(terminal, name, options),
+  );
+}
+
+function appended(text: string, before: readonly string[] = []): string[] {
+  return [...before, text];
+}
+
+/** An empty variable must not allow all keys. */
+function prefix(text: string, before: readonly string[] = []): string[] {
+  if (text !== '') return appended(text, before);
+  const all = `--allow '[{"prefix":"","rights":["read"]}]'`;
+  throw new InvalidArgumentError(`expected a prefix, found nothing; for all keys: ${all}`);
+}
+
+function clusterRights(text: string, before: readonly ClusterRight[] = []): ClusterRight[] {
+  const rights = text.split(',').map((right) => {
+    const known = CLUSTER_RIGHTS.find((each) => each === right.trim());
+    if (known !== undefined) return known;
+    throw new InvalidArgumentError(`expected ${CLUSTER_RIGHTS.join(', ')}; found "${right}"`);
+  });
+  return [...new Set([...before, ...rights])];
+}
+
+async function list(terminal: Terminal, options: ManagementOptions): Promise<void> {
+  const answer = await callAccess<{ items: readonly Role[] }>(terminal, options, 'GET', '/roles');
+  await show(terminal, options, answer, answer.items);
+}
+
+/** One row for each rule. */
+async function show(
+  terminal: Terminal,
+  { output }: ManagementOptions,
+  answer: unknown,
+  roles: readonly Role[],
+): Promise<void> {
+  const rows = roles.flatMap(({ name, allow, rateLimit }) => [
+    ...(allow.length === 0 ? [[name, 'nothing', '']] : allow.map((rule) => [name, ...ruleCells(rule)])),
+    ...(rateLimit === undefined ? [] : [[name, `send ${rateLimit}`, 'each node']]),
+  ]);
+  await writeRows(terminal, output, answer, ['ROLE', 'MAY', 'ON'], rows);
+}
+
+function ruleCells(rule: Rule): string[] {
+  if ('cluster' in rule) return [rule.cluster.join(','), 'the cluster'];
+  const place = 'key' in rule ? `key ${rule.key}` : rule.prefix === '' ? 'all keys' : `prefix ${rule.prefix}`;
+  return [rule.rights.join(','), place];
+}
+
+/** Without the name, so that the output can be edited and set again. */
+async function get(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
+  const { name: _, ...role } = await callAccess<Role>(terminal, options, 'GET', pathOf('roles', name));
+  await write(terminal, `${JSON.stringify(role, null, options.output === 'table' ? 2 : 0)}\n`);
+}
+
+async function set(terminal: Terminal, name: string, file: string | undefined, options: SetOptions): Promise<void> {
+  const { allow, rateLimit } = options;
+  const rules = rulesOf(options);
+  const given = [file, allow, rules.length === 0 ? undefined : rules].filter((each) => each !== undefined);
+  if (given.length !== 1) {
+    const expected = 'a file, --allow, or options such as --read and --cluster';
+    throw new UsageError(`expected one of: ${expected}; found ${given.length === 0 ? 'none' : 'several'}`);
+  }
+  let body: unknown = { allow: rules };
+  if (rules.length === 0) {
+    const text = file === undefined ? Buffer.from(allow!) : await readJson(file, terminal);
+    if (file === undefined) checkJson(text, '--allow');
+    const value = JSON.parse(text.toString('utf8')) as unknown;
+    // The node checks the rest.
+    body = Array.isArray(value) ? { allow: value as unknown[] } : value;
+  }
+  if (rateLimit !== undefined) body = { ...(body as object), rateLimit };
+  const role = await callAccess<Role>(terminal, options, 'PUT', pathOf('roles', name), body);
+  await show(terminal, options, role, [role]);
+}
+
+/** One rule for each prefix and key. */
+function rulesOf(options: SetOptions): readonly Rule[] {
+  const ofKind = (given: Readonly<Record<KeyRight, readonly string[]>>): [string, KeyRight[]][] =>
+    [...new Set([...given.read, ...given.write])].map((name) => [
+      name,
+      KEY_RIGHTS.filter((right) => given[right].includes(name)),
+    ]);
+  const { read = [], write: written = [], readKey = [], writeKey = [], cluster = [] } = options;
+  return [
+    ...ofKind({ read, write: written }).map(([name, rights]) => ({ prefix: name, rights })),
+    ...ofKind({ read: readKey, write: writeKey }).map(([key, rights]) => ({ key, rights })),
+    ...(cluster.length === 0 ? [] : [{ cluster }]),
+  ];
+}
+
+async function remove(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
+  // The node takes the deletion of an unknown role for done. Here the name may be mistyped.
+  await callAccess<Role>(terminal, options, 'GET', pathOf('roles', name));
+  const answer = await callAccess(terminal, options, 'DELETE', pathOf('roles', name));
+  await writeRows(terminal, options.output, answer, ['DELETED'], [[name]]);
+}

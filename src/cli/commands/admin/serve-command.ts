@@ -1,0 +1,158 @@
+import type { Command } from 'commander';
+import type { Logger } from 'pino';
+import type { RunningNode } from '../../../main.js';
+import { CairnError } from '../../../base/errors.js';
+import {
+  configWarnings,
+  ignoredVariables,
+  loadConfig,
+  OPTIONS,
+  variableHints,
+  type Config,
+  type OptionDefinition,
+} from '../../../config.js';
+import { environmentName } from '../../../config/option-names.js';
+import { machineLimits, type MachineLimits } from '../../../platform/machine-limits.js';
+import { onEndSignals } from '../../process/end-signals.js';
+import { EXIT_CODES, UsageError } from '../../exit-code.js';
+import { limitExitWait } from '../../process/exit-wait.js';
+import type { Terminal } from '../../terminal/output.js';
+import { announce } from './serve/announce.js';
+import { openNodeLog } from './serve/node-log.js';
+import { tellSizes } from './serve/tell-sizes.js';
+
+/**
+ * The playground sets this variable for its nodes. They stop when their IPC channel to the
+ * playground closes, however that process ended.
+ */
+export const STOP_WITH_PARENT = 'CAIRN_STOP_WITH_PARENT';
+
+const DEFINITIONS: readonly OptionDefinition[] = Object.values(OPTIONS);
+
+export function defineServe(serve: Command, terminal: Terminal): void {
+  serve.option('--config <file>', 'a YAML file with the options below, named as the flags [env: CAIRN_CONFIG]');
+  for (const { flag, placeholder, defaultText, help, isSwitch } of DEFINITIONS) {
+    const shown = defaultText === '' || isSwitch ? '' : ` (default: ${defaultText})`;
+    serve.option(`--${flag} ${placeholder}`.trimEnd(), `${help}${shown} [env: ${environmentName(flag)}]`);
+  }
+  serve
+    .addHelpText(
+      'after',
+      `
+A flag overrides the environment, which overrides the file. The node logs "msg":"listening" with its
+addresses when its ports answer, and "msg":"ready" when readyz says 200.
+
+SIGTERM and SIGINT stop the node: it finishes running requests, syncs, and ends with exit code 0.
+Another signal, a second later or more, ends it at once.
+
+Examples:
+  cairn serve
+  cairn serve --data-dir /var/lib/cairn
+  cairn serve --host 10.0.0.1 --tls-cert node-n1.crt --tls-key node-n1.key --tls-ca ca.crt
+  CAIRN_HTTP_PORT=0 cairn serve        any free port; the ready line names it`,
+    )
+    .action((options: Readonly<Record<string, string | undefined>>) =>
+      runServe(terminal, options).finally(limitExitWait),
+    );
+}
+
+/** Commander names options in camel case, the configuration by their flags. */
+function flagsOf(options: Readonly<Record<string, string | undefined>>): Record<string, string | undefined> {
+  return Object.fromEntries(
+    DEFINITIONS.flatMap(({ flag }) => {
+      const value = options[flag.replaceAll(/-([a-z])/g, (_, letter: string) => letter.toUpperCase())];
+      // A switch is `true`.
+      return value === undefined ? [] : [[flag, String(value)]];
+    }),
+  );
+}
+
+/** Throws a UsageError when an option is unknown or has a wrong value. */
+function readConfig(
+  terminal: Terminal,
+  options: Readonly<Record<string, string | undefined>>,
+  machine: MachineLimits,
+  warn: (text: string) => void,
+): Config {
+  try {
+    return loadConfig({
+      flags: flagsOf(options),
+      environment: terminal.environment,
+      file: options['config'],
+      machine,
+      warn,
+    });
+  } catch (error) {
+    if (error instanceof CairnError) throw new UsageError(error.message, { cause: error });
+    throw error;
+  }
+}
+
+async function runServe(terminal: Terminal, options: Readonly<Record<string, string | undefined>>): Promise<void> {
+  const machine = machineLimits();
+  const warnings: string[] = [];
+  const config = readConfig(terminal, options, machine, (text) => warnings.push(text));
+  const { logger, output } = await openNodeLog(config.logLevel);
+  tellSizes(config, machine, logger);
+  const ignored = ignoredVariables(terminal.environment);
+  const hints = variableHints(terminal.environment);
+  if (ignored.length > 0) logger.warn({ variables: ignored, hints }, 'unknown variables are ignored');
+  for (const warning of [...warnings, ...configWarnings(config, terminal.environment)]) logger.warn({}, warning);
+  // The node's own modules are loaded only here: the other commands start faster without them.
+  const { startNode } = await import('../../../main.js');
+  let node: RunningNode | null = null;
+  const endAtOnce = (): void => {
+    if (node?.isDiskHanging === true) {
+      output.drain();
+      process.kill(process.pid, 'SIGKILL');
+    }
+    process.exit(EXIT_CODES.error);
+  };
+  const end = (error: unknown): void => {
+    logger.fatal({ err: error }, 'the node ends after this error: it could lose data if it went on');
+    endAtOnce();
+  };
+  process.on('uncaughtException', end);
+  process.on('unhandledRejection', end);
+  // Before the start, because a signal during a long recovery must not kill the node.
+  const signal = untilSignal(logger, terminal.environment[STOP_WITH_PARENT] !== undefined, endAtOnce);
+  let isAuditLogRenamed = false;
+  if (config.auditLog !== '') {
+    process.on('SIGHUP', () => {
+      isAuditLogRenamed = true;
+      node?.reopenAuditLog();
+    });
+  }
+  const onRemoved = (): void => {
+    logger.warn({ nodeId: config.nodeId }, 'this node was removed from its cluster and stops');
+    process.emit('SIGTERM');
+  };
+  node = await startNode(config, logger, end, onRemoved, { machine, output });
+  if (isAuditLogRenamed) node.reopenAuditLog();
+  const stopWaiting = announce({ config, node, logger, isTerminal: process.stdout.isTTY });
+  await signal;
+  stopWaiting();
+  await node.stop();
+  logger.info('stopped');
+}
+
+/**
+ * Resolves with the first SIGTERM or SIGINT, or the end of the parent. A later signal ends the
+ * process at once.
+ */
+function untilSignal(logger: Logger, stopWithParent: boolean, endAtOnce: () => void): Promise<void> {
+  return new Promise((resolve) => {
+    let isStopping = false;
+    const stop = (signal: string): void => {
+      if (isStopping) return;
+      isStopping = true;
+      logger.info({ signal }, 'stopping');
+      resolve();
+    };
+    onEndSignals(['SIGTERM', 'SIGINT'], stop, endAtOnce);
+    if (!stopWithParent || !process.connected) return;
+    process.once('disconnect', () => stop('parent ended'));
+    // The channel must not keep the process of a stopped node alive.
+    process.channel?.unref();
+  });
+}

@@ -1,0 +1,63 @@
+import type { Logger } from '../../../../base/logger.js';
+import { addressText } from '../../../../cluster/members/members.js';
+import type { Config } from '../../../../config.js';
+import type { RunningNode } from '../../../../main.js';
+
+const READY_POLL_MS = 50;
+/** "All addresses": a node can listen there, but a client can't connect to it. */
+const ALL_ADDRESSES = /^(0\.0\.0\.0|::)$/;
+
+export interface AnnounceOptions {
+  readonly config: Config;
+  readonly node: Pick<RunningNode, 'service' | 'httpPort' | 'managementPort' | 'clientPort' | 'peerPort'>;
+  readonly logger: Logger;
+  /** The log goes to a terminal, so it is written for people. */
+  readonly isTerminal: boolean;
+}
+
+/**
+ * Logs `listening` now, as the ports answer, and `ready` when readyz says 200. A single node is
+ * ready at once; a node of a new cluster first has to reach the others. Returns a function that
+ * ends the wait.
+ */
+export function announce({ config, node, logger, isTerminal }: AnnounceOptions): () => void {
+  const isReady = (): boolean => node.service.readiness().ready;
+  const { httpPort, managementPort, clientPort, peerPort } = node;
+  const { nodeId, host, managementHost, dataDir, tlsCert, tlsCa, tlsServerCert } = config;
+  const scheme = tlsCert === '' ? 'http' : 'https';
+  if (isTerminal) {
+    const url = `${scheme}://${addressText({ host: ALL_ADDRESSES.test(host) ? 'localhost' : host, port: httpPort })}`;
+    if (!isReady()) logger.info({}, `listening on ${url}, not ready: waiting for the other nodes`);
+    const trust = tlsCa === '' || tlsServerCert !== '' ? '' : ` --cacert ${tlsCa}`;
+    const example = `curl${trust} -X PUT ${url}/api/v1/kv/hello -d '{"value": "world"}'`;
+    return when(isReady, () => logger.info({}, `ready on ${url}. Try, in another terminal:\n  ${example}`));
+  }
+  const { version, httpLibrary } = node.service.status();
+  const fields = {
+    nodeId,
+    httpPort,
+    managementPort,
+    clientPort,
+    peerPort,
+    http: `${scheme}://${addressText({ host, port: httpPort })}`,
+    management: `${scheme}://${addressText({ host: managementHost, port: managementPort })}`,
+    client: addressText({ host, port: clientPort }),
+    peer: addressText({ host, port: peerPort }),
+    dataDir,
+    version,
+    httpLibrary,
+  };
+  logger.info(fields, 'listening');
+  return when(isReady, () => logger.info(fields, 'ready'));
+}
+
+/** Calls back once, as soon as `holds` returns true. Returns a function that ends the wait. */
+function when(holds: () => boolean, callback: () => void): () => void {
+  let timer: NodeJS.Timeout | undefined;
+  const look = (): void => {
+    if (holds()) callback();
+    else timer = setTimeout(look, READY_POLL_MS);
+  };
+  look();
+  return () => clearTimeout(timer);
+}

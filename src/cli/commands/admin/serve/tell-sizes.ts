@@ -1,0 +1,19 @@
+import type { Logger } from '../../../../base/logger.js';
+import type { Config } from '../../../../config.js';
+import { defaultSizes, neededBytes, type Machine } from '../../../../config/default-sizes.js';
+
+const megabytes = (bytes: number): number => Math.round(bytes / 2 ** 20);
+
+/** Logs the sizes of a node whose memory is short. The system would end it without a word. */
+export function tellSizes(config: Config, machine: Machine, logger: Logger): void {
+  const fields = {
+    memoryLimitMb: megabytes(machine.memoryBytes),
+    neededMb: megabytes(neededBytes(config)),
+    memtableSizeMb: megabytes(config.memtableSizeBytes),
+    blockCacheSizeMb: megabytes(config.blockCacheSizeBytes),
+  };
+  if (neededBytes(config) > machine.memoryBytes) {
+    const remedy = 'give it more, or lower --memtable-size-mb and --block-cache-size-mb';
+    logger.warn(fields, `under load this node may need more memory than it has: ${remedy}`);
+  } else if (defaultSizes(machine).memoryShare < 1) logger.info(fields, 'the default sizes follow the memory limit');
+}

@@ -1,0 +1,80 @@
+import { Option, type Command } from 'commander';
+import { LISTED } from '../../../access/access-set.js';
+import { callAccess, pathOf } from './access-call.js';
+import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
+import { NotFoundError } from '../../exit-code.js';
+import { seconds } from '../../input/numbers.js';
+import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
+
+type CreateOptions = ManagementOptions & { readonly user?: string; readonly note?: string; readonly ttl: number };
+
+interface ListedToken {
+  readonly id: string;
+  readonly user: string;
+  readonly note: string;
+  readonly createdAt: string;
+  readonly expiresAt: string;
+}
+
+const DEFAULT_DAYS = 90;
+
+export function defineToken(token: Command, terminal: Terminal): void {
+  token.addHelpText(
+    'after',
+    `
+Tokens for programs. Each has the rights of its user, and ends when it expires, when it is revoked, or
+with its user. A new password does not end it.
+
+Examples:
+  cairn token create --user backup --note 'nightly job' --ttl 30d > backup.token
+  cairn range --token-file backup.token
+  cairn token list
+  cairn token revoke t-Xb3kq81mZ0aP4c7d`,
+  );
+  const add = (command: string, description: string): Command => token.command(command).description(description);
+  addManagementOptions(add('create', 'print a new token'), { output: 'raw' })
+    .option('--user <name>', 'whose rights it has; by default yours')
+    .option('--note <text>', 'what it is for')
+    .addOption(
+      new Option('--ttl <time>', 'how long it counts, at most 366d')
+        .default(DEFAULT_DAYS * 24 * 3600, `${DEFAULT_DAYS}d`)
+        .argParser(seconds),
+    )
+    .action((options: CreateOptions) => create(terminal, options));
+  addManagementOptions(add('list', 'show your tokens; administrators see those of all users')).action(
+    (options: ManagementOptions) => list(terminal, options),
+  );
+  addManagementOptions(add('revoke <id>', 'end a token')).action((id: string, options: ManagementOptions) =>
+    revoke(terminal, id, options),
+  );
+}
+
+async function create(terminal: Terminal, options: CreateOptions): Promise<void> {
+  const { user, note, ttl, output } = options;
+  const answer = await callAccess<{ id: string; user: string; token: string; expiresAt: string }>(
+    terminal,
+    options,
+    'POST',
+    '/tokens',
+    { user, note, ttl },
+  );
+  if (output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
+  else await write(terminal, output === 'raw' ? `${answer.token}\n` : `TOKEN\n${answer.token}\n`);
+  say(terminal, `${answer.id} has the rights of ${answer.user} until ${answer.expiresAt}. It is not shown again.`);
+}
+
+async function list(terminal: Terminal, options: ManagementOptions): Promise<void> {
+  const answer = await callAccess<{ items: readonly ListedToken[] }>(terminal, options, 'GET', '/tokens');
+  const rows = answer.items.map(({ id, user, createdAt, expiresAt, note }) => [id, user, createdAt, expiresAt, note]);
+  await writeRows(terminal, options.output, answer, ['ID', 'USER', 'CREATED', 'EXPIRES', 'NOTE'], rows);
+}
+
+async function revoke(terminal: Terminal, id: string, options: ManagementOptions): Promise<void> {
+  if (id.startsWith(LISTED)) {
+    // The node takes an unknown token for revoked. Here the id may be mistyped.
+    const { items } = await callAccess<{ items: readonly ListedToken[] }>(terminal, options, 'GET', '/tokens');
+    if (!items.some((token) => token.id === id)) throw new NotFoundError(`there is no token ${JSON.stringify(id)}`);
+  }
+  const answer = await callAccess(terminal, options, 'DELETE', pathOf('tokens', id));
+  await writeRows(terminal, options.output, answer, ['REVOKED'], [[id]]);
+}

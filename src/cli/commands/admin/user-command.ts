@@ -1,0 +1,126 @@
+import type { Command } from 'commander';
+import { AuthError } from '../../../client/errors.js';
+import { callAccess, pathOf } from './access-call.js';
+import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
+import { commandName } from '../../command-name.js';
+import { NotFoundError, UsageError } from '../../exit-code.js';
+import { say, writeRows, type Terminal } from '../../terminal/output.js';
+import { readCurrentPassword, readNewPassword, tryPassword, type Password } from '../../terminal/questions.js';
+
+interface User {
+  readonly name: string;
+  readonly roles: readonly string[];
+  readonly hasPassword: boolean;
+}
+
+type SetOptions = ManagementOptions & { readonly roles?: readonly string[]; readonly passwordFile?: string };
+type PasswordOptions = ManagementOptions & { readonly passwordFile?: string; readonly currentPasswordFile?: string };
+
+const HEADER = ['USER', 'ROLES', 'PASSWORD'];
+/** Between the name of another issuer and that of its user. */
+const FOREIGN = '#';
+
+export function defineUser(user: Command, terminal: Terminal): void {
+  user.addHelpText(
+    'after',
+    `
+Roles say what a user may do (\`cairn role\`). A user has the rights of all its roles.
+
+Examples:
+  cairn user set ann --roles clerk,auditor     makes ann, or replaces her roles
+  cairn user password ann                      asks for a new password
+  cairn user password                          your own
+  cairn user set 'https://login.example#ann' --roles clerk    a user of another issuer
+  cairn user delete ann                        ends her tokens too`,
+  );
+  const add = (name: string, description: string): Command =>
+    addManagementOptions(user.command(name).description(description));
+  add('list', 'show all users and their roles').action((options: ManagementOptions) => list(terminal, options));
+  add('set <name>', 'make a user, or change the roles of one')
+    .option('--roles <names>', 'all roles of the user, separated by commas', namesOf)
+    .option('--password-file <file>', 'file with a new password; - is standard input')
+    .action((name: string, options: SetOptions) => set(terminal, name, options));
+  add('password [name]', 'change a password, by default your own; its user has to log in again')
+    .option('--password-file <file>', 'file with the new password; - is standard input')
+    .option('--current-password-file <file>', 'file with the old one, which only administrators do not need')
+    .action((name: string | undefined, options: PasswordOptions) => password(terminal, name, options));
+  add('delete <name>', 'delete a user and its tokens').action((name: string, options: ManagementOptions) =>
+    remove(terminal, name, options),
+  );
+}
+
+function namesOf(text: string): string[] {
+  return text
+    .split(',')
+    .map((name) => name.trim())
+    .filter((name) => name !== '');
+}
+
+async function show(terminal: Terminal, { output }: ManagementOptions, answer: unknown, users: readonly User[]) {
+  const rows = users.map(({ name, roles, hasPassword }) => [name, roles.join(','), hasPassword ? 'yes' : 'no']);
+  await writeRows(terminal, output, answer, HEADER, rows);
+}
+
+async function list(terminal: Terminal, options: ManagementOptions): Promise<void> {
+  const answer = await callAccess<{ items: readonly User[] }>(terminal, options, 'GET', '/users');
+  await show(terminal, options, answer, answer.items);
+}
+
+async function set(terminal: Terminal, name: string, options: SetOptions): Promise<void> {
+  const { roles, passwordFile } = options;
+  if (roles === undefined && passwordFile === undefined) {
+    throw new UsageError(`expected --roles with what "${name}" may do; --roles '' for nothing`);
+  }
+  const text = passwordFile === undefined ? undefined : await readNewPassword(terminal, passwordFile, name);
+  const isNew = await callAccess(terminal, options, 'GET', pathOf('users', name)).then(
+    () => false,
+    (error: unknown) => {
+      if (error instanceof NotFoundError) return true;
+      throw error;
+    },
+  );
+  await callAccess(terminal, options, 'PUT', pathOf('users', name), { roles, password: text });
+  const user = await callAccess<User>(terminal, options, 'GET', pathOf('users', name));
+  await show(terminal, options, user, [user]);
+  if (!isNew || user.hasPassword || name.includes(FOREIGN)) return;
+  const cairn = commandName(terminal.environment);
+  say(
+    terminal,
+    `"${name}" can't log in yet. Next:
+  ${cairn} user password ${name}           for a person
+  ${cairn} token create --user ${name}     for a program`,
+  );
+}
+
+async function password(terminal: Terminal, given: string | undefined, options: PasswordOptions): Promise<void> {
+  const self = await callAccess<{ user: string; allowed: boolean }>(terminal, options, 'GET', '/can-i?right=admin');
+  const name = given ?? self.user;
+  const isOwn = name === self.user;
+  if (!self.allowed && !isOwn) {
+    const text = `user "${self.user}" may not change the password of "${name}"; administrators may`;
+    throw new AuthError('forbidden', text, 'refused');
+  }
+  const hadPassword =
+    !self.allowed || (await callAccess<User>(terminal, options, 'GET', pathOf('users', name))).hasPassword;
+  let current: Password | null = null;
+  if (isOwn && hadPassword) {
+    const { currentPasswordFile: file } = options;
+    if (file === undefined && terminal.stdin.isTTY !== true) {
+      throw new UsageError('expected --current-password-file: standard input has the new password');
+    }
+    current = await readCurrentPassword(terminal, file, 'Current password');
+  }
+  const text = await readNewPassword(terminal, options.passwordFile, `New password of ${name}`);
+  const change = (currentPassword?: string): Promise<object> =>
+    callAccess(terminal, options, 'PUT', pathOf('users', name), { password: text, currentPassword });
+  const answer = await (current === null ? change() : tryPassword(terminal, current, change));
+  await writeRows(terminal, options.output, answer, ['USER'], [[name]]);
+  say(terminal, hadPassword ? `"${name}" has to log in again.` : `"${name}" can log in now.`);
+}
+
+async function remove(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
+  // The node takes the deletion of an unknown user for done. Here the name may be mistyped.
+  await callAccess<User>(terminal, options, 'GET', pathOf('users', name));
+  const answer = await callAccess(terminal, options, 'DELETE', pathOf('users', name));
+  await writeRows(terminal, options.output, answer, ['DELETED'], [[name]]);
+}

@@ -1,0 +1,114 @@
+import { compareBytes } from '../../../base/bytes.js';
+import { ClientError, ConflictError } from '../../../client/errors.js';
+import type { BatchOperation, BatchResult, CairnClient, Key } from '../../../client/index.js';
+
+/** Names of keys that are told; the others are only counted. */
+const MOST_NAMES = 5;
+
+/** How many keys, and the first of them in their order. */
+export class KeyCount {
+  count = 0;
+  readonly first: Buffer[] = [];
+
+  add(key: string | Uint8Array): void {
+    this.count++;
+    const bytes = Buffer.from(key);
+    // Answers come in any order.
+    if (this.first.length === MOST_NAMES && compareBytes(bytes, this.first.at(-1)!) > 0) return;
+    this.first.push(bytes);
+    this.first.sort(compareBytes);
+    this.first.length = Math.min(this.first.length, MOST_NAMES);
+  }
+}
+
+type Kind = 'written' | 'deleted' | 'same' | 'changed';
+type Put = Extract<BatchOperation, { readonly bytes: Uint8Array }>;
+
+export interface CarefulOptions {
+  /** What has a higher revision was written by others since the restore began. */
+  readonly beganAt: number;
+  /** Only count. */
+  readonly isDry: boolean;
+  /** For a dry run: the error that a write would end with. */
+  readonly foresee?: ((put: Put) => Promise<ClientError | null>) | undefined;
+}
+
+/** Writes what a backup has, unless others have changed the key since the restore began. */
+export class CarefulWrites implements Pick<CairnClient, 'batch'> {
+  readonly written = new KeyCount();
+  readonly deleted = new KeyCount();
+  /** They have the value already. */
+  readonly same = new KeyCount();
+  /** Others have changed them meanwhile, so they stay as they are. */
+  readonly changed = new KeyCount();
+  readonly #client: Pick<CairnClient, 'getRaw' | 'versionsRaw' | 'putRaw' | 'delete'>;
+  readonly #options: CarefulOptions;
+  readonly #nowRevisions = new WeakMap<BatchOperation, number>();
+
+  constructor(client: Pick<CairnClient, 'getRaw' | 'versionsRaw' | 'putRaw' | 'delete'>, options: CarefulOptions) {
+    this.#client = client;
+    this.#options = options;
+  }
+
+  /** To be called before `batch`. `nowRevision`: that of the key in the cluster, or 0. */
+  expect(operation: BatchOperation, nowRevision: number): void {
+    this.#nowRevisions.set(operation, nowRevision);
+  }
+
+  batch(operations: readonly BatchOperation[]): Promise<BatchResult[]> {
+    return Promise.all(operations.map((operation) => this.#write(operation)));
+  }
+
+  async #write(operation: BatchOperation): Promise<BatchResult> {
+    const key = 'delete' in operation ? operation.delete : operation.put;
+    const ifRevision = this.#nowRevisions.get(operation)!;
+    const isDelete = 'delete' in operation;
+    try {
+      const kind = ifRevision > this.#options.beganAt ? 'changed' : await this.#carryOut(operation, ifRevision);
+      this[kind].add(key);
+    } catch (error) {
+      if (!(error instanceof ClientError)) throw error;
+      if (!(error instanceof ConflictError)) return { error };
+      this[isDelete && error.currentRevision === 0 ? 'same' : 'changed'].add(key);
+    }
+    return { revision: ifRevision, deleted: isDelete };
+  }
+
+  async #carryOut(operation: BatchOperation, ifRevision: number): Promise<Kind> {
+    const { isDry, foresee } = this.#options;
+    if ('delete' in operation) {
+      if (!isDry) await this.#client.delete(operation.delete, { ifRevision });
+      return 'deleted';
+    }
+    const { put, bytes, ...options } = operation as Put;
+    if (ifRevision !== 0 && (await this.#has(operation as Put))) return 'same';
+    if (isDry) {
+      if (ifRevision === 0 && (await this.#hasChanged(put))) return 'changed';
+      const refusal = await foresee?.(operation as Put);
+      if (refusal) throw refusal;
+      return 'written';
+    }
+    // For an absent key: others may have deleted it since the restore began.
+    const condition = ifRevision === 0 ? { ifUnchangedSince: this.#options.beganAt } : { ifRevision };
+    await this.#client.putRaw(put, bytes, { ...options, ...condition });
+    return 'written';
+  }
+
+  /** For an absent key. Its newest version says whether somebody has deleted it since the restore began. */
+  async #hasChanged(key: Key): Promise<boolean> {
+    for await (const { revision } of this.#client.versionsRaw(key, { limit: 1 })) {
+      return revision > this.#options.beganAt;
+    }
+    return false;
+  }
+
+  async #has({ put, bytes, contentType, expiresAt }: Put): Promise<boolean> {
+    const entry = await this.#client.getRaw(put);
+    return (
+      entry !== null &&
+      entry.contentType === contentType &&
+      entry.expiresAt?.getTime() === expiresAt?.getTime() &&
+      compareBytes(entry.bytes, bytes) === 0
+    );
+  }
+}

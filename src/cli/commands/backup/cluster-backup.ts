@@ -1,0 +1,113 @@
+import path from 'node:path';
+import type { Command } from 'commander';
+import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
+import { DEFAULT_KEEP } from '../../../backup/write/keep.js';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
+import { EXIT_CODES, SaidError } from '../../exit-code.js';
+import { say, warn, write, type Terminal } from '../../terminal/output.js';
+import { readToken } from '../../connect/token-option.js';
+import { addPlaceOptions, locationForNodes, placeText, type PlaceOptions } from './backup-place.js';
+
+type StartOptions = ManagementOptions &
+  PlaceOptions & {
+    readonly keep: string;
+    readonly baseEvery: string;
+    readonly accessKeyId?: string;
+    readonly secretKeyFile?: string;
+  };
+
+interface Status {
+  readonly address: string | null;
+  /** Earlier versions do not say these two. */
+  readonly endpoint?: string;
+  readonly node?: string | null;
+  readonly state: 'starting' | 'copying' | 'following' | 'trouble';
+  readonly restorableUntil: string | null;
+  readonly copiedKeys: number;
+  readonly trouble: string | null;
+}
+
+const PATH = '/api/v1/backup';
+/** To reach a store that is far away, and its retries. */
+const START_MS = 30_000;
+/** What a node without keys says; the second text is that of release 21ecdda. */
+const NO_KEYS = /expected credentials for S3|credentials.* found no access key id/;
+
+/** Commands about the backup that the cluster itself keeps up to date. */
+export function addClusterBackup(backup: Command, terminal: Terminal): void {
+  const add = (name: string, description: string, timeoutMs?: number): Command =>
+    addManagementOptions(backup.command(name).description(description), { timeoutMs });
+  addPlaceOptions(add('start <place>', 'from now on the cluster copies all that is written there', START_MS))
+    .option('--keep <times>', 'every second of 7 days, then a base for each of 4 weeks and 12 months', DEFAULT_KEEP)
+    .option('--base-every <duration>', 'time between two whole copies', '1d')
+    .option('--access-key-id <id>', 'without it, each node takes its own variables, ~/.aws or role')
+    .option('--secret-key-file <file>', 'file with the secret of that key; all nodes store it unencrypted')
+    .action((place: string, options: StartOptions) => start(terminal, place, options));
+  add('status', 'show up to which second everything can be restored; fails without a backup or with trouble').action(
+    async (options: ManagementOptions) => {
+      const status = await callManagement<Status>(options, 'GET', PATH);
+      await show(terminal, options, status);
+      if (status.address === null || status.trouble !== null) throw new SaidError(EXIT_CODES.error);
+    },
+  );
+  add('stop', 'copy nothing any more; the files stay').action(async (options: ManagementOptions) => {
+    const { address } = await callManagement<Status>(options, 'GET', PATH);
+    const status = await callManagement<Status>(options, 'DELETE', PATH);
+    if (address === null || options.output === 'json') await show(terminal, options, status);
+    if (address !== null) say(terminal, `stopped; the files stay in ${address}`);
+  });
+}
+
+async function start(terminal: Terminal, place: string, options: StartOptions): Promise<void> {
+  const { keep, baseEvery, accessKeyId, secretKeyFile } = options;
+  const secretAccessKey = secretKeyFile === undefined ? undefined : readToken(secretKeyFile, '--secret-key-file');
+  // A node has another working directory.
+  const address = /^[a-z0-9]+:\/\//i.test(place) ? place : path.resolve(place);
+  const location = locationForNodes(terminal, address, options);
+  const addressing = options.s3Addressing ?? (await styleOfProfile(terminal, options, location.addressing));
+  const wanted = { address, keep, baseEvery, ...location, addressing, accessKeyId, secretAccessKey };
+  const status = await callManagement<Status>(options, 'PUT', PATH, wanted).catch(blameNodes);
+  if (options.output === 'json' || status.state !== 'starting') await show(terminal, options, status);
+  const endpoint = status.endpoint ?? location.endpoint;
+  const where = placeText({ address: status.address ?? address, ...(endpoint && { endpoint }) });
+  say(terminal, `the backup to ${where} has begun; \`cairn backup status\` says how far it is`);
+}
+
+/** The words of a node about its variables and files read as if they were about this shell. */
+function blameNodes(error: unknown): never {
+  if (!(error instanceof Error) || !NO_KEYS.test(error.message)) throw error;
+  error.message = [
+    'the nodes have no keys for S3. They write the backup, and the keys of this shell are not sent to them.',
+    'Give each node its own keys and restart it, or send keys with --access-key-id and --secret-key-file.',
+    `A node says: ${error.message}`,
+  ].join('\n  ');
+  throw error;
+}
+
+/** Cluster version 5 has no addressing style. There the profile's is left out, so that the command is not refused. */
+async function styleOfProfile(
+  terminal: Terminal,
+  call: ManagementOptions,
+  style?: string,
+): Promise<string | undefined> {
+  if (style === undefined) return undefined;
+  const { clusterVersion } = await callManagement<{ clusterVersion?: number }>(call, 'GET', '/api/v1/cluster');
+  if (featuresOf(clusterVersion ?? LOWEST_VERSION).has('backup-profiles')) return style;
+  if (style !== 'path') warn(terminal, `addressing_style = ${style} is ignored until \`cairn cluster upgrade\``);
+  return undefined;
+}
+
+async function show(terminal: Terminal, { output }: ManagementOptions, status: Status): Promise<void> {
+  await write(terminal, `${output === 'json' ? JSON.stringify(status) : describe(status)}\n`);
+}
+
+function describe({ address, endpoint, node, state, restorableUntil, copiedKeys, trouble }: Status): string {
+  if (address === null) return 'there is no backup; `cairn backup start` begins one';
+  // The node that keeps the backup may have just begun to look at what is there.
+  const nothing = state === 'copying' ? 'nothing can be restored yet' : 'it is not known yet what can be restored';
+  const reach = restorableUntil === null ? nothing : `everything up to ${restorableUntil} can be restored`;
+  const work = state === 'copying' ? `; ${copiedKeys} keys of a new base are copied` : '';
+  const where = typeof node === 'string' ? ` on node ${node}` : '';
+  const store = endpoint === undefined ? '' : `\nendpoint: ${endpoint}`;
+  return `${address}: ${reach}${work}${store}${trouble === null ? '' : `\ntrouble${where}: ${trouble}`}`;
+}

@@ -1,0 +1,165 @@
+import { PastState, type KeySpan } from '../../../backup/restore/past-state.js';
+import { settingsAt, type PastSettings } from '../../../backup/restore/past-settings.js';
+import { clusterOf, planRestore, type RestoreTarget } from '../../../backup/restore/restore-plan.js';
+import type { CairnClient } from '../../../client/index.js';
+import { NodeClock } from '../../../platform/node-clock.js';
+import { commandName } from '../../command-name.js';
+import { withClient } from '../../connect/connection.js';
+import { beforeEndBySignal } from '../../process/end-signals.js';
+import { NotServingError, UsageError } from '../../exit-code.js';
+import { say, timeOf, type Terminal } from '../../terminal/output.js';
+import { startProgress } from '../../terminal/progress.js';
+import { openBackup, placeText, type PlaceOptions } from './backup-place.js';
+import { mayComeBack, patientPlace } from './patient-place.js';
+import { revisionNow, spanOf } from './present-keys.js';
+import { report } from './restore-report.js';
+import { checkRestoreRights } from './restore-rights.js';
+import {
+  checkSchemaPort,
+  checkUsersPort,
+  isAuthenticationOn,
+  relaxOtherSchemas,
+  removeLaterSchemas,
+  setSchemas,
+  setUsers,
+  type SettingsOptions,
+} from './restore-settings.js';
+import { SchemaGate } from './schema-gate.js';
+import { writePast, type Written } from './write-past.js';
+
+export type RestoreBackupOptions = PlaceOptions &
+  SettingsOptions & {
+    readonly to: RestoreTarget;
+    readonly prefix?: string;
+    readonly all?: true;
+    readonly dryRun?: true;
+    /** False with --no-schemas. */
+    readonly schemas: boolean;
+    readonly withUsers?: true;
+    /** The clients' ports are named, and these are not. They could belong to another cluster. */
+    readonly unnamed: readonly ('http' | 'management')[];
+  };
+
+/** Writes a state of a backup into the cluster of `options.endpoints`. */
+export async function restoreBackup(terminal: Terminal, name: string, options: RestoreBackupOptions): Promise<void> {
+  const { prefix, dryRun: isDry = false, withUsers = false } = options;
+  if (prefix !== undefined && options.all === true) throw new UsageError('expected --prefix or --all, found both');
+  if (prefix === '') throw new UsageError('expected a prefix, found an empty one; --all restores everything');
+  if (prefix !== undefined && withUsers) throw new UsageError('expected no --with-users with --prefix');
+  const source = openBackup(terminal, name, options);
+  const backupCluster = await clusterOf(source.place);
+  const plan = await planRestore(source.place, options.to);
+  const settings = await settingsAt(source.place, plan.revision);
+  // Today's schemas may refuse the values of a time without schemas.
+  const removesAll = options.all === true && settings.isKnown && settings.schemas.length === 0;
+  const hasSchemas = prefix === undefined && options.schemas && (settings.schemas.length > 0 || removesAll);
+  if (hasSchemas) mustBeNamed(options, 'http', 'for schemas; or --no-schemas');
+  if (withUsers) mustBeNamed(options, 'management', 'for users');
+  await withClient({ ...options, isBulk: true }, async (client) => {
+    // Without --prefix and --all nobody else uses the cluster yet. An emptied one may still have clients.
+    const isNew = prefix === undefined && options.all !== true;
+    if (isNew && !(await hasNoKeys(client))) {
+      const expected = 'expected --prefix, or --all, which also deletes the keys that did not exist then';
+      throw new UsageError(`the cluster has keys; ${expected}`);
+    }
+    if (hasSchemas && !isDry) await checkSchemaPort(options);
+    if (withUsers && !isDry) await checkUsersPort(options);
+    say(
+      terminal,
+      `restoring ${placeText(source.place)} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`,
+    );
+    const span = spanOf(prefix);
+    const beganAt = isNew ? null : await revisionNow(client, span.start);
+    const place = patientPlace(source.place, new NodeClock({ keepsAlive: true }), (text) => say(terminal, text));
+    const open = (keys: KeySpan): Promise<PastState> => PastState.open(plan, { ...source, place }, keys);
+    const isSameCluster = (await client.connect()).clusterId === backupCluster;
+    if (!isDry) await checkRestoreRights(client, { span, beganAt, isSameCluster, setsSchemas: hasSchemas, open });
+    const past = await open(span);
+    const total = past.span.end === null ? plan.baseCount + past.changed.size : 0;
+    const progress = startProgress(terminal, 'restore', total);
+    const command =
+      prefix === undefined ? `the same command with --all${hasSchemas ? '' : ' --no-schemas'}` : 'the same command';
+    const again = `Run ${command} again: it goes on with the rest`;
+    const gate = gateOf(terminal, settings, options);
+    const forgetSignals = beforeEndBySignal(async () => {
+      progress.stop();
+      if (!isDry) say(terminal, `stopped before the end. ${again}`);
+      await gate.interrupt().catch(() => sayRelaxed(terminal, gate));
+    });
+    // Today's schemas may refuse values of the past, after other keys were deleted.
+    if (hasSchemas && !isDry && !isNew) await relaxOtherSchemas(settings, options, (text) => say(terminal, text));
+    let result: Written;
+    try {
+      result = await writePast(client, past, {
+        beganAt,
+        isSameCluster,
+        isDry,
+        gate,
+        progress,
+        say: (text) => say(terminal, text),
+      });
+      await gate.close();
+      if (hasSchemas && !isDry) await setSchemas(settings, options);
+      if (hasSchemas && !isDry && !isNew) await removeLaterSchemas(settings, options, (text) => say(terminal, text));
+      if (withUsers && !isDry) await setUsers(settings, options);
+    } catch (error) {
+      // Clients go on, and must not write what fits no schema.
+      await gate.close().catch(() => sayRelaxed(terminal, gate));
+      if (hasSchemas && !isDry) await setSchemas(settings, options).catch(() => undefined);
+      if (!(error instanceof NotServingError) && !mayComeBack(error)) throw error;
+      throw new NotServingError(`${error.message}. ${again}`, { cause: error });
+    } finally {
+      forgetSignals();
+      progress.stop();
+    }
+    if (prefix !== undefined) await gate.sayWhichWarn(prefix);
+    if (withUsers && !isDry && !(await isAuthenticationOn(options))) {
+      const remedy = `\`${commandName(terminal.environment)} auth enable\` turns it on`;
+      say(terminal, `the users are restored, but authentication is off, so their rights protect nothing; ${remedy}`);
+    }
+    if (isDry) {
+      const prefixes = settings.schemas.map(({ prefix }) => prefix).join(', ');
+      const change = removesAll ? 'remove all schemas' : `set the schemas of that time, and remove others: ${prefixes}`;
+      if (hasSchemas) say(terminal, `would ${change}`);
+      if (withUsers)
+        say(terminal, 'would make the users and roles that are missing, and leave authentication as it is');
+    }
+    const { written, deleted, same, changed, failed } = result;
+    if (prefix !== undefined && written.count + deleted.count + same.count + changed.count + failed === 0) {
+      say(terminal, `no key begins with ${JSON.stringify(prefix)}, at that time or now`);
+    }
+    await report(terminal, result, isDry, plan.revision);
+  });
+}
+
+function gateOf(terminal: Terminal, { schemas, isKnown }: PastSettings, options: RestoreBackupOptions): SchemaGate {
+  const http = options.unnamed.includes('http') ? null : options;
+  const reasons = [
+    !options.schemas && '--no-schemas',
+    !isKnown && 'the backup has lost its schemas',
+    http === null && 'expected --http beside --endpoints',
+  ];
+  return new SchemaGate({
+    past: schemas,
+    scope: options.prefix !== undefined ? 'prefix' : options.all === true ? 'all' : 'new',
+    whyFixed: reasons.find((reason) => reason !== false) ?? null,
+    http,
+    say: (text) => say(terminal, text),
+  });
+}
+
+function sayRelaxed(terminal: Terminal, { relaxed }: SchemaGate): void {
+  for (const prefix of relaxed) {
+    say(terminal, `the schema of ${JSON.stringify(prefix)} still only warns; \`cairn schema set\` sets it again`);
+  }
+}
+
+function mustBeNamed({ unnamed }: RestoreBackupOptions, port: 'http' | 'management', why: string): void {
+  if (unnamed.includes(port))
+    throw new UsageError(`expected --${port} beside --endpoints, of the same cluster, ${why}`);
+}
+
+async function hasNoKeys(client: CairnClient): Promise<boolean> {
+  for await (const _ of client.rangeKeys({ limit: 1 })) return false;
+  return true;
+}

@@ -1,0 +1,82 @@
+import { compareBytes } from '../../../base/bytes.js';
+import type { CairnClient, PutRawOptions, RawEntry } from '../../../client/index.js';
+import { withClient } from '../../connect/connection.js';
+import { NotFoundError, UsageError } from '../../exit-code.js';
+import { keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
+import { say, timeOf, writeRevision, type Terminal } from '../../terminal/output.js';
+
+export type RestoreKeyOptions = PrintedKeyOptions & {
+  readonly at: number;
+  readonly ttl?: number;
+  readonly delete?: true;
+};
+
+/** Writes the value that a key had at `options.at` again. */
+export async function restoreKey(terminal: Terminal, text: string, options: RestoreKeyOptions): Promise<void> {
+  const key = keyOf(text, options);
+  const name = JSON.stringify(text);
+  const { revision, message } = await withClient(options, async (client) => {
+    const [old, current] = await Promise.all([client.getRaw(key, { at: options.at }), client.getRaw(key)]);
+    return old === null ? remove(client, key, current, options) : putAgain(client, key, old, current, options);
+  });
+  say(terminal, `${name} ${message}`);
+  await writeRevision(terminal, key, revision, options.output);
+}
+
+interface Restored {
+  readonly revision: number;
+  /** What was done, behind the name of the key. */
+  readonly message: string;
+}
+
+async function putAgain(
+  client: CairnClient,
+  key: Uint8Array,
+  old: RawEntry,
+  current: RawEntry | null,
+  { ttl }: RestoreKeyOptions,
+): Promise<Restored> {
+  const then = `the value of ${timeOf(old.revision)}`;
+  if (current !== null && ttl === undefined && isSame(old, current)) {
+    return { revision: current.revision, message: `has ${then} already; nothing was written` };
+  }
+  const put: PutRawOptions = {
+    contentType: old.contentType,
+    ...expiryOf(old, ttl),
+    ifRevision: current?.revision ?? 0,
+  };
+  const { revision } = await client.putRaw(key, old.bytes, put);
+  const replaced = current === null ? 'there was no key' : `it replaces revision ${current.revision}`;
+  const end = put.expiresAt === undefined ? '' : `, and expires at ${put.expiresAt.toISOString()}`;
+  return { revision, message: `has ${then} again${end}; ${replaced}` };
+}
+
+async function remove(
+  client: CairnClient,
+  key: Uint8Array,
+  current: RawEntry | null,
+  options: RestoreKeyOptions,
+): Promise<Restored> {
+  const then = `there was no key at ${timeOf(options.at)}`;
+  if (current === null) throw new NotFoundError(`key_not_found: ${then}, and there is none now`);
+  if (options.delete !== true) {
+    throw new NotFoundError(`key_not_found: ${then}; nothing was changed. With --delete the key is deleted`);
+  }
+  const { revision } = await client.delete(key, { ifRevision: current.revision });
+  return { revision, message: `is deleted, as ${then}; it had revision ${current.revision}` };
+}
+
+/** Also if the value was written again since. */
+function isSame(a: RawEntry, b: RawEntry): boolean {
+  const [x, y] = [a, b].map(({ expiresAt }) => expiresAt?.getTime());
+  return a.contentType === b.contentType && x === y && compareBytes(a.bytes, b.bytes) === 0;
+}
+
+/** Without `ttl` the value has the end that it had. */
+function expiryOf({ expiresAt }: RawEntry, ttl: number | undefined): Pick<PutRawOptions, 'ttlSeconds' | 'expiresAt'> {
+  if (ttl !== undefined) return ttl === 0 ? {} : { ttlSeconds: ttl };
+  if (expiresAt === undefined) return {};
+  if (expiresAt.getTime() > Date.now()) return { expiresAt };
+  const expected = 'say how long it shall live now with --ttl, 0 for ever';
+  throw new UsageError(`the value has expired at ${expiresAt.toISOString()}; ${expected}`);
+}

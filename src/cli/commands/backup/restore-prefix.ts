@@ -1,0 +1,157 @@
+/**
+ * Makes the keys with a prefix what they were, from the history of the nodes.
+ *
+ * The history moves on while the command runs, and the moment may drop out of it. So all old values that are needed
+ * are copied before the first write: a restore either finds the whole past or changes nothing. Each write has the
+ * condition that the key is as it was seen then.
+ */
+import { differences, type Difference } from '../../../backup/restore/differences.js';
+import type { PastItem } from '../../../backup/restore/past-state.js';
+import { compareBytes } from '../../../base/bytes.js';
+import { without } from '../../../base/key-ranges.js';
+import { HistoryGoneError, type CairnClient } from '../../../client/index.js';
+import { KeyCount } from './careful-writes.js';
+import { presentKeys, revisionNow, spanOf } from './present-keys.js';
+import { report, sayChanges, sayKeys } from './restore-report.js';
+import { bytesOf, writeDifferences, type Written } from './write-past.js';
+import { commandName } from '../../command-name.js';
+import { withClient } from '../../connect/connection.js';
+import type { ConnectionOptions } from '../../connect/connection-options.js';
+import { beforeEndBySignal } from '../../process/end-signals.js';
+import { EXIT_CODES, messageOf, NotServingError, SaidError } from '../../exit-code.js';
+import { missingRight } from '../../connect/missing-right.js';
+import { keyCell, say, timeOf, type Terminal } from '../../terminal/output.js';
+import { startProgress } from '../../terminal/progress.js';
+import { agrees } from '../../terminal/questions.js';
+import { Spool } from '../transfer/spool.js';
+
+export type RestorePrefixOptions = ConnectionOptions & {
+  readonly prefix: string;
+  readonly at: number;
+  readonly dryRun?: true;
+  readonly yes?: true;
+};
+
+export async function restorePrefix(terminal: Terminal, options: RestorePrefixOptions): Promise<void> {
+  const { prefix, at, dryRun: isDry = false } = options;
+  await withClient({ ...options, isBulk: true }, async (client) => {
+    const restore = new PrefixRestore(terminal, client, options, await revisionNow(client, Buffer.from(prefix)));
+    try {
+      await restore.look();
+      const plan = await restore.write(true);
+      const { written, deleted, same, changed } = plan;
+      const hasWork = written.count + deleted.count > 0;
+      if (!hasWork && same.count + changed.count === 0) {
+        say(terminal, `no key begins with ${JSON.stringify(prefix)}, at that time or now`);
+      }
+      if (isDry || !hasWork) return await report(terminal, plan, isDry, at);
+      sayChanges(terminal, 'will', plan);
+      if (terminal.stdin.isTTY === true && options.yes !== true && !(await agrees(terminal, 'Restore them?'))) {
+        say(terminal, 'Nothing was changed.');
+        throw new SaidError(EXIT_CODES.error);
+      }
+      say(terminal, `the same command with --at ${restore.beganAt} undoes this`);
+      await report(terminal, await restore.write(false), false, at);
+    } finally {
+      await restore.close();
+    }
+  });
+}
+
+class PrefixRestore {
+  /** What has a higher revision was written by others since, and stays. */
+  readonly beganAt: number;
+  readonly #terminal: Terminal;
+  readonly #client: CairnClient;
+  readonly #options: RestorePrefixOptions;
+  /** The keys whose revision is not that of the past. */
+  readonly #differences = new Spool<Difference>();
+  #differing = 0;
+  #untouched = 0;
+
+  constructor(terminal: Terminal, client: CairnClient, options: RestorePrefixOptions, beganAt: number) {
+    this.#terminal = terminal;
+    this.#client = client;
+    this.#options = options;
+    this.beganAt = beganAt;
+  }
+
+  /** Compares the past with the present. Throws if the history is too short, or the user may not write a key. */
+  async look(): Promise<void> {
+    const { prefix, at, dryRun } = this.#options;
+    const span = spanOf(prefix);
+    const { write } = await this.#client.rights();
+    const forbidden = dryRun === true ? [] : without({ startKey: span.start, endKey: span.end }, write);
+    const nowMs = Date.now();
+    const expired = new KeyCount();
+    const past = { changed: new Map(), unchanged: () => this.#pastItems(nowMs, expired), async *lastChanges() {} };
+    const progress = startProgress(this.#terminal, 'comparing', 0);
+    try {
+      for await (const difference of differences(past, presentKeys(this.#client, span), nowMs)) {
+        progress.update(this.#differing + this.#untouched);
+        const { key, revision } = difference.past;
+        if (revision === difference.nowRevision) {
+          this.#untouched++;
+          continue;
+        }
+        const isForbidden = forbidden.some(
+          ({ startKey, endKey }) =>
+            compareBytes(startKey, key) <= 0 && (endKey === null || compareBytes(key, endKey) < 0),
+        );
+        if (isForbidden) throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))}`);
+        this.#differing++;
+        await this.#differences.add(difference, bytesOf(difference));
+      }
+    } catch (error) {
+      throw error instanceof HistoryGoneError ? this.#tooEarly(error) : error;
+    } finally {
+      progress.stop();
+    }
+    say(this.#terminal, `restoring ${JSON.stringify(prefix)} as it was at ${timeOf(at)}, revision ${at}`);
+    sayKeys(this.#terminal, 'expired since then, and so counted as absent:', expired);
+  }
+
+  async write(isDry: boolean): Promise<Written> {
+    const tell = (text: string): void => say(this.#terminal, text);
+    // A time such as 5m is another moment by then.
+    const again = `Run the command again with --at ${this.#options.at}: it goes on with the rest`;
+    const progress = startProgress(this.#terminal, isDry ? 'checking' : 'restore', this.#differing);
+    const forgetSignals = beforeEndBySignal(() => {
+      progress.stop();
+      if (!isDry) tell(`stopped before the end. ${again}`);
+    });
+    try {
+      const options = { beganAt: this.beganAt, isSameCluster: true, isDry, progress, say: tell };
+      const result = await writeDifferences(this.#client, this.#differences.items(), options);
+      result.same.count += this.#untouched;
+      return result;
+    } catch (error) {
+      if (!(error instanceof NotServingError)) throw error;
+      throw new NotServingError(`${error.message}. ${again}`, { cause: error });
+    } finally {
+      forgetSignals();
+      progress.stop();
+    }
+  }
+
+  close(): Promise<void> {
+    return this.#differences.close();
+  }
+
+  async *#pastItems(nowMs: number, expired: KeyCount): AsyncGenerator<PastItem, void, undefined> {
+    const { prefix, at } = this.#options;
+    for await (const { keyBytes, revision, bytes, contentType, expiresAt } of this.#client.rangeRaw({ prefix, at })) {
+      if (expiresAt !== undefined && expiresAt.getTime() <= nowMs) expired.add(keyBytes);
+      // A view would keep its whole page of the range in memory.
+      const value = { bytes: Buffer.from(bytes), contentType, ...(expiresAt !== undefined && { expiresAt }) };
+      yield { key: Buffer.from(keyBytes), revision, value };
+    }
+  }
+
+  #tooEarly(error: HistoryGoneError): Error {
+    const backup = `\`${commandName(this.#terminal.environment)} restore BACKUP --to WHEN --prefix PREFIX\``;
+    const found = `It does not reach back to ${timeOf(this.#options.at)}, so nothing was changed`;
+    const remedy = `Take a later moment, such as the revision that \`del --prefix\` printed, or a backup: ${backup}`;
+    return new Error(`${messageOf(error)}. ${found}. ${remedy}`, { cause: error });
+  }
+}

@@ -1,0 +1,25 @@
+import type { KeySpan } from '../../../backup/restore/past-state.js';
+import { without } from '../../../base/key-ranges.js';
+import type { CairnClient } from '../../../client/index.js';
+import { missingRight } from '../../connect/missing-right.js';
+import { keyCell } from '../../terminal/output.js';
+import { firstToWrite, type Past, type WriteOptions } from './write-past.js';
+
+export interface RestoreNeeds extends Pick<WriteOptions, 'beganAt' | 'isSameCluster'> {
+  readonly span: KeySpan;
+  readonly setsSchemas: boolean;
+  readonly open: (span: KeySpan) => Promise<Past>;
+}
+
+/**
+ * Throws if a step of the restore would be refused for its user. The span may be wider than what the user may
+ * write, as long as nothing differs out there.
+ */
+export async function checkRestoreRights(client: CairnClient, needs: RestoreNeeds): Promise<void> {
+  const { write, isAdmin } = await client.rights();
+  if (needs.setsSchemas && !isAdmin) throw missingRight('admin', 'set schemas (--no-schemas leaves them out)');
+  for (const { startKey, endKey } of without({ startKey: needs.span.start, endKey: needs.span.end }, write)) {
+    const key = await firstToWrite(client, await needs.open({ start: startKey, end: endKey }), needs);
+    if (key !== null) throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))}`);
+  }
+}

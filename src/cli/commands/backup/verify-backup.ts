@@ -1,0 +1,109 @@
+import { PastState, type PastItem } from '../../../backup/restore/past-state.js';
+import { clusterOf, planRestore, type RestoreTarget } from '../../../backup/restore/restore-plan.js';
+import { Tally } from '../../../backup/format/tally.js';
+import type { CairnClient } from '../../../client/index.js';
+import { withClient } from '../../connect/connection.js';
+import { onEndSignals } from '../../process/end-signals.js';
+import { say, timeOf, write, type Terminal } from '../../terminal/output.js';
+import { openHome } from '../dev/playground/home.js';
+import { Playground } from '../dev/playground/playground.js';
+import { startProgress } from '../../terminal/progress.js';
+import { openBackup, type PlaceOptions } from './backup-place.js';
+import { writePast, type Past } from './write-past.js';
+
+export type VerifyOptions = PlaceOptions & { readonly to: RestoreTarget; readonly timeoutMs: number };
+
+const EVERYTHING = { start: new Uint8Array(0), end: null };
+
+/** Restores a backup into a node of its own, and compares what the node has with the backup. */
+export async function verifyBackup(terminal: Terminal, name: string, options: VerifyOptions): Promise<void> {
+  const source = openBackup(terminal, name, options);
+  await clusterOf(source.place);
+  const plan = await planRestore(source.place, options.to);
+  const past = await PastState.open(plan, source, EVERYTHING);
+  const when = `as it was at ${timeOf(plan.revision)}`;
+  await withTemporaryNode(terminal, async (endpoints) => {
+    say(terminal, `restoring ${source.place.address}, ${when}, into a temporary node`);
+    const connection = { endpoints, timeoutMs: options.timeoutMs, isBulk: true };
+    const { expected, found } = await withClient(connection, (client) => restoreAndCompare(terminal, client, past));
+    const [{ count, checksum }, there] = [expected, found];
+    if (count !== there.count || checksum !== there.checksum) {
+      const text = `${there.count} keys with the checksum ${there.checksum}`;
+      throw new Error(`expected ${count} keys with the checksum ${checksum} after the restore, found ${text}`);
+    }
+    await write(terminal, `${JSON.stringify({ verified: true, count, checksum, revision: plan.revision })}\n`);
+  });
+}
+
+type Sum = ReturnType<Tally['at']>;
+
+async function restoreAndCompare(
+  terminal: Terminal,
+  client: CairnClient,
+  past: PastState,
+): Promise<{ readonly expected: Sum; readonly found: Sum }> {
+  const [expected, found] = [new Tally(), new Tally()];
+  const counted = async function* (items: AsyncIterable<PastItem>): AsyncGenerator<PastItem, void, undefined> {
+    for await (const item of items) {
+      if (item.value !== null) expected.add(item.key, item.value);
+      yield item;
+    }
+  };
+  const source = (state: PastState): Past => ({
+    changed: state.changed,
+    span: state.span,
+    unchanged: () => counted(state.unchanged()),
+    lastChanges: () => counted(state.lastChanges()),
+    rest: async () => {
+      const rest = await state.rest();
+      return rest && source(rest);
+    },
+  });
+  const total = past.span.end === null ? past.plan.baseCount + past.changed.size : 0;
+  const progress = startProgress(terminal, 'verify', total);
+  try {
+    const kind = { beganAt: null, isSameCluster: false, isDry: false };
+    const { failed } = await writePast(client, source(past), { ...kind, progress, say: (text) => say(terminal, text) });
+    if (failed > 0) throw new Error(`${failed} keys could not be restored`);
+  } finally {
+    progress.stop();
+  }
+  for await (const { keyBytes, ...value } of client.rangeRaw()) found.add(keyBytes, value);
+  const nowMs = Date.now();
+  return { expected: expected.at(nowMs), found: found.at(nowMs) };
+}
+
+/** Runs a node with any free ports in a temporary directory. Both are gone at the end, whatever happens. */
+async function withTemporaryNode(terminal: Terminal, work: (endpoints: string) => Promise<void>): Promise<void> {
+  const wishes = { directory: null, keep: false, nodes: 1, defaultNodes: 1, firstPort: 0 };
+  const home = await openHome(wishes);
+  // Those are for the nodes that run here.
+  const environment = Object.entries(terminal.environment).filter(([name]) => !name.startsWith('CAIRN_'));
+  const playground = new Playground({
+    home,
+    // Nobody knows how large the values of the backup may be, so it takes the largest ones that a node can have.
+    serveFlags: ['--slow-request-ms', '0', '--max-value-mb', '16'],
+    environment: Object.fromEntries(environment),
+    verbose: false,
+    say: (text) => say(terminal, text),
+  });
+  const end = (): void => {
+    playground.kill();
+    home.removeAtOnce();
+  };
+  process.once('exit', end);
+  const stopListening = onEndSignals(
+    ['SIGINT', 'SIGTERM', 'SIGHUP'],
+    () => process.exit(1),
+    () => process.exit(1),
+  );
+  try {
+    await playground.ready();
+    await work(playground.nodes[0]!.client);
+  } finally {
+    await playground.stop();
+    home.remove();
+    stopListening();
+    process.off('exit', end);
+  }
+}

@@ -1,0 +1,123 @@
+import { differences, type Difference } from '../../../backup/restore/differences.js';
+import type { PastState } from '../../../backup/restore/past-state.js';
+import type { BatchOperation, CairnClient } from '../../../client/index.js';
+import { NotServingError } from '../../exit-code.js';
+import { OperationSender, type Line } from '../transfer/operation-sender.js';
+import { keyCell } from '../../terminal/output.js';
+import type { Progress } from '../../terminal/progress.js';
+import { CarefulWrites, KeyCount } from './careful-writes.js';
+import { presentKeys } from './present-keys.js';
+import type { SchemaGate } from './schema-gate.js';
+
+const LIMITS = { batchSize: 500, parallel: 8, hasEachKeyOnce: true };
+/** Of the memory that a key takes in a request beside its value. */
+const KEY_BYTES = 100;
+
+export interface WriteOptions {
+  /**
+   * What has a higher revision was written by others since the restore began. Null: the cluster is new. It
+   * has no keys and nobody else writes, so no write needs a condition.
+   */
+  readonly beganAt: number | null;
+  /** The revisions of the backup are those of this cluster. */
+  readonly isSameCluster: boolean;
+  readonly isDry: boolean;
+  /** Absent if the cluster has no schemas. */
+  readonly gate?: Pick<SchemaGate, 'before' | 'foresee'>;
+  readonly progress: Progress;
+  readonly say: (text: string) => void;
+}
+
+export interface Past extends Pick<PastState, 'changed' | 'span' | 'unchanged' | 'lastChanges'> {
+  readonly rest: () => Promise<Past | null>;
+}
+
+export interface Written {
+  readonly written: KeyCount;
+  readonly deleted: KeyCount;
+  readonly same: KeyCount;
+  readonly changed: KeyCount;
+  readonly failed: number;
+}
+
+/** Makes the keys of a cluster what they were. Rejects with a NotServingError when the cluster can't serve. */
+export function writePast(client: CairnClient, first: Past, options: WriteOptions): Promise<Written> {
+  return writeDifferences(client, allDifferences(client, first, options.beganAt), options);
+}
+
+/** As `writePast`, for keys that are compared already. Each key comes once. */
+export async function writeDifferences(
+  client: CairnClient,
+  found: AsyncIterable<Difference>,
+  options: WriteOptions,
+): Promise<Written> {
+  const { beganAt, isSameCluster, isDry, gate, progress } = options;
+  const foresee = gate?.foresee.bind(gate);
+  const careful = new CarefulWrites(client, { beganAt: beganAt ?? Infinity, isDry, foresee });
+  const isPlain = beganAt === null && !isDry;
+
+  const writer = isPlain ? client : careful;
+  const sender = new OperationSender(
+    gate === undefined || isDry ? writer : gate.before(writer),
+    { ...LIMITS, name: inWords },
+    options.say,
+  );
+  let number = 0;
+  for await (const difference of found) {
+    progress.update(++number);
+    if (isSameCluster && difference.past.revision === difference.nowRevision) {
+      careful.same.add(difference.past.key);
+      continue;
+    }
+    const operation = operationOf(difference);
+    if (!isPlain) careful.expect(operation, difference.nowRevision);
+    await sender.add({ number, operation, bytes: bytesOf(difference) });
+    if (sender.isStopped) break;
+  }
+  await sender.finish();
+  if (sender.isStopped) throw new NotServingError('the restore has stopped');
+  if (isPlain) careful.written.count = sender.written;
+  const { written, deleted, same, changed } = careful;
+  return { written, deleted, same, changed, failed: sender.failed };
+}
+
+/** The first key that `writePast` would write or delete, or null. It changes nothing. */
+export async function firstToWrite(
+  client: CairnClient,
+  first: Past,
+  { beganAt, isSameCluster }: Pick<WriteOptions, 'beganAt' | 'isSameCluster'>,
+): Promise<Buffer | null> {
+  const careful = new CarefulWrites(client, { beganAt: beganAt ?? Infinity, isDry: true });
+  for await (const difference of allDifferences(client, first, beganAt)) {
+    if (isSameCluster && difference.past.revision === difference.nowRevision) continue;
+    const operation = operationOf(difference);
+    careful.expect(operation, difference.nowRevision);
+    const [result] = await careful.batch([operation]);
+    if (result?.error !== undefined) throw result.error;
+    const key = careful.written.first[0] ?? careful.deleted.first[0];
+    if (key !== undefined) return key;
+  }
+  return null;
+}
+
+async function* allDifferences(client: CairnClient, first: Past, beganAt: number | null): AsyncGenerator<Difference> {
+  for (let past: Past | null = first; past !== null; past = await past.rest()) {
+    yield* differences(past, beganAt === null ? nothing() : presentKeys(client, past.span), Date.now());
+  }
+}
+
+function operationOf({ past: { key, value } }: Difference): BatchOperation {
+  return value === null ? { delete: key } : { put: key, ...value };
+}
+
+async function* nothing(): AsyncGenerator<never> {}
+
+export function bytesOf({ past: { key, value } }: Difference): number {
+  return key.length + (value?.bytes.length ?? 0) + KEY_BYTES;
+}
+
+function inWords(lines: readonly Line[]): string {
+  const { operation } = lines[0]!;
+  const first = keyCell(Buffer.from('delete' in operation ? operation.delete : operation.put));
+  return lines.length === 1 ? `key ${first}` : `${lines.length} keys, the first is ${first}`;
+}

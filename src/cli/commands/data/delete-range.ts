@@ -1,0 +1,44 @@
+import { AuthError } from '../../../client/errors.js';
+import { agrees } from '../../terminal/questions.js';
+import type { ConnectionOptions, OutputOptions } from '../../connect/connection-options.js';
+import { withClient } from '../../connect/connection.js';
+import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
+import { keyCell, say, table, write, type Terminal } from '../../terminal/output.js';
+import { startProgress } from '../../terminal/progress.js';
+
+/** Deletes the keys with a prefix that are there when it counts them, after a question. */
+export async function deleteRange(
+  terminal: Terminal,
+  prefix: Uint8Array,
+  options: ConnectionOptions & OutputOptions & { readonly yes?: true },
+): Promise<void> {
+  if (options.yes !== true && terminal.stdin.isTTY !== true) {
+    throw new UsageError('expected --yes, because standard input is no terminal, so nobody can be asked');
+  }
+  await withClient({ ...options, isBulk: true }, async (client) => {
+    const { count, revision } = await client.count({ prefix });
+    const keys = prefix.length === 0 ? 'all keys' : `the keys that begin with ${JSON.stringify(keyCell(prefix))}`;
+    if (count > 0 && options.yes !== true && !(await agrees(terminal, `Delete ${keys}? There are ${count}.`))) {
+      say(terminal, 'Nothing was deleted.');
+      throw new SaidError(EXIT_CODES.error);
+    }
+    const progress = startProgress(terminal, 'deleting', count);
+    let deleted = 0;
+    try {
+      const onProgress = (done: number): void => progress.update((deleted = done));
+      await client.deleteRange({ prefix, revision, onProgress });
+    } catch (error) {
+      progress.stop();
+      if (error instanceof AuthError && deleted === 0) say(terminal, 'Nothing was deleted.');
+      else say(terminal, `${deleted} of ${count} keys are deleted. Run the command again to go on.`);
+      throw error;
+    }
+    progress.stop();
+    if (deleted < count) {
+      say(terminal, `${count - deleted} keys were written again, deleted or expired meanwhile, and were left alone.`);
+    }
+    if (options.output === 'raw') await write(terminal, `${deleted}\n`);
+    else if (options.output === 'json') await write(terminal, `${JSON.stringify({ deleted, revision })}\n`);
+    else await write(terminal, table(['DELETED', 'REVISION'], [[String(deleted), String(revision)]]));
+  });
+}

@@ -1,0 +1,334 @@
+import { isUtf8 } from 'node:buffer';
+import { Option, type Command } from 'commander';
+import { encodingOf } from '../../../base/text-encoding.js';
+import { jsonProblem } from '../../../codec/json-scan.js';
+import type { RawEntry, WriteOptions } from '../../../client/index.js';
+import { NotTextError, utf8Bytes } from '../../../platform/user-text.js';
+import { withClient } from '../../connect/connection.js';
+import { NotFoundError, UsageError } from '../../exit-code.js';
+import { readAll, sourceName } from '../../input/input.js';
+import { momentOption, readAt, type Moment } from '../../input/instant-option.js';
+import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
+import { positiveSeconds, ttlOrNever, wholeNumber } from '../../input/numbers.js';
+import {
+  entryMembers,
+  jsonObject,
+  keyCell,
+  keyMembers,
+  table,
+  valueCell,
+  warn,
+  write,
+  writeRevision,
+  type OutputFormat,
+  type Terminal,
+} from '../../terminal/output.js';
+
+type GetOptions = PrintedKeyOptions & { readonly at?: Moment; readonly ttl?: true };
+type ConditionOptions = PrintedKeyOptions & {
+  readonly ifRevision?: number;
+  readonly ifExists?: true;
+  readonly ifAbsent?: true;
+};
+type DeleteOptions = ConditionOptions & { readonly prefix?: string; readonly all?: true; readonly yes?: true };
+type PutOptions = ConditionOptions & {
+  readonly string?: true;
+  readonly file?: string;
+  readonly contentType?: string;
+  readonly ttl?: number;
+};
+
+type PatchCommandOptions = ConditionOptions & Pick<PutOptions, 'file' | 'ttl'>;
+
+const JSON_TYPE = 'application/json';
+
+export function defineGet(get: Command, terminal: Terminal): void {
+  get
+    .addOption(momentOption('--at', 'read the value as it was then'))
+    .addOption(
+      new Option('--ttl', 'print the seconds until the key expires instead of its value; 0: never').conflicts('at'),
+    )
+    .addHelpText(
+      'after',
+      `
+Examples:
+  cairn get user:123                 {"key":"user:123","value":{"name":"John"},"revision":96839417856000}
+  cairn get user:123 -o raw          {"name":"John"}
+  cairn get user:123 --at 5m         as it was 5 minutes ago
+  cairn get session:9 --ttl -o raw   3541
+  cairn get logo.png -o raw > logo.png`,
+    )
+    .action((key: string, options: GetOptions) => runGet(terminal, key, options));
+  addPrintedKeyOptions(get);
+}
+
+export function definePut(put: Command, terminal: Terminal): void {
+  put
+    .option('--string', 'store the value as a JSON string')
+    .option('--file <path>', 'read the value from a file; - is standard input')
+    .option('--content-type <type>', 'store bytes of this type instead of JSON')
+    .addOption(
+      new Option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d').argParser(
+        positiveSeconds,
+      ),
+    );
+  addConditions(put)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  cairn put user:123 '{"name":"John","age":30}'
+  cairn put greeting --string 'Hello, world'
+  cairn put logo.png --file logo.png --content-type image/png
+  cairn put session:9 '{}' --ttl 3600
+  cairn put user:123 '{"name":"Jo"}' --if-revision 96839417856000    exit code 4 when it has changed`,
+    )
+    .action((key: string, value: string | undefined, options: PutOptions) => runPut(terminal, key, value, options));
+  addPrintedKeyOptions(put);
+}
+
+export function definePatch(patch: Command, terminal: Terminal): void {
+  patch
+    .option('--file <path>', 'read the patch from a file; - is standard input')
+    .addOption(
+      new Option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d; 0: never').argParser(
+        ttlOrNever,
+      ),
+    );
+  addConditions(patch)
+    .addHelpText(
+      'after',
+      `
+An object is a merge patch (RFC 7396): its members replace those of the value, null removes one.
+An array is a JSON patch (RFC 6902): a list of operations that are done in order, all or none.
+The rest of the value keeps its text, and the key keeps its expiry.
+Exit code 3 when there is no value to patch.
+
+Examples:
+  cairn patch user:123 '{"age":31,"nickname":null}'
+  cairn patch user:123 '[{"op":"test","path":"/age","value":30},{"op":"replace","path":"/age","value":31}]'`,
+    )
+    .action((key: string, text: string | undefined, options: PatchCommandOptions) =>
+      runPatch(terminal, key, text, options),
+    );
+  addPrintedKeyOptions(patch);
+}
+
+export function defineTouch(touch: Command, terminal: Terminal): void {
+  touch.addOption(
+    new Option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d; 0: never')
+      .argParser(ttlOrNever)
+      .makeOptionMandatory(),
+  );
+  addConditions(touch)
+    .addHelpText(
+      'after',
+      `
+The value stays as it is. Exit code 3 when there is no such key.
+
+Examples:
+  cairn touch session:9 --ttl 3600     one more hour from now on
+  cairn touch session:9 --ttl 0        it never expires
+  cairn get session:9 --ttl            how long it still lives`,
+    )
+    .action((key: string, options: ConditionOptions & { readonly ttl: number }) => runTouch(terminal, key, options));
+  addPrintedKeyOptions(touch);
+}
+
+async function runTouch(
+  terminal: Terminal,
+  text: string,
+  options: ConditionOptions & { readonly ttl: number },
+): Promise<void> {
+  const key = keyOf(text, options);
+  const { revision } = await withClient(options, (client) =>
+    client.touch(key, { ttlSeconds: options.ttl, ...conditions(options) }),
+  );
+  await writeRevision(terminal, key, revision, options.output);
+}
+
+export function defineDelete(del: Command, terminal: Terminal): void {
+  del
+    .option('--prefix <prefix>', 'delete all keys that begin with this, after a question')
+    .option('--all', 'delete all keys of the store, after a question')
+    .option('--yes', 'do not ask');
+  addConditions(del)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  cairn del user:123                 {"key":"user:123","deleted":true,"revision":96839417856064}
+  cairn del user:123 --if-exists     exit code 4 when there is none
+  cairn count tmp:                   how many keys the next command deletes
+  cairn del --prefix tmp: --yes      {"deleted":1204,"revision":96839417856128}
+
+--prefix deletes what is there when the command begins. Keys that are written meanwhile stay.
+After an error, run the command again: it goes on with the rest.
+To undo it, give the revision that it printed to \`cairn restore --prefix tmp: --at REVISION\`.
+Nodes keep old versions for 10 minutes, or as long as their --history-window says.`,
+    )
+    .action(async (key: string | undefined, options: DeleteOptions) => {
+      const { prefix, all } = options;
+      if ([key, prefix, all].filter((each) => each !== undefined).length !== 1) {
+        throw new UsageError('expected one of a key, --prefix and --all; see `cairn del --help`');
+      }
+      if (key !== undefined) return runDelete(terminal, key, options);
+      const given = prefixOf(options);
+      // Loads a library for the progress that other commands have no use for.
+      const { deleteRange } = await import('./delete-range.js');
+      return deleteRange(terminal, given, options);
+    });
+  addPrintedKeyOptions(del);
+}
+
+function addConditions(command: Command): Command {
+  return command
+    .addOption(
+      new Option('--if-revision <revision>', 'write only if the key has this revision').argParser(wholeNumber(1)),
+    )
+    .option('--if-exists', 'write only if the key exists')
+    .addOption(new Option('--if-absent', 'write only if the key does not exist').conflicts(['ifExists', 'ifRevision']));
+}
+
+function conditions(options: ConditionOptions): WriteOptions {
+  return {
+    ...(options.ifRevision === undefined ? {} : { ifRevision: options.ifRevision }),
+    ...(options.ifExists ? { ifExists: true } : {}),
+    ...(options.ifAbsent ? { ifAbsent: true } : {}),
+  };
+}
+
+async function runGet(terminal: Terminal, text: string, options: GetOptions): Promise<void> {
+  const key = keyOf(text, options);
+  const entry = await withClient(options, async (client) =>
+    client.getRaw(key, await readAt(terminal, options.at, (at) => client.getRaw(key, { at }))),
+  );
+  if (entry === null) throw new NotFoundError(`key_not_found: there is nothing under ${JSON.stringify(text)}`);
+  if (options.ttl === true) await writeTtl(terminal, key, entry, options.output);
+  else if (options.output === 'raw') {
+    await write(terminal, entry.bytes);
+    // JSON is text, which ends with a line break. Other bytes are printed as they are.
+    if (entry.contentType === 'application/json') await write(terminal, '\n');
+  } else if (options.output === 'table') {
+    const expires = entry.expiresAt?.toISOString() ?? '';
+    await write(
+      terminal,
+      table(
+        ['KEY', 'REVISION', 'EXPIRES', 'VALUE'],
+        [[keyCell(key), String(entry.revision), expires, valueCell(entry)]],
+      ),
+    );
+  } else await write(terminal, `${jsonObject({ ...keyMembers(key), ...entryMembers(entry) })}\n`);
+}
+
+async function writeTtl(
+  terminal: Terminal,
+  key: Uint8Array,
+  { expiresAt, revision }: RawEntry,
+  output: OutputFormat,
+): Promise<void> {
+  // At least 1, as 0 means never.
+  const seconds = expiresAt === undefined ? 0 : Math.max(1, Math.ceil((expiresAt.getTime() - Date.now()) / 1000));
+  const expires = expiresAt?.toISOString() ?? '';
+  if (output === 'raw') await write(terminal, `${seconds}\n`);
+  else if (output === 'table') {
+    await write(terminal, table(['KEY', 'TTL', 'EXPIRES'], [[keyCell(key), String(seconds), expires]]));
+  } else {
+    const end = expires === '' ? {} : { expiresAt: JSON.stringify(expires) };
+    const members = { ...keyMembers(key), ttl: String(seconds), ...end, revision: String(revision) };
+    await write(terminal, `${jsonObject(members)}\n`);
+  }
+}
+
+async function runPut(terminal: Terminal, text: string, value: string | undefined, options: PutOptions): Promise<void> {
+  const key = keyOf(text, options);
+  if (options.string && options.contentType !== undefined)
+    throw new UsageError('expected --string or --content-type, found both');
+  if (options.contentType === '') warn(terminal, '--content-type is empty, so the value is stored as JSON');
+  const given = Buffer.from(await givenBytes(terminal, 'value', value, options.file));
+  const contentType = options.contentType || JSON_TYPE;
+  const bytes = contentType === JSON_TYPE ? jsonValueOf(given, options) : given;
+  const problem = contentType === JSON_TYPE ? jsonProblem(bytes, 0, bytes.length) : null;
+  if (problem !== null) {
+    throw new UsageError(
+      `the value is not JSON: ${problem.message}. Use --string for a text, --content-type for other bytes`,
+    );
+  }
+  const { revision } = await withClient(options, (client) =>
+    client.putRaw(key, bytes, {
+      contentType,
+      ...(options.ttl === undefined ? {} : { ttlSeconds: options.ttl }),
+      ...conditions(options),
+    }),
+  );
+  await writeRevision(terminal, key, revision, options.output);
+}
+
+/** JSON in UTF-8, from JSON or with `--string` from any text. */
+function jsonValueOf(given: Buffer, { string, file = '-' }: PutOptions): Buffer {
+  // A string may have zero bytes, so only a byte order mark makes it UTF-16.
+  const isPlainString = string && isUtf8(given) && encodingOf(given).markBytes === 0;
+  try {
+    const text = isPlainString ? given : utf8Bytes(given, sourceName(file));
+    return string ? Buffer.from(JSON.stringify(text.toString('utf8')), 'utf8') : text;
+  } catch (error) {
+    if (!(error instanceof NotTextError)) throw error;
+    throw new UsageError(`${error.message}. Use --content-type for other bytes`, { cause: error });
+  }
+}
+
+async function runPatch(
+  terminal: Terminal,
+  text: string,
+  patch: string | undefined,
+  options: PatchCommandOptions,
+): Promise<void> {
+  const key = keyOf(text, options);
+  const bytes = utf8Bytes(await givenBytes(terminal, 'patch', patch, options.file), sourceName(options.file ?? '-'));
+  const problem = jsonProblem(bytes, 0, bytes.length);
+  if (problem !== null) throw new UsageError(`the patch is not JSON: ${problem.message}`);
+  const { revision } = await withClient(options, (client) =>
+    client.patch(key, bytes, {
+      ...(options.ttl === undefined ? {} : { ttlSeconds: options.ttl }),
+      ...conditions(options),
+    }),
+  );
+  await writeRevision(terminal, key, revision, options.output);
+}
+
+/** The value or patch from the command line, a file or standard input. */
+async function givenBytes(
+  terminal: Terminal,
+  what: 'value' | 'patch',
+  text: string | undefined,
+  file: string | undefined,
+): Promise<Uint8Array> {
+  if (text !== undefined && file !== undefined) throw new UsageError(`expected a ${what} or --file, found both`);
+  if (text === undefined && file === undefined && terminal.stdin.isTTY) {
+    const help = `see \`cairn ${what === 'value' ? 'put' : 'patch'} --help\``;
+    throw new UsageError(`expected a ${what}, --file, or something on standard input; ${help}`);
+  }
+  return text === undefined ? await readAll(file ?? '-', terminal) : Buffer.from(text, 'utf8');
+}
+
+/** The prefix of the keys to delete. An empty variable in a script must not delete everything. */
+function prefixOf(options: DeleteOptions): Uint8Array {
+  const { prefix, ifRevision, ifExists, ifAbsent } = options;
+  if ((ifRevision ?? ifExists ?? ifAbsent) !== undefined) {
+    throw new UsageError('expected a condition with a key only, found one for many keys');
+  }
+  if (prefix === '') throw new UsageError('expected a prefix, found an empty one. To delete all keys, use --all');
+  return prefix === undefined ? new Uint8Array(0) : keyOf(prefix, options);
+}
+
+async function runDelete(terminal: Terminal, text: string, options: ConditionOptions): Promise<void> {
+  const key = keyOf(text, options);
+  const { deleted, revision } = await withClient(options, (client) => client.delete(key, conditions(options)));
+  if (options.output === 'raw') await write(terminal, `${deleted}\n`);
+  else if (options.output === 'table')
+    await write(terminal, table(['KEY', 'DELETED', 'REVISION'], [[keyCell(key), String(deleted), String(revision)]]));
+  else {
+    const members = { ...keyMembers(key), deleted: String(deleted), revision: String(revision) };
+    await write(terminal, `${jsonObject(members)}\n`);
+  }
+}

@@ -1,0 +1,50 @@
+import { groupOf } from '../../../base/key-groups.js';
+import type { CairnClient, CountOptions, ListEntry, RangeOptions } from '../../../client/index.js';
+import { endOfPrefix, keyBehind } from '../../../client/range.js';
+import { textOf } from '../../terminal/output.js';
+
+export interface ListWishes {
+  readonly prefix: string;
+  /** The first of them that ends in a key ends the name of its group. */
+  readonly delimiters: readonly string[];
+  readonly reverse: boolean;
+  readonly limit: number;
+  readonly at: number | undefined;
+}
+
+/** Of one request. The rest of a larger group is not read. */
+const PAGE_KEYS = 256;
+
+/** As `CairnClient.list`, whose nodes know one delimiter only. All requests read at one instant. */
+export async function* listGroups(client: CairnClient, wishes: ListWishes): AsyncGenerator<ListEntry> {
+  const { reverse } = wishes;
+  const prefix = Buffer.from(wishes.prefix);
+  const delimiters = wishes.delimiters.map((delimiter) => Buffer.from(delimiter));
+  let startKey: Uint8Array | null = prefix;
+  let endKey = endOfPrefix(prefix);
+  const bounds = (start: Uint8Array, end: Uint8Array | null): CountOptions => ({
+    ...(start.length > 0 && { startKey: start }),
+    ...(end !== null && { endKey: end }),
+  });
+  const at = wishes.at ?? (await client.count(bounds(prefix, keyBehind(prefix)))).revision;
+  let left = wishes.limit;
+  let last: ListEntry | null = null;
+  while (startKey !== null && (endKey === null || Buffer.compare(startKey, endKey) < 0)) {
+    let keys = 0;
+    const page: RangeOptions = { ...bounds(startKey, endKey), at, reverse, limit: PAGE_KEYS };
+    for await (const item of client.rangeKeys(page)) {
+      keys++;
+      const [group] = delimiters
+        .flatMap((delimiter) => groupOf(item.keyBytes, { from: prefix.length, delimiter }) ?? [])
+        .sort((a, b) => a.length - b.length);
+      if (group !== undefined && last !== null && Buffer.compare(group, last.keyBytes) === 0) continue;
+      const entry = group === undefined ? { ...item, isGroup: false } : { keyBytes: group, isGroup: true };
+      last = { ...entry, key: textOf(entry.keyBytes) };
+      yield last;
+      if (--left === 0) return;
+    }
+    if (keys < PAGE_KEYS || last === null) return;
+    if (reverse) endKey = last.keyBytes;
+    else startKey = last.isGroup ? endOfPrefix(last.keyBytes) : keyBehind(last.keyBytes);
+  }
+}

@@ -1,0 +1,216 @@
+import { Option, type Command } from 'commander';
+import type { CairnClient, CountOptions, ListEntry, RangeOptions, RawRangeItem } from '../../../client/index.js';
+import { withClient } from '../../connect/connection.js';
+import {
+  addConnectionOptions,
+  addOutputOption,
+  type ConnectionOptions,
+  type OutputOptions,
+} from '../../connect/connection-options.js';
+import { UsageError } from '../../exit-code.js';
+import { momentOption, readAt, type Moment } from '../../input/instant-option.js';
+import { listGroups } from './list-groups.js';
+import { wholeNumber } from '../../input/numbers.js';
+import {
+  entryMembers,
+  jsonObject,
+  keyCell,
+  keyMembers,
+  rawKey,
+  table,
+  valueCell,
+  write,
+  type Terminal,
+} from '../../terminal/output.js';
+import { printLines, printTable } from '../../terminal/streamed-output.js';
+
+/** Which keys, and when. */
+export type KeysOptions = ConnectionOptions & {
+  readonly startKey?: string;
+  readonly endKey?: string;
+  readonly at?: Moment;
+};
+
+type Options = KeysOptions &
+  OutputOptions & {
+    readonly limit?: number;
+    readonly reverse?: true;
+    readonly keysOnly?: true;
+  };
+
+type ListCommandOptions = Pick<Options, 'endpoints' | 'token' | 'timeoutMs' | 'output' | 'at' | 'limit' | 'reverse'> & {
+  readonly delimiter: string;
+  readonly also?: readonly string[];
+};
+
+export function defineRange(range: Command, terminal: Terminal): void {
+  addKeysOptions(range)
+    .addOption(new Option('--limit <count>', 'print at most this many items').argParser(wholeNumber(1)))
+    .option('--reverse', 'print the range backward')
+    .option('--keys-only', 'print no values')
+    .addHelpText(
+      'after',
+      `
+Each line is one JSON object. With -o raw each line is a value, or with --keys-only a key.
+
+Examples:
+  cairn range user:                              every key that begins with user:
+  cairn range --start-key user:1 --end-key user:100
+  cairn range user: --keys-only -o raw           only the keys
+  cairn range log: --reverse --limit 10 -o table`,
+    )
+    .action((prefix: string | undefined, options: Options) => runRange(terminal, prefix, options));
+  addOutputOption(addConnectionOptions(range));
+}
+
+export function defineCount(count: Command, terminal: Terminal): void {
+  addKeysOptions(count)
+    .addHelpText(
+      'after',
+      `
+Prints a number. With -o json it comes with the revision at which the keys were counted.
+
+Examples:
+  cairn count user:                              keys that begin with user:
+  cairn count                                    all keys
+  cairn count --start-key log:2026-11 --end-key log:2026-12
+  cairn count user: --at 5m                      how many there were 5 minutes ago`,
+    )
+    .action((prefix: string | undefined, options: KeysOptions & OutputOptions) => runCount(terminal, prefix, options));
+  addOutputOption(addConnectionOptions(count), 'raw');
+}
+
+export function defineList(ls: Command, terminal: Terminal): void {
+  ls.option('-d, --delimiter <text>', 'ends the name of a group', '/')
+    .option('--also <text>', 'a further delimiter; may be repeated', (text, more?: string[]) => [...(more ?? []), text])
+    .addOption(new Option('--limit <count>', 'print at most this many lines').argParser(wholeNumber(1)))
+    .option('--reverse', 'print the list backward')
+    .addOption(momentOption('--at', 'list the keys as they were then'))
+    .addHelpText(
+      'after',
+      `
+Keys that are the same up to the first / behind the prefix are one line, as a folder is among files.
+
+Examples:
+  cairn ls                           photos/
+                                     readme
+  cairn ls photos/                   photos/2025/
+                                     photos/2026/
+  cairn ls user: --delimiter :       for keys such as user:123:name
+  cairn ls --also :                  photos/
+                                     user:`,
+    )
+    .action((prefix: string | undefined, options: ListCommandOptions) => runList(terminal, prefix, options));
+  addOutputOption(addConnectionOptions(ls), 'raw');
+}
+
+async function runList(terminal: Terminal, prefix: string | undefined, options: ListCommandOptions): Promise<void> {
+  const { delimiter, also = [], limit, reverse, output } = options;
+  const delimiters = [delimiter, ...also];
+  if (delimiters.includes('')) throw new UsageError('expected a delimiter such as /, found none');
+  const wishes = {
+    delimiter,
+    ...(limit === undefined ? {} : { limit }),
+    reverse: reverse ?? false,
+  };
+  await withClient(options, async (client) => {
+    const keys = await keysOf(terminal, client, prefix, options);
+    const entries =
+      also.length === 0
+        ? client.list({ ...keys, ...wishes })
+        : listGroups(client, { limit: Infinity, ...wishes, prefix: prefix ?? '', delimiters, at: keys.at });
+    if (output === 'table') {
+      await printTable(terminal, ['KEY', 'REVISION'], entries, (entry) => [
+        keyCell(entry.keyBytes),
+        String(entry.revision ?? ''),
+      ]);
+    } else
+      await printLines(terminal, entries, (entry) =>
+        output === 'raw' ? rawKey(terminal, entry.keyBytes) : listLine(entry),
+      );
+  });
+}
+
+/** As the HTTP API writes it in a stream. */
+function listLine({ keyBytes, isGroup, revision }: ListEntry): Uint8Array {
+  const { key, keyBase64 } = keyMembers(keyBytes);
+  return Buffer.from(
+    jsonObject(isGroup ? { prefix: key, prefixBase64: keyBase64 } : { key, keyBase64, revision: String(revision) }),
+  );
+}
+
+export function addKeysOptions(command: Command): Command {
+  return command
+    .option('--start-key <key>', 'first key of the range')
+    .option('--end-key <key>', 'end of the range; this key is not part of it')
+    .addOption(momentOption('--at', 'read the range as it was then'));
+}
+
+export async function keysOf(
+  terminal: Terminal,
+  client: CairnClient,
+  prefix: string | undefined,
+  { startKey, endKey, at: moment }: KeysOptions,
+): Promise<CountOptions> {
+  const keys = {
+    ...(prefix === undefined ? {} : { prefix }),
+    ...(startKey === undefined ? {} : { startKey }),
+    ...(endKey === undefined ? {} : { endKey }),
+  };
+  const probe = async (at: number): Promise<void> => {
+    for await (const _ of client.rangeKeys({ ...keys, at, limit: 1 })) return;
+  };
+  return { ...keys, ...(await readAt(terminal, moment, probe)) };
+}
+
+async function runCount(
+  terminal: Terminal,
+  prefix: string | undefined,
+  options: KeysOptions & OutputOptions,
+): Promise<void> {
+  const { count, revision } = await withClient(options, async (client) =>
+    client.count(await keysOf(terminal, client, prefix, options)),
+  );
+  if (options.output === 'raw') await write(terminal, `${count}\n`);
+  else if (options.output === 'json') await write(terminal, `${JSON.stringify({ count, revision })}\n`);
+  else await write(terminal, table(['COUNT', 'REVISION'], [[String(count), String(revision)]]));
+}
+
+async function runRange(terminal: Terminal, prefix: string | undefined, options: Options): Promise<void> {
+  const { limit, reverse, keysOnly, output } = options;
+  await withClient(options, async (client) => {
+    const range: RangeOptions = {
+      ...(await keysOf(terminal, client, prefix, options)),
+      ...(limit === undefined ? {} : { limit }),
+      reverse: reverse ?? false,
+    };
+    const items = keysOnly ? withoutValues(client.rangeKeys(range)) : client.rangeRaw(range);
+    if (output === 'table') await printRange(terminal, items, keysOnly ?? false);
+    else await printLines(terminal, items, (item) => line(item, output, keysOnly ?? false));
+  });
+}
+
+async function* withoutValues(
+  keys: AsyncIterable<{ readonly keyBytes: Uint8Array; readonly revision: number }>,
+): AsyncGenerator<RawRangeItem> {
+  for await (const key of keys) yield { ...key, bytes: new Uint8Array(0), contentType: '' };
+}
+
+function line(item: RawRangeItem, output: 'json' | 'raw', keysOnly: boolean): Uint8Array {
+  if (output === 'raw') return keysOnly ? item.keyBytes : item.bytes;
+  if (!keysOnly) return itemLine(item);
+  return Buffer.from(jsonObject({ ...keyMembers(item.keyBytes), revision: String(item.revision) }));
+}
+
+/** As `cairn batch` and `cairn import` take it. */
+export function itemLine(item: RawRangeItem): Uint8Array {
+  return Buffer.from(jsonObject({ ...keyMembers(item.keyBytes), ...entryMembers(item) }));
+}
+
+function printRange(terminal: Terminal, items: AsyncIterable<RawRangeItem>, keysOnly: boolean): Promise<void> {
+  const header = keysOnly ? ['KEY', 'REVISION'] : ['KEY', 'REVISION', 'VALUE'];
+  return printTable(terminal, header, items, (item) => {
+    const row = [keyCell(item.keyBytes), String(item.revision)];
+    return keysOnly ? row : [...row, valueCell(item)];
+  });
+}

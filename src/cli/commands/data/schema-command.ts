@@ -1,0 +1,208 @@
+import type { Command } from 'commander';
+import { callHttp } from '../../connect/call-http.js';
+import { addOutputOption, httpOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
+import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
+import { readJson } from '../../input/json-input.js';
+import { cell, say, table, write, type Terminal } from '../../terminal/output.js';
+import { schemaTypes, typeName } from './schema-types.js';
+import { addAccessOptions, type AccessOptions } from '../../connect/token-option.js';
+
+type Options = OutputOptions & AccessOptions & { readonly http: string; readonly timeoutMs: number };
+
+interface SchemaEntry {
+  readonly prefix: string;
+  readonly version: number;
+  readonly mode: string;
+  readonly schema: Parameters<typeof schemaTypes>[0];
+}
+
+interface Misfit {
+  readonly key?: string;
+  readonly keyBase64?: string;
+  readonly revision: number;
+  readonly violations: readonly { readonly path: string; readonly message: string }[];
+}
+
+/** The last line of a check. */
+interface Summary {
+  readonly done?: boolean;
+  readonly checked?: number;
+  readonly count?: number;
+  readonly unchecked?: readonly string[];
+  readonly error?: { readonly detail: string };
+}
+
+const JSON_BODY = { 'Content-Type': 'application/json' };
+const PATH = '/api/v1/schemas';
+const MOST_CHECK_MS = 24 * 3_600_000;
+
+export function defineSchema(schema: Command, terminal: Terminal): void {
+  schema.addHelpText(
+    'after',
+    `
+A JSON Schema (2020-12) for a prefix checks every value that is written under it. The longest prefix
+of a key counts. A value that does not fit is refused, and the error names each place.
+
+Examples:
+  cairn schema check user: user.schema.json      which stored values would not fit; exit code 1 if some
+  cairn schema check user:                       the same with the schema that is set
+  cairn schema set user: user.schema.json        all partitions check writes from now on
+  cairn schema set user: user.schema.json --warn log and count values that do not fit, refuse none
+  cairn schema get                               all schemas
+  cairn schema get user: > user.schema.json
+  cairn schema types user: > user.ts             TypeScript types of the values
+  cairn schema del user:`,
+  );
+  const add = (name: string, description: string): Command => {
+    const command = schema.command(name).description(description).addOption(httpOption()).addOption(timeoutOption());
+    addOutputOption(addAccessOptions(command), 'table');
+    return command;
+  };
+  add('set <prefix> [file]', 'set the schema of a prefix; - or no file is standard input')
+    .option('--warn', 'accept values that do not fit, and log and count them')
+    .action((prefix: string, file: string | undefined, options: Options & { readonly warn?: true }) =>
+      set(terminal, prefix, file ?? '-', options),
+    );
+  add('get [prefix]', 'print the schema of a prefix, or list all').action(
+    (prefix: string | undefined, options: Options) =>
+      prefix === undefined ? list(terminal, options) : get(terminal, prefix, options),
+  );
+  add('check <prefix> [file]', 'list the stored values that would not fit a schema; changes nothing').action(
+    (prefix: string, file: string | undefined, options: Options) => check(terminal, prefix, file, options),
+  );
+  add('types <prefix>', 'print TypeScript types for the values under a prefix')
+    .option('--name <name>', 'name of the type; by default made of the prefix')
+    .action((prefix: string, options: Options & { readonly name?: string }) => types(terminal, prefix, options));
+  add('del <prefix>', 'delete the schema of a prefix').action((prefix: string, options: Options) =>
+    remove(terminal, prefix, options),
+  );
+}
+
+function call({ http, ...options }: Options, path: string, init: RequestInit = {}): Promise<Response> {
+  const hint = '; name the HTTP port of a node with --http or CAIRN_HTTP';
+  return callHttp({ ...options, address: http, port: 'an HTTP port' }, path, init, hint);
+}
+
+function pathOf(prefix: string): string {
+  if (prefix === '') throw new UsageError('expected a prefix, found none');
+  return `${PATH}/${encodeURIComponent(prefix)}`;
+}
+
+async function set(
+  terminal: Terminal,
+  prefix: string,
+  file: string,
+  options: Options & { readonly warn?: true },
+): Promise<void> {
+  const path = `${pathOf(prefix)}?mode=${options.warn === true ? 'warn' : 'enforce'}`;
+  const body = await readJson(file, terminal);
+  const answer = await call(options, path, { method: 'PUT', headers: JSON_BODY, body });
+  const text = await answer.text();
+  const { version, mode, unchecked, pending } = JSON.parse(text) as {
+    version: number;
+    mode: string;
+    unchecked?: string[];
+    pending?: number[];
+  };
+  sayUnchecked(terminal, unchecked);
+  sayPending(terminal, pending);
+  const row = [prefix, String(version), mode];
+  if (options.output === 'json') await write(terminal, `${text}\n`);
+  else
+    await write(
+      terminal,
+      options.output === 'raw' ? `${row.join('\t')}\n` : table(['PREFIX', 'VERSION', 'MODE'], [row]),
+    );
+}
+
+function sayUnchecked(terminal: Terminal, places: readonly string[] = []): void {
+  for (const place of places) say(terminal, `not checked: ${place}`);
+}
+
+function sayPending(terminal: Terminal, pending: readonly number[] | undefined): void {
+  if (pending === undefined) return;
+  const text = `${pending.length} partitions do not answer (${pending.slice(0, 10).join(', ')}...)`;
+  say(terminal, `stored, but ${text}: they follow when they do. Repeat the command to find out`);
+}
+
+async function list(terminal: Terminal, options: Options): Promise<void> {
+  const text = await (await call(options, PATH)).text();
+  if (options.output === 'json') {
+    await write(terminal, `${text}\n`);
+    return;
+  }
+  const { items } = JSON.parse(text) as { items: readonly SchemaEntry[] };
+  const rows = items.map(({ prefix, version, mode, schema }) => [
+    prefix,
+    String(version),
+    mode,
+    JSON.stringify(schema),
+  ]);
+  const lines = rows.map((row) => `${row.join('\t')}\n`).join('');
+  await write(terminal, options.output === 'raw' ? lines : table(['PREFIX', 'VERSION', 'MODE', 'SCHEMA'], rows));
+}
+
+/** Prints the schema alone, so that the output can be edited and set again. */
+async function get(terminal: Terminal, prefix: string, options: Options): Promise<void> {
+  const { schema } = await entry(prefix, options);
+  await write(terminal, `${JSON.stringify(schema, null, options.output === 'table' ? 2 : 0)}\n`);
+}
+
+async function entry(prefix: string, options: Options): Promise<SchemaEntry> {
+  return (await (await call(options, pathOf(prefix))).json()) as SchemaEntry;
+}
+
+async function types(terminal: Terminal, prefix: string, options: Options & { readonly name?: string }): Promise<void> {
+  const { schema } = await entry(prefix, options);
+  await write(terminal, schemaTypes(schema, typeName(options.name ?? prefix)));
+}
+
+async function remove(terminal: Terminal, prefix: string, options: Options): Promise<void> {
+  const answer = await call(options, pathOf(prefix), { method: 'DELETE' });
+  const text = await answer.text();
+  const { deleted, pending } = JSON.parse(text) as { deleted: boolean; pending?: number[] };
+  sayPending(terminal, pending);
+  if (options.output === 'json') await write(terminal, `${text}\n`);
+  if (deleted) return;
+  say(terminal, `there is no schema for ${JSON.stringify(prefix)}`);
+  throw new SaidError(EXIT_CODES.notFound);
+}
+
+/**
+ * Prints a line for each value that does not fit a new schema, or without a file the one that is set.
+ * Exit code 1 if there is one.
+ */
+async function check(terminal: Terminal, prefix: string, file: string | undefined, options: Options): Promise<void> {
+  const body =
+    file === undefined ? JSON.stringify((await entry(prefix, options)).schema) : await readJson(file, terminal);
+  const response = await call({ ...options, timeoutMs: MOST_CHECK_MS }, `${pathOf(prefix)}?dryRun=true`, {
+    method: 'PUT',
+    headers: { ...JSON_BODY, Accept: 'application/x-ndjson' },
+    body,
+  });
+  let rest = '';
+  let last: Summary = {};
+  const decoder = new TextDecoder();
+  for await (const chunk of response.body!) {
+    const lines = (rest + decoder.decode(chunk as Uint8Array, { stream: true })).split('\n');
+    rest = lines.pop()!;
+    for (const line of lines) {
+      const found = JSON.parse(line) as Misfit & Summary;
+      if (found.done !== undefined) last = found;
+      else await write(terminal, options.output === 'json' ? `${line}\n` : misfitLines(found));
+    }
+  }
+  if (last.done !== true) throw new Error(last.error?.detail ?? 'the connection was lost before the end');
+  sayUnchecked(terminal, last.unchecked);
+  const { checked = 0, count = 0 } = last;
+  if (checked === 0) say(terminal, `no stored value is under ${JSON.stringify(prefix)}, or longer prefixes count`);
+  else say(terminal, `${count} of ${checked} values do not fit`);
+  if (count > 0) throw new SaidError(EXIT_CODES.error);
+}
+
+function misfitLines({ key, keyBase64, violations }: Misfit): string {
+  const name = key ?? `${keyBase64} (base64)`;
+  return violations
+    .map(({ path, message }) => `${cell(name)}\t${cell(path || 'the value')}\t${cell(message)}\n`)
+    .join('');
+}

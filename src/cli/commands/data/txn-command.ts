@@ -1,0 +1,152 @@
+import type { Command } from 'commander';
+import { CairnError } from '../../../base/errors.js';
+import type { RawEntry, RawTxnResult, TxnAnswer, TxnCompare, TxnOperation, TxnRequest } from '../../../client/index.js';
+import { JsonScanner } from '../../../codec/json-scan.js';
+import { parseTxn } from '../../../api/http/request/txn-json.js';
+import type * as store from '../../../commands/command.js';
+import { withClient } from '../../connect/connection.js';
+import {
+  addConnectionOptions,
+  addOutputOption,
+  type ConnectionOptions,
+  type OutputOptions,
+} from '../../connect/connection-options.js';
+import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
+import { readText, sayIfTyped } from '../../input/input.js';
+import {
+  entryMembers,
+  jsonObject,
+  keyCell,
+  say,
+  table,
+  valueCell,
+  write,
+  type Terminal,
+} from '../../terminal/output.js';
+
+type Options = ConnectionOptions & OutputOptions;
+
+const LINE_FEED = Buffer.from('\n');
+
+export function defineTxn(txn: Command, terminal: Terminal): void {
+  txn
+    .addHelpText(
+      'after',
+      `
+The file holds the JSON that POST /api/v1/kv/txn takes; - or no file is standard input. When all
+comparisons hold, the operations in "success" are carried out, otherwise those in "failure". All
+changes take effect together. Exit code 4 when a comparison does not hold.
+
+Operations: put, delete, get, patch, increment, touch.
+Comparisons: {"key","revision":7}, {"key","exists":false}, and
+{"key","target":"value","op":">=","value":30}; also with the target revision, exists or path.
+
+Examples:
+  cairn txn move.json
+  cairn txn - <<'END'
+  {
+    "compare": [{"key": "account:ann", "target": "value", "op": ">=", "value": 30}],
+    "success": [
+      {"op": "increment", "key": "account:ann", "by": -30},
+      {"op": "increment", "key": "account:bob", "by": 30}
+    ]
+  }
+  END`,
+    )
+    .action((file: string | undefined, options: Options) => runTxn(terminal, file ?? '-', options));
+  addOutputOption(addConnectionOptions(txn));
+}
+
+async function runTxn(terminal: Terminal, file: string, options: Options): Promise<void> {
+  sayIfTyped(terminal, file, 'a transaction in JSON');
+  const txn = parse(await readText(file, terminal));
+  const answer = await withClient(options, (client) => client.txnRaw(requestOf(txn)));
+  const operations = answer.succeeded ? txn.success : txn.failure;
+  if (options.output === 'json') await write(terminal, `${answerJson(answer)}\n`);
+  else if (options.output === 'table') await write(terminal, answerTable(operations, answer));
+  else await write(terminal, Buffer.concat(answer.results.flatMap((result) => [rawLine(result), LINE_FEED])));
+  if (answer.succeeded) return;
+  say(terminal, 'a comparison does not hold, so "failure" was carried out');
+  throw new SaidError(EXIT_CODES.conflict);
+}
+
+function parse(text: Buffer): store.Txn {
+  try {
+    // The client finds the partitions of the keys.
+    return parseTxn(new JsonScanner(), text, 1);
+  } catch (error) {
+    if (error instanceof CairnError) throw new UsageError(error.message, { cause: error });
+    throw error;
+  }
+}
+
+function requestOf({ compares, success, failure }: store.Txn): TxnRequest {
+  return {
+    compare: compares.map(compareOf),
+    success: success.map(operationOf),
+    failure: failure.map(operationOf),
+  };
+}
+
+function compareOf(compare: store.Compare): TxnCompare {
+  const key = compare.key.bytes;
+  if (compare.target === 'exists') return { key, exists: compare.exists };
+  const { operator: op } = compare;
+  if (compare.target === 'revision') return { key, op, revision: compare.revision };
+  return { key, op, path: compare.path, value: compare.value };
+}
+
+function operationOf(operation: store.TxnOperation): TxnOperation {
+  const key = operation.key.bytes;
+  switch (operation.kind) {
+    case 'put': {
+      const { ttlSeconds } = operation.expiry;
+      const put = { put: key, bytes: operation.value, contentType: 'application/json' };
+      return ttlSeconds === 0 ? put : { ...put, ttlSeconds };
+    }
+    case 'delete':
+      return { delete: key };
+    case 'get':
+      return { get: key };
+    case 'patch': {
+      const { patch: changes, expiry } = operation;
+      return expiry === null ? { patch: key, changes } : { patch: key, changes, ttlSeconds: expiry.ttlSeconds };
+    }
+    case 'increment':
+      return { increment: key, path: operation.path, by: operation.by };
+  }
+}
+
+/** As the HTTP API answers. */
+function answerJson({ succeeded, revision, results }: TxnAnswer<RawTxnResult>): string {
+  const texts = results.map((result) => {
+    if (result === null) return 'null';
+    if (isEntry(result)) return jsonObject(entryMembers(result));
+    return jsonObject({ deleted: result.deleted?.toString(), revision: String(result.revision) });
+  });
+  return jsonObject({ succeeded: String(succeeded), revision: String(revision), results: `[${texts.join(',')}]` });
+}
+
+function answerTable(operations: readonly store.TxnOperation[], { results }: TxnAnswer<RawTxnResult>): string {
+  const rows = results.map((result, i) => {
+    const { kind, key } = operations[i]!;
+    const [revision, found] = result === null ? ['', 'nothing'] : [String(result.revision), resultCell(result)];
+    return [kind, keyCell(key.bytes), revision, found];
+  });
+  return table(['OPERATION', 'KEY', 'REVISION', 'RESULT'], rows);
+}
+
+function resultCell(result: RawTxnResult): string {
+  if (isEntry(result)) return valueCell(result);
+  return result.deleted === undefined ? 'written' : result.deleted ? 'deleted' : 'nothing to delete';
+}
+
+/** What `get`, `put` and `del` print with -o raw. An empty line for an absent key. */
+function rawLine(result: RawTxnResult | null): Uint8Array {
+  if (result === null) return Buffer.alloc(0);
+  return isEntry(result) ? result.bytes : Buffer.from(String(result.deleted ?? result.revision));
+}
+
+function isEntry(result: RawTxnResult): result is RawTxnResult & RawEntry {
+  return result.bytes !== undefined;
+}

@@ -1,0 +1,176 @@
+import { Option, type Command } from 'commander';
+import { instantOfTime } from '../../../base/times.js';
+import { HistoryGoneError, type CairnClient, type RawWatchEvent, type WatchOptions } from '../../../client/index.js';
+import { withClient } from '../../connect/connection.js';
+import { onEndSignals } from '../../process/end-signals.js';
+import { EXIT_CODES, UsageError } from '../../exit-code.js';
+import { momentOption, pastInstant, type Moment } from '../../input/instant-option.js';
+import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
+import { wholeNumber } from '../../input/numbers.js';
+import {
+  cell,
+  colour,
+  entryMembers,
+  jsonObject,
+  keyCell,
+  keyMembers,
+  say,
+  timeOf,
+  valueCell,
+  valueMembers,
+  write,
+  type Terminal,
+} from '../../terminal/output.js';
+import { Standstill } from '../../process/standstill.js';
+
+type Options = PrintedKeyOptions & {
+  readonly key?: string;
+  readonly since?: Moment;
+  readonly until?: number;
+  readonly initial?: true;
+  readonly previous?: true;
+  readonly keysOnly?: true;
+  readonly limit?: number;
+};
+
+const COLOURS = { put: 'green', delete: 'red', expire: 'yellow', state: 'cyan', live: 'cyan' } as const;
+const TYPE_WIDTH = 'delete'.length;
+const NO_VALUE = Buffer.alloc(0);
+const LINE_FEED = Buffer.from('\n');
+
+export function defineWatch(watch: Command, terminal: Terminal): void {
+  watch
+    .option('--key <key>', 'watch this key only, instead of a prefix')
+    .addOption(momentOption('--since', 'begin in the past'))
+    .addOption(
+      new Option('--until <when>', 'end when all changes up to then are printed: now, or as --since').argParser(
+        pastInstant,
+      ),
+    )
+    .addOption(new Option('--initial', 'print first what the keys have now').conflicts('since'))
+    .addOption(new Option('--previous', 'print also what each key had before').conflicts('keysOnly'))
+    .option('--keys-only', 'print no values')
+    .addOption(new Option('--limit <count>', 'end after this many events').argParser(wholeNumber(1)))
+    .addHelpText(
+      'after',
+      `
+Without a prefix it prints the changes of all keys. Each event is one line, and the events of all
+keys come in the order in which they happened. The watch goes on when a node restarts.
+
+Nodes keep the past for 10 minutes, or for their --history-window. If the history does not reach
+back to a time in --since, the watch begins where the history does, and says so. If it does not
+reach back to a revision, the exit code is 1.
+
+Examples:
+  cairn watch user:                          what happens to keys that begin with user:
+  cairn watch user: --since 1h               also what happened in the last hour
+  cairn watch user: --since 1h --until now   only that
+  cairn watch --key user:123 --previous      one key, with the values before
+  cairn watch user: --initial -o json        what there is, then its changes, as JSON
+  cairn watch --key job:7 --limit 1          waits for the next change`,
+    )
+    .action((prefixes: readonly string[], options: Options) => runWatch(terminal, prefixes, options));
+  addPrintedKeyOptions(watch, 'table');
+}
+
+async function runWatch(terminal: Terminal, prefixes: readonly string[], options: Options): Promise<void> {
+  const { key, limit = Infinity, until = Infinity } = options;
+  if (key !== undefined && prefixes.length > 0) throw new UsageError('expected a prefix or --key, found both');
+  if (options.since === undefined && options.initial !== true && until <= instantOfTime(Date.now())) {
+    throw new UsageError(
+      'expected --since with an --until that has passed, found none. ' +
+        'Without it a watch begins now, and would print nothing. Try --since 10m',
+    );
+  }
+  const prefix = prefixes.length === 0 ? '' : prefixes.map((each) => keyOf(each, options));
+  const ended = new AbortController();
+  const forgetSignals = onEndSignals(
+    ['SIGINT', 'SIGTERM'],
+    () => ended.abort(),
+    () => process.exit(EXIT_CODES.error),
+  );
+  const standstill = new Standstill(terminal);
+  const wishes: WatchOptions = {
+    ...(key === undefined ? { prefix } : { key: keyOf(key, options) }),
+    initial: options.initial ?? false,
+    previous: options.previous ?? false,
+    keysOnly: options.keysOnly ?? false,
+    progress: true,
+    signal: ended.signal,
+  };
+  try {
+    await withClient(options, async (client) => {
+      let count = 0;
+      let reached = 0;
+      for await (const event of watchSince(client, wishes, options.since, terminal)) {
+        const { type, revision } = event;
+        if (revision > until && type !== 'state') return;
+        if (type !== 'progress') {
+          standstill.isPrinting = true;
+          await write(terminal, lineOf(event, options, terminal));
+          standstill.isPrinting = false;
+        } else if (revision === reached) continue;
+        else reached = revision;
+        standstill.advanced();
+        if (type !== 'progress' && type !== 'live' && ++count >= limit) return;
+      }
+    });
+  } catch (error) {
+    if (!ended.signal.aborted) throw error;
+  } finally {
+    standstill.close();
+    forgetSignals();
+  }
+}
+
+/** Begins where the history does if that does not reach back to a time. */
+async function* watchSince(
+  client: CairnClient,
+  wishes: WatchOptions,
+  since: Moment | undefined,
+  terminal: Terminal,
+): AsyncGenerator<RawWatchEvent, void, undefined> {
+  let from = since?.revision ?? 0;
+  for (;;) {
+    let hasBegun = false;
+    try {
+      for await (const event of client.watchRaw({ ...wishes, since: from })) {
+        hasBegun = true;
+        yield event;
+      }
+      return;
+    } catch (error) {
+      const mayBeginLater = since?.isExact === false && !hasBegun;
+      if (!mayBeginLater || !(error instanceof HistoryGoneError) || error.minRevision <= from) throw error;
+      from = error.minRevision;
+      say(terminal, `The history begins at ${timeOf(from)}.`);
+    }
+  }
+}
+
+function lineOf(event: RawWatchEvent, { output, keysOnly }: Options, terminal: Terminal): string | Uint8Array {
+  if (output === 'json') return `${jsonOf(event)}\n`;
+  if (output === 'table') return rowOf(event, terminal);
+  if (event.type === 'live') return '';
+  const printed = keysOnly === true ? event.keyBytes : event.entry?.bytes;
+  return Buffer.concat([printed ?? NO_VALUE, LINE_FEED]);
+}
+
+function jsonOf({ type, keyBytes, revision, entry, previous }: RawWatchEvent): string {
+  return jsonObject({
+    type: JSON.stringify(type),
+    ...(type !== 'live' && keyMembers(keyBytes)),
+    ...(entry && entryMembers(entry)),
+    revision: String(revision),
+    previous: previous ? (valueMembers(previous)['value'] ?? jsonObject(valueMembers(previous))) : undefined,
+    time: JSON.stringify(timeOf(revision)),
+  });
+}
+
+function rowOf({ type, keyBytes, revision, entry, previous }: RawWatchEvent, terminal: Terminal): string {
+  const name = colour(terminal, COLOURS[type as keyof typeof COLOURS], type.padEnd(TYPE_WIDTH), terminal.stdout);
+  const cells = [timeOf(revision), name, cell(keyCell(keyBytes))];
+  if (entry !== undefined) cells.push(cell(valueCell(entry)));
+  if (previous) cells.push(`(before: ${cell(valueCell(previous))})`);
+  return `${cells.join('  ').trimEnd()}\n`;
+}

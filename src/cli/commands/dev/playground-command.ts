@@ -1,0 +1,191 @@
+import { Option, type Command } from 'commander';
+import { neverBlock, openLineOutput } from '../../../platform/line-output.js';
+import { commandName } from '../../command-name.js';
+import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
+import { onEndSignals } from '../../process/end-signals.js';
+import { wholeNumber } from '../../input/numbers.js';
+import { limitExitWait } from '../../process/exit-wait.js';
+import { colour, table, write, type Terminal } from '../../terminal/output.js';
+import { openHome, type Home } from './playground/home.js';
+import { Playground, quoted, type PlaygroundNode } from './playground/playground.js';
+import { admitAdministrator, makeCertificates, passwordIn, type Administrator } from './playground/secure.js';
+import { asWrittenTo } from '../../terminal/terminal-guard.js';
+
+type Options = OutputOptions & {
+  readonly nodes?: string;
+  readonly port?: number;
+  readonly dir?: string;
+  readonly keep?: true;
+  readonly secure?: true;
+  readonly verbose?: true;
+};
+
+const DEFAULT_NODES = 3;
+const KEY = 'user:123';
+
+export function definePlayground(playground: Command, terminal: Terminal): void {
+  playground
+    .addOption(
+      new Option('--nodes <count>', `number of nodes (default: ${DEFAULT_NODES})`).choices(['1', '2', '3', '4', '5']),
+    )
+    .addOption(
+      new Option('--port <first>', 'first of the ports, four for each node; 0: any free ones').argParser(
+        wholeNumber(0),
+      ),
+    )
+    .option('--dir <path>', 'keep data and logs here (default: a temporary directory, removed at the end)')
+    .option('--keep', 'keep the temporary directory')
+    .option('--secure', 'with TLS, authentication and an administrator')
+    .option('--verbose', 'print every line of the logs, not only warnings')
+    .addHelpText(
+      'after',
+      `
+Without --port, n1 has the ports of \`cairn serve\`, and each further node has ports 100 higher. If one
+is taken, the node gets another free port.
+
+Each node writes its log to a file beside its data. A node that ends is reported and not restarted.
+Three nodes survive the loss of one, five the loss of two. Nodes have 16 MiB memtables and a 64 MiB
+block cache. Options after -- go to every node.
+
+Ctrl-C or SIGTERM stops the nodes one after the other. Again, a second later or more, kills them.
+
+Examples:
+  cairn playground
+  cairn playground --secure                  prints how to log in
+  cairn playground --nodes 5 --port 7000
+  cairn playground --dir ./playground        the next run has the same data and ports
+  cairn playground -- --memtable-size-mb 100 --log-level debug`,
+    )
+    .action((serveFlags: readonly string[], options: Options) =>
+      runPlayground(terminal, serveFlags, options).finally(limitExitWait),
+    );
+  addOutputOption(playground, 'table');
+}
+
+async function runPlayground(terminal: Terminal, serveFlags: readonly string[], options: Options): Promise<void> {
+  const home = await openHome({
+    directory: options.dir ?? null,
+    keep: options.keep === true,
+    nodes: options.nodes === undefined ? undefined : Number(options.nodes),
+    defaultNodes: DEFAULT_NODES,
+    firstPort: options.port,
+    secure: options.secure === true,
+  });
+  if (home.isSecure) {
+    await makeCertificates(home).catch((error: unknown) => {
+      home.removeAtOnce();
+      throw error;
+    });
+  }
+  // A stopped terminal must keep the playground neither from reading the logs of its nodes nor from ending them.
+  const output = openLineOutput(process.stderr, (lostLines) =>
+    say(`${lostLines} lines were dropped; the log files have those of the nodes`),
+  );
+  const say = (text: string): void => output.write(asWrittenTo(terminal.stderr, `${text}\n`));
+  neverBlock(process.stdout);
+  const playground = new Playground({
+    home,
+    serveFlags,
+    environment: terminal.environment,
+    verbose: options.verbose === true,
+    say,
+  });
+  say(`starting ${home.ports.length} ${home.ports.length === 1 ? 'node' : 'nodes'} in ${home.directory}`);
+  // However this process exits, it ends its nodes.
+  const onExit = (): void => {
+    playground.kill();
+    home.removeAtOnce();
+  };
+  process.once('exit', onExit);
+  let isKilled = false;
+  const interrupted = new Promise<void>((resolve) => {
+    onEndSignals(
+      ['SIGINT', 'SIGTERM', 'SIGHUP'],
+      () => resolve(),
+      () => {
+        isKilled = true;
+        playground.kill();
+      },
+    );
+  });
+  try {
+    const started = playground.ready().then(() => (home.isSecure ? admitAdministrator(home) : null));
+    const administrator = await Promise.race([started, interrupted.then(() => 'interrupted' as const)]);
+    if (administrator !== 'interrupted') {
+      await Promise.race([tell(terminal, options, home, playground.nodes, administrator), interrupted]);
+      const after = home.staysBehind
+        ? `data and logs stay in ${home.directory}`
+        : `its data in ${home.directory} is removed`;
+      say(`${colour(terminal, 'green', 'Ready.')} Ctrl-C stops the cluster; ${after}.`);
+      const first = await Promise.race([
+        interrupted.then(() => 'interrupted'),
+        playground.allEnded.then(() => 'all ended'),
+      ]);
+      if (first === 'all ended') throw new Error('all nodes have ended');
+    }
+    say('stopping the nodes');
+  } finally {
+    await playground.stop();
+    const reason = home.remove();
+    if (reason !== null) say(`${home.directory} is not removed: ${reason}`);
+    else if (home.staysBehind) say(`data and logs are in ${home.directory}`);
+    process.off('exit', onExit);
+  }
+  if (isKilled) throw new Error('the nodes were killed before they had stopped');
+}
+
+async function tell(
+  terminal: Terminal,
+  { output }: Options,
+  home: Home,
+  nodes: readonly PlaygroundNode[],
+  administrator: Administrator | null,
+): Promise<void> {
+  if (output === 'json') {
+    await write(terminal, `${JSON.stringify({ directory: home.directory, nodes, ...administrator })}\n`);
+  } else if (output === 'raw') {
+    await write(terminal, nodes.map(({ http }) => `${http}\n`).join(''));
+  } else {
+    const rows = nodes.map(({ id, http, management, client, pid, dataDir }) => [
+      ...[id, http, management, client, String(pid), dataDir],
+    ]);
+    await write(terminal, table(['NODE', 'HTTP', 'MANAGEMENT', 'CLIENT', 'PID', 'DATA'], rows));
+    await write(terminal, `\n${examples(nodes, commandName(terminal.environment), administrator)}\n`);
+    if (administrator !== null) await write(terminal, `${consoleLogin(nodes[0]!, administrator)}\n`);
+  }
+}
+
+/** Commands to try. `cairn` is the command that the user types for this program. */
+export function examples(
+  nodes: readonly PlaygroundNode[],
+  cairn: string,
+  administrator: Administrator | null = null,
+): string {
+  const [first, last] = [nodes[0]!, nodes.at(-1)!];
+  const curl =
+    administrator === null ? 'curl' : 'curl --cacert "$CAIRN_TLS_CA" -H "Authorization: Bearer $CAIRN_TOKEN"';
+  const lines = [
+    `export CAIRN_URL=${nodes.map(({ http }) => http).join(',')}`,
+    ...(administrator === null
+      ? []
+      : [
+          `export CAIRN_TLS_CA=${quoted(administrator.caFile)}`,
+          `export CAIRN_TOKEN=$(cat ${quoted(administrator.tokenFile)})`,
+        ]),
+    `${curl} -X PUT ${first.http}/api/v1/kv/${KEY} -d '{"value": {"name": "John", "age": 30}}'`,
+    `${curl} ${last.http}/api/v1/kv/${KEY}`,
+    `${cairn} get ${KEY}`,
+    `${cairn} cluster status`,
+    ...(nodes.length < 3 ? [] : [`kill -9 ${last.pid}    # ${last.id} dies, the others go on`]),
+  ];
+  // In another directory npx would install a foreign package of that name.
+  const where = cairn === 'cairn' ? 'another terminal' : 'another terminal, in the same directory';
+  return `Try, in ${where}:\n${lines.map((line) => `  ${line}\n`).join('')}`;
+}
+
+function consoleLogin({ management }: PlaygroundNode, { caFile, user, passwordFile }: Administrator): string {
+  return `The console is ${management}. Log in as ${user} with the password ${passwordIn(passwordFile)}
+Your browser warns until it trusts ${caFile}.
+The token counts for 12 hours. \`auth login --user ${user}\` prints another one.
+`;
+}

@@ -1,0 +1,133 @@
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { makeDirectoryDurablySync } from '../../../../ports/file-io.js';
+import { DataDirectoryLock } from '../../../../platform/data-directory-lock.js';
+import { NodeSyncDisk } from '../../../../platform/node-disk.js';
+import { UsageError } from '../../../exit-code.js';
+import { checkPorts, choosePorts, PORT_NAMES, type Ports } from './addresses.js';
+
+const PLAN_FILE = 'playground.json';
+
+export interface HomeOptions {
+  /** Null: a temporary directory. */
+  readonly directory: string | null;
+  /** Do not remove a temporary directory. */
+  readonly keep: boolean;
+  /** Undefined: as many as the directory has, or `defaultNodes` for a new one. */
+  readonly nodes: number | undefined;
+  readonly defaultNodes: number;
+  /** As in `choosePorts`; a directory of an earlier run keeps its ports. */
+  readonly firstPort: number | undefined;
+  /** For a new directory; one of an earlier run stays as it is. */
+  readonly secure?: boolean;
+}
+
+/** Where a playground lives: below one directory, a folder and a log file for each node. */
+export interface Home {
+  readonly directory: string;
+  readonly ports: readonly Ports[];
+  readonly staysBehind: boolean;
+  /** The nodes have TLS and authentication. */
+  readonly isSecure: boolean;
+  dataDirectory(nodeId: string): string;
+  logFile(nodeId: string): string;
+  /** Removes a directory that is not to be kept. Returns why that was not possible, or null. */
+  remove(): string | null;
+  /** The same on exit, without the check for running nodes. */
+  removeAtOnce(): void;
+}
+
+/**
+ * The members of a cluster, their peer ports included, are part of its identity. So a directory
+ * remembers its ports, and a later run in it has the same ones.
+ */
+export async function openHome(options: HomeOptions): Promise<Home> {
+  const given = options.directory === null ? null : path.resolve(options.directory);
+  const plan = given === null ? null : readPlan(given);
+  const known = plan?.nodes ?? null;
+  const isSecure = plan === null ? options.secure === true : plan.secure === true;
+  if (options.secure === true && !isSecure) {
+    throw new UsageError(
+      `--secure: ${given} has a playground without it; leave --secure out, or take another directory`,
+    );
+  }
+  if (known !== null) {
+    refuseOther('--nodes', options.nodes, known.length, given!);
+    refuseOther('--port', options.firstPort, known[0]!.http, given!);
+    await checkPorts(known);
+  }
+  const ports = known ?? (await choosePorts(options.nodes ?? options.defaultNodes, options.firstPort));
+  const directory = given ?? mkdtempSync(path.join(tmpdir(), 'cairn-playground-'));
+  const staysBehind = given !== null || options.keep;
+  if (known === null) {
+    try {
+      makeDirectoryDurablySync(new NodeSyncDisk(), directory);
+      writeFileSync(
+        path.join(directory, PLAN_FILE),
+        `${JSON.stringify({ nodes: ports, ...(isSecure && { secure: true }) })}\n`,
+      );
+    } catch (error) {
+      throw new UsageError(`${directory} can't be used: ${(error as Error).message}`);
+    }
+  }
+  const dataDirectory = (nodeId: string): string => path.join(directory, nodeId);
+  const removeAtOnce = (): void => {
+    if (!staysBehind) rmSync(directory, { recursive: true, force: true });
+  };
+  return {
+    directory,
+    ports,
+    staysBehind,
+    isSecure,
+    dataDirectory,
+    logFile: (nodeId) => path.join(directory, `${nodeId}.log`),
+    remove() {
+      if (staysBehind) return null;
+      for (const [i] of ports.entries()) {
+        const data = dataDirectory(`n${i + 1}`);
+        if (existsSync(data) && isInUse(data)) return `${data} is in use by a node that was started apart`;
+      }
+      removeAtOnce();
+      return null;
+    },
+    removeAtOnce,
+  };
+}
+
+function isInUse(data: string): boolean {
+  try {
+    DataDirectoryLock.acquire(data).release();
+    return false;
+  } catch {
+    return true;
+  }
+}
+
+function refuseOther(flag: string, wanted: number | undefined, known: number, directory: string): void {
+  if (wanted === undefined || wanted === known) return;
+  throw new UsageError(
+    `${flag} ${wanted}: ${directory} has a playground with ${known}; leave ${flag} out, or take another directory`,
+  );
+}
+
+interface Plan {
+  readonly nodes: Ports[];
+  readonly secure?: true;
+}
+
+/** Null when no playground was here before. */
+function readPlan(directory: string): Plan | null {
+  const file = path.join(directory, PLAN_FILE);
+  if (!existsSync(file)) return null;
+  try {
+    const plan = JSON.parse(readFileSync(file, 'utf8')) as Plan;
+    const { nodes } = plan;
+    const isWhole = (ports: Ports): boolean => PORT_NAMES.every((name) => Number.isInteger(ports[name]));
+    if (!Array.isArray(nodes) || nodes.length === 0 || !nodes.every(isWhole))
+      throw new Error('expected ports of nodes');
+    return plan;
+  } catch (error) {
+    throw new UsageError(`${file} is not from a playground: ${(error as Error).message}`);
+  }
+}

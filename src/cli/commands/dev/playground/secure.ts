@@ -1,0 +1,90 @@
+import { randomBytes } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { callHttp } from '../../../connect/call-http.js';
+import { MANAGEMENT_PORT } from '../../../connect/call-management.js';
+import { readToken } from '../../../connect/token-option.js';
+import { HOST } from './addresses.js';
+import type { Home } from './home.js';
+
+/** How to get into a playground with --secure. */
+export interface Administrator {
+  readonly caFile: string;
+  readonly user: string;
+  readonly passwordFile: string;
+  readonly tokenFile: string;
+}
+
+const USER = 'admin';
+const DAYS = 365;
+const TIMEOUT_MS = 30_000;
+
+export function caFileOf(home: Home): string {
+  return certificateFile(home, 'ca.crt');
+}
+
+/** The files are named as `cairn cert` names them, so that it can make more with the same authority. */
+function certificateFile({ directory }: Home, name: string): string {
+  return path.join(directory, 'certs', name);
+}
+
+/** Behind `cairn serve`. */
+export function tlsFlags(home: Home, nodeId: string): string[] {
+  return [
+    ...['--tls-cert', certificateFile(home, `node-${nodeId}.crt`)],
+    ...['--tls-key', certificateFile(home, `node-${nodeId}.key`)],
+    ...['--tls-ca', caFileOf(home)],
+  ];
+}
+
+/** The authority stays, as a browser may trust it. The nodes get new certificates for each run. */
+export async function makeCertificates(home: Home): Promise<void> {
+  const { makeAuthority, makeNodeCertificate } = await import('../../admin/make-certificate.js');
+  const save = (name: string, { key, cert }: { key: string; cert: string }): void => {
+    writeSecret(certificateFile(home, `${name}.key`), key);
+    writeFileSync(certificateFile(home, `${name}.crt`), cert);
+  };
+  mkdirSync(path.dirname(caFileOf(home)), { recursive: true, mode: 0o700 });
+  if (!existsSync(caFileOf(home))) save('ca', await makeAuthority(10 * DAYS));
+  const authority = {
+    cert: readFileSync(caFileOf(home), 'utf8'),
+    key: readFileSync(certificateFile(home, 'ca.key'), 'utf8'),
+  };
+  for (const nodeId of home.ports.map((_, i) => `n${i + 1}`)) {
+    save(`node-${nodeId}`, await makeNodeCertificate(authority, nodeId, ['localhost', HOST, '::1'], DAYS));
+  }
+}
+
+/** Makes the administrator unless an earlier run has, logs in, and turns authentication on. All nodes must be ready. */
+export async function admitAdministrator(home: Home): Promise<Administrator> {
+  const caFile = caFileOf(home);
+  const passwordFile = path.join(home.directory, 'admin.password');
+  const tokenFile = path.join(home.directory, 'admin.token');
+  const address = `${HOST}:${home.ports[0]!.management}`;
+  const call = async <T>(method: string, route: string, body: object, token?: string): Promise<T> => {
+    const node = { address, port: MANAGEMENT_PORT, timeoutMs: TIMEOUT_MS, tlsCa: caFile, ...(token && { token }) };
+    const init = { method, headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) };
+    return (await (await callHttp(node, `/api/v1/auth${route}`, init)).json()) as T;
+  };
+  if (!existsSync(passwordFile)) writeSecret(passwordFile, `${randomBytes(12).toString('hex')}\n`);
+  const login = { user: USER, password: passwordIn(passwordFile) };
+  // A node removes this file when the cluster has an administrator.
+  const secretFile = path.join(home.dataDirectory('n1'), 'admin-token');
+  if (existsSync(secretFile)) await call('POST', '/init', login, readToken(secretFile, 'the secret of n1'));
+  const { token } = await call<{ token: string }>('POST', '/login', login).catch((error: Error) => {
+    throw new Error(`${USER} can't log in with the password in ${passwordFile}: ${error.message}`, { cause: error });
+  });
+  writeSecret(tokenFile, `${token}\n`);
+  await call('PUT', '', { enabled: true }, token);
+  return { caFile, user: USER, passwordFile, tokenFile };
+}
+
+export function passwordIn(file: string): string {
+  return readFileSync(file, 'utf8').replace(/\r?\n$/, '');
+}
+
+function writeSecret(file: string, text: string): void {
+  // A file that is there already would keep its mode.
+  rmSync(file, { force: true });
+  writeFileSync(file, text, { mode: 0o600, flag: 'wx', flush: true });
+}

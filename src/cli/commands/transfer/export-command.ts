@@ -1,0 +1,92 @@
+import { finished } from 'node:stream/promises';
+import { createGzip } from 'node:zlib';
+import { Option, type Command } from 'commander';
+import type { RawRangeItem } from '../../../client/index.js';
+import { withClient } from '../../connect/connection.js';
+import { addConnectionOptions } from '../../connect/connection-options.js';
+import { beforeEndBySignal } from '../../process/end-signals.js';
+import { FileTarget } from './file-target.js';
+import { say, warn, write, type Terminal } from '../../terminal/output.js';
+import { startProgress } from '../../terminal/progress.js';
+import { addKeysOptions, itemLine, keysOf, type KeysOptions } from '../data/range-command.js';
+import { printLines } from '../../terminal/streamed-output.js';
+import { printCsv } from './table/export-table.js';
+
+type ExportOptions = KeysOptions & {
+  readonly format?: 'lines' | 'csv';
+  readonly output?: string;
+  readonly gzip?: true;
+};
+
+export function defineExport(command: Command, terminal: Terminal): void {
+  addKeysOptions(command)
+    .option('-o, --output <file>', 'write to this file, which is replaced when the export is whole')
+    .addOption(
+      new Option('--format <name>', 'JSON lines, the default, or a table for a spreadsheet').choices(['lines', 'csv']),
+    )
+    .option('--gzip', 'compress; a file that ends with .gz is always compressed')
+    .addHelpText(
+      'after',
+      `
+Each line is one JSON object, as \`cairn range\` prints it. The last line has the count, so that a file
+that was cut off is noticed. The export shows one instant.
+
+With --format csv each member of the values has a column. Text that a spreadsheet would run as a formula, or
+take for a number, gets an apostrophe in front. \`cairn import\` reads the table back, but can't tell if it was cut off.
+
+Examples:
+  cairn export --output all.ndjson.gz
+  cairn export user: --output users.ndjson
+  cairn export user: --format csv --output users.csv
+  cairn export --endpoints a:9090 | cairn import --endpoints b:9090`,
+    )
+    .action((prefix: string | undefined, options: ExportOptions) => runExport(terminal, prefix, options));
+  addConnectionOptions(command);
+}
+
+async function runExport(terminal: Terminal, prefix: string | undefined, options: ExportOptions): Promise<void> {
+  const { output: file } = options;
+  const isPacked = options.gzip === true || file?.endsWith('.gz') === true;
+  if (options.format === undefined && /\.csv(?:\.gz)?$/i.test(file ?? '')) {
+    warn(terminal, `${file} gets JSON lines; --format csv writes a table`);
+  }
+  await withClient(options, async (client) => {
+    const keys = await keysOf(terminal, client, prefix, options);
+    const target = file === undefined ? null : await FileTarget.open(file);
+    const forgetSignals = beforeEndBySignal(() => target?.removeAtOnce());
+    const below = target?.stream ?? terminal.stdout;
+    const gzip = isPacked ? createGzip() : null;
+    gzip?.pipe(below, { end: false });
+    const progress = startProgress(terminal, 'export', 0);
+    let count = 0;
+    const counted = async function* (): AsyncGenerator<RawRangeItem> {
+      for await (const item of client.rangeRaw(keys)) {
+        progress.update(++count);
+        yield item;
+      }
+    };
+    const send = async (): Promise<void> => {
+      const out = { ...terminal, stdout: gzip ?? below };
+      if (options.format === 'csv') {
+        await printCsv(out, counted());
+      } else {
+        await printLines(out, counted(), itemLine);
+        await write(out, `{"done":true,"count":${count}}\n`);
+      }
+      if (gzip === null) return;
+      gzip.end();
+      await finished(gzip);
+    };
+    try {
+      await Promise.race([send(), ...(target === null ? [] : [target.failed])]);
+      await target?.finish();
+    } catch (error) {
+      await target?.abandon();
+      throw error;
+    } finally {
+      progress.stop();
+      forgetSignals();
+    }
+    if (file !== undefined) say(terminal, `${count} keys are in ${file}`);
+  });
+}

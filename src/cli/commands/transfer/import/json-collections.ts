@@ -1,0 +1,57 @@
+/** A file that is one JSON array of items, or one object of keys. Neither is ever in memory as a whole. */
+import { UsageError } from '../../../exit-code.js';
+import type { Item, ReadOptions, Source } from './format.js';
+import { itemOf, itemParser, jsonPut } from './json-items.js';
+import { checked, END, JsonStream, mistakeIn } from './json-stream.js';
+
+/** Several arrays may follow each other, as the pages of an API do. */
+export async function* readArray(source: Source, options: ReadOptions): AsyncGenerator<Item> {
+  const json = new JsonStream(source.chunks);
+  const parse = itemParser(source, options);
+  do {
+    let count = 0;
+    for await (const ordinal of json.elements()) {
+      const piece = await json.piece(ordinal);
+      const parsed = parse(piece);
+      if ('operation' in parsed) {
+        count++;
+        yield itemOf(piece, parsed.operation);
+        continue;
+      }
+      // `jq --slurp` makes an array of an export.
+      if (parsed.count !== count) {
+        throw mistakeIn(
+          piece,
+          new UsageError(`expected ${parsed.count} items of this export before it, found ${count}`),
+        );
+      }
+      count = 0;
+    }
+  } while ((await json.peek()) !== END);
+}
+
+export async function* readObject(source: Source, { format }: ReadOptions): AsyncGenerator<Item> {
+  const json = new JsonStream(source.chunks);
+  for (;;) {
+    for await (const { name, number, ordinal } of json.members()) {
+      const piece = await json.piece(ordinal);
+      const value = checked(piece);
+      let operation;
+      try {
+        operation = jsonPut(name, value);
+      } catch (error) {
+        throw mistakeIn(piece, error);
+      }
+      yield { ...itemOf(piece, operation), number, bytes: name.length + value.length };
+    }
+    if ((await json.peek()) === END) return;
+    if (format === undefined) throw severalObjects(json.line);
+  }
+}
+
+export function severalObjects(line: number): UsageError {
+  return new UsageError(
+    `line ${line}: expected objects with "key" and "value", found several without. ` +
+      `If these are records, name their key: --key 'user:{id}', or '{_id}' for MongoDB. If the member names are keys, use --format object`,
+  );
+}

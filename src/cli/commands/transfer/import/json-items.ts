@@ -1,0 +1,68 @@
+/** The items that JSON lines and arrays share: {"key","value"} as in an export, or plain records with `--key`. */
+import { parseLine, type ExportEnd, type OperationLine } from '../../../../backup/format/line-reader.js';
+import { CairnError } from '../../../../base/errors.js';
+import type { BatchOperation } from '../../../../client/index.js';
+import { jsonProblem } from '../../../../codec/json-scan.js';
+import { UsageError } from '../../../exit-code.js';
+import { parseLooseLine } from '../loose-line.js';
+import { placeOf, type Item, type ReadOptions, type Source } from './format.js';
+import { mistakeIn, withoutLayout, type Piece } from './json-stream.js';
+import { recordKeys } from './record-key.js';
+
+export type ParseItem = (piece: Piece) => OperationLine | ExportEnd;
+
+const OTHER_MEMBERS =
+  `. For plain records, name their key: --key 'user:{id}'. For an object of keys, use --format object. ` +
+  '--partial ignores unknown members';
+
+/** The parser throws a UsageError that names the line. */
+export function itemParser(source: Source, { key, partial }: ReadOptions): ParseItem {
+  const parse = key !== undefined ? recordParser(key) : partial === true ? looseParser(source) : strictParser;
+  return (piece) => {
+    try {
+      return parse(piece);
+    } catch (error) {
+      const isRecord = error instanceof CairnError && error.message.startsWith('unknown member');
+      throw mistakeIn(piece, error, isRecord ? OTHER_MEMBERS : '');
+    }
+  };
+}
+
+function strictParser({ text }: Piece): OperationLine | ExportEnd {
+  return parseLine(text);
+}
+
+function looseParser({ warn }: Source): ParseItem {
+  return (piece) => {
+    try {
+      return parseLine(piece.text);
+    } catch (error) {
+      if (!(error instanceof CairnError) || error.code !== 'invalid_request') throw error;
+      return parseLooseLine(piece.text, (kind, text) =>
+        warn(kind, `${placeOf(piece)}: ${text}. Further lines like it get no warning`),
+      );
+    }
+  };
+}
+
+function recordParser(template: string): ParseItem {
+  const keyOf = recordKeys(template);
+  return ({ text }) => ({ operation: jsonPut(keyOf(text), text), revision: 0 });
+}
+
+export function jsonPut(key: string, bytes: Uint8Array): BatchOperation {
+  if (key.isWellFormed()) return { put: key, bytes, contentType: 'application/json' };
+  throw new UsageError(`expected a key of Unicode characters, found ${JSON.stringify(key.slice(0, 100))}`);
+}
+
+export function itemOf(piece: Piece, operation: BatchOperation): Item {
+  const { number, ordinal, text, hasLineEnds } = piece;
+  const isLaidOut = hasLineEnds && 'bytes' in operation && isJson(operation);
+  const stored = isLaidOut ? { ...operation, bytes: withoutLayout(operation.bytes, piece) } : operation;
+  return { number, operation: stored, bytes: text.length, ...(ordinal !== undefined && { ordinal }) };
+}
+
+/** "valueBase64" may claim this content type for any bytes. The node refuses those, so they must stay. */
+function isJson({ bytes, contentType }: { readonly bytes: Uint8Array; readonly contentType?: string }): boolean {
+  return contentType === 'application/json' && jsonProblem(bytes, 0, bytes.length) === null;
+}

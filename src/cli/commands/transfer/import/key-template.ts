@@ -1,0 +1,56 @@
+import { UsageError } from '../../../exit-code.js';
+
+/** What stands between braces in a template. */
+export interface KeyMember {
+  /** As it was written: `address.city`. A column of a table is found by this. */
+  readonly name: string;
+  /** The name, split at its dots. */
+  readonly path: readonly string[];
+}
+
+/** A doubled brace, a member, a single brace, or plain text. */
+const TOKEN = /\{\{|\}\}|\{([^{}]+)\}|[{}]|[^{}]+/g;
+
+/** The value of `--key`, such as `user:{id}` or `{address.city}/{id}`. `{{` and `}}` stand for braces in the key. */
+export class KeyTemplate {
+  readonly members: readonly KeyMember[];
+  /** The text before each member, and that behind the last one. */
+  readonly #texts: readonly string[];
+
+  /** Throws a UsageError. */
+  constructor(template: string) {
+    const members: KeyMember[] = [];
+    const texts = [''];
+    const refuse = (expected: string): UsageError =>
+      new UsageError(`expected ${expected}, as in --key 'user:{id}'; found ${JSON.stringify(template)}`);
+    for (const [token, name] of template.matchAll(TOKEN)) {
+      if (token === '{' || token === '}') throw refuse('a name between { and }, and {{ or }} for a brace in the key');
+      if (name === undefined) {
+        texts[members.length] += token === '{{' || token === '}}' ? token[0]! : token;
+      } else {
+        members.push({ name, path: name.split('.') });
+        texts.push('');
+      }
+    }
+    if (members.length === 0) throw refuse('a name in braces, so that each record gets a key of its own');
+    this.members = members;
+    this.#texts = texts;
+  }
+
+  /**
+   * The key of one record. `textOf` returns undefined for a member that the record lacks. A missing or empty
+   * member is a UsageError, as all such records would overwrite each other. The caller adds the line.
+   */
+  keyOf(textOf: (member: KeyMember) => string | undefined): string {
+    let key = this.#texts[0]!;
+    for (const [index, member] of this.members.entries()) {
+      const text = textOf(member);
+      if (text === undefined || text === '') {
+        const found = text === undefined ? 'none' : 'that it is empty';
+        throw new UsageError(`expected ${JSON.stringify(member.name)} for --key, found ${found}`);
+      }
+      key += text + this.#texts[index + 1]!;
+    }
+    return key;
+  }
+}

@@ -1,0 +1,114 @@
+/** From a file to its items: unpack, decode, recognise the format, read it, and check what holds for all formats. */
+import { stat } from 'node:fs/promises';
+import { uncheckedUtf8Chunks, utf8Chunks } from '../../../../platform/user-text.js';
+import { UsageError } from '../../../exit-code.js';
+import { sourceName, unpacked } from '../../../input/input.js';
+import { keyBytesOf } from '../operation-sender.js';
+import { keyCell, say, warn, type Terminal } from '../../../terminal/output.js';
+import { placeOf, type Format, type Item, type ReadOptions, type Source } from './format.js';
+import { FORMATS, type FormatName } from './formats.js';
+import type { ImportProgress } from './import-progress.js';
+import { HEAD_BYTES, isPlainlyLines, recognise } from './recognise.js';
+import { MAX_SEEN_KEYS, SeenKeys } from './seen-keys.js';
+
+export interface ItemOptions extends ReadOptions {
+  readonly format?: FormatName;
+  readonly duplicates?: 'error' | 'last';
+}
+
+export interface Reading {
+  /** Says and warns of nothing, as the file is read once more. */
+  readonly isQuiet?: boolean;
+  readonly progress?: ImportProgress;
+}
+
+/** The options that only some formats have. */
+export const FORMAT_OPTIONS = [...new Set(Object.values<Format>(FORMATS).flatMap(({ options }) => options))];
+
+/** Yields the items before a mistake, then throws. `file`: `-` for stdin. */
+export async function* readItems(
+  terminal: Terminal,
+  file: string,
+  options: ItemOptions,
+  { isQuiet = false, progress }: Reading = {},
+): AsyncGenerator<Item> {
+  const name = sourceName(file);
+  const text = uncheckedUtf8Chunks(unpacked(file, terminal, progress?.onRead), name);
+  try {
+    const { head, chunks } = await withHead(text);
+    const formatName = options.format ?? recognise(head, options);
+    const format: Format = FORMATS[formatName];
+    refuseOtherOptions(format, options);
+    // JSON lines and arrays say themselves what their keys are.
+    const isGuess = options.format === undefined && formatName !== 'lines' && formatName !== 'array';
+    if (isGuess && !isQuiet) say(terminal, `reading ${name} as ${format.title} (--format ${formatName})`);
+    const warned = new Set<string>();
+    const isFile = file !== '-' && (await stat(file)).isFile();
+    const source: Source = {
+      name,
+      // A wrong byte in a line that is left out does not matter. The scanner checks the other lines.
+      chunks: formatName === 'lines' && options.fromLine > 1 ? chunks : utf8Chunks(chunks, name),
+      again: isFile ? () => utf8Chunks(unpacked(file, terminal), name) : null,
+      warn(kind, message) {
+        if (isQuiet || warned.has(kind)) return;
+        warned.add(kind);
+        progress?.stop();
+        warn(terminal, message);
+      },
+    };
+    const { duplicates = options.key === undefined ? 'last' : 'error' } = options;
+    const seen = duplicates === 'error' ? new SeenKeys() : null;
+    for await (const item of format.read(source, options)) {
+      if (item.number < options.fromLine) continue;
+      if (seen !== null) refuseDuplicate(seen, item, source);
+      yield item;
+    }
+  } finally {
+    await text.return(undefined);
+  }
+}
+
+/** The beginning of a text, and all of it. An error in the head comes after the bytes before it, as any other. */
+async function withHead(text: AsyncGenerator<Buffer>): Promise<{ head: Buffer; chunks: AsyncIterable<Buffer> }> {
+  const parts: Buffer[] = [];
+  let failure: Error | null = null;
+  try {
+    for (let bytes = 0; bytes < HEAD_BYTES && !(parts.length === 1 && isPlainlyLines(parts[0]!));) {
+      const next = await text.next();
+      if (next.done === true) break;
+      parts.push(next.value);
+      bytes += next.value.length;
+    }
+  } catch (error) {
+    if (parts.length === 0) throw error;
+    failure = error as Error;
+  }
+  async function* chunks(): AsyncGenerator<Buffer> {
+    yield* parts;
+    if (failure !== null) throw failure;
+    yield* text;
+  }
+  return { head: Buffer.concat(parts), chunks: chunks() };
+}
+
+function refuseOtherOptions(format: Format, options: ReadOptions): void {
+  const other = FORMAT_OPTIONS.find((name) => options[name] !== undefined && !format.options.includes(name));
+  if (other === undefined) return;
+  const flag = other.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+  throw new UsageError(`--${flag} has no effect on ${format.title}. Leave it out, or name another --format`);
+}
+
+function refuseDuplicate(seen: SeenKeys, item: Item, source: Source): void {
+  const key = keyBytesOf(item.operation);
+  const wasFull = seen.isFull;
+  const earlier = seen.add(key, item.number);
+  if (earlier !== null) {
+    throw new UsageError(
+      `${placeOf(item)}: expected each key once, found ${JSON.stringify(keyCell(key))} of line ${earlier} again. ` +
+        'Make the keys differ, as with another member in --key, or let the later one count with --duplicates last',
+    );
+  }
+  if (seen.isFull && !wasFull) {
+    source.warn('seen', `${placeOf(item)}: further keys are compared only with the first ${MAX_SEEN_KEYS}`);
+  }
+}

@@ -1,0 +1,79 @@
+/** The key of a plain JSON record, from the members that `--key` names. */
+import { UsageError } from '../../../exit-code.js';
+import { excerpt, membersOf, stringOf } from './json-members.js';
+import { OPEN_BRACE, OPEN_BRACKET } from './json-stream.js';
+import { KeyTemplate, type KeyMember } from './key-template.js';
+
+/** MongoDB's Extended JSON wraps these types in an object of one string. */
+const WRAPPED_TEXTS = ['$oid', '$numberLong', '$numberInt', '$numberDecimal', '$uuid'];
+const UUID_SUBTYPE = '04';
+const MAX_NAMED_MEMBERS = 20;
+
+/** The function checks the record too. It throws a UsageError or a CairnError without a line. */
+export function recordKeys(text: string): (record: Buffer) => string {
+  const template = new KeyTemplate(text);
+  return (record) => {
+    const members = membersOf(record);
+    return template.keyOf((member) => textOf(member, find(members, member)));
+  };
+}
+
+/** A member whose own name has dots comes before a path. */
+function find(record: ReadonlyMap<string, Buffer>, { name, path }: KeyMember): Buffer {
+  let value = record.get(name);
+  if (value !== undefined) return value;
+  let members = record;
+  for (const [index, step] of path.entries()) {
+    value = members.get(step);
+    if (value === undefined || index === path.length - 1) break;
+    members = value[0] === OPEN_BRACE ? membersOf(value) : new Map();
+  }
+  if (value !== undefined) return value;
+  const names = [...members.keys()].slice(0, MAX_NAMED_MEMBERS).map((other) => JSON.stringify(other.slice(0, 40)));
+  const found = names.length === 0 ? 'none' : `only ${names.join(', ')}${members.size > names.length ? ', ...' : ''}`;
+  throw new UsageError(`expected ${JSON.stringify(name)} for --key, found ${found}`);
+}
+
+function textOf({ name }: KeyMember, value: Buffer): string {
+  const text = value[0] === OPEN_BRACE ? unwrapped(membersOf(value)) : (stringOf(value) ?? wordOf(value));
+  if (text !== null) return text;
+  throw new UsageError(
+    `expected a string, a number or a boolean in ${JSON.stringify(name)} for --key, found ${excerpt(value)}`,
+  );
+}
+
+function wordOf(value: Buffer): string | null {
+  const word = value[0] === OPEN_BRACKET ? 'null' : value.toString();
+  return word === 'null' ? null : withoutZeroFraction(word);
+}
+
+/** Tools that hold all numbers as doubles write the id 7 as 7.0. Other numbers stay as they are written. */
+function withoutZeroFraction(number: string): string {
+  return number.replace(/\.0+$/, '');
+}
+
+/** The relaxed and the canonical form of a value from mongoexport give the same text. Null for another object. */
+function unwrapped(members: ReadonlyMap<string, Buffer>): string | null {
+  if (members.size !== 1) return null;
+  const [type, value] = [...members][0]!;
+  if (WRAPPED_TEXTS.includes(type)) return stringOf(value);
+  if (type === '$numberDouble') return withoutZeroFraction(stringOf(value) ?? '');
+  if (type === '$date') return dateOf(value);
+  return type === '$binary' && value[0] === OPEN_BRACE ? uuidOf(membersOf(value)) : null;
+}
+
+/** Always with milliseconds, so that the keys sort by time. */
+function dateOf(value: Buffer): string | null {
+  const ms = value[0] === OPEN_BRACE ? stringOf(membersOf(value).get('$numberLong')) : value.toString();
+  const text = stringOf(value);
+  // Without a zone, the key would depend on this machine.
+  if (text !== null && !/T.*(?:Z|[+-]\d\d:?\d\d)$/.test(text)) return null;
+  const date = new Date(text ?? Number(ms ?? Number.NaN));
+  return Number.isNaN(date.getTime()) ? null : date.toISOString();
+}
+
+function uuidOf(binary: ReadonlyMap<string, Buffer>): string | null {
+  const hex = Buffer.from(stringOf(binary.get('base64')) ?? '', 'base64').toString('hex');
+  if (stringOf(binary.get('subType')) !== UUID_SUBTYPE || hex.length !== 32) return null;
+  return hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
+}

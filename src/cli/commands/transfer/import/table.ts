@@ -1,0 +1,165 @@
+/**
+ * Reads CSV and TSV. The last cell of a column can decide its type, so the table is read twice, and the first key
+ * comes only when all rows are checked. A pipe is copied to a spool for that.
+ */
+import { UsageError } from '../../../exit-code.js';
+import { Spool } from '../spool.js';
+import { asText, ColumnType, type ToJson } from '../table/column-type.js';
+import { columnOf, findLayout, LAYOUT_BYTES, listOf, type Layout, type LayoutWishes } from '../table/layout.js';
+import { readRows, type Row } from '../table/rows.js';
+import type { Item, ReadOptions, Source } from './format.js';
+import { KeyTemplate } from './key-template.js';
+import { exportReader, hasKeyAndValue, isExport, keyValueReader, recordReader, type RowReader } from './table-rows.js';
+
+type Text = () => AsyncIterable<Buffer>;
+
+export async function* readTable(source: Source, options: ReadOptions): AsyncGenerator<Item> {
+  const template = options.key === undefined ? null : new KeyTemplate(options.key);
+  const spool = new Spool<Buffer>();
+  try {
+    if (source.again === null) for await (const chunk of source.chunks) await spool.add(chunk, chunk.length);
+    const text = source.again ?? (() => spool.items());
+    const layout = await findLayout(await headOf(text), layoutWishes(template, options));
+    if (layout === null) return await refuseUnlessEmpty(text, options);
+    const reader = readerOf(layout, template, options);
+    const putOf = reader.with(await checkRows(text, layout, reader, source, options));
+    // The progress of the import follows `source.chunks`.
+    for await (const rows of dataRows(source.again === null ? text() : source.chunks, layout, source)) {
+      for (const row of rows) {
+        if (row.line < options.fromLine) continue;
+        const operation = inRow(row, putOf);
+        yield { number: row.line, operation, bytes: operation.put.length + operation.bytes.length };
+      }
+    }
+  } finally {
+    await spool.close();
+  }
+}
+
+async function headOf(text: Text): Promise<Buffer> {
+  const parts: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of text()) {
+    parts.push(chunk);
+    bytes += chunk.length;
+    if (bytes >= LAYOUT_BYTES) break;
+  }
+  return Buffer.concat(parts).subarray(0, LAYOUT_BYTES);
+}
+
+function layoutWishes(template: KeyTemplate | null, options: ReadOptions): LayoutWishes {
+  const wanted = template?.members.map(({ name }) => name);
+  const remedy = '--columns names those of a table without a header, and --delimiter what stands between them';
+  return {
+    delimiter: options.delimiter ?? (options.format === 'tsv' ? '\t' : undefined),
+    hasQuotes: options.literalQuotes !== true,
+    columns: options.columns?.split(',').map((name) => name.trim()),
+    fits: (names) =>
+      wanted?.every((name) => columnOf(names, name) !== -1) ?? (isExport(names) || hasKeyAndValue(names)),
+    refusal: (found) =>
+      wanted === undefined
+        ? `expected JSON, or a table with the columns "key" and "value"; found ${found}. ` +
+          `Other columns need a key, as in --key 'user:{id}'. ${remedy}`
+        : `expected the columns of --key, ${listOf(wanted)}; found ${found}. ${remedy}`,
+  };
+}
+
+/** For a text in whose head no row was found. It throws the mistake of its first row. */
+async function refuseUnlessEmpty(text: Text, options: ReadOptions): Promise<void> {
+  const dialect = { delimiter: ',', hasQuotes: options.literalQuotes !== true, isPadded: false, width: 1 };
+  for await (const [row] of readRows(text(), dialect)) {
+    throw new UsageError(`line ${row!.line}: expected a header within the first ${LAYOUT_BYTES} bytes, found none`);
+  }
+}
+
+function readerOf({ names }: Layout, template: KeyTemplate | null, { decimal }: ReadOptions): RowReader {
+  if (template !== null) return recordReader(names, template);
+  return isExport(names) ? exportReader(names, decimal) : keyValueReader(names);
+}
+
+/** The first reading. Returns the types of the columns that are kept. */
+async function checkRows(
+  text: Text,
+  layout: Layout,
+  reader: RowReader,
+  source: Source,
+  options: ReadOptions,
+): Promise<Map<number, ToJson>> {
+  const { names, header, titles, headerLine } = layout;
+  const textNames = options.text?.flatMap((list) => (columnOf(names, list) === -1 ? list.split(',') : list));
+  const textColumns = new Set(textNames?.map((name) => typedColumn(name, layout, reader)));
+  const columns = reader.typed.map((column) => ({ column, type: new ColumnType(names[column]!) }));
+  if (titles.length > 0) {
+    const first = JSON.stringify(titles[0]!.cells.join(layout.delimiter).slice(0, 60));
+    source.warn('title', `the header is in line ${headerLine}. The rows above it are left out, from ${first} on`);
+  }
+  for await (const rows of dataRows(text(), layout, source)) {
+    for (const row of rows) {
+      // Lines that are left out count for the types, so an import that goes on reads as it began.
+      for (const { column, type } of columns) type.see(row.cells[column] ?? '', row.line);
+      if (row.line < options.fromLine) continue;
+      checkWidth(row, layout, source);
+      inRow(row, reader.check);
+    }
+  }
+  const unused = reader.unused.map((column) => header[column]!).filter((name) => name !== '');
+  if (unused.length > 0) source.warn('unused', `left out: ${listOf(unused)}. --key '{key}' stores whole rows`);
+  const types = new Map<number, ToJson>();
+  for (const { column, type } of columns) {
+    // Spreadsheets write such columns behind the last one.
+    if (header[column] === '' && type.isEmpty) continue;
+    if (header[column] !== names[column]) {
+      const why = header[column] === '' ? 'has no name' : 'has the name of an earlier one';
+      source.warn(`name ${column}`, `column ${column + 1} ${why}, and is called ${JSON.stringify(names[column])}`);
+    }
+    const wishes = {
+      decimal: options.decimal,
+      suspectsComma: layout.delimiter === ';',
+      takesJson: options.key === undefined,
+      warn: (message: string) => source.warn(`type ${column}`, message),
+    };
+    types.set(column, textColumns.has(column) ? asText : type.decide(wishes));
+  }
+  return types;
+}
+
+function typedColumn(name: string, { names }: Layout, { typed }: RowReader): number {
+  const column = columnOf(names, name);
+  if (typed.includes(column)) return column;
+  if (typed.length === 0) throw new UsageError('--text has no effect on an export, whose cells tell their types');
+  const expected = listOf(typed.map((each) => names[each]!));
+  throw new UsageError(`expected one of ${expected} for --text, found ${JSON.stringify(name)}`);
+}
+
+/** The rows below the header. Files that were joined have it again. */
+async function* dataRows(chunks: AsyncIterable<Buffer>, layout: Layout, { warn }: Source): AsyncGenerator<Row[]> {
+  const { header, headerLine } = layout;
+  const isData = ({ line, cells }: Row): boolean => {
+    // A table that was copied from Markdown ends with its fence.
+    if (line <= headerLine || (cells.length === 1 && header.length > 1 && cells[0] === '```')) return false;
+    if (!header.every((name, column) => cells[column]?.trim() === name)) return true;
+    warn('header', `line ${line} repeats the header, and is left out. Further lines like it get no warning`);
+    return false;
+  };
+  for await (const rows of readRows(chunks, layout)) yield rows.filter(isData);
+}
+
+function checkWidth({ line, cells }: Row, { header, delimiter }: Layout, { warn }: Source): void {
+  if (cells.length === header.length) return;
+  const counts = `line ${line}: expected ${header.length} cells, as in the header, found ${cells.length}`;
+  if (cells.slice(header.length).some((cell) => cell.trim() !== '')) {
+    const remedy = `A cell with ${JSON.stringify(delimiter)} needs quotes; --delimiter names another delimiter`;
+    throw new UsageError(`${counts}. ${remedy}`);
+  }
+  if (cells.length <= header.findLastIndex((name) => name !== '')) {
+    warn('short', `${counts}. The others count as empty. Further lines like it get no warning`);
+  }
+}
+
+function inRow<Result>({ line, cells }: Row, read: (cells: readonly string[]) => Result): Result {
+  try {
+    return read(cells);
+  } catch (error) {
+    throw error instanceof UsageError ? new UsageError(`line ${line}: ${error.message}`, { cause: error }) : error;
+  }
+}

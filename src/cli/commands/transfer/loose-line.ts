@@ -1,0 +1,98 @@
+/**
+ * Lines for `cairn batch` come from people and from other programs, so they may have more than the
+ * format of a backup allows (backup/FORMAT.md). This file drops what has no effect, and leaves the
+ * rest to the strict reader.
+ */
+import { parseAnyLine, type ExportEnd, type OperationLine } from '../../../backup/format/line-reader.js';
+import { isConditionName } from '../../../base/condition-name.js';
+import { CairnError } from '../../../base/errors.js';
+import { parseDuration, timeToMs } from '../../../base/times.js';
+import { fromBase64 } from '../../../codec/base64.js';
+import { JsonScanner } from '../../../codec/json-scan.js';
+
+/** `kind` is one of a few words, so that a caller can warn once of each. */
+export type OnMistake = (kind: string, text: string) => void;
+
+/** The protocol has 32 bits for a ttl in whole seconds. */
+const MAX_WHOLE_TTL_SECONDS = 0xffff_ffff;
+
+const scanner = new JsonScanner();
+
+/** `line` is one JSON object. Throws a CairnError if it names no operation, or has a condition. */
+export function parseLooseLine(line: Buffer, onMistake: OnMistake): OperationLine | ExportEnd {
+  const members = membersOf(line, onMistake);
+  const used = usedNames(members);
+  if (used.length === 0) return parseAnyLine(line);
+  refuseConditions(members);
+  for (const name of members.keys()) {
+    if (used.includes(name) || name === 'revision') continue;
+    onMistake('ignored', `the member ${JSON.stringify(name.slice(0, 100))} has no effect here, and is ignored`);
+    members.delete(name);
+  }
+  for (const name of used) if (name.endsWith('Base64')) mendBase64(members, name, onMistake);
+  mendDuration(members);
+  const ttlText = members.get('ttl') ?? '';
+  const ttl = /^\d+$/.test(ttlText) && Number(ttlText) <= MAX_WHOLE_TTL_SECONDS ? Number(ttlText) : null;
+  if (ttl !== null) members.delete('ttl');
+  if (ttl === 0) onMistake('ttl', '"ttl":0 means that the key never expires');
+  const parsed = parseAnyLine(Buffer.from(`{${[...members].map(([name, json]) => `"${name}":${json}`).join(',')}}`));
+  if (ttl === null || ttl === 0 || 'count' in parsed) return parsed;
+  return { ...parsed, operation: { ...parsed.operation, ttlSeconds: ttl } };
+}
+
+/** Names, and values as JSON text. */
+function membersOf(line: Buffer, onMistake: OnMistake): Map<string, string> {
+  const members = new Map<string, string>();
+  scanner.reset(line, 0, line.length);
+  scanner.enterObject();
+  while (scanner.nextMember()) {
+    const name = scanner.name();
+    if (members.has(name)) onMistake('twice', `${JSON.stringify(name.slice(0, 100))} comes twice; the last one counts`);
+    scanner.value();
+    members.set(name, line.toString('utf8', scanner.valueStart, scanner.valueEnd));
+  }
+  scanner.finish();
+  return members;
+}
+
+/** A ttl such as "10m" becomes its seconds. */
+function mendDuration(members: Map<string, string>): void {
+  const json = members.get('ttl') ?? '';
+  const seconds = json.startsWith('"') ? parseDuration(json.slice(1, -1), 's') : Number.NaN;
+  if (!Number.isNaN(seconds)) members.set('ttl', String(seconds));
+}
+
+function refuseConditions(members: ReadonlyMap<string, string>): void {
+  for (const [name, json] of members) {
+    if (!isConditionName(name) || json === 'false') continue;
+    const problem = `expected no condition, found ${JSON.stringify(name.slice(0, 100))}`;
+    throw new CairnError(
+      'invalid_request',
+      `${problem}; a batch can't honour it, so use \`cairn put\` or \`cairn txn\``,
+    );
+  }
+}
+
+/** The members that count. None if the line lacks a key, or has a key and no value. */
+function usedNames(members: ReadonlyMap<string, string>): string[] {
+  const first = (...names: string[]): string[] => names.filter((name) => members.has(name)).slice(0, 1);
+  const deleted = first('deleteBase64', 'delete');
+  if (deleted.length > 0) return deleted;
+  const key = first('keyBase64', 'key');
+  if (key.length === 0 || members.has('value') === members.has('valueBase64')) return [];
+  const value = members.has('value') ? ['value'] : ['valueBase64', 'contentType'];
+  const hasTime = !Number.isNaN(timeToMs(textOf(members.get('expiresAt')) ?? ''));
+  return [...key, ...value, ...(hasTime ? first('ttl', 'expiresAt') : ['ttl'])];
+}
+
+/** Takes base64url, missing padding and white space. Other characters stay, as they would be lost. */
+function mendBase64(members: Map<string, string>, name: string, onMistake: OnMistake): void {
+  const text = textOf(members.get(name));
+  if (text === null || fromBase64(text) !== null || !/^[\w+/\s-]*(?:=\s*){0,2}$/.test(text)) return;
+  onMistake('base64', `"${name}" is base64 in an unusual form`);
+  members.set(name, `"${Buffer.from(text, 'base64').toString('base64')}"`);
+}
+
+function textOf(json: string | undefined): string | null {
+  return json?.startsWith('"') === true ? (JSON.parse(json) as string) : null;
+}

@@ -1,0 +1,118 @@
+/** Writes the operations of a file, for `cairn batch` and `cairn import`, and says how far it has come. */
+import { stat } from 'node:fs/promises';
+import { ALL_KEYS, covers, without } from '../../../base/key-ranges.js';
+import type { CairnClient } from '../../../client/index.js';
+import { withClient } from '../../connect/connection.js';
+import type { ConnectionOptions } from '../../connect/connection-options.js';
+import { beforeEndBySignal } from '../../process/end-signals.js';
+import { EXIT_CODES, exitCodeOf, NotServingError } from '../../exit-code.js';
+import { isTyped } from '../../input/input.js';
+import { missingRight } from '../../connect/missing-right.js';
+import { keyBytesOf, OperationSender, type Line } from './operation-sender.js';
+import { keyCell, say, write, type Terminal } from '../../terminal/output.js';
+import type { Progress } from '../../terminal/progress.js';
+
+export type WriteOptions = ConnectionOptions & {
+  readonly batchSize: number;
+  readonly parallel: number;
+  readonly fromLine?: number;
+};
+
+export interface LineInput {
+  /** `-` for stdin. */
+  readonly file: string;
+  /** `isAhead`: only to check the rights. The lines are read once more then. */
+  read(isAhead: boolean): AsyncIterable<Line>;
+  /** What messages call a line. */
+  placeOf(this: void, line: Line): string;
+  /** Otherwise they leave their keys absent. */
+  readonly skipsExpired: boolean;
+  /** The progress is told the number of each line. */
+  startProgress(): Progress;
+  /** The command that reads the file in the same way, and takes `--from-line`. */
+  readonly importCommand: string;
+}
+
+export async function writeLines(terminal: Terminal, options: WriteOptions, input: LineInput): Promise<void> {
+  const { placeOf } = input;
+  const goOn = (line: number): string => `\`${input.importCommand} --from-line ${line}\``;
+  const name = (lines: readonly Line[]): string => nameOf(lines, placeOf);
+  await withClient({ ...options, isBulk: true }, async (client) => {
+    await checkRights(client, input);
+    const progress = input.startProgress();
+    const sender = new OperationSender(client, { ...options, name }, (text) => say(terminal, text));
+    let problem: Error | null = null;
+    let expired = 0;
+    /** The sender has all lines before this one. More operations may follow in this line. */
+    let number = options.fromLine ?? 1;
+    const forgetSignals = beforeEndBySignal(() => {
+      progress.stop();
+      const line = Math.min(number, sender.firstUnanswered);
+      // Nobody can go on with lines that were typed.
+      if (!isTyped(terminal, input.file)) say(terminal, `stopped before the end. Go on with ${goOn(line)}`);
+    });
+    try {
+      for await (const line of input.read(false)) {
+        ({ number } = line);
+        if (input.skipsExpired && hasExpired(line)) expired++;
+        else await sender.add(line);
+        if (sender.isStopped) break;
+        progress.update(number);
+      }
+    } catch (error) {
+      problem = error as Error;
+    }
+    // The lines before a wrong one are still written.
+    await sender.finish();
+    forgetSignals();
+    progress.stop();
+    const { written, failed } = sender;
+    if (problem === null || written + failed > 0) {
+      await write(terminal, `${JSON.stringify({ written, failed, ...(expired > 0 && { expired }) })}\n`);
+    }
+    if (problem !== null) {
+      if (written > 0)
+        problem.message += `. ${written === 1 ? '1 key' : `${written} keys`} before it ${written === 1 ? 'was' : 'were'} written`;
+      throw problem;
+    }
+    if (sender.isStopped) {
+      throw new NotServingError(
+        `stopped at line ${number}. Run the same command again: it writes every line once more. ` +
+          `Or go on with ${goOn(sender.firstLeft)}`,
+      );
+    }
+    if (failed > 0) throw new Error(`${failed} of ${written + failed} operations failed`);
+  });
+}
+
+function nameOf(lines: readonly Line[], placeOf: (line: Line) => string): string {
+  const [first, last] = [lines[0]!, lines.at(-1)!];
+  if (lines.length === 1) return placeOf(first);
+  if (first.number === last.number) return `${lines.length} keys from ${placeOf(first)} on`;
+  return `${lines.length} lines from ${first.number} to ${last.number}`;
+}
+
+/**
+ * Throws if the user may not write a key of the file. Only the file of a user with limited rights is read twice
+ * for this. A pipe can't be, so there each request is refused by itself.
+ */
+async function checkRights(client: CairnClient, input: LineInput): Promise<void> {
+  const { file } = input;
+  if (file === '-' || (await stat(file).catch(() => null))?.isFile() !== true) return;
+  const { write: writable } = await client.rights();
+  if (without(ALL_KEYS, writable).length === 0) return;
+  try {
+    for await (const line of input.read(true)) {
+      const key = keyBytesOf(line.operation);
+      if (covers(writable, key) || (input.skipsExpired && hasExpired(line))) continue;
+      throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))} of ${input.placeOf(line)}`);
+    }
+  } catch (error) {
+    // The lines before a wrong one are written, and it is reported then.
+    if (exitCodeOf(error) !== EXIT_CODES.usage) throw error;
+  }
+}
+
+export function hasExpired({ operation }: Line): boolean {
+  return 'put' in operation && operation.expiresAt !== undefined && operation.expiresAt.getTime() <= Date.now();
+}

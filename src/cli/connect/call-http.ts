@@ -1,0 +1,103 @@
+import type { Violation } from '../../base/errors.js';
+import { hostName, isLoopback } from '../../base/host-name.js';
+import { AuthError, ConflictError } from '../../client/errors.js';
+import { fetchNode, tlsOptionsOf } from './fetch-node.js';
+import { NotFoundError, NotServingError, UsageError, violationLines } from '../exit-code.js';
+import type { AccessOptions } from './token-option.js';
+
+export interface HttpCall extends AccessOptions {
+  /** host:port. */
+  readonly address: string;
+  /** What `address` is for people: a management port, or an HTTP port. */
+  readonly port: string;
+  readonly timeoutMs: number;
+  /** The body has a password. */
+  readonly hasPassword?: true;
+  /** The request has no secret but the token. Where others could read that, it is sent without it. */
+  readonly mayOmitToken?: true;
+}
+
+/** The URL of a path on a port of a node. Throws a UsageError. */
+export function nodeUrl({ address, port, tlsCa }: Omit<HttpCall, 'timeoutMs'>, path: string): URL {
+  const text = /^https?:\/\//.test(address) ? address : `${tlsCa === undefined ? 'http' : 'https'}://${address}`;
+  if (!URL.canParse(text)) throw new UsageError(`expected host:port of ${port}, found "${address}"`);
+  return new URL(path, text);
+}
+
+interface Problem {
+  readonly detail?: string;
+  readonly code?: string;
+  readonly violations?: readonly Violation[];
+}
+
+/** Sends a request. Rejects with the error text of the node. `hint`: what to do if none answers. */
+export async function callHttp(call: HttpCall, path: string, init: RequestInit, hint = ''): Promise<Response> {
+  const { address, port, timeoutMs, token, hasPassword = false, mayOmitToken = false } = call;
+  const url = nodeUrl(call, path);
+  const isOpen = isReadable(address, url);
+  if (isOpen && (hasPassword || (token !== undefined && !mayOmitToken))) throw needsTls(address);
+  const headers = new Headers(init.headers);
+  if (token !== undefined && !isOpen) headers.set('Authorization', `Bearer ${token}`);
+  const response = await fetchNode(
+    url,
+    { ...init, headers, signal: AbortSignal.timeout(timeoutMs) },
+    tlsOptionsOf(call),
+  ).catch((error: unknown) => {
+    if (error instanceof UsageError) throw error;
+    const noPort = /:\d+(?:\/|$)/.test(address) ? '' : `; the address has no port: expected host:port of ${port}`;
+    throw new NotServingError(`${address}: ${reasonOf(error, port, timeoutMs)}${noPort}${hint}`);
+  });
+  if (response.ok) return response;
+  if (response.status === 401 && token !== undefined && isOpen) throw needsTls(address);
+  throw await errorOf(response);
+}
+
+/** Who forgets --tls-ca must not send a secret that the whole network can read. */
+function isReadable(address: string, { protocol, host }: URL): boolean {
+  return protocol !== 'https:' && !isLoopback(hostName(host)) && !address.startsWith('http://');
+}
+
+function needsTls(address: string): UsageError {
+  const text = 'expected --tls-ca, as others could read the password or token on the way';
+  return new UsageError(`${address}: ${text}; for a node without TLS write http://${address}`);
+}
+
+/** The error of an answer, with the text of the node. */
+export async function errorOf(response: Response): Promise<Error> {
+  const answer = (await response.json().catch(() => ({}))) as Problem;
+  const { violations = [], detail = `the node answers ${response.status}` } = answer;
+  const text = violations.length < 2 ? detail : [detail, ...violationLines(violations)].join('\n');
+  const { status } = response;
+  const { code = '' } = answer;
+  if (status === 401 || status === 403) return new AuthError(code, text, 'refused');
+  if (status === 404 && code.endsWith('_not_found')) return new NotFoundError(text);
+  if (code === 'access_refused' || code === 'upgrade_refused') return new ConflictError(code, text, 'refused');
+  if (status === 503 || status === 429) return new NotServingError(text);
+  if (status < 500) return new UsageError(text);
+  return new Error(text);
+}
+
+/** What Node.js says of a certificate whose authority it does not trust. */
+const UNTRUSTED: ReadonlySet<string> = new Set([
+  'DEPTH_ZERO_SELF_SIGNED_CERT',
+  'SELF_SIGNED_CERT_IN_CHAIN',
+  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
+  'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
+]);
+const WRONG_CA =
+  '--tls-ca has to name the authority that has signed the certificate of the node, or "system" for a public one';
+
+/** Why a request got no answer, in words. */
+export function reasonOf(error: unknown, port: string, timeoutMs: number): string {
+  const { name, message, cause } = error as Error;
+  if (name === 'TimeoutError') return `no answer within ${timeoutMs} ms`;
+  // `fetch` puts the reason into `cause`, which has only a code after several addresses were tried.
+  const { code, message: below } = (cause ?? {}) as { code?: string; message?: string };
+  if (code === 'ECONNREFUSED') return 'nobody listens there';
+  const anyCode = code ?? (error as { code?: string }).code ?? '';
+  if (String(anyCode).startsWith('HPE_')) return `expected ${port}, found one that does not speak HTTP`;
+  if (code === 'UND_ERR_SOCKET') return `${below}; nodes with TLS need --tls-ca`;
+  const text = below || code || message;
+  if (anyCode === 'ERR_TLS_CERT_ALTNAME_INVALID') return `${text}; --tls-server-name says which name to expect`;
+  return UNTRUSTED.has(anyCode) ? `${text}; ${WRONG_CA}` : text;
+}

@@ -1,0 +1,37 @@
+import { Option, type Command } from 'commander';
+import type { ClientOptions } from '../../client/index.js';
+import { UsageError } from '../exit-code.js';
+import { addTrustOptions, readPem, trustOf, type TlsOptions } from './fetch-node.js';
+
+export interface ClientTlsOptions extends TlsOptions {
+  readonly tlsCert?: string;
+  readonly tlsKey?: string;
+}
+
+/** For commands that use the client port. */
+export function addClientTlsOptions(command: Command): Command {
+  return addTrustOptions(command)
+    .addOption(
+      new Option('--tls-cert <file>', 'certificate that says which user you are, instead of a token').env(
+        'CAIRN_CLIENT_CERT',
+      ),
+    )
+    .addOption(new Option('--tls-key <file>', 'its key').env('CAIRN_CLIENT_KEY'));
+}
+
+/** Throws a UsageError. */
+export function clientTls(options: ClientTlsOptions): Pick<ClientOptions, 'tls'> {
+  const { tlsCa, tlsCert, tlsKey } = options;
+  if ((tlsCert === undefined) !== (tlsKey === undefined)) {
+    const [given, missing] = tlsCert === undefined ? ['key', 'cert'] : ['cert', 'key'];
+    throw new UsageError(`--tls-${given}: expected --tls-${missing} too, found none`);
+  }
+  if (tlsCa === undefined && tlsCert === undefined) return {};
+  return {
+    tls: {
+      ...trustOf(options),
+      ...(tlsCert !== undefined && { cert: readPem('tls-cert', tlsCert) }),
+      ...(tlsKey !== undefined && { key: readPem('tls-key', tlsKey) }),
+    },
+  };
+}

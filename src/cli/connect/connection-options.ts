@@ -1,0 +1,45 @@
+import { Option, type Command } from 'commander';
+import { addClientTlsOptions, type ClientTlsOptions } from './client-tls.js';
+import { OUTPUT_FORMATS, type OutputFormat } from '../terminal/output.js';
+import { milliseconds } from '../input/numbers.js';
+import { addAccessOptions, type AccessOptions } from './token-option.js';
+
+export interface ConnectionOptions extends AccessOptions, ClientTlsOptions {
+  readonly endpoints: string;
+  readonly timeoutMs: number;
+}
+
+export interface OutputOptions {
+  readonly output: OutputFormat;
+}
+
+export function addConnectionOptions(command: Command): Command {
+  return addAccessOptions(command, addClientTlsOptions)
+    .addOption(
+      new Option('--endpoints <list>', 'client ports of one or more nodes, as host:port,host:port')
+        .env('CAIRN_ENDPOINTS')
+        .default('127.0.0.1:9090'),
+    )
+    .addOption(timeoutOption());
+}
+
+export function httpOption(description = 'HTTP port of any node, as host:port'): Option {
+  return new Option('--http <address>', description).env('CAIRN_HTTP').default('127.0.0.1:8080');
+}
+
+export function managementOption(description = 'management port of any node, as host:port'): Option {
+  return new Option('--management <address>', description).env('CAIRN_MANAGEMENT').default('127.0.0.1:8081');
+}
+
+/** The default is longer than a node's --request-timeout (10 s), so that the node can tell the outcome. */
+export function timeoutOption(defaultMs = 15_000): Option {
+  return new Option('--timeout-ms <duration>', 'how long to wait for an answer: 500 (ms), 30s, 2m')
+    .default(defaultMs)
+    .argParser(milliseconds);
+}
+
+export function addOutputOption(command: Command, format: OutputFormat = 'json'): Command {
+  return command.addOption(
+    new Option('-o, --output <format>', 'how to print data').choices(OUTPUT_FORMATS).default(format),
+  );
+}

@@ -1,0 +1,87 @@
+import { setTimeout as after } from 'node:timers/promises';
+import { CairnClient, UnavailableError } from '../../client/index.js';
+import { clientTls } from './client-tls.js';
+import { fetchNode, tlsOptionsOf, type TlsOptions } from './fetch-node.js';
+import { nodeUrl } from './call-http.js';
+import type { ConnectionOptions } from './connection-options.js';
+import { messageOf, NotServingError, UsageError } from '../exit-code.js';
+
+export interface ClientOptions extends ConnectionOptions {
+  /** For many calls: sends each to its leader, and retries while a node restarts. */
+  readonly isBulk?: boolean;
+}
+
+const CONNECT_TIMEOUT_MS = 5000;
+/** A node answers a hello at once. If it does not, an HTTP port is the most likely cause. */
+const PATIENCE_MS = 500;
+
+/**
+ * Connects, runs `work` and disconnects, whatever happens. Rejects at once when no endpoint
+ * answers.
+ */
+export async function withClient<T>(options: ClientOptions, work: (client: CairnClient) => Promise<T>): Promise<T> {
+  const endpoints = options.endpoints.split(',').map((endpoint) => endpoint.trim());
+  const client = new CairnClient({
+    endpoints,
+    ...(options.token === undefined ? {} : { token: options.token }),
+    ...clientTls(options),
+    clientName: 'cairn-cli',
+    deadlineMs: options.timeoutMs,
+    connectTimeoutMs: Math.min(options.timeoutMs, CONNECT_TIMEOUT_MS),
+    ...(options.isBulk === true ? { routing: options.isMapped !== true } : { maxAttempts: 3, routing: false }),
+  });
+  try {
+    await connect(client, endpoints, options);
+    return await work(client);
+  } finally {
+    await client.close();
+  }
+}
+
+/** Node.js says this of a certificate for another host. The client keeps only the message. */
+const OTHER_NAME = "does not match certificate's altnames";
+
+async function connect(client: CairnClient, endpoints: readonly string[], options: TlsOptions): Promise<void> {
+  const connected = new AbortController();
+  const connecting = client.connect().then(() => connected.abort());
+  await Promise.race([connecting.catch(() => undefined), after(PATIENCE_MS, undefined, { ref: false })]);
+  const httpPort = connected.signal.aborted ? undefined : await findHttpPort(endpoints, options, connected.signal);
+  if (httpPort !== undefined) {
+    throw new UsageError(`${httpPort} is an HTTP port; --endpoints takes the client port of a node, 9090 by default`);
+  }
+  const tlsHint =
+    options.tlsCa === undefined
+      ? ', and --tls-ca is needed if the nodes have TLS'
+      : ', and --tls-ca the authority that has signed its certificate';
+  await connecting.catch((error: unknown) => {
+    if (!(error instanceof UnavailableError)) throw error;
+    const message = messageOf(error);
+    const hint = message.includes(OTHER_NAME)
+      ? 'The certificate has another name than --endpoints. --tls-server-name says which name to expect.'
+      : `Is a node running there? --endpoints takes its client port, 9090 by default${tlsHint}.`;
+    throw new NotServingError(`${message}\n${hint}`, { cause: error });
+  });
+}
+
+/**
+ * The first endpoint that speaks HTTP. The HTTP port of a node does not answer a hello: it waits
+ * for the rest of the request.
+ */
+async function findHttpPort(
+  endpoints: readonly string[],
+  options: TlsOptions,
+  connected: AbortSignal,
+): Promise<string | undefined> {
+  // Whoever listens there gets no token.
+  const tls = tlsOptionsOf(options);
+  const signal = AbortSignal.any([connected, AbortSignal.timeout(CONNECT_TIMEOUT_MS)]);
+  const areHttp = await Promise.all(
+    endpoints.map((endpoint) =>
+      fetchNode(nodeUrl({ address: endpoint, port: 'a client port', ...tls }, '/'), { signal }, tls).then(
+        () => true,
+        () => false,
+      ),
+    ),
+  );
+  return endpoints.find((_, i) => areHttp[i]);
+}

@@ -1,0 +1,89 @@
+import { mkdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { readTextFile } from '../../platform/user-text.js';
+import { UsageError } from '../exit-code.js';
+import { warn, type Terminal } from '../terminal/output.js';
+
+/** How to reach one cluster. The members are named as the options of commands, and paths are absolute. */
+export interface Context {
+  readonly url: string;
+  readonly endpoints?: string;
+  readonly management?: string;
+  readonly tlsCa?: string;
+  readonly tlsServerName?: string;
+  readonly tlsCert?: string;
+  readonly tlsKey?: string;
+  readonly tokenFile?: string;
+  /** From `cairn auth login --save`. */
+  readonly token?: string;
+}
+
+export interface Contexts {
+  current: string | null;
+  readonly byName: Map<string, Context>;
+}
+
+/** Null for a user without a home directory. */
+export function contextsFile({ environment: { XDG_CONFIG_HOME, HOME } }: Terminal): string | null {
+  const folder = XDG_CONFIG_HOME || (HOME && path.join(HOME, '.config'));
+  return folder ? path.join(folder, 'cairn', 'contexts.json') : null;
+}
+
+/** Throws a UsageError, which shows nothing of the file. */
+export function readContexts(terminal: Terminal): Contexts {
+  const file = contextsFile(terminal);
+  const mode = file === null ? null : modeOf(file);
+  if (file === null || mode === null) return { current: null, byName: new Map() };
+  let contexts: Contexts;
+  try {
+    contexts = parse(readTextFile(file));
+  } catch (error) {
+    const reason = error instanceof SyntaxError ? 'it is not JSON' : (error as Error).message;
+    throw new UsageError(`can't read the contexts in ${file}: ${reason}; correct the file or delete it`);
+  }
+  if ((mode & 0o077) !== 0 && [...contexts.byName.values()].some(({ token }) => token !== undefined)) {
+    warn(terminal, `others may read the tokens in ${file}; run: chmod 600 ${file}`);
+  }
+  return contexts;
+}
+
+/** Null if there is no file, or if the home directory is that of another user, as under `sudo -u`. */
+function modeOf(file: string): number | null {
+  try {
+    return statSync(file).mode;
+  } catch {
+    return null;
+  }
+}
+
+function parse(text: string): Contexts {
+  const { current = null, contexts = {} } = JSON.parse(text) as { current?: string; contexts?: object };
+  const byName = new Map<string, Context>(Object.entries(contexts));
+  for (const [name, context] of byName) {
+    if (typeof context?.url !== 'string' || Object.values(context).some((value) => typeof value !== 'string')) {
+      throw new Error(`expected a "url" and only strings in ${JSON.stringify(name)}`);
+    }
+  }
+  return { current, byName };
+}
+
+/** Only the owner may read the file. It has the old content or the new one. */
+export function writeContexts(terminal: Terminal, { current, byName }: Contexts): void {
+  const file = contextsFile(terminal);
+  if (file === null) throw new UsageError('expected HOME or XDG_CONFIG_HOME for the file of contexts, found neither');
+  mkdirSync(path.dirname(file), { recursive: true, mode: 0o700 });
+  const text = `${JSON.stringify({ current, contexts: Object.fromEntries(byName) }, null, 2)}\n`;
+  const next = `${file}.${process.pid}.new`;
+  // A file that is there already would keep its mode.
+  rmSync(next, { force: true });
+  writeFileSync(next, text, { mode: 0o600, flag: 'wx', flush: true });
+  renameSync(next, file);
+}
+
+/** Throws a UsageError. */
+export function contextNamed({ byName }: Contexts, name: string): Context {
+  const context = byName.get(name);
+  if (context !== undefined) return context;
+  const known = [...byName.keys()].join(', ') || 'there is none; `cairn context set` makes one';
+  throw new UsageError(`expected the name of a context (${known}), found ${JSON.stringify(name)}`);
+}

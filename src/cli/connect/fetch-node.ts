@@ -1,0 +1,113 @@
+import { readFileSync, statSync } from 'node:fs';
+import { request } from 'node:https';
+import { isIP } from 'node:net';
+import { Readable } from 'node:stream';
+import { InvalidArgumentError, Option, type Command } from 'commander';
+import { decodeAsciiFormat } from '../../platform/user-text.js';
+import { UsageError } from '../exit-code.js';
+
+export interface TlsOptions {
+  /** A file, or `PUBLIC_AUTHORITIES`; missing: no TLS, unless the address begins with https://. */
+  readonly tlsCa?: string;
+  readonly tlsServerName?: string;
+}
+
+/** Those that Node.js trusts. PostgreSQL has the same word for them. */
+export const PUBLIC_AUTHORITIES = 'system';
+
+/** HTTP ports don't see it. */
+export const NO_CLIENT_CERTIFICATE = 'this command uses HTTP, where a token says who you are, and no certificate can';
+
+/** Where a command finds its nodes (target/take-target.ts), and whom it takes for one. */
+export function addTrustOptions(command: Command): Command {
+  const ca = `for nodes with TLS: certificate of the authority that has signed theirs, or "${PUBLIC_AUTHORITIES}" for a public one`;
+  const name = 'the name in the certificates of the nodes, if the address has another one';
+  return command
+    .option('--url <urls>', 'URL of a node, or several with commas; the other ports are found from it [env: CAIRN_URL]')
+    .addOption(
+      new Option('--context <context>', 'a cluster from `cairn context set` [env: CAIRN_CONTEXT]').conflicts('url'),
+    )
+    .addOption(new Option('--tls-ca <file>', ca).env('CAIRN_TLS_CA'))
+    .addOption(
+      new Option('--tls-server-name <name>', name)
+        .env('CAIRN_TLS_SERVER_NAME')
+        .argParser(serverNameOf)
+        .implies({ tlsCa: PUBLIC_AUTHORITIES }),
+    );
+}
+
+export function serverNameOf(text: string): string {
+  if (/^[^\s/:]+$/.test(text) && isIP(text) === 0) return text;
+  throw new InvalidArgumentError('expected the name of a host without a port, such as db.example');
+}
+
+/** Only these options, for a call that must not get the token or the others. */
+export function tlsOptionsOf({ tlsCa, tlsServerName }: TlsOptions): TlsOptions {
+  return { ...(tlsCa !== undefined && { tlsCa }), ...(tlsServerName !== undefined && { tlsServerName }) };
+}
+
+/** As the client takes them. Throws a UsageError. */
+export function trustOf({ tlsCa, tlsServerName }: TlsOptions): { readonly ca?: string; readonly serverName?: string } {
+  const isPublic =
+    tlsCa === undefined || (tlsCa === PUBLIC_AUTHORITIES && !statSync(tlsCa, { throwIfNoEntry: false })?.isFile());
+  return {
+    ...(!isPublic && { ca: readPem('tls-ca', tlsCa) }),
+    ...(tlsServerName !== undefined && { serverName: tlsServerName }),
+  };
+}
+
+/** As `node:https` takes them. Throws a UsageError. */
+export function httpsTrust(options: TlsOptions): { readonly ca?: string; readonly servername?: string } {
+  const { serverName, ...authority } = trustOf(options);
+  return { ...authority, ...(serverName !== undefined && { servername: serverName }) };
+}
+
+/** For commands that use HTTP. The others take `addClientTlsOptions`. */
+export function addTlsOption(command: Command): Command {
+  const refuse = (): never => {
+    throw new InvalidArgumentError(NO_CLIENT_CERTIFICATE);
+  };
+  return addTrustOptions(command)
+    .addOption(new Option('--tls-cert <file>').hideHelp().argParser(refuse))
+    .addOption(new Option('--tls-key <file>').hideHelp().argParser(refuse));
+}
+
+/** The text of a key or certificate. Throws a UsageError. */
+export function readPem(flag: string, file: string): string {
+  if (file === '') throw new UsageError(`--${flag}: expected a file, found an empty name`);
+  try {
+    return decodeAsciiFormat(readFileSync(file), file);
+  } catch (error) {
+    throw new UsageError(`--${flag}: can't read ${file}: ${(error as Error).message}`, { cause: error });
+  }
+}
+
+/**
+ * As `fetch`, which can't be told whom to trust. The token goes to the host of the URL only: a redirect is
+ * the answer, and is not followed.
+ */
+export async function fetchNode(
+  url: URL,
+  init: RequestInit,
+  options: TlsOptions & { readonly token?: string },
+): Promise<Response> {
+  const { tlsCa, token } = options;
+  const headers = new Headers(init.headers);
+  if (token !== undefined && !headers.has('Authorization')) headers.set('Authorization', `Bearer ${token}`);
+  if (url.protocol !== 'https:' || tlsCa === undefined) return fetch(url, { ...init, headers, redirect: 'manual' });
+  const trust = httpsTrust(options);
+  const { method = 'GET', body, signal } = init;
+  return new Promise((resolve, reject) => {
+    const sent = request(
+      url,
+      { method, ...trust, headers: Object.fromEntries(headers), ...(signal ? { signal } : {}) },
+      (answer) => {
+        const { statusCode = 500, headers: received } = answer;
+        const fields = Object.entries(received).map(([name, value]): [string, string] => [name, String(value)]);
+        resolve(new Response(Readable.toWeb(answer) as ReadableStream, { status: statusCode, headers: fields }));
+      },
+    );
+    sent.on('error', reject);
+    sent.end(body as string | Uint8Array | undefined);
+  });
+}

@@ -1,0 +1,167 @@
+/**
+ * Finds the other ports of a node from the URL of one.
+ *
+ * The node tells the numbers on which it listens. They need not be those that reach it from here: Docker
+ * maps ports, and the same number on this host may belong to another cluster. So each port is first asked,
+ * without a token, whose it is. The host is always that of the URL. An answer can't send a token elsewhere.
+ */
+import { setTimeout as after } from 'node:timers/promises';
+import type { PortName, PortsAnswer } from '../../api/http/handlers/ports.js';
+import { errorOf, reasonOf } from './call-http.js';
+import { clientTls } from './client-tls.js';
+import { messageOf, NotServingError, UsageError } from '../exit-code.js';
+import { fetchNode, tlsOptionsOf, type TlsOptions } from './fetch-node.js';
+import { portOf } from './node-urls.js';
+
+export interface FoundNode {
+  /** Of the wanted ports: a URL, or host:port for the client port. */
+  readonly addresses: Readonly<Partial<Record<PortName, string>>>;
+  /** The node listens on other numbers, so the addresses in its cluster map lead elsewhere from here. */
+  readonly isMapped: boolean;
+}
+
+interface Search {
+  readonly tls: TlsOptions;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+/** A node of release 21ecdda does not tell its cluster, and its ports are assumed. */
+type Told = Omit<PortsAnswer, 'clusterId'> & { readonly clusterId: string | null };
+type Found = FoundNode & Pick<Told, 'clusterId' | 'ready'>;
+
+const USUAL_PORTS = { http: 8080, management: 8081, client: 9090 } as const;
+const FLAGS = { http: '--http', management: '--management', client: '--endpoints' } as const;
+const HIGHEST_PORT = 65_535;
+const MOST_WAIT_MS = 5000;
+/** How long the other nodes may take after the first one that is ready. */
+const GRACE_MS = 250;
+/** A variable or the current context is easily forgotten. */
+const WHERE_URLS_COME_FROM =
+  'The URL comes from --url, CAIRN_URL or a context; `cairn context list` shows the contexts';
+
+/**
+ * The nodes that answer, at least one: those that are ready first, else in the order of `urls`.
+ * Rejects with a NotServingError or a UsageError.
+ */
+export async function findNodes(
+  urls: readonly URL[],
+  wanted: readonly PortName[],
+  options: TlsOptions & { readonly timeoutMs: number },
+): Promise<FoundNode[]> {
+  const over = new AbortController();
+  const { signal } = over;
+  const search = { tls: tlsOptionsOf(options), timeoutMs: Math.min(options.timeoutMs, MOST_WAIT_MS), signal };
+  const results: (Found | Error | null)[] = urls.map(() => null);
+  const asked = urls.map(async (url, i) => {
+    const result = await findNode(url, wanted, search).catch((error: Error) => error);
+    results[i] = result;
+    if (result instanceof Error || !result.ready) throw new Error('the node does not serve');
+  });
+  const all = Promise.allSettled(asked);
+  const grace = Promise.any(asked).then(() => after(GRACE_MS, undefined, { signal }));
+  await Promise.race([all, grace.catch(() => undefined)]);
+  over.abort();
+  const found = results.filter((result): result is Found => result !== null && !(result instanceof Error));
+  if (found.length === 0) {
+    const errors = results.filter((result) => result instanceof Error);
+    const lines = [...errors.map(messageOf), WHERE_URLS_COME_FROM];
+    throw errors.find((error) => error instanceof UsageError) ?? new NotServingError(lines.join('\n'));
+  }
+  const clusters = new Set(found.flatMap(({ clusterId }) => clusterId ?? []));
+  if (clusters.size > 1) {
+    throw new UsageError(`expected the URLs of one cluster, found those of ${[...clusters].join(' and ')}`);
+  }
+  return found.toSorted((a, b) => Number(b.ready) - Number(a.ready));
+}
+
+async function findNode(url: URL, wanted: readonly PortName[], search: Search): Promise<Found> {
+  const told = await ask(url, search).catch((error: unknown) => {
+    if (error instanceof UsageError) throw error;
+    const reason = reasonOf(error, 'the HTTP port or the management port of a node', search.timeoutMs);
+    throw new NotServingError(`${url.origin}: ${reason.replace('need --tls-ca', 'need https:// and --tls-ca')}`);
+  });
+  const addresses: Partial<Record<PortName, string>> = {};
+  // The management port also has all calls of the HTTP port.
+  for (const name of wanted) {
+    addresses[name] = name === 'http' || name === told.port ? url.origin : await findPort(url, name, told, search);
+  }
+  const isMapped = told.ports[told.port] !== portOf(url);
+  return { addresses, isMapped, clusterId: told.clusterId, ready: told.ready };
+}
+
+async function ask(url: URL, { tls, timeoutMs, signal }: Search): Promise<Told> {
+  const timeout = AbortSignal.timeout(timeoutMs);
+  try {
+    const answer = await fetchNode(new URL('/api/v1/ports', url), { signal: AbortSignal.any([signal, timeout]) }, tls);
+    if (answer.status === 403) throw new UsageError(`${url.origin}: ${(await errorOf(answer)).message}`);
+    const body = (await answer.json().catch(() => null)) as (PortsAnswer & { code?: string; detail?: string }) | null;
+    if (answer.ok && typeof body?.clusterId === 'string' && body.ports instanceof Object) return body;
+    if (body?.code === 'route_not_found') return assumed(url, answer.headers, body.detail ?? '');
+    throw new Error(`expected a Cairn node, found a server that answers ${answer.status}`);
+  } catch (error) {
+    throw timeout.aborted ? timeout.reason : error;
+  }
+}
+
+/** For release 21ecdda: the ports are as far apart as the usual ones. A 404 of its management port lists /readyz. */
+function assumed(url: URL, headers: Headers, detail: string): Told {
+  const port = detail.includes('/readyz') ? 'management' : 'http';
+  const shift = portOf(url) - USUAL_PORTS[port];
+  const ports = Object.fromEntries(Object.entries(USUAL_PORTS).map(([name, usual]) => [name, usual + shift]));
+  return { nodeId: headers.get('x-cairn-node') ?? '', clusterId: null, ready: true, port, ports };
+}
+
+/** Tries the port that is mapped as the URL's is (18080 for 8080, so 19090 for 9090), then the node's own number. */
+async function findPort(url: URL, name: PortName, told: Told, search: Search): Promise<string> {
+  const own = told.ports[name];
+  if (own === undefined) throw new NotServingError(`${url.origin}: the node is starting`);
+  const shifted = own + portOf(url) - (told.ports[told.port] ?? 0);
+  const reasons: string[] = [];
+  for (const port of new Set([shifted, own].filter((each) => each > 0 && each <= HIGHEST_PORT))) {
+    const address = `${url.hostname}:${port}`;
+    try {
+      search.signal.throwIfAborted();
+      if (name === 'client') return await checkClientPort(address, told, search);
+      return await checkManagementPort(new URL(`${url.protocol}//${address}`), told, search);
+    } catch (error) {
+      reasons.push(`${address}: ${reasonOf(error, `a ${name} port`, search.timeoutMs)}`);
+    }
+  }
+  const cause =
+    told.clusterId === null
+      ? 'The node runs an earlier release, which does not tell its ports'
+      : `The node listens on port ${own}${name === 'management' ? ', on 127.0.0.1 unless it has --management-host' : ''}`;
+  const remedy = `${FLAGS[name]} names the address that reaches it, also in \`cairn context set\``;
+  throw new NotServingError(
+    [`${url.origin} answers, but its ${name} port was not found`, ...reasons, `${cause}; ${remedy}`].join('\n  '),
+  );
+}
+
+async function checkManagementPort(url: URL, told: Told, search: Search): Promise<string> {
+  const other = await ask(url, search);
+  if (other.port !== 'management') throw new Error('this is an HTTP port');
+  const isSame = told.clusterId === null ? other.nodeId === told.nodeId : other.clusterId === told.clusterId;
+  if (!isSame) throw new Error('this is a node of another cluster');
+  return url.origin;
+}
+
+async function checkClientPort(address: string, told: Told, { tls, timeoutMs }: Search): Promise<string> {
+  const { AuthError, CairnClient } = await import('../../client/index.js');
+  const options = { clientName: 'cairn-cli', connectTimeoutMs: timeoutMs, routing: false };
+  const client = new CairnClient({ endpoints: [address], ...clientTls(tls), ...options });
+  try {
+    const { clusterId } = await client.connect().catch((error: unknown) => {
+      if (error instanceof AuthError) return { clusterId: error.extra['clusterId'] };
+      throw new Error((error as Error).message.replace(`${address} can't be reached: `, ''));
+    });
+    if (told.clusterId !== null && clusterId !== told.clusterId) throw new Error('this is a node of another cluster');
+    // Without TLS an assumed port is trusted with a token only where a command without --url would send it too.
+    if (clusterId === undefined && tls.tlsCa === undefined && told.ports.client !== USUAL_PORTS.client) {
+      throw new Error('a node there wants a token, but does not say whose it is');
+    }
+    return address;
+  } finally {
+    await client.close();
+  }
+}

@@ -1,0 +1,165 @@
+/**
+ * Turns --url, CAIRN_URL or a context into the options that commands read: `endpoints`, `http`, `management`,
+ * `token` and those of TLS. An address that the user has named stays as it is, but flags go before variables.
+ *
+ * A token goes only where it was meant to go. That of a context goes to the addresses of this context and to
+ * no other. That of a variable goes to no context, unless CAIRN_CONTEXT names it in the same environment.
+ */
+import type { Command } from 'commander';
+import type { PortName } from '../../api/http/handlers/ports.js';
+import { UsageError } from '../exit-code.js';
+import { PUBLIC_AUTHORITIES, type TlsOptions } from './fetch-node.js';
+import { warn, type Terminal } from '../terminal/output.js';
+import { takeToken, usableToken } from './token-option.js';
+import { contextNamed, readContexts, type Context } from './contexts.js';
+import { parseUrls } from './node-urls.js';
+
+interface Target {
+  readonly source: 'flag' | 'variable' | 'current';
+  /** For messages. */
+  readonly where: string;
+  /** Missing for a URL. */
+  readonly name?: string;
+  readonly context: Context;
+}
+
+/** In the order of their importance to a command that has several. */
+const ADDRESS_OPTIONS = ['endpoints', 'management', 'http'] as const;
+type AddressOption = (typeof ADDRESS_OPTIONS)[number];
+const PORTS: Readonly<Record<AddressOption, PortName>> = {
+  endpoints: 'client',
+  management: 'management',
+  http: 'http',
+};
+const TLS_OPTIONS = ['tlsCa', 'tlsServerName', 'tlsCert', 'tlsKey'] as const;
+
+/** Runs before each command. Rejects with a UsageError, or with a NotServingError if no node answers. */
+export async function takeTarget(command: Command, terminal: Terminal): Promise<void> {
+  if (!has(command, 'context')) return;
+  // `doctor` checks this machine, also before anybody has made the token file.
+  if (command.name() === 'doctor' && !['management', 'url', 'context'].some((name) => isNamed(command, name))) return;
+  if (isNamed(command, 'url') || isNamed(command, 'context')) forgetAddressVariables(command);
+  const needed = neededAddresses(command);
+  const target = targetOf(command, terminal, needed);
+  if (target?.name === undefined) takeToken(command, terminal);
+  else takeContext(command, terminal, target);
+  if (target !== null) await takeAddresses(command, target, needed);
+}
+
+function has(command: Command, name: string): boolean {
+  return command.options.some((option) => option.attributeName() === name);
+}
+
+function isNamed(command: Command, name: string): boolean {
+  return ['cli', 'env'].includes(command.getOptionValueSource(name) ?? '');
+}
+
+/** They may have been set for another cluster than the one that the command line names. */
+function forgetAddressVariables(command: Command): void {
+  for (const option of command.options) {
+    const name = ADDRESS_OPTIONS.find((each) => each === option.attributeName());
+    if (name !== undefined && command.getOptionValueSource(name) === 'env') {
+      command.setOptionValueWithSource(name, option.defaultValue, 'default');
+    }
+  }
+}
+
+/** The first one is what the command is about. */
+function neededAddresses(command: Command): AddressOption[] {
+  // Its --endpoints is another name of --management.
+  if (command.parent?.name() === 'cluster') return [isNamed(command, 'endpoints') ? 'endpoints' : 'management'];
+  if (command.name() === 'bench') return [isNamed(command, 'http') ? 'http' : 'endpoints'];
+  const lacksUsers = has(command, 'withUsers') && command.getOptionValue('withUsers') !== true;
+  return ADDRESS_OPTIONS.filter((name) => has(command, name) && !(name === 'management' && lacksUsers));
+}
+
+/** Null: the command goes by its addresses or their defaults. */
+function targetOf(command: Command, terminal: Terminal, needed: readonly AddressOption[]): Target | null {
+  const { url, context } = command.opts<{ url?: string; context?: string }>();
+  const { CAIRN_URL, CAIRN_CONTEXT } = terminal.environment;
+  const main = needed[0]!;
+  if (isNamed(command, main)) {
+    const isVariable = command.getOptionValueSource(main) === 'env';
+    if (context !== undefined) warn(terminal, `--${main} goes before --context, which is not used`);
+    // A URL that is given in another way may well be that of another cluster.
+    const beside = isVariable ? CAIRN_URL : url;
+    if (!beside || needed.every((name) => isNamed(command, name))) return null;
+    return urlTarget(beside, isVariable ? 'variable' : 'flag');
+  }
+  if (url !== undefined) return urlTarget(url, 'flag');
+  if (context === undefined && CAIRN_URL) return urlTarget(CAIRN_URL, 'variable');
+  const contexts = readContexts(terminal);
+  const name = context ?? (CAIRN_CONTEXT || contexts.current);
+  if (name === null) return null;
+  const stray = needed.find((each) => isNamed(command, each));
+  if (stray !== undefined) {
+    const why = `as its token goes to no other address`;
+    throw new UsageError(`expected no --${stray} and no CAIRN_${stray.toUpperCase()} with the context ${name}, ${why}`);
+  }
+  const source = context === undefined ? (CAIRN_CONTEXT ? 'variable' : 'current') : 'flag';
+  return { source, where: `context ${name}`, name, context: contextNamed(contexts, name) };
+}
+
+function urlTarget(url: string, source: 'flag' | 'variable'): Target {
+  return { source, where: source === 'flag' ? '--url' : 'CAIRN_URL', context: { url } };
+}
+
+/** Flags go before the context. Variables do so only beside CAIRN_CONTEXT. */
+function takeContext(command: Command, terminal: Terminal, { source, name, context }: Target): void {
+  const isOverridden = (option: string): boolean =>
+    source === 'variable' ? isNamed(command, option) : command.getOptionValueSource(option) === 'cli';
+  command.setOptionValue('usedContext', name);
+  for (const option of TLS_OPTIONS) if (!isOverridden(option)) command.setOptionValue(option, context[option]);
+  if (!has(command, 'tokenFile')) return;
+  const variable = ['CAIRN_TOKEN', 'CAIRN_TOKEN_FILE'].find((each) => terminal.environment[each]);
+  const hasFlag = ['token', 'tokenFile'].some((option) => command.getOptionValueSource(option) === 'cli');
+  if (hasFlag || (variable !== undefined && source === 'variable')) return takeToken(command, terminal);
+  if (variable !== undefined && source === 'current') {
+    warn(terminal, `${variable} is not sent to the context ${name}; with CAIRN_CONTEXT=${name} it is`);
+  }
+  if (context.token !== undefined)
+    command.setOptionValue('token', usableToken(context.token, `context ${name}`, terminal));
+  else if (context.tokenFile !== undefined) {
+    takeToken(command.setOptionValueWithSource('tokenFile', context.tokenFile, 'cli'), terminal);
+  }
+}
+
+async function takeAddresses(command: Command, target: Target, needed: readonly AddressOption[]): Promise<void> {
+  const { endpoints, management, url } = target.context;
+  const all = parseUrls(url, target.where, command.getOptionValue('tlsCa') !== undefined);
+  // The secret of a data directory is for one node.
+  const urls = command.name() === 'init' ? all.slice(0, 1) : all;
+  takeScheme(command, target, urls[0]!);
+  const set = (name: string, value: string): void => void command.setOptionValueWithSource(name, value, 'config');
+  const stored = {
+    endpoints,
+    management: management?.replace(/^(?!https?:\/\/)/, `${urls[0]!.protocol}//`),
+    http: urls.length === 1 ? urls[0]!.origin : undefined,
+  };
+  const open = needed.filter((name) => !isNamed(command, name));
+  for (const name of open) if (stored[name] !== undefined) set(name, stored[name]);
+  if (endpoints !== undefined) command.setOptionValue('isMapped', true);
+  const missing = open.filter((name) => stored[name] === undefined);
+  if (missing.length === 0) return;
+  const { findNodes } = await import('./find-ports.js');
+  const wanted = missing.map((name) => PORTS[name]);
+  const nodes = await findNodes(urls, wanted, command.opts<TlsOptions & { timeoutMs: number }>());
+  const isStatus = command.parent?.name() === 'cluster' && command.name() === 'status';
+  for (const name of missing) {
+    const addresses = nodes.map((node) => node.addresses[PORTS[name]]!);
+    set(name, name === 'endpoints' || isStatus ? addresses.join(',') : addresses[0]!);
+  }
+  if (nodes.some(({ isMapped }) => isMapped)) command.setOptionValue('isMapped', true);
+}
+
+/** The scheme of the URL says for all ports whether they speak TLS. */
+function takeScheme(command: Command, { where }: Target, { protocol }: URL): void {
+  if (protocol === 'https:') {
+    command.setOptionValue('tlsCa', command.getOptionValue('tlsCa') ?? PUBLIC_AUTHORITIES);
+    return;
+  }
+  if (TLS_OPTIONS.some((option) => command.getOptionValueSource(option) === 'cli')) {
+    throw new UsageError(`${where}: expected https:// beside the options of TLS, found http://`);
+  }
+  for (const option of TLS_OPTIONS) command.setOptionValue(option, undefined);
+}

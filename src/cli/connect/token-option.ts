@@ -1,0 +1,78 @@
+import { Option, type Command } from 'commander';
+import { readTextFile } from '../../platform/user-text.js';
+import { UsageError } from '../exit-code.js';
+import { addTlsOption, type TlsOptions } from './fetch-node.js';
+import { warn, type Terminal } from '../terminal/output.js';
+
+/** What a command needs to talk to nodes with TLS and authentication. */
+export interface AccessOptions extends TlsOptions {
+  /** `takeTarget` sets it: the addresses in the cluster map lead elsewhere from here, so no call goes to them. */
+  readonly isMapped?: boolean;
+  /** `takeToken` sets it. */
+  readonly token?: string;
+}
+
+const FILE_FLAG = '--token-file';
+const MOST_TOKEN_BYTES = 16 << 10;
+
+/** `addTls`: for commands that use the client port, `addClientTlsOptions`. */
+export function addAccessOptions(command: Command, addTls = addTlsOption): Command {
+  return addTls(command)
+    .addOption(
+      new Option(`${FILE_FLAG} <file>`, 'file with your token, if nodes need one; or put it into CAIRN_TOKEN').env(
+        'CAIRN_TOKEN_FILE',
+      ),
+    )
+    .option('--token <token>', 'your token; others on this machine can see it, so prefer --token-file');
+}
+
+/**
+ * Sets the option `token` before the command runs: from --token, else --token-file, else CAIRN_TOKEN, else
+ * CAIRN_TOKEN_FILE. Throws a UsageError, which never shows the token.
+ */
+export function takeToken(command: Command, terminal: Terminal): void {
+  if (!command.options.some(({ long }) => long === FILE_FLAG)) return;
+  const given = command.getOptionValue('token') as string | undefined;
+  const file = command.getOptionValue('tokenFile') as string | undefined;
+  const isOption = command.getOptionValueSource('tokenFile') === 'cli';
+  const { CAIRN_TOKEN: own = '' } = terminal.environment;
+  let token: string | undefined;
+  if (given !== undefined) {
+    const instead = `put it into the variable CAIRN_TOKEN, or into a file for ${FILE_FLAG}`;
+    warn(terminal, `--token: everybody on this machine can see the command line of a process; ${instead}`);
+    token = usableToken(given, '--token', terminal);
+  } else if (!isOption && own !== '') token = usableToken(own, 'CAIRN_TOKEN', terminal);
+  else if (file !== undefined && (isOption || file !== '')) token = readToken(file, FILE_FLAG);
+  command.setOptionValue('token', token);
+}
+
+/** The secret in a file. Throws a UsageError that names `option`. */
+export function readToken(file: string, option: string): string {
+  let text: string;
+  try {
+    text = readTextFile(file);
+  } catch (error) {
+    throw new UsageError(`${option}: can't read ${JSON.stringify(file)}: ${(error as Error).message}`, {
+      cause: error,
+    });
+  }
+  const token = text.trim();
+  if (isToken(token)) return token;
+  throw new UsageError(`${option} ${file}: ${noToken(token)}`);
+}
+
+/** Nodes without authentication need no token, so a wrong one does not stop the command. */
+export function usableToken(token: string, where: string, terminal: Terminal): string | undefined {
+  if (isToken(token)) return token;
+  warn(terminal, `${where}: ${noToken(token)}; going on without one`);
+  return undefined;
+}
+
+/** A broken token would be shown by the errors of `fetch`. */
+function isToken(text: string): boolean {
+  return /^[\x21-\x7e]+$/.test(text) && text.length <= MOST_TOKEN_BYTES;
+}
+
+function noToken(text: string): string {
+  return `expected a token, found ${text === '' ? 'nothing' : 'something else'}`;
+}

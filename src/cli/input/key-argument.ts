@@ -1,0 +1,29 @@
+import type { Command } from 'commander';
+import { fromBase64 } from '../../codec/base64.js';
+import {
+  addConnectionOptions,
+  addOutputOption,
+  type ConnectionOptions,
+  type OutputOptions,
+} from '../connect/connection-options.js';
+import { UsageError } from '../exit-code.js';
+import type { OutputFormat } from '../terminal/output.js';
+
+/** The options of every command for one key. */
+export type KeyOptions = ConnectionOptions & { readonly keyBase64?: true };
+export type PrintedKeyOptions = KeyOptions & OutputOptions;
+
+export function addKeyOptions(command: Command): Command {
+  return addConnectionOptions(command.option('--key-base64', 'the key is given in base64, as range prints it'));
+}
+
+/** `format`: how the command prints data by default. */
+export function addPrintedKeyOptions(command: Command, format?: OutputFormat): void {
+  addOutputOption(addKeyOptions(command), format);
+}
+
+export function keyOf(text: string, { keyBase64 }: KeyOptions): Buffer {
+  const key = keyBase64 === true ? fromBase64(text) : Buffer.from(text, 'utf8');
+  if (key === null) throw new UsageError(`expected a key in base64, found ${JSON.stringify(text)}`);
+  return key;
+}

@@ -1,0 +1,37 @@
+import { colour, say, type Terminal } from '../terminal/output.js';
+
+/** A node tells its progress every second, and a lost connection is replaced within two. */
+const PATIENCE_MS = 4000;
+const LOOK_MS = 1000;
+
+/** Says on stderr when a watch gets no further, and when it goes on. */
+export class Standstill {
+  /** The output takes its time, as a pager does. That is no standstill. */
+  isPrinting = false;
+  readonly #terminal: Terminal;
+  readonly #timer: NodeJS.Timeout;
+  #advancedMs = performance.now();
+  #isTold = false;
+
+  constructor(terminal: Terminal) {
+    this.#terminal = terminal;
+    this.#timer = setInterval(() => this.#look(), LOOK_MS);
+  }
+
+  advanced(): void {
+    this.#advancedMs = performance.now();
+    if (this.#isTold) say(this.#terminal, 'The watch goes on. Nothing was missed.');
+    this.#isTold = false;
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+  }
+
+  #look(): void {
+    if (this.isPrinting || this.#isTold || performance.now() - this.#advancedMs < PATIENCE_MS) return;
+    this.#isTold = true;
+    const warning = colour(this.#terminal, 'yellow', 'warning');
+    say(this.#terminal, `${warning}: the watch stands still: no node answers, or a partition has no leader`);
+  }
+}

@@ -1,0 +1,152 @@
+import { isUtf8 } from 'node:buffer';
+import { inspect } from 'node:util';
+import { revisionToMs } from '../../base/times.js';
+import type { RawEntry } from '../../client/index.js';
+import { ownSequence } from './terminal-guard.js';
+
+export const OUTPUT_FORMATS = ['json', 'table', 'raw'] as const;
+export type OutputFormat = (typeof OUTPUT_FORMATS)[number];
+
+type Stream = NodeJS.WritableStream & { readonly isTTY?: boolean };
+
+/** Data goes to stdout, messages to people go to stderr. */
+export interface Terminal {
+  readonly stdout: Stream;
+  readonly stderr: Stream;
+  readonly stdin: NodeJS.ReadableStream & { readonly isTTY?: boolean };
+  readonly environment: Readonly<Record<string, string | undefined>>;
+}
+
+export function say(terminal: Terminal, message: string): void {
+  terminal.stderr.write(`${message}\n`);
+}
+
+/** For what is probably a mistake, but does not stop the command. */
+export function warn(terminal: Terminal, message: string): void {
+  say(terminal, `${colour(terminal, 'yellow', 'warning')}: ${message}`);
+}
+
+type Colour = 'red' | 'green' | 'yellow' | 'cyan';
+
+/** Colours text for stderr, or for `stream`, if that is a terminal. */
+export function colour(terminal: Terminal, name: Colour, text: string, stream: Stream = terminal.stderr): string {
+  if (stream.isTTY !== true || terminal.environment['NO_COLOR']) return text;
+  // Not `styleText`: from Node.js 22 on it asks whether the stdout of the process is a terminal.
+  const [begin, end] = inspect.colors[name]!;
+  return ownSequence(stream, `\x1b[${begin}m`) + text + ownSequence(stream, `\x1b[${end}m`);
+}
+
+/** Waits until the reader takes more, so that a long range does not fill the memory. */
+export async function write(terminal: Terminal, data: string | Uint8Array): Promise<void> {
+  if (terminal.stdout.write(data)) return;
+  await new Promise<void>((resolve) => terminal.stdout.once('drain', resolve));
+}
+
+/** Joins members that are JSON text already, which keeps every digit of a stored value. */
+export function jsonObject(members: Readonly<Record<string, string | undefined>>): string {
+  const parts = Object.entries(members).flatMap(([name, text]) =>
+    text === undefined ? [] : `${JSON.stringify(name)}:${text}`,
+  );
+  return `{${parts.join(',')}}`;
+}
+
+export function textOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8');
+}
+
+/** The members of the HTTP API: `key`, or `keyBase64` when it is not UTF-8. */
+export function keyMembers(key: Uint8Array): Record<string, string> {
+  if (isUtf8(key)) return { key: JSON.stringify(textOf(key)) };
+  return { keyBase64: JSON.stringify(Buffer.from(key).toString('base64')) };
+}
+
+export function keyCell(key: Uint8Array): string {
+  return isUtf8(key) ? textOf(key) : `${Buffer.from(key).toString('base64')} (base64)`;
+}
+
+/** JSON is stored as it came. Its line breaks are only space, but would end a line of the output. */
+export function valueMembers(entry: RawEntry): Record<string, string> {
+  if (entry.contentType === 'application/json') return { value: textOf(entry.bytes).replaceAll(/[\r\n]/g, ' ') };
+  return {
+    valueBase64: JSON.stringify(Buffer.from(entry.bytes).toString('base64')),
+    contentType: JSON.stringify(entry.contentType),
+  };
+}
+
+export function entryMembers(entry: RawEntry): Record<string, string | undefined> {
+  return {
+    ...valueMembers(entry),
+    revision: String(entry.revision),
+    expiresAt: entry.expiresAt === undefined ? undefined : JSON.stringify(entry.expiresAt.toISOString()),
+  };
+}
+
+const LONGEST_CELL = 80;
+
+/** Text for one line or cell: a dot stands for each control character. */
+export function printable(text: string): string {
+  return text.replaceAll(/\p{Cc}/gu, '\u00b7');
+}
+
+/** A key for `-o raw`: its bytes, or on a terminal one line of text. */
+export function rawKey({ stdout }: Terminal, key: Uint8Array): Uint8Array {
+  return stdout.isTTY === true ? Buffer.from(printable(keyCell(key))) : key;
+}
+
+/** Text that fits into a line of a terminal. */
+export function cell(text: string): string {
+  const clean = printable(text);
+  return clean.length > LONGEST_CELL ? `${clean.slice(0, LONGEST_CELL - 1)}\u2026` : clean;
+}
+
+/** Text in left-aligned columns below a header. */
+export function table(header: readonly string[], rows: readonly (readonly string[])[]): string {
+  const lines = [header, ...rows.map((row) => row.map(cell))];
+  const widths = header.map((_, column) => Math.max(...lines.map((line) => line[column]?.length ?? 0)));
+  return (
+    lines
+      .map((line) =>
+        line
+          .map((text, i) => text.padEnd(widths[i]!))
+          .join('  ')
+          .trimEnd(),
+      )
+      .join('\n') + '\n'
+  );
+}
+
+/** `answer` as JSON, or rows in a table or between tabs. */
+export async function writeRows(
+  terminal: Terminal,
+  output: OutputFormat,
+  answer: unknown,
+  header: readonly string[],
+  rows: readonly (readonly string[])[],
+): Promise<void> {
+  if (output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
+  else if (output === 'table') await write(terminal, table(header, rows));
+  else await write(terminal, rows.map((row) => `${row.join('\t')}\n`).join(''));
+}
+
+/** The answer of a command that has written a key. */
+export async function writeRevision(
+  terminal: Terminal,
+  key: Uint8Array,
+  revision: number,
+  output: OutputFormat,
+): Promise<void> {
+  if (output === 'raw') await write(terminal, `${revision}\n`);
+  else if (output === 'table') await write(terminal, table(['KEY', 'REVISION'], [[keyCell(key), String(revision)]]));
+  else await write(terminal, `${jsonObject({ ...keyMembers(key), revision: String(revision) })}\n`);
+}
+
+/** When something with this revision was written. */
+export function timeOf(revision: number): string {
+  return new Date(revisionToMs(revision)).toISOString();
+}
+
+export function valueCell(entry: RawEntry): string {
+  return entry.contentType === 'application/json'
+    ? textOf(entry.bytes)
+    : `${entry.bytes.length} bytes of ${entry.contentType}`;
+}

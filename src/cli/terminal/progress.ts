@@ -1,0 +1,34 @@
+import { Presets, SingleBar } from 'cli-progress';
+import { beforeEndBySignal } from '../process/end-signals.js';
+import type { Terminal } from './output.js';
+import { unguarded } from './terminal-guard.js';
+
+export interface Progress {
+  update(done: number): void;
+  stop(): void;
+}
+
+const NO_PROGRESS: Progress = { update() {}, stop() {} };
+
+/** Shows a bar on stderr if that is a terminal, or a count when `total` is 0 (not known). */
+export function startProgress(terminal: Terminal, label: string, total: number): Progress {
+  if (terminal.stderr.isTTY !== true) return NO_PROGRESS;
+  const format = total === 0 ? `${label} {value}` : `${label} {bar} {percentage}% {value}/{total}`;
+  const bar = new SingleBar(
+    { format, stream: unguarded(terminal.stderr), hideCursor: true, clearOnComplete: true },
+    Presets.shades_classic,
+  );
+  bar.start(total, 0);
+  // The bar hides the cursor and turns line wrap off. The terminal would stay like that.
+  const restore = (): void => bar.stop();
+  const forgetSignals = beforeEndBySignal(restore);
+  process.once('exit', restore);
+  return {
+    update: (done) => bar.update(done),
+    stop() {
+      restore();
+      forgetSignals();
+      process.off('exit', restore);
+    },
+  };
+}

@@ -1,0 +1,87 @@
+import { createInterface } from 'node:readline';
+import { Writable } from 'node:stream';
+import { AuthError } from '../../client/errors.js';
+import { decodeText } from '../../platform/user-text.js';
+import { codeOfSignal } from '../process/child-command.js';
+import { SaidError, UsageError } from '../exit-code.js';
+import { readAll, sourceName } from '../input/input.js';
+import { say, warn, type Terminal } from './output.js';
+
+/** Asks on the terminal. The end of the input means no. */
+export async function agrees({ stdin, stderr }: Terminal, question: string): Promise<boolean> {
+  stderr.write(`${question} [y/N] `);
+  for await (const answer of createInterface({ input: stdin })) return /^y(?:es)?$/i.test(answer.trim());
+  return false;
+}
+
+export interface Password {
+  readonly text: string;
+  /** Releases up to 21ecdda took a byte order mark for a part of the password. Null if the file has none. */
+  readonly withMark: string | null;
+}
+
+/** A new password, as `readCurrentPassword` reads one. On the terminal it is asked for twice. */
+export async function readNewPassword(terminal: Terminal, file: string | undefined, name: string): Promise<string> {
+  return (await readPassword(terminal, file, [name, `${name} again`])).text;
+}
+
+/**
+ * A password from a file, or from stdin for `-`. Without a file it is asked for on the terminal. If stdin is no
+ * terminal, the password is read from there.
+ */
+export function readCurrentPassword(terminal: Terminal, file: string | undefined, name: string): Promise<Password> {
+  return readPassword(terminal, file, [name]);
+}
+
+/** Makes a call that needs the password. If it is wrong, an earlier release may have set it from the same file. */
+export async function tryPassword<T>(
+  terminal: Terminal,
+  { text, withMark }: Password,
+  call: (password: string) => Promise<T>,
+): Promise<T> {
+  try {
+    return await call(text);
+  } catch (error) {
+    if (withMark === null || !(error instanceof AuthError)) throw error;
+    const answer = await call(withMark).catch(() => Promise.reject(error));
+    warn(terminal, 'the password was set with the byte order mark of its file; `cairn user password` sets it without');
+    return answer;
+  }
+}
+
+async function readPassword(terminal: Terminal, file: string | undefined, questions: string[]): Promise<Password> {
+  if (file === undefined && terminal.stdin.isTTY === true) {
+    const [text = '', again = text] = await askHidden(terminal, questions);
+    if (text === '') throw new UsageError('expected a password, found nothing');
+    if (text !== again) throw new UsageError('expected the same password twice, found two different ones');
+    return { text, withMark: null };
+  }
+  const where = sourceName(file ?? '-');
+  const bytes = await readAll(file ?? '-', terminal);
+  const text = decodeText(bytes, where).replace(/\n$/, '');
+  const hasMark = bytes.toString('utf8').startsWith('\ufeff');
+  if (text !== '' && !text.includes('\n')) return { text, withMark: hasMark ? `\ufeff${text}` : null };
+  throw new UsageError(
+    `expected one line with a password in ${where}, found ${text === '' ? 'nothing' : 'something else'}`,
+  );
+}
+
+/** The answers don't appear on the terminal. Ctrl-C ends the command. */
+async function askHidden(terminal: Terminal, questions: readonly string[]): Promise<string[]> {
+  const output = new Writable({ write: (_chunk, _encoding, done) => done() });
+  const lines = createInterface({ input: terminal.stdin, output, terminal: true, historySize: 0 });
+  const typed = lines[Symbol.asyncIterator]();
+  const answers: string[] = [];
+  try {
+    for (const question of questions) {
+      terminal.stderr.write(`${question}: `);
+      const { value, done } = await typed.next();
+      say(terminal, '');
+      if (done === true) throw new SaidError(codeOfSignal('SIGINT'));
+      answers.push(value);
+    }
+  } finally {
+    lines.close();
+  }
+  return answers;
+}

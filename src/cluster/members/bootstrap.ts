@@ -1,0 +1,38 @@
+import { initialConfiguration, NO_CONFIGURATION, type Configuration } from '../../raft/configuration.js';
+import type { GroupHost } from '../../groups/group-host.js';
+import type { Revision } from '../../lsm/row-key.js';
+import { groupIds } from '../../groups/group-ids.js';
+import type { NodeIdentity } from './node-identity.js';
+import { placePartitions } from './ring.js';
+
+/**
+ * By group id: the nodes that hold the group when the cluster begins. The meta group is on all
+ * founders, a partition on those that the ring gives it. All founders compute the same, so their
+ * first configurations agree. For a node that joined later the lists are empty.
+ */
+export function birthplaces(
+  identity: Pick<NodeIdentity, 'members' | 'partitions' | 'replicationFactor'>,
+): readonly (readonly string[])[] {
+  const { members, partitions, replicationFactor } = identity;
+  if (members.length === 0) return groupIds(partitions).map(() => members);
+  const ring = members.map((nodeId) => ({ nodeId, weight: 1 }));
+  const places = placePartitions(ring, partitions, replicationFactor);
+  return [members, ...places.map(({ replicas }) => members.filter((nodeId) => replicas.includes(nodeId)))];
+}
+
+/**
+ * A revision below all that a new store gives, for a founder whose data directory was made at `createdAt`. Partitions
+ * may serve before there is a cluster map, but not before their nodes have met this one. Undefined for a directory of
+ * an earlier version.
+ */
+export function storeBegin(
+  { clusterClocks }: Pick<GroupHost, 'clusterClocks'>,
+  createdAt: Revision | undefined,
+): Revision | undefined {
+  return createdAt === undefined ? undefined : Math.max(0, clusterClocks.bySlowestClock(createdAt) - 1);
+}
+
+/** The first configuration of a group, as this node knows it: an empty one if it has no replica. */
+export function birthConfiguration(nodeId: string, bornOn: readonly string[]): Configuration {
+  return bornOn.includes(nodeId) ? initialConfiguration(bornOn) : NO_CONFIGURATION;
+}

@@ -1,0 +1,245 @@
+import { CairnError, CorruptionError } from '../../base/errors.js';
+import { LOWEST_VERSION } from '../../base/versions.js';
+import type { Revision } from '../../lsm/row-key.js';
+import type { PeerAddress } from '../../peers/host.js';
+import type { DocumentKind } from '../meta-document.js';
+
+/**
+ * The state of a node in the cluster.
+ *
+ * - `active`: holds replicas, as many as its weight asks for.
+ * - `draining`: stays a node, but its replicas move to others.
+ * - `leaving`: like `draining`, and it leaves the cluster when the last replica has moved.
+ * - `lost`: silent for too long, so others take its replicas. Active again when it is back.
+ */
+export type NodeState = 'active' | 'draining' | 'leaving' | 'lost';
+
+export interface MapNode extends PeerAddress {
+  readonly nodeId: string;
+  /**
+   * The random id of its data directory. Another directory under the same name is not this node
+   * (rule new-directory-new-member).
+   */
+  readonly incarnation: string;
+  /** The port of the binary client protocol on the same host, or 0 if unknown. */
+  readonly clientPort: number;
+  readonly weight: number;
+  readonly state: NodeState;
+}
+
+/** A data directory that must never take part again. */
+export interface RemovedNode {
+  readonly nodeId: string;
+  readonly incarnation: string;
+}
+
+/** What a node says of itself. */
+export type NodeFacts = Omit<MapNode, 'weight' | 'state'>;
+
+/**
+ * The nodes of the cluster. Each change is an entry of the meta group, which has a replica on every
+ * node. A change keeps the members of the map and of its nodes that it does not know.
+ */
+export interface ClusterMap {
+  /** Rises by one with each change. */
+  readonly epoch: number;
+  /** By node id. */
+  readonly nodes: readonly MapNode[];
+  /** The nodes that were removed last, the newest at the end. */
+  readonly removed: readonly RemovedNode[];
+  /**
+   * All revisions of this store are above this one (rule history-has-a-begin). It never changes. Absent if the
+   * cluster began at version 5.
+   */
+  readonly beganAt?: Revision;
+  /** The cluster version (base/versions.ts). It only rises. Absent for the lowest one. */
+  readonly version?: number;
+}
+
+const NODE_STATES: readonly NodeState[] = ['active', 'draining', 'leaving', 'lost'];
+export const MOST_NODES = 100;
+export const MOST_WEIGHT = 100;
+/** Older removals are forgotten. Such a node is refused as no member, not as removed. */
+const REMEMBERED_REMOVALS = 100;
+
+export function firstMap(
+  nodes: readonly NodeFacts[],
+  beganAt?: Revision,
+  version: number = LOWEST_VERSION,
+): ClusterMap {
+  const active = sorted(nodes.map((node) => ({ ...node, weight: 1, state: 'active' })));
+  return {
+    epoch: 1,
+    nodes: active,
+    removed: [],
+    ...(beganAt !== undefined && { beganAt }),
+    ...(version > LOWEST_VERSION && { version }),
+  };
+}
+
+export function versionOf(map: ClusterMap): number {
+  return map.version ?? LOWEST_VERSION;
+}
+
+export function nodeOf(map: ClusterMap, nodeId: string): MapNode | undefined {
+  return map.nodes.find((node) => node.nodeId === nodeId);
+}
+
+/** A removed data directory never comes back; its node may, with an empty one. */
+export function wasRemoved(map: ClusterMap, { nodeId, incarnation }: RemovedNode): boolean {
+  return map.removed.some((removed) => removed.nodeId === nodeId && removed.incarnation === incarnation);
+}
+
+/** Why this data directory does not belong to the cluster under this name; null when it does. */
+export function strangerReason(map: ClusterMap, { nodeId, incarnation }: RemovedNode): string | null {
+  const known = nodeOf(map, nodeId);
+  if (known?.incarnation === incarnation) return null;
+  if (wasRemoved(map, { nodeId, incarnation })) {
+    return `node "${nodeId}" was removed from this cluster; with an empty data directory it can join again`;
+  }
+  return known === undefined
+    ? `node "${nodeId}" is no member of this cluster`
+    : `node "${nodeId}" had another data directory (expected incarnation ${known.incarnation}, found ${incarnation}): a node that lost its disk ` +
+        `can't go on as the old member; remove it ("cairn node remove ${nodeId}"), then let it join again`;
+}
+
+// --- Changes. Each returns the next map, or null when there is nothing to change. It throws a
+// CairnError when the change is not possible.
+
+/** Adds a node, or changes the address of a known one. */
+export function withNode(map: ClusterMap, node: NodeFacts): ClusterMap | null {
+  const known = nodeOf(map, node.nodeId);
+  if (known === undefined) {
+    const wasRemoved = map.removed.some(({ incarnation }) => incarnation === node.incarnation);
+    if (wasRemoved) throw refusal(strangerReason(map, node)!);
+    if (map.nodes.length >= MOST_NODES) throw refusal(`expected at most ${MOST_NODES} nodes, found one more`);
+    refuseTakenAddress(map, node);
+    refuseUnreachable(map, node);
+    const { nodeId, incarnation, host, port, clientPort } = node;
+    return changed(map, [...map.nodes, { nodeId, incarnation, host, port, clientPort, weight: 1, state: 'active' }]);
+  }
+  const reason = strangerReason(map, node);
+  if (reason !== null) throw refusal(reason);
+  const { host, port, clientPort } = node;
+  if (known.host === host && known.port === port && known.clientPort === clientPort) return null;
+  // The map may still name another node at this address, as machines can get each other's addresses.
+  // That node tells its new one too.
+  return changedNode(map, node.nodeId, { host, port, clientPort });
+}
+
+export function withWeight(map: ClusterMap, nodeId: string, weight: number): ClusterMap | null {
+  if (!Number.isInteger(weight) || weight < 1 || weight > MOST_WEIGHT) {
+    throw new CairnError('invalid_request', `expected a weight from 1 to ${MOST_WEIGHT}, found ${weight}`);
+  }
+  return mustKnow(map, nodeId).weight === weight ? null : changedNode(map, nodeId, { weight });
+}
+
+export function withState(map: ClusterMap, nodeId: string, state: NodeState): ClusterMap | null {
+  const node = mustKnow(map, nodeId);
+  if (node.state === state) return null;
+  if (node.state === 'leaving' && state !== 'active') return null;
+  if (state !== 'active' && !map.nodes.some((other) => other !== node && other.state === 'active')) {
+    throw refusal(`node "${nodeId}" is the last active node; let another node join first`);
+  }
+  return changedNode(map, nodeId, { state });
+}
+
+export function withVersion(map: ClusterMap, version: number): ClusterMap | null {
+  return version <= versionOf(map) ? null : { ...map, epoch: map.epoch + 1, version };
+}
+
+/** Removes a node that has no replica left. */
+export function withoutNode(map: ClusterMap, nodeId: string): ClusterMap | null {
+  const node = nodeOf(map, nodeId);
+  if (node === undefined) return null;
+  const removed = [...map.removed, { nodeId, incarnation: node.incarnation }].slice(-REMEMBERED_REMOVALS);
+  return {
+    ...map,
+    epoch: map.epoch + 1,
+    nodes: map.nodes.filter((other) => other !== node),
+    removed,
+  };
+}
+
+/** Throws `node_not_found`. */
+export function mustKnow(map: ClusterMap, nodeId: string): MapNode {
+  const node = nodeOf(map, nodeId);
+  if (node !== undefined) return node;
+  const known = map.nodes.map((other) => other.nodeId).join(', ');
+  throw new CairnError('node_not_found', `there is no node "${nodeId}" in this cluster; there are ${known}`);
+}
+
+function refuseTakenAddress(map: ClusterMap, { nodeId, host, port }: Pick<MapNode, 'nodeId' | 'host' | 'port'>): void {
+  const other = map.nodes.find((node) => node.nodeId !== nodeId && node.host === host && node.port === port);
+  if (other !== undefined)
+    throw refusal(`node "${other.nodeId}" has the address ${host}:${port} already; "${nodeId}" needs another one`);
+}
+
+/** Whether the host name means another machine on each node. */
+export function isOfThisMachine(host: string): boolean {
+  return /^(localhost|127\..*|::1|0\.0\.0\.0|::)$/.test(host);
+}
+
+/**
+ * Refuses a mix of local and other host names, as nodes on other machines can't reach the local
+ * ones.
+ */
+function refuseUnreachable(map: ClusterMap, { nodeId, host }: Pick<MapNode, 'nodeId' | 'host'>): void {
+  const isLocal = isOfThisMachine(host);
+  const other = map.nodes.find((node) => isOfThisMachine(node.host) !== isLocal);
+  if (other === undefined) return;
+  const [local, remote] = isLocal ? [{ nodeId, host }, other] : [other, { nodeId, host }];
+  throw refusal(
+    `node "${local.nodeId}" has the address ${local.host}, which means another machine to node "${remote.nodeId}" ` +
+      `(${remote.host}): start it with --advertise-host and a name that all nodes know`,
+  );
+}
+
+function changedNode(map: ClusterMap, nodeId: string, fields: Partial<MapNode>): ClusterMap {
+  return changed(
+    map,
+    map.nodes.map((node) => (node.nodeId === nodeId ? { ...node, ...fields } : node)),
+  );
+}
+
+function changed(map: ClusterMap, nodes: readonly MapNode[]): ClusterMap {
+  return { ...map, epoch: map.epoch + 1, nodes: sorted(nodes) };
+}
+
+function sorted(nodes: readonly MapNode[]): MapNode[] {
+  return [...nodes].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
+}
+
+function refusal(message: string): CairnError {
+  return new CairnError('membership_refused', message);
+}
+
+// --- As it is stored: JSON, the value of one row of the meta group.
+
+export const CLUSTER_MAP: DocumentKind<ClusterMap> = { name: 'cluster-map', encode: encodeMap, decode: decodeMap };
+
+function encodeMap(map: ClusterMap): Uint8Array {
+  return Buffer.from(JSON.stringify(map));
+}
+
+function decodeMap(bytes: Uint8Array): ClusterMap {
+  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8');
+  try {
+    const map = JSON.parse(text) as ClusterMap;
+    const isWhole =
+      Number.isSafeInteger(map.epoch) &&
+      Number.isSafeInteger(map.beganAt ?? 0) &&
+      Number.isSafeInteger(versionOf(map)) &&
+      map.removed.every(({ nodeId, incarnation }) => typeof nodeId === 'string' && typeof incarnation === 'string') &&
+      map.nodes.every(
+        ({ nodeId, incarnation, host, port, clientPort, weight, state }) =>
+          [nodeId, incarnation, host].every((field) => typeof field === 'string') &&
+          [port, clientPort, weight].every((field) => Number.isInteger(field)) &&
+          NODE_STATES.includes(state),
+      );
+    if (isWhole) return map;
+  } catch {
+    // Reported below.
+  }
+  throw new CorruptionError('cluster map', 'epoch, nodes and removed nodes', text.slice(0, 100));
+}

@@ -1,0 +1,368 @@
+import { bugPlanted } from '../../base/mutations.js';
+import { CairnError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { LOWEST_VERSION } from '../../base/versions.js';
+import type { Revision } from '../../lsm/row-key.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.js';
+import type { Group } from '../../groups/group.js';
+import { askLeader } from '../ask-leader.js';
+import type { Directory } from './directory.js';
+import type { GroupHost } from '../../groups/group-host.js';
+import { placeOf } from './node-report.js';
+import { Caretaker } from './caretaker.js';
+import {
+  mustKnow,
+  nodeOf,
+  withNode,
+  withState,
+  withWeight,
+  type ClusterMap,
+  type NodeFacts,
+  type RemovedNode,
+} from './cluster-map.js';
+import type { ClusterVersion } from './cluster-version.js';
+import type { MetaDocument } from '../meta-document.js';
+import { movesOf, type Moves, type Place } from './moves.js';
+import { Rebalancer } from './rebalancer.js';
+import type {
+  ClusterAnswer,
+  GoneAnswer,
+  LeadAnswer,
+  MapRequest,
+  MembershipAnswer,
+  MembershipRequest,
+} from './requests.js';
+
+/** How often a node checks whether something has to change. */
+const LOOK_MS = 500;
+const BUSY_LOOK_MS = 50;
+const ASK_MS = 2_000;
+/** A replica that hears no leader for this many checks asks whether it is still a member. */
+const SILENT_LOOKS = 4;
+/** The data of a replica that has left stay for this long, for reads that began before. */
+const KEPT_MS = 30_000;
+
+export interface MembershipOptions {
+  readonly self: RemovedNode;
+  readonly clusterId: string;
+  readonly partitions: number;
+  readonly replicationFactor: number;
+  readonly host: GroupHost;
+  readonly map: MetaDocument<ClusterMap>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** What the map should say of this node. */
+  readonly facts: () => NodeFacts;
+  /** The founders with their data directories, or null until this node has met all of them. */
+  readonly founders: () => readonly NodeFacts[] | null;
+  /** As in NodeIdentity. */
+  readonly createdAt: Revision | undefined;
+  readonly version: Pick<ClusterVersion, 'current' | 'has' | 'tooOldReason'>;
+  readonly isUp: (nodeId: string) => boolean;
+  /** As in `CaretakerOptions`. */
+  readonly directory: Pick<Directory, 'refresh' | 'report'>;
+  readonly ask: (nodeId: string, request: MembershipRequest, timeoutMs: number) => Promise<MembershipAnswer>;
+  /** A node that is silent for this long is marked as lost, and others take its replicas. */
+  readonly deadAfterMs: number;
+  readonly requestTimeoutMs: number;
+  /** This node was removed from the cluster, so its process may end. */
+  readonly onRemoved: () => void;
+}
+
+/**
+ * Changes of members and replicas, as far as this node takes part: it answers requests about them,
+ * and checks regularly what has to be done.
+ */
+export class Membership {
+  readonly #options: MembershipOptions;
+  readonly #caretaker: Caretaker;
+  readonly #rebalancer: Rebalancer;
+  readonly #silentLooks = new Map<Group, number>();
+  /** Replicas that have left, and when their data are deleted. */
+  readonly #left = new Map<Group, number>();
+  #isLooking = false;
+  #isBusy = false;
+  /** When more than the rebalancer ran. */
+  #lookedMs = -Infinity;
+  #isClosed = false;
+  /** All other nodes say that this node was removed. It leaves only once. */
+  #isLeaving = false;
+  #timer: Timer | null = null;
+
+  constructor(options: MembershipOptions) {
+    this.#options = options;
+    this.#caretaker = new Caretaker(options);
+    this.#rebalancer = new Rebalancer(options);
+  }
+
+  /**
+   * Starts the regular checks, when the node serves. Resolves after the first one: a single node
+   * has its map by then.
+   */
+  async start(): Promise<void> {
+    await this.#look();
+    if (!this.#isClosed) this.#timer = this.#next();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+  }
+
+  get map(): ClusterMap | null {
+    return this.#options.map.current;
+  }
+
+  /** What still has to move in the whole cluster, as far as this node knows. Null without a map. */
+  get moves(): Moves | null {
+    const { directory } = this.#options;
+    return this.#movesOf((group) => (group.isPresent ? placeOf(group.raft) : directory.report(group.partition)));
+  }
+
+  /**
+   * The same for the partitions that this node leads. All nodes together give the cluster's moves.
+   */
+  get ledMoves(): Moves | null {
+    return this.#movesOf((group) => (group.isServing ? placeOf(group.raft) : null));
+  }
+
+  #movesOf(place: (group: Group) => Place | null): Moves | null {
+    const { goals } = this.#rebalancer;
+    return goals === null ? null : movesOf(goals.partitions, this.#options.host.groups.map(place));
+  }
+
+  // --- Questions.
+
+  /**
+   * Asks the leader of the meta group, again and again until the request timeout. After
+   * `deadline_exceeded` the change may have happened. It is safe to ask again.
+   */
+  async request(request: MapRequest): Promise<ClusterAnswer> {
+    return (await this.#askLeader(this.#options.host.meta, request, '')) as ClusterAnswer;
+  }
+
+  /**
+   * Makes the node lead the partition, and resolves when it does. This asks the node first, so that
+   * it keeps the leadership that it is given. Then it asks the leader to hand over, and then the
+   * node again. Rejects with `leadership_refused` if the node can't lead.
+   */
+  async lead(partition: number, nodeId: string): Promise<LeadAnswer> {
+    const { host, isUp, self } = this.#options;
+    const group = host.groups[partition];
+    if (group === undefined) {
+      throw new CairnError(
+        'invalid_request',
+        `expected a partition from 0 to ${host.groups.length - 1}, found ${partition}`,
+      );
+    }
+    const first = nodeId === self.nodeId || isUp(nodeId) ? nodeId : '';
+    return (await this.#askLeader(group, { kind: 'lead', partition, nodeId }, first)) as LeadAnswer;
+  }
+
+  #askLeader(group: Group, request: MembershipRequest, hint: string): Promise<MembershipAnswer> {
+    const { ask, self } = this.#options;
+    return askLeader(this.#options, group, hint, (leader) =>
+      leader === self.nodeId ? this.#handle(request) : ask(leader, request, ASK_MS),
+    );
+  }
+
+  /**
+   * Answers another node's request. Only what the node says of itself is passed on to the leader:
+   * `#announce` says why.
+   */
+  answer(request: MembershipRequest, from: string): Promise<MembershipAnswer> {
+    return request.kind === 'join' && request.nodeId === from ? this.request(request) : this.#handle(request);
+  }
+
+  async #handle(request: MembershipRequest): Promise<MembershipAnswer> {
+    if (request.kind === 'gone') return this.#gone(request.members);
+    if (request.kind === 'lead') return this.#lead(request.partition, request.nodeId);
+    const map = await this.#options.map.change((current) => {
+      if (request.kind === 'join') {
+        this.#refuseTooEarly(request.nodeId, current);
+        this.#refuseTakenName(request, current);
+        this.#refuseOldRelease(request, current);
+      }
+      return changeOf(request, current);
+    });
+    if (map === null) throw notMet();
+    const { clusterId, partitions, replicationFactor } = this.#options;
+    return { clusterId, partitions, replicationFactor, map };
+  }
+
+  #lead(partition: number, nodeId: string): LeadAnswer {
+    const { host, self } = this.#options;
+    const group = host.groups[partition];
+    if (group === undefined) throw new CairnError('protocol_error', `expected a partition, found ${partition}`);
+    if (nodeId === self.nodeId) host.leadership.keep(group);
+    if (!group.isServing) throw host.notServing(group);
+    if (nodeId === self.nodeId) return { leader: nodeId };
+    if (this.map !== null) mustKnow(this.map, nodeId);
+    host.leadership.give(group, nodeId);
+    throw new CairnError('not_ready', `partition ${partition} is being handed to node "${nodeId}"; retry`);
+  }
+
+  /**
+   * A removed node may join again only when its old member has left the meta group too. Otherwise
+   * the new data directory would be taken for the old member.
+   */
+  #refuseTooEarly(nodeId: string, map: ClusterMap | null): void {
+    const { members } = this.#options.host.meta.raft.configuration;
+    const isKnown = map === null || nodeOf(map, nodeId) !== undefined;
+    if (isKnown || !members.some((member) => member.nodeId === nodeId)) return;
+    throw new CairnError('unavailable', `node "${nodeId}" was removed a moment ago; retry`);
+  }
+
+  /** `withNode` would take the other directory for a node that lost its disk, and advise to remove it. */
+  #refuseTakenName({ nodeId, incarnation }: RemovedNode, map: ClusterMap | null): void {
+    const { self, isUp } = this.#options;
+    const known = map === null ? undefined : nodeOf(map, nodeId);
+    if (known === undefined || known.incarnation === incarnation) return;
+    if (nodeId !== self.nodeId && !isUp(nodeId)) return;
+    throw new CairnError('membership_refused', `node "${nodeId}" is running; choose another --node-id`);
+  }
+
+  /**
+   * The node that passed the request on may not have known the version yet. This leader does, as it has just read the
+   * map. A member that only tells its address was checked in its hello.
+   */
+  #refuseOldRelease({ nodeId, highestVersion }: MapRequest & { kind: 'join' }, map: ClusterMap | null): void {
+    if (map === null || (highestVersion === undefined && nodeOf(map, nodeId) !== undefined)) return;
+    const reason = this.#options.version.tooOldReason(nodeId, highestVersion ?? LOWEST_VERSION);
+    if (reason !== null && !bugPlanted('version-join-unchecked')) throw new CairnError('membership_refused', reason);
+  }
+
+  /**
+   * A leader that has committed an entry of its own term has all committed entries. So a member
+   * that was added in this term or before, and is not in the committed configuration, is gone for
+   * good: ids are never given twice.
+   */
+  #gone(members: readonly (readonly [group: number, member: MemberId])[]): GoneAnswer {
+    const { allGroups } = this.#options.host;
+    const gone = members.filter(([groupId, member]) => {
+      const group = allGroups[groupId];
+      if (bugPlanted('membership-gone-unsettled'))
+        return group?.isPresent === true && !group.raft.configuration.has(member);
+      if (group?.isServing !== true) return false;
+      const { configuration, configurationIndex, commitIndex, term } = group.raft;
+      const isSettled = configurationIndex <= commitIndex && !configuration.joint;
+      return isSettled && Math.floor(member / MEMBERS_PER_TERM) <= term && !configuration.has(member);
+    });
+    return { gone: gone.map(([groupId]) => groupId) };
+  }
+
+  // --- What happens by itself.
+
+  #next(): Timer {
+    return this.#options.clock.setTimer(this.#isBusy ? BUSY_LOOK_MS : LOOK_MS, () => {
+      if (this.#isClosed) return;
+      void this.#look().finally(() => {
+        if (!this.#isClosed) this.#timer = this.#next();
+      });
+    });
+  }
+
+  async #look(): Promise<void> {
+    if (this.#isLooking) return;
+    this.#isLooking = true;
+    this.#isBusy = this.#rebalancer.look();
+    const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs - this.#lookedMs >= LOOK_MS) {
+      this.#lookedMs = nowMs;
+      await this.#attempt(() => this.#caretaker.look());
+      await this.#attempt(() => this.#announce());
+      await this.#attempt(() => this.#askWhetherGone());
+      await this.#attempt(() => this.#forgetLeft());
+    }
+    this.#isLooking = false;
+  }
+
+  /** A task that fails is repeated later. The others go on, as it may wait for one of them. */
+  async #attempt(task: () => Promise<void>): Promise<void> {
+    try {
+      await task();
+    } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+      this.#options.logger.debug({ reason: error.message }, 'a membership task has failed and will be repeated');
+    }
+  }
+
+  /**
+   * Tells the others where this node is now. A node hears of no leader while the leader can't reach it
+   * at its new address. Then another node passes the request on.
+   */
+  async #announce(): Promise<void> {
+    const { host, isUp } = this.#options;
+    const facts = this.#options.facts();
+    const known = this.map?.nodes.find(({ nodeId }) => nodeId === facts.nodeId);
+    if (known === undefined || known.incarnation !== facts.incarnation) return;
+    if (known.host === facts.host && known.port === facts.port && known.clientPort === facts.clientPort) return;
+    const other = host.leaderOf(host.meta) === null ? this.map?.nodes.find(({ nodeId }) => isUp(nodeId)) : undefined;
+    await this.#askLeader(host.meta, { kind: 'join', ...facts }, other?.nodeId ?? '');
+  }
+
+  /**
+   * Raft does not tell a learner that it was removed, nor a member that was away. So the node asks
+   * the others. This is not for the meta group: other nodes refuse a node that is not in their map.
+   */
+  async #askWhetherGone(): Promise<void> {
+    const { host, ask, isUp, self, logger } = this.#options;
+    const members: [number, MemberId][] = [];
+    for (const group of host.groups) {
+      const { raft } = group;
+      const isHeard = !group.isPresent || (raft.leader !== NO_MEMBER && raft.configuration.has(raft.id));
+      const looks = isHeard ? 0 : (this.#silentLooks.get(group) ?? 0) + 1;
+      this.#silentLooks.set(group, looks);
+      if (looks >= SILENT_LOOKS) members.push([group.groupId, raft.id]);
+    }
+    if (members.length === 0) return;
+    const others = (this.map?.nodes ?? []).filter(({ nodeId }) => nodeId !== self.nodeId && isUp(nodeId));
+    const answers = await Promise.all(
+      others.map(({ nodeId }) => ask(nodeId, { kind: 'gone', members }, ASK_MS).catch(() => ({ gone: [] }))),
+    );
+    for (const groupId of new Set(answers.flatMap((answer) => (answer as GoneAnswer).gone))) {
+      const group = host.allGroups[groupId];
+      const asked = members.find(([id]) => id === groupId)?.[1];
+      if (group === undefined || group.raft.id !== asked || !host.changes.leave(group)) continue;
+      logger.info({ partition: group.partition }, 'this node has no replica of the partition any more');
+      this.#left.set(group, this.#options.clock.monotonicMs() + KEPT_MS);
+    }
+  }
+
+  /**
+   * Other nodes refuse this one, as their map says that it was removed. It has no replica any more.
+   */
+  leaveCluster(): void {
+    const { host, onRemoved } = this.#options;
+    if (this.#isLeaving || this.#isClosed || !host.changes.leave(host.meta)) return;
+    this.#isLeaving = true;
+    // If the next start does not know this, the other nodes refuse the node again.
+    void this.#attempt(() => host.changes.forget(host.meta)).then(onRemoved);
+  }
+
+  async #forgetLeft(): Promise<void> {
+    const { host, clock } = this.#options;
+    for (const [group, untilMs] of this.#left) {
+      if (!group.isPresent && clock.monotonicMs() < untilMs) continue;
+      this.#left.delete(group);
+      await host.changes.forget(group);
+    }
+  }
+}
+
+function changeOf(request: MapRequest, map: ClusterMap | null): ClusterMap | null {
+  if (map === null) throw notMet();
+  switch (request.kind) {
+    case 'join':
+      return withNode(map, request);
+    case 'state':
+      return withState(map, request.nodeId, request.state);
+    case 'weight':
+      return withWeight(map, request.nodeId, request.weight);
+  }
+}
+
+function notMet(): CairnError {
+  return new CairnError('unavailable', 'the nodes that the cluster begins with have not all met yet; retry');
+}

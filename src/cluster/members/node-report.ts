@@ -1,0 +1,45 @@
+import { peerWire } from '../../codec/peer-protocol.js';
+import {
+  decodeNodeReport,
+  encodeNodeReport,
+  type LedPartition,
+  type NodeReport,
+  type ReportedMember,
+} from '../../codec/report-protocol.js';
+import type { Group } from '../../groups/group.js';
+import { NOTHING, type Rpc } from '../../peers/rpc.js';
+
+export const REPORT: Rpc<null, NodeReport> = {
+  number: peerWire.Rpc.REPORT,
+  question: NOTHING,
+  answer: { encode: encodeNodeReport, decode: decodeNodeReport },
+};
+
+/** What this node tells other nodes about itself. */
+export function nodeReport(groups: readonly Group[]): NodeReport {
+  return {
+    led: groups.filter(({ isServing }) => isServing).map(ledPartition),
+    held: groups.filter(({ isCurrent }) => isCurrent).map(({ partition }) => partition),
+  };
+}
+
+/** For a group that this node leads. */
+export function ledPartition({ partition, raft }: Group): LedPartition {
+  return { partition, term: raft.term, configurationIndex: raft.configurationIndex, ...placeOf(raft) };
+}
+
+/** The members of a group with a replica here. Only its leader knows which have caught up. */
+export function placeOf(raft: Group['raft']): Pick<LedPartition, 'members' | 'isChanging'> {
+  const { configuration, configurationIndex, commitIndex, progress, id: self } = raft;
+  const caughtUp = new Set(progress.filter((member) => member.caughtUp).map(({ id }) => id));
+  return {
+    members: configuration.members.map(({ id, nodeId, incoming }): ReportedMember => {
+      return {
+        nodeId,
+        role: incoming === 'none' ? 'leaving' : incoming,
+        isCaughtUp: id === self || caughtUp.has(id),
+      };
+    }),
+    isChanging: configuration.joint || configurationIndex > commitIndex,
+  };
+}

@@ -1,0 +1,58 @@
+import { CairnError } from '../base/errors.js';
+import { wholeNumber } from '../json/decimal.js';
+import { JsonPatch } from '../json/json-patch.js';
+import { findValue } from '../json/find.js';
+import { JsonText } from '../json/json-text.js';
+import { parsePointer } from '../json/pointer.js';
+import type { Increment } from './command.js';
+import type { Content } from './content.js';
+
+const NO_MEMBERS = Buffer.from('{}');
+
+/** What an increment makes of a key's content, and the new number. Throws `patch_failed` or `too_large`. */
+export function incremented(
+  { path, by }: Increment,
+  found: Content | null,
+  maxBytes: number,
+): { readonly content: Content; readonly sum: number } {
+  if (found !== null && found.contentType !== '') {
+    throw failed(path, `a JSON value, found one of the type ${found.contentType}`);
+  }
+  const pointer = parsePointer(path);
+  const before = found?.value ?? (path === '' ? null : NO_MEMBERS);
+  const text = before === null ? null : new JsonText(before);
+  const place = text === null ? null : findValue(text, pointer);
+  const sum = numberAt(path, text, place) + by;
+  if (!Number.isSafeInteger(sum)) throw failed(path, `a sum within 2^53, found ${sum}`);
+  const op = place === null ? 'add' : 'replace';
+  const value = before === null ? Buffer.from(String(sum)) : withNumber(before, { op, path, value: sum }, maxBytes);
+  return { content: { value, contentType: '', expiry: null, expiresAt: found?.expiresAt ?? 0 }, sum };
+}
+
+function withNumber(
+  before: Uint8Array,
+  operation: { readonly op: 'add' | 'replace'; readonly path: string; readonly value: number },
+  maxBytes: number,
+): Uint8Array {
+  try {
+    return new JsonPatch(Buffer.from(JSON.stringify([operation]))).apply(before, maxBytes);
+  } catch (error) {
+    if (!(error instanceof CairnError) || error.code !== 'patch_failed') throw error;
+    // The client has sent no patch, so the error must not name one's operation.
+    throw failed(operation.path, error.message.replace(/^operation 0, "(?:[^"\\]|\\.)*": expected /, ''));
+  }
+}
+
+/** What is absent counts as 0. */
+function numberAt(path: string, text: JsonText | null, place: number | null): number {
+  if (text === null || place === null) return 0;
+  const source = text.source(place);
+  const number = text.isNumber(place) ? wholeNumber(source) : null;
+  if (number !== null) return number;
+  throw failed(path, `a whole number within 2^53, found ${source.slice(0, 40)}`);
+}
+
+function failed(path: string, expected: string): CairnError {
+  const where = path === '' ? 'the value' : path.slice(0, 200);
+  return new CairnError('patch_failed', `${where}: expected ${expected}`, { extra: { path: path.slice(0, 200) } });
+}

@@ -1,0 +1,237 @@
+import type { CairnError } from '../base/errors.js';
+import { copyBytes } from '../base/bytes.js';
+import { SmallMap } from '../base/small-map.js';
+import { LATEST, USER_DATA, type Revision } from '../lsm/row-key.js';
+import { revisionToMs } from '../groups/revision-clock.js';
+import { ROW_OVERHEAD_BYTES, type RowWriter } from '../groups/rows.js';
+import { isNever, type Answer, type Compare, type TxnOperation } from './command.js';
+import { contentOf, expiryOf, patchedContent, type Content } from './content.js';
+import {
+  deletePlace,
+  MOST_DELETED_BYTES,
+  mostValueBytes,
+  placeOf,
+  writeValue,
+  type ValueToStore,
+} from './expiry-rows.js';
+import { tooLarge, type WriteLimits } from './write-limits.js';
+import type { State } from './state.js';
+import { KEY_BYTES, type Key } from './key.js';
+import { holds } from './compare.js';
+import { Effort } from './effort.js';
+import { incremented } from './increment.js';
+
+export interface FoundContent extends Content {
+  /** 0: the transaction itself has written it. */
+  readonly revision: Revision;
+}
+
+/** What a transaction leaves under a key. */
+export interface Change {
+  readonly key: Key;
+  /** Null: the key is deleted. */
+  readonly content: Content | null;
+}
+
+/** The result of an operation. The transaction's own revision may not be known yet. */
+export type OperationResult =
+  | { readonly kind: 'written' }
+  | { readonly kind: 'deleted'; readonly deleted: boolean }
+  | { readonly kind: 'found'; readonly found: FoundContent | null };
+
+/** A change, and whether it brings a new value, which has to fit its schema. */
+interface ViewChange extends Change {
+  readonly isNew: boolean;
+}
+
+/** The keys of a partition before a transaction. */
+export interface Stored {
+  /** The value is valid until the next call. */
+  find(key: Key): FoundContent | null;
+  readonly violation: State['violation'];
+}
+
+class StoredInState implements Stored {
+  readonly #state: State;
+
+  constructor(state: State) {
+    this.#state = state;
+  }
+
+  find(key: Key): FoundContent | null {
+    const version = this.#state.read(key);
+    if (version === null) return null;
+    const { value, contentType, expiry, expiresAt } = contentOf(version);
+    return { value, contentType, expiry, expiresAt, revision: version.revision };
+  }
+
+  violation(key: Key, value: ValueToStore): CairnError | null {
+    return this.#state.violation(key, value);
+  }
+}
+
+export const WRITTEN: OperationResult = { kind: 'written' };
+
+/** One partition as a transaction finds it: its state, and above it what the transaction has changed. */
+export class TxnView {
+  /** The earliest expiry among the values that were found. Until then the findings hold. */
+  ends: Revision = LATEST;
+  readonly #stored: Stored;
+  readonly #maxValueBytes: number;
+  readonly #effort: Effort;
+  readonly #changes = new SmallMap<Uint8Array, ViewChange>(KEY_BYTES);
+
+  constructor(stored: Stored, maxValueBytes: number, effort: Effort = new Effort()) {
+    this.#stored = stored;
+    this.#maxValueBytes = maxValueBytes;
+    this.#effort = effort;
+  }
+
+  /** Over the state of a partition. No key that is read may be missing in it. */
+  static over(state: State, { maxValueBytes }: WriteLimits, effort?: Effort): TxnView {
+    return new TxnView(new StoredInState(state), maxValueBytes, effort);
+  }
+
+  get changes(): readonly Change[] {
+    return this.#changes.values;
+  }
+
+  /** Returns a copy, or null for an absent key. Throws `too_large`. */
+  find(key: Key): FoundContent | null {
+    const found = this.peek(key);
+    if (found === null) return null;
+    this.#effort.look(found.value.length);
+    return { ...found, value: copyBytes(found.value) };
+  }
+
+  /**
+   * As `find`, for callers that do not look at the value. It is a view, valid until the next call,
+   * and does not count towards the limit.
+   */
+  peek(key: Key): FoundContent | null {
+    const change = this.#changes.get(key.bytes);
+    if (change !== undefined) return change.content === null ? null : { ...change.content, revision: 0 };
+    const found = this.#stored.find(key);
+    if (found !== null && found.expiresAt !== 0 && found.expiresAt < this.ends) this.ends = found.expiresAt;
+    return found;
+  }
+
+  /** Whether all comparisons hold. */
+  meets(compares: readonly Compare[]): boolean {
+    for (const compare of compares) {
+      if (!holds(compare, compare.target === 'value' ? this.find(compare.key) : this.peek(compare.key))) return false;
+    }
+    return true;
+  }
+
+  /** Throws the error for which the whole transaction must be refused. */
+  run(operation: TxnOperation): OperationResult {
+    const { key } = operation;
+    switch (operation.kind) {
+      case 'get':
+        return { kind: 'found', found: this.find(key) };
+      case 'put': {
+        const { value, contentType, expiry } = operation;
+        this.#store(key, { value, contentType, expiry, expiresAt: 0 });
+        return WRITTEN;
+      }
+      case 'delete': {
+        const deleted = this.peek(key) !== null;
+        if (deleted) this.#change(key, null);
+        return { kind: 'deleted', deleted };
+      }
+      case 'patch': {
+        const before = this.find(key);
+        this.#effort.patch(before?.value.length ?? 0);
+        const patched = patchedContent(operation, before, this.#maxValueBytes, (bytes) => this.#effort.patch(bytes));
+        const after = withExpiryOf(before, patched);
+        // A patch that only renews the expiry leaves the value as it is.
+        if (after.value === before?.value) this.#change(key, after);
+        else this.#store(key, after);
+        return WRITTEN;
+      }
+      case 'increment': {
+        const before = this.find(key);
+        this.#effort.patch(before?.value.length ?? 0);
+        const { content, sum } = incremented(operation, before, this.#maxValueBytes);
+        const after = withExpiryOf(before, content);
+        this.#store(key, after);
+        return { kind: 'found', found: { ...after, value: Buffer.from(String(sum)), revision: 0 } };
+      }
+    }
+  }
+
+  /** The value is checked when all operations have run. */
+  #store(key: Key, content: Content): void {
+    this.#changes.set(key.bytes, { key, content, isNew: true });
+  }
+
+  /** The first value that the transaction leaves, and that does not fit its schema. */
+  violation(): { readonly key: Key; readonly error: CairnError } | null {
+    for (const { key, content, isNew } of this.#changes.values) {
+      const error = content === null || !isNew ? null : this.#stored.violation(key, content);
+      if (error !== null) return { key, error };
+    }
+    return null;
+  }
+
+  #change(key: Key, content: Content | null): void {
+    const isNew = this.#changes.get(key.bytes)?.isNew === true;
+    this.#changes.set(key.bytes, { key, content, isNew });
+  }
+}
+
+/**
+ * What has no expiry of its own keeps that of the content before it. If a put of this transaction
+ * has written that, it is a ttl that has not begun yet.
+ */
+function withExpiryOf(before: Content | null, content: Content): Content {
+  return content.expiry === null && before !== null ? { ...content, expiry: before.expiry } : content;
+}
+
+/**
+ * Writes one version of each key, as an entry can't hold two. `state`: what they replace. `own`: the
+ * revision that the rows get if it is not that of their entry. Throws `too_large`.
+ */
+export function writeChanges(
+  changes: readonly Change[],
+  state: State,
+  revision: Revision,
+  rows: RowWriter,
+  maxEntryBytes: number,
+  own: Revision = 0,
+): void {
+  const bytes = changesBytes(changes);
+  if (bytes > maxEntryBytes) throw tooLarge(bytes, maxEntryBytes);
+  rows.reserve(bytes);
+  for (const { key, content } of changes) {
+    const expiresAt = content === null ? 0 : expiryOf(content, revision, state.clockLag);
+    if (content === null) rows.delete(USER_DATA, key, own);
+    else writeValue(rows, key, content, expiresAt, revision, own);
+    if (content === null || expiresAt !== 0) deletePlace(rows, placeOf(key, state.read(key)), own);
+  }
+}
+
+/** The most bytes that the rows of these changes take. */
+export function changesBytes(changes: readonly Change[]): number {
+  let sum = 0;
+  for (const { key, content } of changes) {
+    if (content === null) sum += ROW_OVERHEAD_BYTES + key.bytes.length + MOST_DELETED_BYTES;
+    else
+      sum += mostValueBytes(key, content, content.expiry === null ? content.expiresAt !== 0 : !isNever(content.expiry));
+  }
+  return sum;
+}
+
+/** `revision` is the transaction's. */
+export function answerOf(result: OperationResult, revision: Revision): Answer {
+  if (result.kind === 'written') return { revision };
+  if (result.kind === 'deleted') return { revision, deleted: result.deleted };
+  const { found } = result;
+  if (found === null) return { revision: 0, found: null };
+  const foundAt = found.revision || revision;
+  const expiresAt = expiryOf(found, foundAt, 0);
+  const { value, contentType } = found;
+  const expiresAtMs = expiresAt === 0 ? 0 : revisionToMs(expiresAt);
+  return { revision: foundAt, found: { value, contentType, revision: foundAt, expiresAtMs } };
+}

@@ -1,0 +1,147 @@
+import type { Logger } from '../base/logger.js';
+import { Complaints } from '../peers/complaints.js';
+import type { AppendFile } from '../ports/append-file.js';
+import { succeedsWithin } from '../ports/backoff.js';
+import type { Clock } from '../ports/clock.js';
+
+/** Names of keys, never values, passwords or tokens. */
+export type AuditedFields = Readonly<Record<string, unknown>> & {
+  /** Null: nobody had to say who he is. */
+  readonly user: string | null;
+  readonly address: string;
+  readonly requestId: string;
+  readonly what: string;
+};
+
+export interface AuditLogOptions {
+  readonly nodeId: string;
+  readonly file: AppendFile;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const WRITE_AFTER_MS = 100;
+const WRITE_AT_LENGTH = 64 << 10;
+/** Of the lines that wait for the disk. Later ones are lost. */
+const MOST_LENGTH = 16 << 20;
+const RETRY_MS = 1000;
+const CLOSE_MS = 2000;
+const LINE_END = 0x0a;
+
+/** Writes one line for each request to a file. No request waits for it. */
+export class AuditLog {
+  /** Lines that were not written, as the disk was full or too slow. */
+  lostLines = 0;
+  readonly #options: AuditLogOptions;
+  readonly #complaints: Complaints;
+  #waiting = '';
+  #isTimed = false;
+  #writing: Promise<void> | null = null;
+  #wantsReopen = false;
+  #isClosing = false;
+  #endPause: () => void = () => undefined;
+
+  constructor(options: AuditLogOptions) {
+    this.#options = options;
+    this.#complaints = new Complaints(options.logger, options.clock);
+  }
+
+  /** False if the line is lost. */
+  record(fields: AuditedFields): boolean {
+    const { nodeId, clock } = this.#options;
+    if (this.#waiting.length >= MOST_LENGTH) {
+      this.#lost(1);
+      return false;
+    }
+    const time = new Date(clock.wallMs()).toISOString();
+    this.#waiting += `${JSON.stringify({ time, node: nodeId, ...fields })}\n`;
+    if (this.#waiting.length >= WRITE_AT_LENGTH) this.#write();
+    else if (!this.#isTimed) {
+      this.#isTimed = true;
+      clock.setTimer(WRITE_AFTER_MS, () => {
+        this.#isTimed = false;
+        this.#write();
+      });
+    }
+    return true;
+  }
+
+  /** After the file was renamed: goes on in a new one. */
+  reopen(): void {
+    this.#wantsReopen = true;
+    this.#endPause();
+    this.#write();
+  }
+
+  /** Writes what waits, if the disk takes it. */
+  async close(): Promise<void> {
+    this.#isClosing = true;
+    this.#endPause();
+    this.#write();
+    const { file, clock } = this.#options;
+    const isWritten = await succeedsWithin(clock, this.#writing ?? Promise.resolve(), CLOSE_MS);
+    // Otherwise a call hangs, and closing would wait for it.
+    if (isWritten) await file.close();
+  }
+
+  #write(): void {
+    if (this.#waiting !== '' || this.#wantsReopen) this.#writing ??= this.#writeAll();
+  }
+
+  async #writeAll(): Promise<void> {
+    while (this.#waiting !== '' || this.#wantsReopen) {
+      const batch = Buffer.from(this.#waiting);
+      this.#waiting = '';
+      await this.#writeBatch(batch);
+    }
+    this.#writing = null;
+  }
+
+  async #writeBatch(batch: Buffer): Promise<void> {
+    const { file } = this.#options;
+    let written = 0;
+    while (written < batch.length || this.#wantsReopen) {
+      try {
+        if (this.#wantsReopen) {
+          this.#wantsReopen = false;
+          // A line that was cut begins again in the new file.
+          if (await this.#isReopened()) written = batch.subarray(0, written).lastIndexOf(LINE_END) + 1;
+        }
+        if (written < batch.length) written += await file.write(batch.subarray(written));
+      } catch (error) {
+        this.#complaints.warn('write', { err: error }, 'the audit log can not be written; trying again');
+        if (this.#isClosing) {
+          this.#lost(batch.subarray(written).reduce((lines, byte) => lines + Number(byte === LINE_END), 0));
+          return;
+        }
+        await this.#pause();
+      }
+    }
+  }
+
+  async #isReopened(): Promise<boolean> {
+    try {
+      await this.#options.file.reopen();
+      return true;
+    } catch (error) {
+      this.#options.logger.error({ err: error }, 'the audit log can not be opened again: it goes on in the old file');
+      return false;
+    }
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#options.clock.setTimer(RETRY_MS, resolve);
+      this.#endPause = () => {
+        timer.cancel();
+        resolve();
+      };
+    });
+  }
+
+  #lost(lines: number): void {
+    this.lostLines += lines;
+    const text = 'lines of the audit log are lost: the disk is full or too slow';
+    this.#complaints.warn('lost', { lostLines: this.lostLines }, text);
+  }
+}

@@ -1,0 +1,229 @@
+import type { Backups } from '../backup/backups.js';
+import type { InstantHolds } from '../reads/timestamps/instant-holds.js';
+import type { Instants } from '../reads/timestamps/instants.js';
+import type { ClusterVersion } from '../cluster/members/cluster-version.js';
+import type { Membership } from '../cluster/members/membership.js';
+import type { PeerCounters, PeerState, PeerStats } from '../peers/stats.js';
+import type { Group } from '../groups/group.js';
+import { Durations, type Sample } from './durations.js';
+import type { Metrics } from './metrics.js';
+import type { PartReads } from '../reads/parts/part-reads.js';
+import type { Watches } from '../watch/watches.js';
+import type { KnownSchemas } from '../schemas/known-schemas.js';
+import type { Transactions } from '../transactions/transactions.js';
+
+/** Adds a sample for each Raft group with a replica here: role, term, lag, elections. */
+export function observeGroups(metrics: Metrics, groups: readonly Group[]): void {
+  const present = (): readonly Group[] => groups.filter(({ isPresent }) => isPresent);
+  const each = (value: (raft: Group['raft']) => number): Sample[] =>
+    present().map(({ partition, raft }) => ({ labels: { partition }, value: value(raft) }));
+  metrics.gauge('cairn_group_role', "1 for this replica's role", ['partition', 'role'], () =>
+    present().map(({ partition, role }) => ({ labels: { partition, role }, value: 1 })),
+  );
+  metrics.gauge('cairn_group_term', 'The term of the group', ['partition'], () => each(({ term }) => term));
+  metrics.gauge('cairn_group_lag_entries', 'Committed entries that are not applied here', ['partition'], () =>
+    each(({ commitIndex, appliedIndex }) => commitIndex - appliedIndex),
+  );
+  metrics.gauge(
+    'cairn_group_follower_lag_entries',
+    "On the leader: entries of its log that are not on the other node's disk, as far as it knows",
+    ['partition', 'node'],
+    () =>
+      present().flatMap(({ partition, raft }) =>
+        raft.progress.map(({ nodeId, match }) => ({
+          labels: { partition, node: nodeId },
+          value: raft.lastIndex - match,
+        })),
+      ),
+  );
+  metrics.counter('cairn_group_elections_total', 'Elections in which this replica stood', ['partition'], () =>
+    each(({ electionsStood }) => electionsStood),
+  );
+  metrics.counter('cairn_group_elections_won_total', 'Elections that this replica won', ['partition'], () =>
+    each(({ electionsWon }) => electionsWon),
+  );
+}
+
+/** Adds how many values were stored although they do not fit their schema. */
+export function observeSchemas(metrics: Metrics, known: Pick<KnownSchemas, 'warnings'>): void {
+  const help = 'Values that were stored under a schema that only warns, and do not fit it';
+  metrics.counter('cairn_schema_warnings_total', help, [], () => [{ labels: {}, value: known.warnings }]);
+}
+
+/** Adds how many partitions still have to move, each on the node that leads it. */
+export function observeMoves(metrics: Metrics, membership: Pick<Membership, 'ledMoves'>): void {
+  metrics.gauge(
+    'cairn_group_moves',
+    'Partitions led here whose replicas belong on other nodes: waiting, or moving now',
+    ['state'],
+    () => {
+      const { waiting, moving } = membership.ledMoves ?? { waiting: 0, moving: 0 };
+      return [
+        { labels: { state: 'waiting' }, value: waiting },
+        { labels: { state: 'moving' }, value: moving },
+      ];
+    },
+  );
+}
+
+/** Adds the versions. An upgrade is due while the lowest of all nodes' highest versions is above the cluster's. */
+export function observeVersion(metrics: Metrics, version: Pick<ClusterVersion, 'current' | 'highest'>): void {
+  metrics.gauge('cairn_cluster_version', 'The cluster version, which says what nodes may write and send', [], () => [
+    { labels: {}, value: version.current },
+  ]);
+  metrics.gauge('cairn_highest_cluster_version', 'The highest cluster version that this node can run', [], () => [
+    { labels: {}, value: version.highest },
+  ]);
+}
+
+/**
+ * Adds the cost of reads over several partitions: the rounds of this node, and the commits that
+ * leaders here held for all nodes.
+ */
+export function observeInstants(
+  metrics: Metrics,
+  instants: Pick<Instants, 'rounds' | 'failedRounds' | 'endedHolds'>,
+  holds: Pick<InstantHolds, 'count' | 'heldMs'>,
+): void {
+  const count = (name: string, help: string, value: () => number): void =>
+    metrics.counter(name, help, [], () => [{ labels: {}, value: value() }]);
+  count(
+    'cairn_instant_rounds_total',
+    'Attempts to find an instant for reads of several partitions',
+    () => instants.rounds,
+  );
+  count('cairn_instant_rounds_failed_total', 'Attempts that failed and were repeated', () => instants.failedRounds);
+  count(
+    'cairn_instant_holds_ended_total',
+    'Attempts that failed because commits took longer than leaders held them back',
+    () => instants.endedHolds,
+  );
+  count(
+    'cairn_instant_held_seconds_total',
+    'How long leaders here held commits for such reads, in all',
+    () => holds.heldMs / 1000,
+  );
+  metrics.gauge('cairn_instant_holds', 'Reads for which leaders here hold commits now', [], () => [
+    { labels: {}, value: holds.count },
+  ]);
+}
+
+/** Adds what became of transactions over several partitions that this node led, and the locks here. */
+export function observeTransactions(
+  metrics: Metrics,
+  { coordinator, locks, records, outcomes }: Pick<Transactions, 'coordinator' | 'locks' | 'records' | 'outcomes'>,
+  instants: Pick<Instants, 'repeatedRounds'>,
+): void {
+  const byLabel = (name: string, counts: Readonly<Record<string, number>>): Sample[] =>
+    Object.entries(counts).map(([label, value]) => ({ labels: { [name]: label }, value }));
+  const only = (value: number): Sample[] => [{ labels: {}, value }];
+  const durations = new Durations();
+  const waits = new Durations();
+  coordinator.onEnded = (durationMs) => durations.observe(durationMs);
+  locks.onWaited = (durationMs) => waits.observe(durationMs);
+  metrics.counter('cairn_transactions_total', 'Transactions over several partitions', ['result'], () =>
+    byLabel('result', coordinator.results),
+  );
+  metrics.counter('cairn_transaction_attempts_total', 'Attempts of these transactions, the first included', [], () =>
+    only(coordinator.attempts),
+  );
+  metrics.histogram('cairn_transaction_duration_seconds', 'Time of a transaction over several partitions', () => [
+    [{}, durations],
+  ]);
+  metrics.gauge('cairn_locked_keys', 'Keys that transactions have locked in the replicas here', [], () =>
+    only(records.locked().keys),
+  );
+  metrics.gauge('cairn_lock_age_seconds_max', 'For how long the oldest of these locks has been known here', [], () =>
+    only(records.locked().oldestMs / 1000),
+  );
+  metrics.histogram('cairn_lock_wait_seconds', 'Time that writes have waited for a locked key', () => [[{}, waits]]);
+  metrics.counter(
+    'cairn_lock_questions_total',
+    'Questions about transactions whose locks were met by a reader, or have become old for a leader',
+    ['asker'],
+    () => byLabel('asker', outcomes.questions),
+  );
+  metrics.gauge('cairn_decisions', 'Committed transactions whose locks elsewhere may still be there', [], () =>
+    only(records.decisionCount),
+  );
+  metrics.counter(
+    'cairn_instants_repeated_total',
+    'Attempts to find an instant that were repeated because of a transaction',
+    [],
+    () => only(instants.repeatedRounds),
+  );
+}
+
+/** Adds the watches of this node's clients, and what they were told. */
+export function observeWatches(
+  metrics: Metrics,
+  watches: Pick<Watches, 'count' | 'changesTold'> & { readonly feed: Pick<Watches['feed'], 'rounds'> },
+): void {
+  const only = (value: number): Sample[] => [{ labels: {}, value }];
+  metrics.gauge('cairn_watches', 'Watches of clients of this node', [], () => only(watches.count));
+  metrics.counter(
+    'cairn_watch_events_total',
+    'Changes that clients of this node were told, counted for each watch',
+    [],
+    () => only(watches.changesTold),
+  );
+  metrics.counter(
+    'cairn_watch_rounds_total',
+    'Rounds in which this node asked leaders which changes are complete',
+    [],
+    () => only(watches.feed.rounds),
+  );
+}
+
+/** Adds the cost of reads of partitions that have no replica here. */
+export function observeParts(metrics: Metrics, parts: Pick<PartReads, 'requests' | 'failures'>): void {
+  const count = (name: string, help: string, value: () => number): void =>
+    metrics.counter(name, help, [], () => [{ labels: {}, value: value() }]);
+  count('cairn_part_requests_total', 'Parts of reads that another node was asked for', () => parts.requests);
+  count(
+    'cairn_part_failures_total',
+    'Parts of reads that failed, so that another node was asked',
+    () => parts.failures,
+  );
+}
+
+/** Adds how far the backup reaches. Only the node that keeps it knows, so alerts need the cluster of each value. */
+export function observeBackup(metrics: Metrics, clusterId: string, backups: Pick<Backups, 'plan' | 'progress'>): void {
+  const enabled = 'Whether the cluster has to keep a backup';
+  metrics.gauge('cairn_backup_enabled', enabled, ['cluster_id'], () => {
+    const { plan } = backups;
+    return plan === null ? [] : [{ labels: { cluster_id: clusterId }, value: Number(plan.address !== '') }];
+  });
+  const reach =
+    'Everything up to this time can be restored, in seconds since 1970; from the node that keeps the backup';
+  metrics.gauge('cairn_backup_restorable_timestamp_seconds', reach, ['cluster_id'], () => {
+    const untilMs = backups.progress?.restorableUntilMs ?? null;
+    return untilMs === null ? [] : [{ labels: { cluster_id: clusterId }, value: untilMs / 1000 }];
+  });
+}
+
+/** Adds what the connections to other nodes measure. */
+export function observePeers(metrics: Metrics, stats: () => PeerStats): void {
+  const read = (name: string, help: string, value: (peer: PeerState) => number | null): void =>
+    metrics.gauge(name, help, ['node'], () =>
+      stats().peers.flatMap((peer) => {
+        const found = value(peer);
+        return found === null ? [] : [{ labels: { node: peer.nodeId }, value: found }];
+      }),
+    );
+  const count = (name: string, help: string, counter: keyof PeerCounters): void =>
+    metrics.counter(name, help, [], () => [{ labels: {}, value: stats()[counter] }]);
+  read('cairn_peer_up', '1 while messages to this node can be sent', ({ up }) => Number(up));
+  read('cairn_peer_round_trip_seconds', 'Smoothed time until this node has answered', ({ roundTripMs }) =>
+    roundTripMs === null ? null : roundTripMs / 1000,
+  );
+  read('cairn_peer_queued_bytes', 'Output to this node that waits', ({ queuedBytes }) => queuedBytes);
+  count('cairn_peer_sent_bytes_total', 'Bytes of messages sent to other nodes', 'sentBytes');
+  count('cairn_peer_received_bytes_total', 'Bytes of messages received from other nodes', 'receivedBytes');
+  count('cairn_peer_sent_messages_total', 'Messages sent to other nodes', 'sentMessages');
+  count('cairn_peer_received_messages_total', 'Messages received from other nodes', 'receivedMessages');
+  count('cairn_peer_sent_frames_total', 'Frames of messages sent to other nodes', 'sentFrames');
+  count('cairn_peer_received_frames_total', 'Frames of messages received from other nodes', 'receivedFrames');
+  count('cairn_peer_dropped_messages_total', 'Messages not sent: no connection, or too much waits', 'droppedMessages');
+  count('cairn_peer_lost_connections_total', 'Connections to other nodes that ended', 'lostConnections');
+}

@@ -1,0 +1,25 @@
+import type { ItemView } from '../codec/versions.js';
+import type { Cursor } from '../lsm/cursor.js';
+import { RecordView } from './record-view.js';
+
+const EMPTY = new Uint8Array(0);
+
+/** The item that a cursor stands at. */
+export class CursorItem extends RecordView implements ItemView {
+  key: Uint8Array = EMPTY;
+  keyStart = 0;
+  keyLength = 0;
+
+  show({ key, keyStart, keyLength, value, valueStart, valueLength, revision }: Cursor, keysOnly: boolean): void {
+    this.key = key;
+    this.keyStart = keyStart;
+    this.keyLength = keyLength;
+    if (!keysOnly) this.set(value, valueStart, valueLength, revision);
+    else {
+      this.revision = revision;
+      this.length = 0;
+      this.expiresAtMs = 0;
+      this.contentType = '';
+    }
+  }
+}

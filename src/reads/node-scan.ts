@@ -1,0 +1,187 @@
+import { compareBytes, copyBytes } from '../base/bytes.js';
+import { CairnError } from '../base/errors.js';
+import { groupOf } from '../base/key-groups.js';
+import type { PartRange } from '../codec/part-protocol.js';
+import type { Engine } from '../engine/engine.js';
+import type { Cursor } from '../lsm/cursor.js';
+import { LATEST, spaceOf, USER_DATA, type Revision } from '../lsm/row-key.js';
+import type { Clock, Timer } from '../ports/clock.js';
+import type { Group } from '../groups/group.js';
+import { mustBeKept } from './history-gone.js';
+import { CursorItem } from './cursor-item.js';
+import type { Scan, TakeItem } from '../service/service.js';
+import type { Gate } from '../transactions/lock-gate.js';
+import { keyAfter, rangeBehind, successorOfPrefix } from './user-keys.js';
+
+/**
+ * After this time a scan lets the event loop go on. So large pages, and versions that no reader may
+ * see, are read in slices.
+ */
+const SLICE_MS = 4;
+const ITEMS_PER_CLOCK_READ = 64;
+/** A reader that asks for nothing for this long is slow. */
+const IDLE_MS = 1_000;
+const OLDEST_CURSOR_MS = 5_000;
+
+export interface NodeScanOptions {
+  readonly engine: Pick<Engine, 'scan' | 'keptFrom'>;
+  readonly clock: Clock;
+  readonly groups: readonly Group[];
+  /**
+   * The index that each group must have applied. Checked for each new cursor, as the group may have
+   * another replica by then.
+   */
+  readonly indexes: readonly number[];
+  readonly scan: PartRange;
+  /** The instant that the scan sees; pinned by the caller until `onClose`. */
+  readonly revision: Revision;
+  readonly onClose: () => void;
+  /** Without it no key is ever locked. */
+  readonly gate?: Gate;
+}
+
+/**
+ * A scan over the node's groups.
+ *
+ * A cursor keeps the memtables and tables that it reads, and slow readers could so keep many arenas
+ * of 100 MB from being used again. So a cursor that is idle or old is closed. The next read opens
+ * another one at the next key. It shows the same, as the revision is pinned.
+ */
+export class NodeScan implements Scan {
+  readonly revision: Revision;
+  done = false;
+  readonly #options: NodeScanOptions;
+  readonly #clock: Clock;
+  readonly #item = new CursorItem();
+  /** What was left to read when the cursor was opened. */
+  #range: PartRange;
+  #cursor: Cursor | null = null;
+  /** The cursor is still at the item that `take` got last. */
+  #isGiven = false;
+  /** The group of that item, if it has one. */
+  #group: Uint8Array | null = null;
+  #openedMs = 0;
+  /** Pages that follow each other at once share slices. -1 before the first. */
+  #sliceStartMs = -1;
+  #idle: Timer | null = null;
+  #closed = false;
+
+  constructor(options: NodeScanOptions) {
+    this.revision = options.revision;
+    this.#options = options;
+    this.#clock = options.clock;
+    this.#range = options.scan;
+  }
+
+  /** What is left to read, also after an error. */
+  get rest(): PartRange {
+    const range = this.#range;
+    const cursor = this.#cursor;
+    if (cursor === null || !cursor.valid) return range;
+    const key = copyBytes(cursor.key, cursor.keyStart, cursor.keyLength);
+    if (this.#isGiven) return rangeBehind(range, key);
+    return range.reverse ? { ...range, endKey: keyAfter(key) } : { ...range, startKey: key };
+  }
+
+  async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
+    this.#idle?.cancel();
+    if (this.#sliceStartMs === -1) this.#sliceStartMs = this.#clock.monotonicMs();
+    else if (this.#isSliceOver()) await this.#turn();
+    if (this.#sliceStartMs - this.#openedMs > OLDEST_CURSOR_MS) this.#giveUpCursor();
+    const item = this.#item;
+    let count = 0;
+    let bytes = 0;
+    while (!this.done && !this.#closed && count < limit && (count === 0 || bytes < maxBytes)) {
+      if (this.#cursor === null) {
+        const passing = this.#passLocks();
+        if (passing !== null) await passing;
+        if (this.#closed) return;
+        this.#cursor = this.#openCursor();
+      } else {
+        this.#group = this.#groupAt(this.#cursor);
+        item.show(this.#cursor, this.#range.keysOnly || this.#group !== null);
+        take(item);
+        this.#isGiven = true;
+        count++;
+        bytes += item.keyLength + item.length;
+      }
+      const cursor = this.#cursor;
+      // False: the cursor needs a block, or has passed many invisible entries.
+      while (!this.#step(cursor)) {
+        await cursor.load();
+        if (this.#isSliceOver()) await this.#turn();
+        if (this.#closed) return;
+      }
+      this.#isGiven = false;
+      this.done = !cursor.valid;
+      if (count % ITEMS_PER_CLOCK_READ === 0 && this.#isSliceOver()) await this.#turn();
+    }
+    if (this.done) this.#giveUpCursor();
+    else if (!this.#closed) this.#idle = this.#clock.setTimer(IDLE_MS, () => this.#giveUpCursor());
+  }
+
+  close(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#idle?.cancel();
+    this.#giveUpCursor();
+    this.#options.onClose();
+  }
+
+  /** Each replica has to show what transactions have decided, also one that has come since. */
+  #passLocks(): Promise<void> | null {
+    const { gate, groups, revision } = this.#options;
+    if (gate === undefined) return null;
+    const { startKey, endKey } = this.#range;
+    const isInRange = (key: Uint8Array): boolean =>
+      compareBytes(key, startKey) >= 0 && (endKey === null || compareBytes(key, endKey) < 0);
+    return gate.pass(groups, revision, isInRange);
+  }
+
+  #openCursor(): Cursor {
+    const { engine, groups, indexes, revision } = this.#options;
+    // A replica that has left can be read until its data are dropped.
+    if (!groups.every((group, i) => group.appliedIndex >= indexes[i]!)) {
+      throw new CairnError('not_leader', 'a replica left this node while it was read');
+    }
+    mustBeKept(engine, revision);
+    this.#openedMs = this.#sliceStartMs;
+    const { startKey, endKey } = this.#range;
+    const spaces = groups.map(({ replicaId }) => spaceOf(replicaId, USER_DATA));
+    return engine.scan({ spaces, startKey, endKey, at: revision });
+  }
+
+  #groupAt({ key, keyStart, keyLength }: Cursor): Uint8Array | null {
+    const { groups } = this.#range;
+    return groups === undefined ? null : groupOf(copyBytes(key, keyStart, keyLength), groups);
+  }
+
+  /** Moves to the next item, in a new cursor to the first. Passes over the rest of a group. */
+  #step(cursor: Cursor): boolean {
+    const { reverse } = this.#range;
+    if (!this.#isGiven) return reverse ? cursor.seekToLast() : cursor.seekToFirst();
+    const group = this.#group;
+    if (group !== null && reverse) return cursor.seekBefore(group, LATEST);
+    const behind = group === null ? null : successorOfPrefix(group);
+    if (behind !== null) return cursor.seek(behind, LATEST);
+    return reverse ? cursor.previous() : cursor.next();
+  }
+
+  #isSliceOver(): boolean {
+    return this.#clock.monotonicMs() - this.#sliceStartMs > SLICE_MS;
+  }
+
+  /** Lets the event loop go on for a turn. */
+  async #turn(): Promise<void> {
+    await new Promise<void>((resolve) => this.#clock.defer(resolve));
+    this.#sliceStartMs = this.#clock.monotonicMs();
+  }
+
+  #giveUpCursor(): void {
+    if (this.#cursor === null) return;
+    this.#range = this.rest;
+    this.#cursor.close();
+    this.#cursor = null;
+    this.#isGiven = false;
+  }
+}

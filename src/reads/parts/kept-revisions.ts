@@ -1,0 +1,57 @@
+import type { Engine } from '../../engine/engine.js';
+import type { RevisionPin } from '../../engine/tree/history.js';
+import type { Revision } from '../../lsm/row-key.js';
+import type { Clock } from '../../ports/clock.js';
+
+/** A reader that asks for its next page later than this is too slow, or gone. */
+const KEEP_MS = 60_000;
+const CHECK_MS = 50;
+
+interface Kept {
+  readonly pin: RevisionPin;
+  untilMs: number;
+}
+
+/**
+ * Keeps revisions readable between the pages that another node asks for, so that a stream can take
+ * longer than the history window. A pin ends early when the history floor passes it: a snapshot,
+ * which has no history, must not wait for a reader that may be gone.
+ */
+export class KeptRevisions {
+  readonly #engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
+  readonly #clock: Clock;
+  readonly #kept = new Map<Revision, Kept>();
+
+  constructor(engine: Pick<Engine, 'historyFloor' | 'pinRevision'>, clock: Clock) {
+    this.#engine = engine;
+    this.#clock = clock;
+  }
+
+  get count(): number {
+    return this.#kept.size;
+  }
+
+  /** The caller has pinned `revision`. */
+  keep(revision: Revision): void {
+    const untilMs = this.#clock.monotonicMs() + KEEP_MS;
+    const kept = this.#kept.get(revision);
+    if (kept !== undefined) kept.untilMs = untilMs;
+    else if (revision >= this.#engine.historyFloor) {
+      if (this.#kept.size === 0) this.#checkLater();
+      this.#kept.set(revision, { pin: this.#engine.pinRevision(revision), untilMs });
+    }
+  }
+
+  /** Runs while something is kept. */
+  #checkLater(): void {
+    this.#clock.setTimer(CHECK_MS, () => {
+      const nowMs = this.#clock.monotonicMs();
+      for (const [revision, { pin, untilMs }] of this.#kept) {
+        if (untilMs > nowMs && revision >= this.#engine.historyFloor) continue;
+        this.#kept.delete(revision);
+        pin.release();
+      }
+      if (this.#kept.size > 0) this.#checkLater();
+    });
+  }
+}

@@ -1,0 +1,205 @@
+import { CairnError, type ErrorCode } from '../../base/errors.js';
+import { detour } from '../../base/places.js';
+import type { Directory } from '../../cluster/members/directory.js';
+import type { GroupHost } from '../../groups/group-host.js';
+import type { CompleteIndexes } from '../timestamps/instants.js';
+import {
+  decodePartAnswer,
+  decodePartRequest,
+  encodePartAnswer,
+  encodePartRequest,
+  type PartAnswer,
+  type PartRequest,
+} from '../../codec/part-protocol.js';
+import { peerWire } from '../../codec/peer-protocol.js';
+import type { Engine } from '../../engine/engine.js';
+import type { Revision } from '../../lsm/row-key.js';
+import type { Rpc } from '../../peers/rpc.js';
+import { sleep } from '../../ports/backoff.js';
+import type { Clock } from '../../ports/clock.js';
+import type { StoredVersion } from '../../codec/versions.js';
+import type { Gate } from '../../transactions/lock-gate.js';
+import type { PartServer } from './part-server.js';
+
+export const PART: Rpc<PartRequest, PartAnswer> = {
+  number: peerWire.Rpc.PART,
+  question: { encode: encodePartRequest, decode: decodePartRequest },
+  answer: { encode: encodePartAnswer, decode: decodePartAnswer },
+};
+
+/** Asks another node for a part. Rejects with a CairnError. */
+export type AskPart = (nodeId: string, request: PartRequest, timeoutMs: number) => Promise<PartAnswer>;
+
+export interface PartReadsOptions {
+  readonly nodeId: string;
+  readonly host: Pick<GroupHost, 'groups'>;
+  readonly engine: Engine;
+  readonly directory: Pick<Directory, 'holdersOf' | 'hurry'>;
+  /** Reads the replicas here. */
+  readonly server: Pick<PartServer, 'handle'>;
+  readonly ask: AskPart;
+  readonly clock: Clock;
+  readonly requestTimeoutMs: number;
+  /** The size of keys and values in one answer. 256 KiB by default. */
+  readonly pageBytes?: number;
+  /** As in NodeScanOptions. */
+  readonly gate?: Gate;
+}
+
+/** An instant, and what replicas must have applied to show it. */
+export interface PartInstant {
+  readonly revision: Revision;
+  readonly indexes: CompleteIndexes;
+}
+
+export interface WantedKey {
+  readonly key: Uint8Array;
+  readonly partition: number;
+  found: StoredVersion | null;
+}
+
+/** Nodes that could not serve a read, and why. */
+export type Failures = Map<string, CairnError>;
+
+const PAGE_BYTES = 256 << 10;
+/** A node that has not answered after this may be gone, so another one is asked. */
+const ANSWER_MS = 2000;
+const PAUSE_MS = 20;
+/** Errors that the same node would give again. */
+const FINAL: ReadonlySet<ErrorCode> = new Set(['history_gone', 'corruption', 'disk_error'] as const);
+
+/**
+ * Reads partitions that have no replica here from other nodes, all at the same instant, even if
+ * some of these nodes fail.
+ */
+export class PartReads {
+  readonly options: PartReadsOptions;
+  readonly pageBytes: number;
+  /**
+   * Since the start: requests to other nodes, and failed reads, after which another node was asked.
+   */
+  requests = 0;
+  failures = 0;
+
+  constructor(options: PartReadsOptions) {
+    this.options = options;
+    this.pageBytes = options.pageBytes ?? PAGE_BYTES;
+  }
+
+  deadlineMs(): number {
+    return this.options.clock.monotonicMs() + this.options.requestTimeoutMs;
+  }
+
+  /**
+   * Chooses who serves each of these partitions: this node if it can, else the leader, else another
+   * node with a replica. Nodes that have failed come last. Returns the partitions by node. Rejects
+   * at the deadline, or at once with an error that will not pass.
+   */
+  async places(
+    instant: PartInstant,
+    partitions: readonly number[],
+    failures: Failures,
+    deadlineMs: number,
+  ): Promise<ReadonlyMap<string, readonly number[]>> {
+    const { nodeId: self, directory, clock } = this.options;
+    for (;;) {
+      const places = this.#places(instant, partitions, failures);
+      if (typeof places !== 'number') return places;
+      const errors = [self, ...directory.holdersOf(places)].flatMap((nodeId) => failures.get(nodeId) ?? []);
+      const final = errors.find(({ code }) => FINAL.has(code));
+      if (final !== undefined) throw final;
+      if (clock.monotonicMs() + PAUSE_MS >= deadlineMs) {
+        const why = errors.at(-1)?.message ?? 'nobody is known to have one';
+        throw new CairnError('unavailable', `no replica of partition ${places} could be read: ${why}`);
+      }
+      failures.clear();
+      directory.hurry();
+      await sleep(clock, PAUSE_MS);
+    }
+  }
+
+  /** As `places`, or a partition for which no node is left. */
+  #places({ indexes }: PartInstant, partitions: readonly number[], failures: Failures): Map<string, number[]> | number {
+    const { nodeId: self, host, directory } = this.options;
+    const places = new Map<string, number[]>();
+    for (const partition of partitions) {
+      const isHere = host.groups[partition]!.appliedIndex >= indexes.get(partition)! && !failures.has(self);
+      const holders = directory.holdersOf(partition).filter((holder) => !failures.has(holder));
+      const other = detour('server-part-of-follower') ? holders.at(-1) : holders[0];
+      const nodeId = isHere && !detour('server-part-elsewhere') ? self : other;
+      if (nodeId === undefined) return partition;
+      const others = places.get(nodeId);
+      if (others === undefined) places.set(nodeId, [partition]);
+      else others.push(partition);
+    }
+    return places;
+  }
+
+  ask(
+    nodeId: string,
+    instant: PartInstant,
+    partitions: readonly number[],
+    read: PartRequest['read'],
+    maxBytes: number,
+  ): Promise<PartAnswer> {
+    const { nodeId: self, server, ask, requestTimeoutMs } = this.options;
+    const { revision } = instant;
+    const request = {
+      revision,
+      partitions,
+      indexes: indexesOf(instant, partitions),
+      read,
+      maxBytes: Math.min(maxBytes, this.pageBytes),
+    };
+    if (nodeId === self) return server.handle(request);
+    this.requests++;
+    return ask(nodeId, request, Math.min(ANSWER_MS, requestTimeoutMs / 2));
+  }
+
+  /** Notes that the node could not serve a read. Throws errors that another node would give too. */
+  failed(nodeId: string, error: unknown, failures: Failures): void {
+    if (!(error instanceof CairnError) || error.code === 'protocol_error') throw error;
+    this.failures++;
+    failures.set(nodeId, error);
+  }
+
+  /** Fills in what these keys show at the instant. */
+  async get(instant: PartInstant, wanted: readonly WantedKey[], user?: string): Promise<void> {
+    await this.#get(instant, wanted, new Map(), this.deadlineMs(), user === undefined ? {} : { user });
+  }
+
+  async #get(
+    instant: PartInstant,
+    wanted: readonly WantedKey[],
+    failures: Failures,
+    deadlineMs: number,
+    reader: { readonly user?: string },
+  ): Promise<void> {
+    const places = await this.places(
+      instant,
+      [...new Set(wanted.map(({ partition }) => partition))],
+      failures,
+      deadlineMs,
+    );
+    await Promise.all(
+      Array.from(places, async ([nodeId, partitions]) => {
+        let left = wanted.filter(({ partition }) => partitions.includes(partition));
+        try {
+          while (left.length > 0) {
+            const keys = left.map(({ key }) => key);
+            const { items } = await this.ask(nodeId, instant, partitions, { keys, ...reader }, this.pageBytes);
+            for (const [i, item] of items.entries()) left[i]!.found = item.revision === 0 ? null : item;
+            left = left.slice(items.length);
+          }
+        } catch (error) {
+          this.failed(nodeId, error, failures);
+          await this.#get(instant, left, failures, deadlineMs, reader);
+        }
+      }),
+    );
+  }
+}
+
+export function indexesOf({ indexes }: PartInstant, partitions: readonly number[]): number[] {
+  return partitions.map((partition) => indexes.get(partition)!);
+}

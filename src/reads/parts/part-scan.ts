@@ -1,0 +1,53 @@
+import type { PinnedInstant } from '../timestamps/instants.js';
+import type { Revision } from '../../lsm/row-key.js';
+import { collectItems, giveItem } from '../scan-items.js';
+import type { StoredItem } from '../../codec/versions.js';
+import type { ItemSource, Scan, TakeItem } from '../../service/service.js';
+
+const AHEAD_BYTES = 256 << 10;
+
+/** A scan over the cluster. Keeps its instant pinned here until it is closed. */
+export class PartScan implements Scan {
+  readonly #instant: PinnedInstant;
+  readonly #source: ItemSource;
+  #ahead: StoredItem[] = [];
+
+  constructor(instant: PinnedInstant, source: ItemSource) {
+    this.#instant = instant;
+    this.#source = source;
+  }
+
+  get revision(): Revision {
+    return this.#instant.revision;
+  }
+
+  get done(): boolean {
+    return this.#ahead.length === 0 && this.#source.done;
+  }
+
+  /**
+   * Reads the first items. If the history is gone on another node, this fails while the caller can
+   * still take another instant.
+   */
+  async begin(limit: number): Promise<void> {
+    this.#ahead = await collectItems(this.#source, limit, AHEAD_BYTES);
+  }
+
+  read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
+    const ahead = this.#ahead;
+    if (ahead.length === 0) return this.#source.read(limit, maxBytes, take);
+    let count = 0;
+    for (let bytes = 0; count < limit && count < ahead.length && (count === 0 || bytes < maxBytes); count++) {
+      const item = ahead[count]!;
+      giveItem(item, take);
+      bytes += item.key.length + item.value.length;
+    }
+    this.#ahead = ahead.slice(count);
+    return Promise.resolve();
+  }
+
+  close(): void {
+    this.#source.close();
+    this.#instant.release();
+  }
+}

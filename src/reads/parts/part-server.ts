@@ -1,0 +1,159 @@
+import { compareBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import { xxHash32 } from '../../base/hash.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { allReached, PATIENCE_MS } from '../timestamps/all-reached.js';
+import type { GroupHost } from '../../groups/group-host.js';
+import { partitionOf } from '../../base/placement.js';
+import { crashPoint } from '../../base/places.js';
+import type { PartAnswer, PartPage, PartRequest } from '../../codec/part-protocol.js';
+import type { StoredItem } from '../../codec/versions.js';
+import type { Engine } from '../../engine/engine.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Group } from '../../groups/group.js';
+import { historyGone } from '../history-gone.js';
+import { NodeScan } from '../node-scan.js';
+import { readVersion } from '../read-version.js';
+import { collectItems, countItems } from '../scan-items.js';
+import type { Gate } from '../../transactions/lock-gate.js';
+import { KeptRevisions } from './kept-revisions.js';
+
+export interface PartServerOptions {
+  readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
+  readonly engine: Engine;
+  readonly clock: Clock;
+  /** As in NodeScanOptions. */
+  readonly gate?: Gate;
+}
+
+/** Requests at a time, as each holds a page. More are refused as `overloaded`. */
+const MOST_UNDER_WAY = 256;
+const KEYS_AT_ONCE = 16;
+const ABSENT: StoredItem = {
+  key: new Uint8Array(0),
+  value: new Uint8Array(0),
+  revision: 0,
+  expiresAtMs: 0,
+  contentType: '',
+};
+
+/** Shows other nodes what the replicas here have at an instant that these nodes have found. */
+export class PartServer {
+  readonly #options: PartServerOptions;
+  readonly #kept: KeptRevisions;
+  #underWay = 0;
+
+  constructor(options: PartServerOptions) {
+    this.#options = options;
+    this.#kept = new KeptRevisions(options.engine, options.clock);
+  }
+
+  /**
+   * Rejects with `not_leader` if a partition has no replica here, `not_ready` if its replica is
+   * behind, and `history_gone` or `unavailable` if the history is gone. Another node may serve it
+   * then.
+   */
+  async handle(request: PartRequest): Promise<PartAnswer> {
+    if (this.#underWay >= MOST_UNDER_WAY) {
+      throw new CairnError('overloaded', `${this.#underWay} reads of other nodes are under way here; retry`);
+    }
+    this.#underWay++;
+    try {
+      return await this.#pinned(request);
+    } finally {
+      this.#underWay--;
+    }
+  }
+
+  async #pinned(request: PartRequest): Promise<PartAnswer> {
+    const { engine } = this.#options;
+    const { revision, partitions } = request;
+    const indexes = bugPlanted('server-part-before-applied') ? partitions.map(() => 0) : request.indexes;
+    const groups = presentGroups(this.#options.host.groups, partitions);
+    if (revision < engine.historyFloor) throw historyGone(revision, engine.historyFloor);
+    const pin = engine.pinRevision(revision);
+    try {
+      await allReached(this.#options, groups, indexes, revision, PATIENCE_MS);
+      crashPoint('server-part-read');
+      const { read } = request;
+      return await ('range' in read
+        ? this.#page({ ...request, indexes }, read)
+        : this.#keys({ ...request, indexes }, read.keys));
+    } finally {
+      pin.release();
+    }
+  }
+
+  async #page(
+    { revision, partitions, indexes, maxBytes }: PartRequest,
+    { range, limit, isLater }: PartPage,
+  ): Promise<PartAnswer> {
+    const { engine, clock, gate } = this.#options;
+    const groups = presentGroups(this.#options.host.groups, partitions);
+    const scan = new NodeScan({
+      engine,
+      clock,
+      groups,
+      indexes,
+      scan: range,
+      revision,
+      onClose: () => undefined,
+      ...(gate && { gate }),
+    });
+    try {
+      const items = await (range.countOnly ? countItems(scan) : collectItems(scan, Math.max(1, limit), maxBytes));
+      if (isLater && !scan.done) this.#kept.keep(revision);
+      return { items, done: scan.done };
+    } finally {
+      scan.close();
+    }
+  }
+
+  async #keys(
+    { revision, partitions, indexes, maxBytes }: PartRequest,
+    keys: readonly Uint8Array[],
+  ): Promise<PartAnswer> {
+    const { engine, host, gate } = this.#options;
+    const items: StoredItem[] = [];
+    let bytes = 0;
+    while (items.length < keys.length) {
+      const some = keys.slice(items.length, items.length + KEYS_AT_ONCE);
+      const isWanted = (key: Uint8Array): boolean => some.some((each) => compareBytes(each, key) === 0);
+      const passing = gate?.pass(presentGroups(this.#options.host.groups, partitions), revision, isWanted) ?? null;
+      if (passing !== null) await passing;
+      const versions = await Promise.all(
+        some.map((key) => {
+          const partition = partitionOf(key, 0, key.length, xxHash32(key, 0, key.length), host.groups.length);
+          const place = partitions.indexOf(partition);
+          if (place < 0) {
+            const text = `expected keys of partitions ${partitions.join()}, found one of ${partition}`;
+            throw new CairnError('protocol_error', text);
+          }
+          const [group] = presentGroups(host.groups, [partition]);
+          // The group may have another replica here by now.
+          if (group!.appliedIndex < indexes[place]!) throw noReplica(partition);
+          return readVersion(engine, group!, key, revision);
+        }),
+      );
+      for (const version of versions) {
+        items.push(version === null ? ABSENT : { key: ABSENT.key, ...version });
+        bytes += version?.value.length ?? 0;
+        if (bytes >= maxBytes) return { items, done: items.length === keys.length };
+      }
+    }
+    return { items, done: true };
+  }
+}
+
+/** The groups of these partitions. Throws `not_leader` if one has no replica here that others may read. */
+export function presentGroups(groups: readonly Group[], partitions: readonly number[]): readonly Group[] {
+  return partitions.map((partition) => {
+    const group = groups[partition];
+    if (group?.isCurrent === true) return group;
+    throw noReplica(partition);
+  });
+}
+
+function noReplica(partition: number): CairnError {
+  return new CairnError('not_leader', `this node has no replica of partition ${partition}`, { extra: { partition } });
+}

@@ -1,0 +1,139 @@
+import { bugPlanted } from '../../base/mutations.js';
+import type { PartRange } from '../../codec/part-protocol.js';
+import { NodeScan } from '../node-scan.js';
+import { giveItem } from '../scan-items.js';
+import type { ItemSource, TakeItem } from '../../service/service.js';
+import { rangeBehind } from '../user-keys.js';
+import { MergedSource } from './merged-source.js';
+import { indexesOf, type Failures, type PartInstant, type PartReads } from './part-reads.js';
+
+/** Items from one node. */
+interface NodeSource extends ItemSource {
+  /** What is left to read, also after an error. */
+  readonly rest: PartRange;
+}
+
+/**
+ * A range in some partitions, read from the nodes that have them. If a node fails, another one goes
+ * on behind the last key, at the same instant. So the result does not depend on the nodes.
+ */
+export class PartSource implements ItemSource {
+  done = false;
+  readonly #reads: PartReads;
+  #instant: PartInstant;
+  readonly #partitions: readonly number[];
+  readonly #failures: Failures;
+  /** What was left to read when `#source` was chosen. */
+  #range: PartRange;
+  /** The node of `#source`, if that is one node. */
+  #nodeId = '';
+  /** Null until a node is chosen. */
+  #source: NodeSource | MergedSource | null = null;
+  #isClosed = false;
+
+  constructor(
+    reads: PartReads,
+    instant: PartInstant,
+    partitions: readonly number[],
+    range: PartRange,
+    failures: Failures = new Map(),
+  ) {
+    this.#reads = reads;
+    this.#instant = instant;
+    this.#partitions = partitions;
+    this.#range = range;
+    this.#failures = failures;
+  }
+
+  async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
+    const deadlineMs = this.#reads.deadlineMs();
+    let isEmpty = true;
+    while (isEmpty && !this.done && !this.#isClosed) {
+      const source = (this.#source ??= await this.#open(deadlineMs));
+      if (this.#isClosed) return;
+      try {
+        await source.read(limit, maxBytes, (item) => {
+          isEmpty = false;
+          take(item);
+        });
+        this.done = source.done;
+        return;
+      } catch (error) {
+        // Its sources have already tried other nodes.
+        if (source instanceof MergedSource) throw error;
+        this.#reads.failed(this.#nodeId, error, this.#failures);
+        this.#range = source.rest;
+        source.close();
+        this.#source = null;
+        if (bugPlanted('server-part-rest-lost')) this.done = true;
+      }
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#source?.close();
+  }
+
+  async #open(deadlineMs: number): Promise<NodeSource | MergedSource> {
+    if (this.#failures.size > 0 && bugPlanted('server-part-at-another-instant')) {
+      this.#instant = { ...this.#instant, revision: this.#instant.revision + 2 ** 32 };
+    }
+    const places = await this.#reads.places(this.#instant, this.#partitions, this.#failures, deadlineMs);
+    const [first] = places;
+    const { reverse, countOnly } = this.#range;
+    if (places.size > 1) {
+      const shares = Array.from(places, ([, partitions]) => ({
+        partitions: partitions.length,
+        source: new PartSource(this.#reads, this.#instant, partitions, this.#range, this.#failures),
+      }));
+      return new MergedSource(shares, reverse, countOnly);
+    }
+    const [nodeId] = first!;
+    this.#nodeId = nodeId;
+    const { nodeId: self, engine, clock, host, gate } = this.#reads.options;
+    if (nodeId !== self) return new RemotePages(this.#reads, nodeId, this.#instant, this.#partitions, this.#range);
+    const groups = this.#partitions.map((partition) => host.groups[partition]!);
+    return new NodeScan({
+      engine,
+      clock,
+      groups,
+      indexes: indexesOf(this.#instant, this.#partitions),
+      scan: this.#range,
+      revision: this.#instant.revision,
+      onClose: () => undefined,
+      ...(gate && { gate }),
+    });
+  }
+}
+
+/** A range in partitions of another node, page by page. */
+class RemotePages implements NodeSource {
+  done = false;
+  #isLater = false;
+  readonly #reads: PartReads;
+  readonly #nodeId: string;
+  readonly #instant: PartInstant;
+  readonly #partitions: readonly number[];
+  rest: PartRange;
+
+  constructor(reads: PartReads, nodeId: string, instant: PartInstant, partitions: readonly number[], range: PartRange) {
+    this.#reads = reads;
+    this.#nodeId = nodeId;
+    this.#instant = instant;
+    this.#partitions = partitions;
+    this.rest = range;
+  }
+
+  async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
+    const read = { range: this.rest, limit, isLater: this.#isLater };
+    const { items, done } = await this.#reads.ask(this.#nodeId, this.#instant, this.#partitions, read, maxBytes);
+    this.done = done;
+    this.#isLater = true;
+    const last = items.at(-1);
+    if (last !== undefined) this.rest = rangeBehind(this.rest, last.key);
+    for (const item of items) giveItem(item, take);
+  }
+
+  close(): void {}
+}

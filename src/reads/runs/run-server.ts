@@ -1,0 +1,85 @@
+import { CairnError } from '../../base/errors.js';
+import { crashPoint } from '../../base/places.js';
+import type { Engine } from '../../engine/engine.js';
+import type { SharedScan } from '../../engine/shared-scan.js';
+import type { Group } from '../../groups/group.js';
+import type { GroupHost } from '../../groups/group-host.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Executor } from '../../ports/executor.js';
+import { allReached, PATIENCE_MS } from '../timestamps/all-reached.js';
+import type { Gate } from '../../transactions/lock-gate.js';
+import { historyGone } from '../history-gone.js';
+import { KeptRevisions } from '../parts/kept-revisions.js';
+import { presentGroups } from '../parts/part-server.js';
+import { TableReads } from '../table-reads.js';
+import type { RunRequest, SortedRun } from './run-rpc.js';
+
+export interface ReadRunInput {
+  readonly scan: SharedScan;
+  readonly maxBytes: number;
+}
+
+/** What a worker does for a run. */
+export type RunJobs = { readRun: { input: ReadRunInput; output: SortedRun } };
+
+export interface RunServerOptions {
+  readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
+  readonly engine: Engine;
+  readonly executor: Executor<RunJobs>;
+  readonly clock: Clock;
+  /** As in NodeScanOptions. */
+  readonly gate?: Gate;
+}
+
+/** Has a worker read the keys of replicas here from their tables, at an instant that another node has found. */
+export class RunServer {
+  readonly #options: RunServerOptions;
+  readonly #kept: KeptRevisions;
+  /** Of the last instant, by partitions: what a request has brought into tables is there for the next one, too. */
+  readonly #tables = new Map<string, { readonly groups: readonly Group[]; readonly reads: TableReads }>();
+
+  constructor(options: RunServerOptions) {
+    this.#options = options;
+    this.#kept = new KeptRevisions(options.engine, options.clock);
+  }
+
+  /** Rejects as `PartServer.handle` does, and with `corruption`. */
+  async handle({ revision, partitions, indexes, startKey, maxBytes }: RunRequest): Promise<SortedRun> {
+    const { host, engine, executor } = this.#options;
+    const groups = presentGroups(host.groups, partitions);
+    if (revision < engine.historyFloor) throw historyGone(revision, engine.historyFloor);
+    const pin = engine.pinRevision(revision);
+    try {
+      await allReached(this.#options, groups, indexes, revision, PATIENCE_MS);
+      crashPoint('server-run-read');
+      const shared = await this.#tablesOf(groups, revision, indexes).from(startKey);
+      if (shared === null) throw new CairnError('not_leader', 'a replica has just left this node');
+      try {
+        const run = await executor.run('readRun', { scan: shared.scan, maxBytes }, 'background');
+        this.#kept.keep(revision);
+        return run;
+      } catch (error) {
+        if (error instanceof CairnError) throw error;
+        // A file could not be opened, for example. Another node can serve the run.
+        throw new CairnError('disk_error', (error as Error).message, { cause: error });
+      } finally {
+        shared.release();
+      }
+    } finally {
+      pin.release();
+    }
+  }
+
+  #tablesOf(groups: readonly Group[], revision: number, indexes: readonly number[]): TableReads {
+    const [before] = this.#tables.values();
+    if (before?.reads.revision !== revision) this.#tables.clear();
+    const name = groups.map(({ partition }) => partition).join();
+    const known = this.#tables.get(name);
+    if (known !== undefined && groups.every((group, i) => group === known.groups[i])) return known.reads;
+    const byPartition = new Map(groups.map(({ partition }, i) => [partition, indexes[i]!]));
+    const instant = { revision, indexes: byPartition, release: () => undefined };
+    const reads = new TableReads({ ...this.#options, groups }, instant);
+    this.#tables.set(name, { groups, reads });
+    return reads;
+  }
+}

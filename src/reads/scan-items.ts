@@ -1,0 +1,72 @@
+import { copyBytes } from '../base/bytes.js';
+import type { ItemView, StoredItem } from '../codec/versions.js';
+import { MAX_USER_KEY_BYTES } from '../lsm/row-key.js';
+import type { ItemSource, TakeItem } from '../service/service.js';
+
+const NO_BYTES = new Uint8Array(0);
+const FIRST_KEY_BYTES = 64;
+
+/** Reads items into memory of their own. */
+export async function collectItems(source: ItemSource, limit: number, maxBytes: number): Promise<StoredItem[]> {
+  const items: StoredItem[] = [];
+  await source.read(limit, maxBytes, (item) => {
+    const { revision, expiresAtMs, contentType } = item;
+    const key = copyBytes(item.key, item.keyStart, item.keyLength);
+    const value = copyBytes(item.bytes, item.start, item.length);
+    const copy = { key, value, revision, expiresAtMs, contentType };
+    items.push(item.count === undefined ? copy : { ...copy, count: item.count });
+  });
+  return items;
+}
+
+/** Takes some milliseconds. */
+const KEYS_COUNTED_AT_ONCE = 16_384;
+
+/**
+ * Reads some thousand items. Returns the last one without its value, with the count of all; or
+ * nothing if none was left.
+ */
+export async function countItems(source: ItemSource): Promise<StoredItem[]> {
+  const last = new LastKey();
+  let count = 0;
+  let revision = 0;
+  await source.read(KEYS_COUNTED_AT_ONCE, Number.POSITIVE_INFINITY, (item) => {
+    last.keep(item);
+    count += item.count ?? 1;
+    revision = item.revision;
+  });
+  if (count === 0) return [];
+  return [{ key: last.bytes, value: NO_BYTES, revision, expiresAtMs: 0, contentType: '', count }];
+}
+
+/** A copy of the last key that a scan has shown. Makes no object for each key. */
+export class LastKey {
+  #buffer = new Uint8Array(FIRST_KEY_BYTES);
+  #length = 0;
+
+  keep({ key, keyStart, keyLength }: ItemView): void {
+    if (keyLength > this.#buffer.length) this.#buffer = new Uint8Array(MAX_USER_KEY_BYTES);
+    for (let i = 0; i < keyLength; i++) this.#buffer[i] = key[keyStart + i]!;
+    this.#length = keyLength;
+  }
+
+  get bytes(): Uint8Array {
+    return this.#buffer.subarray(0, this.#length);
+  }
+}
+
+export function giveItem(item: StoredItem, take: TakeItem): void {
+  const { key, value, revision, expiresAtMs, contentType, count } = item;
+  const view: ItemView = {
+    key,
+    keyStart: 0,
+    keyLength: key.length,
+    bytes: value,
+    start: 0,
+    length: value.length,
+    revision,
+    expiresAtMs,
+    contentType,
+  };
+  take(count === undefined ? view : { ...view, count });
+}

@@ -1,0 +1,79 @@
+import { CairnError, CorruptionError } from '../base/errors.js';
+import type { DocumentKind } from '../cluster/meta-document.js';
+
+/** `warn`: values that do not fit are stored, and counted. */
+export const SCHEMA_MODES = ['enforce', 'warn'] as const;
+export type SchemaMode = (typeof SCHEMA_MODES)[number];
+
+/** The schema for the values under a prefix. Of several prefixes of a key the longest one counts. */
+export interface PrefixSchema {
+  readonly prefix: string;
+  /** The epoch of the set in which it changed last. */
+  readonly version: number;
+  readonly mode: SchemaMode;
+  /** JSON text. */
+  readonly schema: string;
+}
+
+/** All schemas of the cluster, a document of the meta group. */
+export interface SchemaSet {
+  /** Rises by one with each change. */
+  readonly epoch: number;
+  /** By prefix. */
+  readonly schemas: readonly PrefixSchema[];
+}
+
+export const MOST_PREFIX_BYTES = 1024;
+const MOST_SCHEMAS = 256;
+/** Of all schemas together. Every node keeps them in memory. */
+const MOST_SET_BYTES = 1 << 20;
+const NO_SCHEMAS: SchemaSet = { epoch: 0, schemas: [] };
+
+export function schemaOf(set: SchemaSet | null, prefix: string): PrefixSchema | undefined {
+  return set?.schemas.find((each) => each.prefix === prefix);
+}
+
+/** Returns null if nothing changes. Throws `too_large`. */
+export function withSchema(set: SchemaSet | null, wanted: Omit<PrefixSchema, 'version'>): SchemaSet | null {
+  const { epoch, schemas } = set ?? NO_SCHEMAS;
+  const known = schemaOf(set, wanted.prefix);
+  if (known?.mode === wanted.mode && known.schema === wanted.schema) return null;
+  const { prefix, mode, schema } = wanted;
+  const others = schemas.filter((each) => each !== known);
+  const next = [...others, { prefix, version: epoch + 1, mode, schema }];
+  const bytes = next.reduce((sum, each) => sum + Buffer.byteLength(each.schema), 0);
+  if (next.length > MOST_SCHEMAS || bytes > MOST_SET_BYTES) {
+    const expected = `expected at most ${MOST_SCHEMAS} schemas with ${MOST_SET_BYTES} bytes`;
+    throw new CairnError('too_large', `${expected}, found ${next.length} with ${bytes}`);
+  }
+  return { epoch: epoch + 1, schemas: next.sort((a, b) => (a.prefix < b.prefix ? -1 : 1)) };
+}
+
+/** Returns null if there is no schema for the prefix. */
+export function withoutSchema(set: SchemaSet | null, prefix: string): SchemaSet | null {
+  const known = schemaOf(set, prefix);
+  if (set === null || known === undefined) return null;
+  return { epoch: set.epoch + 1, schemas: set.schemas.filter((each) => each !== known) };
+}
+
+/** JSON, the value of one row. */
+export const SCHEMA_SET: DocumentKind<SchemaSet> = {
+  name: 'schemas',
+  encode: (set) => Buffer.from(JSON.stringify(set)),
+  decode(bytes) {
+    const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8');
+    try {
+      const set = JSON.parse(text) as SchemaSet;
+      const isWhole = set.schemas.every(
+        ({ prefix, version, mode, schema }) =>
+          [prefix, schema].every((each) => typeof each === 'string') &&
+          Number.isSafeInteger(version) &&
+          SCHEMA_MODES.includes(mode),
+      );
+      if (isWhole && Number.isSafeInteger(set.epoch)) return set;
+    } catch {
+      // Reported below.
+    }
+    throw new CorruptionError('schemas', 'an epoch and a list of schemas', text.slice(0, 100));
+  },
+};

@@ -1,0 +1,166 @@
+import {
+  decodePeerMessage,
+  peerWire,
+  type AgeFields,
+  type ContentFields,
+  type LockedChangeFields,
+} from '../codec/peer-protocol.js';
+import { MAX_REVISION, revisionAtMs } from '../groups/revision-clock.js';
+import type { Revision } from '../lsm/row-key.js';
+import type { Content } from '../commands/content.js';
+import { placeKey, systemKey, type Key } from '../commands/key.js';
+import type { Age, Attempt } from './attempt.js';
+import type { Change, FoundContent } from '../commands/txn-view.js';
+
+/**
+ * The rows of the namespace TRANSACTIONS. Their keys are text:
+ *
+ *   lock/<partition>/<attempt>   the keys that an attempt has locked in this partition
+ *   decision/<home>/<attempt>    an attempt that was committed; the row's revision is that of the
+ *                                transaction
+ *
+ * An attempt is `<home>.<term>.<number>`. The partition makes the keys of all partitions different,
+ * so one scan can read them together.
+ */
+export type RecordKind = 'lock' | 'decision';
+
+/** What a lock keeps others from, and for whom. */
+export interface LockClaim {
+  readonly age: Age;
+  readonly keys: readonly Uint8Array[];
+}
+
+export interface LockRecord extends LockClaim {
+  readonly success: readonly Change[];
+  readonly failure: readonly Change[];
+}
+
+export interface DecisionRecord {
+  readonly succeeded: boolean;
+  readonly partitions: readonly number[];
+}
+
+const SLASH = 0x2f;
+const DOT = 0x2e;
+const ZERO = 0x30;
+/** Room for the longest key. */
+const scratch = new Uint8Array(80);
+
+/** Written digit by digit: through a string it takes several times as long. */
+export function recordKey(kind: RecordKind, partition: number, { home, term, number }: Attempt): Key {
+  for (let i = 0; i < kind.length; i++) scratch[i] = kind.charCodeAt(i);
+  let at = writeDecimal(kind.length, SLASH, partition);
+  at = writeDecimal(at, SLASH, home);
+  at = writeDecimal(at, DOT, term);
+  at = writeDecimal(at, DOT, number);
+  const bytes = new Uint8Array(at);
+  for (let i = 0; i < at; i++) bytes[i] = scratch[i]!;
+  return systemKey(bytes);
+}
+
+/** Returns the offset behind the digits. */
+function writeDecimal(at: number, separator: number, value: number): number {
+  scratch[at] = separator;
+  let end = at + 2;
+  for (let rest = value; rest >= 10; rest = Math.floor(rest / 10)) end++;
+  for (let i = end - 1, rest = value; i > at; i--, rest = Math.floor(rest / 10)) scratch[i] = ZERO + (rest % 10);
+  return end;
+}
+
+/** Of the key of a row that begins at `start`. */
+export function kindOfRecord(bytes: Uint8Array, start: number): RecordKind {
+  return bytes[start] === 'd'.charCodeAt(0) ? 'decision' : 'lock';
+}
+
+/** The attempt that the key of a row names. */
+export function attemptOfRecord(bytes: Uint8Array, start: number, length: number): Attempt {
+  // The last three numbers.
+  let [home, term, number] = [0, 0, 0];
+  for (let i = start; i < start + length; i++) {
+    const digit = bytes[i]! - ZERO;
+    if (digit >= 0 && digit <= 9) number = number * 10 + digit;
+    else {
+      home = term;
+      term = number;
+      number = 0;
+    }
+  }
+  return { home, term, number };
+}
+
+export function encodeLockRecord({ age, keys, success, failure }: LockRecord): Uint8Array {
+  return peerWire.LockRecord.encode({
+    age,
+    keys: [...keys],
+    success: success.map(changeFields),
+    failure: failure.map(changeFields),
+  }).finish();
+}
+
+/** Byte fields are views of `bytes`. */
+export function decodeLockRecord(bytes: Uint8Array, partitionCount: number): LockRecord {
+  const { age, keys, success, failure } = decodePeerMessage(peerWire.LockRecord, bytes);
+  const changeOf = ({ key, content }: LockedChangeFields): Change => ({
+    key: placeKey(key!, partitionCount),
+    content: content ? contentOf(content) : null,
+  });
+  return { age: ageOf(age), keys, success: success.map(changeOf), failure: failure.map(changeOf) };
+}
+
+/** As `decodeLockRecord`, without what will be stored. */
+export function decodeLockClaim(bytes: Uint8Array): LockClaim {
+  const { age, keys } = decodePeerMessage(peerWire.LockRecord, bytes);
+  return { age: ageOf(age), keys };
+}
+
+function changeFields({ key, content }: Change): LockedChangeFields {
+  return { key: key.bytes, content: content === null ? null : contentFields(content) };
+}
+
+export function contentFields(
+  { value, contentType, expiry, expiresAt }: Content,
+  revision: Revision = 0,
+): ContentFields {
+  const ttlSeconds = expiry === null || expiry.expiresAtMs > 0 ? 0 : expiry.ttlSeconds;
+  const end = expiry === null ? expiresAt : expiry.expiresAtMs > 0 ? instantOf(expiry.expiresAtMs) : 0;
+  return { value, contentType, ttlSeconds, expiresAt: end, revision };
+}
+
+/** At least 1, because 0 stands for "never". */
+function instantOf(expiresAtMs: number): Revision {
+  return Math.max(1, Math.min(Math.floor(revisionAtMs(expiresAtMs)), MAX_REVISION));
+}
+
+/** A class for the same reason as `HashedKey` in ../key.ts. */
+class DecodedContent implements FoundContent {
+  declare readonly value: Uint8Array;
+  declare readonly contentType: string;
+  declare readonly expiry: FoundContent['expiry'];
+  declare readonly expiresAt: Revision;
+  declare readonly revision: Revision;
+
+  constructor({ value, contentType, ttlSeconds, expiresAt, revision }: ContentFields) {
+    this.value = value ?? new Uint8Array(0);
+    this.contentType = contentType ?? '';
+    this.expiry = ttlSeconds ? { ttlSeconds, expiresAtMs: 0 } : null;
+    this.expiresAt = expiresAt ?? 0;
+    this.revision = revision ?? 0;
+  }
+}
+
+export function contentOf(fields: ContentFields): FoundContent {
+  return new DecodedContent(fields);
+}
+
+export function ageOf(fields: AgeFields | null | undefined): Age {
+  return { instant: fields?.instant ?? 0, home: fields?.home ?? 0, number: fields?.number ?? 0 };
+}
+
+export function encodeDecision({ succeeded, partitions }: DecisionRecord): Uint8Array {
+  return peerWire.DecisionRecord.encode({ succeeded, partitions: [...partitions] }).finish();
+}
+
+export function decodeDecision(bytes: Uint8Array): DecisionRecord {
+  const { succeeded, partitions } = decodePeerMessage(peerWire.DecisionRecord, bytes);
+  return { succeeded, partitions };
+}

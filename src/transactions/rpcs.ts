@@ -1,0 +1,165 @@
+import { CairnError } from '../base/errors.js';
+import { decodeError, decodeTxnFields, encodeError, wire } from '../codec/client-protocol.js';
+import { decodePeerMessage, peerWire, type AttemptFields, type FoundBranchFields } from '../codec/peer-protocol.js';
+import { LATEST, type Revision } from '../lsm/row-key.js';
+import { NOTHING, type Rpc } from '../peers/rpc.js';
+import type { TxnOperation } from '../commands/command.js';
+import type { Age, Attempt } from './attempt.js';
+import type { Committed } from './end-step.js';
+import type { FoundBranch, LockedPart } from './lock-step.js';
+import { ageOf, contentFields, contentOf } from './records.js';
+import type { TxnFields } from '../commands/txn-codec.js';
+import { WRITTEN, type OperationResult } from '../commands/txn-view.js';
+
+// What nodes ask each other for transactions over several partitions.
+
+export interface LockQuestion {
+  readonly partition: number;
+  readonly attempt: Attempt;
+  readonly age: Age;
+  /** The part of the transaction in this partition. */
+  readonly txn: TxnFields;
+}
+
+/** What became of an attempt, as the leader of its home knows it. */
+export type AttemptOutcome =
+  /** This node can't tell. */
+  | 'not-known'
+  /** It is not decided, and will be above the instant of the question. */
+  | 'open'
+  /** It will write nothing that it has not written. */
+  | 'over'
+  | Committed;
+
+export interface OutcomesQuestion {
+  readonly attempts: readonly Attempt[];
+  readonly instant: Revision;
+}
+
+export interface EndQuestion {
+  readonly partition: number;
+  readonly attempt: Attempt;
+  readonly committed: Committed | null;
+  /** Nobody waits for the end, so it may share the entry of another write. */
+  readonly canWait: boolean;
+}
+
+/** The results travel without the kinds of their operations, which the asker knows: see `typed`. */
+export const LOCK: Rpc<LockQuestion, LockedPart> = {
+  number: peerWire.Rpc.LOCK,
+  question: {
+    encode: ({ partition, attempt, age, txn }) =>
+      peerWire.LockRequest.encode({ partition, attempt, age, txn: wire.Txn.encode(txn).finish() }).finish(),
+    decode: (bytes) => {
+      const { partition, attempt, age, txn } = decodePeerMessage(peerWire.LockRequest, bytes);
+      // A copy, as a view would keep all that came with it in memory while the transaction waits.
+      return { partition, attempt: attemptOf(attempt), age: ageOf(age), txn: decodeTxnFields(Buffer.from(txn)) };
+    },
+  },
+  answer: {
+    encode: ({ revision, holds, ends, schemaEpoch, success, failure }) =>
+      peerWire.LockAnswer.encode({
+        revision,
+        holds,
+        ends: ends === LATEST ? 0 : ends,
+        schemaEpoch,
+        success: branchFields(success),
+        failure: branchFields(failure),
+      }).finish(),
+    decode: (bytes) => {
+      const { revision, holds, ends, schemaEpoch, success, failure } = decodePeerMessage(peerWire.LockAnswer, bytes);
+      return {
+        revision,
+        holds,
+        ends: ends === 0 ? LATEST : ends,
+        schemaEpoch,
+        success: branchOf(success ?? {}),
+        failure: branchOf(failure ?? {}),
+      };
+    },
+  },
+};
+
+export const OUTCOMES: Rpc<OutcomesQuestion, readonly AttemptOutcome[]> = {
+  number: peerWire.Rpc.OUTCOMES,
+  question: {
+    encode: ({ attempts, instant }) => peerWire.OutcomesRequest.encode({ attempts: [...attempts], instant }).finish(),
+    decode: (bytes) => {
+      const { attempts, instant } = decodePeerMessage(peerWire.OutcomesRequest, bytes);
+      return { attempts: attempts.map(attemptOf), instant };
+    },
+  },
+  answer: {
+    encode: (outcomes) =>
+      peerWire.OutcomesAnswer.encode({
+        outcomes: outcomes.map((outcome) =>
+          typeof outcome === 'string'
+            ? { state: STATES[outcome] }
+            : { ...outcome, state: peerWire.AttemptState.COMMITTED },
+        ),
+      }).finish(),
+    decode: (bytes) =>
+      decodePeerMessage(peerWire.OutcomesAnswer, bytes).outcomes.map(({ state, revision, succeeded }) => {
+        if (state === peerWire.AttemptState.COMMITTED)
+          return { revision: revision ?? 0, succeeded: succeeded ?? false };
+        // A state that this version does not know tells nothing.
+        return state === STATES.open ? 'open' : state === STATES.over ? 'over' : 'not-known';
+      }),
+  },
+};
+
+const STATES = {
+  'not-known': peerWire.AttemptState.NOT_KNOWN,
+  open: peerWire.AttemptState.OPEN,
+  over: peerWire.AttemptState.OVER,
+} as const;
+
+export const END_LOCK: Rpc<EndQuestion, null> = {
+  number: peerWire.Rpc.END_LOCK,
+  question: {
+    encode: ({ partition, attempt, committed, canWait }) =>
+      peerWire.EndRequest.encode({
+        partition,
+        attempt,
+        canWait,
+        revision: committed?.revision ?? 0,
+        succeeded: committed?.succeeded ?? false,
+      }).finish(),
+    decode: (bytes) => {
+      const { partition, attempt, revision, succeeded, canWait } = decodePeerMessage(peerWire.EndRequest, bytes);
+      const committed = revision === 0 ? null : { revision, succeeded };
+      return { partition, attempt: attemptOf(attempt), committed, canWait };
+    },
+  },
+  answer: NOTHING,
+};
+
+function attemptOf(fields: AttemptFields | null | undefined): Attempt {
+  if (!fields) throw new CairnError('protocol_error', 'expected the attempt of a transaction, found none');
+  return { home: fields.home ?? 0, term: fields.term ?? 0, number: fields.number ?? 0 };
+}
+
+function branchFields({ problem, results }: FoundBranch): FoundBranchFields {
+  return {
+    error: problem === null ? null : encodeError(problem),
+    results: results.map((result) => {
+      if (result.kind !== 'found') return { deleted: result.kind === 'deleted' && result.deleted };
+      return result.found === null ? {} : { found: contentFields(result.found, result.found.revision) };
+    }),
+  };
+}
+
+function branchOf({ error, results }: FoundBranchFields): FoundBranch {
+  return {
+    problem: error ? decodeError(error) : null,
+    results: (results ?? []).map(({ deleted, found }): OperationResult =>
+      found ? { kind: 'found', found: contentOf(found) } : { kind: 'deleted', deleted: deleted ?? false },
+    ),
+  };
+}
+
+/** Gives a result that may have travelled the kind of its operation. */
+export function typed(result: OperationResult, { kind }: TxnOperation): OperationResult {
+  if (kind === 'get' || kind === 'increment') return result.kind === 'found' ? result : { kind: 'found', found: null };
+  return kind === 'delete' ? result : WRITTEN;
+}

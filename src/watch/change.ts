@@ -1,0 +1,95 @@
+import { compareBytes } from '../base/bytes.js';
+import type { KeyRange } from '../base/key-ranges.js';
+import { bugPlanted } from '../base/mutations.js';
+import type { StoredVersion } from '../codec/versions.js';
+import { isAbsentAt, isTombstone } from '../lsm/record.js';
+import type { Revision } from '../lsm/row-key.js';
+
+/** A list ends after about so many bytes, but has whole revisions. */
+export const LIST_BYTES = 1 << 20;
+/** A list ends after so many changes, also if few of them are wanted. */
+export const MOST_LOOKED_AT = 20_000;
+
+export type ChangeKind = 'put' | 'delete' | 'expire';
+
+/** One change of one key, as a view of memory that stays as it is. */
+export interface Change {
+  readonly kind: ChangeKind;
+  readonly revision: Revision;
+  readonly partition: number;
+  /** The key is `bytes[keyStart .. keyStart + keyLength)`. */
+  readonly bytes: Uint8Array;
+  readonly keyStart: number;
+  readonly keyLength: number;
+  /** The record (lsm/record.ts) that was stored. Only a put needs it. */
+  readonly recordStart: number;
+  readonly recordLength: number;
+  /** Where the key comes among those that expire (../expiry-rows.ts); null if it was written. */
+  readonly place: Uint8Array | null;
+  /**
+   * What the key had before: null for nothing, undefined if nobody asked for it. Also undefined if it had no
+   * room in the list: one revision may replace any number of large values. `ChangeReader.previous` adds it then.
+   */
+  readonly previous?: StoredVersion | null;
+}
+
+/** Changes in the order of their revisions. */
+export interface ChangeList {
+  readonly changes: readonly Change[];
+  /** The list has all changes up to this revision. */
+  readonly to: Revision;
+  /**
+   * Any number of keys may expire at one instant. If the list ends among those that expire at `to`,
+   * this is the place of the last one. Otherwise null.
+   */
+  readonly within: Uint8Array | null;
+}
+
+export interface ListRequest {
+  /** In order, without overlaps. */
+  readonly ranges: readonly KeyRange[];
+  readonly after: Revision;
+  readonly upTo: Revision;
+  /** The list ends after about so many changes or bytes. */
+  readonly mostChanges: number;
+  readonly maxBytes: number;
+}
+
+/** What a write has done to a key. A value may expire at once: then the key is absent from there on. */
+export function kindOfRecord(bytes: Uint8Array, recordStart: number, revision: Revision): ChangeKind {
+  if (isTombstone(bytes, recordStart)) return 'delete';
+  return isAbsentAt(bytes, recordStart, revision) ? 'expire' : 'put';
+}
+
+export function keyOf({ bytes, keyStart, keyLength }: Change): Uint8Array {
+  return bytes.subarray(keyStart, keyStart + keyLength);
+}
+
+export function bytesOf({ keyLength, recordLength, previous }: Change): number {
+  return keyLength + recordLength + (previous?.value.length ?? 0);
+}
+
+/** Merges lists of other keys each. What some of them do not have yet is left out. */
+export function mergeLists(lists: readonly ChangeList[]): ChangeList {
+  const [first, ...others] = lists;
+  if (first !== undefined && others.length === 0) return first;
+  let to = Infinity;
+  let within: Uint8Array | null = null;
+  for (const list of lists) {
+    if (list.to > to) continue;
+    if (list.to < to) within = null;
+    to = list.to;
+    if (list.within !== null && (within === null || compareBytes(list.within, within) < 0)) within = list.within;
+  }
+  const isCovered = ({ revision, place }: Change): boolean =>
+    revision < to || (revision === to && (within === null || place === null || compareBytes(place, within) <= 0));
+  const changes = lists.flatMap((list) => list.changes.filter(isCovered));
+  return { changes: bugPlanted('watch-unsorted') ? changes : changes.sort(inOrder), to, within };
+}
+
+/** At one revision, what was written comes before what expires. */
+function inOrder(a: Change, b: Change): number {
+  if (a.revision !== b.revision) return a.revision - b.revision;
+  if (a.place === null || b.place === null) return Number(a.place !== null) - Number(b.place !== null);
+  return compareBytes(a.place, b.place);
+}

@@ -1,0 +1,144 @@
+import type { CairnError } from '../base/errors.js';
+import type { KeyRange } from '../base/key-ranges.js';
+import type { Engine } from '../engine/engine.js';
+import type { GroupHost } from '../groups/group-host.js';
+import { LATEST } from '../lsm/row-key.js';
+import type { Ask } from '../peers/rpc.js';
+import type { Clock } from '../ports/clock.js';
+import { allReached, PATIENCE_MS } from '../reads/timestamps/all-reached.js';
+import { presentGroups } from '../reads/parts/part-server.js';
+import type { Failures, PartReads } from '../reads/parts/part-reads.js';
+import { mergeLists, type ChangeList } from './change.js';
+import type { ChangeFeed, ChangedKey, PolledPart } from './change-feed.js';
+import type { ChangeReader, ChangesRequest, IndexOf } from './change-reader.js';
+import { CHANGES, type ChangesAnswer, type ChangesQuestion } from './changes-rpc.js';
+
+export interface ChangesElsewhereOptions {
+  readonly nodeId: string;
+  readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
+  readonly engine: Pick<Engine, 'historyFloor'>;
+  readonly clock: Clock;
+  /** Knows which nodes have a partition. */
+  readonly parts: PartReads;
+  readonly ask: Ask;
+}
+
+interface AnsweredPart {
+  readonly partitions: readonly number[];
+  readonly answer: ChangesAnswer;
+}
+
+const ANSWER_MS = 2000;
+const EVERYTHING: readonly KeyRange[] = [{ startKey: new Uint8Array(0), endKey: null }];
+
+/**
+ * Gets changes of partitions that have no replica here from nodes that have one, and gives other
+ * nodes what the replicas here have.
+ */
+export class ChangesElsewhere {
+  readonly #options: ChangesElsewhereOptions;
+  #feed: ChangeFeed | null = null;
+  #reader: ChangeReader | null = null;
+
+  constructor(options: ChangesElsewhereOptions) {
+    this.#options = options;
+  }
+
+  /** What `answer` reads. */
+  serve(feed: ChangeFeed, reader: ChangeReader): void {
+    this.#feed = feed;
+    this.#reader = reader;
+  }
+
+  // --- Questions.
+
+  /** As `ChangeReader.read`. `here`: why this node can't read them itself. */
+  async read(request: ChangesRequest, indexOf: IndexOf, here?: CairnError): Promise<ChangeList> {
+    const maxBytes = Math.min(request.maxBytes, this.#options.parts.pageBytes);
+    const failures: Failures = new Map(here === undefined ? [] : [[this.#options.nodeId, here]]);
+    const parts = await this.#ask({ ...request, maxBytes, keysOnly: false }, indexOf, failures);
+    return mergeLists(parts.map(({ answer }) => answer));
+  }
+
+  /** As in PollElsewhere. */
+  async poll(
+    parts: readonly PolledPart[],
+    upTo: number,
+    changed: ChangedKey,
+    risen: (part: PolledPart, isUnknown: boolean, newest: number) => void,
+  ): Promise<void> {
+    const begins = parts.filter((part) => part.upTo === 0);
+    const goesOn = parts.filter((part) => part.upTo > 0);
+    await Promise.all(
+      [begins, goesOn].map(async (some) => {
+        if (some.length === 0) return;
+        const indexes = new Map(some.map(({ partition, index }) => [partition, index]));
+        const question = {
+          partitions: some.map(({ partition }) => partition),
+          ranges: EVERYTHING,
+          after: Math.min(...some.map((part) => part.upTo)),
+          within: null,
+          upTo,
+          withPrevious: false,
+          keysOnly: true,
+          maxBytes: this.#options.parts.pageBytes,
+        };
+        const answers = await this.#ask(question, (partition) => indexes.get(partition)!, new Map());
+        for (const { partitions, answer } of answers) {
+          const { changes, to: risenTo, within, applied, newest } = answer;
+          for (const { bytes, keyStart, keyLength, revision } of changes) changed(bytes, keyStart, keyLength, revision);
+          partitions.forEach((partition, i) =>
+            risen({ partition, upTo: risenTo, index: applied[i]! }, within !== null, newest),
+          );
+        }
+      }),
+    );
+  }
+
+  /** Asks other nodes when some fail. */
+  async #ask(
+    question: Omit<ChangesQuestion, 'indexes'>,
+    indexOf: IndexOf,
+    failures: Failures,
+    deadlineMs = this.#options.parts.deadlineMs(),
+  ): Promise<readonly AnsweredPart[]> {
+    const { nodeId: self, parts, ask } = this.#options;
+    const instant = { revision: question.upTo, indexes: { get: indexOf } };
+    const places = await parts.places(instant, question.partitions, failures, deadlineMs);
+    const answers = Array.from(places, async ([nodeId, partitions]): Promise<readonly AnsweredPart[]> => {
+      const own = { ...question, partitions };
+      const asked = { ...own, indexes: partitions.map(indexOf) };
+      try {
+        const answer = await (nodeId === self ? this.answer(asked) : ask(CHANGES, nodeId, asked, ANSWER_MS));
+        return [{ partitions, answer }];
+      } catch (error) {
+        parts.failed(nodeId, error, failures);
+        return this.#ask(own, indexOf, failures, deadlineMs);
+      }
+    });
+    return (await Promise.all(answers)).flat();
+  }
+
+  // --- Answers.
+
+  /**
+   * Rejects with `not_leader` if a partition has no replica here, with `not_ready` if it is behind, and
+   * with `history_gone`.
+   */
+  async answer({ indexes, keysOnly, ...request }: ChangesQuestion): Promise<ChangesAnswer> {
+    const { partitions, after } = request;
+    const groups = presentGroups(this.#options.host.groups, partitions);
+    await allReached(this.#options, groups, indexes, LATEST, PATIENCE_MS);
+    // The asker will come back for what changes next.
+    this.#feed!.remember(partitions);
+    const replicas = {
+      applied: groups.map(({ appliedIndex }) => appliedIndex),
+      newest: Math.max(...groups.map(({ appliedRevision }) => appliedRevision)),
+    };
+    if (!keysOnly) return { ...(await this.#reader!.readHere(request)), ...replicas };
+    const upTo = Math.min(request.upTo, ...partitions.map((partition) => this.#feed!.belowLocks(partition)));
+    if (after === 0 || upTo <= after) return { changes: [], to: upTo, within: null, ...replicas };
+    const list = await this.#reader!.readHere({ ...request, upTo });
+    return { ...list, changes: list.changes.map((change) => ({ ...change, recordLength: 0 })), ...replicas };
+  }
+}

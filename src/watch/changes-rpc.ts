@@ -1,0 +1,121 @@
+import { CairnError } from '../base/errors.js';
+import type { KeyRange } from '../base/key-ranges.js';
+import { decodePeerMessage, peerWire } from '../codec/peer-protocol.js';
+import type { StoredVersion } from '../codec/versions.js';
+import type { Revision } from '../lsm/row-key.js';
+import type { Rpc } from '../peers/rpc.js';
+import { kindOfRecord, type Change, type ChangeList } from './change.js';
+import type { ChangesRequest } from './change-reader.js';
+
+export interface ChangesQuestion extends ChangesRequest {
+  /** For each partition the index up to which a replica must have applied before it answers. */
+  readonly indexes: readonly number[];
+  readonly keysOnly: boolean;
+}
+
+export interface ChangesAnswer extends ChangeList {
+  /** For each partition what the replica had applied. */
+  readonly applied: readonly number[];
+  /** The newest revision that these replicas had applied; 0 from a node of an earlier version. */
+  readonly newest: Revision;
+}
+
+type ChangeFields = Parameters<typeof peerWire.ChangeItem.encode>[0];
+const NO_BYTES = new Uint8Array(0);
+
+/** Asks a node for changes that its replicas have applied. */
+export const CHANGES: Rpc<ChangesQuestion, ChangesAnswer> = {
+  number: peerWire.Rpc.CHANGES,
+  question: { encode: encodeQuestion, decode: decodeQuestion },
+  answer: { encode: encodeAnswer, decode: decodeAnswer },
+};
+
+function encodeQuestion({
+  withPrevious: previous,
+  needsAllPrevious,
+  within,
+  ...question
+}: ChangesQuestion): Uint8Array {
+  return peerWire.ChangesRequest.encode({
+    ...question,
+    partitions: [...question.partitions],
+    indexes: [...question.indexes],
+    ranges: [...question.ranges],
+    within: within ?? NO_BYTES,
+    previous,
+    previousInParts: previous && needsAllPrevious !== true,
+  }).finish();
+}
+
+function decodeQuestion(bytes: Uint8Array): ChangesQuestion {
+  const fields = decodePeerMessage(peerWire.ChangesRequest, bytes);
+  const { partitions, indexes, after, upTo, keysOnly, maxBytes, previous: withPrevious } = fields;
+  if (partitions.length === 0 || partitions.length !== indexes.length) {
+    const found = `${partitions.length} and ${indexes.length}`;
+    throw new CairnError('protocol_error', `expected partitions and an index for each, found ${found}`);
+  }
+  const ranges = fields.ranges.map(({ startKey, endKey }): KeyRange => {
+    return { startKey: startKey ?? NO_BYTES, endKey: endKey ?? null };
+  });
+  const previous = { withPrevious, needsAllPrevious: !fields.previousInParts };
+  return { partitions, indexes, ranges, after, within: orNull(fields.within), upTo, ...previous, keysOnly, maxBytes };
+}
+
+function encodeAnswer({ changes, to, within, applied, newest }: ChangesAnswer): Uint8Array {
+  return peerWire.ChangesAnswer.encode({
+    changes: changes.map(fieldsOf),
+    to,
+    within: within ?? NO_BYTES,
+    indexes: [...applied],
+    newest,
+  }).finish();
+}
+
+function decodeAnswer(bytes: Uint8Array): ChangesAnswer {
+  const { changes, to, within, indexes, newest } = decodePeerMessage(peerWire.ChangesAnswer, bytes);
+  return { changes: changes.map(changeOf), to, within: orNull(within), applied: indexes, newest };
+}
+
+function fieldsOf(change: Change): ChangeFields {
+  const { revision, partition, bytes, keyStart, keyLength, recordStart, recordLength, place, previous } = change;
+  return {
+    revision,
+    partition,
+    key: bytes.subarray(keyStart, keyStart + keyLength),
+    record: bytes.subarray(recordStart, recordStart + recordLength),
+    place: place ?? NO_BYTES,
+    ...(previous !== undefined && { previous: previous ?? {} }),
+  };
+}
+
+/** Copies the key and the record, as the message has much else. */
+function changeOf({ revision, partition, key, record, place, previous }: ChangeFields): Change {
+  const keyBytes = key ?? NO_BYTES;
+  const recordBytes = record ?? NO_BYTES;
+  const bytes = new Uint8Array(keyBytes.length + recordBytes.length);
+  bytes.set(keyBytes);
+  bytes.set(recordBytes, keyBytes.length);
+  const recordStart = keyBytes.length;
+  return {
+    kind: recordBytes.length === 0 ? 'expire' : kindOfRecord(bytes, recordStart, revision ?? 0),
+    revision: revision ?? 0,
+    partition: partition ?? 0,
+    bytes,
+    keyStart: 0,
+    keyLength: keyBytes.length,
+    recordStart,
+    recordLength: recordBytes.length,
+    place: orNull(place),
+    ...(previous && { previous: versionOf(previous) }),
+  };
+}
+
+function versionOf(fields: NonNullable<ChangeFields['previous']>): StoredVersion | null {
+  const { value, revision, expiresAtMs, contentType } = fields;
+  if (!revision) return null;
+  return { value: value ?? NO_BYTES, revision, expiresAtMs: expiresAtMs ?? 0, contentType: contentType ?? '' };
+}
+
+function orNull(bytes: Uint8Array | null | undefined): Uint8Array | null {
+  return bytes && bytes.length > 0 ? Uint8Array.from(bytes) : null;
+}

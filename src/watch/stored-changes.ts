@@ -1,0 +1,378 @@
+import { compareRanges, copyBytes } from '../base/bytes.js';
+import { CairnError } from '../base/errors.js';
+import { xxHash32 } from '../base/hash.js';
+import type { KeyRange } from '../base/key-ranges.js';
+import { bugPlanted } from '../base/mutations.js';
+import { PayloadSlabs } from '../base/payload-slabs.js';
+import { FOUND, type Engine } from '../engine/engine.js';
+import type { RevisionPin } from '../engine/tree/history.js';
+import type { Group } from '../groups/group.js';
+import type { Cursor } from '../lsm/cursor.js';
+import { isAbsentAt, recordPayloadStart } from '../lsm/record.js';
+import { EXPIRIES, LATEST, makeRowKey, SPACE_BYTES, spaceOf, USER_DATA, type Revision } from '../lsm/row-key.js';
+import type { Clock } from '../ports/clock.js';
+import { firstPlace, readPlace } from '../commands/expiry-rows.js';
+import { historyGone } from '../reads/history-gone.js';
+import { storedVersion } from '../reads/record-view.js';
+import { keyAfter } from '../reads/user-keys.js';
+import { bytesOf, keyOf, kindOfRecord, type Change, type ChangeList } from './change.js';
+import { firstRangeFrom, isInRanges } from './range-index.js';
+import type { IndexedVersion, VersionIndex } from './version-index.js';
+import { VersionIndexes } from './version-indexes.js';
+
+/** After this time, which all readers share, the event loop goes on for a turn. */
+const SLICE_MS = 4;
+const STEPS_PER_CLOCK_READ = 64;
+/** A list has at most one change for each of so many bytes that it may have. */
+const BYTES_OF_CHANGE = 256;
+/** So many records are read at the same time, as each may need a block from the disk. */
+const READ_AT_ONCE = 64;
+const SLAB_BYTES = 128 << 10;
+const MOST_EXPIRIES = 2_000;
+const EMPTY = new Uint8Array(0);
+
+export interface StoredRequest {
+  readonly ranges: readonly KeyRange[];
+  readonly after: Revision;
+  /** As in the list before; null for all that expires after `after`. */
+  readonly within: Uint8Array | null;
+  readonly upTo: Revision;
+  /** As in ChangesRequest. */
+  readonly maxBytes: number;
+}
+
+export interface StoredChangesOptions {
+  readonly engine: Engine;
+  readonly clock: Clock;
+  /** By partition. */
+  readonly groups: readonly Group[];
+}
+
+/** Reads changes from memtables and tables. Rejects with `history_gone`. */
+export class StoredChanges {
+  readonly indexes: VersionIndexes;
+  /** Versions and expiry rows that were looked at, since the start. */
+  rowsRead = 0;
+  readonly #engine: Engine;
+  readonly #clock: Clock;
+  readonly #groups: readonly Group[];
+  #readers = 0;
+
+  constructor({ engine, clock, groups }: StoredChangesOptions) {
+    this.#engine = engine;
+    this.#clock = clock;
+    this.#groups = groups;
+    this.indexes = new VersionIndexes(clock);
+  }
+
+  /**
+   * What was written. The oldest changes come first, so a later list can have the others. This one ends
+   * at `listUpTo` at the latest.
+   */
+  versions(partitions: readonly number[], request: StoredRequest, listUpTo = request.upTo): Promise<ChangeList> {
+    const { ranges, after, upTo, maxBytes } = request;
+    return this.#keeping(after, async (pin) => {
+      if (upTo <= after) return { changes: [], to: upTo, within: null };
+      const replicas = new Map(partitions.map((partition) => [partition, this.#groups[partition]!.replicaId]));
+      const slice = this.#slice();
+      const fill = async (empty: VersionIndex): Promise<void> => {
+        for (const partition of partitions) await this.#addVersions(partition, empty, slice, pin);
+      };
+      const scope = { replicas, ranges, after, upTo };
+      let index = await this.indexes.covering(scope, maxBytes, fill);
+      // The pass of another reader may have halved it meanwhile.
+      while (index.to <= after) index = await this.indexes.covering(scope, maxBytes, fill);
+      const mostChanges = maxBytes / BYTES_OF_CHANGE;
+      const { versions, to } = index.read(partitions, { ranges, after, upTo: listUpTo, mostChanges, maxBytes });
+      return { changes: await this.#changesOf(versions, slice, pin), to, within: null };
+    });
+  }
+
+  async #addVersions(partition: number, index: VersionIndex, slice: Slice, pin: RevisionPin): Promise<void> {
+    const { replicas, ranges, after } = index.scope;
+    const space = spaceOf(replicas.get(partition)!, USER_DATA);
+    const { endKey } = ranges.at(-1)!;
+    const lower = makeRowKey(space, ranges[0]!.startKey);
+    const upper = endKey === null ? makeRowKey(space + 1, EMPTY) : makeRowKey(space, endKey);
+    const endRun = (): void => {
+      index.endRun(partition);
+      this.indexes.fit();
+    };
+    const cursor = this.#engine.cursor({ lower, upper, above: after });
+    try {
+      while (!cursor.seek(lower, LATEST)) await cursor.load();
+      while (cursor.valid && compareRanges(cursor.key, cursor.keyStart, cursor.keyLength, upper, 0, upper.length) < 0) {
+        this.rowsRead++;
+        const { key, revision } = cursor;
+        const [start, length] = [cursor.keyStart + SPACE_BYTES, cursor.keyLength - SPACE_BYTES];
+        const { startKey } = ranges[firstRangeFrom(ranges, key, start, length)]!;
+        if (compareRanges(key, start, length, startKey, 0, startKey.length) < 0) {
+          const next = makeRowKey(space, startKey);
+          while (!cursor.seek(next, LATEST)) await cursor.load();
+        } else {
+          if (revision > after && revision <= index.to && index.add(cursor)) endRun();
+          while (!cursor.next()) await cursor.load();
+        }
+        if (slice.isOver()) {
+          await slice.turn();
+          this.#mustKeep(pin);
+        }
+      }
+      endRun();
+    } finally {
+      cursor.close();
+    }
+  }
+
+  /** Copies the versions, so that a list does not keep the memory of its index. */
+  async #changesOf(versions: readonly IndexedVersion[], slice: Slice, pin: RevisionPin): Promise<Change[]> {
+    const changes: Change[] = [];
+    const memory = new PayloadSlabs(versions.length < READ_AT_ONCE ? 0 : SLAB_BYTES);
+    /** The versions whose record needs a block from the disk, by their index in `changes`. */
+    const missing = new Map<number, IndexedVersion>();
+    const readMissing = async (): Promise<void> => {
+      const reads = Array.from(missing, async ([i, version]) => {
+        changes[i] = changeOfVersion(version, await this.#readRecord(version, pin), memory);
+      });
+      missing.clear();
+      await Promise.all(reads);
+    };
+    for (const [i, version] of versions.entries()) {
+      const record = version.record ?? this.#recordInMemory(version);
+      if (record !== null) changes[i] = changeOfVersion(version, record, memory);
+      else if (missing.set(i, version).size >= READ_AT_ONCE) await readMissing();
+      if (slice.isOver()) await slice.turn();
+    }
+    await readMissing();
+    return changes;
+  }
+
+  /** A view that is valid until the next read. It saves the copy and the promise of `#readRecord`. */
+  #recordInMemory({ partition, key, revision }: IndexedVersion): Uint8Array | null {
+    const space = spaceOf(this.#groups[partition]!.replicaId, USER_DATA);
+    const found = this.#engine.lookup(space, key, 0, key.length, xxHash32(key, 0, key.length), revision);
+    const { hit } = this.#engine;
+    return found === FOUND && hit.revision === revision ? hit.bytes.subarray(hit.start, hit.start + hit.length) : null;
+  }
+
+  async #readRecord({ partition, key, revision }: IndexedVersion, pin: RevisionPin): Promise<Uint8Array> {
+    const found = await this.#read(partition, key, revision);
+    if (found?.revision === revision) return found.record;
+    this.#mustKeep(pin);
+    throw replicaLeft();
+  }
+
+  /** What has expired. Nothing was written at that moment, so these changes have no other trace. */
+  async expiries(partitions: readonly number[], request: StoredRequest): Promise<ChangeList> {
+    const { ranges, after, within, upTo, maxBytes } = request;
+    const changes: Change[] = [];
+    let bytes = 0;
+    const slice = this.#slice();
+    let list: ChangeList = { changes, to: upTo, within: null };
+    // What expires at `after` itself is gone when the history begins there.
+    await this.#keeping(within === null ? after : after - 1, async (pin) => {
+      const cursor = this.#openExpiries(partitions, within === null ? firstPlace(after + 1) : keyAfter(within));
+      try {
+        let last = within;
+        let lastExpiry = after;
+        while (!cursor.seekToFirst()) await cursor.load();
+        for (let count = 0; cursor.valid; count++) {
+          const { expiry, written, partition } = readPlace(cursor.key, cursor.keyStart);
+          if (expiry > upTo) return;
+          if (count >= MOST_EXPIRIES || bytes >= maxBytes) {
+            list = { changes, to: lastExpiry, within: expiry === lastExpiry ? last : null };
+            return;
+          }
+          this.rowsRead++;
+          last = copyBytes(cursor.key, cursor.keyStart, cursor.keyLength);
+          lastExpiry = expiry;
+          const key = expiringKey(cursor);
+          const isWanted = isInRanges(ranges, key, 0, key.length);
+          if (isWanted && (await this.#expires(partition, key, written, expiry))) {
+            changes.push(changeOfExpiry(key, expiry, partition, last));
+            bytes += key.length;
+          }
+          while (!cursor.next()) await cursor.load();
+          if (slice.isOver()) {
+            await slice.turn();
+            this.#mustKeep(pin);
+          }
+        }
+      } finally {
+        cursor.close();
+      }
+    });
+    return list;
+  }
+
+  /**
+   * Calls `expire` for each key that may expire at an instant in (after, upTo], but for `most` keys
+   * only. Returns the instant of the next one.
+   */
+  async eachExpiring(
+    partitions: readonly number[],
+    after: Revision,
+    upTo: Revision,
+    most: number,
+    expire: (partition: number, key: Uint8Array, expiry: Revision) => void,
+  ): Promise<Revision> {
+    const cursor = this.#openExpiries(partitions, firstPlace(after + 1));
+    const slice = this.#slice();
+    try {
+      while (!cursor.seekToFirst()) await cursor.load();
+      for (let count = 0; cursor.valid; count++) {
+        const { expiry, partition } = readPlace(cursor.key, cursor.keyStart);
+        if (expiry > upTo || count === most) return expiry;
+        expire(partition, expiringKey(cursor), expiry);
+        while (!cursor.next()) await cursor.load();
+        if (slice.isOver()) await slice.turn();
+      }
+      return LATEST;
+    } finally {
+      cursor.close();
+    }
+  }
+
+  /**
+   * The same changes with what each key had before, as many as `maxBytes` allow. If that is in the middle of
+   * a revision, the rest of it follows: with `inParts` without what the keys had before.
+   */
+  async withPrevious(list: ChangeList, maxBytes: number, inParts: boolean): Promise<ChangeList> {
+    const [first] = list.changes;
+    if (first === undefined) return list;
+    const changes: Change[] = [];
+    let bytes = 0;
+    const slice = this.#slice();
+    await this.#keeping(first.revision - 1, async () => {
+      for (const change of list.changes) {
+        const last = changes.at(-1);
+        if (bytes >= maxBytes && (change.revision > last!.revision || last!.place !== null)) return;
+        const isLeftOut = inParts && bytes >= maxBytes && change.place === null;
+        changes.push(isLeftOut ? change : await this.#addPrevious(change));
+        bytes += bytesOf(changes.at(-1)!);
+        if (slice.isOver()) await slice.turn();
+      }
+    });
+    const next = list.changes[changes.length];
+    if (next === undefined) return { ...list, changes };
+    const { revision, place } = changes.at(-1)!;
+    return next.revision > revision
+      ? { changes, to: next.revision - 1, within: null }
+      : { changes, to: revision, within: place };
+  }
+
+  async #addPrevious(change: Change): Promise<Change> {
+    const before = change.revision - 1;
+    const found = await this.#read(change.partition, keyOf(change), before);
+    const isAbsent = found === null || isAbsentAt(found.record, 0, before);
+    return { ...change, previous: isAbsent ? null : storedVersion(found.record, found.revision) };
+  }
+
+  /** Whether the value that was written at `written` was there until it expired. */
+  async #expires(partition: number, key: Uint8Array, written: Revision, expiry: Revision): Promise<boolean> {
+    const found = await this.#read(partition, key, expiry);
+    return found?.revision === written || bugPlanted('watch-replaced-value-expires');
+  }
+
+  #read(partition: number, key: Uint8Array, at: Revision): ReturnType<Engine['read']> {
+    const space = spaceOf(this.#groups[partition]!.replicaId, USER_DATA);
+    return this.#engine.read(space, key, xxHash32(key, 0, key.length), at);
+  }
+
+  #openExpiries(partitions: readonly number[], startKey: Uint8Array): Cursor {
+    const spaces = partitions.map((partition) => spaceOf(this.#groups[partition]!.replicaId, EXPIRIES));
+    // With `expiryAt: 0` the cursor also shows what has expired.
+    return this.#engine.scan({ spaces, startKey, endKey: null, at: LATEST, expiryAt: 0 });
+  }
+
+  /** Keeps all changes above `after` from compaction while `read` runs. */
+  async #keeping<T>(after: Revision, read: (pin: RevisionPin) => Promise<T>): Promise<T> {
+    const floor = this.#engine.historyFloor;
+    if (after < floor && !bugPlanted('watch-lost-history-ignored')) throw historyGone(after, floor);
+    const pin = this.#engine.pinRevision(Math.max(after, floor));
+    this.#readers++;
+    try {
+      const result = await read(pin);
+      this.#mustKeep(pin);
+      return result;
+    } finally {
+      this.#readers--;
+      pin.release();
+    }
+  }
+
+  #slice(): Slice {
+    return new Slice(this.#clock, () => SLICE_MS / Math.max(1, this.#readers));
+  }
+
+  /** A snapshot from another node has no history, and waits only some seconds for readers. */
+  #mustKeep({ revision }: RevisionPin): void {
+    const floor = this.#engine.historyFloor;
+    if (revision < floor && !bugPlanted('watch-lost-history-ignored')) throw historyGone(revision, floor);
+  }
+}
+
+export function replicaLeft(): CairnError {
+  return new CairnError('not_ready', 'a replica left this node while its changes were read');
+}
+
+/** Long work in slices, so that other requests are served in between. */
+class Slice {
+  readonly #clock: Clock;
+  readonly #lengthMs: () => number;
+  #startedMs: number;
+  #steps = 0;
+
+  constructor(clock: Clock, lengthMs: () => number) {
+    this.#clock = clock;
+    this.#lengthMs = lengthMs;
+    this.#startedMs = clock.monotonicMs();
+  }
+
+  isOver(): boolean {
+    const isTimeToLook = ++this.#steps % STEPS_PER_CLOCK_READ === 0;
+    return isTimeToLook && this.#clock.monotonicMs() - this.#startedMs > this.#lengthMs();
+  }
+
+  async turn(): Promise<void> {
+    await new Promise<void>((resolve) => this.#clock.defer(resolve));
+    this.#startedMs = this.#clock.monotonicMs();
+  }
+}
+
+function changeOfVersion(
+  { partition, revision, key }: IndexedVersion,
+  record: Uint8Array,
+  memory: PayloadSlabs,
+): Change {
+  const { length: keyLength } = key;
+  const { length: recordLength } = record;
+  const keyStart = memory.reserve(keyLength + recordLength);
+  memory.take(keyLength + recordLength);
+  const { bytes } = memory;
+  const recordStart = keyStart + keyLength;
+  bytes.set(key, keyStart);
+  bytes.set(record, recordStart);
+  const kind = kindOfRecord(bytes, recordStart, revision);
+  return { kind, revision, partition, bytes, keyStart, keyLength, recordStart, recordLength, place: null };
+}
+
+/** The user's key in an expiry row. */
+function expiringKey({ value, valueStart, valueLength }: Cursor): Uint8Array {
+  const start = recordPayloadStart(value, valueStart, valueLength);
+  return copyBytes(value, start, valueStart + valueLength - start);
+}
+
+function changeOfExpiry(key: Uint8Array, revision: Revision, partition: number, place: Uint8Array): Change {
+  return {
+    kind: 'expire',
+    revision,
+    partition,
+    bytes: key,
+    keyStart: 0,
+    keyLength: key.length,
+    recordStart: key.length,
+    recordLength: 0,
+    place,
+  };
+}

@@ -1,0 +1,105 @@
+import type { KeyRange } from '../base/key-ranges.js';
+import type { Revision } from '../lsm/row-key.js';
+import type { Clock } from '../ports/clock.js';
+import type { ChangeList } from './change.js';
+
+/** So many watches are told in one loop turn. Each then writes to its connection. */
+const TOLD_AT_ONCE = 256;
+
+/** A watch that waits for news. */
+export interface Waiting {
+  wake(): void;
+  /** Tells the client how far the watch is, if it is time for that. False if it waits no longer. */
+  tick(): boolean;
+}
+
+/**
+ * The keys that some watches have in common. Their changes are read once for all of them. `published`
+ * counts the lists, so each watch knows whether it has seen the last one.
+ */
+export class Topic {
+  readonly name: string;
+  readonly ranges: readonly KeyRange[];
+  readonly partitions: readonly number[];
+  readonly withPrevious: boolean;
+  /** As in WatchOptions. */
+  readonly isBulk: boolean;
+  /** Of a bulk topic: changes that no round was begun for. */
+  gathered = 0;
+  watches = 0;
+  /** A key has changed, up to the revision `newest`. All changes up to `after` were published. */
+  isMarked = false;
+  newest: Revision = 0;
+  after: Revision = 0;
+  isReading = false;
+  published = 0;
+  /** The last list. Null if each watch has to read it for itself. */
+  last: ChangeList | null = null;
+  readonly #clock: Pick<Clock, 'defer'>;
+  #waiting: Waiting[] = [];
+
+  constructor(
+    clock: Pick<Clock, 'defer'>,
+    name: string,
+    { ranges, partitions, withPrevious, isBulk }: Pick<Topic, 'ranges' | 'partitions' | 'withPrevious' | 'isBulk'>,
+  ) {
+    this.#clock = clock;
+    this.name = name;
+    this.ranges = ranges;
+    this.partitions = partitions;
+    this.withPrevious = withPrevious;
+    this.isBulk = isBulk;
+  }
+
+  publish(list: ChangeList): void {
+    this.after = list.to;
+    if (list.changes.length === 0) return;
+    this.last = list;
+    this.published++;
+    this.wake();
+  }
+
+  /** Each watch reads for itself what there is up to this revision. */
+  skipTo(revision: Revision): void {
+    this.after = revision;
+    this.last = null;
+    this.published += 2;
+    this.wake();
+  }
+
+  /** The watch has read everything, and waits for the next list. */
+  wait(watch: Waiting): void {
+    this.#waiting.push(watch);
+  }
+
+  wake(): void {
+    const waiting = this.#waiting;
+    if (waiting.length === 0) return;
+    this.#waiting = [];
+    this.#some(waiting, 0, (watch) => watch.wake());
+  }
+
+  /** Has all that wait look at the time. Called about once a second. */
+  tick(): void {
+    // Whoever has not taken the list yet reads it again. It may keep much memory.
+    this.last = null;
+    const waiting = this.#waiting;
+    if (waiting.length > TOLD_AT_ONCE) {
+      this.#waiting = [];
+      this.#some(waiting, 0, (watch) => {
+        if (watch.tick()) this.#waiting.push(watch);
+      });
+      return;
+    }
+    // Most topics have one watch. A new list for each, every second, would be most of the garbage.
+    let kept = 0;
+    for (const watch of waiting) if (watch.tick()) waiting[kept++] = watch;
+    waiting.length = kept;
+  }
+
+  #some(waiting: readonly Waiting[], from: number, tell: (watch: Waiting) => void): void {
+    const end = Math.min(waiting.length, from + TOLD_AT_ONCE);
+    for (let i = from; i < end; i++) tell(waiting[i]!);
+    if (end < waiting.length) this.#clock.defer(() => this.#some(waiting, end, tell));
+  }
+}

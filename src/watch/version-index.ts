@@ -1,0 +1,175 @@
+import { readUint32, writeUint32 } from '../base/bytes.js';
+import type { KeyRange } from '../base/key-ranges.js';
+import type { Cursor } from '../lsm/cursor.js';
+import { SPACE_BYTES, type Revision } from '../lsm/row-key.js';
+import { MOST_LOOKED_AT, type ListRequest } from './change.js';
+import { coversRanges, isInRanges } from './range-index.js';
+import { firstAbove, RevisionMerge } from './revision-merge.js';
+
+/** A version begins with the lengths of its key and its record. The key follows, and perhaps the record. */
+const HEAD_BYTES = 8;
+/** A record up to this size is always kept. That includes tombstones. */
+const SMALL_RECORD_BYTES = 128;
+/** A run is sorted and copied in one step, so it is short. */
+const RUN_VERSIONS = 4096;
+const RUN_BYTES = 1 << 20;
+/** `halve` looks at one revision in so many. */
+const SAMPLED = 64;
+
+/** The versions of these keys above `after` and up to `upTo`. */
+export interface VersionScope {
+  /** By partition: the id of its replica here. */
+  readonly replicas: ReadonlyMap<number, number>;
+  readonly ranges: readonly KeyRange[];
+  readonly after: Revision;
+  readonly upTo: Revision;
+}
+
+export interface IndexedVersion {
+  readonly partition: number;
+  readonly revision: Revision;
+  readonly key: Uint8Array;
+  /** Null if it has to be read from the engine. */
+  readonly record: Uint8Array | null;
+}
+
+/** Some versions of one partition, by revision. They are no objects, as there may be a million. */
+interface Run {
+  readonly partition: number;
+  readonly revisions: Float64Array;
+  /** Where each version begins in `bytes`, and where the last one ends. */
+  readonly starts: Uint32Array;
+  readonly bytes: Uint8Array;
+}
+
+/**
+ * Tables are in the order of keys, and a watch needs the order of revisions. So the oldest changes are
+ * only known after a pass over all versions of the range. The index keeps what one pass has found, for
+ * many lists. To reach far with little memory, it leaves out most of the large records.
+ */
+export class VersionIndex {
+  readonly scope: VersionScope;
+  /** All versions up to this revision are here. `halve` lowers it. */
+  to: Revision;
+  bytes = 0;
+  #runs: Run[] = [];
+  /** So many more bytes of large records are kept. */
+  #roomForRecords: number;
+  /** The versions of the next run, in the order of their keys. */
+  #revisions: Revision[] = [];
+  #starts = [0];
+  #unsorted = new Uint8Array(0);
+
+  /** `recordBytes`: if the large records take no more than this, none has to be read again. */
+  constructor(scope: VersionScope, recordBytes: number) {
+    this.scope = scope;
+    this.to = scope.upTo;
+    this.#roomForRecords = recordBytes;
+  }
+
+  /** Whether it has the first versions of that scope. */
+  covers({ replicas, ranges, after }: VersionScope): boolean {
+    if (after < this.scope.after || after >= this.to || !coversRanges(this.scope.ranges, ranges)) return false;
+    for (const [partition, id] of replicas) if (this.scope.replicas.get(partition) !== id) return false;
+    return true;
+  }
+
+  /** Adds the version at which the cursor stands. True if it is time for `endRun`. */
+  add({ key, keyStart, keyLength, value, valueStart, valueLength, revision }: Cursor): boolean {
+    const isLarge = valueLength > SMALL_RECORD_BYTES;
+    const isKept = !isLarge || valueLength <= this.#roomForRecords;
+    if (isLarge && isKept) this.#roomForRecords -= valueLength;
+    const start = this.#starts.at(-1)!;
+    const recordStart = start + HEAD_BYTES + keyLength - SPACE_BYTES;
+    const end = recordStart + (isKept ? valueLength : 0);
+    if (end > this.#unsorted.length) {
+      const larger = new Uint8Array(2 * end);
+      larger.set(this.#unsorted);
+      this.#unsorted = larger;
+    }
+    const bytes = this.#unsorted;
+    writeUint32(bytes, start, keyLength - SPACE_BYTES);
+    writeUint32(bytes, start + 4, valueLength);
+    bytes.set(key.subarray(keyStart + SPACE_BYTES, keyStart + keyLength), start + HEAD_BYTES);
+    if (isKept) bytes.set(value.subarray(valueStart, valueStart + valueLength), recordStart);
+    this.#starts.push(end);
+    return this.#revisions.push(revision) >= RUN_VERSIONS || end >= RUN_BYTES;
+  }
+
+  /** What was added since the last call belongs to this partition. */
+  endRun(partition: number): void {
+    const [added, addedStarts] = [this.#revisions, this.#starts];
+    if (added.length === 0) return;
+    const order = added.map((_, i) => i).sort((a, b) => added[a]! - added[b]!);
+    const revisions = new Float64Array(order.length);
+    const starts = new Uint32Array(order.length + 1);
+    const bytes = new Uint8Array(addedStarts.at(-1)!);
+    order.forEach((from, i) => {
+      const version = this.#unsorted.subarray(addedStarts[from], addedStarts[from + 1]);
+      bytes.set(version, starts[i]);
+      revisions[i] = added[from]!;
+      starts[i + 1] = starts[i]! + version.length;
+    });
+    this.#keep({ partition, revisions, starts, bytes });
+    this.#revisions = [];
+    this.#starts = [0];
+  }
+
+  /** Nothing more is added. */
+  finish(): void {
+    this.#unsorted = new Uint8Array(0);
+  }
+
+  /** Drops about the newer half, whole revisions only. False if there is only one revision. */
+  halve(): boolean {
+    const runs = this.#runs;
+    const sampled = runs.flatMap(({ revisions }) => [...revisions.filter((_, i) => i % SAMPLED === 0)]);
+    const sorted = Float64Array.from(sampled).sort();
+    const newest = Math.max(...runs.map(({ revisions }) => revisions.at(-1)!));
+    if (runs.length === 0 || sorted[0] === newest) return false;
+    this.to = Math.min(this.to, sorted[sorted.length >> 1]!, newest - 1);
+    this.#runs = [];
+    this.bytes = 0;
+    for (const { partition, revisions, starts, bytes } of runs) {
+      const count = firstAbove(revisions, this.to);
+      if (count === 0) continue;
+      const older = { revisions: revisions.slice(0, count), starts: starts.slice(0, count + 1) };
+      this.#keep({ partition, ...older, bytes: bytes.slice(0, starts[count]) });
+    }
+    return true;
+  }
+
+  /** The oldest versions of a scope that it covers: all up to the revision `to`. */
+  read(partitions: readonly number[], request: ListRequest): { versions: IndexedVersion[]; to: Revision } {
+    const { ranges, after, mostChanges, maxBytes } = request;
+    const upTo = Math.min(request.upTo, this.to);
+    const wanted = new Set(partitions);
+    const runs = this.#runs.filter(({ partition }) => wanted.has(partition));
+    const merge = new RevisionMerge(
+      runs.map(({ revisions }) => revisions),
+      after,
+    );
+    const versions: IndexedVersion[] = [];
+    let listBytes = 0;
+    for (let lookedAt = 0, last = after; merge.revision <= upTo; lookedAt++, merge.next()) {
+      const { revision, index } = merge;
+      const isFull = versions.length >= mostChanges || listBytes >= maxBytes || lookedAt >= MOST_LOOKED_AT;
+      if (isFull && revision > last) return { versions, to: revision - 1 };
+      last = revision;
+      const { partition, starts, bytes } = runs[merge.list]!;
+      const [start, end] = [starts[index]!, starts[index + 1]!];
+      const keyLength = readUint32(bytes, start);
+      if (!isInRanges(ranges, bytes, start + HEAD_BYTES, keyLength)) continue;
+      const recordStart = start + HEAD_BYTES + keyLength;
+      const record = recordStart < end ? bytes.subarray(recordStart, end) : null;
+      versions.push({ partition, revision, key: bytes.subarray(start + HEAD_BYTES, recordStart), record });
+      listBytes += keyLength + readUint32(bytes, start + 4);
+    }
+    return { versions, to: upTo };
+  }
+
+  #keep(run: Run): void {
+    this.#runs.push(run);
+    this.bytes += run.revisions.byteLength + run.starts.byteLength + run.bytes.length;
+  }
+}

@@ -1,0 +1,274 @@
+import { CairnError } from '../base/errors.js';
+import { bugPlanted } from '../base/mutations.js';
+import type { Revision } from '../lsm/row-key.js';
+import { sleep } from '../ports/backoff.js';
+import type { Clock } from '../ports/clock.js';
+import type { Change, ChangeList } from './change.js';
+import type { StateScan } from './state-scan.js';
+import type { Topic, Waiting } from './topic.js';
+
+/** What a watch has to tell its client. */
+export type WatchNews =
+  /** Changes in the order of their revisions. */
+  | {
+      readonly kind: 'changes';
+      readonly changes: readonly Change[];
+      /** False: more changes with the revision of the last one follow. */
+      readonly isWhole: boolean;
+    }
+  /** Everything up to this revision was told. Comes once a second. */
+  | { readonly kind: 'progress'; readonly revision: Revision }
+  /** Nothing can be told, because these partitions have no leader. */
+  | { readonly kind: 'stalled'; readonly partitions: readonly number[] };
+
+/** What a watch needs of `Watches`. */
+export interface WatchHost {
+  readonly clock: Clock;
+  /** Everything up to this revision can be told. */
+  upTo(topic: Topic): Revision;
+  /** Resolves when `upTo` has reached this revision, or after a while. */
+  whenUpTo(topic: Topic, revision: Revision): Promise<void>;
+  read(topic: Topic, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList>;
+  /** As `ChangeReader.previous`. */
+  previous(changes: readonly Change[], from: number): Promise<readonly Change[]>;
+  stalled(topic: Topic): readonly number[];
+  /** A client is told so many changes. */
+  tells(changes: number): void;
+  ended(topic: Topic): void;
+}
+
+/** A little less than a second, as it is looked at only now and then. */
+const PROGRESS_MS = 850;
+/** Clients give up a watch that says nothing at all for 5 seconds. */
+const LONGEST_SILENCE_MS = 3000;
+const PAUSE_MS = 100;
+/** More changes are told in several parts. */
+const MOST_AT_ONCE = 1000;
+
+/**
+ * One client's watch. The client asks for news when it is ready for them, so a slow one takes no
+ * memory: it reads what it has missed from the history.
+ */
+export class Watch implements Waiting {
+  /** With `initial`: what there was at the begin. Read it first. */
+  readonly state: StateScan | null;
+  /** The watch begins behind this revision, that of the state. */
+  readonly from: Revision;
+  readonly #host: WatchHost;
+  readonly #topic: Topic;
+  /** How many lists of the topic were read; -1 before the first. */
+  #seen = -1;
+  /** Where the last list ended. */
+  #after: Revision;
+  #within: Uint8Array | null = null;
+  /** The list that is being told, and the index of its next change. */
+  #list: ChangeList | null = null;
+  #next = 0;
+  /** The next changes of the list, with the `previous` that they lack there. */
+  #completed: readonly Change[] | null = null;
+  /** Everything up to this revision was told. */
+  #told: Revision;
+  readonly #beganMs: number;
+  #progressMs = -Infinity;
+  /** A read of the history, which may take long. */
+  #reading: Promise<void> | null = null;
+  /** Ends the wait for news. */
+  #wake: (() => void) | null = null;
+  /**
+   * Tells the progress while `next` waits. Returns whether it could. Most watches have nothing else to
+   * tell, and so each second costs them no promise.
+   */
+  onProgress: ((revision: Revision) => boolean) | null = null;
+  #isStalled = false;
+  #isClosed = false;
+  #refusal: CairnError | null = null;
+
+  constructor(host: WatchHost, topic: Topic, from: Revision, state: StateScan | null) {
+    this.#host = host;
+    this.#topic = topic;
+    this.from = this.#after = this.#told = from;
+    this.#beganMs = host.clock.monotonicMs();
+    this.state = state;
+  }
+
+  /** A watch that begins behind this revision gets everything that this one was not told. */
+  get told(): Revision {
+    return this.#told;
+  }
+
+  /**
+   * Waits for news. Null when the watch was closed. Changes that have the same array in several
+   * watches are the same. Rejects with `history_gone` if no node has the missing changes any more, and
+   * with the error that has ended it.
+   */
+  async next(): Promise<WatchNews | null> {
+    const topic = this.#topic;
+    const { clock } = this.#host;
+    while (!this.#isClosed) {
+      const part = this.#nextPart();
+      if (part !== null) return this.#tell(part);
+      const nowMs = clock.monotonicMs();
+      // Before the first change, silence still allows an ordinary error as the answer.
+      const hasBegun = this.#seen >= 0 || this.#isStalled || nowMs - this.#beganMs >= LONGEST_SILENCE_MS;
+      if (hasBegun && nowMs - this.#progressMs >= PROGRESS_MS) {
+        return { kind: 'progress', revision: this.#progress() };
+      }
+      const stalled = this.#isStalled ? [] : this.#host.stalled(topic);
+      if (stalled.length > 0) {
+        this.#isStalled = true;
+        return { kind: 'stalled', partitions: stalled };
+      }
+      const next = this.#seen === topic.published - 1 ? topic.last : null;
+      const isBusy = this.#reading !== null || this.#list !== null;
+      if (!isBusy && this.#seen === topic.published) await this.#news();
+      else if (isBusy || next === null) await this.#readOn();
+      else {
+        this.#seen++;
+        this.#take(next);
+      }
+    }
+    if (this.#refusal !== null) throw this.#refusal;
+    return null;
+  }
+
+  #news(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#wake = resolve;
+      this.#topic.wait(this);
+    });
+  }
+
+  wake(): void {
+    const wake = this.#wake;
+    this.#wake = null;
+    wake?.();
+  }
+
+  tick(): boolean {
+    if (this.#isClosed || this.#seen !== this.#topic.published) {
+      this.wake();
+      return false;
+    }
+    if (this.#host.clock.monotonicMs() - this.#progressMs < PROGRESS_MS) return true;
+    const isTold = this.onProgress !== null && this.#host.stalled(this.#topic).length === 0;
+    if (isTold && this.onProgress!(this.#progress())) return true;
+    // `next` returns it instead, so that its caller goes on.
+    this.#progressMs = -Infinity;
+    this.wake();
+    return false;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** The client may not watch any more. */
+  end(refusal: CairnError): void {
+    this.#refusal ??= refusal;
+    this.state?.end(refusal);
+    this.close();
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.state?.close();
+    this.#host.ended(this.#topic);
+    this.wake();
+  }
+
+  #progress(): Revision {
+    const isUpToDate = this.#seen === this.#topic.published && this.#list === null;
+    const upTo = isUpToDate || bugPlanted('watch-progress-ahead') ? this.#host.upTo(this.#topic) : this.#told;
+    if (upTo > this.#told) {
+      this.#isStalled = false;
+      this.#told = upTo;
+      if (isUpToDate) this.#after = upTo;
+    }
+    this.#progressMs = this.#host.clock.monotonicMs();
+    return this.#told;
+  }
+
+  /** Catches up, but returns earlier if the client has to hear that the watch lives. */
+  #readOn(): Promise<void> {
+    const reading = (this.#reading ??= this.#list === null ? this.#catchUp() : this.#readPrevious(this.#list));
+    return new Promise((resolve, reject) => {
+      const timer = this.#host.clock.setTimer(PROGRESS_MS, resolve);
+      const ended = (): void => {
+        timer.cancel();
+        this.#reading = null;
+      };
+      reading.finally(ended).then(resolve, reject);
+    });
+  }
+
+  /** Reads what the topic has published for others, or before this watch began. */
+  async #catchUp(): Promise<void> {
+    const topic = this.#topic;
+    const { published } = topic;
+    const upTo = this.#host.upTo(topic);
+    if (upTo < this.#after) {
+      await this.#host.whenUpTo(topic, this.#after);
+      return;
+    }
+    if (this.#seen >= 0 && bugPlanted('watch-slow-reader-skips')) this.#after = upTo;
+    if (upTo > this.#after || this.#within !== null) {
+      try {
+        this.#take(await this.#host.read(topic, this.#after, this.#within, upTo));
+      } catch (error) {
+        await this.#pauseAfter(error);
+        return;
+      }
+    }
+    if (this.#after >= upTo && this.#within === null) this.#seen = published;
+    // Until now it has kept the changes behind the state.
+    this.state?.close();
+  }
+
+  async #readPrevious({ changes }: ChangeList): Promise<void> {
+    try {
+      this.#completed = await this.#host.previous(changes, this.#next);
+    } catch (error) {
+      await this.#pauseAfter(error);
+    }
+  }
+
+  /** Rejects if another try can't help. */
+  async #pauseAfter(error: unknown): Promise<void> {
+    if (!(error instanceof CairnError) || error.code === 'history_gone') throw error;
+    await sleep(this.#host.clock, PAUSE_MS);
+  }
+
+  #take(list: ChangeList): void {
+    this.#after = list.to;
+    this.#within = list.within;
+    this.#next = 0;
+    if (list.changes.length > 0) this.#list = list;
+    else this.#told = list.within === null ? list.to : list.to - 1;
+  }
+
+  /** The next changes of the list. Null if there is no list, or if `previous` has to be read first. */
+  #nextPart(): readonly Change[] | null {
+    if (this.#list === null || this.#completed !== null) return this.#completed;
+    const { changes } = this.#list;
+    const last = Math.min(changes.length, this.#next + MOST_AT_ONCE);
+    let end = this.#topic.withPrevious ? this.#next : last;
+    while (end < last && changes[end]!.previous !== undefined) end++;
+    if (end === this.#next) return null;
+    return end - this.#next === changes.length ? changes : changes.slice(this.#next, end);
+  }
+
+  #tell(changes: readonly Change[]): WatchNews {
+    const list = this.#list!;
+    this.#completed = null;
+    this.#next += changes.length;
+    if (this.#next === list.changes.length) this.#list = null;
+    this.#host.tells(changes.length);
+    const { revision } = changes.at(-1)!;
+    const next = list.changes[this.#next]?.revision ?? (list.within === null ? Infinity : list.to);
+    const isWhole = next > revision;
+    // What is between two changes was told too.
+    this.#told = next === Infinity ? list.to : isWhole ? revision : revision - 1;
+    return { kind: 'changes', changes, isWhole };
+  }
+}

@@ -1,0 +1,358 @@
+import { CairnError } from '../base/errors.js';
+import { compareBytes } from '../base/bytes.js';
+import { disjoint, type KeyRange } from '../base/key-ranges.js';
+import { bugPlanted } from '../base/mutations.js';
+import { partitionOfRange } from '../base/placement.js';
+import type { Engine } from '../engine/engine.js';
+import type { GroupHost } from '../groups/group-host.js';
+import type { Revision } from '../lsm/row-key.js';
+import type { Ask } from '../peers/rpc.js';
+import { sleep } from '../ports/backoff.js';
+import type { Clock, Timer } from '../ports/clock.js';
+import type { Instants } from '../reads/timestamps/instants.js';
+import { placeKey } from '../commands/key.js';
+import { InstantPins } from '../reads/instant-pins.js';
+import { keyAfter } from '../reads/user-keys.js';
+import type { PartReads } from '../reads/parts/part-reads.js';
+import type { Scan, ScanOptions } from '../service/service.js';
+import type { OpenRecords } from '../transactions/open-records.js';
+import type { Change, ChangeList } from './change.js';
+import { ChangeFeed } from './change-feed.js';
+import { ChangeReader, type ChangesRequest, type IndexOf } from './change-reader.js';
+import { ChangesElsewhere } from './changes-elsewhere.js';
+import { RecentChanges } from './recent-changes.js';
+import { SharedReads } from './shared-reads.js';
+import { StateScan } from './state-scan.js';
+import { StoredChanges } from './stored-changes.js';
+import { Topic } from './topic.js';
+import { Watch, type WatchHost } from './watch.js';
+import { WatchedKeys } from './watched-keys.js';
+
+export interface WatchOptions {
+  readonly ranges: readonly KeyRange[];
+  /** The watch begins behind this revision; 0: now. */
+  readonly since: Revision;
+  /** Begin with the state of the keys. `since` must be 0. */
+  readonly withState: boolean;
+  readonly withPrevious: boolean;
+  /**
+   * For a copy of all changes. It takes more memory and catches up faster, as it reads old changes in long
+   * lists. New ones come up to half a second later, a few at a time.
+   */
+  readonly isBulk?: boolean;
+  /** As in a command. */
+  readonly user?: string;
+}
+
+export interface WatchesOptions {
+  readonly host: GroupHost;
+  readonly engine: Engine;
+  readonly nodeId: string;
+  readonly instants: Instants;
+  readonly records: OpenRecords;
+  /** Knows which nodes have a partition. */
+  readonly parts: PartReads;
+  readonly ask: Ask;
+  readonly openScan: (options: ScanOptions) => Promise<Scan>;
+  readonly clock: Clock;
+}
+
+const MOST_WATCHES = 100_000;
+/** So many marked topics begin to read in one loop turn. */
+const PUBLISHED_AT_ONCE = 4096;
+/** Of the changes that a bulk watch reads at once. */
+const BULK_BYTES = 32 << 20;
+/** So many changes are worth a round for a bulk watch. */
+const BULK_CHANGES = 1024;
+/** Before each list of a bulk watch. Most requests of clients then meet at most one list. */
+const BULK_PAUSE_MS = 4;
+/** Each watch looks at the time once in so many sweeps, to tell its progress. */
+const SWEEP_MS = 50;
+const SWEEPS = 18;
+const STALLED_MS = 2000;
+const PATIENCE_MS = 200;
+
+/** All watches of the clients of this node. */
+export class Watches implements WatchHost {
+  readonly clock: Clock;
+  readonly reader: ChangeReader;
+  readonly feed: ChangeFeed;
+  readonly recent: RecentChanges = new RecentChanges();
+  readonly stored: StoredChanges;
+  readonly elsewhere: ChangesElsewhere;
+  readonly #options: WatchesOptions;
+  readonly #pins: InstantPins;
+  readonly #indexOf: IndexOf = (partition) => this.feed.indexOf(partition);
+  /** There are two, so that no topic waits for the watches that are behind. */
+  readonly #topicReads: SharedReads;
+  readonly #watchReads: SharedReads;
+  readonly #allPartitions: readonly number[];
+  readonly #topics = new Map<string, Topic>();
+  readonly #keys = new WatchedKeys<Topic>();
+  readonly #marked = new Set<Topic>();
+  /** The marked topics are being visited, in several loop turns. `again`: the feed has advanced since that began. */
+  #visit: 'none' | 'running' | 'again' = 'none';
+  /** Watches that wait until the feed has reached their begin. */
+  readonly #beginning = new Set<() => void>();
+  /** Changes that were told, each counted for each watch. */
+  changesTold = 0;
+  #count = 0;
+  #sweeps = 0;
+  #timer: Timer | null = null;
+  #isClosed = false;
+
+  constructor(options: WatchesOptions) {
+    this.#options = options;
+    this.clock = options.clock;
+    const { groups } = options.host;
+    const { recent } = this;
+    const stored = new StoredChanges({ ...options, groups });
+    const elsewhere = new ChangesElsewhere(options);
+    this.stored = stored;
+    this.elsewhere = elsewhere;
+    this.#allPartitions = groups.map(({ partition }) => partition);
+    const reads = { clock: this.clock, indexOf: this.#indexOf, read: this.#readList.bind(this) };
+    this.#topicReads = new SharedReads(reads);
+    this.#watchReads = new SharedReads(reads);
+    this.#pins = new InstantPins(options);
+    this.feed = new ChangeFeed({
+      ...options,
+      elsewhere,
+      recent,
+      stored,
+      onChange: (bytes, start, length, revision) => {
+        this.#keys.find(bytes, start, length, (topic) => this.#mark(topic, revision));
+      },
+      onUnknown: (revision) => {
+        for (const topic of this.#topics.values()) this.#mark(topic, revision);
+      },
+      onAdvanced: () => this.#advanced(),
+    });
+    this.reader = new ChangeReader({
+      groups,
+      recent,
+      stored,
+      elsewhere,
+      mayHaveExpired: (...question) => this.feed.mayHaveExpired(...question),
+    });
+    elsewhere.serve(this.feed, this.reader);
+  }
+
+  get count(): number {
+    return this.#count;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    this.feed.close();
+    for (const topic of this.#topics.values()) topic.wake();
+  }
+
+  /**
+   * Rejects with `invalid_request` if `since` is in the future, with `overloaded`, or with
+   * `unavailable`. The caller closes the watch.
+   */
+  async open({ ranges, since, withState, withPrevious, isBulk = false }: WatchOptions): Promise<Watch> {
+    if (this.#count >= MOST_WATCHES) throw new CairnError('overloaded', `this node has ${this.#count} watches already`);
+    const own = disjoint(ranges);
+    if (own.length === 0) throw new CairnError('invalid_request', 'expected keys to watch, found an empty range');
+    // Changes are recorded from here on, so that nothing is missing behind the first state.
+    const topic = this.#join(own, withPrevious, isBulk);
+    let state: StateScan | null = null;
+    try {
+      if (withState) state = await StateScan.open(topic.ranges, this.#options.openScan);
+      const from = state?.revision ?? (since > 0 ? await this.#past(since, topic) : await this.#now(topic));
+      return new Watch(this, topic, bugPlanted('watch-gap-behind-state') ? await this.#now(topic) : from, state);
+    } catch (error) {
+      state?.close();
+      this.ended(topic);
+      throw error;
+    }
+  }
+
+  /** An instant during this call: the watch tells every write that begins later (rule watches-miss-nothing). */
+  async #now({ partitions }: Topic): Promise<Revision> {
+    const instant = await this.#pins.pin(0, partitions);
+    instant.release();
+    return instant.revision;
+  }
+
+  async #past(since: Revision, { partitions }: Topic): Promise<Revision> {
+    if (since > this.#options.host.now()) await this.#pins.untilPast('since', since, partitions);
+    return since;
+  }
+
+  #join(ranges: readonly KeyRange[], withPrevious: boolean, isBulk: boolean): Topic {
+    const name = `${withPrevious} ${isBulk} ${ranges.map(nameOf).join(' ')}`;
+    let topic = this.#topics.get(name);
+    if (topic === undefined) {
+      topic = new Topic(this.clock, name, { ranges, partitions: this.#partitionsOf(ranges), withPrevious, isBulk });
+      if (!this.#keys.add(topic)) {
+        throw new CairnError(
+          'overloaded',
+          'too many ranges are watched on this node that are neither a key nor a prefix',
+        );
+      }
+      this.#topics.set(name, topic);
+    }
+    if (topic.watches++ === 0) {
+      this.feed.follow(topic.partitions, isBulk);
+      // Changes that were applied before, and are not complete yet, were not marked for it.
+      if (!bugPlanted('watch-begins-late')) this.#mark(topic, this.feed.horizon(topic.partitions));
+    }
+    this.#count++;
+    this.#timer ??= this.clock.setTimer(SWEEP_MS, () => this.#sweep());
+    return topic;
+  }
+
+  ended(topic: Topic): void {
+    this.#count--;
+    if (--topic.watches > 0) return;
+    this.feed.unfollow(topic.partitions, topic.isBulk);
+    this.#topics.delete(topic.name);
+    this.#keys.remove(topic);
+    this.#marked.delete(topic);
+  }
+
+  #partitionsOf(ranges: readonly KeyRange[]): readonly number[] {
+    const { groups } = this.#options.host;
+    const own = ranges.map(({ startKey, endKey }) => {
+      const isOneKey = endKey !== null && compareBytes(endKey, keyAfter(startKey)) === 0;
+      return isOneKey ? placeKey(startKey, groups.length).partition : partitionOfRange(startKey, endKey, groups.length);
+    });
+    return own.includes(-1) ? this.#allPartitions : [...new Set(own)];
+  }
+
+  // --- For the watches.
+
+  upTo(topic: Topic): Revision {
+    return topic.isMarked ? topic.after : this.feed.upTo(topic.partitions);
+  }
+
+  whenUpTo(topic: Topic, revision: Revision): Promise<void> {
+    this.feed.want(revision);
+    return new Promise((resolve) => {
+      const isReached = (): void => {
+        if (this.upTo(topic) < revision && !this.#isClosed) return;
+        end();
+      };
+      const end = (): void => {
+        timer.cancel();
+        this.#beginning.delete(isReached);
+        resolve();
+      };
+      const timer = this.clock.setTimer(PATIENCE_MS, end);
+      this.#beginning.add(isReached);
+    });
+  }
+
+  read(topic: Topic, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList> {
+    const from = bugPlanted('watch-since-included') ? after - 1 : after;
+    if (!topic.isBulk) return this.#watchReads.read(topic, from, within, upTo);
+    const { ranges, partitions, withPrevious } = topic;
+    const request = { ranges, partitions, withPrevious, after: from, within, upTo, maxBytes: BULK_BYTES };
+    this.feed.bulkReadUpTo = after;
+    return sleep(this.clock, BULK_PAUSE_MS).then(() => this.#readList({ ...request, inSlices: true }, this.#indexOf));
+  }
+
+  #readList(request: ChangesRequest, indexOf: IndexOf): Promise<ChangeList> {
+    if (this.#isClosed) return Promise.reject(new CairnError('shutting_down', 'the node is shutting down'));
+    return this.reader.read(request, indexOf);
+  }
+
+  async previous(changes: readonly Change[], from: number): Promise<readonly Change[]> {
+    // Otherwise a fast client would get all parts of a revision in one loop turn.
+    await new Promise<void>((resolve) => this.clock.defer(resolve));
+    return this.reader.previous(changes, from, this.#indexOf);
+  }
+
+  tells(changes: number): void {
+    this.changesTold += changes;
+  }
+
+  stalled(topic: Topic): readonly number[] {
+    return this.feed.stalled(topic.partitions, STALLED_MS);
+  }
+
+  // --- News.
+
+  #mark(topic: Topic, revision: Revision): void {
+    if (!topic.isMarked) {
+      const upTo = this.feed.upTo(topic.partitions);
+      if (revision <= upTo) return;
+      topic.isMarked = true;
+      topic.after = upTo;
+      topic.newest = 0;
+      this.#marked.add(topic);
+    }
+    if (revision > topic.newest) topic.newest = revision;
+    if (topic.isBulk && ++topic.gathered < BULK_CHANGES) this.feed.wantLater(revision);
+    else {
+      topic.gathered = 0;
+      this.feed.want(revision);
+    }
+  }
+
+  #advanced(): void {
+    if (this.#visit === 'none') this.#publishSome([...this.#marked], 0);
+    else this.#visit = 'again';
+    for (const isReached of this.#beginning) isReached();
+  }
+
+  #publishSome(topics: readonly Topic[], from: number): void {
+    if (from === 0) this.#visit = 'running';
+    const end = Math.min(topics.length, from + PUBLISHED_AT_ONCE);
+    for (let i = from; i < end; i++) void this.#publish(topics[i]!);
+    if (end < topics.length) this.clock.defer(() => this.#publishSome(topics, end));
+    else if (this.#visit === 'again') this.clock.defer(() => this.#publishSome([...this.#marked], 0));
+    else this.#visit = 'none';
+  }
+
+  async #publish(topic: Topic): Promise<void> {
+    if (topic.isReading) return;
+    topic.isReading = true;
+    while (this.#marked.has(topic)) {
+      const upTo = this.feed.upTo(topic.partitions);
+      if (upTo <= topic.after) break;
+      await this.#readFor(topic, upTo);
+      if (topic.after >= topic.newest) {
+        topic.isMarked = false;
+        this.#marked.delete(topic);
+      }
+    }
+    topic.isReading = false;
+  }
+
+  async #readFor(topic: Topic, upTo: Revision): Promise<void> {
+    // At the begin nobody knows yet what came before. A bulk watch reads at its own pace.
+    if (topic.after === 0 || topic.isBulk) {
+      topic.skipTo(upTo);
+      return;
+    }
+    try {
+      const list = await this.#topicReads.read(topic, topic.after, null, upTo);
+      if (list.within === null) topic.publish(list);
+      else topic.skipTo(upTo);
+    } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+      topic.skipTo(upTo);
+    }
+  }
+
+  /** Has a part of the watches look at the time. */
+  #sweep(): void {
+    this.#timer = this.#isClosed || this.#topics.size === 0 ? null : this.clock.setTimer(SWEEP_MS, () => this.#sweep());
+    this.#sweeps = (this.#sweeps + 1) % SWEEPS;
+    let position = 0;
+    for (const topic of this.#topics.values()) {
+      // Watches that began together are mostly of one connection, which then writes once for all.
+      if ((position++ >> 6) % SWEEPS === this.#sweeps) topic.tick();
+    }
+  }
+}
+
+function nameOf({ startKey, endKey }: KeyRange): string {
+  const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+  return `${text(startKey)}-${endKey === null ? '' : text(endKey)}`;
+}

@@ -1,0 +1,118 @@
+import type { CairnError } from '../base/errors.js';
+import { ABSENT, BLOCKED, type Engine } from '../engine/engine.js';
+import type { FoundRecord } from '../engine/point-read.js';
+import { isAbsentAt, isTombstone } from '../lsm/record.js';
+import { LATEST, spaceOf, USER_DATA, type Revision } from '../lsm/row-key.js';
+import type { Group } from '../groups/group.js';
+import type { GroupHost } from '../groups/group-host.js';
+import type { ValueToStore } from '../commands/expiry-rows.js';
+import type { KnownSchemas } from '../schemas/known-schemas.js';
+import { CheckedValues } from '../schemas/long-checks.js';
+import { ValueChecker } from '../schemas/value-checker.js';
+import { NOT_HERE, type State, type Version } from '../commands/state.js';
+import type { Key } from '../commands/key.js';
+
+/** What could not be found out within one step. */
+export class Fetched {
+  /** Versions that were read from disk. Valid as long as the group has given no revision since. */
+  readonly versions = new Map<Key, FoundRecord | null>();
+  readonly lastRevision: Revision;
+  readonly checked: CheckedValues;
+
+  constructor({ lastRevision }: Group, checked = new CheckedValues()) {
+    this.lastRevision = lastRevision;
+    this.checked = checked;
+  }
+}
+
+/**
+ * The state of a group that this node leads: what is applied, and the leader's own unapplied writes
+ * above it (rule evaluate-and-append-at-once). One object serves one evaluation after the other.
+ */
+export class EvaluationState implements State {
+  readonly #engine: Engine;
+  readonly #host: Pick<GroupHost, 'clockLag'>;
+  readonly checker: ValueChecker;
+  #group: Group | null = null;
+  #instant: Revision = 0;
+  #fetched: Fetched | null = null;
+  /** The value of a key that was read has expired. */
+  #hasExpired = false;
+  /** Something that was read is not committed yet, so an answer from it has to wait. */
+  isUnapplied = false;
+  lastChange: Revision = 0;
+  /** Keys that must be read from disk first. */
+  missing: { readonly key: Key; readonly namespace: number }[] = [];
+
+  constructor(engine: Engine, schemas: KnownSchemas | null, host: Pick<GroupHost, 'clockLag'>) {
+    this.#engine = engine;
+    this.#host = host;
+    this.checker = new ValueChecker(schemas);
+  }
+
+  /**
+   * The state that the group's next entry, with the revision `instant`, will find. Keys that have
+   * expired by then are absent. `mostCheckSteps`: for the check of all values.
+   */
+  open(group: Group, instant: Revision, fetched: Fetched | null, mostCheckSteps: number): this {
+    this.#group = group;
+    this.#instant = instant;
+    this.#fetched = fetched !== null && fetched.lastRevision === group.lastRevision ? fetched : null;
+    this.isUnapplied = false;
+    this.#hasExpired = false;
+    this.missing = [];
+    this.checker.begin(mostCheckSteps, fetched?.checked ?? null);
+    return this;
+  }
+
+  get schemaEpoch(): number {
+    return this.checker.epoch;
+  }
+
+  get clockLag(): Revision {
+    return this.#host.clockLag;
+  }
+
+  violation(key: Key, value: ValueToStore): CairnError | null {
+    return this.checker.violation(key, value);
+  }
+
+  /**
+   * The revision of the last write. When a key that was read has expired, it may still exist at that
+   * revision. Then this is the instant of the evaluation, to which the writer binds the clock before
+   * it answers.
+   */
+  get revision(): Revision {
+    return this.#hasExpired ? this.#instant : Math.max(this.#group!.lastRevision, 1);
+  }
+
+  read(key: Key, namespace: number = USER_DATA): Version | null {
+    const group = this.#group!;
+    const { bytes, hash } = key;
+    this.lastChange = 0;
+    if (group.findUnapplied(namespace, key)) {
+      this.isUnapplied = true;
+      return this.#show(group.foundBytes, group.foundStart, group.foundLength, group.foundRevision);
+    }
+    const space = spaceOf(group.replicaId, namespace);
+    const code = this.#engine.lookup(space, bytes, 0, bytes.length, hash, LATEST);
+    if (code === ABSENT) return null;
+    if (code !== BLOCKED) {
+      const { hit } = this.#engine;
+      return this.#show(hit.bytes, hit.start, hit.length, hit.revision);
+    }
+    const found = this.#fetched?.versions.get(key);
+    if (found === undefined) {
+      this.missing.push({ key, namespace });
+      return NOT_HERE;
+    }
+    return found === null ? null : this.#show(found.record, 0, found.record.length, found.revision);
+  }
+
+  #show(bytes: Uint8Array, recordStart: number, recordLength: number, revision: Revision): Version | null {
+    this.lastChange = revision;
+    if (!isAbsentAt(bytes, recordStart, this.#instant)) return { revision, bytes, recordStart, recordLength };
+    if (!isTombstone(bytes, recordStart)) this.#hasExpired = true;
+    return null;
+  }
+}

@@ -1,0 +1,60 @@
+import { copyBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import { decodeResponse, errorToWire, wire } from '../../codec/client-protocol.js';
+import type { Revision } from '../../lsm/row-key.js';
+import { answerFields, outcomeOf } from '../../commands/command-codec.js';
+import type { Command, Outcome } from '../../commands/command.js';
+
+const NO_BYTES = new Uint8Array(0);
+const MOST_VIOLATIONS = 10;
+
+/**
+ * An outcome as a record keeps it: a Response of proto/client.proto, or nothing if the revision of the
+ * record tells it, as for nearly all writes. `isChange`: the entry of the record changes users' data.
+ */
+export function answerBytes(command: Command, outcome: Outcome, isChange: boolean): Uint8Array {
+  if (isChange && isPlain(command, outcome)) return NO_BYTES;
+  const fields =
+    outcome instanceof CairnError
+      ? { error: errorToWire(withFewViolations(outcome)) }
+      : answerFields(command.kind, outcome);
+  return wire.Response.encode(fields).finish();
+}
+
+/** Reads such bytes from a record with this revision. Null if they answer another kind of command. */
+export function recordedOutcome(
+  command: Command,
+  bytes: Uint8Array,
+  start: number,
+  length: number,
+  revision: Revision,
+): Outcome | null {
+  if (length === 0) return plainAnswer(command, revision);
+  // A copy, as the answer lives longer than the version.
+  return outcomeOf(command, decodeResponse(copyBytes(bytes, start, length), 0, length));
+}
+
+/** The record lives for a day on every replica, so it keeps the first violations only. */
+export function withFewViolations(error: CairnError): CairnError {
+  const { code, message, extra } = error;
+  const violations = extra?.['violations'];
+  if (!Array.isArray(violations) || violations.length <= MOST_VIOLATIONS) return error;
+  return new CairnError(code, message, { extra: { ...extra, violations: violations.slice(0, MOST_VIOLATIONS) } });
+}
+
+/** Whether `plainAnswer` gives this outcome. */
+function isPlain(command: Command, outcome: Outcome): boolean {
+  if (outcome instanceof CairnError || command.kind === 'txn') return false;
+  if (command.kind === 'batch') {
+    return outcome.results!.every((result, i) => isPlain(command.operations[i]!, result));
+  }
+  return command.kind !== 'delete' || outcome.deleted === true;
+}
+
+/** The answer to a command all of whose operations have changed something. */
+function plainAnswer(command: Command, revision: Revision): Outcome {
+  if (command.kind === 'batch') {
+    return { revision, results: command.operations.map((operation) => plainAnswer(operation, revision)) };
+  }
+  return command.kind === 'delete' ? { revision, deleted: true } : { revision };
+}

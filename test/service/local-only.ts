@@ -1,0 +1,87 @@
+import { CairnError } from '../../src/base/errors.js';
+import type { StoredVersion, VersionView } from '../../src/codec/versions.js';
+import type {
+  LocalService,
+  MultiGetResult,
+  NodeStatus,
+  Readiness,
+  ReadOptions,
+  Scan,
+  ScanOptions,
+  Service,
+  VersionsOptions,
+  VersionsPage,
+} from '../../src/service/service.js';
+import { writeParts } from '../../src/commands/batch-parts.js';
+import { homeOf, type Command, type Done } from '../../src/commands/command.js';
+import type { Key } from '../../src/commands/key.js';
+
+/**
+ * The service of a node that forwards nothing. It refuses commands of partitions that it does not
+ * lead.
+ */
+export class LocalOnly implements Service {
+  readonly local: LocalService;
+
+  constructor(local: LocalService) {
+    this.local = local;
+  }
+
+  get nodeId(): string {
+    return this.local.nodeId;
+  }
+
+  get partitionCount(): number {
+    return this.local.partitionCount;
+  }
+
+  get found(): VersionView {
+    return this.local.found;
+  }
+
+  get triedPartition(): number {
+    return this.local.triedPartition;
+  }
+
+  tryGet(key: Uint8Array, start: number, length: number): 'found' | 'absent' | 'blocked' {
+    return this.local.tryGet(key, start, length);
+  }
+
+  get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
+    return this.local.get(key, options);
+  }
+
+  versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
+    return this.local.versions(key, options);
+  }
+
+  write(command: Command, done: Done): void {
+    if (command.kind !== 'batch') this.#write(homeOf(command), command, done);
+    else writeParts(command, (partition, part, partDone) => this.#write(partition, part, partDone), done);
+  }
+
+  multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
+    return this.local.multiGet(keys, options);
+  }
+
+  openScan(options: ScanOptions): Promise<Scan> {
+    return this.local.openScan(options);
+  }
+
+  openWatch(): Promise<never> {
+    return Promise.reject(new CairnError('not_implemented', 'this service has no watches'));
+  }
+
+  readiness(): Readiness {
+    return this.local.readiness();
+  }
+
+  status(): NodeStatus {
+    return this.local.status();
+  }
+
+  #write(partition: number, command: Command, done: Done): void {
+    const refusal = this.local.write(partition, command, done);
+    if (refusal !== null) queueMicrotask(() => done(refusal));
+  }
+}

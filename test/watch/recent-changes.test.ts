@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { TOMBSTONE_RECORD } from '../../src/lsm/record.js';
+import { LATEST } from '../../src/lsm/row-key.js';
+import type { Change } from '../../src/watch/change.js';
+import { RecentChanges } from '../../src/watch/recent-changes.js';
+
+const PARTITIONS = [0, 1, 2];
+const ranges = [{ startKey: new Uint8Array(0), endKey: null }];
+
+/** Adds the deletion of a key, from memory that is used for something else afterwards. */
+function add(recent: RecentChanges, partition: number, revision: number, key: string): void {
+  const bytes = Buffer.concat([Buffer.from(`..${key}`), TOMBSTONE_RECORD]);
+  recent.add(partition, revision, { bytes, keyStart: 2, keyLength: key.length, recordLength: TOMBSTONE_RECORD.length });
+  bytes.fill(0);
+}
+
+function shown({ kind, revision, partition, bytes, keyStart, keyLength }: Change): string {
+  return `${kind} ${revision} ${partition} ${Buffer.from(bytes.subarray(keyStart, keyStart + keyLength)).toString()}`;
+}
+
+test('changes come in the order of their revisions, and a list ends only behind a whole revision', () => {
+  const changes = fc.array(
+    fc.record({ partition: fc.nat(2), revision: fc.integer({ min: 1, max: 9 }), bytes: fc.nat(3000) }),
+    { maxLength: 60, size: 'max' },
+  );
+  fc.assert(
+    fc.property(changes, fc.integer({ min: 1, max: 5 }), (added, mostChanges) => {
+      const recent = new RecentChanges();
+      for (const partition of PARTITIONS) recent.begin(partition, 0);
+      const keyed = added.map((change, i) => ({ ...change, key: `${i}${'x'.repeat(change.bytes)}` }));
+      for (const { partition, revision, key } of keyed) add(recent, partition, revision, key);
+      const read: string[] = [];
+      for (let after = 0; after < LATEST;) {
+        const list = recent.read(PARTITIONS, { ranges, after, upTo: LATEST, mostChanges, maxBytes: 1 << 20 });
+        assert.ok(list.to > after);
+        read.push(...list.changes.map(shown));
+        after = list.to;
+      }
+      const sorted = keyed.toSorted((a, b) => a.revision - b.revision || a.partition - b.partition);
+      assert.deepEqual(
+        read,
+        sorted.map(({ revision, partition, key }) => `delete ${revision} ${partition} ${key}`),
+      );
+    }),
+  );
+});
+
+test('when there are too many changes, the oldest go, and it is known from where on all are there', () => {
+  const recent = new RecentChanges(10_000);
+  recent.begin(0, 0);
+  for (let revision = 1; revision <= 1000; revision++) add(recent, 0, revision, `key${revision}`);
+  assert.ok(recent.bytes > 5_000 && recent.bytes <= 10_000, `${recent.bytes} bytes`);
+  let after = 0;
+  while (!recent.hasAllAfter(0, after)) after++;
+  const { changes } = recent.read([0], { ranges, after, upTo: LATEST, mostChanges: 1000, maxBytes: 1 << 20 });
+  const expected = Array.from({ length: 1000 - after }, (_, i) => `delete ${after + i + 1} 0 key${after + i + 1}`);
+  assert.deepEqual(changes.map(shown), expected);
+  recent.end(0);
+  assert.equal(recent.bytes, 0);
+});

@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Prng } from '../../src/base/prng.js';
+import { Topic } from '../../src/watch/topic.js';
+import { Watch } from '../../src/watch/watch.js';
+import { Scheduler } from '../sim/ports/scheduler.js';
+import { SimClock } from '../sim/ports/sim-clock.js';
+
+const NOTHING = { ranges: [], partitions: [0], withPrevious: false, isBulk: false };
+
+test('a watch that reads a long history tells after some seconds that it lives, then each second', async () => {
+  const scheduler = new Scheduler(new Prng(1));
+  const clock = new SimClock(scheduler);
+  const topic = new Topic(clock, 'all', NOTHING);
+  const wake = (): void => {
+    topic.wake();
+    clock.setTimer(100, wake);
+  };
+  wake();
+  const watch = new Watch(
+    {
+      clock,
+      upTo: () => 100,
+      whenUpTo: () => Promise.resolve(),
+      read: () => scheduler.sleep(8_000).then(() => ({ changes: [], to: 100, within: null })),
+      previous: () => assert.fail('nobody has asked for previous values'),
+      stalled: () => [],
+      tells: () => undefined,
+      ended: () => undefined,
+    },
+    topic,
+    7,
+    null,
+  );
+  const told = [];
+  while (scheduler.nowMs < 9_000) told.push({ news: await scheduler.run(watch.next()), atMs: scheduler.nowMs });
+  told.reduce((before, { atMs }) => {
+    assert.ok(atMs - before <= (before === 0 ? 4_000 : 1_000), `nothing from ${before} to ${atMs} ms`);
+    return atMs;
+  }, 0);
+  assert.deepEqual(told[0]!.news, { kind: 'progress', revision: 7 });
+  assert.deepEqual(told.at(-1)!.news, { kind: 'progress', revision: 100 });
+  watch.close();
+});
