@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { monitorEventLoopDelay, type IntervalHistogram } from 'node:perf_hooks';
-import type { ForeignIssuer } from './access/foreign-issuer.js';
+import type { ExternalIssuer } from './access/foreign-issuer.js';
 import { AuditLog } from './observability/audit-log.js';
 import { LOOP_DELAY_RESOLUTION_MS, Metrics } from './observability/metrics.js';
 import { CairnError } from './base/errors.js';
@@ -13,9 +13,9 @@ import { forgetFormat1 } from './cluster/members/node-identity.js';
 import { readPlace } from './node/claim-identity.js';
 import type { NodeJobs } from './node/node-jobs.js';
 import { openNode, type Node } from './node/node.js';
-import { serveClients, type ClientPorts } from './node/serve-clients.js';
+import { serveClients, type ClientListeners } from './node/serve-clients.js';
 import { GzipCompressor } from './platform/backup/compressor.js';
-import { openPlace } from './platform/backup/open-place.js';
+import { openTarget } from './platform/backup/open-place.js';
 import { AdminToken } from './platform/admin-token.js';
 import { Argon2Passwords } from './platform/argon2-passwords.js';
 import { NodeAppendFile } from './platform/node-append-file.js';
@@ -124,7 +124,7 @@ export async function startNode(
       { labels: {}, value: output.lostLines },
     ]);
     let running: Node | null = null;
-    let clients: ClientPorts | null = null;
+    let clients: ClientListeners | null = null;
     let clientPort = 0;
     const foreignKeys = config.jwtKeys === '' ? null : await JwtKeys.open(config.jwtKeys, logger, clock);
     if (foreignKeys !== null) open.push(() => foreignKeys.close());
@@ -159,7 +159,7 @@ export async function startNode(
       },
       onLogWrite: (durationMs, bytes, records) => metrics.logWrite(durationMs, bytes, records),
       onRemoved,
-      backups: { openPlace, compressor: new GzipCompressor() },
+      backups: { openTarget, compressor: new GzipCompressor() },
     });
     running = node;
     open.push(() => node.close());
@@ -212,7 +212,7 @@ export async function startNode(
   }
 }
 
-function foreignIssuer({ jwtIssuer, jwtAudience, jwtRolesClaim }: Config, keys: JwtKeys): ForeignIssuer {
+function foreignIssuer({ jwtIssuer, jwtAudience, jwtRolesClaim }: Config, keys: JwtKeys): ExternalIssuer {
   return {
     issuer: jwtIssuer,
     audience: jwtAudience,
@@ -243,7 +243,7 @@ function runningNode(
   config: Config,
   clock: NodeClock,
   node: Node,
-  served: ClientPorts,
+  served: ClientListeners,
   audit: AuditLog | null,
   closeAll: () => Promise<void>,
 ): RunningNode {

@@ -8,7 +8,7 @@ const READY_LIMIT_MS = 60_000;
 /** Leaderships move one after the other, and figures from before that are of no use. */
 const BALANCED_LIMIT_MS = 25_000;
 /** Of 64 partitions at most 24. */
-const MOST_PER_NODE = 3 / 8;
+const MAX_PER_NODE = 3 / 8;
 const POLL_MS = 200;
 
 interface Status {
@@ -49,7 +49,7 @@ export async function startCairnCluster(
   let led: readonly number[] = [];
   const balanced = async (): Promise<boolean> => {
     led = (await status()).nodes.map(({ partitionsLed }) => partitionsLed);
-    return Math.max(...led) <= MOST_PER_NODE * partitions;
+    return Math.max(...led) <= MAX_PER_NODE * partitions;
   };
   await until(quick ? 0 : BALANCED_LIMIT_MS, 'spread leaderships', balanced).catch((error: Error) => {
     if (!quick) say(error.message);

@@ -1,5 +1,5 @@
 import { CairnClient } from '../../src/client/index.js';
-import { WriteNames } from '../../src/client/write-names.js';
+import { SessionSlots } from '../../src/client/write-names.js';
 import { startCairnCluster } from '../runner/cairn-cluster.js';
 import { startCairn, type CairnNode } from '../runner/cairn-node.js';
 import { KEY_COUNT, valueOf } from '../runner/data-set.js';
@@ -55,12 +55,12 @@ async function withSessions(bench: Bench, place: string, nodes: readonly CairnNo
 
 /** The client has no option for this. It sends a write without a session when it has no name left. */
 async function withoutNames(run: () => Promise<number>): Promise<number> {
-  const { take } = WriteNames.prototype;
-  WriteNames.prototype.take = () => null;
+  const { take } = SessionSlots.prototype;
+  SessionSlots.prototype.take = () => null;
   try {
     return await run();
   } finally {
-    WriteNames.prototype.take = take;
+    SessionSlots.prototype.take = take;
   }
 }
 

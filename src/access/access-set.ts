@@ -38,7 +38,7 @@ export interface SigningKey {
 }
 
 /** Who may do what in the cluster: a document of the meta group. */
-export interface AccessSet {
+export interface AuthConfig {
   /** Rises by one with each change. */
   readonly epoch: number;
   /** Requests need a token. */
@@ -82,15 +82,15 @@ export type AccessChange =
 
 const DAY_MS = 24 * 3_600_000;
 export const LOGIN_MS: number = DAY_MS / 2;
-export const MOST_TOKEN_MS: number = 366 * DAY_MS;
-const MOST_USERS = 1000;
-const MOST_ROLES = 256;
-const MOST_TOKENS = 2000;
-const MOST_TOKENS_OF_USER = 100;
-const MOST_REVOKED = 5000;
-const MOST_REVOKED_OF_USER = 250;
+export const MAX_TOKEN_MS: number = 366 * DAY_MS;
+const MAX_USERS = 1000;
+const MAX_ROLES = 256;
+const MAX_TOKENS = 2000;
+const MAX_TOKENS_OF_USER = 100;
+const MAX_REVOKED = 5000;
+const MAX_REVOKED_OF_USER = 250;
 /** Every node keeps the document in memory, and each change writes all of it. */
-const MOST_BYTES = 1 << 20;
+const MAX_BYTES = 1 << 20;
 /** How the ids of listed tokens begin, and those of logins. */
 export const LISTED = 't-';
 export const LOGGED_IN = 'l-';
@@ -100,7 +100,7 @@ export const FOREIGN_USER_NAME: RegExp = /^[\x21-\x7e]{1,200}#[\x20-\x7e]{1,255}
 /** The part of these names that cluster version 5 can store. */
 const SHORT_FOREIGN_USER_NAME = /^[\x21-\x7e]{1,200}#[\x21-\x7e]{1,100}$/;
 
-const NOBODY: AccessSet = { epoch: 0, isEnabled: false, users: [], roles: [], tokens: [], revoked: [], keys: [] };
+const NOBODY: AuthConfig = { epoch: 0, isEnabled: false, users: [], roles: [], tokens: [], revoked: [], keys: [] };
 
 /** Whether a user can be stored under this name only with the feature `long-subjects`. */
 export function hasLongSubject(name: string): boolean {
@@ -108,7 +108,7 @@ export function hasLongSubject(name: string): boolean {
 }
 
 /** Whether every user may do this: change the own password, and make and revoke the own tokens. */
-export function isOwn(user: string, change: AccessChange, set: AccessSet | null): boolean {
+export function isOwn(user: string, change: AccessChange, set: AuthConfig | null): boolean {
   switch (change.what) {
     case 'user':
       return change.name === user && change.password !== undefined && change.roles === undefined;
@@ -126,16 +126,16 @@ export function isOwn(user: string, change: AccessChange, set: AccessSet | null)
  * Returns null if nothing changes. Throws a CairnError if the change is not possible. `nowMs`: by the clocks of
  * most nodes. What has expired is removed, and that of one node may be wrong.
  */
-export function changed(current: AccessSet | null, change: AccessChange, nowMs: number): AccessSet | null {
+export function changed(current: AuthConfig | null, change: AccessChange, nowMs: number): AuthConfig | null {
   const set = current ?? NOBODY;
   const next = applied(set, change, nowMs);
   if (next === null) return null;
   for (const [name, found, most] of [
-    ['users', next.users.length, MOST_USERS],
-    ['roles', next.roles.length, MOST_ROLES],
-    ['tokens', next.tokens.length, MOST_TOKENS],
-    ['revoked logins', next.revoked.length, MOST_REVOKED],
-    ['bytes of users, roles and tokens', JSON.stringify(next).length, MOST_BYTES],
+    ['users', next.users.length, MAX_USERS],
+    ['roles', next.roles.length, MAX_ROLES],
+    ['tokens', next.tokens.length, MAX_TOKENS],
+    ['revoked logins', next.revoked.length, MAX_REVOKED],
+    ['bytes of users, roles and tokens', JSON.stringify(next).length, MAX_BYTES],
   ] as const) {
     if (found > most) throw new CairnError('too_large', `expected at most ${most} ${name}, found ${found}`);
   }
@@ -145,7 +145,7 @@ export function changed(current: AccessSet | null, change: AccessChange, nowMs: 
   return { ...next, epoch: set.epoch + 1 };
 }
 
-function applied(set: AccessSet, change: AccessChange, nowMs: number): AccessSet | null {
+function applied(set: AuthConfig, change: AccessChange, nowMs: number): AuthConfig | null {
   switch (change.what) {
     case 'administrator':
       return withAdministrator(set, change);
@@ -162,8 +162,8 @@ function applied(set: AccessSet, change: AccessChange, nowMs: number): AccessSet
       if (set.tokens.some(({ id }) => id === token.id)) return null;
       mustHave('user', set.users, token.user);
       const valid = set.tokens.filter(({ expiresAtMs }) => expiresAtMs > nowMs);
-      if (valid.filter(({ user }) => user === token.user).length >= MOST_TOKENS_OF_USER) {
-        const text = `expected at most ${MOST_TOKENS_OF_USER} tokens of user "${token.user}"; revoke some first`;
+      if (valid.filter(({ user }) => user === token.user).length >= MAX_TOKENS_OF_USER) {
+        const text = `expected at most ${MAX_TOKENS_OF_USER} tokens of user "${token.user}"; revoke some first`;
         throw new CairnError('access_refused', text);
       }
       return { ...set, tokens: [...valid, token] };
@@ -204,13 +204,13 @@ function applied(set: AccessSet, change: AccessChange, nowMs: number): AccessSet
 
 /** A key is kept as long as a token may live that it has signed. */
 function keptKeys(keys: readonly SigningKey[], nowMs: number): readonly SigningKey[] {
-  return keys.filter((_, i) => (keys[i + 1]?.createdAtMs ?? nowMs) + MOST_TOKEN_MS > nowMs);
+  return keys.filter((_, i) => (keys[i + 1]?.createdAtMs ?? nowMs) + MAX_TOKEN_MS > nowMs);
 }
 
 function withAdministrator(
-  set: AccessSet,
+  set: AuthConfig,
   { name, password, isReset, key }: Extract<AccessChange, { what: 'administrator' }>,
-): AccessSet | null {
+): AuthConfig | null {
   const known = set.users.find((user) => user.name === name);
   // The answer to the first attempt was lost.
   if (known?.password === password) return null;
@@ -233,9 +233,9 @@ function withAdministrator(
 }
 
 function withUser(
-  set: AccessSet,
+  set: AuthConfig,
   { name, password, roles, knownSince }: Extract<AccessChange, { what: 'user' }>,
-): AccessSet | null {
+): AuthConfig | null {
   // Otherwise a stranger could become the administrator while the first one is on his way.
   if (set.users.length === 0) throw noAdministrator();
   const known = set.users.find((user) => user.name === name);
@@ -254,10 +254,10 @@ function withUser(
 }
 
 function withoutToken(
-  set: AccessSet,
+  set: AuthConfig,
   { id, expiresAtMs, user }: Extract<AccessChange, { what: 'no-token' }>,
   nowMs: number,
-): AccessSet | null {
+): AuthConfig | null {
   const tokens = set.tokens.filter((token) => token.id !== id);
   if (tokens.length < set.tokens.length) return { ...set, tokens };
   // Another issuer may choose ids that look like those of listed tokens.
@@ -265,13 +265,13 @@ function withoutToken(
   const revoked = set.revoked.filter((each) => each.expiresAtMs > nowMs);
   if (user === undefined) return { ...set, revoked: [...revoked, { id, expiresAtMs }] };
   const ofOthers = revoked.filter((each) => each.user !== user);
-  if (revoked.length - ofOthers.length < MOST_REVOKED_OF_USER) {
+  if (revoked.length - ofOthers.length < MAX_REVOKED_OF_USER) {
     return { ...set, revoked: [...revoked, { id, expiresAtMs, user }] };
   }
   // One user must not fill the list. To forget a revoked login would make it count again.
   const known = set.users.find(({ name }) => name === user);
   if (known === undefined || known.password === '') {
-    const text = `expected at most ${MOST_REVOKED_OF_USER} revoked tokens of user "${user}"; ask an administrator`;
+    const text = `expected at most ${MAX_REVOKED_OF_USER} revoked tokens of user "${user}"; ask an administrator`;
     throw new CairnError('access_refused', text);
   }
   // This ends all logins of the user, so none of them has to be listed.
@@ -279,11 +279,11 @@ function withoutToken(
   return { ...set, users, revoked: ofOthers };
 }
 
-function rolesOf(set: AccessSet, user: User): readonly Role[] {
+function rolesOf(set: AuthConfig, user: User): readonly Role[] {
   return set.roles.filter(({ name }) => user.roles.includes(name));
 }
 
-function hasAdministrator(set: AccessSet): boolean {
+function hasAdministrator(set: AuthConfig): boolean {
   return set.users.some((user) => new Grants(rolesOf(set, user)).allowsCluster('admin'));
 }
 
@@ -303,12 +303,12 @@ function byName<T extends { readonly name: string }>(all: readonly T[]): T[] {
 }
 
 /** JSON, the value of one row. */
-export const ACCESS_SET: DocumentKind<AccessSet> = {
+export const AUTH_CONFIG: DocumentKind<AuthConfig> = {
   name: 'access',
   encode: (set) => Buffer.from(JSON.stringify(set)),
   decode(bytes) {
     try {
-      const set = JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8')) as AccessSet;
+      const set = JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8')) as AuthConfig;
       const lists = [set.users, set.roles, set.tokens, set.revoked, set.keys];
       if (Number.isSafeInteger(set.epoch) && lists.every((list) => Array.isArray(list))) return set;
     } catch {

@@ -5,25 +5,25 @@ import { principalOf, rolesField, userField, type Principal } from '../base/prin
 import { revisionToMs } from '../base/times.js';
 import { requireFeature, type Features } from '../base/versions.js';
 import type { GroupHost } from '../groups/group-host.js';
-import { askLeader, latestOf } from '../cluster/ask-leader.js';
+import { callMetaLeader, latestOf } from '../cluster/ask-leader.js';
 import type { MetaDocument } from '../cluster/meta-document.js';
-import type { Ask } from '../peers/rpc.js';
-import { Attempts, succeedsWithin } from '../ports/backoff.js';
+import type { PeerCall } from '../peers/rpc.js';
+import { Backoff, succeedsWithin } from '../ports/backoff.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Random } from '../ports/random.js';
-import { changed, hasLongSubject, isOwn, type AccessChange, type AccessSet, type SigningKey } from './access-set.js';
-import type { KnownAccess } from './known-access.js';
+import { changed, hasLongSubject, isOwn, type AccessChange, type AuthConfig, type SigningKey } from './access-set.js';
+import type { Authenticator } from './known-access.js';
 import { ACCESS, type AccessAnswer, type AccessRequest } from './requests.js';
 
 export interface AccessOptions {
   readonly nodeId: string;
   readonly host: GroupHost;
-  readonly document: MetaDocument<AccessSet>;
-  readonly known: KnownAccess;
+  readonly document: MetaDocument<AuthConfig>;
+  readonly known: Authenticator;
   /** The other nodes of the cluster. */
   readonly others: () => readonly string[];
   readonly features: Features;
-  readonly ask: Ask;
+  readonly ask: PeerCall;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -52,9 +52,9 @@ const FIRST_PAUSE_MS = 10;
 const LAST_PAUSE_MS = 100;
 const NEW_KEY_MS = 90 * 24 * 3_600_000;
 
-/** Changes of users, roles and tokens. `KnownAccess` says what they allow. */
+/** Changes of users, roles and tokens. `Authenticator` says what they allow. */
 export class Access {
-  readonly known: KnownAccess;
+  readonly known: Authenticator;
   readonly #options: AccessOptions;
   #timer: Timer | null = null;
   #askedMs = -Infinity;
@@ -80,7 +80,7 @@ export class Access {
   }
 
   /** The newest set, as linearizable reads are. */
-  async latest(): Promise<AccessSet | null> {
+  async latest(): Promise<AuthConfig | null> {
     return latestOf(this.#options, this.#options.document);
   }
 
@@ -93,7 +93,7 @@ export class Access {
     if (change.what === 'enabled' && change.isEnabled) await this.#mustAllKnowUsers();
     const { nodeId, host, ask, document } = this.#options;
     const sender = { by: userField(by)!, roles: rolesField(by) };
-    const { epoch } = await askLeader(this.#options, host.meta, '', async (leader) => {
+    const { epoch } = await callMetaLeader(this.#options, host.meta, '', async (leader) => {
       const request = { kind: 'change', ...sender, change, epoch: (await document.latest())?.epoch ?? 0 } as const;
       return leader === nodeId ? this.handle(request) : ask(ACCESS, leader, request, ASK_MS);
     });
@@ -125,7 +125,7 @@ export class Access {
 
   async #isKnownAt(node: string, epoch: number): Promise<boolean> {
     const { nodeId, clock, ask } = this.#options;
-    const attempts = new Attempts(clock, KNOWN_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
+    const attempts = new Backoff(clock, KNOWN_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
     for (;;) {
       try {
         const known = node === nodeId ? this.known : await ask(ACCESS, node, { kind: 'known' }, attempts.leftMs);

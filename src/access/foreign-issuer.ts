@@ -4,7 +4,7 @@ import type { Proof } from './identity.js';
 import { quoted, refusedToken, signerOf, type Claims, type Token, type VerifyingKey } from './jwt.js';
 
 /** Who else may sign tokens: an identity provider of the operator. */
-export interface ForeignIssuer {
+export interface ExternalIssuer {
   readonly issuer: string;
   readonly audience: string;
   /** The claim that names roles of the user. Default: tokens give no roles. */
@@ -22,7 +22,7 @@ const CLOCK_ERROR_MS = 60_000;
  * Whom a token of the issuer stands for. Throws `unauthenticated` with the reason, or `unavailable` while the key
  * of the token may be on its way: a request can't wait for that, and clients take 401 for the end of a session.
  */
-export function foreignUser(foreign: ForeignIssuer, token: Token, nowMs: number): [user: string, proof: Proof] {
+export function foreignUser(foreign: ExternalIssuer, token: Token, nowMs: number): [user: string, proof: Proof] {
   mustBeSigned(foreign, token);
   const { claims } = token;
   const { iss, sub, jti = '', exp } = claims;
@@ -43,7 +43,7 @@ export function foreignUser(foreign: ForeignIssuer, token: Token, nowMs: number)
   return [user, proof];
 }
 
-function mustBeSigned({ keys, refresh }: ForeignIssuer, token: Token): void {
+function mustBeSigned({ keys, refresh }: ExternalIssuer, token: Token): void {
   if (signerOf(token, keys()) !== null) return;
   const { keyId, algorithm } = token;
   const named = keys().find(({ id }) => id === keyId);

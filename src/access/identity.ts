@@ -30,7 +30,7 @@ export interface Proof {
   readonly roles?: readonly string[];
 }
 
-/** What an identity depends on. `KnownAccess` has it. */
+/** What an identity depends on. `Authenticator` has it. */
 export interface IdentitySource {
   /** Rises when an identity has to be looked at again. */
   readonly version: number;

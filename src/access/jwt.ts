@@ -35,8 +35,8 @@ const CLAIM_TYPES: readonly (readonly [name: keyof Claims, type: 'string' | 'num
   ['nbf', 'number', false],
   ['jti', 'string', false],
 ];
-const LEAST_RSA_BITS = 2048;
-const MOST_TOKEN_BYTES = 8 << 10;
+const MIN_RSA_BITS = 2048;
+const MAX_TOKEN_BYTES = 8 << 10;
 const PART = /^[\w-]+$/;
 /** PKCS #8 of an Ed25519 key, up to its 32 bytes. */
 const ED25519_HEAD = Buffer.from('302e020100300506032b657004220420', 'hex');
@@ -71,8 +71,8 @@ export interface Token {
 
 /** Throws `unauthenticated` with the reason. */
 export function parseToken(text: string): Token {
-  if (text.length > MOST_TOKEN_BYTES) {
-    throw refusedToken(`expected at most ${MOST_TOKEN_BYTES} bytes, found ${text.length}`);
+  if (text.length > MAX_TOKEN_BYTES) {
+    throw refusedToken(`expected at most ${MAX_TOKEN_BYTES} bytes, found ${text.length}`);
   }
   const parts = text.split('.');
   const isJwt = parts.length === 3 && parts.every((part) => PART.test(part));
@@ -148,7 +148,7 @@ export function keysOfSet(set: unknown): readonly VerifyingKey[] | null {
     if (jwk.alg !== undefined && jwk.alg !== algorithm) return [];
     try {
       const key = createPublicKey({ key: jwk, format: 'jwk' });
-      const isWeak = algorithm === 'RS256' && (key.asymmetricKeyDetails?.modulusLength ?? 0) < LEAST_RSA_BITS;
+      const isWeak = algorithm === 'RS256' && (key.asymmetricKeyDetails?.modulusLength ?? 0) < MIN_RSA_BITS;
       return isWeak ? [] : [{ id: typeof jwk.kid === 'string' ? jwk.kid : '', algorithm, key }];
     } catch {
       return [];

@@ -2,8 +2,8 @@ import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { rolesField, userField, type Principal } from '../base/principal.js';
 import type { Clock } from '../ports/clock.js';
-import { LISTED, type AccessSet, type User } from './access-set.js';
-import { foreignUser, type ForeignIssuer } from './foreign-issuer.js';
+import { LISTED, type AuthConfig, type User } from './access-set.js';
+import { foreignUser, type ExternalIssuer } from './foreign-issuer.js';
 import { Grants } from './grants.js';
 import { Identity, type FollowedWatch, type IdentitySource, type Proof } from './identity.js';
 import {
@@ -17,27 +17,27 @@ import {
   type VerifyingKey,
 } from './jwt.js';
 
-export interface KnownAccessOptions {
+export interface AuthenticatorOptions {
   readonly clusterId: string;
   readonly clock: Pick<Clock, 'wallMs' | 'monotonicMs'>;
   /** This node wants a token although authentication is off in the cluster: strangers can reach it. */
   readonly isForced: boolean;
   /** The node refuses requests when what it knows is older than this. */
   readonly maxAgeMs: number;
-  readonly foreign: ForeignIssuer | null;
+  readonly foreign: ExternalIssuer | null;
   /** The node may have known more before it stopped, or has just joined. */
   readonly isBehind: boolean;
 }
 
 /** A verified token is found by its text. A signature takes 0.1 ms to verify. */
-const MOST_TOKENS = 10_000;
+const MAX_TOKENS = 10_000;
 
 /** Who may do what, as far as this node knows. It answers at once: requests can't wait. */
-export class KnownAccess implements IdentitySource {
+export class Authenticator implements IdentitySource {
   #version = 0;
   nowMs: number;
-  readonly #options: KnownAccessOptions;
-  #set: AccessSet | null = null;
+  readonly #options: AuthenticatorOptions;
+  #set: AuthConfig | null = null;
   #keys: readonly Ed25519Keys[] = [];
   /** Of the other issuer, at the last look. */
   #foreignKeys: readonly VerifyingKey[] | null = null;
@@ -54,7 +54,7 @@ export class KnownAccess implements IdentitySource {
   #isBehind: boolean;
   #isDamaged = false;
 
-  constructor(options: KnownAccessOptions) {
+  constructor(options: AuthenticatorOptions) {
     this.#options = options;
     this.nowMs = options.clock.wallMs();
     this.#isOld = this.#isBehind = options.isBehind;
@@ -76,7 +76,7 @@ export class KnownAccess implements IdentitySource {
     return this.#options.maxAgeMs;
   }
 
-  get set(): AccessSet | null {
+  get set(): AuthConfig | null {
     return this.#set;
   }
 
@@ -109,7 +109,7 @@ export class KnownAccess implements IdentitySource {
   }
 
   /** There is a newer set. */
-  changed(set: AccessSet): void {
+  changed(set: AuthConfig): void {
     this.#set = set;
     const known = new Map(this.#keys.map((keys) => [keys.verifying.id, keys]));
     this.#keys = set.keys.map(({ id, seed }) => known.get(id) ?? ed25519Keys(id, Buffer.from(seed, 'base64url')));
@@ -189,7 +189,7 @@ export class KnownAccess implements IdentitySource {
     const known = this.#identities.get(token);
     if (known !== undefined) return known;
     const identity = this.#verify(token);
-    if (this.#identities.size === MOST_TOKENS) this.#identities.delete(this.#identities.keys().next().value!);
+    if (this.#identities.size === MAX_TOKENS) this.#identities.delete(this.#identities.keys().next().value!);
     this.#identities.set(token, identity);
     return identity;
   }
@@ -252,7 +252,7 @@ export class KnownAccess implements IdentitySource {
   ofUser(principal: Principal): Identity {
     let identity = this.#users.get(principal);
     if (identity === undefined) {
-      if (this.#users.size === MOST_TOKENS) this.#users.clear();
+      if (this.#users.size === MAX_TOKENS) this.#users.clear();
       const roles = rolesField(principal)?.split(' ');
       identity = new Identity(this, userField(principal)!, {
         tokenId: '',
@@ -276,7 +276,7 @@ export class KnownAccess implements IdentitySource {
     const names = roles.map((role) => role.name).join(' ');
     let grants = this.#grants.get(names);
     if (grants === undefined) {
-      if (this.#grants.size === MOST_TOKENS) this.#grants.clear();
+      if (this.#grants.size === MAX_TOKENS) this.#grants.clear();
       this.#grants.set(names, (grants = new Grants(roles)));
     }
     return grants;
@@ -307,7 +307,7 @@ function noUser(name: string, { roles }: Proof): CairnError {
 }
 
 /** Why a token that was verified does not count any more, or null. */
-function whyEnded(set: AccessSet, user: User | undefined, { tokenId, since, keyId, isSigned }: Proof): string | null {
+function whyEnded(set: AuthConfig, user: User | undefined, { tokenId, since, keyId, isSigned }: Proof): string | null {
   if (isSigned?.() === false) return 'its issuer has withdrawn the key that signed it';
   if (keyId !== undefined && !set.keys.some(({ id }) => id === keyId))
     return 'it was revoked, as the keys of the cluster were replaced';

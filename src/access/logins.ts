@@ -31,13 +31,13 @@ const FIRST_WAIT_MS = 250;
 /** Longer, and a stranger could lock users out. */
 const LONGEST_WAIT_MS = 8000;
 /** Passwords that are being checked: each takes some 30 ms. */
-const MOST_CHECKS = 32;
+const MAX_CHECKS = 32;
 /** Logins that wait for earlier ones of their user or address. */
-const MOST_QUEUED = 256;
-const MOST_REMEMBERED = 10_000;
-const MOST_PASSWORD_BYTES = 1024;
+const MAX_QUEUED = 256;
+const MAX_REMEMBERED = 10_000;
+const MAX_PASSWORD_BYTES = 1024;
 /** No user with a password has a longer one. */
-const MOST_NAME_LENGTH = 301;
+const MAX_NAME_LENGTH = 301;
 
 /**
  * Checks passwords. After wrong ones, their user and their address have to wait before the next try. A check that
@@ -87,12 +87,12 @@ export class Logins {
   /** Resolves with the user as it was when the password was compared. It may have changed since. */
   async check(name: string, password: string, address: string): Promise<User> {
     // Names are remembered, so long ones would fill the memory.
-    if (name.length > MOST_NAME_LENGTH) throw wrongPassword();
+    if (name.length > MAX_NAME_LENGTH) throw wrongPassword();
     for (;;) {
       const counters = this.#countersOf(name, address);
       this.#mustNotWait(counters.names);
       if (counters.names.every((each) => this.#hasRoom(each))) return this.#verify(name, password, counters);
-      if (this.#queued.length >= MOST_QUEUED) throw manyLogins();
+      if (this.#queued.length >= MAX_QUEUED) throw manyLogins();
       await new Promise<void>((resolve) => this.#queued.push(resolve));
     }
   }
@@ -124,14 +124,14 @@ export class Logins {
   }
 
   async #verify(name: string, password: string, { place, names, alsoCounted }: Counters): Promise<User> {
-    if (this.#checks >= MOST_CHECKS) throw manyLogins();
+    if (this.#checks >= MAX_CHECKS) throw manyLogins();
     const user = this.#userOf(name);
     this.#countChecks(names, 1);
     try {
-      const fits = await this.#passwords.verify(user?.password ?? '', password.slice(0, MOST_PASSWORD_BYTES));
+      const fits = await this.#passwords.verify(user?.password ?? '', password.slice(0, MAX_PASSWORD_BYTES));
       if (fits && user !== undefined) {
         for (const each of names) this.#failures.delete(each);
-        if (this.#places.size >= MOST_REMEMBERED) this.#places.clear();
+        if (this.#places.size >= MAX_REMEMBERED) this.#places.clear();
         this.#places.add(place);
         return user;
       }
@@ -159,7 +159,7 @@ export class Logins {
     const waitMs = count <= FREE_FAILURES ? 0 : FIRST_WAIT_MS * 2 ** Math.min(10, count - FREE_FAILURES - 1);
     // To the end of the map, whose first entry is the oldest.
     this.#failures.delete(name);
-    if (this.#failures.size >= MOST_REMEMBERED) this.#failures.delete(this.#failures.keys().next().value!);
+    if (this.#failures.size >= MAX_REMEMBERED) this.#failures.delete(this.#failures.keys().next().value!);
     const nextMs = this.#clock.monotonicMs() + Math.min(LONGEST_WAIT_MS, waitMs);
     this.#failures.set(name, { count, untilMs: waits ? nextMs : untilMs });
   }
@@ -167,10 +167,10 @@ export class Logins {
   /** Rejects with `invalid_request` for a password that is too easy to guess. */
   async hash(password: string): Promise<string> {
     const { length } = password;
-    if (length < 8 || length > MOST_PASSWORD_BYTES) {
+    if (length < 8 || length > MAX_PASSWORD_BYTES) {
       throw new CairnError(
         'invalid_request',
-        `password: expected 8 to ${MOST_PASSWORD_BYTES} characters, found ${length}`,
+        `password: expected 8 to ${MAX_PASSWORD_BYTES} characters, found ${length}`,
       );
     }
     return this.#passwords.hash(password);

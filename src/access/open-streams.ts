@@ -3,13 +3,13 @@ import type { StreamGuard } from '../service/routing/routed-service.js';
 import type { Scan } from '../service/service.js';
 import type { Watch } from '../watch/watch.js';
 import { GuardedScan } from './guarded-service.js';
-import type { KnownAccess } from './known-access.js';
+import type { Authenticator } from './known-access.js';
 
 /** Ranges and watches of clients that had to prove nothing. They end when authentication is turned on. */
 export class OpenStreams implements StreamGuard {
-  readonly #known: Pick<KnownAccess, 'strangerRefusal' | 'follow'>;
+  readonly #known: Pick<Authenticator, 'strangerRefusal' | 'follow'>;
 
-  constructor(known: Pick<KnownAccess, 'strangerRefusal' | 'follow'>) {
+  constructor(known: Pick<Authenticator, 'strangerRefusal' | 'follow'>) {
     this.#known = known;
   }
 

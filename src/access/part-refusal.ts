@@ -1,12 +1,12 @@
 import type { CairnError } from '../base/errors.js';
 import type { PartRequest } from '../codec/part-protocol.js';
-import type { KnownAccess } from './known-access.js';
+import type { Authenticator } from './known-access.js';
 
 /**
  * Why the user for whom another node reads may not see this, or null. The other node has checked it too, but
  * may not have heard of a change. This one can't judge while it does not know the newest rights itself.
  */
-export function partRefusal(known: KnownAccess, { read }: PartRequest): CairnError | null {
+export function partRefusal(known: Authenticator, { read }: PartRequest): CairnError | null {
   const user = 'range' in read ? read.range.user : read.user;
   if (user === undefined || !known.isEnabled || known.problem !== null) return null;
   const identity = known.ofUser(user);

@@ -3,13 +3,13 @@ import type { Identity } from './identity.js';
 
 const SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60 };
 /** Clients send several requests at a time, also where the limit is low. */
-const LEAST_BURST = 10;
+const MIN_BURST = 10;
 /** So many keys in one request count as one request. */
 const KEYS_OF_REQUEST = 100;
 /** No request with more keys is executed, so a mistake does not lock its user out for longer. */
-const MOST_COUNTED_KEYS = 10_000;
+const MAX_COUNTED_KEYS = 10_000;
 /** Of users and of addresses that are remembered. */
-const MOST_REMEMBERED = 10_000;
+const MAX_REMEMBERED = 10_000;
 
 /** So many requests in a second or a minute. */
 export class RateLimit {
@@ -26,7 +26,7 @@ export class RateLimit {
     this.requests = requests;
     this.seconds = seconds;
     this.perMs = requests / seconds / 1000;
-    this.burst = Math.max(LEAST_BURST, requests / seconds);
+    this.burst = Math.max(MIN_BURST, requests / seconds);
     this.headerStart = `\r\nRateLimit-Policy: "default";q=${requests};w=${seconds}\r\nRateLimit: "default";r=`;
   }
 
@@ -78,7 +78,7 @@ export class Allowance {
 
   /** Takes more for a request that has many keys. Later requests wait for that. */
   charge(keys: number): void {
-    if (keys > KEYS_OF_REQUEST) this.#left -= Math.ceil(Math.min(keys, MOST_COUNTED_KEYS) / KEYS_OF_REQUEST) - 1;
+    if (keys > KEYS_OF_REQUEST) this.#left -= Math.ceil(Math.min(keys, MAX_COUNTED_KEYS) / KEYS_OF_REQUEST) - 1;
   }
 
   /** The headers of an answer. */
@@ -98,7 +98,7 @@ class Allowances {
     let allowance = this.#recent.get(name);
     if (allowance === undefined) {
       allowance = this.#earlier.get(name) ?? new Allowance(limit);
-      if (this.#recent.size === MOST_REMEMBERED) {
+      if (this.#recent.size === MAX_REMEMBERED) {
         this.#earlier = this.#recent;
         this.#recent = new Map();
       }

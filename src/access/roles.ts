@@ -27,14 +27,14 @@ export const ADMIN_ROLE: Role = {
   allow: [{ prefix: '', rights: ['read', 'write'] }, { cluster: ['admin'] }],
 };
 
-const MOST_RULES = 100;
+const MAX_RULES = 100;
 const EXAMPLE =
   '{"prefix":"orders/","rights":["read","write"]}, {"key":"config","rights":["read"]} or {"cluster":["metrics"]}';
 
 /** Checks the `allow` of a role that a user has written. Throws `invalid_request`. */
 export function rulesOf(allow: unknown): readonly Rule[] {
-  if (!Array.isArray(allow) || allow.length > MOST_RULES) {
-    throw wrong(`allow: expected a list of at most ${MOST_RULES} rules, found ${describe(allow)}`);
+  if (!Array.isArray(allow) || allow.length > MAX_RULES) {
+    throw wrong(`allow: expected a list of at most ${MAX_RULES} rules, found ${describe(allow)}`);
   }
   return allow.map((rule: unknown, i) => ruleOf(rule, `allow[${i}]`));
 }

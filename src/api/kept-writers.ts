@@ -2,10 +2,10 @@ import { ByteWriter } from '../codec/items/byte-writer.js';
 
 const FIRST_BYTES = 16 << 10;
 const KEPT_BYTES = 256 << 10;
-const MOST_KEPT = 8;
+const MAX_KEPT = 8;
 
 /** A pool of writers for answers that take several turns of the event loop. */
-export class KeptWriters {
+export class WriterPool {
   readonly #idle: ByteWriter[] = [];
 
   take(): ByteWriter {
@@ -15,6 +15,6 @@ export class KeptWriters {
   /** The writer's bytes must not be read after this call. */
   giveBack(writer: ByteWriter): void {
     writer.reset();
-    if (this.#idle.length < MOST_KEPT) this.#idle.push(writer);
+    if (this.#idle.length < MAX_KEPT) this.#idle.push(writer);
   }
 }

@@ -1,11 +1,11 @@
 import { CairnError } from '../base/errors.js';
 import type { Features } from '../base/versions.js';
 import type { GroupHost } from '../groups/group-host.js';
-import { askLeader, latestOf } from '../cluster/ask-leader.js';
+import { callMetaLeader, latestOf } from '../cluster/ask-leader.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { MetaDocument } from '../cluster/meta-document.js';
-import type { Ask } from '../peers/rpc.js';
-import type { BackupPlace, Compressor } from '../ports/backup-place.js';
+import type { PeerCall } from '../peers/rpc.js';
+import type { BackupTarget, Compressor } from '../ports/backup-place.js';
 import type { Timer } from '../ports/clock.js';
 import type { Executor } from '../ports/executor.js';
 import type { Random } from '../ports/random.js';
@@ -13,15 +13,17 @@ import { BackupRun, claim, type BackupProgress, type BackupRunOptions } from './
 import type { CopiedService } from './write/change-copier.js';
 import type { BackupJobs } from './write/copy-job.js';
 import { DEFAULT_KEEP, parseKeep } from './write/keep.js';
-import { KeptHistory, type KeptHistoryOptions } from './write/kept-history.js';
-import { LeasedPlace, refuseCopy } from './write/leased-place.js';
-import { PlaceReach } from './write/place-reach.js';
-import { planAt, type BackupPlan, type BackupWishes, type PlaceSettings } from './plan.js';
+import { RetentionHold, type RetentionHoldOptions } from './write/kept-history.js';
+import { LeasedTarget, refuseCopy } from './write/leased-place.js';
+import { TargetReach } from './write/place-reach.js';
+import { planAt, type BackupPlan, type BackupOptions, type TargetSettings } from './plan.js';
 import { BACKUP, type BackupAnswer, type BackupRequest } from './requests.js';
 import { isOurs, nextLease, type BackupWriters } from './write/writers.js';
 
 export interface BackupsOptions
-  extends Pick<BackupRunOptions, 'settings' | 'clusterId' | 'tuning'>, Omit<KeptHistoryOptions, 'isOn' | 'copiedUpTo'> {
+  extends
+    Pick<BackupRunOptions, 'settings' | 'clusterId' | 'tuning'>,
+    Omit<RetentionHoldOptions, 'isOn' | 'copiedUpTo'> {
   readonly nodeId: string;
   readonly host: GroupHost;
   readonly document: MetaDocument<BackupPlan>;
@@ -29,15 +31,15 @@ export interface BackupsOptions
   readonly service: CopiedService;
   readonly executor: Executor<BackupJobs>;
   /** Throws `configuration`. */
-  readonly openPlace: (address: string, settings: PlaceSettings) => BackupPlace;
+  readonly openTarget: (address: string, settings: TargetSettings) => BackupTarget;
   readonly compressor: Compressor;
   readonly features: Features;
-  readonly ask: Ask;
+  readonly ask: PeerCall;
   readonly random: Random;
   readonly requestTimeoutMs: number;
 }
 
-export interface BackupStatus extends Omit<BackupWishes, 'settings' | 'version'> {
+export interface BackupStatus extends Omit<BackupOptions, 'settings' | 'version'> {
   readonly progress: BackupProgress | null;
   /** The node that keeps the backup. Null if it has an earlier version. */
   readonly node: string | null;
@@ -45,7 +47,7 @@ export interface BackupStatus extends Omit<BackupWishes, 'settings' | 'version'>
   readonly endpoint: string | null;
 }
 
-const LOOK_MS = 1000;
+const POLL_INTERVAL_MS = 1000;
 const ASK_MS = 10_000;
 const AGAIN_MS = 30_000;
 
@@ -54,15 +56,15 @@ export class Backups {
   readonly #options: BackupsOptions;
   /** Of this process. */
   readonly #id: string;
-  #run: { readonly epoch: number; readonly run: BackupRun; readonly place: LeasedPlace } | null = null;
+  #run: { readonly epoch: number; readonly run: BackupRun; readonly place: LeasedTarget } | null = null;
   /** The last process that was said to write. */
   #heardWriter: string | null = null;
   #isAskingForWriter = false;
   /** Why the last run could not go on. It is tried again: the next start or leader may be able to. */
   #failure: { readonly epoch: number; readonly message: string; readonly atMs: number } | null = null;
   #knownEndpoint: { readonly epoch: number; readonly url: string | null } | null = null;
-  readonly #keptHistory: KeptHistory;
-  readonly #reach: PlaceReach;
+  readonly #keptHistory: RetentionHold;
+  readonly #reach: TargetReach;
   /** Infinity while this node looks for a better keeper. */
   #nextHandOverMs = -Infinity;
   #timer: Timer | null = null;
@@ -71,8 +73,8 @@ export class Backups {
   constructor(options: BackupsOptions) {
     this.#options = options;
     this.#id = randomId(options.random);
-    this.#reach = new PlaceReach(options);
-    this.#keptHistory = new KeptHistory({ ...options, isOn: () => this.#isOn, copiedUpTo: () => this.#copiedUpTo() });
+    this.#reach = new TargetReach(options);
+    this.#keptHistory = new RetentionHold({ ...options, isOn: () => this.#isOn, copiedUpTo: () => this.#copiedUpTo() });
   }
 
   start(): void {
@@ -102,7 +104,7 @@ export class Backups {
   }
 
   /** Resolves when the place was reached and the plan is stored. `address` '' ends the backup. */
-  async set(wishes: BackupWishes): Promise<void> {
+  async set(wishes: BackupOptions): Promise<void> {
     const plan = planAt(this.#options.features, wishes);
     await this.#ask(async () => {
       const epoch = (await this.#options.document.latest())?.epoch ?? 0;
@@ -128,7 +130,7 @@ export class Backups {
     return copiedUpTo ?? null;
   }
 
-  /** A node that has heard of the last writer can take over from it without waiting (`LeasedPlace.take`). */
+  /** A node that has heard of the last writer can take over from it without waiting (`LeasedTarget.take`). */
   async #askForNewWriter(): Promise<void> {
     const last = this.#options.writers.current?.leases.at(-1)?.writer ?? this.#id;
     if (!this.#isOn || this.#isAskingForWriter || last === this.#id || last === this.#heardWriter) return;
@@ -144,7 +146,7 @@ export class Backups {
 
   #ask(request: () => Promise<BackupRequest>): Promise<BackupAnswer> {
     const { nodeId, host, ask } = this.#options;
-    return askLeader(this.#options, host.meta, '', async (leader) => {
+    return callMetaLeader(this.#options, host.meta, '', async (leader) => {
       const question = await request();
       return leader === nodeId ? this.handle(question) : ask(BACKUP, leader, question, ASK_MS);
     });
@@ -211,7 +213,7 @@ export class Backups {
   }
 
   /** Throws `backup_refused`. */
-  #open(plan: Pick<BackupPlan, 'address' | 'settings' | 'version'>): BackupPlace {
+  #open(plan: Pick<BackupPlan, 'address' | 'settings' | 'version'>): BackupTarget {
     try {
       return this.#reach.open(plan);
     } catch (error) {
@@ -257,7 +259,7 @@ export class Backups {
     if (this.#run === null && wanted > 0 && clock.monotonicMs() >= waitsUntilMs) this.#begin(plan!);
     this.#run?.run.noteSettings();
     if (wanted > 0 && this.#shownProgress().state === 'trouble') void this.#considerHandOver(plan!);
-    this.#timer = clock.setTimer(LOOK_MS, () => this.#look());
+    this.#timer = clock.setTimer(POLL_INTERVAL_MS, () => this.#look());
   }
 
   async #considerHandOver(plan: BackupPlan): Promise<void> {
@@ -280,7 +282,7 @@ export class Backups {
     };
     try {
       const opened = this.#open(plan);
-      const place = new LeasedPlace({
+      const place = new LeasedTarget({
         place: opened,
         writer: this.#id,
         isOurs: (lease) => isOurs(writers, lease),

@@ -3,7 +3,7 @@ import { requireFeature, type Features } from '../base/versions.js';
 import type { DocumentKind } from '../cluster/meta-document.js';
 
 /** How to reach a place. What is missing comes from the environment of the node. */
-export interface PlaceSettings {
+export interface TargetSettings {
   readonly endpoint?: string;
   readonly region?: string;
   readonly addressing?: string;
@@ -22,7 +22,7 @@ export interface BackupPlan {
   readonly id: string;
   /** '': there is no backup. */
   readonly address: string;
-  readonly settings: PlaceSettings;
+  readonly settings: TargetSettings;
   /** As `parseKeep` reads it. */
   readonly keep: string;
   readonly baseEveryMs: number;
@@ -34,10 +34,10 @@ export interface BackupPlan {
 }
 
 /** What an operator chooses. */
-export type BackupWishes = Omit<BackupPlan, 'epoch' | 'id'>;
+export type BackupOptions = Omit<BackupPlan, 'epoch' | 'id'>;
 
 /** The wishes as the cluster version lets them be stored. Throws `not_implemented`. */
-export function planAt(features: Features, wishes: BackupWishes): BackupWishes {
+export function planAt(features: Features, wishes: BackupOptions): BackupOptions {
   if (features.has('backup-profiles')) return { ...wishes, version: 2 };
   const { addressing, ...settings } = wishes.settings;
   // The command passes the style of a profile on, also if it is the one that every release uses with an endpoint.

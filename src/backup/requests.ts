@@ -2,24 +2,24 @@ import { peerWire } from '../codec/peer-protocol.js';
 import { jsonCodec, type Rpc } from '../peers/rpc.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { BackupProgress } from './write/backup-run.js';
-import type { BackupWishes } from './plan.js';
+import type { BackupOptions } from './plan.js';
 
 /** For the leader of the meta group, which keeps the backup up to date; `find` is for any node. JSON, as it is rare. */
 export type BackupRequest =
   /** Refused with `not_ready` if the plan has another epoch, so that a request that comes late undoes nothing. */
-  | { readonly kind: 'set'; readonly epoch: number; readonly plan: BackupWishes }
+  | { readonly kind: 'set'; readonly epoch: number; readonly plan: BackupOptions }
   | { readonly kind: 'progress' }
   /**
    * Refused with `backup_refused` if the node does not find the backup with this id. Earlier versions
    * answer `protocol_error`.
    */
-  | { readonly kind: 'find'; readonly id: string; readonly plan: BackupWishes };
+  | { readonly kind: 'find'; readonly id: string; readonly plan: BackupOptions };
 
 export interface BackupAnswer {
   readonly epoch: number;
   /** Null without a backup. */
   readonly progress: BackupProgress | null;
-  /** As in KeptHistoryOptions. Earlier versions do not say it. */
+  /** As in RetentionHoldOptions. Earlier versions do not say it. */
   readonly copiedUpTo?: Revision | null;
   /** As in LeaseOptions; null while it does not write. Earlier versions do not say it. */
   readonly writer?: string | null;

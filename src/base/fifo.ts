@@ -1,6 +1,6 @@
 const FIRST_SLOTS = 4;
 /** A larger ring is given up when it is empty. */
-const MOST_IDLE_SLOTS = 256;
+const MAX_IDLE_SLOTS = 256;
 
 /** A queue in a ring that doubles when it is full. Push and shift allocate nothing otherwise. */
 export class Fifo<T> {
@@ -44,7 +44,7 @@ export class Fifo<T> {
     if (--this.#length > 0) this.#head = (this.#head + 1) & (slots.length - 1);
     else {
       this.#head = 0;
-      if (slots.length > MOST_IDLE_SLOTS) this.#slots = emptySlots(MOST_IDLE_SLOTS);
+      if (slots.length > MAX_IDLE_SLOTS) this.#slots = emptySlots(MAX_IDLE_SLOTS);
     }
     return item;
   }

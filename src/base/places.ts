@@ -3,7 +3,7 @@
  * gofail does for etcd. Random crashes would rarely hit the few milliseconds of one write or vote.
  * In production a place costs one comparison with null. Each sentence says what has just happened.
  */
-export const PLACES = {
+export const FAILPOINTS = {
   'raft-vote-given': 'a member has voted, and the vote is not on its disk',
   'raft-candidate-stands': 'a member stands for election in a new term',
   'raft-leader-elected': 'a candidate has won, and has not appended its first entry',
@@ -65,7 +65,7 @@ export const PLACES = {
   'peers-connected': 'a connection to another node is up',
 } as const satisfies Readonly<Record<string, string>>;
 
-export type Place = keyof typeof PLACES;
+export type Failpoint = keyof typeof FAILPOINTS;
 
 /** Branches that the code seldom takes. The simulator may take one without the usual cause. */
 export const DETOURS = {
@@ -78,16 +78,16 @@ export const DETOURS = {
 
 export type Detour = keyof typeof DETOURS;
 
-export interface PlaceWatcher {
-  passed(place: Place): void;
+export interface FailpointWatcher {
+  passed(place: Failpoint): void;
   /** True: the code must take this branch now. */
   takes(detour: Detour): boolean;
 }
 
-let watcher: PlaceWatcher | null = null;
+let watcher: FailpointWatcher | null = null;
 
 /** Tells the simulator that the code has reached this place. */
-export function crashPoint(name: Place): void {
+export function failpoint(name: Failpoint): void {
   if (watcher !== null) watcher.passed(name);
 }
 
@@ -97,6 +97,6 @@ export function detour(name: Detour): boolean {
 }
 
 /** Only the simulator calls it; null ends the watching. */
-export function watchPlaces(next: PlaceWatcher | null): void {
+export function watchFailpoints(next: FailpointWatcher | null): void {
   watcher = next;
 }

@@ -1,5 +1,5 @@
 /** So many keys are compared one by one. */
-const MOST_COMPARED = 12;
+const MAX_COMPARED = 12;
 
 /** How keys that are objects are told apart. */
 export interface KeyIdentity<K> {
@@ -55,7 +55,7 @@ export class SmallMap<K, V> {
     this.#places?.set(this.#identity.nameOf(key), keys.length);
     keys.push(key);
     this.#values.push(value);
-    if (this.#places === null && keys.length > MOST_COMPARED) {
+    if (this.#places === null && keys.length > MAX_COMPARED) {
       this.#places = new Map(keys.map((each, i) => [this.#identity.nameOf(each), i]));
     }
   }
@@ -67,7 +67,7 @@ export class SmallMap<K, V> {
     const value = this.#values[place];
     const lastKey = this.#keys.pop()!;
     const lastValue = this.#values.pop()!;
-    if (this.#keys.length <= MOST_COMPARED / 2) this.#places = null;
+    if (this.#keys.length <= MAX_COMPARED / 2) this.#places = null;
     this.#places?.delete(this.#identity.nameOf(key));
     if (place < this.#keys.length) {
       this.#keys[place] = lastKey;

@@ -87,7 +87,7 @@ import { type CallLimits, UnaryCall, type UnaryRequest } from './unary-call.js';
 import { warnOnce } from './warnings.js';
 import { parsedEvent, watchEvents } from './watch.js';
 import { watchedRanges } from './watched-ranges.js';
-import { WriteNames } from './write-names.js';
+import { SessionSlots } from './write-names.js';
 
 /** The deadline is longer than a node's --request-timeout (10 s), so that its answer arrives. */
 const DEFAULT_DEADLINE_MS = 15_000;
@@ -107,7 +107,7 @@ export class BinaryClient {
   readonly #ports: ClientPorts;
   readonly #limits: { readonly deadlineMs: number; readonly maxAttempts: number };
   readonly #isStrict: boolean;
-  readonly #names: WriteNames;
+  readonly #names: SessionSlots;
   readonly #locks: Locks;
   readonly #transactionLines = new TransactionLines();
   readonly #underWay = new Set<Promise<unknown>>();
@@ -125,7 +125,7 @@ export class BinaryClient {
     this.#isStrict = options.strict === true;
     this.#limits = { deadlineMs, maxAttempts: options.maxAttempts ?? Number.POSITIVE_INFINITY };
     this.#ports = ports;
-    this.#names = new WriteNames(ports.random);
+    this.#names = new SessionSlots(ports.random);
     // A caller in JavaScript may omit the endpoints.
     const endpoints = (options.endpoints ?? []).map(parseEndpoint);
     if (endpoints.length === 0) {

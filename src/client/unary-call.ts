@@ -13,7 +13,7 @@ import {
 } from './errors.js';
 import type { ClientPorts } from './client-ports.js';
 import type { Channels } from './pool.js';
-import type { NamedWrite, WriteNames } from './write-names.js';
+import type { NamedWrite, SessionSlots } from './write-names.js';
 
 export interface CallLimits {
   readonly deadlineMs: number;
@@ -43,7 +43,7 @@ export class UnaryCall<T> implements Call {
   readonly #limits: CallLimits;
   readonly #pool: Channels;
   readonly #clock: Clock;
-  readonly #names: WriteNames | null;
+  readonly #names: SessionSlots | null;
   readonly #startedMs: number;
   readonly #deadlineAtMs: number;
   #resolve!: (value: T) => void;
@@ -67,7 +67,7 @@ export class UnaryCall<T> implements Call {
     limits: CallLimits,
     pool: Channels,
     ports: ClientPorts,
-    names: WriteNames | null = null,
+    names: SessionSlots | null = null,
   ) {
     this.#request = request;
     this.#names = names;

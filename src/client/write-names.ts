@@ -14,7 +14,7 @@ export interface NamedWrite extends WriteName {
  * Gives each write of a client a name, so that a node that gets it again answers as before instead of
  * writing twice: see Session in proto/client.proto.
  */
-export class WriteNames {
+export class SessionSlots {
   readonly #client = new Uint8Array(SESSION_CLIENT_BYTES);
   /** Slots that no write has. */
   readonly #free: NamedWrite[] = [];

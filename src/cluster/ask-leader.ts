@@ -1,11 +1,11 @@
 import { CairnError } from '../base/errors.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Group } from '../groups/group.js';
-import { Attempts } from '../ports/backoff.js';
+import { Backoff } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import type { MetaDocument } from './meta-document.js';
 
-export interface AskLeaderOptions {
+export interface MetaLeaderCallOptions {
   readonly host: GroupHost;
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
@@ -19,13 +19,13 @@ const LAST_PAUSE_MS = 500;
  * repeat: it names the state that is wanted, not a step. After `deadline_exceeded` the leader may
  * have done it. `hint` is the node to ask first; '' means the leader that this node knows.
  */
-export async function askLeader<Answer>(
-  { host, clock, requestTimeoutMs }: AskLeaderOptions,
+export async function callMetaLeader<Answer>(
+  { host, clock, requestTimeoutMs }: MetaLeaderCallOptions,
   group: Group,
   hint: string,
   ask: (leader: string) => Promise<Answer>,
 ): Promise<Answer> {
-  const attempts = new Attempts(clock, requestTimeoutMs, FIRST_PAUSE_MS, LAST_PAUSE_MS);
+  const attempts = new Backoff(clock, requestTimeoutMs, FIRST_PAUSE_MS, LAST_PAUSE_MS);
   for (;;) {
     const leader = hint === '' ? host.leaderOf(group) : hint;
     hint = '';
@@ -33,7 +33,7 @@ export async function askLeader<Answer>(
       if (leader === null) throw new CairnError('unavailable', `${group.name} has no leader now; retry`);
       return await ask(leader);
     } catch (error) {
-      if (!(error instanceof CairnError) || !MAY_PASS.has(error.code)) throw error;
+      if (!(error instanceof CairnError) || !RETRYABLE.has(error.code)) throw error;
       const named = error.extra?.['leader'];
       if (typeof named === 'string' && named !== leader) hint = named;
       if (attempts.areOver) throw error;
@@ -44,13 +44,13 @@ export async function askLeader<Answer>(
 
 /** What a document says now, also when the leader of the meta group has just died. */
 export function latestOf<T extends { readonly epoch: number }>(
-  options: AskLeaderOptions,
+  options: MetaLeaderCallOptions,
   document: Pick<MetaDocument<T>, 'latest'>,
 ): Promise<T | null> {
-  return askLeader(options, options.host.meta, '', () => document.latest());
+  return callMetaLeader(options, options.host.meta, '', () => document.latest());
 }
 
-const MAY_PASS: ReadonlySet<string> = new Set([
+const RETRYABLE: ReadonlySet<string> = new Set([
   'not_leader',
   'not_ready',
   'unavailable',

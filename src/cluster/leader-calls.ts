@@ -1,20 +1,20 @@
 import { CairnError } from '../base/errors.js';
-import type { Ask, Rpc } from '../peers/rpc.js';
-import { Attempts } from '../ports/backoff.js';
+import type { PeerCall, Rpc } from '../peers/rpc.js';
+import { Backoff } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import type { PartitionMap } from './partition-map.js';
 
 export interface LeaderCallsOptions {
   readonly map: PartitionMap;
   /** Asks another node. */
-  readonly ask: Ask;
+  readonly ask: PeerCall;
   readonly clock: Clock;
 }
 
 const FIRST_PAUSE_MS = 2;
 const LAST_PAUSE_MS = 50;
 /** With these errors nothing was executed, and a later leader may do it. */
-const MAY_PASS = new Set(['not_leader', 'not_ready', 'shutting_down', 'unavailable']);
+const RETRYABLE = new Set(['not_leader', 'not_ready', 'shutting_down', 'unavailable']);
 
 /** Answers a question of one kind about a partition that this node leads. It never throws, but rejects. */
 export type LocalAnswer<Question, Answer> = (question: Question) => Promise<Answer>;
@@ -39,7 +39,7 @@ export class LeaderCalls {
     deadlineMs: number,
   ): Promise<Answer> {
     const { map, ask, clock } = this.#options;
-    let attempts: Attempts | null = null;
+    let attempts: Backoff | null = null;
     // Not an async function: nearly all questions are answered at once, and cost half as much so.
     const once = (): Promise<Answer> => {
       const leader = map.leaderOf(partition);
@@ -48,15 +48,15 @@ export class LeaderCalls {
       if (leader.isLocal) return local(question).catch(again);
       const { nodeId } = leader;
       return ask(rpc, nodeId, question, Math.max(1, deadlineMs - clock.monotonicMs())).catch((error: unknown) => {
-        if (error instanceof CairnError && MAY_PASS.has(error.code)) map.refused(partition, nodeId, leaderIn(error));
+        if (error instanceof CairnError && RETRYABLE.has(error.code)) map.refused(partition, nodeId, leaderIn(error));
         return again(error);
       });
     };
     const again = async (error: unknown): Promise<Answer> => {
       if (!(error instanceof CairnError)) throw error;
       const isLost = error.extra?.['outcome'] === 'unknown';
-      if (isLost || !MAY_PASS.has(error.code)) throw error;
-      attempts ??= new Attempts(clock, deadlineMs - clock.monotonicMs(), FIRST_PAUSE_MS, LAST_PAUSE_MS);
+      if (isLost || !RETRYABLE.has(error.code)) throw error;
+      attempts ??= new Backoff(clock, deadlineMs - clock.monotonicMs(), FIRST_PAUSE_MS, LAST_PAUSE_MS);
       if (attempts.areOver) {
         throw new CairnError('unavailable', `no leader of partition ${partition} answered: ${error.message}`);
       }

@@ -1,6 +1,6 @@
 import { xxHash32 } from '../base/hash.js';
 import type { Logger } from '../base/logger.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import type { Engine } from '../engine/engine.js';
 import { recordPayloadStart } from '../lsm/record.js';
 import { CLUSTER_DATA, LATEST, spaceOf } from '../lsm/row-key.js';
@@ -162,7 +162,7 @@ export class MetaDocument<T extends { readonly epoch: number }> {
     const document = kind.decode(record.subarray(recordPayloadStart(record, 0, record.length)));
     if (this.#current !== null && document.epoch <= this.#current.epoch) return;
     this.#current = document;
-    crashPoint('meta-document-changed');
+    failpoint('meta-document-changed');
     onChanged(document);
   }
 }

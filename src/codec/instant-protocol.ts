@@ -1,19 +1,19 @@
 import { CairnError } from '../base/errors.js';
 import { decodePeerMessage, peerWire } from './peer-protocol.js';
 
-/** See InstantStep in proto/peer.proto. */
-export type InstantStep = 'raise' | 'lift' | 'confirm' | 'release' | 'reach' | 'now';
+/** See TimestampStep in proto/peer.proto. */
+export type TimestampStep = 'raise' | 'lift' | 'confirm' | 'release' | 'reach' | 'now';
 
 /** proto/peer.proto says which fields a step uses. The others are 0 or empty. */
-export interface InstantRequest {
-  readonly step: InstantStep;
+export interface TimestampRequest {
+  readonly step: TimestampStep;
   readonly revision: number;
   readonly hold: number;
   readonly holdMs: number;
   readonly partitions: readonly number[];
 }
 
-export interface InstantAnswer {
+export interface TimestampResponse {
   readonly hold: number;
   readonly revision: number;
   readonly settled: boolean;
@@ -21,9 +21,9 @@ export interface InstantAnswer {
   readonly homes: readonly number[];
 }
 
-export const NO_INSTANT_ANSWER: InstantAnswer = { hold: 0, revision: 0, settled: false, indexes: [], homes: [] };
+export const NO_INSTANT_ANSWER: TimestampResponse = { hold: 0, revision: 0, settled: false, indexes: [], homes: [] };
 
-const STEPS: readonly (readonly [InstantStep, number])[] = [
+const STEPS: readonly (readonly [TimestampStep, number])[] = [
   ['raise', peerWire.InstantStep.RAISE],
   ['lift', peerWire.InstantStep.LIFT],
   ['confirm', peerWire.InstantStep.CONFIRM],
@@ -34,14 +34,14 @@ const STEPS: readonly (readonly [InstantStep, number])[] = [
 const NUMBER_OF = new Map(STEPS);
 const STEP_OF = new Map(STEPS.map(([step, number]) => [number, step]));
 
-export function encodeInstantRequest(request: InstantRequest): Uint8Array {
+export function encodeTimestampRequest(request: TimestampRequest): Uint8Array {
   const { step, revision, hold, holdMs, partitions } = request;
   const number = NUMBER_OF.get(step)!;
   return peerWire.InstantRequest.encode({ step: number, revision, hold, holdMs, partitions: [...partitions] }).finish();
 }
 
 /** Throws `protocol_error`. */
-export function decodeInstantRequest(bytes: Uint8Array): InstantRequest {
+export function decodeTimestampRequest(bytes: Uint8Array): TimestampRequest {
   const fields = decodePeerMessage(peerWire.InstantRequest, bytes);
   const step = STEP_OF.get(fields.step);
   if (step === undefined) throw new CairnError('protocol_error', `expected a step of a read, found ${fields.step}`);
@@ -49,12 +49,12 @@ export function decodeInstantRequest(bytes: Uint8Array): InstantRequest {
   return { step, revision, hold, holdMs, partitions };
 }
 
-export function encodeInstantAnswer({ indexes, homes, ...answer }: InstantAnswer): Uint8Array {
+export function encodeTimestampResponse({ indexes, homes, ...answer }: TimestampResponse): Uint8Array {
   return peerWire.InstantAnswer.encode({ ...answer, indexes: [...indexes], homes: [...homes] }).finish();
 }
 
 /** Throws `protocol_error`. */
-export function decodeInstantAnswer(bytes: Uint8Array): InstantAnswer {
+export function decodeTimestampResponse(bytes: Uint8Array): TimestampResponse {
   const { hold, revision, settled, indexes, homes } = decodePeerMessage(peerWire.InstantAnswer, bytes);
   return { hold, revision, settled, indexes, homes };
 }

@@ -13,7 +13,7 @@ import type { StoredVersion } from '../codec/versions.js';
 export type Command = Put | Delete | Patch | Batch | Txn;
 
 /** With `retry` a write takes effect once, however often it is sent (retries/). */
-export interface Repeatable {
+export interface Idempotent {
   readonly retry?: Retry;
   /** With authentication: the node that leads the partition checks the rights of this user again. */
   readonly user?: string;
@@ -43,7 +43,7 @@ export interface SessionCall {
   readonly isRepeated: boolean;
 }
 
-export interface Put extends Repeatable {
+export interface Put extends Idempotent {
   readonly kind: 'put';
   readonly key: Key;
   /** Valid JSON text, or raw bytes. */
@@ -54,14 +54,14 @@ export interface Put extends Repeatable {
   readonly condition: Condition | null;
 }
 
-export interface Delete extends Repeatable {
+export interface Delete extends Idempotent {
   readonly kind: 'delete';
   readonly key: Key;
   readonly condition: Condition | null;
 }
 
 /** Changes a JSON value where it is stored. What the patch does not touch keeps its text. */
-export interface Patch extends Repeatable {
+export interface Patch extends Idempotent {
   readonly kind: 'patch';
   readonly key: Key;
   /** RFC 7396, which creates an absent key, or RFC 6902. */
@@ -76,7 +76,7 @@ export interface Patch extends Repeatable {
  * The operations on one partition become one entry, so they take effect together. Each partition
  * succeeds or fails on its own.
  */
-export interface Batch extends Repeatable {
+export interface Batch extends Idempotent {
   readonly kind: 'batch';
   /** Each key once. */
   readonly operations: readonly BatchOperation[];
@@ -88,7 +88,7 @@ export type BatchOperation = (Put | Delete) & { readonly condition: null };
  * Compares keys, then carries out one of two lists of operations. All its changes have one revision
  * and take effect together, or none does. Operations run in order, and each sees those before it.
  */
-export interface Txn extends Repeatable {
+export interface Txn extends Idempotent {
   readonly kind: 'txn';
   readonly compares: readonly Compare[];
   /** Carried out when all comparisons hold. */
@@ -285,7 +285,7 @@ export function isGet({ kind }: TxnOperation): boolean {
  * The partition whose leader gets the command: of a transaction that of the first key. A batch is
  * split into one for each partition before.
  */
-export function homeOf(command: Exclude<Command, Batch>): number {
+export function primaryPartitionOf(command: Exclude<Command, Batch>): number {
   if (command.kind !== 'txn') return command.key.partition;
   // A request with an idempotency key must meet its record, also when it names its keys in another order.
   if (command.retry?.by === 'key') return Math.min(...keysOf(command).map(({ partition }) => partition));

@@ -14,7 +14,7 @@ import {
   isNever,
 } from './command.js';
 import { contentOf, endOf, expiryOf, patchedContent } from './content.js';
-import { deletePlace, MOST_DELETED_BYTES, mostValueBytes, placeOf, writeValue } from './expiry-rows.js';
+import { deleteExpiryKey, MAX_DELETED_BYTES, mostValueBytes, expiryKeyOf, writeValue } from './expiry-rows.js';
 import { NOT_HERE, type NeedsFetch, type State, type Version } from './state.js';
 import { evaluateTxn, txnProblem } from './evaluate-txn.js';
 import { operationProblem, tooLarge, type WriteLimits } from './write-limits.js';
@@ -59,7 +59,7 @@ function evaluatePut(put: Put, state: State, revision: Revision, rows: RowWriter
   const violation = state.violation(key, put);
   if (violation !== null) return violation;
   writePut(put, state, revision, rows);
-  deletePlace(rows, placeOf(key, version));
+  deleteExpiryKey(rows, expiryKeyOf(key, version));
   return { revision };
 }
 
@@ -75,7 +75,7 @@ function evaluateDelete(
   if (failure !== null) return failure;
   if (version === null) return { revision: state.revision, deleted: false };
   rows.delete(USER_DATA, key);
-  deletePlace(rows, placeOf(key, version));
+  deleteExpiryKey(rows, expiryKeyOf(key, version));
   return { revision, deleted: true };
 }
 
@@ -97,7 +97,7 @@ function evaluatePatch(
     const violation = content.value === before?.value ? null : state.violation(command.key, content);
     if (violation !== null) return violation;
     writeValue(rows, command.key, content, expiryOf(content, revision, state.clockLag), revision);
-    deletePlace(rows, placeOf(command.key, version));
+    deleteExpiryKey(rows, expiryKeyOf(command.key, version));
     return { revision };
   } catch (error) {
     if (error instanceof CairnError) return error;
@@ -126,7 +126,7 @@ function evaluateBatch(
     const isPut = operation.kind === 'put';
     if (isPut && isNever(operation.expiry)) return true;
     const version = state.read(operation.key);
-    places[i] = placeOf(operation.key, version);
+    places[i] = expiryKeyOf(operation.key, version);
     if (isPut) return true;
     if (version === NOT_HERE) isKnown = false;
     return version !== null;
@@ -143,7 +143,7 @@ function evaluateBatch(
     if (violation !== null) return violation;
     if (operation.kind === 'put') writePut(operation, state, revision, rows);
     else if (writes[i]!) rows.delete(USER_DATA, operation.key);
-    deletePlace(rows, places[i] ?? null);
+    deleteExpiryKey(rows, places[i] ?? null);
     if (operation.kind === 'put') return { revision: answered };
     return { revision: answered, deleted: writes[i]! };
   });
@@ -151,7 +151,7 @@ function evaluateBatch(
 }
 
 function rowBytes(operation: BatchOperation): number {
-  if (operation.kind === 'delete') return ROW_OVERHEAD_BYTES + operation.key.bytes.length + MOST_DELETED_BYTES;
+  if (operation.kind === 'delete') return ROW_OVERHEAD_BYTES + operation.key.bytes.length + MAX_DELETED_BYTES;
   return mostValueBytes(operation.key, operation, !isNever(operation.expiry));
 }
 

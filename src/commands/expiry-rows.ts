@@ -20,8 +20,8 @@ import { NOT_HERE, type Version } from './state.js';
  * month would leave a row for a month. A put does so only if the value is in memory, as it reads nothing
  * from disk.
  */
-export const PLACE_BYTES = 28;
-const scratch = new Uint8Array(PLACE_BYTES);
+export const EXPIRY_KEY_BYTES = 28;
+const scratch = new Uint8Array(EXPIRY_KEY_BYTES);
 
 export interface ValueToStore {
   readonly value: Uint8Array;
@@ -43,30 +43,30 @@ export function writeValue(
   rows.put(USER_DATA, key, value, expiresAt, contentType, own);
   // A value may expire at its own revision. Then nobody ever sees it.
   if (expiresAt <= revision) return;
-  writePlace(scratch, key, expiresAt, revision);
+  writeExpiryKey(scratch, key, expiresAt, revision);
   // The hash is not used, as this is not the entry's only row.
   rows.put(EXPIRIES, { bytes: scratch, hash: 0 }, key.bytes, expiresAt, '', own);
 }
 
 /** The place of a version that a write is about to replace; null if it has none, or is not known. */
-export function placeOf(key: Key, version: Version | null): Uint8Array | null {
+export function expiryKeyOf(key: Key, version: Version | null): Uint8Array | null {
   if (version === null || version === NOT_HERE) return null;
   const expiresAt = recordExpiresAt(version.bytes, version.recordStart);
   if (expiresAt <= version.revision) return null;
-  const place = new Uint8Array(PLACE_BYTES);
-  writePlace(place, key, expiresAt, version.revision);
+  const place = new Uint8Array(EXPIRY_KEY_BYTES);
+  writeExpiryKey(place, key, expiresAt, version.revision);
   return place;
 }
 
 /** Deletes the row at a place, if there is one. Call it behind the row that replaces the value. */
-export function deletePlace(rows: RowWriter, place: Uint8Array | null, own: Revision = 0): void {
+export function deleteExpiryKey(rows: RowWriter, place: Uint8Array | null, own: Revision = 0): void {
   if (place !== null) rows.delete(EXPIRIES, { bytes: place, hash: 0 }, own);
 }
 
-/** The most bytes that `deletePlace` writes. */
-export const MOST_DELETED_BYTES = ROW_OVERHEAD_BYTES + PLACE_BYTES;
+/** The most bytes that `deleteExpiryKey` writes. */
+export const MAX_DELETED_BYTES = ROW_OVERHEAD_BYTES + EXPIRY_KEY_BYTES;
 
-export function writePlace(
+export function writeExpiryKey(
   target: Uint8Array,
   { bytes, hash, partition }: Key,
   expiresAt: Revision,
@@ -79,26 +79,26 @@ export function writePlace(
   writeSpace(target, 24, crc32c(bytes));
 }
 
-/** The most bytes that `writeValue` and `deletePlace` write. */
+/** The most bytes that `writeValue` and `deleteExpiryKey` write. */
 export function mostValueBytes({ bytes: { length } }: Key, content: ValueToStore, mayExpire: boolean): number {
   const valueBytes = ROW_OVERHEAD_BYTES + length + content.contentType.length + content.value.length;
-  return mayExpire ? valueBytes + ROW_OVERHEAD_BYTES + PLACE_BYTES + length + MOST_DELETED_BYTES : valueBytes;
+  return mayExpire ? valueBytes + ROW_OVERHEAD_BYTES + EXPIRY_KEY_BYTES + length + MAX_DELETED_BYTES : valueBytes;
 }
 
 /** A place before those of all values that expire at `expiry` or later. */
-export function firstPlace(expiry: Revision): Uint8Array {
+export function firstExpiryKey(expiry: Revision): Uint8Array {
   const place = new Uint8Array(8);
   writeOrdered(place, 0, expiry);
   return place;
 }
 
-export interface ExpiryPlace {
+export interface ExpiryKey {
   readonly expiry: Revision;
   readonly written: Revision;
   readonly partition: number;
 }
 
-export function readPlace(bytes: Uint8Array, start: number): ExpiryPlace {
+export function readExpiryKey(bytes: Uint8Array, start: number): ExpiryKey {
   return {
     expiry: readOrdered(bytes, start),
     written: readOrdered(bytes, start + 8),

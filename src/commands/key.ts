@@ -28,7 +28,7 @@ class HashedKey implements Key {
   }
 }
 
-export function placeKey(bytes: Uint8Array, partitionCount: number): Key {
+export function hashKey(bytes: Uint8Array, partitionCount: number): Key {
   const hash = xxHash32(bytes, 0, bytes.length);
   return new HashedKey(bytes, hash, partitionOf(bytes, 0, bytes.length, hash, partitionCount));
 }

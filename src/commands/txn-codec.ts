@@ -2,7 +2,7 @@ import { CairnError } from '../base/errors.js';
 import type { RequestFields, ResponseFields } from '../codec/client-protocol.js';
 import { operationFields, patchOf, putOf } from './operation-codec.js';
 import type { Answer, Compare, CompareOperator, Txn, TxnOperation } from './command.js';
-import { placeKey, type Key } from './key.js';
+import { hashKey, type Key } from './key.js';
 import type { StoredVersion } from '../codec/versions.js';
 
 // Transactions and their answers as messages of proto/client.proto.
@@ -51,7 +51,7 @@ export function txnOf({ compare, success, failure }: TxnFields, partitionCount: 
 }
 
 function place(bytes: Uint8Array | null | undefined, partitionCount: number): Key {
-  return placeKey(bytes ?? NO_BYTES, partitionCount);
+  return hashKey(bytes ?? NO_BYTES, partitionCount);
 }
 
 function compareOf(key: Key, { operator: number, revision, exists, value, path }: CompareFields, i: number): Compare {

@@ -1,5 +1,5 @@
 import { CairnError } from '../base/errors.js';
-import { homeOf, type Compare, type Txn, type TxnOperation } from './command.js';
+import { primaryPartitionOf, type Compare, type Txn, type TxnOperation } from './command.js';
 
 /** What a transaction does in one partition. */
 export interface TxnPart {
@@ -18,7 +18,7 @@ type List = 'success' | 'failure';
 
 /** Splits a transaction by partition. The first part is that of its home. */
 export function partsOf(whole: Txn): readonly TxnPart[] {
-  const parts = [emptyPart(homeOf(whole))];
+  const parts = [emptyPart(primaryPartitionOf(whole))];
   for (const compare of whole.compares) partIn(parts, compare.key.partition).txn.compares.push(compare);
   addOperations(parts, 'success', whole.success);
   addOperations(parts, 'failure', whole.failure);

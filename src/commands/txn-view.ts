@@ -7,10 +7,10 @@ import { ROW_OVERHEAD_BYTES, type RowWriter } from '../groups/rows.js';
 import { isNever, type Answer, type Compare, type TxnOperation } from './command.js';
 import { contentOf, expiryOf, patchedContent, type Content } from './content.js';
 import {
-  deletePlace,
-  MOST_DELETED_BYTES,
+  deleteExpiryKey,
+  MAX_DELETED_BYTES,
   mostValueBytes,
-  placeOf,
+  expiryKeyOf,
   writeValue,
   type ValueToStore,
 } from './expiry-rows.js';
@@ -208,7 +208,7 @@ export function writeChanges(
     const expiresAt = content === null ? 0 : expiryOf(content, revision, state.clockLag);
     if (content === null) rows.delete(USER_DATA, key, own);
     else writeValue(rows, key, content, expiresAt, revision, own);
-    if (content === null || expiresAt !== 0) deletePlace(rows, placeOf(key, state.read(key)), own);
+    if (content === null || expiresAt !== 0) deleteExpiryKey(rows, expiryKeyOf(key, state.read(key)), own);
   }
 }
 
@@ -216,7 +216,7 @@ export function writeChanges(
 export function changesBytes(changes: readonly Change[]): number {
   let sum = 0;
   for (const { key, content } of changes) {
-    if (content === null) sum += ROW_OVERHEAD_BYTES + key.bytes.length + MOST_DELETED_BYTES;
+    if (content === null) sum += ROW_OVERHEAD_BYTES + key.bytes.length + MAX_DELETED_BYTES;
     else
       sum += mostValueBytes(key, content, content.expiry === null ? content.expiresAt !== 0 : !isNever(content.expiry));
   }

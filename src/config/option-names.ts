@@ -28,7 +28,7 @@ const OF_TOOLS =
 const SERVICE_NAME = /_SERVICE_(?:HOST|PORT(?:_.+)?)$|_PORT_\d+_(?:TCP|UDP|SCTP)(?:_(?:PROTO|PORT|ADDR))?$/;
 const SERVICE_VALUE = /^(?:tcp|udp|sctp):\/\//;
 /** A misspelt name may have this share of wrong letters. */
-const MOST_WRONG = 1 / 3;
+const MAX_WRONG = 1 / 3;
 
 export function environmentName(flag: string): string {
   return PREFIX + flag.replaceAll('-', '_').toUpperCase();
@@ -84,7 +84,7 @@ export function nearestOption(name: string, flags: readonly string[]): string | 
     const distance = editDistance(written, flag);
     const known = flag.split('-');
     const isLike =
-      distance <= MOST_WRONG * Math.max(written.length, flag.length) || words.every((word) => known.includes(word));
+      distance <= MAX_WRONG * Math.max(written.length, flag.length) || words.every((word) => known.includes(word));
     if (!isLike || distance >= least) continue;
     nearest = flag;
     least = distance;

@@ -19,7 +19,7 @@ import { ClusterClocks } from './host/cluster-clocks.js';
 import { Deadlines } from './host/deadlines.js';
 import { EntryMemory } from './host/entry-memory.js';
 import { Leadership } from './host/leadership.js';
-import type { LogWatch } from './host/log-watch.js';
+import type { LogMonitor } from './host/log-watch.js';
 import type { RaftTransport } from './host/raft-transport.js';
 import { ReplicaChanges } from './host/replica-changes.js';
 import { Ticking } from './host/ticking.js';
@@ -44,7 +44,7 @@ export interface GroupHostOptions {
   readonly groups: readonly Group[];
   readonly engine: Engine;
   readonly log: Log;
-  readonly logWatch: LogWatch;
+  readonly logWatch: LogMonitor;
   readonly clock: Clock;
   readonly revisionClock: RevisionClock;
   readonly transport: RaftTransport;
@@ -95,7 +95,7 @@ export class GroupHost {
   readonly #holds: CommitHolds;
   readonly #deadlines: Deadlines;
   readonly #ticking: Ticking;
-  readonly #logWatch: LogWatch;
+  readonly #logWatch: LogMonitor;
   readonly #missingMembers: () => readonly string[];
   #stopped = false;
 

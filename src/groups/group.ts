@@ -51,12 +51,12 @@ interface UnappliedRow {
 }
 
 /** A walk over so few rows costs less than an index of them. */
-const MOST_WALKED = 32;
+const MAX_WALKED = 32;
 
 /**
  * A replica that lacks more entries than this is far behind. As `promotionLag` in Raft's options.
  */
-const MOST_BEHIND = 1024;
+const MAX_BEHIND = 1024;
 
 export interface GroupStart {
   readonly partition: number;
@@ -157,7 +157,7 @@ export class Group {
    * reads.
    */
   get isCurrent(): boolean {
-    const isBehind = this.heardCommit - this.appliedIndex > MOST_BEHIND;
+    const isBehind = this.heardCommit - this.appliedIndex > MAX_BEHIND;
     if (!this.isPresent || isBehind) return false;
     const { configuration, id, role } = this.raft;
     return role === 'leader' || configuration.keeps(id);
@@ -278,7 +278,7 @@ export class Group {
    */
   findUnapplied(namespace: number, key: RowKey): boolean {
     if (this.#pending.length === 0 || bugPlanted('replica-overlay-ignored')) return false;
-    return this.#pendingRows <= MOST_WALKED ? this.#walk(namespace, key) : this.#lookUp(namespace, key);
+    return this.#pendingRows <= MAX_WALKED ? this.#walk(namespace, key) : this.#lookUp(namespace, key);
   }
 
   #walk(namespace: number, { bytes, hash }: RowKey): boolean {

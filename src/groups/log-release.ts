@@ -13,7 +13,7 @@ import { copyTail } from './tail-copy.js';
 export const FEW_SEGMENTS = 3;
 
 /** The log keeps so much for members that are behind. Then they need another snapshot. */
-const MOST_KEPT_BYTES = 2 * 2 ** 30;
+const MAX_KEPT_BYTES = 2 * 2 ** 30;
 
 /**
  * Releases log segments when all their entries are in tables or copied to the end of the log. So
@@ -85,7 +85,7 @@ export class LogRelease {
     // entries only in the log.
     const indexes = this.#engine.flushedIndexes();
     const keepsForOthers =
-      !this.#isShort && this.#log.sizeBytes < MOST_KEPT_BYTES && !bugPlanted('log-released-under-snapshot');
+      !this.#isShort && this.#log.sizeBytes < MAX_KEPT_BYTES && !bugPlanted('log-released-under-snapshot');
     for (const { replicaId, raft, isPresent } of this.#groups) {
       // The core of a replica that has left is empty. But until the manifest says that it left, the
       // next start still needs its log.

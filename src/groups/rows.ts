@@ -22,7 +22,7 @@ const ROW_HEADER_BYTES = 7;
 const REVISION_BYTES = 8;
 const OWN_REVISION = 0x8000;
 /** When room runs out, at most so much more than needed is reserved. */
-const MOST_SPARE_BYTES = 64 << 10;
+const MAX_SPARE_BYTES = 64 << 10;
 /** In `RowWriter.keyHash`: the entry has several rows. */
 export const MANY_KEYS = -1;
 const EMPTY = new Uint8Array(0);
@@ -118,7 +118,7 @@ export class RowWriter {
     const { length } = key;
     const revisionBytes = revision === 0 ? 0 : REVISION_BYTES;
     const rowBytes = ROW_HEADER_BYTES + revisionBytes + length + recordLength;
-    if (this.#at + rowBytes > this.#end) this.reserve(Math.max(rowBytes, Math.min(this.length, MOST_SPARE_BYTES)));
+    if (this.#at + rowBytes > this.#end) this.reserve(Math.max(rowBytes, Math.min(this.length, MAX_SPARE_BYTES)));
     const target = this.#bytes;
     let at = this.#at;
     const keyLength = revision === 0 ? length : length | OWN_REVISION;

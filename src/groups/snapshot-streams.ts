@@ -48,8 +48,8 @@ export interface SnapshotStreamsOptions {
  * Streams at a time. Each costs two batches of memory on the receiver and a pinned view on the
  * sender.
  */
-const MOST_SENT = 2;
-const MOST_RECEIVED = 2;
+const MAX_SENT = 2;
+const MAX_RECEIVED = 2;
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -77,7 +77,7 @@ export class SnapshotStreams {
   send(group: Group, member: MemberId, to: DataDirectory): void {
     const name = `${group.groupId}:${member}`;
     if (this.#sending.has(name)) return;
-    if (this.#sending.size >= MOST_SENT) {
+    if (this.#sending.size >= MAX_SENT) {
       this.#options.onSent(group, member, false);
       return;
     }
@@ -108,7 +108,7 @@ export class SnapshotStreams {
     const group = groupOf(message.group);
     if (group === undefined || group.raft.id !== message.to) {
       source.refuse(`this node is not member ${message.to} of group ${message.group}`);
-    } else if (group.isInstalling || this.#receiving.has(group) || this.#incoming >= MOST_RECEIVED) {
+    } else if (group.isInstalling || this.#receiving.has(group) || this.#incoming >= MAX_RECEIVED) {
       source.refuse('other snapshots are being received', 'busy');
     } else void this.#receive(group, message, source);
   }

@@ -12,7 +12,7 @@ const PAUSE_MS = 10;
  * The copy is given up after a slice has found no room this many times. The next flush begins
  * another one.
  */
-const MOST_WAITS = 100;
+const MAX_WAITS = 100;
 
 /**
  * Copies the entries of a group behind `from` to the end of the log, so that older segments can be
@@ -25,7 +25,7 @@ export async function copyTail(log: Log, clock: Clock, group: Group, from: numbe
   const firstSegment = log.newestSegment;
   let copied = from;
   let copiedTerm = raft.termAt(from);
-  for (let waits = 0; waits < MOST_WAITS;) {
+  for (let waits = 0; waits < MAX_WAITS;) {
     // Gives up if new entries are on their way to the log, or if a copied one was replaced since.
     const isSettled = raft.durableIndex === raft.lastIndex && raft.termAt(copied) === copiedTerm;
     // What a quorum commits is applied, and memory may let go of it. The next flush has it in tables.

@@ -1,7 +1,7 @@
 import { assert, AssertionFailure } from '../base/assert.js';
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import type { Timer } from '../ports/clock.js';
 import type { LogWriter } from '../ports/log-writer.js';
 import { EntryReader, type EntryRequest, type LoggedEntry } from './entry-reader.js';
@@ -354,7 +354,7 @@ export class Log {
     } finally {
       this.#releasing = false;
     }
-    crashPoint('log-segments-released');
+    failpoint('log-segments-released');
     this.#segments.giveBack(released);
     return released.length;
   }

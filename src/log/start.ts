@@ -1,5 +1,5 @@
 import { CorruptionError } from '../base/errors.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import { DiskError, type SyncDisk } from '../ports/disk.js';
 import type { Random } from '../ports/random.js';
 import { makeDirectoryDurablySync, writeFullySync } from '../ports/file-io.js';
@@ -21,7 +21,7 @@ import { Segment } from './segment.js';
 import { makeZerosSync } from './spares.js';
 
 /** The smallest new segment on a full disk: enough for first entries and votes of 256 groups. */
-const LEAST_SEGMENT_BYTES = 32 * 1024;
+const MIN_SEGMENT_BYTES = 32 * 1024;
 const PAGE_BYTES = 4096;
 
 export interface StartedLog extends Omit<RecoveredLog, 'unstated' | 'unstatedStart' | 'unstatedTellsLoss'> {
@@ -169,7 +169,7 @@ function beginSegment(options: StartOptions, path: string, recovered: RecoveredL
   } finally {
     file.close();
   }
-  crashPoint('log-start-copied');
+  failpoint('log-start-copied');
   disk.rename(path, segmentPath(directory, number));
   disk.syncDirectory(directory);
   return segment;
@@ -234,7 +234,7 @@ function makeSmallFile(
 ): string {
   const { disk, directory, segmentBytes, reserveBytes } = options;
   for (const segment of segments) if (segment.fileBytes > segment.end) cutFile(disk, directory, segment);
-  const least = Math.max(PAGE_BYTES, Math.min(LEAST_SEGMENT_BYTES, segmentBytes / 16));
+  const least = Math.max(PAGE_BYTES, Math.min(MIN_SEGMENT_BYTES, segmentBytes / 16));
   let sizeBytes = Math.min(reserveBytes, disk.freeBytes(directory));
   for (; sizeBytes >= least; sizeBytes /= 2) {
     sizeBytes -= sizeBytes % PAGE_BYTES;

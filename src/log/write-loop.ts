@@ -1,5 +1,5 @@
 import { AssertionFailure } from '../base/assert.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import type { SyncDisk, SyncFile } from '../ports/disk.js';
 import { DiskError } from '../ports/disk.js';
 import type { LogWriterJob } from '../ports/log-writer.js';
@@ -68,7 +68,7 @@ export class WriteLoop {
       if (Atomics.exchange(words, WORD_STALLED, 1) === 0) this.#tellOnce();
       return 'stalled';
     }
-    crashPoint('log-record-written');
+    failpoint('log-record-written');
     Atomics.store(words, WORD_STALLED, 0);
     Atomics.store(words, WORD_DURABLE, this.#durable);
     this.#tellOnce();
@@ -156,7 +156,7 @@ export class WriteLoop {
     this.#file = file;
     this.#segment = segment;
     this.#isSyncingDirectory = true;
-    crashPoint('log-segment-begun');
+    failpoint('log-segment-begun');
     this.#disk.syncDirectory(this.#directory);
     this.#isSyncingDirectory = false;
   }

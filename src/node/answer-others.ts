@@ -17,7 +17,7 @@ import { MEMBERSHIP } from '../cluster/members/requests.js';
 import { UPGRADE, type Upgrade } from '../cluster/members/upgrade.js';
 import type { PeerTransport } from '../peers/transport.js';
 import type { Clock } from '../ports/clock.js';
-import type { InstantHolds } from '../reads/timestamps/instant-holds.js';
+import type { CommitFences } from '../reads/timestamps/instant-holds.js';
 import { INSTANT } from '../reads/timestamps/instant-round.js';
 import type { NodeService } from '../service/node-service.js';
 import { PART } from '../reads/parts/part-reads.js';
@@ -25,7 +25,7 @@ import type { PartServer } from '../reads/parts/part-server.js';
 import { RUN } from '../reads/runs/run-rpc.js';
 import type { RunServer } from '../reads/runs/run-server.js';
 import { CLAIM, FIND_RECORD, WRITE_CLAIM } from '../writes/idempotency/claim-rpcs.js';
-import type { KeyClaims } from '../writes/idempotency/key-claims.js';
+import type { IdempotencyReservations } from '../writes/idempotency/key-claims.js';
 import type { PartitionMap } from '../cluster/partition-map.js';
 import { CALL } from '../service/routing/routed-call.js';
 import { SCHEMAS } from '../schemas/requests.js';
@@ -43,11 +43,11 @@ export interface AnswerParts {
   readonly version: ClusterVersion;
   readonly upgrade: Upgrade;
   readonly peers: PeerTransport;
-  readonly holds: InstantHolds;
+  readonly holds: CommitFences;
   readonly partServer: PartServer;
   readonly runServer: RunServer;
   readonly transactions: Transactions;
-  readonly claims: KeyClaims;
+  readonly claims: IdempotencyReservations;
   readonly watches: Watches;
   readonly schemas: Schemas;
   readonly access: Access;
@@ -61,7 +61,7 @@ export interface AnswerOptions {
 }
 
 /** Registers a handler for each kind of question that other nodes ask. */
-export function answerOthers(
+export function registerRpcs(
   { clock, logger, maxValueBytes }: AnswerOptions,
   {
     host,

@@ -12,14 +12,14 @@ import {
   readIdentity,
   writeIdentity,
   type Contact,
-  type IdentityWishes,
+  type IdentityOptions,
   type NodeIdentity,
 } from '../cluster/members/node-identity.js';
 import type { PeerAddress } from '../peers/host.js';
 import type { SyncDisk } from '../ports/disk.js';
 
 /** The options that say which node this is, and in which cluster. */
-export interface PlaceWishes {
+export interface PlaceOptions {
   readonly nodeId: string;
   readonly dataDir: string;
   /** 0: as the data directory says. */
@@ -29,12 +29,12 @@ export interface PlaceWishes {
   readonly cluster: readonly Member[];
   /** Any nodes of the running cluster that a new directory joins; empty: none. */
   readonly join: readonly PeerAddress[];
-  /** As in IdentityWishes. The simulator has nodes of older releases with it. */
+  /** As in IdentityOptions. The simulator has nodes of older releases with it. */
   readonly highestVersion?: number;
 }
 
 export interface ClaimOptions
-  extends PlaceWishes, Pick<JoinClusterOptions, 'own' | 'disk' | 'network' | 'clock' | 'random' | 'logger'> {}
+  extends PlaceOptions, Pick<JoinClusterOptions, 'own' | 'disk' | 'network' | 'clock' | 'random' | 'logger'> {}
 
 /** The folders of a data directory. The first start makes them. */
 export const STORAGE_DIRECTORIES = ['log', 'tables'];
@@ -43,8 +43,8 @@ export const STORAGE_DIRECTORIES = ['log', 'tables'];
  * The identity in the data directory, or null. Throws if it is that of another node or cluster, or
  * of another format. Changes nothing.
  */
-export function readPlace(disk: SyncDisk, wishes: PlaceWishes): NodeIdentity | null {
-  return readIdentity(disk, wishes.dataDir, identityWishes(wishes));
+export function readPlace(disk: SyncDisk, wishes: PlaceOptions): NodeIdentity | null {
+  return readIdentity(disk, wishes.dataDir, identityOptions(wishes));
 }
 
 /**
@@ -66,13 +66,16 @@ export async function claimIdentity(options: ClaimOptions): Promise<NodeIdentity
   }
   if (known !== null && known.logId !== '') return known;
   removeLeftovers(disk, dataDir, known);
-  const identity = known ?? createIdentity(identityWishes(options), random, clock);
+  const identity = known ?? createIdentity(identityOptions(options), random, clock);
   if (known === null) writeIdentity(disk, dataDir, identity);
   return identity;
 }
 
 /** The nodes that this one was told of, by --cluster or when it joined. */
-export function contactsOf({ cluster, dataDir }: PlaceWishes, { contacts, members }: NodeIdentity): readonly Contact[] {
+export function contactsOf(
+  { cluster, dataDir }: PlaceOptions,
+  { contacts, members }: NodeIdentity,
+): readonly Contact[] {
   if (cluster.length > 0) return cluster.map(asContact);
   if (members.length > 1 && (contacts ?? []).length === 0) {
     const names = members.join(', ');
@@ -81,7 +84,7 @@ export function contactsOf({ cluster, dataDir }: PlaceWishes, { contacts, member
   return contacts ?? [];
 }
 
-function identityWishes({ cluster, ...wishes }: PlaceWishes): IdentityWishes {
+function identityOptions({ cluster, ...wishes }: PlaceOptions): IdentityOptions {
   const { nodeId, partitions, replicationFactor, highestVersion = HIGHEST_VERSION } = wishes;
   const own = { nodeId, partitions, replicationFactor, highestVersion };
   if (cluster.length === 0) return own;
@@ -93,7 +96,7 @@ function identityWishes({ cluster, ...wishes }: PlaceWishes): IdentityWishes {
  * The same on all nodes that are given the same members, partitions and replication factor. Nodes
  * with other options refuse each other.
  */
-function clusterIdOf({ cluster, partitions, replicationFactor }: PlaceWishes): string {
+function clusterIdOf({ cluster, partitions, replicationFactor }: PlaceOptions): string {
   const members = cluster.map(({ nodeId, host, port }) => `${nodeId}=${host}:${port}`).join(',');
   const text = `${members} ${partitions || DEFAULT_PARTITIONS} ${replicationFactor || DEFAULT_REPLICATION_FACTOR}`;
   return createHash('sha256').update(text).digest('hex').slice(0, 32);

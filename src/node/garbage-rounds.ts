@@ -29,7 +29,7 @@ const LONGEST_WAIT_ROUNDS = 360;
  */
 const DEBT_LIMIT_BYTES = 64 << 20;
 const PAID_BYTES = 2 << 20;
-const MOST_DEBT_BYTES = DEBT_LIMIT_BYTES + LONGEST_WAIT_ROUNDS * PAID_BYTES;
+const MAX_DEBT_BYTES = DEBT_LIMIT_BYTES + LONGEST_WAIT_ROUNDS * PAID_BYTES;
 
 export interface GarbageRoundsOptions {
   readonly engine: Pick<
@@ -110,7 +110,7 @@ export class GarbageRounds {
       const work = await engine.collectGarbage();
       if (work === null) return;
       this.#spentBytes += work.writtenBytes + work.readBytes / 8;
-      this.#debtBytes = Math.min(MOST_DEBT_BYTES, this.#debtBytes + work.writtenBytes);
+      this.#debtBytes = Math.min(MAX_DEBT_BYTES, this.#debtBytes + work.writtenBytes);
     }
   }
 }

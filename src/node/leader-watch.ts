@@ -1,11 +1,11 @@
 import type { Logger } from '../base/logger.js';
 import type { Clock, Timer } from '../ports/clock.js';
 
-const LOOK_EVERY_MS = 500;
+const POLL_INTERVAL_MS = 500;
 /** An election should be over by then (rule recovery-within-5-s). */
-const PATIENCE_MS = 5000;
+const TIMEOUT_MS = 5000;
 
-export interface LeaderWatchOptions {
+export interface LeaderMonitorOptions {
   readonly partitions: number;
   /** How many partitions have no known leader now. */
   readonly leaderless: () => number;
@@ -20,15 +20,15 @@ export interface LeaderWatchOptions {
  * again. It warns again only when the number of leaderless partitions has doubled. So an outage of
  * 64 partitions logs at most seven warnings.
  */
-export class LeaderWatch {
-  readonly #options: LeaderWatchOptions;
+export class LeaderMonitor {
+  readonly #options: LeaderMonitorOptions;
   /** Since when some partition has had no leader; null: all are led. */
   #sinceMs: number | null = null;
   /** How many leaderless partitions the last warning of this outage named. */
   #told = 0;
   #timer: Timer;
 
-  constructor(options: LeaderWatchOptions) {
+  constructor(options: LeaderMonitorOptions) {
     this.#options = options;
     this.#timer = this.#look();
   }
@@ -40,14 +40,14 @@ export class LeaderWatch {
   #look(): Timer {
     const { clock, leaderless } = this.#options;
     this.#take(leaderless(), clock.monotonicMs());
-    return clock.setTimer(LOOK_EVERY_MS, () => (this.#timer = this.#look()));
+    return clock.setTimer(POLL_INTERVAL_MS, () => (this.#timer = this.#look()));
   }
 
   #take(leaderless: number, nowMs: number): void {
     const { partitions, silentNodes, logger } = this.#options;
     if (leaderless > 0) {
       this.#sinceMs ??= nowMs;
-      if (nowMs - this.#sinceMs < PATIENCE_MS || leaderless < Math.max(1, 2 * this.#told)) return;
+      if (nowMs - this.#sinceMs < TIMEOUT_MS || leaderless < Math.max(1, 2 * this.#told)) return;
       this.#told = leaderless;
       logger.warn(
         { leaderless, partitions, notHeard: silentNodes() },

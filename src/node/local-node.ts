@@ -27,11 +27,11 @@ import { Raft } from '../raft/raft.js';
 import { UncommittedBytes } from '../raft/uncommitted-bytes.js';
 import { Group } from '../groups/group.js';
 import { RevisionClock } from '../groups/revision-clock.js';
-import { birthplaces } from '../cluster/members/bootstrap.js';
+import { initialReplicas } from '../cluster/members/bootstrap.js';
 import type { Leaders } from '../groups/leaders.js';
 import { GroupHost } from '../groups/group-host.js';
 import { groupIds, partitionOfGroup } from '../groups/group-ids.js';
-import { LogWatch } from '../groups/host/log-watch.js';
+import { LogMonitor } from '../groups/host/log-watch.js';
 import { LogRelease } from '../groups/log-release.js';
 import type { RaftTransport } from '../groups/host/raft-transport.js';
 import { GARBAGE_INTERVAL_MS, GarbageRounds } from './garbage-rounds.js';
@@ -114,7 +114,7 @@ export interface LocalNode {
   readonly revisionClock: RevisionClock;
   /** Largest payload of one entry. */
   readonly maxEntryBytes: number;
-  /** As `LogWatch.isHanging`. */
+  /** As `LogMonitor.isHanging`. */
   readonly isDiskHanging: boolean;
   /** Finishes what was accepted, then closes all files. */
   close(): Promise<void>;
@@ -130,12 +130,12 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
   const engine = await openEngine(options, parts);
   try {
     const states = await groupStates(engine, identity);
-    const births = birthplaces(identity);
+    const births = initialReplicas(identity);
     const replay = new GroupRecovery(engine, identity.nodeId, births, states);
     const isRepairable = states.some(({ configuration }, i) => isShared(configuration, births[i]!));
     const log = openLog(options, parts, engine, replay, isRepairable);
     parts.log = log;
-    const logWatch = new LogWatch(log, options.onHangingDisk);
+    const logWatch = new LogMonitor(log, options.onHangingDisk);
     // Also while the node starts: its first entries wait for the disk.
     const watching = every(clock, tuning?.tickMs ?? TICK_MS, () => logWatch.tick());
     parts.watching = watching;
@@ -313,7 +313,7 @@ function openClock(
 interface OpenParts {
   readonly engine: Engine;
   readonly log: Log;
-  readonly logWatch: LogWatch;
+  readonly logWatch: LogMonitor;
   readonly recovered: readonly RecoveredGroup[];
   readonly repairs: Repairs;
   readonly revisionClock: RevisionClock;

@@ -1,5 +1,5 @@
 import type { ClusterVersion } from '../cluster/members/cluster-version.js';
-import type { Directory, HeardReport } from '../cluster/members/directory.js';
+import type { LeaderCache, HeardReport } from '../cluster/members/directory.js';
 import type { LocalNode } from './local-node.js';
 import type { Group } from '../groups/group.js';
 import type { NodeStatus } from '../service/service.js';
@@ -14,7 +14,7 @@ export interface NodeStatusOptions {
   readonly clusterVersion?: Pick<ClusterVersion, 'current' | 'highest'>;
   readonly peers?: NodeStatus['peers'];
   /** Knows the partitions that other nodes hold. */
-  readonly directory?: Pick<Directory, 'report'>;
+  readonly directory?: Pick<LeaderCache, 'report'>;
 }
 
 /** What `GET /api/v1/cluster` shows: this node, and the cluster as it knows it. */

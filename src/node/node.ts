@@ -1,20 +1,20 @@
 import { UsersMark } from '../access/users-mark.js';
-import { ACCESS_SET, type AccessSet } from '../access/access-set.js';
+import { AUTH_CONFIG, type AuthConfig } from '../access/access-set.js';
 import { Access } from '../access/access.js';
-import { KnownAccess, type KnownAccessOptions } from '../access/known-access.js';
+import { Authenticator, type AuthenticatorOptions } from '../access/known-access.js';
 import { OpenStreams } from '../access/open-streams.js';
 import { Backups, type BackupsOptions } from '../backup/backups.js';
 import { BACKUP_PLAN } from '../backup/plan.js';
 import { BACKUP_WRITERS } from '../backup/write/writers.js';
 import { settingsOf } from '../backup/format/settings.js';
-import { USUAL_TUNING, type BackupTuning } from '../backup/write/tuning.js';
+import { DEFAULT_TUNING, type BackupTuning } from '../backup/write/tuning.js';
 import { CairnError } from '../base/errors.js';
 import { HIGHEST_VERSION } from '../base/versions.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { RaftTransport } from '../groups/host/raft-transport.js';
-import { CLUSTER_MAP, isOfThisMachine, type ClusterMap, type NodeFacts } from '../cluster/members/cluster-map.js';
+import { CLUSTER_MAP, isOfThisMachine, type ClusterMap, type NodeDescriptor } from '../cluster/members/cluster-map.js';
 import { ClusterVersion } from '../cluster/members/cluster-version.js';
-import { Directory } from '../cluster/members/directory.js';
+import { LeaderCache } from '../cluster/members/directory.js';
 import { KnownNodes } from '../cluster/members/known-nodes.js';
 import { isDocumentInTail, MetaDocument } from '../cluster/meta-document.js';
 import { Membership } from '../cluster/members/membership.js';
@@ -27,10 +27,10 @@ import type { PeerLimits } from '../peers/limits.js';
 import { PeerTransport } from '../peers/transport.js';
 import type { Network } from '../ports/network.js';
 import { NO_MEMBER } from '../raft/entry.js';
-import { PATIENCE_MS } from '../reads/timestamps/all-reached.js';
-import { InstantHolds } from '../reads/timestamps/instant-holds.js';
+import { TIMEOUT_MS } from '../reads/timestamps/all-reached.js';
+import { CommitFences } from '../reads/timestamps/instant-holds.js';
 import { INSTANT } from '../reads/timestamps/instant-round.js';
-import { Instants } from '../reads/timestamps/instants.js';
+import { ReadTimestamps } from '../reads/timestamps/instants.js';
 import { NodeService } from '../service/node-service.js';
 import { HistoryBegin } from '../reads/history-begin.js';
 import { PART, PartReads, type PartReadsOptions } from '../reads/parts/part-reads.js';
@@ -39,9 +39,9 @@ import { RunReads } from '../reads/runs/run-reads.js';
 import { RUN } from '../reads/runs/run-rpc.js';
 import { RunServer } from '../reads/runs/run-server.js';
 import type { PartitionMap } from '../cluster/partition-map.js';
-import { KeyClaims } from '../writes/idempotency/key-claims.js';
+import { IdempotencyReservations } from '../writes/idempotency/key-claims.js';
 import { RoutedService, type RoutedServiceOptions } from '../service/routing/routed-service.js';
-import { KnownSchemas } from '../schemas/known-schemas.js';
+import { SchemaCache } from '../schemas/known-schemas.js';
 import { LongChecks } from '../schemas/long-checks.js';
 import { SCHEMA_SET, type SchemaSet } from '../schemas/schema-set.js';
 import { Schemas } from '../schemas/schemas.js';
@@ -49,8 +49,8 @@ import type { NodeStatus } from '../service/service.js';
 import { LeaderCalls } from '../cluster/leader-calls.js';
 import { Transactions } from '../transactions/transactions.js';
 import { Watches } from '../watch/watches.js';
-import { answerOthers } from './answer-others.js';
-import { claimIdentity, contactsOf, type PlaceWishes } from './claim-identity.js';
+import { registerRpcs } from './answer-others.js';
+import { claimIdentity, contactsOf, type PlaceOptions } from './claim-identity.js';
 import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
 import { openLocalNode, type LocalNode, type LocalNodeOptions } from './local-node.js';
 import { nodeStatus } from './node-status.js';
@@ -60,7 +60,7 @@ const DEAD_AFTER_MS = 5 * 60_000;
 const AUTH_MAX_AGE_MS = 60_000;
 
 export interface NodeOptions
-  extends PlaceWishes, Omit<LocalNodeOptions, 'identity' | 'transport' | 'directory' | 'missingMembers'> {
+  extends PlaceOptions, Omit<LocalNodeOptions, 'identity' | 'transport' | 'directory' | 'missingMembers'> {
   readonly network: Network;
   /** Where this node listens for the others; port 0: any free one. */
   readonly host: string;
@@ -72,13 +72,13 @@ export interface NodeOptions
   readonly maxValueBytes: number;
   readonly deadAfterMs?: number;
   /** Default: nobody has to say who he is, until the cluster turns authentication on. */
-  readonly access?: Partial<Pick<KnownAccessOptions, 'isForced' | 'maxAgeMs' | 'foreign'>>;
+  readonly access?: Partial<Pick<AuthenticatorOptions, 'isForced' | 'maxAgeMs' | 'foreign'>>;
   /** For `NodeStatus`. */
   readonly about: Pick<NodeStatus, 'version' | 'startedAtMs' | 'httpLibrary'>;
   /** Called when the groups are open, before the node connects to others. */
   readonly onOpened?: (node: LocalNode) => Promise<void> | void;
   /** Where backups can be kept. Without it this node keeps none. */
-  readonly backups?: Pick<BackupsOptions, 'openPlace' | 'compressor'>;
+  readonly backups?: Pick<BackupsOptions, 'openTarget' | 'compressor'>;
   /** The node was removed from its cluster and must be stopped. */
   readonly onRemoved: () => void;
   /** Sizes that users have no option for; the simulator makes them tiny. */
@@ -102,8 +102,8 @@ export interface Node extends LocalNode {
   readonly membership: Membership;
   readonly version: ClusterVersion;
   readonly upgrade: Upgrade;
-  readonly holds: InstantHolds;
-  readonly instants: Instants;
+  readonly holds: CommitFences;
+  readonly instants: ReadTimestamps;
   readonly parts: PartReads;
   readonly transactions: Transactions;
   readonly watches: Watches;
@@ -114,13 +114,13 @@ export interface Node extends LocalNode {
 }
 
 /** What a node has before it meets the others. */
-interface Beginnings {
+interface NodeCore {
   readonly local: LocalNode;
   readonly contacts: readonly Contact[];
   readonly version: ClusterVersion;
   readonly known: KnownNodes;
   readonly peers: PeerTransport;
-  readonly directory: Directory;
+  readonly directory: LeaderCache;
 }
 
 /**
@@ -154,7 +154,7 @@ export async function openNode(options: NodeOptions): Promise<Node> {
     logger,
     ...(tuning?.peers === undefined ? {} : { limits: tuning.peers }),
   });
-  const directory = new Directory({
+  const directory = new LeaderCache({
     clock,
     others: () => known.others,
     ask: (nodeId, timeoutMs) => peers.ask(REPORT, nodeId, null, timeoutMs),
@@ -170,7 +170,7 @@ export async function openNode(options: NodeOptions): Promise<Node> {
   });
   try {
     await options.onOpened?.(local);
-    return await meetOthers(options, { local, contacts, version, known, peers, directory });
+    return await startServices(options, { local, contacts, version, known, peers, directory });
   } catch (error) {
     directory.close();
     await peers.close();
@@ -180,7 +180,7 @@ export async function openNode(options: NodeOptions): Promise<Node> {
 }
 
 /** Makes the services, listens, and connects to the other nodes. */
-async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise<Node> {
+async function startServices(options: NodeOptions, beginnings: NodeCore): Promise<Node> {
   const { nodeId, dataDir, clock, logger, requestTimeoutMs, tuning } = options;
   const { local, contacts, version, known, peers, directory } = beginnings;
   const { host } = local;
@@ -201,7 +201,7 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
     schemas: knownSchemas,
   });
   const calls = new LeaderCalls({ map, clock, ask: (...question) => peers.ask(...question) });
-  const claims = new KeyClaims({
+  const claims = new IdempotencyReservations({
     maxValueBytes: options.maxValueBytes,
     maxEntryBytes: local.maxEntryBytes,
     partitionCount: host.groups.length,
@@ -287,7 +287,7 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
     },
     settings: () => settingsOf(document.current, access.known.set),
   });
-  answerOthers(options, {
+  registerRpcs(options, {
     host,
     localService,
     map,
@@ -345,29 +345,29 @@ async function meetOthers(options: NodeOptions, beginnings: Beginnings): Promise
 /** Reads the schemas that this node knows, and follows their changes. */
 async function openSchemas(
   { executor, clock, logger }: NodeOptions,
-  { local: { host, engine } }: Beginnings,
-): Promise<{ readonly document: MetaDocument<SchemaSet>; readonly knownSchemas: KnownSchemas }> {
-  const knownSchemas = new KnownSchemas({ longChecks: new LongChecks(executor, clock), clock, logger });
+  { local: { host, engine } }: NodeCore,
+): Promise<{ readonly document: MetaDocument<SchemaSet>; readonly knownSchemas: SchemaCache }> {
+  const knownSchemas = new SchemaCache({ longChecks: new LongChecks(executor, clock), clock, logger });
   const onChanged = (set: SchemaSet): void => knownSchemas.changed(set);
   const document = await MetaDocument.open({ host, engine, kind: SCHEMA_SET, onChanged, logger });
   return { document, knownSchemas };
 }
 
 /** Reads the users and roles that this node knows, and follows their changes. */
-async function openAccess(options: NodeOptions, { local, version, known, peers }: Beginnings): Promise<Access> {
+async function openAccess(options: NodeOptions, { local, version, known, peers }: NodeCore): Promise<Access> {
   const { host, engine, identity } = local;
   const { clock, logger, access } = options;
-  const isBehind = isDocumentInTail(host.meta, ACCESS_SET) || known.isJoining;
+  const isBehind = isDocumentInTail(host.meta, AUTH_CONFIG) || known.isJoining;
   const settings = { isForced: false, maxAgeMs: AUTH_MAX_AGE_MS, foreign: null, isBehind, ...access };
   // Tokens end by it. A node whose clock is ahead would refuse all logins.
   const clusterClock = { wallMs: () => host.clusterClocks.wallMs, monotonicMs: () => clock.monotonicMs() };
-  const knownAccess = new KnownAccess({ ...settings, clusterId: identity.clusterId, clock: clusterClock });
+  const knownAccess = new Authenticator({ ...settings, clusterId: identity.clusterId, clock: clusterClock });
   const mark = new UsersMark(options.disk.blocking, options.dataDir, logger);
-  const onChanged = (set: AccessSet): void => {
+  const onChanged = (set: AuthConfig): void => {
     if (set.users.length > 0) mark.set();
     knownAccess.changed(set);
   };
-  const document = await MetaDocument.open({ host, engine, kind: ACCESS_SET, onChanged, logger });
+  const document = await MetaDocument.open({ host, engine, kind: AUTH_CONFIG, onChanged, logger });
   // A table or the end of the log may be gone. The node would take authentication for off, and let everybody in.
   if (mark.isSet && !knownAccess.hasUsers) knownAccess.forgot(document.isUnreadable);
   return new Access({
@@ -384,7 +384,7 @@ async function openAccess(options: NodeOptions, { local, version, known, peers }
 /** Makes what keeps the backup of the cluster up to date. */
 async function openBackups(
   { backups, ...options }: NodeOptions,
-  { local, version, peers }: Beginnings,
+  { local, version, peers }: NodeCore,
   { service, settings }: Pick<BackupsOptions, 'service'> & { readonly settings: () => string },
 ): Promise<Backups | null> {
   if (backups === undefined) return null;
@@ -394,7 +394,7 @@ async function openBackups(
   return new Backups({
     ...options,
     ...backups,
-    tuning: { ...USUAL_TUNING, ...options.tuning?.backups },
+    tuning: { ...DEFAULT_TUNING, ...options.tuning?.backups },
     clusterId: identity.clusterId,
     host,
     engine,
@@ -410,7 +410,7 @@ async function openBackups(
 /** Reads the cluster map that this node knows, and follows its changes. */
 function openClusterMap(
   { logger }: NodeOptions,
-  { local: { host, engine }, known, peers }: Beginnings,
+  { local: { host, engine }, known, peers }: NodeCore,
 ): Promise<MetaDocument<ClusterMap>> {
   return MetaDocument.open({
     host,
@@ -425,12 +425,12 @@ function openClusterMap(
 }
 
 /** Makes what keeps the cluster map and moves replicas. */
-function openMembership(options: NodeOptions, beginnings: Beginnings, map: MetaDocument<ClusterMap>): Membership {
+function openMembership(options: NodeOptions, beginnings: NodeCore, map: MetaDocument<ClusterMap>): Membership {
   const { nodeId, clock, logger, requestTimeoutMs } = options;
   const { local, contacts, version, known, peers, directory } = beginnings;
   const { host, identity } = local;
   const self = { nodeId, incarnation: identity.incarnation };
-  const facts = (): NodeFacts => ({
+  const facts = (): NodeDescriptor => ({
     ...self,
     ...ownAddress(options, contacts, peers.port),
     clientPort: options.clientPort(),
@@ -460,7 +460,7 @@ function openMembership(options: NodeOptions, beginnings: Beginnings, map: MetaD
 /** From now on the other nodes reach this one. */
 function listen(
   { logger, onFatal }: NodeOptions,
-  { local: { host }, known, peers, directory }: Beginnings,
+  { local: { host }, known, peers, directory }: NodeCore,
   membership: Membership,
 ): Promise<void> {
   return peers.listen({
@@ -486,19 +486,19 @@ function listen(
 /** Makes what reads several partitions at one instant. */
 function openReads(
   { nodeId, clock, random, requestTimeoutMs, executor, tuning }: NodeOptions,
-  { local: { host, engine }, directory, peers }: Beginnings,
+  { local: { host, engine }, directory, peers }: NodeCore,
   transactions: Transactions,
 ): {
-  holds: InstantHolds;
-  instants: Instants;
+  holds: CommitFences;
+  instants: ReadTimestamps;
   parts: PartReads;
   partServer: PartServer;
   runs: RunReads;
   runServer: RunServer;
 } {
   const { gate } = transactions;
-  const holds = new InstantHolds(host, clock, (groups, revision) => transactions.homesOf(groups, revision));
-  const instants = new Instants({
+  const holds = new CommitFences(host, clock, (groups, revision) => transactions.homesOf(groups, revision));
+  const instants = new ReadTimestamps({
     nodeId,
     host,
     engine,
@@ -508,7 +508,7 @@ function openReads(
     random,
     requestTimeoutMs,
     directory,
-    patienceMs: PATIENCE_MS,
+    patienceMs: TIMEOUT_MS,
   });
   const partServer = new PartServer({ host, engine, clock, gate });
   const parts = new PartReads({
@@ -570,7 +570,7 @@ function peerStatus(peers: PeerTransport, nodeId: string): NodeStatus['peers'][n
 }
 
 /** What the groups and the directory know of leaders and replicas. */
-function partitionMap(nodeId: string, host: GroupHost, directory: Directory): PartitionMap {
+function partitionMap(nodeId: string, host: GroupHost, directory: LeaderCache): PartitionMap {
   return {
     get isAlone() {
       return host.isAlone;

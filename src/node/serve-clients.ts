@@ -5,7 +5,7 @@ import type { DirectoryToken, RecordedChange } from '../api/management/access-ro
 import { startHttpServer } from '../api/http/http-server.js';
 import type { PortName } from '../api/http/handlers/ports.js';
 import type { ConsoleFile } from '../api/management/console-files.js';
-import { History, HISTORY } from '../observability/metrics-history.js';
+import { MetricsHistory, HISTORY } from '../observability/metrics-history.js';
 import { startManagementServer } from '../api/management/management-server.js';
 import { delaySeconds, type LoopDelay, type Metrics } from '../observability/metrics.js';
 import { RecentSlowRequests } from '../observability/recent-slow-requests.js';
@@ -35,10 +35,10 @@ import {
   observeVersion,
   observeWatches,
 } from '../observability/cluster-metrics.js';
-import { LeaderWatch } from './leader-watch.js';
+import { LeaderMonitor } from './leader-watch.js';
 import type { Node } from './node.js';
 import { observeProcess, residentBytes, type ObservedProcess } from '../observability/process-metrics.js';
-import { WriteWatch } from './write-watch.js';
+import { WriteMonitor } from './write-watch.js';
 
 export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'diskSpace'> {
   readonly host: string;
@@ -74,7 +74,7 @@ export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'di
 }
 
 /** The ports that clients and operators use. */
-export interface ClientPorts {
+export interface ClientListeners {
   readonly httpPort: number;
   readonly clientPort: number;
   readonly managementPort: number;
@@ -89,7 +89,7 @@ export interface ClientPorts {
 }
 
 /** Opens the ports for clients. Rejects with `configuration` if one is taken; then none is open. */
-export async function serveClients(node: Node, options: ClientOptions): Promise<ClientPorts> {
+export async function serveClients(node: Node, options: ClientOptions): Promise<ClientListeners> {
   const { host, network, clock, random, logger, metrics, maxValueBytes, corsOrigins } = options;
   const { service, membership, host: groups } = node;
   const watches = watch(node, options);
@@ -220,18 +220,21 @@ function recordChange(change: RecordedChange, { audit, logger }: ClientOptions):
 /** Logs when partitions lose their leaders, or writes are refused. */
 function watch(node: Node, { clock, logger }: ClientOptions): { close(): void }[] {
   const { host, localService, peers } = node;
-  const leaderWatch = new LeaderWatch({
+  const leaderWatch = new LeaderMonitor({
     partitions: host.groups.length,
     leaderless: () => localService.leaderlessPartitions(),
     silentNodes: () => peers.stats().peers.flatMap(({ nodeId, up }) => (up ? [] : [nodeId])),
     clock,
     logger,
   });
-  return [leaderWatch, new WriteWatch({ refusal: () => host.proposing.trouble(), clock, logger })];
+  return [leaderWatch, new WriteMonitor({ refusal: () => host.proposing.trouble(), clock, logger })];
 }
 
-function historyOf({ engine, log }: Node, { clock, metrics, historyLoopDelay, diskSpace }: ClientOptions): History {
-  return new History({
+function historyOf(
+  { engine, log }: Node,
+  { clock, metrics, historyLoopDelay, diskSpace }: ClientOptions,
+): MetricsHistory {
+  return new MetricsHistory({
     clock,
     traffic: metrics.traffic,
     diskSpace,

@@ -2,16 +2,16 @@ import type { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import type { Clock, Timer } from '../ports/clock.js';
 
-const LOOK_EVERY_MS = 500;
+const POLL_INTERVAL_MS = 500;
 /** A short wait for the disk is not worth a line. */
-const PATIENCE_MS = 2000;
+const TIMEOUT_MS = 2000;
 /**
  * The shortage is over when no write was refused for this long. On a nearly full disk, single
  * writes get through.
  */
 const CALM_MS = 10_000;
 
-export interface WriteWatchOptions {
+export interface WriteMonitorOptions {
   /** Why no write is taken now, or null. */
   readonly refusal: () => CairnError | null;
   readonly clock: Clock;
@@ -22,14 +22,14 @@ export interface WriteWatchOptions {
  * Logs when this node refuses writes for longer than a moment, and when it has accepted them again
  * for a while.
  */
-export class WriteWatch {
-  readonly #options: WriteWatchOptions;
+export class WriteMonitor {
+  readonly #options: WriteMonitorOptions;
   /** When writes were first and last seen refused; null: they are taken. */
   #refused: { readonly sinceMs: number; lastMs: number } | null = null;
   #isTold = false;
   #timer: Timer;
 
-  constructor(options: WriteWatchOptions) {
+  constructor(options: WriteMonitorOptions) {
     this.#options = options;
     this.#timer = this.#look();
   }
@@ -41,7 +41,7 @@ export class WriteWatch {
   #look(): Timer {
     const { clock, refusal } = this.#options;
     this.#take(refusal(), clock.monotonicMs());
-    return clock.setTimer(LOOK_EVERY_MS, () => (this.#timer = this.#look()));
+    return clock.setTimer(POLL_INTERVAL_MS, () => (this.#timer = this.#look()));
   }
 
   #take(refusal: CairnError | null, nowMs: number): void {
@@ -49,7 +49,7 @@ export class WriteWatch {
     if (refusal !== null) {
       this.#refused ??= { sinceMs: nowMs, lastMs: nowMs };
       this.#refused.lastMs = nowMs;
-      if (this.#isTold || nowMs - this.#refused.sinceMs < PATIENCE_MS) return;
+      if (this.#isTold || nowMs - this.#refused.sinceMs < TIMEOUT_MS) return;
       this.#isTold = true;
       logger.warn({ code: refusal.code, reason: refusal.message }, 'writes are refused');
       return;

@@ -23,7 +23,7 @@ export interface AuditLogOptions {
 const WRITE_AFTER_MS = 100;
 const WRITE_AT_LENGTH = 64 << 10;
 /** Of the lines that wait for the disk. Later ones are lost. */
-const MOST_LENGTH = 16 << 20;
+const MAX_LENGTH = 16 << 20;
 const RETRY_MS = 1000;
 const CLOSE_MS = 2000;
 const LINE_END = 0x0a;
@@ -49,7 +49,7 @@ export class AuditLog {
   /** False if the line is lost. */
   record(fields: AuditedFields): boolean {
     const { nodeId, clock } = this.#options;
-    if (this.#waiting.length >= MOST_LENGTH) {
+    if (this.#waiting.length >= MAX_LENGTH) {
       this.#lost(1);
       return false;
     }

@@ -1,6 +1,6 @@
 import type { Backups } from '../backup/backups.js';
-import type { InstantHolds } from '../reads/timestamps/instant-holds.js';
-import type { Instants } from '../reads/timestamps/instants.js';
+import type { CommitFences } from '../reads/timestamps/instant-holds.js';
+import type { ReadTimestamps } from '../reads/timestamps/instants.js';
 import type { ClusterVersion } from '../cluster/members/cluster-version.js';
 import type { Membership } from '../cluster/members/membership.js';
 import type { PeerCounters, PeerState, PeerStats } from '../peers/stats.js';
@@ -9,7 +9,7 @@ import { Durations, type Sample } from './durations.js';
 import type { Metrics } from './metrics.js';
 import type { PartReads } from '../reads/parts/part-reads.js';
 import type { Watches } from '../watch/watches.js';
-import type { KnownSchemas } from '../schemas/known-schemas.js';
+import type { SchemaCache } from '../schemas/known-schemas.js';
 import type { Transactions } from '../transactions/transactions.js';
 
 /** Adds a sample for each Raft group with a replica here: role, term, lag, elections. */
@@ -45,7 +45,7 @@ export function observeGroups(metrics: Metrics, groups: readonly Group[]): void 
 }
 
 /** Adds how many values were stored although they do not fit their schema. */
-export function observeSchemas(metrics: Metrics, known: Pick<KnownSchemas, 'warnings'>): void {
+export function observeSchemas(metrics: Metrics, known: Pick<SchemaCache, 'warnings'>): void {
   const help = 'Values that were stored under a schema that only warns, and do not fit it';
   metrics.counter('cairn_schema_warnings_total', help, [], () => [{ labels: {}, value: known.warnings }]);
 }
@@ -82,8 +82,8 @@ export function observeVersion(metrics: Metrics, version: Pick<ClusterVersion, '
  */
 export function observeInstants(
   metrics: Metrics,
-  instants: Pick<Instants, 'rounds' | 'failedRounds' | 'endedHolds'>,
-  holds: Pick<InstantHolds, 'count' | 'heldMs'>,
+  instants: Pick<ReadTimestamps, 'rounds' | 'failedRounds' | 'endedHolds'>,
+  holds: Pick<CommitFences, 'count' | 'heldMs'>,
 ): void {
   const count = (name: string, help: string, value: () => number): void =>
     metrics.counter(name, help, [], () => [{ labels: {}, value: value() }]);
@@ -112,7 +112,7 @@ export function observeInstants(
 export function observeTransactions(
   metrics: Metrics,
   { coordinator, locks, records, outcomes }: Pick<Transactions, 'coordinator' | 'locks' | 'records' | 'outcomes'>,
-  instants: Pick<Instants, 'repeatedRounds'>,
+  instants: Pick<ReadTimestamps, 'repeatedRounds'>,
 ): void {
   const byLabel = (name: string, counts: Readonly<Record<string, number>>): Sample[] =>
     Object.entries(counts).map(([label, value]) => ({ labels: { [name]: label }, value }));

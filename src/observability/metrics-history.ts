@@ -50,7 +50,7 @@ export const HISTORY: Rpc<null, NodeHistory> = {
   answer: jsonCodec('the history of a node', ({ samples }) => Array.isArray(samples)),
 };
 
-export interface HistoryOptions {
+export interface MetricsHistoryOptions {
   readonly clock: Pick<Clock, 'wallMs' | 'monotonicMs' | 'setTimer'>;
   readonly traffic: Pick<Traffic, 'totals'>;
   readonly gauges: () => NodeGauges;
@@ -58,7 +58,7 @@ export interface HistoryOptions {
 }
 
 export const STEP_SECONDS = 10;
-const MOST_SAMPLES = 3600 / STEP_SECONDS;
+const MAX_SAMPLES = 3600 / STEP_SECONDS;
 
 interface Totals extends TrafficTotals {
   readonly atMs: number;
@@ -66,15 +66,15 @@ interface Totals extends TrafficTotals {
 }
 
 /** The last hour of this node, in memory. A sample is the difference of counters that exist anyway. */
-export class History {
+export class MetricsHistory {
   /** The oldest comes first. */
   readonly samples: HistorySample[] = [];
-  readonly #options: HistoryOptions;
+  readonly #options: MetricsHistoryOptions;
   #before: Totals;
   #freeBytes: number | null = null;
   #timer: Timer;
 
-  constructor(options: HistoryOptions) {
+  constructor(options: MetricsHistoryOptions) {
     this.#options = options;
     this.#before = this.#totals(options.gauges());
     this.#askDisk();
@@ -88,7 +88,7 @@ export class History {
   #sampleLater(): Timer {
     return this.#options.clock.setTimer(STEP_SECONDS * 1000, () => {
       this.#timer = this.#sampleLater();
-      if (this.samples.length === MOST_SAMPLES) this.samples.shift();
+      if (this.samples.length === MAX_SAMPLES) this.samples.shift();
       this.samples.push(this.#sample());
       this.#askDisk();
     });

@@ -27,7 +27,7 @@ export interface SlowRequestsOptions {
 }
 
 /** How many slow requests of a period are logged. An overloaded node has thousands a second. */
-const MOST_LINES = 10;
+const MAX_LINES = 10;
 const PERIOD_MS = 10_000;
 
 /** Logs the first slow requests of each period, and at its end how many others there were. */
@@ -47,7 +47,7 @@ export class SlowRequests implements SlowRequestLog {
 
   report(request: SlowRequest): void {
     this.#periodEnd ??= this.#clock.setTimer(PERIOD_MS, () => this.#endPeriod());
-    if (++this.#count > MOST_LINES) return;
+    if (++this.#count > MAX_LINES) return;
     const { partition, durationMs, ...rest } = request;
     const place = partition === -1 ? {} : { partition };
     this.#logger.warn({ ...rest, ...place, durationMs: Math.round(durationMs) }, 'slow request');
@@ -59,7 +59,7 @@ export class SlowRequests implements SlowRequestLog {
   }
 
   #endPeriod(): void {
-    const leftOut = this.#count - MOST_LINES;
+    const leftOut = this.#count - MAX_LINES;
     this.#periodEnd = null;
     this.#count = 0;
     if (leftOut > 0) this.#logger.warn({ leftOut }, 'more requests were slow and are not logged');

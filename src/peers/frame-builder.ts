@@ -2,7 +2,7 @@ import { PEER_HEADER_BYTES, writePeerHeader } from '../codec/peer-frame.js';
 
 const SLAB_BYTES = 64 << 10;
 /** With less room than this left a new frame begins in a new slab. */
-const LEAST_ROOM_BYTES = 4 << 10;
+const MIN_ROOM_BYTES = 4 << 10;
 
 /**
  * Builds the next frame of one connection. Items are written straight into the frame, so their
@@ -25,7 +25,7 @@ export class FrameBuilder {
   /** Makes sure that `size` bytes fit at `at`. */
   reserve(size: number): void {
     const isFirst = this.at === this.#start;
-    const needed = isFirst ? PEER_HEADER_BYTES + Math.max(size, LEAST_ROOM_BYTES) : size;
+    const needed = isFirst ? PEER_HEADER_BYTES + Math.max(size, MIN_ROOM_BYTES) : size;
     if (this.bytes.length - this.at < needed) {
       const pending = this.pendingBytes;
       const slab = Buffer.allocUnsafeSlow(Math.max(SLAB_BYTES, 2 * pending, pending + needed));

@@ -14,13 +14,13 @@ import type { FramePart } from './frame-parts.js';
 import { unzigzag } from './heartbeat-packer.js';
 import { ENTRY_KINDS } from './message-writer.js';
 import { readRareMessage } from './rare-messages.js';
-import type { ReceivedQuestion } from './rpc.js';
+import type { ReceivedCall } from './rpc.js';
 
 const T = TAG.message;
 const { RaftMessageType } = peerWire;
 const MAX_PREV_INDEX = Number.MAX_SAFE_INTEGER - MAX_FRAME_ITEMS;
 
-export interface ReceivedRequest extends ReceivedQuestion {
+export interface ReceivedRequest extends ReceivedCall {
   readonly id: number;
 }
 

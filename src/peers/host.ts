@@ -7,7 +7,7 @@ import type { Complaints } from './complaints.js';
 import type { PeerIdentity, PeerSelf } from './handshake.js';
 import type { PeerLimits } from './limits.js';
 import type { Refusal } from './refusal.js';
-import type { ReceivedQuestion, WireAnswer } from './rpc.js';
+import type { ReceivedCall, WireAnswer } from './rpc.js';
 import type { PeerCounters } from './stats.js';
 
 export interface PeerAddress {
@@ -44,7 +44,7 @@ export interface PeerHost {
   wake(link: Flushable): void;
   messages(from: PeerIdentity, messages: Message[]): void;
   /** `answer` is called once. */
-  asked(nodeId: string, question: ReceivedQuestion, answer: (answer: WireAnswer) => void): void;
+  asked(nodeId: string, question: ReceivedCall, answer: (answer: WireAnswer) => void): void;
   /** What the wall clock of the node shows. */
   clockHeard(nodeId: string, clock: Revision): void;
   up(nodeId: string): void;

@@ -1,5 +1,5 @@
 import { CairnError } from '../base/errors.js';
-import { detour, crashPoint } from '../base/places.js';
+import { detour, failpoint } from '../base/places.js';
 import type { PeerFrameSplitter } from '../codec/peer-frame.js';
 import { MAX_FRAME_ITEMS, TAG } from '../codec/peer-protocol.js';
 import { varintBytes, writeVarint } from '../codec/varint.js';
@@ -144,7 +144,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     this.#upSinceMs = this.#host.clock.monotonicMs();
     this.#requests = new PendingRequests(this.nodeId, this.#host.counters);
     socket.owner = this;
-    crashPoint('peers-connected');
+    failpoint('peers-connected');
     this.#host.linked(peer);
     this.#ping();
     this.#host.up(this.nodeId);

@@ -3,19 +3,19 @@ import type { PeerFrameSplitter } from '../codec/peer-frame.js';
 import { decodePeerFrame } from '../codec/peer-protocol.js';
 import type { PeerSocket, SocketOwner } from './peer-socket.js';
 import { refusalOf } from './refusal.js';
-import type { ReceivedQuestion, WireAnswer } from './rpc.js';
+import type { ReceivedCall, WireAnswer } from './rpc.js';
 
 /**
  * The connection of a node that belongs to no cluster yet. It sends one request, gets one answer,
  * and closes. Everything else is ignored.
  */
-export class QuestionReceiver implements SocketOwner {
+export class RequestReceiver implements SocketOwner {
   readonly #socket: PeerSocket;
-  readonly #answer: (question: ReceivedQuestion) => Promise<WireAnswer>;
+  readonly #answer: (question: ReceivedCall) => Promise<WireAnswer>;
   readonly #onClosed: () => void;
   #isAsked = false;
 
-  constructor(socket: PeerSocket, answer: (question: ReceivedQuestion) => Promise<WireAnswer>, onClosed: () => void) {
+  constructor(socket: PeerSocket, answer: (question: ReceivedCall) => Promise<WireAnswer>, onClosed: () => void) {
     this.#socket = socket;
     this.#answer = answer;
     this.#onClosed = onClosed;

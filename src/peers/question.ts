@@ -11,7 +11,7 @@ import { DEFAULT_PEER_LIMITS } from './limits.js';
 import { PeerSocket, type SocketOwner } from './peer-socket.js';
 import type { Rpc } from './rpc.js';
 
-export interface QuestionOptions {
+export interface SeedCallOptions {
   readonly network: Network;
   readonly clock: Clock;
   /** A node without a cluster: its `clusterId` is ''. */
@@ -20,11 +20,11 @@ export interface QuestionOptions {
 }
 
 /**
- * Asks a node of a cluster that this node does not belong to yet: see QuestionReceiver. Rejects
+ * Asks a node of a cluster that this node does not belong to yet: see RequestReceiver. Rejects
  * with `unavailable` and the reason.
  */
-export async function askStranger<Question, Answer>(
-  { network, clock, self, timeoutMs }: QuestionOptions,
+export async function callSeed<Question, Answer>(
+  { network, clock, self, timeoutMs }: SeedCallOptions,
   { host, port }: PeerAddress,
   rpc: Rpc<Question, Answer>,
   question: Question,

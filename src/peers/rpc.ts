@@ -22,7 +22,7 @@ export interface Rpc<Question, Answer> {
  * certainly did not get the question; with `deadline_exceeded` and the extra `outcome: 'unknown'`
  * when nobody knows. A question is never delivered twice.
  */
-export type Ask = <Question, Answer>(
+export type PeerCall = <Question, Answer>(
   rpc: Rpc<Question, Answer>,
   nodeId: string,
   question: Question,
@@ -61,7 +61,7 @@ export function jsonCodec<T extends object>(expected: string, isWhole: (value: T
 }
 
 /** A question as it travels. Its body is a view. */
-export interface ReceivedQuestion {
+export interface ReceivedCall {
   readonly rpc: number;
   readonly body: Uint8Array;
   readonly timeoutMs: number;
@@ -74,8 +74,8 @@ export interface WireAnswer {
 }
 
 /** The questions that a node answers. `From` tells who asks. */
-export class Questions<From = string> {
-  readonly #handlers = new Map<number, (question: ReceivedQuestion, from: From) => Promise<WireAnswer>>();
+export class PeerRequests<From = string> {
+  readonly #handlers = new Map<number, (question: ReceivedCall, from: From) => Promise<WireAnswer>>();
 
   serve<Question, Answer>(rpc: Rpc<Question, Answer>, handler: Handler<Question, Answer, From>): void {
     this.#handlers.set(rpc.number, async ({ body, timeoutMs }, from) => {
@@ -90,7 +90,7 @@ export class Questions<From = string> {
   }
 
   /** Rejects only with what must end the process. */
-  answer(question: ReceivedQuestion, from: From): Promise<WireAnswer> {
+  answer(question: ReceivedCall, from: From): Promise<WireAnswer> {
     const handler = this.#handlers.get(question.rpc);
     if (handler !== undefined) return handler(question, from);
     const text = `this node does not know question ${question.rpc}`;

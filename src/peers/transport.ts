@@ -20,9 +20,9 @@ import { DEFAULT_PEER_LIMITS, type PeerLimits } from './limits.js';
 import { OutgoingLink } from './outgoing-link.js';
 import type { PeerSocket } from './peer-socket.js';
 import { notDelivered } from './pending-requests.js';
-import { QuestionReceiver } from './question-receiver.js';
+import { RequestReceiver } from './question-receiver.js';
 import type { Refusal } from './refusal.js';
-import { Questions, type Handler, type ReceivedQuestion, type Rpc, type WireAnswer } from './rpc.js';
+import { PeerRequests, type Handler, type ReceivedCall, type Rpc, type WireAnswer } from './rpc.js';
 import { newCounters, type PeerStats } from './stats.js';
 
 const NOWHERE: PeerAddress = { host: '', port: 0 };
@@ -107,11 +107,11 @@ export class PeerTransport implements IncomingHost {
   readonly #incoming = new Set<IncomingLink>();
   /** The newest incoming connection of each node. */
   readonly #accepted = new Map<string, IncomingLink>();
-  readonly #answers = new Questions();
+  readonly #answers = new PeerRequests();
   /** For nodes that belong to no cluster yet. */
-  readonly #strangersAnswers = new Questions<PeerIdentity>();
+  readonly #strangersAnswers = new PeerRequests<PeerIdentity>();
   readonly #bulkReceivers = new Set<BulkReceiver>();
-  readonly #questions = new Set<QuestionReceiver>();
+  readonly #questions = new Set<RequestReceiver>();
   readonly #bulkSenders = new Set<BulkSender>();
   readonly #bulkDials = new Set<Dial>();
   /** By node: the data directory that its open connections belong to, and how many they are. */
@@ -409,8 +409,8 @@ export class PeerTransport implements IncomingHost {
 
   becameQuestion(link: IncomingLink, peer: PeerIdentity, socket: PeerSocket): void {
     this.#incoming.delete(link);
-    const answer = async (asked: ReceivedQuestion): Promise<WireAnswer> => this.#strangersAnswers.answer(asked, peer);
-    const question = new QuestionReceiver(socket, answer, () => void this.#questions.delete(question));
+    const answer = async (asked: ReceivedCall): Promise<WireAnswer> => this.#strangersAnswers.answer(asked, peer);
+    const question = new RequestReceiver(socket, answer, () => void this.#questions.delete(question));
     this.#questions.add(question);
   }
 
@@ -434,7 +434,7 @@ export class PeerTransport implements IncomingHost {
     this.#listeners!.onMessages(from, messages);
   }
 
-  asked(nodeId: string, question: ReceivedQuestion, answer: (answer: WireAnswer) => void): void {
+  asked(nodeId: string, question: ReceivedCall, answer: (answer: WireAnswer) => void): void {
     this.#answers.answer(question, nodeId).then(answer, this.#listeners!.onFatal);
   }
 

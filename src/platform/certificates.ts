@@ -21,7 +21,7 @@ export interface Credentials {
 
 const NODE_NAME = /(?:^|, )URI:cairn:node:([A-Za-z0-9._-]+)(?=,|$)/g;
 const USER_NAME = /(?:^|, )URI:cairn:user:([A-Za-z0-9._@-]+)(?=,|$)/g;
-const LOOK_EVERY_MS = 5_000;
+const POLL_INTERVAL_MS = 5_000;
 const DAY_MS = 24 * 3_600_000;
 /** So long before the end a node warns, once a day. */
 const WARNING_MS = 30 * DAY_MS;
@@ -128,7 +128,7 @@ export class Certificates {
     // The next look waits for this one: the disk may hang.
     const next = (): void => {
       if (this.#isClosed) return;
-      this.#timer = setTimeout(() => void look().then(next), LOOK_EVERY_MS);
+      this.#timer = setTimeout(() => void look().then(next), POLL_INTERVAL_MS);
       this.#timer.unref();
     };
     void look().then(next);

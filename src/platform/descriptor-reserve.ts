@@ -14,7 +14,7 @@ import type { Logger } from '../base/logger.js';
 
 const MAX_SPARE = 1024;
 /** The store waits this long for a descriptor if uWebSockets.js has taken the last one. */
-const LOOK_MS = 250;
+const POLL_INTERVAL_MS = 250;
 /** Counting descriptors takes a microsecond for each, so it is done at every fourth look. */
 const LOOKS_PER_COUNT = 4;
 /** No port accepts so many connections between two looks. While more are free, none is held. */
@@ -41,7 +41,7 @@ export class DescriptorReserve {
 
   /** Call this when the store has opened its files: they go first. */
   start(): void {
-    this.#timer = setInterval(() => this.#look(), LOOK_MS).unref();
+    this.#timer = setInterval(() => this.#look(), POLL_INTERVAL_MS).unref();
     this.#probe();
   }
 

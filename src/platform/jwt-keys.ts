@@ -5,11 +5,11 @@ import type { Logger } from '../base/logger.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import { decodeAsciiFormat } from './user-text.js';
 
-const LOOK_EVERY_MS = 60_000;
+const POLL_INTERVAL_MS = 60_000;
 /** Anybody can send tokens with unknown keys. They make a node ask the issuer at most so often. */
 const COOLDOWN_MS = 10_000;
 const FETCH_MS = 10_000;
-const MOST_BYTES = 1 << 20;
+const MAX_BYTES = 1 << 20;
 const NO_USABLE_KEY = 'expected a JWKS with keys for EdDSA, ES256 or RS256 (2,048 bits or more), found none';
 const ALL_REFUSED = 'no keys of the other issuer: its tokens are refused until there are some';
 
@@ -59,7 +59,7 @@ export class JwtKeys {
     return this.#keys;
   }
 
-  /** As `ForeignIssuer.refresh`. */
+  /** As `ExternalIssuer.refresh`. */
   refresh(): boolean {
     if (!this.#isReading && this.#clock.monotonicMs() - this.#refreshedMs >= COOLDOWN_MS) void this.#look(true);
     return this.#isReading;
@@ -71,7 +71,7 @@ export class JwtKeys {
   }
 
   #next(): void {
-    if (!this.#isClosed) this.#timer = this.#clock.setTimer(LOOK_EVERY_MS, () => void this.#look(false));
+    if (!this.#isClosed) this.#timer = this.#clock.setTimer(POLL_INTERVAL_MS, () => void this.#look(false));
   }
 
   /** One at a time, so that a late answer can't bring a withdrawn key back. */
@@ -121,7 +121,7 @@ async function textOf(stream: AsyncIterable<Uint8Array>, name: string): Promise<
   let length = 0;
   for await (const chunk of stream) {
     length += chunk.length;
-    if (length > MOST_BYTES) throw new Error(`expected at most ${MOST_BYTES} bytes, found more`);
+    if (length > MAX_BYTES) throw new Error(`expected at most ${MAX_BYTES} bytes, found more`);
     chunks.push(chunk);
   }
   return decodeAsciiFormat(Buffer.concat(chunks), name);

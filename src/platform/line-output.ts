@@ -8,12 +8,12 @@
  */
 import { writeSync } from 'node:fs';
 
-const MOST_WAITING_BYTES = 256 << 10;
+const MAX_WAITING_BYTES = 256 << 10;
 const RETRY_MS = 20;
-/** For a reader that has taken nothing for PATIENCE_MS, so that an idle node stays asleep. */
+/** For a reader that has taken nothing for TIMEOUT_MS, so that an idle node stays asleep. */
 const SLOW_RETRY_MS = 500;
 /** How long an exit waits for the reader. */
-const PATIENCE_MS = 1000;
+const TIMEOUT_MS = 1000;
 
 export interface LineOutputOptions {
   /** Returns how many bytes were taken. Throws EAGAIN instead of waiting. */
@@ -44,15 +44,15 @@ export class LineOutput {
     this.#waiting.push(bytes);
     this.#waitingBytes += bytes.length;
     this.#writeWaiting();
-    while (this.#waitingBytes > MOST_WAITING_BYTES && this.#waiting.length > 1) {
+    while (this.#waitingBytes > MAX_WAITING_BYTES && this.#waiting.length > 1) {
       this.#waitingBytes -= this.#waiting.shift()!.length;
       this.lostLines++;
     }
   }
 
-  /** For the end of the process: blocks until all lines are written, but at most for PATIENCE_MS. */
+  /** For the end of the process: blocks until all lines are written, but at most for TIMEOUT_MS. */
   drain(): void {
-    const untilMs = performance.now() + PATIENCE_MS;
+    const untilMs = performance.now() + TIMEOUT_MS;
     const sleeper = new Int32Array(new SharedArrayBuffer(4));
     this.#writeWaiting();
     while (this.#stalledMs !== null && !this.#isGivenUp() && performance.now() < untilMs) {
@@ -99,7 +99,7 @@ export class LineOutput {
   }
 
   #isGivenUp(): boolean {
-    return this.#stalledMs !== null && performance.now() - this.#stalledMs > PATIENCE_MS;
+    return this.#stalledMs !== null && performance.now() - this.#stalledMs > TIMEOUT_MS;
   }
 
   #retryLater(): void {

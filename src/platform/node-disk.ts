@@ -44,7 +44,7 @@ function meansAbsent(error: NodeJS.ErrnoException): boolean {
  * Connections can take the last descriptor of the process for a moment, until `DescriptorReserve` frees
  * some. Meanwhile nobody may give up a file, as the node would end.
  */
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const PAUSE_MS = 50;
 
 function lacksDescriptors(error: unknown): boolean {
@@ -54,7 +54,7 @@ function lacksDescriptors(error: unknown): boolean {
 
 /** Blocks the thread while there is no descriptor, but never the main thread. */
 function openWhenPossible(path: string, flags: number): number {
-  const untilMs = performance.now() + (isMainThread ? 0 : PATIENCE_MS);
+  const untilMs = performance.now() + (isMainThread ? 0 : TIMEOUT_MS);
   for (;;) {
     try {
       return fs.openSync(path, flags, FILE_MODE);
@@ -67,7 +67,7 @@ function openWhenPossible(path: string, flags: number): number {
 
 /** As `fs.open`. */
 function openLater(path: string, flags: number, settle: Settle<number>): void {
-  const untilMs = performance.now() + PATIENCE_MS;
+  const untilMs = performance.now() + TIMEOUT_MS;
   const attempt = (): void =>
     fs.open(path, flags, FILE_MODE, (error, descriptor) => {
       if (error !== null && lacksDescriptors(error) && performance.now() < untilMs) setTimeout(attempt, PAUSE_MS);

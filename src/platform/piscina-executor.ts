@@ -27,7 +27,7 @@ export interface PoolWorkerData {
  */
 const BACKGROUND_NICENESS = 10;
 /** How long `loaded` waits for the threads. */
-const MOST_LOADING_MS = 10_000;
+const MAX_LOADING_MS = 10_000;
 
 /** Runs jobs on two Piscina pools, one for each priority. Their threads live until `close`. */
 export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
@@ -46,7 +46,7 @@ export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
       background: newPool(workerUrl, backgroundThreads, BACKGROUND_NICENESS),
     };
     const threads = Object.values(this.#pools).flatMap((pool) => pool.threads);
-    const late = setTimeout(MOST_LOADING_MS, undefined, { ref: false });
+    const late = setTimeout(MAX_LOADING_MS, undefined, { ref: false });
     this.loaded = Promise.race([Promise.all(threads.map(whenLoaded)), late]).then(() => undefined);
   }
 

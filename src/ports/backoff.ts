@@ -17,7 +17,7 @@ export function backOffMs(random: Random, firstMs: number, lastMs: number, failu
 }
 
 /** Attempts until a timeout. The pauses between them double from `firstMs` to `lastMs`. */
-export class Attempts {
+export class Backoff {
   readonly #clock: Clock;
   readonly #deadlineMs: number;
   readonly #lastMs: number;

@@ -2,7 +2,7 @@
  * Where a backup is kept: a folder, or a bucket of an S3-compatible store. Calls reject with `disk_full`, or with
  * `unavailable` for all else that an operator or time can mend, such as a missing mount or wrong credentials.
  */
-export interface BackupPlace {
+export interface BackupTarget {
   /** For people: without credentials. */
   readonly address: string;
   /** The URL of the store that has the bucket. A folder has none. */

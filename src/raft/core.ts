@@ -1,6 +1,6 @@
 import { assert, AssertionFailure } from '../base/assert.js';
 import { bugPlanted } from '../base/mutations.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import type { Configuration } from './configuration.js';
 import { Durability } from './durability.js';
 import { NO_MEMBER, type Entry, type EntryKind, type MemberId } from './entry.js';
@@ -207,7 +207,7 @@ export class Core {
       this.#truncatedFrom = this.#truncatedFrom === 0 ? index : Math.min(this.#truncatedFrom, index);
     }
     this.durability.replacedFrom(index);
-    crashPoint('raft-entries-replaced');
+    failpoint('raft-entries-replaced');
   }
 
   /** Returns whether the commit index has moved. */

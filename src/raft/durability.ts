@@ -1,7 +1,7 @@
 import { AssertionFailure } from '../base/assert.js';
 import { Fifo } from '../base/fifo.js';
 import { bugPlanted } from '../base/mutations.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import type { Message } from './message.js';
 
 interface Writing {
@@ -44,7 +44,7 @@ export class Durability {
   replacedFrom(index: number): void {
     this.lastIndex = Math.min(this.lastIndex, index - 1);
     this.handedOutIndex = Math.min(this.handedOutIndex, index - 1);
-    if (this.#writing.length > 0) crashPoint('raft-replaced-while-written');
+    if (this.#writing.length > 0) failpoint('raft-replaced-while-written');
     if (bugPlanted('raft-durable-without-generation')) return;
     for (let i = 0; i < this.#writing.length; i++) {
       const writing = this.#writing.at(i)!;

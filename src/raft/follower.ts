@@ -1,7 +1,7 @@
 import { AssertionFailure } from '../base/assert.js';
 import { Fifo } from '../base/fifo.js';
 import { bugPlanted } from '../base/mutations.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import type { Core, Role, Transitions } from './core.js';
 import { NO_MEMBER } from './entry.js';
 import { takeTail } from './log-tail.js';
@@ -110,7 +110,7 @@ export class Follower implements Role {
   #reject({ prevIndex, prevTerm, from }: AppendMessage): void {
     const { log, group, id, term, repair, environment } = this.#core;
     const hintIndex = log.highestAtOrBelow(Math.min(prevIndex, log.lastIndex), prevTerm);
-    crashPoint('raft-append-rejected');
+    failpoint('raft-append-rejected');
     this.#core.send({
       type: 'append_reject',
       group,
@@ -162,12 +162,12 @@ export class Follower implements Role {
     const back = bugPlanted('raft-snapshot-goes-back') && index > 0;
     if (index <= core.commit && !back) {
       core.snapshotVerdicts.push({ snapshot, verdict: 'stale' });
-      crashPoint('raft-snapshot-stale');
+      failpoint('raft-snapshot-stale');
       if (core.commit <= core.durability.lastIndex) this.#answerDue = true;
       return;
     }
     const isInLog = core.log.term(index) === term;
-    if (isInLog) crashPoint('raft-snapshot-matched');
+    if (isInLog) failpoint('raft-snapshot-matched');
     const has = isInLog && !bugPlanted('raft-snapshot-drops-suffix') && !back;
     if (has) core.commitTo(index);
     else core.install(snapshot);
@@ -195,7 +195,7 @@ export class Follower implements Role {
     const index = this.#durableMatch;
     if (!core.repair.endsAt(index, core.log.term(index), core.term)) return;
     core.repair = null;
-    crashPoint('raft-repaired');
+    failpoint('raft-repaired');
   }
 
   #askForRepair(repair: Repair): void {
@@ -216,7 +216,7 @@ export class Follower implements Role {
     this.#acknowledged = index;
     const clock = environment.wallClock();
     this.#core.send({ type: 'append_reply', group, from: id, to: leader, term, index, clock });
-    crashPoint('raft-acknowledged');
+    failpoint('raft-acknowledged');
   }
 
   #standNow(): void {

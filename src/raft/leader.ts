@@ -1,6 +1,6 @@
 import { assert } from '../base/assert.js';
 import { bugPlanted } from '../base/mutations.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import { encodeConfiguration } from './configuration-codec.js';
 import { changedConfiguration, leftConfiguration, type ConfigChange, type Configuration } from './configuration.js';
 import type { Core, Role, Transitions } from './core.js';
@@ -131,7 +131,7 @@ export class Leader implements Role {
     }
     for (let i = core.commit + 1; i <= index; i++) this.#addUncommitted(-entryBytes(core.log.entry(i)));
     core.commitTo(index);
-    crashPoint('raft-committed');
+    failpoint('raft-committed');
     this.#reads.committedInTerm(index);
     if (this.#reads.waiting) this.#serveReads();
     this.#finishChange();
@@ -225,7 +225,7 @@ export class Leader implements Role {
 
   #appendConfiguration(configuration: Configuration): Entry {
     const entry = this.#appendOwn('config', encodeConfiguration(configuration));
-    crashPoint('raft-configuration-appended');
+    failpoint('raft-configuration-appended');
     this.replicator.configurationChanged();
     this.#helper = NO_MEMBER;
     if (!configuration.voters.includes(this.#transferee)) this.#transferee = NO_MEMBER;
@@ -414,7 +414,7 @@ export class Leader implements Role {
   #sendTimeoutNow(to: MemberId): void {
     const { group, id, term } = this.#core;
     this.#core.send({ type: 'timeout_now', group, from: id, to, term });
-    crashPoint('raft-transferee-told');
+    failpoint('raft-transferee-told');
   }
 
   // --- time
@@ -497,7 +497,7 @@ export class Leader implements Role {
   }
 
   leave(): void {
-    crashPoint('raft-leader-deposed');
+    failpoint('raft-leader-deposed');
     this.#addUncommitted(-this.#uncommittedBytes);
     // The host would send these snapshots under the new term, as if this member led it.
     this.#core.snapshotsTo = [];

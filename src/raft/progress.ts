@@ -14,7 +14,7 @@ import type { MemberId } from './entry.js';
 export type ProgressState = 'probe' | 'replicate' | 'snapshot';
 
 /** More than any option allows. */
-const MOST_MESSAGES = 1 << 16;
+const MAX_MESSAGES = 1 << 16;
 
 interface Sent {
   readonly lastIndex: number;
@@ -62,7 +62,7 @@ export class Progress {
    * each that arrives. Otherwise one late message could set off a flood: all behind it are rejected, and
    * each rejection that comes late begins the same again.
    */
-  mostMessages = MOST_MESSAGES;
+  mostMessages = MAX_MESSAGES;
   #window = new Fifo<Sent>();
   #windowBytes = 0;
 
@@ -122,7 +122,7 @@ export class Progress {
     }
     if (index <= this.match) return false;
     this.match = index;
-    if (this.mostMessages < MOST_MESSAGES) this.mostMessages *= 2;
+    if (this.mostMessages < MAX_MESSAGES) this.mostMessages *= 2;
     if (this.next <= index) this.next = index + 1;
     return true;
   }

@@ -1,6 +1,6 @@
 import { AssertionFailure } from '../base/assert.js';
 import { bugPlanted } from '../base/mutations.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import { Candidate } from './candidate.js';
 import type { ConfigChange, Configuration } from './configuration.js';
 import { Core, type Transitions } from './core.js';
@@ -441,7 +441,7 @@ export class Raft implements Transitions {
     if (!pre) {
       this.#electionsStood++;
       core.enterTerm(core.term + 1, core.id);
-      crashPoint('raft-candidate-stands');
+      failpoint('raft-candidate-stands');
     }
     this.#role = new Candidate(core, this, pre, transfer);
   }
@@ -449,7 +449,7 @@ export class Raft implements Transitions {
   becomeLeader(electionClock: number): void {
     this.#core.changed = true;
     this.#electionsWon++;
-    crashPoint('raft-leader-elected');
+    failpoint('raft-leader-elected');
     this.#role.leave();
     this.#role = new Leader(this.#core, this, electionClock);
   }

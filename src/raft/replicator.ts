@@ -1,6 +1,6 @@
 import { AssertionFailure } from '../base/assert.js';
 import { bugPlanted } from '../base/mutations.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import type { Core } from './core.js';
 import { entryBytes, type Entry, type MemberId } from './entry.js';
 import type { AppendReject } from './message.js';
@@ -8,7 +8,7 @@ import { Progress } from './progress.js';
 import { UNKNOWN_TERM } from './term-runs.js';
 
 /** The longest wait before a refused snapshot is sent again, in election timeouts: 30 s. */
-const MOST_TIMEOUTS = 30;
+const MAX_TIMEOUTS = 30;
 
 /** Sends a leader's log to the other members, and evaluates their answers. */
 export class Replicator {
@@ -126,7 +126,7 @@ export class Replicator {
   #needsSnapshot(progress: Progress): void {
     progress.becomeSnapshot();
     this.#core.snapshotsTo.push(progress.id);
-    crashPoint('raft-snapshot-needed');
+    failpoint('raft-snapshot-needed');
   }
 
   #send(progress: Progress, prevIndex: number, entries: readonly Entry[]): void {
@@ -174,7 +174,7 @@ export class Replicator {
     if ((lost || isForgotten) && hint < progress.match) {
       // Rule damaged-is-not-absent: lost entries must not count when later ones are committed.
       progress.match = hint;
-      crashPoint('raft-acknowledgement-lost');
+      failpoint('raft-acknowledgement-lost');
       progress.becomeProbe(hint + 1);
       return;
     }
@@ -205,7 +205,7 @@ export class Replicator {
     const progress = this.members.get(id);
     if (progress?.state !== 'snapshot') return;
     const { electionTicks } = this.#core.options;
-    progress.retryTicks = electionTicks * Math.min(2 ** progress.refusedSnapshots, MOST_TIMEOUTS);
+    progress.retryTicks = electionTicks * Math.min(2 ** progress.refusedSnapshots, MAX_TIMEOUTS);
     if (progress.silentTicks > electionTicks) progress.refusedSnapshots = 0;
     else if (wasBegun && !bugPlanted('raft-snapshot-hammered')) progress.refusedSnapshots++;
   }

@@ -1,5 +1,5 @@
 import { bugPlanted } from '../base/mutations.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import type { Core } from './core.js';
 import { NO_MEMBER } from './entry.js';
 import { offerTail } from './log-tail.js';
@@ -14,7 +14,7 @@ export function answerVote(core: Core, message: VoteMessage): void {
   const granted = message.term >= core.term && mayGrant(core, message) && isUpToDate(core, message);
   if (granted && !message.pre) {
     core.voteFor(message.from);
-    crashPoint('raft-vote-given');
+    failpoint('raft-vote-given');
     core.resetElectionTimer();
   }
   // A refusal must not carry the term of a pre-vote, which nobody has entered.

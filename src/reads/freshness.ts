@@ -20,10 +20,10 @@ const REFRESH_ALL_MS = 1000;
 const REFRESH_BEFOREHAND_MS = 10_000;
 /**
  * If the last confirmation is older than this, a stale read waits for the round that is in
- * progress, until PATIENCE_MS after its start.
+ * progress, until TIMEOUT_MS after its start.
  */
 const OLD_MS = 2 * REFRESH_ALL_MS;
-const PATIENCE_MS = 250;
+const TIMEOUT_MS = 250;
 /** How much the wall clocks of the nodes may differ: see TRUSTED in cluster-clocks.ts. */
 const CLOCK_ERROR_MS = 60_000;
 /** What the protocols have room for: 49 days. */
@@ -102,7 +102,7 @@ export class Freshness<G extends Replica> {
     const { confirmed, round } = state;
     if (confirmed === null && group.appliedRevision === 0) return round ?? this.#round(group);
     const isOld = confirmed === null || nowMs - confirmed.asOfMs > OLD_MS;
-    const leftMs = state.triedMs + PATIENCE_MS - nowMs;
+    const leftMs = state.triedMs + TIMEOUT_MS - nowMs;
     if (isOld && round !== null && leftMs > 0) {
       await succeedsWithin(this.#clock, round, leftMs);
       if (state !== this.#stateOf(group)) return this.last(group);

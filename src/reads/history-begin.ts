@@ -6,7 +6,7 @@ import type { Revision } from '../lsm/row-key.js';
 import { storeBegin } from '../cluster/members/bootstrap.js';
 import type { ClusterMap } from '../cluster/members/cluster-map.js';
 import type { NodeIdentity } from '../cluster/members/node-identity.js';
-import { Attempts } from '../ports/backoff.js';
+import { Backoff } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 
 /** Shows the empty store, whenever that began. Clients ask for it to get all of the history. */
@@ -79,7 +79,7 @@ export class HistoryBegin {
 
   async #awaitMap(): Promise<void> {
     const { map, clock, requestTimeoutMs } = this.#options;
-    const attempts = new Attempts(clock, requestTimeoutMs, FIRST_PAUSE_MS, LAST_PAUSE_MS);
+    const attempts = new Backoff(clock, requestTimeoutMs, FIRST_PAUSE_MS, LAST_PAUSE_MS);
     while (map() === null) {
       if (attempts.areOver) {
         throw new CairnError('unavailable', 'this node has no cluster map yet, which says when the store began; retry');

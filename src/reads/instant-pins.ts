@@ -1,7 +1,7 @@
 import { CairnError } from '../base/errors.js';
 import { instantOfTime, revisionToMs } from '../base/times.js';
 import type { GroupHost } from '../groups/group-host.js';
-import type { CompleteIndexes, Instants, PinnedInstant } from './timestamps/instants.js';
+import type { CompleteIndexes, ReadTimestamps, PinnedTimestamp } from './timestamps/instants.js';
 import type { Engine } from '../engine/engine.js';
 import { USER_DATA, type Revision } from '../lsm/row-key.js';
 import type { Group } from '../groups/group.js';
@@ -11,12 +11,12 @@ import type { Key } from '../commands/key.js';
 import type { HistoryBegin } from './history-begin.js';
 import { historyGone } from './history-gone.js';
 
-export interface InstantPinsOptions {
+export interface TimestampPinsOptions {
   readonly host: GroupHost;
   readonly engine: Engine;
   readonly clock: Clock;
   /** Asks the leaders on other nodes. Without it, this node must lead all partitions. */
-  readonly instants?: Instants;
+  readonly instants?: ReadTimestamps;
   /** Without it the history reaches back to the floor. */
   readonly historyBegin?: HistoryBegin;
 }
@@ -25,14 +25,14 @@ export interface InstantPinsOptions {
 const MAX_TIME_AHEAD_MS = 1000;
 
 /** Finds instants for reads of several partitions, and keeps their versions from compaction. */
-export class InstantPins {
+export class TimestampPins {
   readonly #host: GroupHost;
   readonly #engine: Engine;
   readonly #clock: Clock;
-  readonly #instants: Instants | null;
+  readonly #instants: ReadTimestamps | null;
   readonly #historyBegin: HistoryBegin | null;
 
-  constructor({ host, engine, clock, instants, historyBegin }: InstantPinsOptions) {
+  constructor({ host, engine, clock, instants, historyBegin }: TimestampPinsOptions) {
     this.#host = host;
     this.#engine = engine;
     this.#clock = clock;
@@ -46,7 +46,7 @@ export class InstantPins {
    * `invalid_request` if `at` is in the future, with `history_gone` if it is too old, or with
    * `unavailable`.
    */
-  async pin(at: Revision, partitions: readonly number[]): Promise<PinnedInstant> {
+  async pin(at: Revision, partitions: readonly number[]): Promise<PinnedTimestamp> {
     if (at !== 0 && this.#historyBegin !== null) await this.#historyBegin.check(at);
     const instants = this.#leadsAlone(partitions) ? null : this.#othersNeeded(partitions);
     if (at === 0 && instants !== null) return instants.take(partitions);
@@ -106,7 +106,7 @@ export class InstantPins {
     return partitions.every((partition) => this.#host.leadsAlone(this.#host.groups[partition]!));
   }
 
-  #othersNeeded(partitions: readonly number[]): Instants {
+  #othersNeeded(partitions: readonly number[]): ReadTimestamps {
     if (this.#instants !== null) return this.#instants;
     // This node is alone, and its first entries are not applied yet.
     throw this.#host.notServing(this.#host.groups[partitions[0]!]!);

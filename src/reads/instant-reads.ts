@@ -1,13 +1,13 @@
 import { copyBytes } from '../base/bytes.js';
 import { CairnError } from '../base/errors.js';
-import type { PinnedInstant } from './timestamps/instants.js';
+import type { PinnedTimestamp } from './timestamps/instants.js';
 import { partitionOfRange } from '../base/placement.js';
 import type { PartRange } from '../codec/part-protocol.js';
 import type { Engine } from '../engine/engine.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
 import type { Group } from '../groups/group.js';
-import type { InstantPins } from './instant-pins.js';
+import type { TimestampPins } from './instant-pins.js';
 import { NodeScan } from './node-scan.js';
 import { indexesOf, type PartReads, type WantedKey } from './parts/part-reads.js';
 import { PartScan } from './parts/part-scan.js';
@@ -19,11 +19,11 @@ import type { MultiGetResult, Scan, ScanOptions } from '../service/service.js';
 import type { Gate } from '../transactions/lock-gate.js';
 import { keyName } from '../commands/key.js';
 
-export interface InstantReadsOptions {
+export interface SnapshotReadsOptions {
   readonly groups: readonly Group[];
   readonly engine: Engine;
   readonly clock: Clock;
-  readonly instants: InstantPins;
+  readonly instants: TimestampPins;
   /** Reads partitions from other nodes. Without it, this node must have all partitions. */
   readonly parts: PartReads | null;
   /** The same for large pieces. */
@@ -36,11 +36,11 @@ export interface InstantReadsOptions {
 const EXPECTED_ITEMS = 100;
 
 /** Reads several partitions at one instant, here and on other nodes. */
-export class InstantReads {
-  readonly #options: InstantReadsOptions;
+export class SnapshotReads {
+  readonly #options: SnapshotReadsOptions;
   readonly #allPartitions: readonly number[];
 
-  constructor(options: InstantReadsOptions) {
+  constructor(options: SnapshotReadsOptions) {
     this.#options = options;
     this.#allPartitions = options.groups.map(({ partition }) => partition);
   }
@@ -106,7 +106,7 @@ export class InstantReads {
 
   /** For the partitions that are read here. Other nodes do the same for theirs. */
   #passLocks(
-    instant: PinnedInstant,
+    instant: PinnedTimestamp,
     partitions: readonly number[],
     wanted: readonly WantedKey[],
   ): Promise<void> | null {
@@ -126,11 +126,11 @@ export class InstantReads {
   }
 
   /** Whether the replica here has all that the instant shows. */
-  #isHere({ indexes }: PinnedInstant, partition: number): boolean {
+  #isHere({ indexes }: PinnedTimestamp, partition: number): boolean {
     return this.#options.groups[partition]!.appliedIndex >= indexes.get(partition)!;
   }
 
-  #scanAlone(instant: PinnedInstant, partitions: readonly number[], scan: PartRange): NodeScan {
+  #scanAlone(instant: PinnedTimestamp, partitions: readonly number[], scan: PartRange): NodeScan {
     const { groups, engine, clock, gate } = this.#options;
     return new NodeScan({
       engine,
@@ -151,7 +151,7 @@ export class InstantReads {
   async #readAt<T>(
     at: Revision,
     partitions: readonly number[],
-    read: (instant: PinnedInstant) => Promise<T>,
+    read: (instant: PinnedTimestamp) => Promise<T>,
   ): Promise<T> {
     const { clock, instants, parts } = this.#options;
     const deadlineMs = parts?.deadlineMs() ?? 0;

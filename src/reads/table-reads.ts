@@ -2,7 +2,7 @@ import type { Engine } from '../engine/engine.js';
 import type { SharedScan } from '../engine/shared-scan.js';
 import type { Group } from '../groups/group.js';
 import { spaceOf, USER_DATA, type Revision } from '../lsm/row-key.js';
-import type { PinnedInstant } from './timestamps/instants.js';
+import type { PinnedTimestamp } from './timestamps/instants.js';
 import type { Gate } from '../transactions/lock-gate.js';
 import { mustBeKept } from './history-gone.js';
 import type { SortedRun } from './runs/run-rpc.js';
@@ -20,11 +20,11 @@ export interface TableReadsOptions {
 /** The keys of all partitions at one instant, for a worker that reads them from the tables of this node. */
 export class TableReads {
   readonly #options: TableReadsOptions;
-  readonly #instant: PinnedInstant;
+  readonly #instant: PinnedTimestamp;
   /** The replicas whose keys at the instant are in tables. */
   #flushed = '';
 
-  constructor(options: TableReadsOptions, instant: PinnedInstant) {
+  constructor(options: TableReadsOptions, instant: PinnedTimestamp) {
     this.#options = options;
     this.#instant = instant;
   }

@@ -19,7 +19,7 @@ const ADOPTED: Key = systemKey(NAME);
 /** Values that do not fit are logged at most so often. */
 const LOG_EVERY_MS = 1000;
 
-export interface KnownSchemasOptions {
+export interface SchemaCacheOptions {
   readonly longChecks: LongChecks;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly logger: Logger;
@@ -29,19 +29,19 @@ export interface KnownSchemasOptions {
  * The newest schemas that this node knows, and which epoch each partition that it leads has adopted
  * (rule schemas-never-go-back).
  */
-export class KnownSchemas {
+export class SchemaCache {
   /** 0: this node knows of no schemas. */
   epoch = 0;
   readonly longChecks: LongChecks;
   /** Values that were stored although they do not fit. */
   warnings = 0;
-  readonly #options: KnownSchemasOptions;
+  readonly #options: SchemaCacheOptions;
   /** By partition. Valid in the term. */
   readonly #adopted: { readonly term: number; readonly epoch: number }[] = [];
   #rules: readonly PrefixRule[] = [];
   #loggedMs = -Infinity;
 
-  constructor(options: KnownSchemasOptions) {
+  constructor(options: SchemaCacheOptions) {
     this.#options = options;
     this.longChecks = options.longChecks;
   }

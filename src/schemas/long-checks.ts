@@ -41,9 +41,9 @@ interface Waiting {
   readonly reject: (error: unknown) => void;
 }
 
-const MOST_WAITING_BYTES = 64 << 20;
+const MAX_WAITING_BYTES = 64 << 20;
 /** Less than a request may take, so that the client gets an answer. */
-const PATIENCE_MS = 5_000;
+const TIMEOUT_MS = 5_000;
 
 /**
  * Has a worker check values that take too long for the main thread. One job runs at a time, so that
@@ -63,9 +63,9 @@ export class LongChecks {
   }
 
   /** Rejects with `overloaded` if the values must wait for too long or are too many, or `unavailable`. */
-  async run(checks: readonly LongCheck[], checked: CheckedValues, patienceMs = PATIENCE_MS): Promise<void> {
+  async run(checks: readonly LongCheck[], checked: CheckedValues, patienceMs = TIMEOUT_MS): Promise<void> {
     const bytes = checks.reduce((sum, { value }) => sum + value.length, 0);
-    if (this.#waitingBytes > 0 && this.#waitingBytes + bytes > MOST_WAITING_BYTES) throw overloaded(this.#waitingBytes);
+    if (this.#waitingBytes > 0 && this.#waitingBytes + bytes > MAX_WAITING_BYTES) throw overloaded(this.#waitingBytes);
     this.#waitingBytes += bytes;
     const giveUpMs = this.#clock.monotonicMs() + patienceMs;
     try {

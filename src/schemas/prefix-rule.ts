@@ -1,14 +1,14 @@
 import { equalRanges } from '../base/bytes.js';
 import { CairnError, type Violation } from '../base/errors.js';
 import { JsonText } from '../json/json-text.js';
-import { MOST_VIOLATIONS } from '../json/schema/check-run.js';
+import { MAX_VIOLATIONS } from '../json/schema/check-run.js';
 import { compileSchema } from '../json/schema/compile.js';
 import type { Schema } from '../json/schema/schema.js';
 import type { ValueToStore } from '../commands/expiry-rows.js';
 import type { PrefixSchema } from './schema-set.js';
 
 /** Longer values are checked in a worker. */
-const MOST_BYTES_HERE = 256 << 10;
+const MAX_BYTES_HERE = 256 << 10;
 
 /** A schema of the set, ready to check values. */
 export class PrefixRule {
@@ -38,7 +38,7 @@ export class PrefixRule {
     if (contentType !== '') {
       return { violations: [{ path: '', message: `expected JSON, found ${contentType}` }], steps: 1 };
     }
-    if (value.length > MOST_BYTES_HERE || mostSteps <= 0) return { violations: null, steps: 0 };
+    if (value.length > MAX_BYTES_HERE || mostSteps <= 0) return { violations: null, steps: 0 };
     try {
       // Compiled at the first write, so that a start does not take longer.
       this.#schema ??= compileSchema(Buffer.from(this.source.schema));
@@ -71,7 +71,7 @@ export function rulesOf(schemas: readonly PrefixSchema[], known: readonly Prefix
 export function violationError(prefix: string, violations: readonly Violation[], count: number): CairnError {
   const [{ path, message }] = violations as [Violation];
   const where = path === '' ? 'the value' : path;
-  const more = count > 1 ? `; and ${count < MOST_VIOLATIONS ? '' : 'at least '}${count - 1} more` : '';
+  const more = count > 1 ? `; and ${count < MAX_VIOLATIONS ? '' : 'at least '}${count - 1} more` : '';
   return new CairnError('schema_violation', `schema of ${JSON.stringify(prefix)}: ${where}: ${message}${more}`, {
     extra: { prefix, violations },
   });

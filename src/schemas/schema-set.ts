@@ -23,10 +23,10 @@ export interface SchemaSet {
   readonly schemas: readonly PrefixSchema[];
 }
 
-export const MOST_PREFIX_BYTES = 1024;
-const MOST_SCHEMAS = 256;
+export const MAX_PREFIX_BYTES = 1024;
+const MAX_SCHEMAS = 256;
 /** Of all schemas together. Every node keeps them in memory. */
-const MOST_SET_BYTES = 1 << 20;
+const MAX_SET_BYTES = 1 << 20;
 const NO_SCHEMAS: SchemaSet = { epoch: 0, schemas: [] };
 
 export function schemaOf(set: SchemaSet | null, prefix: string): PrefixSchema | undefined {
@@ -42,8 +42,8 @@ export function withSchema(set: SchemaSet | null, wanted: Omit<PrefixSchema, 've
   const others = schemas.filter((each) => each !== known);
   const next = [...others, { prefix, version: epoch + 1, mode, schema }];
   const bytes = next.reduce((sum, each) => sum + Buffer.byteLength(each.schema), 0);
-  if (next.length > MOST_SCHEMAS || bytes > MOST_SET_BYTES) {
-    const expected = `expected at most ${MOST_SCHEMAS} schemas with ${MOST_SET_BYTES} bytes`;
+  if (next.length > MAX_SCHEMAS || bytes > MAX_SET_BYTES) {
+    const expected = `expected at most ${MAX_SCHEMAS} schemas with ${MAX_SET_BYTES} bytes`;
     throw new CairnError('too_large', `${expected}, found ${next.length} with ${bytes}`);
   }
   return { epoch: epoch + 1, schemas: next.sort((a, b) => (a.prefix < b.prefix ? -1 : 1)) };

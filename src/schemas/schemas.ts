@@ -2,17 +2,17 @@ import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Revision } from '../lsm/row-key.js';
-import { askLeader, latestOf } from '../cluster/ask-leader.js';
+import { callMetaLeader, latestOf } from '../cluster/ask-leader.js';
 import type { MetaDocument } from '../cluster/meta-document.js';
-import type { Ask } from '../peers/rpc.js';
-import { Attempts } from '../ports/backoff.js';
+import type { PeerCall } from '../peers/rpc.js';
+import { Backoff } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import type { Executor } from '../ports/executor.js';
 import type { LeaderCalls } from '../cluster/leader-calls.js';
 import type { Writer } from '../writes/writer.js';
 import { AdoptStep } from './adopt-step.js';
 import type { SchemaJobs } from '../json/schema/jobs.js';
-import type { KnownSchemas } from './known-schemas.js';
+import type { SchemaCache } from './known-schemas.js';
 import { rulesOf } from './prefix-rule.js';
 import { SCHEMAS, type SchemaAnswer, type SchemaRequest } from './requests.js';
 import { withoutSchema, withSchema, type PrefixSchema, type SchemaSet } from './schema-set.js';
@@ -22,10 +22,10 @@ export interface SchemasOptions {
   readonly nodeId: string;
   readonly host: GroupHost;
   readonly document: MetaDocument<SchemaSet>;
-  readonly known: KnownSchemas;
+  readonly known: SchemaCache;
   readonly writer: Writer;
   readonly calls: LeaderCalls;
-  readonly ask: Ask;
+  readonly ask: PeerCall;
   readonly executor: Executor<SchemaJobs>;
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
@@ -54,7 +54,7 @@ type Wanted =
 
 /** Changes the schemas of the cluster ([how](README.md)). */
 export class Schemas {
-  readonly known: KnownSchemas;
+  readonly known: SchemaCache;
   readonly #options: SchemasOptions;
 
   constructor(options: SchemasOptions) {
@@ -123,7 +123,7 @@ export class Schemas {
 
   #askMeta(wanted: Wanted): Promise<SchemaAnswer> {
     const { nodeId, host, ask, document } = this.#options;
-    return askLeader(this.#options, host.meta, '', async (leader) => {
+    return callMetaLeader(this.#options, host.meta, '', async (leader) => {
       const request = { ...wanted, epoch: (await document.latest())?.epoch ?? 0 };
       return leader === nodeId ? await this.handle(request) : await ask(SCHEMAS, leader, request, ASK_MS);
     });
@@ -142,7 +142,7 @@ export class Schemas {
   /** Null if the partition can't be reached in time. */
   async #adoptedAt(partition: number, epoch: number): Promise<Revision | null> {
     const { clock, calls, requestTimeoutMs } = this.#options;
-    const attempts = new Attempts(clock, requestTimeoutMs * ADOPTION_SHARE, FIRST_PAUSE_MS, LAST_PAUSE_MS);
+    const attempts = new Backoff(clock, requestTimeoutMs * ADOPTION_SHARE, FIRST_PAUSE_MS, LAST_PAUSE_MS);
     const question = { kind: 'adopt', partition, epoch } as const;
     for (;;) {
       try {

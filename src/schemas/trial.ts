@@ -15,7 +15,7 @@ export interface Misfit {
 /** Values that are read at once. Checking so many small ones takes some milliseconds. */
 const KEYS_AT_ONCE = 500;
 const BYTES_AT_ONCE = 1 << 20;
-const MOST_STEPS = 50_000;
+const MAX_STEPS = 50_000;
 
 /** Tries a schema on what is stored. */
 export class Trial {
@@ -40,7 +40,7 @@ export class Trial {
     const rule = this.#rule;
     const found: (Omit<Misfit, 'violations'> & { violations: readonly Violation[] | LongCheck })[] = [];
     const long: LongCheck[] = [];
-    let stepsLeft = MOST_STEPS;
+    let stepsLeft = MAX_STEPS;
     await scan.read(KEYS_AT_ONCE, BYTES_AT_ONCE, ({ key, keyStart, keyLength, bytes, start, length, ...item }) => {
       const own = key.subarray(keyStart, keyStart + keyLength);
       // Another schema counts for a longer prefix.

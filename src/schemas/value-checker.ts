@@ -1,7 +1,7 @@
 import type { CairnError, Violation } from '../base/errors.js';
 import type { ValueToStore } from '../commands/expiry-rows.js';
 import type { Key } from '../commands/key.js';
-import type { KnownSchemas } from './known-schemas.js';
+import type { SchemaCache } from './known-schemas.js';
 import type { CheckedValues, LongCheck } from './long-checks.js';
 import { violationError, type PrefixRule } from './prefix-rule.js';
 
@@ -11,7 +11,7 @@ interface Warning {
 }
 
 /** In the answer to one write. After that, each value has one. */
-const MOST_VIOLATIONS = 100;
+const MAX_VIOLATIONS = 100;
 
 /** Checks the values of one write after the other, while they are evaluated. */
 export class ValueChecker {
@@ -19,14 +19,14 @@ export class ValueChecker {
   unchecked: LongCheck[] = [];
   /** Their keys. */
   uncheckedKeys: Uint8Array[] = [];
-  readonly #schemas: KnownSchemas | null;
+  readonly #schemas: SchemaCache | null;
   #checked: CheckedValues | null = null;
   #stepsLeft = 0;
   #violationsLeft = 0;
   /** Values that do not fit, under schemas that only warn. */
   #warnings: Warning[] = [];
 
-  constructor(schemas: KnownSchemas | null) {
+  constructor(schemas: SchemaCache | null) {
     this.#schemas = schemas;
   }
 
@@ -38,7 +38,7 @@ export class ValueChecker {
   begin(mostSteps: number, checked: CheckedValues | null): void {
     this.#checked = checked;
     this.#stepsLeft = mostSteps;
-    this.#violationsLeft = MOST_VIOLATIONS;
+    this.#violationsLeft = MAX_VIOLATIONS;
     if (this.unchecked.length > 0) {
       this.unchecked = [];
       this.uncheckedKeys = [];

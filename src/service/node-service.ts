@@ -3,9 +3,9 @@ import type { CairnError } from '../base/errors.js';
 import { xxHash32 } from '../base/hash.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { GroupHost } from '../groups/group-host.js';
-import type { Instants } from '../reads/timestamps/instants.js';
+import type { ReadTimestamps } from '../reads/timestamps/instants.js';
 import { partitionOf } from '../base/placement.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import { ABSENT, BLOCKED, type Engine } from '../engine/engine.js';
 import type { FoundRecord } from '../engine/point-read.js';
 import { isAbsentAt, recordExpiresAt } from '../lsm/record.js';
@@ -13,11 +13,11 @@ import { LATEST, spaceOf, USER_DATA, type Revision } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
 import type { Group } from '../groups/group.js';
 import type { RevisionClock } from '../groups/revision-clock.js';
-import { InstantPins } from '../reads/instant-pins.js';
+import { TimestampPins } from '../reads/instant-pins.js';
 import { succeedsWithin } from '../ports/backoff.js';
 import { Freshness, type Confirmed } from '../reads/freshness.js';
 import type { HistoryBegin } from '../reads/history-begin.js';
-import { InstantReads } from '../reads/instant-reads.js';
+import { SnapshotReads } from '../reads/instant-reads.js';
 import { listVersions } from '../reads/key-versions.js';
 import type { PartReads } from '../reads/parts/part-reads.js';
 import type { RunReads } from '../reads/runs/run-reads.js';
@@ -36,8 +36,8 @@ import type {
 import { isWithin, ownCommand, type Command, type Done, type Txn } from '../commands/command.js';
 import { problemOf } from '../commands/evaluate.js';
 import type { WriteLimits } from '../commands/write-limits.js';
-import { placeKey, type Key } from '../commands/key.js';
-import type { OpenLock } from '../transactions/open-record.js';
+import { hashKey, type Key } from '../commands/key.js';
+import type { OpenIntent } from '../transactions/open-record.js';
 import type { Transactions } from '../transactions/transactions.js';
 import { Writer } from '../writes/writer.js';
 import { shownVersion } from '../reads/read-version.js';
@@ -50,7 +50,7 @@ export interface NodeServiceOptions {
   readonly engine: Engine;
   readonly revisionClock: RevisionClock;
   /** `openNode` sets this, `parts` and `runs`, also on a node alone. */
-  readonly instants?: Instants;
+  readonly instants?: ReadTimestamps;
   readonly parts?: PartReads;
   readonly runs?: RunReads;
   /** Without it the history reaches back to the floor. */
@@ -71,9 +71,9 @@ export interface NodeServiceOptions {
  */
 const ELECTION_MS = 3000;
 /** Most transactions end much sooner. */
-const LOCK_PATIENCE_MS = 250;
+const LOCK_TIMEOUT_MS = 250;
 
-type Since = Pick<OpenLock, 'revision' | 'sinceMs'>;
+type Since = Pick<OpenIntent, 'revision' | 'sinceMs'>;
 
 /** For a key that may have been locked at any time. */
 const NOT_KNOWN: Since = { revision: 1, sinceMs: 0 };
@@ -95,8 +95,8 @@ export class NodeService implements LocalService {
   readonly #writer: Writer;
   readonly #limits: WriteLimits;
   readonly #transactions: Transactions | null;
-  readonly #instants: InstantPins;
-  readonly #instantReads: InstantReads;
+  readonly #instants: TimestampPins;
+  readonly #instantReads: SnapshotReads;
   readonly #historyBegin: HistoryBegin | undefined;
   readonly #freshness: Freshness<Group>;
   readonly #accessProblem: () => CairnError | null;
@@ -115,8 +115,8 @@ export class NodeService implements LocalService {
     this.#limits = options;
     this.#transactions = options.transactions ?? null;
     this.#writer = this.#transactions?.writer ?? new Writer(options);
-    this.#instants = new InstantPins(options);
-    this.#instantReads = new InstantReads({
+    this.#instants = new TimestampPins(options);
+    this.#instantReads = new SnapshotReads({
       groups: this.#groups,
       engine: options.engine,
       clock: options.clock,
@@ -202,7 +202,7 @@ export class NodeService implements LocalService {
     let version = await this.#engine.read(spaceOf(group.replicaId, USER_DATA), bytes, hash, LATEST);
     const expiry = version === null ? 0 : recordExpiresAt(version.record, 0);
     if (expiry > complete && expiry <= now && !bugPlanted('server-expired-before-decided')) {
-      crashPoint('server-expiry-met');
+      failpoint('server-expiry-met');
       await this.#instants.complete(group, key, expiry, now);
       // A transaction that has found the value may have locked it just before.
       const passingAgain = passLocks();
@@ -231,8 +231,8 @@ export class NodeService implements LocalService {
     const { records, gate } = this.#transactions;
     const { partition } = group;
     const isKey = (locked: Uint8Array): boolean => compareBytes(locked, key) === 0;
-    const passing = gate.pass([group], now, isKey, LATEST, LOCK_PATIENCE_MS);
-    if (passing === null || (await succeedsWithin(this.#clock, passing, LOCK_PATIENCE_MS))) return null;
+    const passing = gate.pass([group], now, isKey, LATEST, LOCK_TIMEOUT_MS);
+    if (passing === null || (await succeedsWithin(this.#clock, passing, LOCK_TIMEOUT_MS))) return null;
     return records.isRead(partition) ? records.holderOf(partition, key) : NOT_KNOWN;
   }
 
@@ -256,7 +256,7 @@ export class NodeService implements LocalService {
   async multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
     const wanted = keys.map((view) => {
       const key = copyBytes(view);
-      return { key, partition: placeKey(key, this.partitionCount).partition, found: null };
+      return { key, partition: hashKey(key, this.partitionCount).partition, found: null };
     });
     return this.#instantReads.get(wanted, options.at, options.everywhere, options.user);
   }

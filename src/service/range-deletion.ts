@@ -3,7 +3,7 @@ import { CairnError } from '../base/errors.js';
 import { without, type KeyRange } from '../base/key-ranges.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
-import { placeKey } from '../commands/key.js';
+import { hashKey } from '../commands/key.js';
 import { LastKey } from '../reads/scan-items.js';
 import type { Caller, ScanOptions, Service } from './service.js';
 
@@ -122,7 +122,7 @@ function deleteUnchanged(
   bytes: Uint8Array,
   revision: Revision,
 ): Promise<number | CairnError> {
-  const key = placeKey(bytes, service.partitionCount);
+  const key = hashKey(bytes, service.partitionCount);
   return new Promise((resolve) => {
     service.write({ kind: 'delete', key, condition: { revisions: [revision] } }, (outcome) => {
       if (!(outcome instanceof CairnError)) resolve(outcome.deleted === true ? 1 : 0);

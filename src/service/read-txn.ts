@@ -1,5 +1,5 @@
 import { revisionAtMs } from '../groups/revision-clock.js';
-import { homeOf, isGet, isWithin, keysOf, ownCommand, type Answer, type Txn } from '../commands/command.js';
+import { primaryPartitionOf, isGet, isWithin, keysOf, ownCommand, type Answer, type Txn } from '../commands/command.js';
 import { keyName } from '../commands/key.js';
 import type { StoredVersion } from '../codec/versions.js';
 import type { MultiGetResult, ReadOptions } from './service.js';
@@ -14,7 +14,7 @@ const KEYS_AT_ONCE = 64;
 export function readsPartitions(txn: Txn): boolean {
   // The answer to a request with an idempotency key is written.
   if (txn.retry !== undefined) return false;
-  return txn.success.every(isGet) && txn.failure.every(isGet) && !isWithin(txn, homeOf(txn));
+  return txn.success.every(isGet) && txn.failure.every(isGet) && !isWithin(txn, primaryPartitionOf(txn));
 }
 
 /** Carries out a transaction that only reads, at one instant. It locks nothing. */

@@ -16,7 +16,7 @@ import type { WatchOptions } from '../watch/watches.js';
  */
 export interface Service {
   readonly nodeId: string;
-  /** For `placeKey`. */
+  /** For `hashKey`. */
   readonly partitionCount: number;
 
   /**

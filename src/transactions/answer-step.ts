@@ -3,7 +3,7 @@ import type { Group } from '../groups/group.js';
 import type { RowWriter } from '../groups/rows.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { Outcome, Retry, Txn } from '../commands/command.js';
-import type { Retries } from '../writes/idempotency/retries.js';
+import type { Idempotency } from '../writes/idempotency/retries.js';
 import type { NeedsFetch, State } from '../commands/state.js';
 import type { Step } from '../writes/step.js';
 import type { WriteLimits } from '../commands/write-limits.js';
@@ -15,7 +15,7 @@ export interface AnswerStepOptions {
   readonly group: Group;
   readonly txn: Txn;
   readonly retry: Retry;
-  readonly retries: Retries;
+  readonly retries: Idempotency;
   /** Recorded as the answer if there is none. */
   readonly refusal: CairnError | null;
 }

@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.js';
 import { CairnError, isVerdict } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Group } from '../groups/group.js';
 import { TRANSACTIONS, type Revision } from '../lsm/row-key.js';
@@ -12,7 +12,7 @@ import { commandBytes, type Done, type Outcome, type Retry, type Txn } from '../
 import type { Writer } from '../writes/writer.js';
 import { AnswerStep, NOT_ANSWERED } from './answer-step.js';
 import { isSameAttempt, type Age, type Attempt } from './attempt.js';
-import { DecideStep, type LockedTxnPart } from './decide-step.js';
+import { CommitStep, type LockedTxnPart } from './decide-step.js';
 import type { Committed } from './end-step.js';
 import { LiveAttempt } from './live-attempt.js';
 import { keyLocked } from './leader-locks.js';
@@ -159,7 +159,7 @@ export class Coordinator {
     this.#live.set(attempt.number, live);
     try {
       const locked = await this.#lockAll(live, others, deadlineMs);
-      crashPoint('txn-locked');
+      failpoint('txn-locked');
       const outcome =
         locked instanceof CairnError
           ? await this.#refused(group, txn, locked)
@@ -169,7 +169,7 @@ export class Coordinator {
       this.#live.delete(attempt.number);
       // An answer without a decision is that of an earlier request with the same idempotency key.
       if (!(outcome instanceof CairnError) && live.decision !== null) {
-        crashPoint('txn-committed');
+        failpoint('txn-committed');
         const { revision, succeeded = false } = outcome;
         this.#tell(attempt, { revision, succeeded }, others);
       } else if (!(locked instanceof CairnError) && !(outcome instanceof CairnError && isUnknown(outcome))) {
@@ -250,7 +250,7 @@ export class Coordinator {
     const { writer, clock, participants } = this.#options;
     return new Promise((resolve) => {
       const patienceMs = Math.max(0, deadlineMs - clock.monotonicMs());
-      const step = new DecideStep({
+      const step = new CommitStep({
         group,
         txn,
         live,

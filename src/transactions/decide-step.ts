@@ -1,11 +1,11 @@
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import type { Group } from '../groups/group.js';
 import type { RowWriter } from '../groups/rows.js';
 import { TRANSACTIONS, type Revision } from '../lsm/row-key.js';
 import { keysOf, type Answer, type Outcome, type Txn } from '../commands/command.js';
-import type { Retries } from '../writes/idempotency/retries.js';
+import type { Idempotency } from '../writes/idempotency/retries.js';
 import type { NeedsFetch, State } from '../commands/state.js';
 import type { WriteLimits } from '../commands/write-limits.js';
 import type { Key } from '../commands/key.js';
@@ -14,12 +14,12 @@ import type { Age } from './attempt.js';
 import { tooFarAhead } from './end-step.js';
 import { Effort } from '../commands/effort.js';
 import { isInMemory, runAll } from '../commands/evaluate-txn.js';
-import { deleteDecisions } from './forget-step.js';
-import type { Forgettable } from './forgettable.js';
+import { deleteCommitRecords } from './forget-step.js';
+import type { CleanupQueue } from './forgettable.js';
 import { keyLocked } from './leader-locks.js';
 import type { LiveAttempt } from './live-attempt.js';
 import type { LockedPart } from './lock-step.js';
-import { encodeDecision, recordKey } from './records.js';
+import { encodeCommitRecord, recordKey } from './records.js';
 import { typed } from './rpcs.js';
 import { inWhole, type TxnPart } from '../commands/txn-parts.js';
 import { answerOf, TxnView, writeChanges, type OperationResult } from '../commands/txn-view.js';
@@ -33,36 +33,36 @@ export interface LockedTxnPart {
   readonly locked: LockedPart;
 }
 
-export interface DecideStepOptions {
+export interface CommitStepOptions {
   readonly live: LiveAttempt;
   /** The part in the home. */
   readonly home: TxnPart;
   readonly others: readonly LockedTxnPart[];
   readonly patienceMs: number;
   readonly latestTrusted: () => Revision;
-  readonly retries: Retries;
+  readonly retries: Idempotency;
   readonly group: Group;
   /** The whole transaction. */
   readonly txn: Txn;
   /** The entry deletes those of the home if it has room. */
-  readonly forgettable: Forgettable;
+  readonly forgettable: CleanupQueue;
 }
 
 /**
  * Decides a transaction whose keys in other partitions are locked. When the entry commits, the
  * transaction has taken place: all its changes have the revision of this entry.
  */
-export class DecideStep implements Step {
+export class CommitStep implements Step {
   readonly kind = 'step';
   readonly keys: readonly Key[];
   readonly age: Age;
   readonly patienceMs: number;
-  readonly #options: DecideStepOptions;
+  readonly #options: CommitStepOptions;
   #succeeded = false;
   /** The last evaluation has deleted earlier decisions. */
   #forgets = false;
 
-  constructor(options: DecideStepOptions) {
+  constructor(options: CommitStepOptions) {
     this.#options = options;
     this.keys = bugPlanted('txn-home-ignores-locks') ? [] : keysOf(options.home.txn);
     this.age = options.live.age;
@@ -108,7 +108,7 @@ export class DecideStep implements Step {
     const earlier = forgettable.of(group.partition);
     // Half of the entry stays free for what the writer adds.
     this.#forgets = rows.count > 0 && 2 * (rows.length + earlier.length * DELETION_BYTES) <= limits.maxEntryBytes;
-    if (this.#forgets) deleteDecisions(earlier, rows);
+    if (this.#forgets) deleteCommitRecords(earlier, rows);
     return answer;
   }
 
@@ -138,7 +138,7 @@ export class DecideStep implements Step {
       rows.put(
         TRANSACTIONS,
         recordKey('decision', home.partition, live.attempt),
-        encodeDecision({ succeeded, partitions }),
+        encodeCommitRecord({ succeeded, partitions }),
         0,
         '',
       );
@@ -151,7 +151,7 @@ export class DecideStep implements Step {
   }
 
   appended(revision: Revision): void {
-    crashPoint('txn-decided');
+    failpoint('txn-decided');
     const { live, forgettable, group } = this.#options;
     if (this.#forgets) forgettable.clear(group.partition);
     live.decides({ revision, succeeded: this.#succeeded });

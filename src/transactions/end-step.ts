@@ -1,6 +1,6 @@
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import type { Group } from '../groups/group.js';
 import type { RowWriter } from '../groups/rows.js';
 import { recordPayloadStart } from '../lsm/record.js';
@@ -12,7 +12,7 @@ import type { Key } from '../commands/key.js';
 import type { Step } from '../writes/step.js';
 import type { Attempt } from './attempt.js';
 import type { LeaderLocks } from './leader-locks.js';
-import { decodeLockRecord, recordKey } from './records.js';
+import { decodeIntent, recordKey } from './records.js';
 import { writeChanges } from '../commands/txn-view.js';
 
 /** Of a lock's record. The end of a larger one costs little more in an entry of its own. */
@@ -26,7 +26,7 @@ export interface Committed {
   readonly succeeded: boolean;
 }
 
-export interface EndStepOptions {
+export interface ResolveStepOptions {
   readonly group: Group;
   readonly attempt: Attempt;
   /** Null: the attempt is over and has written nothing. */
@@ -40,17 +40,17 @@ export interface EndStepOptions {
  * Ends a lock. If the transaction was committed, its rows are stored at its revision, which is below
  * that of this entry. If there is no lock, a ReadIndex round shows that.
  */
-export class EndStep implements Step {
+export class ResolveStep implements Step {
   readonly kind = 'step';
   readonly attempt: Attempt;
   readonly above: Revision;
   readonly keys = [];
   readonly age = null;
   readonly patienceMs = 0;
-  readonly #options: EndStepOptions;
+  readonly #options: ResolveStepOptions;
   readonly #key: Key;
 
-  constructor(options: EndStepOptions) {
+  constructor(options: ResolveStepOptions) {
     this.#options = options;
     this.attempt = options.attempt;
     this.above = options.committed?.revision ?? 0;
@@ -88,7 +88,7 @@ export class EndStep implements Step {
     if (committed !== null && (lock.revision < committed.revision || bugPlanted('txn-late-lock-counts'))) {
       const { bytes, recordStart, recordLength } = lock;
       const payload = recordPayloadStart(bytes, recordStart, recordLength);
-      const record = decodeLockRecord(bytes.subarray(payload, recordStart + recordLength), partitionCount);
+      const record = decodeIntent(bytes.subarray(payload, recordStart + recordLength), partitionCount);
       const changes = committed.succeeded ? record.success : record.failure;
       const own = bugPlanted('txn-written-at-end') ? 0 : committed.revision;
       writeChanges(changes, state, committed.revision, rows, limits.maxEntryBytes, own);
@@ -97,7 +97,7 @@ export class EndStep implements Step {
   }
 
   appended(): void {
-    crashPoint('txn-lock-ended');
+    failpoint('txn-lock-ended');
     const { locks, group, attempt } = this.#options;
     locks.ending(group, attempt);
   }

@@ -8,7 +8,7 @@ import type { Attempt } from './attempt.js';
 import { recordKey } from './records.js';
 
 /** Deletes decisions that no partition has a lock of any more. */
-export class ForgetStep implements Step {
+export class CleanupStep implements Step {
   readonly kind = 'step';
   readonly above = 0;
   readonly keys = [];
@@ -25,13 +25,13 @@ export class ForgetStep implements Step {
   }
 
   evaluate(_state: State, _limits: WriteLimits, revision: Revision, rows: RowWriter): Outcome {
-    deleteDecisions(this.#attempts, rows);
+    deleteCommitRecords(this.#attempts, rows);
     return { revision };
   }
 
   appended(): void {}
 }
 
-export function deleteDecisions(attempts: readonly Attempt[], rows: RowWriter): void {
+export function deleteCommitRecords(attempts: readonly Attempt[], rows: RowWriter): void {
   for (const attempt of attempts) rows.delete(TRANSACTIONS, recordKey('decision', attempt.home, attempt));
 }

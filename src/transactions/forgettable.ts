@@ -12,7 +12,7 @@ const NONE: readonly Attempt[] = [];
  * Decisions that no partition needs any more, until an entry of their home deletes them. If that entry
  * is lost, their partitions are told again, and they come back here.
  */
-export class Forgettable {
+export class CleanupQueue {
   readonly #byHome: (OfHome | undefined)[] = [];
 
   add(attempt: Attempt, nowMs: number): void {

@@ -7,7 +7,7 @@ import { commandBytes, keysOf, type Done } from '../commands/command.js';
 import { KEY_BYTES, type Key } from '../commands/key.js';
 import type { Work } from '../writes/step.js';
 import { ATTEMPTS, isYounger, type Age, type Attempt } from './attempt.js';
-import type { OpenLock } from './open-record.js';
+import type { OpenIntent } from './open-record.js';
 import type { OpenRecords } from './open-records.js';
 
 export type Verdict = 'free' | 'wait' | 'refuse';
@@ -32,7 +32,7 @@ export interface LeaderLocksOptions {
 }
 
 /** A lock whose entry is in this leader's log and not applied. */
-interface AppendedLock extends Pick<OpenLock, 'attempt' | 'age' | 'endingTerm'> {
+interface AppendedLock extends Pick<OpenIntent, 'attempt' | 'age' | 'endingTerm'> {
   readonly keys: readonly Key[];
   /** In which the entry was appended. */
   readonly term: number;
@@ -252,7 +252,7 @@ export class LeaderLocks {
 }
 
 /** Whether this leader has the end of the lock in its log. What an earlier one had may be lost. */
-function isEnding({ endingTerm }: Pick<OpenLock, 'endingTerm'>, term: number): boolean {
+function isEnding({ endingTerm }: Pick<OpenIntent, 'endingTerm'>, term: number): boolean {
   return endingTerm === term || (endingTerm > 0 && bugPlanted('txn-ended-lock-trusted'));
 }
 

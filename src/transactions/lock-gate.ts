@@ -1,19 +1,19 @@
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import type { Group } from '../groups/group.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
 import type { Attempt } from './attempt.js';
 import type { OpenRecords } from './open-records.js';
 import type { Outcomes } from './outcomes.js';
-import type { AttemptOutcome, EndQuestion } from './rpcs.js';
+import type { AttemptOutcome, EndRequest } from './rpcs.js';
 
 export interface LockGateOptions {
   readonly records: OpenRecords;
   readonly outcomes: Outcomes;
   /** Has the leader of a partition end a lock. */
-  readonly end: (question: EndQuestion) => Promise<boolean>;
+  readonly end: (question: EndRequest) => Promise<boolean>;
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
 }
@@ -92,7 +92,7 @@ export class LockGate {
 
   /** Asks about all locks at once, and about those that are not settled by that again. */
   async #settleAll(met: readonly MetLock[], instant: Revision, shown: Revision, deadlineMs: number): Promise<void> {
-    crashPoint('txn-lock-met');
+    failpoint('txn-lock-met');
     const attempts = met.map(({ attempt }) => attempt);
     const outcomes = await this.#options.outcomes.of(attempts, instant, 'reader');
     await Promise.all(met.map((lock, i) => this.#settle(lock, instant, shown, outcomes[i]!, deadlineMs)));

@@ -1,6 +1,6 @@
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import { SmallMap } from '../base/small-map.js';
 import type { Group } from '../groups/group.js';
 import { ROW_OVERHEAD_BYTES, type RowWriter } from '../groups/rows.js';
@@ -16,7 +16,7 @@ import { Effort, MAX_PART_BYTES_LOOKED_AT } from '../commands/effort.js';
 import { isInMemory, runAll } from '../commands/evaluate-txn.js';
 import type { LeaderLocks } from './leader-locks.js';
 import type { OpenRecords } from './open-records.js';
-import { decodeLockRecord, encodeLockRecord, recordKey } from './records.js';
+import { decodeIntent, encodeIntent, recordKey } from './records.js';
 import { changesBytes, TxnView, type Change, type OperationResult } from '../commands/txn-view.js';
 
 /** In one partition, for all transactions. */
@@ -51,7 +51,7 @@ interface EvaluatedBranch extends FoundBranch {
 
 const NOTHING: EvaluatedBranch = { problem: null, results: [], changes: [], ends: LATEST };
 
-export interface LockStepOptions {
+export interface PrepareStepOptions {
   readonly group: Group;
   readonly attempt: Attempt;
   readonly age: Age;
@@ -66,7 +66,7 @@ export interface LockStepOptions {
  * Locks the keys that a transaction names in a partition, and notes what it will write there. The
  * entry changes no data of users.
  */
-export class LockStep implements Step {
+export class PrepareStep implements Step {
   readonly kind = 'step';
   readonly above = 0;
   readonly keys: readonly Key[];
@@ -76,9 +76,9 @@ export class LockStep implements Step {
   found: LockedPart | null = null;
   /** Called when the entry is in the log. */
   onAppended: (() => void) | null = null;
-  readonly #options: LockStepOptions;
+  readonly #options: PrepareStepOptions;
 
-  constructor(options: LockStepOptions) {
+  constructor(options: PrepareStepOptions) {
     this.#options = options;
     this.age = options.age;
     this.patienceMs = options.patienceMs;
@@ -109,7 +109,7 @@ export class LockStep implements Step {
       // If a comparison fails here, the other list is certain.
       const success = isHolding ? tryBranch(txn, true, state, limits, effort) : NOTHING;
       const failure = tryBranch(txn, false, state, limits, effort);
-      const record = encodeLockRecord({
+      const record = encodeIntent({
         age,
         keys: this.#lockedKeys(success, failure).map(({ bytes }) => bytes),
         success: lasting(success.changes, revision, state.clockLag),
@@ -121,7 +121,7 @@ export class LockStep implements Step {
       const needed = own + Math.max(record.length, changesBytes(success.changes), changesBytes(failure.changes));
       if (needed > limits.maxEntryBytes) return tooLarge(needed, limits.maxEntryBytes);
       // A row that can't be read would end every replica.
-      decodeLockRecord(record, 1);
+      decodeIntent(record, 1);
       rows.put(TRANSACTIONS, key, record, 0, '');
       const ends = Math.min(compared.ends, success.ends, failure.ends);
       this.found = { revision, holds: isHolding, ends, schemaEpoch: state.schemaEpoch, success, failure };
@@ -133,7 +133,7 @@ export class LockStep implements Step {
   }
 
   appended(): void {
-    crashPoint('txn-lock-appended');
+    failpoint('txn-lock-appended');
     const { locks, group, attempt, age } = this.#options;
     locks.appended(group, attempt, age, this.keys);
     this.onAppended?.();

@@ -1,12 +1,12 @@
 import type { Revision } from '../lsm/row-key.js';
 import type { Age, Attempt } from './attempt.js';
-import { decodeDecision, decodeLockClaim, type DecisionRecord, type LockClaim } from './records.js';
+import { decodeCommitRecord, decodeLockClaim, type CommitRecord, type LockClaim } from './records.js';
 
 // Rows of the namespace TRANSACTIONS that are not deleted yet. Every replica has them in memory, and
 // only leaders and readers look into them. So a row is decoded when somebody does.
 
 /** Keys that an attempt keeps from others in one partition. */
-export class OpenLock {
+export class OpenIntent {
   readonly attempt: Attempt;
   /** Of the lock's entry. */
   readonly revision: Revision;
@@ -45,7 +45,7 @@ export class OpenLock {
 }
 
 /** A committed transaction whose locks elsewhere may still be there. */
-export class OpenDecision {
+export class OpenCommitRecord {
   readonly attempt: Attempt;
   /** Of the transaction. */
   readonly revision: Revision;
@@ -53,7 +53,7 @@ export class OpenDecision {
   toldMs: number;
   readonly #row: Uint8Array;
 
-  /** As for `OpenLock`. */
+  /** As for `OpenIntent`. */
   constructor(attempt: Attempt, row: Uint8Array, revision: Revision, sinceMs: number) {
     this.attempt = attempt;
     this.#row = row;
@@ -61,7 +61,7 @@ export class OpenDecision {
     this.toldMs = sinceMs;
   }
 
-  read(): DecisionRecord {
-    return decodeDecision(this.#row);
+  read(): CommitRecord {
+    return decodeCommitRecord(this.#row);
   }
 }

@@ -12,23 +12,23 @@ import type { Clock } from '../ports/clock.js';
 import type { Entry } from '../raft/entry.js';
 import { KEY_BYTES, keyName } from '../commands/key.js';
 import { ATTEMPTS, type Attempt } from './attempt.js';
-import { OpenDecision, OpenLock } from './open-record.js';
+import { OpenCommitRecord, OpenIntent } from './open-record.js';
 import { attemptOfRecord, kindOfRecord, type RecordKind } from './records.js';
 
 type ByAttempt<T> = Pick<SmallMap<Attempt, T>, 'size' | 'values' | 'has' | 'get'>;
 
 /** The locks and decisions of one partition. */
 export interface PartitionRecords {
-  readonly locks: ByAttempt<OpenLock>;
-  readonly decisions: ByAttempt<OpenDecision>;
+  readonly locks: ByAttempt<OpenIntent>;
+  readonly decisions: ByAttempt<OpenCommitRecord>;
 }
 
 interface Records extends PartitionRecords {
-  readonly locks: SmallMap<Attempt, OpenLock>;
-  readonly byKey: SmallMap<Uint8Array, OpenLock>;
+  readonly locks: SmallMap<Attempt, OpenIntent>;
+  readonly byKey: SmallMap<Uint8Array, OpenIntent>;
   /** How many locks are not in `byKey` yet. On followers nearly all end before somebody asks. */
   unindexedCount: number;
-  readonly decisions: SmallMap<Attempt, OpenDecision>;
+  readonly decisions: SmallMap<Attempt, OpenCommitRecord>;
   /** While the rows are read from the engine: the row keys that entries have changed since. */
   changed: Set<string> | null;
   /** Called when something has changed. */
@@ -66,10 +66,10 @@ export class OpenRecords {
   private constructor(options: OpenRecordsOptions) {
     this.#options = options;
     this.#records = options.groups.map(() => ({
-      locks: new SmallMap<Attempt, OpenLock>(ATTEMPTS),
-      byKey: new SmallMap<Uint8Array, OpenLock>(KEY_BYTES),
+      locks: new SmallMap<Attempt, OpenIntent>(ATTEMPTS),
+      byKey: new SmallMap<Uint8Array, OpenIntent>(KEY_BYTES),
       unindexedCount: 0,
-      decisions: new SmallMap<Attempt, OpenDecision>(ATTEMPTS),
+      decisions: new SmallMap<Attempt, OpenCommitRecord>(ATTEMPTS),
       changed: null,
       waiting: new Set<() => void>(),
     }));
@@ -114,7 +114,7 @@ export class OpenRecords {
   }
 
   /** The lock that has this key, or null. */
-  holderOf(partition: number, key: Uint8Array): OpenLock | null {
+  holderOf(partition: number, key: Uint8Array): OpenIntent | null {
     return this.#byKey(partition).get(key) ?? null;
   }
 
@@ -231,11 +231,11 @@ export class OpenRecords {
     if ((kind === 'lock' ? locks : decisions).has(attempt)) return;
     const sinceMs = this.#options.clock.monotonicMs();
     if (kind === 'decision') {
-      decisions.set(attempt, new OpenDecision(attempt, row, revision, sinceMs));
+      decisions.set(attempt, new OpenCommitRecord(attempt, row, revision, sinceMs));
       this.decisionCount++;
       return;
     }
-    locks.set(attempt, new OpenLock(attempt, row, revision, sinceMs));
+    locks.set(attempt, new OpenIntent(attempt, row, revision, sinceMs));
     records.unindexedCount++;
     this.lockCount++;
   }

@@ -1,6 +1,6 @@
 import { CairnError } from '../base/errors.js';
 import type { Revision } from '../lsm/row-key.js';
-import type { Ask } from '../peers/rpc.js';
+import type { PeerCall } from '../peers/rpc.js';
 import type { Clock } from '../ports/clock.js';
 import type { PartitionMap } from '../cluster/partition-map.js';
 import type { Attempt } from './attempt.js';
@@ -8,7 +8,7 @@ import { OUTCOMES, type AttemptOutcome } from './rpcs.js';
 
 export interface OutcomesOptions {
   readonly map: PartitionMap;
-  readonly ask: Ask;
+  readonly ask: PeerCall;
   readonly clock: Clock;
   /** Answers for the partitions that this node leads. */
   readonly local: (attempt: Attempt, instant: Revision) => Promise<AttemptOutcome>;

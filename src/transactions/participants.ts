@@ -7,22 +7,22 @@ import type { Clock, Timer } from '../ports/clock.js';
 import type { Done, Txn } from '../commands/command.js';
 import type { Writer } from '../writes/writer.js';
 import type { Attempt } from './attempt.js';
-import { EndStep, type Committed } from './end-step.js';
-import { ForgetStep } from './forget-step.js';
-import { Forgettable } from './forgettable.js';
+import { ResolveStep, type Committed } from './end-step.js';
+import { CleanupStep } from './forget-step.js';
+import { CleanupQueue } from './forgettable.js';
 import type { LeaderCalls } from '../cluster/leader-calls.js';
 import type { LeaderLocks } from './leader-locks.js';
 import type { LiveAttempt } from './live-attempt.js';
-import { LockStep, type LockedPart } from './lock-step.js';
-import type { OpenDecision, OpenLock } from './open-record.js';
+import { PrepareStep, type LockedPart } from './lock-step.js';
+import type { OpenCommitRecord, OpenIntent } from './open-record.js';
 import type { OpenRecords } from './open-records.js';
 import type { Outcomes } from './outcomes.js';
-import { END_LOCK, LOCK, type EndQuestion, type LockQuestion } from './rpcs.js';
+import { END_LOCK, LOCK, type EndRequest, type LockRequest } from './rpcs.js';
 import { txnFields, txnOf } from '../commands/txn-codec.js';
 import type { TxnPart } from '../commands/txn-parts.js';
 
 /** How often locks and decisions are looked at, while there are some. */
-const LOOK_EVERY_MS = 20;
+const POLL_INTERVAL_MS = 20;
 /**
  * The end of a lock waits for an entry to share, this many times as long as the lock is old. So it
  * waits longer on busy nodes, where transactions take long anyway and each entry counts.
@@ -40,7 +40,7 @@ const TELL_MS = 5_000;
 /** Decisions that are not needed get an entry of their own if no other decision has deleted them by then. */
 const FORGET_AFTER_MS = 500;
 /** A write that waits for a lock is answered before its client has given it up. */
-const PATIENCE_SHARE = 0.8;
+const TIMEOUT_SHARE = 0.8;
 
 export interface ParticipantsOptions {
   readonly host: GroupHost;
@@ -59,7 +59,7 @@ export interface ParticipantsOptions {
  * old decisions again (rule no-lock-stays).
  */
 export class Participants {
-  readonly forgettable = new Forgettable();
+  readonly forgettable = new CleanupQueue();
   readonly #options: ParticipantsOptions;
   /** Null while there is nothing to look at. */
   #timer: Timer | null = null;
@@ -110,7 +110,7 @@ export class Participants {
   }
 
   /** Has the leader of a partition end a lock. False if it could not be reached. */
-  end(question: EndQuestion): Promise<boolean> {
+  end(question: EndRequest): Promise<boolean> {
     const { calls, clock, logger } = this.#options;
     return calls.ask(question.partition, END_LOCK, question, this.#answerEnd, clock.monotonicMs() + TELL_MS).then(
       () => true,
@@ -125,16 +125,16 @@ export class Participants {
   // --- Answers, also to other nodes.
 
   /** Fails with `key_locked`, or with what is wrong with this part of the transaction. */
-  answerLock(question: LockQuestion, timeoutMs: number): Promise<LockedPart> {
+  answerLock(question: LockRequest, timeoutMs: number): Promise<LockedPart> {
     return this.#lockHere(question, txnOf(question.txn, this.#options.host.groups.length), timeoutMs);
   }
 
-  #lockHere({ partition, attempt, age }: LockQuestion, txn: Txn, timeoutMs: number): Promise<LockedPart> {
+  #lockHere({ partition, attempt, age }: LockRequest, txn: Txn, timeoutMs: number): Promise<LockedPart> {
     return new Promise((resolve, reject) => {
       const { records, locks, host, writer } = this.#options;
       this.#checkPartition(partition);
-      const patienceMs = Math.max(0, timeoutMs * PATIENCE_SHARE);
-      const step = new LockStep({ group: host.groups[partition]!, attempt, age, txn, patienceMs, records, locks });
+      const patienceMs = Math.max(0, timeoutMs * TIMEOUT_SHARE);
+      const step = new PrepareStep({ group: host.groups[partition]!, attempt, age, txn, patienceMs, records, locks });
       if (bugPlanted('txn-lock-counts-early')) step.onAppended = () => resolve(step.found!);
       const done: Done = (outcome) => (outcome instanceof CairnError ? reject(outcome) : resolve(step.found!));
       const refusal = writer.write(partition, step, done);
@@ -142,7 +142,7 @@ export class Participants {
     });
   }
 
-  answerEnd(question: EndQuestion): Promise<null> {
+  answerEnd(question: EndRequest): Promise<null> {
     return new Promise((resolve, reject) => {
       const refusal = this.#beginEnd(question, (outcome) =>
         outcome instanceof CairnError ? reject(outcome) : resolve(null),
@@ -151,18 +151,25 @@ export class Participants {
     });
   }
 
-  readonly #answerEnd = (question: EndQuestion): Promise<null> => this.answerEnd(question);
+  readonly #answerEnd = (question: EndRequest): Promise<null> => this.answerEnd(question);
   readonly #latestTrusted = (): number => this.#options.host.latestTrusted;
 
   /** As `Writer.write`. */
-  #beginEnd({ partition, attempt, committed, canWait }: EndQuestion, done: Done): CairnError | null {
+  #beginEnd({ partition, attempt, committed, canWait }: EndRequest, done: Done): CairnError | null {
     const { host, locks, records, writer, clock } = this.#options;
     this.#checkPartition(partition);
     const group = host.groups[partition]!;
     const refusal = host.refusalFor(group);
     if (refusal !== null) return refusal;
     const partitionCount = host.groups.length;
-    const step = new EndStep({ group, attempt, committed, partitionCount, latestTrusted: this.#latestTrusted, locks });
+    const step = new ResolveStep({
+      group,
+      attempt,
+      committed,
+      partitionCount,
+      latestTrusted: this.#latestTrusted,
+      locks,
+    });
     if (!canWait || locks.oldestWaitMs(partition) < Infinity) {
       // The same end may be among them.
       writer.endLocks(group);
@@ -193,7 +200,7 @@ export class Participants {
     const { records, locks, clock, writer } = this.#options;
     if (this.#timer !== null || this.#isClosed) return;
     if (!locks.isUsed && records.decisionCount === 0 && writer.ends.isEmpty) return;
-    this.#timer = clock.setTimer(LOOK_EVERY_MS, () => {
+    this.#timer = clock.setTimer(POLL_INTERVAL_MS, () => {
       this.#timer = null;
       this.#lookAtAll();
       this.#lookLater();
@@ -226,7 +233,7 @@ export class Participants {
     }
   }
 
-  #askAbout(partition: number, lock: OpenLock): void {
+  #askAbout(partition: number, lock: OpenIntent): void {
     const { attempt } = lock;
     lock.isAskedAbout = true;
     void this.#options.outcomes
@@ -241,7 +248,7 @@ export class Participants {
       .finally(() => (lock.isAskedAbout = false));
   }
 
-  #tellAgain(decision: OpenDecision): void {
+  #tellAgain(decision: OpenCommitRecord): void {
     const { attempt, revision } = decision;
     const { succeeded, partitions } = decision.read();
     this.tell(attempt, { revision, succeeded }, partitions);
@@ -249,7 +256,7 @@ export class Participants {
 
   /** One entry deletes all decisions that no lock needs. */
   #forget(home: number): void {
-    const step = new ForgetStep(this.forgettable.of(home));
+    const step = new CleanupStep(this.forgettable.of(home));
     this.forgettable.clear(home);
     this.#options.writer.write(home, step, () => undefined);
   }

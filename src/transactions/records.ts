@@ -8,7 +8,7 @@ import {
 import { MAX_REVISION, revisionAtMs } from '../groups/revision-clock.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { Content } from '../commands/content.js';
-import { placeKey, systemKey, type Key } from '../commands/key.js';
+import { hashKey, systemKey, type Key } from '../commands/key.js';
 import type { Age, Attempt } from './attempt.js';
 import type { Change, FoundContent } from '../commands/txn-view.js';
 
@@ -30,12 +30,12 @@ export interface LockClaim {
   readonly keys: readonly Uint8Array[];
 }
 
-export interface LockRecord extends LockClaim {
+export interface Intent extends LockClaim {
   readonly success: readonly Change[];
   readonly failure: readonly Change[];
 }
 
-export interface DecisionRecord {
+export interface CommitRecord {
   readonly succeeded: boolean;
   readonly partitions: readonly number[];
 }
@@ -88,7 +88,7 @@ export function attemptOfRecord(bytes: Uint8Array, start: number, length: number
   return { home, term, number };
 }
 
-export function encodeLockRecord({ age, keys, success, failure }: LockRecord): Uint8Array {
+export function encodeIntent({ age, keys, success, failure }: Intent): Uint8Array {
   return peerWire.LockRecord.encode({
     age,
     keys: [...keys],
@@ -98,16 +98,16 @@ export function encodeLockRecord({ age, keys, success, failure }: LockRecord): U
 }
 
 /** Byte fields are views of `bytes`. */
-export function decodeLockRecord(bytes: Uint8Array, partitionCount: number): LockRecord {
+export function decodeIntent(bytes: Uint8Array, partitionCount: number): Intent {
   const { age, keys, success, failure } = decodePeerMessage(peerWire.LockRecord, bytes);
   const changeOf = ({ key, content }: LockedChangeFields): Change => ({
-    key: placeKey(key!, partitionCount),
+    key: hashKey(key!, partitionCount),
     content: content ? contentOf(content) : null,
   });
   return { age: ageOf(age), keys, success: success.map(changeOf), failure: failure.map(changeOf) };
 }
 
-/** As `decodeLockRecord`, without what will be stored. */
+/** As `decodeIntent`, without what will be stored. */
 export function decodeLockClaim(bytes: Uint8Array): LockClaim {
   const { age, keys } = decodePeerMessage(peerWire.LockRecord, bytes);
   return { age: ageOf(age), keys };
@@ -156,11 +156,11 @@ export function ageOf(fields: AgeFields | null | undefined): Age {
   return { instant: fields?.instant ?? 0, home: fields?.home ?? 0, number: fields?.number ?? 0 };
 }
 
-export function encodeDecision({ succeeded, partitions }: DecisionRecord): Uint8Array {
+export function encodeCommitRecord({ succeeded, partitions }: CommitRecord): Uint8Array {
   return peerWire.DecisionRecord.encode({ succeeded, partitions: [...partitions] }).finish();
 }
 
-export function decodeDecision(bytes: Uint8Array): DecisionRecord {
+export function decodeCommitRecord(bytes: Uint8Array): CommitRecord {
   const { succeeded, partitions } = decodePeerMessage(peerWire.DecisionRecord, bytes);
   return { succeeded, partitions };
 }

@@ -13,7 +13,7 @@ import { WRITTEN, type OperationResult } from '../commands/txn-view.js';
 
 // What nodes ask each other for transactions over several partitions.
 
-export interface LockQuestion {
+export interface LockRequest {
   readonly partition: number;
   readonly attempt: Attempt;
   readonly age: Age;
@@ -31,12 +31,12 @@ export type AttemptOutcome =
   | 'over'
   | Committed;
 
-export interface OutcomesQuestion {
+export interface OutcomesRequest {
   readonly attempts: readonly Attempt[];
   readonly instant: Revision;
 }
 
-export interface EndQuestion {
+export interface EndRequest {
   readonly partition: number;
   readonly attempt: Attempt;
   readonly committed: Committed | null;
@@ -45,7 +45,7 @@ export interface EndQuestion {
 }
 
 /** The results travel without the kinds of their operations, which the asker knows: see `typed`. */
-export const LOCK: Rpc<LockQuestion, LockedPart> = {
+export const LOCK: Rpc<LockRequest, LockedPart> = {
   number: peerWire.Rpc.LOCK,
   question: {
     encode: ({ partition, attempt, age, txn }) =>
@@ -80,7 +80,7 @@ export const LOCK: Rpc<LockQuestion, LockedPart> = {
   },
 };
 
-export const OUTCOMES: Rpc<OutcomesQuestion, readonly AttemptOutcome[]> = {
+export const OUTCOMES: Rpc<OutcomesRequest, readonly AttemptOutcome[]> = {
   number: peerWire.Rpc.OUTCOMES,
   question: {
     encode: ({ attempts, instant }) => peerWire.OutcomesRequest.encode({ attempts: [...attempts], instant }).finish(),
@@ -114,7 +114,7 @@ const STATES = {
   over: peerWire.AttemptState.OVER,
 } as const;
 
-export const END_LOCK: Rpc<EndQuestion, null> = {
+export const END_LOCK: Rpc<EndRequest, null> = {
   number: peerWire.Rpc.END_LOCK,
   question: {
     encode: ({ partition, attempt, committed, canWait }) =>

@@ -5,12 +5,12 @@ import type { Engine } from '../engine/engine.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Group } from '../groups/group.js';
 import type { Revision } from '../lsm/row-key.js';
-import type { Ask } from '../peers/rpc.js';
+import type { PeerCall } from '../peers/rpc.js';
 import type { Clock } from '../ports/clock.js';
 import type { Random } from '../ports/random.js';
 import type { WriteLimits } from '../commands/write-limits.js';
 import type { PartitionMap } from '../cluster/partition-map.js';
-import type { KnownSchemas } from '../schemas/known-schemas.js';
+import type { SchemaCache } from '../schemas/known-schemas.js';
 import { Writer } from '../writes/writer.js';
 import { Coordinator } from './coordinator.js';
 import { LeaderCalls } from '../cluster/leader-calls.js';
@@ -25,17 +25,17 @@ export interface TransactionsOptions extends WriteLimits {
   readonly engine: Engine;
   readonly map: PartitionMap;
   /** Asks another node. */
-  readonly ask: Ask;
+  readonly ask: PeerCall;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   readonly requestTimeoutMs: number;
   readonly features: Features;
-  readonly schemas: KnownSchemas;
+  readonly schemas: SchemaCache;
 }
 
 /** A write waits for a lock, or for its turn, no longer than this share of the request timeout. */
-const PATIENCE_SHARE = 0.8;
+const TIMEOUT_SHARE = 0.8;
 
 /** Everything on this node that transactions over several partitions need. */
 export class Transactions {
@@ -50,7 +50,7 @@ export class Transactions {
   private constructor(options: TransactionsOptions, records: OpenRecords) {
     const { clock, requestTimeoutMs } = options;
     this.records = records;
-    const patienceMs = requestTimeoutMs * PATIENCE_SHARE;
+    const patienceMs = requestTimeoutMs * TIMEOUT_SHARE;
     this.locks = new LeaderLocks({ records, clock, patienceMs });
     this.writer = new Writer({ ...options, locks: this.locks, patienceMs });
     this.outcomes = new Outcomes({

@@ -1,30 +1,30 @@
 import type { Done } from '../commands/command.js';
-import type { EndStep } from './end-step.js';
+import type { ResolveStep } from './end-step.js';
 
 /** The end of a lock that can wait for an entry to share. */
-export interface WaitingEnd {
-  readonly step: EndStep;
+export interface PendingResolve {
+  readonly step: ResolveStep;
   readonly done: Done;
   /** Then it waits no longer. */
   readonly dueMs: number;
 }
 
-const NONE: readonly WaitingEnd[] = [];
+const NONE: readonly PendingResolve[] = [];
 
 /**
  * Ends of locks that need no entry of their own: each becomes part of the next entry of its partition.
  * An entry costs the nodes more than the rows in it. When somebody wants the keys, or no entry comes,
  * the writer gives them one.
  */
-export class WaitingEnds {
-  readonly #byPartition: (WaitingEnd[] | undefined)[] = [];
+export class PendingResolves {
+  readonly #byPartition: (PendingResolve[] | undefined)[] = [];
   #count = 0;
 
   get isEmpty(): boolean {
     return this.#count === 0;
   }
 
-  add(partition: number, end: WaitingEnd): void {
+  add(partition: number, end: PendingResolve): void {
     const waiting = this.#byPartition[partition];
     if (waiting === undefined) this.#byPartition[partition] = [end];
     else waiting.push(end);
@@ -32,7 +32,7 @@ export class WaitingEnds {
   }
 
   /** Removes those of the partition. */
-  take(partition: number): readonly WaitingEnd[] {
+  take(partition: number): readonly PendingResolve[] {
     const waiting = this.isEmpty ? undefined : this.#byPartition[partition];
     if (waiting === undefined) return NONE;
     this.#byPartition[partition] = undefined;

@@ -9,8 +9,8 @@ import { RowReader } from '../groups/rows.js';
 import { EXPIRIES, LATEST, TRANSACTIONS, USER_DATA, type Revision } from '../lsm/row-key.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Entry } from '../raft/entry.js';
-import { readPlace } from '../commands/expiry-rows.js';
-import type { CompleteIndexes, Instants } from '../reads/timestamps/instants.js';
+import { readExpiryKey } from '../commands/expiry-rows.js';
+import type { CompleteIndexes, ReadTimestamps } from '../reads/timestamps/instants.js';
 import type { OpenRecords } from '../transactions/open-records.js';
 import type { RecentChanges } from './recent-changes.js';
 import type { StoredChanges } from './stored-changes.js';
@@ -32,7 +32,7 @@ const ASKERS_LAG_MS = 2000;
 /** A partition that hangs keeps its history no longer than this. */
 const PINNED_MS = 60_000;
 /** If more keys expire in one round, for each topic, then each topic looks for itself. */
-const MOST_EXPIRING = 10_000;
+const MAX_EXPIRING = 10_000;
 
 /** A partition whose changes another node knows. */
 export interface PolledPart {
@@ -64,7 +64,7 @@ export interface PollElsewhere {
 export interface ChangeFeedOptions {
   readonly host: Pick<GroupHost, 'groups' | 'now' | 'leaderOf'>;
   readonly engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
-  readonly instants: Pick<Instants, 'reach' | 'completeUpTo'>;
+  readonly instants: Pick<ReadTimestamps, 'reach' | 'completeUpTo'>;
   readonly records: Pick<OpenRecords, 'of' | 'isRead'>;
   readonly recent: RecentChanges;
   readonly stored: StoredChanges;
@@ -247,7 +247,7 @@ export class ChangeFeed {
     while (rows.next()) {
       if (rows.namespace === USER_DATA) this.#changed(group, revision);
       else if (rows.namespace === EXPIRIES) {
-        followed.nextExpiry = Math.min(followed.nextExpiry, readPlace(data, rows.keyStart).expiry);
+        followed.nextExpiry = Math.min(followed.nextExpiry, readExpiryKey(data, rows.keyStart).expiry);
       } else if (rows.namespace === TRANSACTIONS && followed.upTo < this.#wanted) this.#soon();
     }
   }
@@ -445,7 +445,7 @@ export class ChangeFeed {
       followed.searches++;
     }
     // With few topics it is cheaper when each looks for its own keys.
-    const most = MOST_EXPIRING * Math.max(1, ...risen.map(({ followed }) => followed.watches));
+    const most = MAX_EXPIRING * Math.max(1, ...risen.map(({ followed }) => followed.watches));
     try {
       const next = await stored.eachExpiring([...ends.keys()], after, last, most, (partition, key, expiry) => {
         const { followed, upTo } = ends.get(partition)!;

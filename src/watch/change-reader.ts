@@ -46,9 +46,9 @@ export interface ChangeReaderOptions {
 }
 
 /** A list of recent changes ends after about so many. */
-const MOST_CHANGES = 1000;
+const MAX_CHANGES = 1000;
 /** `previous` asks for so many keys at once. */
-const MOST_PREVIOUS = 256;
+const MAX_PREVIOUS = 256;
 /** A slice has so many changes, which take a backup some 0.2 ms, */
 const SLICE_CHANGES = 48;
 /** or this share of all that wait. So the reader keeps up, however many are written in a loop turn. */
@@ -97,7 +97,7 @@ export class ChangeReader {
       const mostChanges =
         request.inSlices === true && others.length === 0
           ? Math.max(SLICE_CHANGES, SLICE_SHARE * recent.countAfter(inMemory, after))
-          : MOST_CHANGES;
+          : MAX_CHANGES;
       lists.push(recent.read(inMemory, { mostChanges, ...request }));
     }
     if (others.length > 0) lists.push(await stored.versions(others, request, lists[0]?.to));
@@ -119,7 +119,7 @@ export class ChangeReader {
     const { partition, revision } = changes[from]!;
     const isAlike = (change: Change): boolean =>
       change.partition === partition && change.revision === revision && change.previous === undefined;
-    const wanted = takeWhile(changes.slice(from, from + MOST_PREVIOUS), isAlike);
+    const wanted = takeWhile(changes.slice(from, from + MAX_PREVIOUS), isAlike);
     if (groups[partition]!.appliedIndex < indexOf(partition)) return this.#previousElsewhere(wanted, indexOf);
     try {
       const checkReplicas = this.#replicaCheck([partition]);

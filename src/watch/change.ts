@@ -8,7 +8,7 @@ import type { Revision } from '../lsm/row-key.js';
 /** A list ends after about so many bytes, but has whole revisions. */
 export const LIST_BYTES = 1 << 20;
 /** A list ends after so many changes, also if few of them are wanted. */
-export const MOST_LOOKED_AT = 20_000;
+export const MAX_LOOKED_AT = 20_000;
 
 export type ChangeKind = 'put' | 'delete' | 'expire';
 

@@ -3,15 +3,15 @@ import type { KeyRange } from '../base/key-ranges.js';
 import type { Engine } from '../engine/engine.js';
 import type { GroupHost } from '../groups/group-host.js';
 import { LATEST } from '../lsm/row-key.js';
-import type { Ask } from '../peers/rpc.js';
+import type { PeerCall } from '../peers/rpc.js';
 import type { Clock } from '../ports/clock.js';
-import { allReached, PATIENCE_MS } from '../reads/timestamps/all-reached.js';
+import { allReached, TIMEOUT_MS } from '../reads/timestamps/all-reached.js';
 import { presentGroups } from '../reads/parts/part-server.js';
 import type { Failures, PartReads } from '../reads/parts/part-reads.js';
 import { mergeLists, type ChangeList } from './change.js';
 import type { ChangeFeed, ChangedKey, PolledPart } from './change-feed.js';
 import type { ChangeReader, ChangesRequest, IndexOf } from './change-reader.js';
-import { CHANGES, type ChangesAnswer, type ChangesQuestion } from './changes-rpc.js';
+import { CHANGES, type ChangesAnswer, type ChangesPoll } from './changes-rpc.js';
 
 export interface ChangesElsewhereOptions {
   readonly nodeId: string;
@@ -20,7 +20,7 @@ export interface ChangesElsewhereOptions {
   readonly clock: Clock;
   /** Knows which nodes have a partition. */
   readonly parts: PartReads;
-  readonly ask: Ask;
+  readonly ask: PeerCall;
 }
 
 interface AnsweredPart {
@@ -97,7 +97,7 @@ export class ChangesElsewhere {
 
   /** Asks other nodes when some fail. */
   async #ask(
-    question: Omit<ChangesQuestion, 'indexes'>,
+    question: Omit<ChangesPoll, 'indexes'>,
     indexOf: IndexOf,
     failures: Failures,
     deadlineMs = this.#options.parts.deadlineMs(),
@@ -125,10 +125,10 @@ export class ChangesElsewhere {
    * Rejects with `not_leader` if a partition has no replica here, with `not_ready` if it is behind, and
    * with `history_gone`.
    */
-  async answer({ indexes, keysOnly, ...request }: ChangesQuestion): Promise<ChangesAnswer> {
+  async answer({ indexes, keysOnly, ...request }: ChangesPoll): Promise<ChangesAnswer> {
     const { partitions, after } = request;
     const groups = presentGroups(this.#options.host.groups, partitions);
-    await allReached(this.#options, groups, indexes, LATEST, PATIENCE_MS);
+    await allReached(this.#options, groups, indexes, LATEST, TIMEOUT_MS);
     // The asker will come back for what changes next.
     this.#feed!.remember(partitions);
     const replicas = {

@@ -7,7 +7,7 @@ import type { Rpc } from '../peers/rpc.js';
 import { kindOfRecord, type Change, type ChangeList } from './change.js';
 import type { ChangesRequest } from './change-reader.js';
 
-export interface ChangesQuestion extends ChangesRequest {
+export interface ChangesPoll extends ChangesRequest {
   /** For each partition the index up to which a replica must have applied before it answers. */
   readonly indexes: readonly number[];
   readonly keysOnly: boolean;
@@ -24,18 +24,13 @@ type ChangeFields = Parameters<typeof peerWire.ChangeItem.encode>[0];
 const NO_BYTES = new Uint8Array(0);
 
 /** Asks a node for changes that its replicas have applied. */
-export const CHANGES: Rpc<ChangesQuestion, ChangesAnswer> = {
+export const CHANGES: Rpc<ChangesPoll, ChangesAnswer> = {
   number: peerWire.Rpc.CHANGES,
   question: { encode: encodeQuestion, decode: decodeQuestion },
   answer: { encode: encodeAnswer, decode: decodeAnswer },
 };
 
-function encodeQuestion({
-  withPrevious: previous,
-  needsAllPrevious,
-  within,
-  ...question
-}: ChangesQuestion): Uint8Array {
+function encodeQuestion({ withPrevious: previous, needsAllPrevious, within, ...question }: ChangesPoll): Uint8Array {
   return peerWire.ChangesRequest.encode({
     ...question,
     partitions: [...question.partitions],
@@ -47,7 +42,7 @@ function encodeQuestion({
   }).finish();
 }
 
-function decodeQuestion(bytes: Uint8Array): ChangesQuestion {
+function decodeQuestion(bytes: Uint8Array): ChangesPoll {
   const fields = decodePeerMessage(peerWire.ChangesRequest, bytes);
   const { partitions, indexes, after, upTo, keysOnly, maxBytes, previous: withPrevious } = fields;
   if (partitions.length === 0 || partitions.length !== indexes.length) {

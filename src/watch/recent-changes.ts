@@ -2,7 +2,7 @@ import { readUint32, writeUint32 } from '../base/bytes.js';
 import { PayloadSlabs } from '../base/payload-slabs.js';
 import type { RowReader } from '../groups/rows.js';
 import type { Revision } from '../lsm/row-key.js';
-import { kindOfRecord, MOST_LOOKED_AT, type Change, type ChangeList, type ListRequest } from './change.js';
+import { kindOfRecord, MAX_LOOKED_AT, type Change, type ChangeList, type ListRequest } from './change.js';
 import { isInRanges } from './range-index.js';
 import { firstAbove, RevisionMerge } from './revision-merge.js';
 
@@ -114,7 +114,7 @@ export class RecentChanges {
     let bytes = 0;
     for (let lookedAt = 0, last = after; merge.revision <= upTo; lookedAt++, merge.next()) {
       const { revision, list, index } = merge;
-      const isFull = found.length >= mostChanges || bytes >= maxBytes || lookedAt >= MOST_LOOKED_AT;
+      const isFull = found.length >= mostChanges || bytes >= maxBytes || lookedAt >= MAX_LOOKED_AT;
       if (isFull && revision > last) return { changes: found, to: revision - 1, within: null };
       last = revision;
       const slab = recents[list]!.slabs[index]!;

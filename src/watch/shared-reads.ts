@@ -16,8 +16,8 @@ export interface SharedReadsOptions {
 }
 
 /** The ranges of a pass are sorted in one step, and may be sent to another node. */
-const MOST_RANGES = 4096;
-const MOST_RANGE_BYTES = 256 << 10;
+const MAX_RANGES = 4096;
+const MAX_RANGE_BYTES = 256 << 10;
 /** A pass ends when it has found so much for all its topics together. */
 const PASS_BYTES = 8 << 20;
 /** About what a change takes in the list of a topic, besides its bytes. */
@@ -76,7 +76,7 @@ export class SharedReads {
       const name = `${keys.withPrevious} ${after} ${within?.join() ?? ''}`;
       const pass = this.#open.get(name) ?? this.#newPass(name);
       join(pass, { keys, after, within, upTo, resolve, reject });
-      if (pass.ranges < MOST_RANGES && pass.rangeBytes < MOST_RANGE_BYTES) this.#open.set(name, pass);
+      if (pass.ranges < MAX_RANGES && pass.rangeBytes < MAX_RANGE_BYTES) this.#open.set(name, pass);
       else this.#open.delete(name);
     });
   }

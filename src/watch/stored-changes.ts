@@ -11,7 +11,7 @@ import type { Cursor } from '../lsm/cursor.js';
 import { isAbsentAt, recordPayloadStart } from '../lsm/record.js';
 import { EXPIRIES, LATEST, makeRowKey, SPACE_BYTES, spaceOf, USER_DATA, type Revision } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
-import { firstPlace, readPlace } from '../commands/expiry-rows.js';
+import { firstExpiryKey, readExpiryKey } from '../commands/expiry-rows.js';
 import { historyGone } from '../reads/history-gone.js';
 import { storedVersion } from '../reads/record-view.js';
 import { keyAfter } from '../reads/user-keys.js';
@@ -28,7 +28,7 @@ const BYTES_OF_CHANGE = 256;
 /** So many records are read at the same time, as each may need a block from the disk. */
 const READ_AT_ONCE = 64;
 const SLAB_BYTES = 128 << 10;
-const MOST_EXPIRIES = 2_000;
+const MAX_EXPIRIES = 2_000;
 const EMPTY = new Uint8Array(0);
 
 export interface StoredRequest {
@@ -171,15 +171,15 @@ export class StoredChanges {
     let list: ChangeList = { changes, to: upTo, within: null };
     // What expires at `after` itself is gone when the history begins there.
     await this.#keeping(within === null ? after : after - 1, async (pin) => {
-      const cursor = this.#openExpiries(partitions, within === null ? firstPlace(after + 1) : keyAfter(within));
+      const cursor = this.#openExpiries(partitions, within === null ? firstExpiryKey(after + 1) : keyAfter(within));
       try {
         let last = within;
         let lastExpiry = after;
         while (!cursor.seekToFirst()) await cursor.load();
         for (let count = 0; cursor.valid; count++) {
-          const { expiry, written, partition } = readPlace(cursor.key, cursor.keyStart);
+          const { expiry, written, partition } = readExpiryKey(cursor.key, cursor.keyStart);
           if (expiry > upTo) return;
-          if (count >= MOST_EXPIRIES || bytes >= maxBytes) {
+          if (count >= MAX_EXPIRIES || bytes >= maxBytes) {
             list = { changes, to: lastExpiry, within: expiry === lastExpiry ? last : null };
             return;
           }
@@ -216,12 +216,12 @@ export class StoredChanges {
     most: number,
     expire: (partition: number, key: Uint8Array, expiry: Revision) => void,
   ): Promise<Revision> {
-    const cursor = this.#openExpiries(partitions, firstPlace(after + 1));
+    const cursor = this.#openExpiries(partitions, firstExpiryKey(after + 1));
     const slice = this.#slice();
     try {
       while (!cursor.seekToFirst()) await cursor.load();
       for (let count = 0; cursor.valid; count++) {
-        const { expiry, partition } = readPlace(cursor.key, cursor.keyStart);
+        const { expiry, partition } = readExpiryKey(cursor.key, cursor.keyStart);
         if (expiry > upTo || count === most) return expiry;
         expire(partition, expiringKey(cursor), expiry);
         while (!cursor.next()) await cursor.load();

@@ -2,7 +2,7 @@ import { readUint32, writeUint32 } from '../base/bytes.js';
 import type { KeyRange } from '../base/key-ranges.js';
 import type { Cursor } from '../lsm/cursor.js';
 import { SPACE_BYTES, type Revision } from '../lsm/row-key.js';
-import { MOST_LOOKED_AT, type ListRequest } from './change.js';
+import { MAX_LOOKED_AT, type ListRequest } from './change.js';
 import { coversRanges, isInRanges } from './range-index.js';
 import { firstAbove, RevisionMerge } from './revision-merge.js';
 
@@ -153,7 +153,7 @@ export class VersionIndex {
     let listBytes = 0;
     for (let lookedAt = 0, last = after; merge.revision <= upTo; lookedAt++, merge.next()) {
       const { revision, index } = merge;
-      const isFull = versions.length >= mostChanges || listBytes >= maxBytes || lookedAt >= MOST_LOOKED_AT;
+      const isFull = versions.length >= mostChanges || listBytes >= maxBytes || lookedAt >= MAX_LOOKED_AT;
       if (isFull && revision > last) return { versions, to: revision - 1 };
       last = revision;
       const { partition, starts, bytes } = runs[merge.list]!;

@@ -4,8 +4,8 @@ import { VersionIndex, type VersionScope } from './version-index.js';
 /** For all indexes together. */
 const MAX_BYTES = 64 << 20;
 /** An index is not halved below this share. Otherwise it would save no pass. */
-const LEAST_SHARE = 1 / 32;
-const MOST_INDEXES = 1000;
+const MIN_SHARE = 1 / 32;
+const MAX_INDEXES = 1000;
 /** An index is dropped when nobody has read it for one to two of these times. */
 const IDLE_MS = 10_000;
 
@@ -62,13 +62,13 @@ export class VersionIndexes {
   fit(): void {
     while (this.bytes > this.#maxBytes) {
       const largest = [...this.#indexes.keys()].reduce((a, b) => (b.bytes > a.bytes ? b : a));
-      const isHalved = largest.bytes > LEAST_SHARE * this.#maxBytes && largest.halve();
+      const isHalved = largest.bytes > MIN_SHARE * this.#maxBytes && largest.halve();
       if (!isHalved && !this.#dropOldest()) return;
     }
   }
 
   async #build(index: VersionIndex, fill: (index: VersionIndex) => Promise<void>): Promise<VersionIndex> {
-    if (this.#indexes.size >= MOST_INDEXES) this.#dropOldest();
+    if (this.#indexes.size >= MAX_INDEXES) this.#dropOldest();
     let ended!: () => void;
     const use: Use = { building: new Promise((resolve) => (ended = resolve)), wasRead: true };
     this.#indexes.set(index, use);

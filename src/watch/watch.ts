@@ -8,7 +8,7 @@ import type { StateScan } from './state-scan.js';
 import type { Topic, Waiting } from './topic.js';
 
 /** What a watch has to tell its client. */
-export type WatchNews =
+export type WatchEvent =
   /** Changes in the order of their revisions. */
   | {
       readonly kind: 'changes';
@@ -43,7 +43,7 @@ const PROGRESS_MS = 850;
 const LONGEST_SILENCE_MS = 3000;
 const PAUSE_MS = 100;
 /** More changes are told in several parts. */
-const MOST_AT_ONCE = 1000;
+const MAX_AT_ONCE = 1000;
 
 /**
  * One client's watch. The client asks for news when it is ready for them, so a slow one takes no
@@ -101,7 +101,7 @@ export class Watch implements Waiting {
    * watches are the same. Rejects with `history_gone` if no node has the missing changes any more, and
    * with the error that has ended it.
    */
-  async next(): Promise<WatchNews | null> {
+  async next(): Promise<WatchEvent | null> {
     const topic = this.#topic;
     const { clock } = this.#host;
     while (!this.#isClosed) {
@@ -251,14 +251,14 @@ export class Watch implements Waiting {
   #nextPart(): readonly Change[] | null {
     if (this.#list === null || this.#completed !== null) return this.#completed;
     const { changes } = this.#list;
-    const last = Math.min(changes.length, this.#next + MOST_AT_ONCE);
+    const last = Math.min(changes.length, this.#next + MAX_AT_ONCE);
     let end = this.#topic.withPrevious ? this.#next : last;
     while (end < last && changes[end]!.previous !== undefined) end++;
     if (end === this.#next) return null;
     return end - this.#next === changes.length ? changes : changes.slice(this.#next, end);
   }
 
-  #tell(changes: readonly Change[]): WatchNews {
+  #tell(changes: readonly Change[]): WatchEvent {
     const list = this.#list!;
     this.#completed = null;
     this.#next += changes.length;

@@ -5,7 +5,7 @@ import { keyAfter, successorOfPrefix } from '../reads/user-keys.js';
 import { RangeIndex, type HasRanges } from './range-index.js';
 
 /** Ranges that are neither a key nor a prefix. They are sorted anew after one has come or gone. */
-const MOST_OTHER_RANGES = 1000;
+const MAX_OTHER_RANGES = 1000;
 
 /** Watches by the hash of their key or prefix. Most have one of their own. */
 type ByHash<T> = Map<number, readonly Watched<T>[]>;
@@ -30,7 +30,7 @@ export class WatchedKeys<T extends HasRanges> {
   /** False if there are too many ranges. */
   add(watch: T): boolean {
     const isOther = watch.ranges.some((range) => this.#mapOf(range) === null);
-    if (isOther && this.#others.size >= MOST_OTHER_RANGES) return false;
+    if (isOther && this.#others.size >= MAX_OTHER_RANGES) return false;
     if (isOther) {
       this.#others.add(watch);
       this.#index = null;

@@ -6,12 +6,12 @@ import { partitionOfRange } from '../base/placement.js';
 import type { Engine } from '../engine/engine.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Revision } from '../lsm/row-key.js';
-import type { Ask } from '../peers/rpc.js';
+import type { PeerCall } from '../peers/rpc.js';
 import { sleep } from '../ports/backoff.js';
 import type { Clock, Timer } from '../ports/clock.js';
-import type { Instants } from '../reads/timestamps/instants.js';
-import { placeKey } from '../commands/key.js';
-import { InstantPins } from '../reads/instant-pins.js';
+import type { ReadTimestamps } from '../reads/timestamps/instants.js';
+import { hashKey } from '../commands/key.js';
+import { TimestampPins } from '../reads/instant-pins.js';
 import { keyAfter } from '../reads/user-keys.js';
 import type { PartReads } from '../reads/parts/part-reads.js';
 import type { Scan, ScanOptions } from '../service/service.js';
@@ -48,16 +48,16 @@ export interface WatchesOptions {
   readonly host: GroupHost;
   readonly engine: Engine;
   readonly nodeId: string;
-  readonly instants: Instants;
+  readonly instants: ReadTimestamps;
   readonly records: OpenRecords;
   /** Knows which nodes have a partition. */
   readonly parts: PartReads;
-  readonly ask: Ask;
+  readonly ask: PeerCall;
   readonly openScan: (options: ScanOptions) => Promise<Scan>;
   readonly clock: Clock;
 }
 
-const MOST_WATCHES = 100_000;
+const MAX_WATCHES = 100_000;
 /** So many marked topics begin to read in one loop turn. */
 const PUBLISHED_AT_ONCE = 4096;
 /** Of the changes that a bulk watch reads at once. */
@@ -70,7 +70,7 @@ const BULK_PAUSE_MS = 4;
 const SWEEP_MS = 50;
 const SWEEPS = 18;
 const STALLED_MS = 2000;
-const PATIENCE_MS = 200;
+const TIMEOUT_MS = 200;
 
 /** All watches of the clients of this node. */
 export class Watches implements WatchHost {
@@ -81,7 +81,7 @@ export class Watches implements WatchHost {
   readonly stored: StoredChanges;
   readonly elsewhere: ChangesElsewhere;
   readonly #options: WatchesOptions;
-  readonly #pins: InstantPins;
+  readonly #pins: TimestampPins;
   readonly #indexOf: IndexOf = (partition) => this.feed.indexOf(partition);
   /** There are two, so that no topic waits for the watches that are behind. */
   readonly #topicReads: SharedReads;
@@ -114,7 +114,7 @@ export class Watches implements WatchHost {
     const reads = { clock: this.clock, indexOf: this.#indexOf, read: this.#readList.bind(this) };
     this.#topicReads = new SharedReads(reads);
     this.#watchReads = new SharedReads(reads);
-    this.#pins = new InstantPins(options);
+    this.#pins = new TimestampPins(options);
     this.feed = new ChangeFeed({
       ...options,
       elsewhere,
@@ -154,7 +154,7 @@ export class Watches implements WatchHost {
    * `unavailable`. The caller closes the watch.
    */
   async open({ ranges, since, withState, withPrevious, isBulk = false }: WatchOptions): Promise<Watch> {
-    if (this.#count >= MOST_WATCHES) throw new CairnError('overloaded', `this node has ${this.#count} watches already`);
+    if (this.#count >= MAX_WATCHES) throw new CairnError('overloaded', `this node has ${this.#count} watches already`);
     const own = disjoint(ranges);
     if (own.length === 0) throw new CairnError('invalid_request', 'expected keys to watch, found an empty range');
     // Changes are recorded from here on, so that nothing is missing behind the first state.
@@ -219,7 +219,7 @@ export class Watches implements WatchHost {
     const { groups } = this.#options.host;
     const own = ranges.map(({ startKey, endKey }) => {
       const isOneKey = endKey !== null && compareBytes(endKey, keyAfter(startKey)) === 0;
-      return isOneKey ? placeKey(startKey, groups.length).partition : partitionOfRange(startKey, endKey, groups.length);
+      return isOneKey ? hashKey(startKey, groups.length).partition : partitionOfRange(startKey, endKey, groups.length);
     });
     return own.includes(-1) ? this.#allPartitions : [...new Set(own)];
   }
@@ -242,7 +242,7 @@ export class Watches implements WatchHost {
         this.#beginning.delete(isReached);
         resolve();
       };
-      const timer = this.clock.setTimer(PATIENCE_MS, end);
+      const timer = this.clock.setTimer(TIMEOUT_MS, end);
       this.#beginning.add(isReached);
     });
   }

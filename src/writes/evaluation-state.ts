@@ -6,7 +6,7 @@ import { LATEST, spaceOf, USER_DATA, type Revision } from '../lsm/row-key.js';
 import type { Group } from '../groups/group.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { ValueToStore } from '../commands/expiry-rows.js';
-import type { KnownSchemas } from '../schemas/known-schemas.js';
+import type { SchemaCache } from '../schemas/known-schemas.js';
 import { CheckedValues } from '../schemas/long-checks.js';
 import { ValueChecker } from '../schemas/value-checker.js';
 import { NOT_HERE, type State, type Version } from '../commands/state.js';
@@ -44,7 +44,7 @@ export class EvaluationState implements State {
   /** Keys that must be read from disk first. */
   missing: { readonly key: Key; readonly namespace: number }[] = [];
 
-  constructor(engine: Engine, schemas: KnownSchemas | null, host: Pick<GroupHost, 'clockLag'>) {
+  constructor(engine: Engine, schemas: SchemaCache | null, host: Pick<GroupHost, 'clockLag'>) {
     this.#engine = engine;
     this.#host = host;
     this.checker = new ValueChecker(schemas);

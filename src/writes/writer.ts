@@ -1,7 +1,7 @@
 import { AssertionFailure } from '../base/assert.js';
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
-import { crashPoint } from '../base/places.js';
+import { failpoint } from '../base/places.js';
 import { SmallMap } from '../base/small-map.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Features } from '../base/versions.js';
@@ -17,18 +17,18 @@ import { tooLarge, type WriteLimits } from '../commands/write-limits.js';
 import { Fetched, EvaluationState } from './evaluation-state.js';
 import { neededRecord } from '../commands/needed-record.js';
 import { PatchTurns } from './patch-turns.js';
-import { Retries } from './idempotency/retries.js';
+import { Idempotency } from './idempotency/retries.js';
 import { CheckTurns, type CheckTurn } from '../schemas/check-turns.js';
-import type { KnownSchemas } from '../schemas/known-schemas.js';
+import type { SchemaCache } from '../schemas/known-schemas.js';
 import type { Work } from './step.js';
 import { ATTEMPTS, type Attempt } from '../transactions/attempt.js';
-import { EndStep } from '../transactions/end-step.js';
+import { ResolveStep } from '../transactions/end-step.js';
 import { keyLocked, type LeaderLocks } from '../transactions/leader-locks.js';
-import { WaitingEnds, type WaitingEnd } from '../transactions/waiting-ends.js';
+import { PendingResolves, type PendingResolve } from '../transactions/waiting-ends.js';
 
 /** After this many reads from disk the command fails, so that it does not loop for ever. */
 const MAX_FETCHES = 16;
-const DEFAULT_PATIENCE_MS = 8000;
+const DEFAULT_TIMEOUT_MS = 8000;
 
 export interface WriterOptions extends WriteLimits {
   readonly host: GroupHost;
@@ -41,7 +41,7 @@ export interface WriterOptions extends WriteLimits {
   /** Without it no key is ever locked. */
   readonly locks?: LeaderLocks;
   /** Without it no value is checked. */
-  readonly schemas?: KnownSchemas;
+  readonly schemas?: SchemaCache;
 }
 
 /**
@@ -50,8 +50,8 @@ export interface WriterOptions extends WriteLimits {
  * and read again if the state has changed since.
  */
 export class Writer {
-  readonly retries: Retries;
-  readonly ends = new WaitingEnds();
+  readonly retries: Idempotency;
+  readonly ends = new PendingResolves();
   readonly #host: GroupHost;
   readonly #engine: Engine;
   readonly #limits: WriteLimits;
@@ -59,17 +59,17 @@ export class Writer {
   readonly #patchTurns: PatchTurns;
   readonly #checkTurns: CheckTurns;
   readonly #locks: LeaderLocks | null;
-  readonly #schemas: KnownSchemas | null;
+  readonly #schemas: SchemaCache | null;
 
   constructor(options: WriterOptions) {
-    this.retries = new Retries(options.host.groups.length, options.features);
+    this.retries = new Idempotency(options.host.groups.length, options.features);
     this.#host = options.host;
     this.#engine = options.engine;
     this.#limits = options;
     this.#schemas = options.schemas ?? null;
     this.#state = new EvaluationState(options.engine, this.#schemas, options.host);
     this.#patchTurns = new PatchTurns(options.clock);
-    this.#checkTurns = new CheckTurns(options.clock, options.patienceMs ?? DEFAULT_PATIENCE_MS);
+    this.#checkTurns = new CheckTurns(options.clock, options.patienceMs ?? DEFAULT_TIMEOUT_MS);
     this.#locks = options.locks ?? null;
     if (this.#locks !== null) {
       this.#locks.resume = (group, work, done, sinceMs) => void this.#fetchAndEvaluate(group, work, done, sinceMs);
@@ -199,12 +199,12 @@ export class Writer {
   }
 
   /** Adds the rows of ends that wait to those of the entry of `work`. Returns the ends. */
-  #join(group: Group, work: Work, state: State, revision: Revision, rows: RowWriter): readonly WaitingEnd[] {
+  #join(group: Group, work: Work, state: State, revision: Revision, rows: RowWriter): readonly PendingResolve[] {
     const waiting = this.ends.take(group.partition);
     if (waiting.length === 0) return waiting;
     // Several nodes may ask for the end of one lock, and `state` does not show the rows of this entry.
     const ended = new SmallMap<Attempt, true>(ATTEMPTS);
-    if (work instanceof EndStep) ended.set(work.attempt, true);
+    if (work instanceof ResolveStep) ended.set(work.attempt, true);
     return waiting.filter((end) => {
       const { step } = end;
       const joins = !ended.has(step.attempt) && step.join(state, this.#limits, revision, rows);
@@ -271,7 +271,7 @@ export class Writer {
           .then((record) => neededRecord(work, key, namespace, record)),
       ),
     );
-    crashPoint('store-condition-read');
+    failpoint('store-condition-read');
     missing.forEach(({ key }, i) => versions.set(key, found[i]!));
   }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
-import type { AccessSet } from '../../src/access/access-set.js';
+import type { AuthConfig } from '../../src/access/access-set.js';
 import type { Identity } from '../../src/access/identity.js';
 import { plantMutations } from '../../src/base/mutations.js';
 import { memoryAccess, peopledAccess } from './memory-access.js';
@@ -202,7 +202,7 @@ test('a node whose clock is a day ahead ends no token of others, and no revocati
 test('a user who revokes many logins leaves room for others, and no revoked login counts again', () => {
   const access = peopledAccess();
   const expiresAtMs = access.now + 3_600_000;
-  const revoke = (login: Identity): AccessSet => {
+  const revoke = (login: Identity): AuthConfig => {
     const own = { id: login.proof.tokenId, user: login.user };
     return access.apply({ what: 'no-token', nowMs: access.now, expiresAtMs, ...own })!;
   };

@@ -1,7 +1,7 @@
 import { randomFillSync } from 'node:crypto';
 import type { Access } from '../../src/access/access.js';
-import { changed, type AccessChange, type AccessSet } from '../../src/access/access-set.js';
-import { KnownAccess, type KnownAccessOptions } from '../../src/access/known-access.js';
+import { changed, type AccessChange, type AuthConfig } from '../../src/access/access-set.js';
+import { Authenticator, type AuthenticatorOptions } from '../../src/access/known-access.js';
 import { Logins } from '../../src/access/logins.js';
 import type { AccessCalls, RecordedChange } from '../../src/api/management/access-routes.js';
 import type { Clock } from '../../src/ports/clock.js';
@@ -17,20 +17,20 @@ export const DIRECTORY_TOKEN = 'first-token';
 export const ADMIN_PASSWORD = 'correct horse';
 
 export interface MemoryAccess extends AccessCalls {
-  readonly known: KnownAccess;
+  readonly known: Authenticator;
   readonly logins: Logins;
   readonly clock: Clock;
   /** In milliseconds. Tests move it. */
   now: number;
   /** What was recorded of the changes that came over HTTP. */
   readonly recorded: RecordedChange[];
-  apply(change: AccessChange): AccessSet | null;
+  apply(change: AccessChange): AuthConfig | null;
   /** The token of a new login. */
   tokenOf(user: string): string;
 }
 
 /** Users and rights without a cluster. */
-export function memoryAccess(options: Partial<KnownAccessOptions> = {}): MemoryAccess {
+export function memoryAccess(options: Partial<AuthenticatorOptions> = {}): MemoryAccess {
   const memory = { now: Date.UTC(2026, 0, 1) };
   const clock = {
     wallMs: () => memory.now,
@@ -38,7 +38,7 @@ export function memoryAccess(options: Partial<KnownAccessOptions> = {}): MemoryA
     setTimer: () => ({ cancel: () => undefined }),
     defer: (callback: () => void) => queueMicrotask(callback),
   };
-  const known = new KnownAccess({
+  const known = new Authenticator({
     clusterId: 'c1',
     clock,
     isForced: false,
@@ -47,8 +47,8 @@ export function memoryAccess(options: Partial<KnownAccessOptions> = {}): MemoryA
     isBehind: false,
     ...options,
   });
-  let set: AccessSet | null = null;
-  const apply = (change: AccessChange): AccessSet | null => {
+  let set: AuthConfig | null = null;
+  const apply = (change: AccessChange): AuthConfig | null => {
     const next = changed(set, change, memory.now);
     if (next !== null) known.changed((set = next));
     return set;
@@ -82,7 +82,7 @@ export function memoryAccess(options: Partial<KnownAccessOptions> = {}): MemoryA
 }
 
 /** With an administrator `root`, and `ann`, who may read `orders/`. Authentication is on. */
-export function peopledAccess(options: Partial<KnownAccessOptions> = {}): MemoryAccess {
+export function peopledAccess(options: Partial<AuthenticatorOptions> = {}): MemoryAccess {
   const access = memoryAccess(options);
   const password = `hash of ${ADMIN_PASSWORD}`;
   access.apply({

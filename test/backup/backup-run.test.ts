@@ -5,7 +5,7 @@ import { Prng } from '../../src/base/prng.js';
 import { claim } from '../../src/backup/write/backup-run.js';
 import { Backups } from '../../src/backup/backups.js';
 import { restorable } from '../../src/backup/write/keep.js';
-import { basesOf, changesOf, type Base } from '../../src/backup/format/names.js';
+import { fullBackupsOf, changesOf, type FullBackup } from '../../src/backup/format/names.js';
 import { settingsAt } from '../../src/backup/restore/past-settings.js';
 import { PastState } from '../../src/backup/restore/past-state.js';
 import { BACKUP_PLAN } from '../../src/backup/plan.js';
@@ -45,7 +45,7 @@ async function keep(options: Partial<NodeOptions> = {}, before?: Kept, isCopy = 
   const files = before?.place.files ?? new Map<string, Uint8Array>();
   const place = new MemoryPlace({ files, clock: machine.clock, fault: () => kept.fault });
   const node = await SimNode.start(machine, {
-    backups: { openPlace: () => place, compressor: INLINE_COMPRESSOR },
+    backups: { openTarget: () => place, compressor: INLINE_COMPRESSOR },
     ...options,
   });
   await node.run(node.node.membership.start());
@@ -114,7 +114,7 @@ test('while its place fails a backup waits, says so, and then has every change',
   );
   // Without a gap.
   const changes = changesOf(await place.list('changes/'));
-  const [base] = basesOf(await place.list('base/'));
+  const [base] = fullBackupsOf(await place.list('base/'));
   assert.equal(changes[0]!.from, base!.revision);
   for (const [i, { from }] of changes.entries()) if (i > 0) assert.equal(from, changes[i - 1]!.to);
 });
@@ -161,7 +161,7 @@ test('files that are written once are there again a minute after somebody has de
     once.map(([name]) => place.files.get(name)),
     once.map(([, bytes]) => bytes),
   );
-  assert.equal(basesOf(await place.list('base/')).length, 1);
+  assert.equal(fullBackupsOf(await place.list('base/')).length, 1);
 });
 
 for (const fault of ['fails', { slowMs: 120_000 }] as const) {
@@ -210,7 +210,7 @@ test('when a part of its only base is deleted, a backup begins one new base', as
   await node.run(node.put('a', '1'));
   await node.run(backups.set({ ...PLAN, baseEveryMs: 1_000_000 }));
   await pass(12_000);
-  const [{ parts } = assert.fail('there is no base')] = basesOf(await place.list('base/'));
+  const [{ parts } = assert.fail('there is no base')] = fullBackupsOf(await place.list('base/'));
   const { name } = parts[0]!;
   const bytes = place.files.get(name)!;
   place.files.delete(name);
@@ -223,16 +223,16 @@ test('when a part of its only base is deleted, a backup begins one new base', as
   };
   await pass(120_000);
   assert.ok(place.files.has(name));
-  assert.equal(basesOf(await place.list('base/')).length, 1);
+  assert.equal(fullBackupsOf(await place.list('base/')).length, 1);
   place.read = read;
   place.files.delete(name);
   await pass(300_000);
   assert.deepEqual(await restoredValues(place), [1]);
-  assert.equal(basesOf(await place.list('base/')).length, 2);
+  assert.equal(fullBackupsOf(await place.list('base/')).length, 2);
   // If the place loses the same part again, the next base comes when it would come anyway.
-  place.files.delete(basesOf(await place.list('base/'))[1]!.parts[0]!.name);
+  place.files.delete(fullBackupsOf(await place.list('base/'))[1]!.parts[0]!.name);
   await pass(300_000);
-  assert.equal(basesOf(await place.list('base/')).length, 2);
+  assert.equal(fullBackupsOf(await place.list('base/')).length, 2);
   assert.equal(backups.progress?.restorableUntilMs, null);
   await pass(1_000_000);
   assert.deepEqual(await restoredValues(place), [1]);
@@ -251,7 +251,7 @@ test('behind a damaged file of changes, a backup begins a new base', async () =>
   await pass(60_000);
   assert.deepEqual(await restoredValues(place), [3]);
   await pass(60_000);
-  assert.equal(basesOf(await place.list('base/')).length, 2);
+  assert.equal(fullBackupsOf(await place.list('base/')).length, 2);
 });
 
 test('behind a damaged file, nothing newer is promised until the changes have reached the new base', async () => {
@@ -265,7 +265,7 @@ test('behind a damaged file, nothing newer is promised until the changes have re
   const [, second] = changesOf(await place.list('changes/'));
   place.files.set(second!.name, Buffer.from('damage'));
   const wholeBases = async (): Promise<number> =>
-    basesOf(await place.list('base/')).filter(({ isWhole }) => isWhole).length;
+    fullBackupsOf(await place.list('base/')).filter(({ isWhole }) => isWhole).length;
   while ((await wholeBases()) === 1) await pass(1000);
   assert.equal(backups.progress?.restorableUntilMs, revisionToMs(second!.from));
   await node.run(node.put('a', '4'));
@@ -284,7 +284,7 @@ test('while a place is not mounted, a backup waits, and then needs no new base',
   place.files.clear();
   for (const [name, bytes] of files) place.files.set(name, bytes);
   await pass(20_000);
-  assert.equal(basesOf(await place.list('base/')).length, 1);
+  assert.equal(fullBackupsOf(await place.list('base/')).length, 1);
   assert.deepEqual(
     lines('changes/').map(({ value }) => value),
     [1],
@@ -292,7 +292,7 @@ test('while a place is not mounted, a backup waits, and then needs no new base',
 });
 
 async function restorableSpans(place: MemoryPlace): Promise<number> {
-  return restorable(basesOf(await place.list('base/')), changesOf(await place.list('changes/'))).length;
+  return restorable(fullBackupsOf(await place.list('base/')), changesOf(await place.list('changes/'))).length;
 }
 
 test('a plan and a place of an earlier version, which had no id, still belong together', async () => {
@@ -377,7 +377,7 @@ async function saidBehindGap(): Promise<{ readonly before: number; readonly said
   const said: number[] = [];
   for (let i = 0; i < 300; i++) {
     await pass(100);
-    if (basesOf(await node.run(place.list('base/'))).filter(({ isWhole }) => isWhole).length > 1) break;
+    if (fullBackupsOf(await node.run(place.list('base/'))).filter(({ isWhole }) => isWhole).length > 1) break;
     said.push(backups.progress?.restorableUntilMs ?? 0);
   }
   assert.ok(said.length < 300, 'the new base is whole');
@@ -493,7 +493,7 @@ test('all nodes are told to keep the instant of a base while it is copied', asyn
   await pass(12_000);
   kept.fault = null;
   const { progress, copiedUpTo } = await backups.handle({ kind: 'progress' });
-  const [base] = basesOf(await place.list('base/'));
+  const [base] = fullBackupsOf(await place.list('base/'));
   assert.ok(changesOf(await place.list('changes/')).at(-1)!.to > base!.revision);
   assert.deepEqual([progress?.state, copiedUpTo], ['copying', base!.revision]);
 });
@@ -523,7 +523,7 @@ test('a base is given up when its place is full for too long, and begins anew wh
   assert.equal(backups.progress?.state, 'trouble');
   kept.fault = null;
   await pass(15_000);
-  const bases = basesOf(await place.list('base/'));
+  const bases = fullBackupsOf(await place.list('base/'));
   assert.deepEqual(
     bases.map(({ isWhole }) => isWhole),
     [true],
@@ -589,7 +589,7 @@ test('Rule backups-keep-their-time: nothing goes too early after a clock was 30 
     before.filter(({ name }) => !left.has(name)),
     [],
   );
-  assert.ok(basesOf(await place.list('base/')).length > basesOf(before).length + 1, 'new bases go on');
+  assert.ok(fullBackupsOf(await place.list('base/')).length > fullBackupsOf(before).length + 1, 'new bases go on');
 });
 
 /**
@@ -653,7 +653,7 @@ test('behind a damaged file, a base that was interrupted goes on', async () => {
   }
   const damaged = changesOf(await kept.place.list('changes/'))[1]!;
   kept.place.files.set(damaged.name, Buffer.from('damage'));
-  const newest = async (): Promise<Base> => basesOf(await kept.node.run(kept.place.list('base/'))).at(-1)!;
+  const newest = async (): Promise<FullBackup> => fullBackupsOf(await kept.node.run(kept.place.list('base/'))).at(-1)!;
   kept.fault = { slowMs: 300 };
   while ((await newest()).begun < damaged.to || (await newest()).parts.length < 3) await kept.pass(100);
   const { begun } = await newest();
@@ -682,7 +682,7 @@ test('a base that was interrupted is replaced when changes from before its end a
   await kept.pass(20_000);
   await kept.node.run(kept.node.put('k10', '3'));
   await kept.pass(6000);
-  const [base] = basesOf(await kept.place.list('base/'));
+  const [base] = fullBackupsOf(await kept.place.list('base/'));
   const damaged = changesOf(await kept.place.list('changes/')).find(({ to }) => to > base!.begun)!;
   assert.ok(base!.isWhole && damaged.to <= base!.revision, `${damaged.to} ${base!.revision}`);
   kept.place.files.set(damaged.name, Buffer.from('damage'));

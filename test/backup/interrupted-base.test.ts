@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { continuationOf, findInterruption } from '../../src/backup/write/interrupted-base.js';
-import { partName, type Base } from '../../src/backup/format/names.js';
+import { partName, type FullBackup } from '../../src/backup/format/names.js';
 import { REVISIONS_PER_MS } from '../../src/base/times.js';
 import { compressor, MemoryBackup, put } from './backup-fixture.js';
 
@@ -18,7 +18,7 @@ test('a base goes on behind its last key, but only with what is newer than its p
 
 test('a new leader copies what the changes lack before the last base, if the nodes may still have it', () => {
   const day = 24 * 3_600_000 * REVISIONS_PER_MS;
-  const base = (revision: number): Base => ({ begun: revision, revision, isWhole: true, parts: [], lists: [] });
+  const base = (revision: number): FullBackup => ({ begun: revision, revision, isWhole: true, parts: [], lists: [] });
   const changes = [{ name: '', from: 10, to: 50, bytes: 1 }];
   const from = (newest: number, lostAt = -1): number | undefined =>
     continuationOf([base(10), base(newest)], changes, lostAt)?.from;

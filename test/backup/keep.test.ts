@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { outdated, parseKeep } from '../../src/backup/write/keep.js';
-import type { Base, ChangesFile } from '../../src/backup/format/names.js';
+import type { FullBackup, ChangesFile } from '../../src/backup/format/names.js';
 import { plantMutations } from '../../src/base/mutations.js';
 import { revisionAtMs } from '../../src/base/times.js';
 
@@ -14,7 +14,7 @@ function daysAgo(days: number): number {
   return revisionAtMs(NOW_MS - days * DAY_MS);
 }
 
-function baseOf(begun: number, revision = begun, isWhole = true): Base {
+function baseOf(begun: number, revision = begun, isWhole = true): FullBackup {
   return { begun, revision, isWhole, parts: [], lists: [] };
 }
 
@@ -53,7 +53,7 @@ test('what a restore reads stays for a day after it began', () => {
 
 test('each week and each month has its base at any time, also when bases are pruned every day', () => {
   const keep = parseKeep('7d,4w,12m')!;
-  let bases: readonly Base[] = [];
+  let bases: readonly FullBackup[] = [];
   for (let day = 500; day >= 0; day--) {
     bases = [...bases, baseOf(daysAgo(day))];
     const old = outdated(bases, [], keep, NOW_MS - day * DAY_MS);
@@ -71,9 +71,9 @@ test('each week and each month has its base at any time, also when bases are pru
 });
 
 test('a base that is not whole stays for two days, as another node may still copy it', () => {
-  const base = (days: number, isWhole: boolean): Base => baseOf(daysAgo(days), daysAgo(days), isWhole);
+  const base = (days: number, isWhole: boolean): FullBackup => baseOf(daysAgo(days), daysAgo(days), isWhole);
   const [abandoned, copied, whole] = [base(2.5, false), base(1.5, false), base(1, true)];
-  const old = (): readonly Base[] => outdated([abandoned, copied, whole], [], parseKeep('1h')!, NOW_MS).bases;
+  const old = (): readonly FullBackup[] => outdated([abandoned, copied, whole], [], parseKeep('1h')!, NOW_MS).bases;
   assert.deepEqual(old(), [abandoned]);
   plantMutations(['backup-unfinished-removed']);
   assert.deepEqual(old(), [abandoned, copied]);
@@ -83,7 +83,7 @@ test('a base that was interrupted keeps the changes that it needs, and goes only
   const changes = [5, 4, 3, 2, 1].map((day): ChangesFile => {
     return { name: `${day}`, from: daysAgo(day), to: daysAgo(day - 1), bytes: 1 };
   });
-  const left = (...bases: readonly Base[]): [number, string] => {
+  const left = (...bases: readonly FullBackup[]): [number, string] => {
     const old = outdated(bases, changes, parseKeep('1h')!, NOW_MS);
     const kept = changes.filter((file) => !old.changes.includes(file));
     return [bases.length - old.bases.length, kept.map(({ name }) => name).join()];

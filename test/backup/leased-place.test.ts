@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { LeasedPlace } from '../../src/backup/write/leased-place.js';
-import { USUAL_TUNING } from '../../src/backup/write/tuning.js';
+import { LeasedTarget } from '../../src/backup/write/leased-place.js';
+import { DEFAULT_TUNING } from '../../src/backup/write/tuning.js';
 import { isOurs, nextLease, type BackupWriters } from '../../src/backup/write/writers.js';
 import { Prng } from '../../src/base/prng.js';
 import { MemoryPlace, type PlaceFault } from '../sim/ports/memory-place.js';
@@ -20,17 +20,17 @@ class World {
     cluster: Cluster,
     fault: () => PlaceFault | null = () => null,
     files = this.files,
-  ): LeasedPlace {
+  ): LeasedTarget {
     const { clock } = this.machine;
     const address = files === this.files ? 'first' : 'second';
-    return new LeasedPlace({
+    return new LeasedTarget({
       place: new MemoryPlace({ files, clock, fault }),
       writer,
       isOurs: (lease) => isOurs(cluster, lease),
       next: (before) => nextLease(cluster, writer, address, before),
       heard: () => cluster.heard,
       clock,
-      tuning: USUAL_TUNING,
+      tuning: DEFAULT_TUNING,
     });
   }
 

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { PlaceReach, type PlaceReachOptions } from '../../src/backup/write/place-reach.js';
+import { TargetReach, type TargetReachOptions } from '../../src/backup/write/place-reach.js';
 import { AwsProfile } from '../../src/platform/backup/aws-profile.js';
-import { openPlace } from '../../src/platform/backup/open-place.js';
+import { openTarget } from '../../src/platform/backup/open-place.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
 
 const CONFIG = `[default] # ours
@@ -24,8 +24,8 @@ test('a backup that an earlier version has started keeps its store and its keys'
   const HOME = temporaryDirectory(t);
   const environment = { HOME, AWS_CONFIG_FILE: join(HOME, 'config') };
   writeFileSync(environment.AWS_CONFIG_FILE, CONFIG);
-  const open: PlaceReachOptions['openPlace'] = (address, settings) => openPlace(address, settings, environment);
-  const reach = new PlaceReach({ openPlace: open } as PlaceReachOptions);
+  const open: TargetReachOptions['openTarget'] = (address, settings) => openTarget(address, settings, environment);
+  const reach = new TargetReach({ openTarget: open } as TargetReachOptions);
   const plan = { address: 's3://backups/shop', settings: {} };
   assert.equal(reach.open(plan).endpoint, 'http://127.0.0.1:1');
   assert.equal(reach.open({ ...plan, version: 2 }).endpoint, 'http://127.0.0.1:2');

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planAt, type BackupWishes, type PlaceSettings } from '../../src/backup/plan.js';
+import { planAt, type BackupOptions, type TargetSettings } from '../../src/backup/plan.js';
 import { featuresOf } from '../../src/base/versions.js';
 
 const endpoint = 'http://store.example';
 
-function wishes(settings: PlaceSettings): BackupWishes {
+function wishes(settings: TargetSettings): BackupOptions {
   return { address: 's3://bucket', settings, keep: '1d', baseEveryMs: 1000 };
 }
 

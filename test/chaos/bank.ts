@@ -12,7 +12,7 @@ const LONGEST_PAUSE_MS = 40;
 const LARGEST_AMOUNT = 50;
 /** Rule recovery-within-5-s, for keys that transactions had locked. */
 const WRITTEN_LIMIT_MS = 5000;
-const LOOK_EVERY_MS = 10;
+const POLL_INTERVAL_MS = 10;
 /** Events that are kept for the history of a failed run. */
 const EVENTS = 5000;
 
@@ -72,7 +72,7 @@ export class Bank {
         });
       } catch (error) {
         this.#noted(error);
-        await sleep(LOOK_EVERY_MS);
+        await sleep(POLL_INTERVAL_MS);
       }
     }
   }
@@ -220,20 +220,20 @@ export class Bank {
           isOver = true;
         } catch (error) {
           found = (error as Error).message;
-          await sleep(LOOK_EVERY_MS);
+          await sleep(POLL_INTERVAL_MS);
         }
       }
     };
     void write();
     // Counts pauses, as the checks of histories can keep this process busy for seconds.
-    for (let waitedMs = 0; !isOver; waitedMs += LOOK_EVERY_MS) {
+    for (let waitedMs = 0; !isOver; waitedMs += POLL_INTERVAL_MS) {
       if (waitedMs >= WRITTEN_LIMIT_MS) {
         isOver = true;
         throw new ChaosViolation(
           `Rule no-lock-stays: no write to ${account} for ${WRITTEN_LIMIT_MS} ms after all partitions took writes; the last error: ${found}`,
         );
       }
-      await sleep(LOOK_EVERY_MS);
+      await sleep(POLL_INTERVAL_MS);
     }
   }
 

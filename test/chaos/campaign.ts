@@ -10,7 +10,7 @@ import { milliseconds, sleep } from './system.js';
 const SERVING_LIMIT_MS = 30_000;
 /** Includes the starts of nodes, and catching up. */
 const HEALED_LIMIT_MS = 60_000;
-const LOOK_EVERY_MS = 100;
+const POLL_INTERVAL_MS = 100;
 /** How often a second fault comes on top of the first. */
 const PAIR_SHARE = 0.15;
 
@@ -96,7 +96,7 @@ export class Campaign {
 
   async #last(durationMs: number, troubles: readonly Trouble[]): Promise<void> {
     for (const endMs = performance.now() + durationMs; performance.now() < endMs;) {
-      await sleep(Math.min(LOOK_EVERY_MS, durationMs));
+      await sleep(Math.min(POLL_INTERVAL_MS, durationMs));
       for (const { goOn } of troubles) goOn?.();
     }
   }

@@ -1,6 +1,6 @@
 import type { Prng } from '../../src/base/prng.js';
-import { firstMap, type NodeFacts } from '../../src/cluster/members/cluster-map.js';
-import { goalsOf, type Goal } from '../../src/cluster/members/goals.js';
+import { firstMap, type NodeDescriptor } from '../../src/cluster/members/cluster-map.js';
+import { desiredPlacementsOf, type DesiredPlacement } from '../../src/cluster/members/goals.js';
 import type { ClusterStatus } from '../../src/api/management/cluster-status.js';
 import type { Bank } from './bank.js';
 import type { Tally } from './chaos-client.js';
@@ -30,7 +30,7 @@ const STEPS: readonly Step[] = [
 ];
 const REPLICATION_FACTOR = 3;
 const STEP_LIMIT_MS = 120_000;
-const LOOK_EVERY_MS = 250;
+const POLL_INTERVAL_MS = 250;
 const FAULT_MS = { first: 300, last: 2500 };
 
 /**
@@ -55,7 +55,7 @@ export interface GrowthOptions {
 export class Growth {
   readonly #options: GrowthOptions;
   /** By partition: where the ring wants the replicas. */
-  #goals: readonly Goal[] = goalsFor(['n1']);
+  #goals: readonly DesiredPlacement[] = goalsFor(['n1']);
   #moved = 0;
   #least = 0;
 
@@ -125,7 +125,7 @@ export class Growth {
     const { cluster } = this.#options;
     let isQuiet = false;
     void disturbed.then(() => (isQuiet = true));
-    for (const endMs = performance.now() + STEP_LIMIT_MS; ; await sleep(LOOK_EVERY_MS)) {
+    for (const endMs = performance.now() + STEP_LIMIT_MS; ; await sleep(POLL_INTERVAL_MS)) {
       const couldBe = isQuiet;
       const views = await Promise.all(cluster.names.map((name) => cluster.status(name)));
       for (const view of views) {
@@ -170,7 +170,13 @@ function placesOf(partitions: readonly (readonly string[])[]): Set<string> {
   return new Set(partitions.flatMap((nodes, partition) => nodes.map((node) => `${partition} ${node}`)));
 }
 
-function goalsFor(names: readonly string[]): readonly Goal[] {
-  const facts = names.map((nodeId): NodeFacts => ({ nodeId, incarnation: nodeId, host: '', port: 0, clientPort: 0 }));
-  return goalsOf(firstMap(facts), PARTITIONS, REPLICATION_FACTOR).partitions;
+function goalsFor(names: readonly string[]): readonly DesiredPlacement[] {
+  const facts = names.map((nodeId): NodeDescriptor => ({
+    nodeId,
+    incarnation: nodeId,
+    host: '',
+    port: 0,
+    clientPort: 0,
+  }));
+  return desiredPlacementsOf(firstMap(facts), PARTITIONS, REPLICATION_FACTOR).partitions;
 }

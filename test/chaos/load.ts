@@ -16,8 +16,8 @@ import { ChaosViolation } from './violation.js';
 import { followByClient, followByHttp } from './watcher.js';
 
 const GENERATION_MS = 6000;
-const MOST_OPERATIONS = 4000;
-const LOOK_EVERY_MS = 100;
+const MAX_OPERATIONS = 4000;
+const POLL_INTERVAL_MS = 100;
 /** The number of the first client that watches. */
 const WATCHER = 1000;
 
@@ -71,8 +71,8 @@ export class Load {
       const generation = this.#begin();
       const endMs = performance.now() + GENERATION_MS;
       const before = this.tally.all;
-      while (!this.#isStopped && performance.now() < endMs && this.tally.all - before < MOST_OPERATIONS) {
-        await sleep(LOOK_EVERY_MS);
+      while (!this.#isStopped && performance.now() < endMs && this.tally.all - before < MAX_OPERATIONS) {
+        await sleep(POLL_INTERVAL_MS);
       }
       const finished = this.#finish(generation).catch((error: unknown) => void (failure ??= error));
       this.#finishing.add(finished);

@@ -9,7 +9,7 @@ import type { LinkRule, RelayOpened, RelayOrder, RelayTarget } from './relay-mes
 
 /** The least time until TCP on Linux sends a packet again. Each further loss doubles it. */
 const RETRANSMISSION_MS = 200;
-const MOST_RETRANSMISSIONS = 5;
+const MAX_RETRANSMISSIONS = 5;
 /** With more bytes on their way the sender has to wait, as with a TCP window. */
 const WINDOW_BYTES = 1 << 20;
 
@@ -51,7 +51,7 @@ class Flow {
   #add(bytes: Buffer | null): void {
     const { delayMs = 0, stallShare = 0 } = this.#rule ?? {};
     let late = delayMs;
-    for (let again = 0; again < MOST_RETRANSMISSIONS && Math.random() < stallShare; again++) {
+    for (let again = 0; again < MAX_RETRANSMISSIONS && Math.random() < stallShare; again++) {
       late += RETRANSMISSION_MS * 2 ** again;
     }
     // In order: what comes behind a lost packet waits for it.

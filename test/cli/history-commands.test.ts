@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
 import { test, type TestContext } from 'node:test';
 import { run } from '../../src/cli/program.js';
-import { placeKey, type Key } from '../../src/commands/key.js';
+import { hashKey, type Key } from '../../src/commands/key.js';
 import { startServer } from '../api/binary/harness.js';
 import type { MemoryService } from '../service/memory-service.js';
-import { put, remove, type PutWishes } from '../sim/writing.js';
+import { put, remove, type PutOptions } from '../sim/writing.js';
 import { runCli, type Ran } from './run-cli.js';
 
 /** A node with the key "a", and its command line. */
@@ -31,7 +31,7 @@ class Node {
     return ['--endpoints', `127.0.0.1:${this.#port}`];
   }
 
-  async put(value: string, wishes: PutWishes = {}): Promise<number> {
+  async put(value: string, wishes: PutOptions = {}): Promise<number> {
     return (await put(this.service, 'a', value, wishes)).revision;
   }
 
@@ -46,7 +46,7 @@ async function outcome(running: Promise<Ran>): Promise<[number, string]> {
 }
 
 function keyA({ partitionCount }: MemoryService): Key {
-  return placeKey(Buffer.from('a'), partitionCount);
+  return hashKey(Buffer.from('a'), partitionCount);
 }
 
 test('log prints the versions of a key, newest first, with time and revision', async (t) => {

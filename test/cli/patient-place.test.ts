@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
-import { patientPlace } from '../../src/cli/commands/backup/patient-place.js';
+import { retryingTarget } from '../../src/cli/commands/backup/patient-place.js';
 import type { Clock } from '../../src/ports/clock.js';
 import { MemoryPlace } from '../sim/ports/memory-place.js';
 
@@ -23,7 +23,7 @@ async function read(backMs: number, mayPass: boolean): Promise<{ found: string; 
     if (nowMs < backMs) throw new CairnError('unavailable', 'away', { extra: { mayPass } });
     return Buffer.from('bytes');
   };
-  const found = await patientPlace(place, clock, () => said++)
+  const found = await retryingTarget(place, clock, () => said++)
     .read('a')
     .then(String, ({ message }: Error) => message);
   return { found, said, tookMs: nowMs };

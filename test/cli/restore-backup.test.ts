@@ -6,7 +6,7 @@ import { peopledAccess } from '../access/memory-access.js';
 import { startServer } from '../api/binary/harness.js';
 import { deletion, folderOf, MemoryBackup, put } from '../backup/backup-fixture.js';
 import { NEVER } from '../../src/commands/command.js';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import type { MemoryService } from '../service/memory-service.js';
 import { runCli, type Ran } from './run-cli.js';
 
@@ -169,7 +169,7 @@ test('what clients write during a restore with --all stays, also in a cluster th
   const write = service.write.bind(service);
   service.write = (command, done) => {
     service.write = write;
-    const key = placeKey(Buffer.from('user:4'), service.partitionCount);
+    const key = hashKey(Buffer.from('user:4'), service.partitionCount);
     const theirs = { kind: 'put', key, contentType: 'application/json', value: Buffer.from('"theirs"') } as const;
     write({ ...theirs, expiry: NEVER, condition: null }, () => write(command, done));
   };
@@ -187,7 +187,7 @@ test('a key that somebody deletes during a restore stays deleted', async (t) => 
   service.openScan = (options) => {
     // The first one tells the revision at which the restore begins.
     if (++scans === 2) {
-      const key = placeKey(Buffer.from('user:1'), service.partitionCount);
+      const key = hashKey(Buffer.from('user:1'), service.partitionCount);
       service.write({ kind: 'delete', key, condition: null }, () => undefined);
     }
     return openScan(options);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
 import { CairnClient } from '../../src/client/index.js';
@@ -33,7 +33,7 @@ function clientOf(t: TestContext, node: Running, options: { routing?: boolean; t
 }
 
 function leaderOf(nodes: readonly Running[], key: string): Running {
-  const { partition } = placeKey(Buffer.from(key), nodes[0]!.service.partitionCount);
+  const { partition } = hashKey(Buffer.from(key), nodes[0]!.service.partitionCount);
   return nodes[partition % nodes.length]!;
 }
 

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { CairnError } from '../../src/base/errors.js';
 import { PEER_HEADER_BYTES } from '../../src/codec/peer-frame.js';
 import { FrameReader } from '../../src/peers/frame-reader.js';
-import { decodeInstantRequest, encodeInstantRequest } from '../../src/codec/instant-protocol.js';
+import { decodeTimestampRequest, encodeTimestampRequest } from '../../src/codec/instant-protocol.js';
 import { decodePeerFrame, encodePeerFields, MAX_PEER_REVISION } from '../../src/codec/peer-protocol.js';
 
 test('integers up to 2^53 - 1 come back as numbers, from varints and fixed fields', () => {
@@ -37,7 +37,7 @@ test('Rule revisions-only-rise: a revision or clock near the last one is refused
   assert.throws(() => reader.read(body, PEER_HEADER_BYTES, body.length), { code: 'protocol_error' });
   const request = { step: 'reach', hold: 0, holdMs: 0, partitions: [0] } as const;
   const asked = (revision: number): number =>
-    decodeInstantRequest(encodeInstantRequest({ ...request, revision })).revision;
+    decodeTimestampRequest(encodeTimestampRequest({ ...request, revision })).revision;
   assert.equal(asked(MAX_PEER_REVISION), MAX_PEER_REVISION);
   assert.throws(() => asked(tooLate), { code: 'protocol_error' });
 });

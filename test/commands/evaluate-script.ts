@@ -22,7 +22,7 @@ import type {
 } from '../../src/commands/command.js';
 import { evaluate, problemOf } from '../../src/commands/evaluate.js';
 import { NOT_HERE, type State, type Version } from '../../src/commands/state.js';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import type { StoredVersion } from '../../src/codec/versions.js';
 import { PLAIN_STATE } from './plain-state.js';
 
@@ -52,7 +52,7 @@ function versionOf([revision, value = '1', ...rest]: readonly string[]): Version
   const { type = '', ttl = '0' } = optionsOf(rest);
   const writer = new RowWriter().open(new PayloadSlabs(1024));
   const expiresAt = ttl === '0' ? 0 : NOW + Number(ttl) * 1000 * REVISIONS_PER_MS;
-  writer.put(USER_DATA, placeKey(Buffer.from('k'), 1), Buffer.from(unquoted(value)), expiresAt, type);
+  writer.put(USER_DATA, hashKey(Buffer.from('k'), 1), Buffer.from(unquoted(value)), expiresAt, type);
   const { payload } = writer;
   const { recordStart, recordLength } = firstRow(payload);
   return { revision: Number(revision), bytes: payload, recordStart, recordLength };
@@ -149,7 +149,7 @@ function txnOf(words: readonly string[]): Txn {
 
 /** `KEY exists`, `KEY absent`, `KEY revision = 10`, `KEY value < 5` or `KEY /a/b < 5`. */
 function compareOf([name, target, operator, operand]: readonly string[]): Compare {
-  const key = placeKey(Buffer.from(name!), 1);
+  const key = hashKey(Buffer.from(name!), 1);
   if (target === 'exists' || target === 'absent') return { target: 'exists', key, exists: target === 'exists' };
   const compare = { key, operator: operator as CompareOperator };
   if (target === 'revision') return { target, ...compare, revision: Number(operand) };
@@ -174,7 +174,7 @@ function listOf(words: readonly string[]): string[][] {
 
 function single([kind, name, ...rest]: readonly string[]): Put | Delete | Patch | Get | Increment {
   const { type = '', ttl, by = '1', ...options } = optionsOf(rest);
-  const key = placeKey(Buffer.from(name!), 1);
+  const key = hashKey(Buffer.from(name!), 1);
   const condition = conditionOf(options['if']);
   if (kind === 'delete') return { kind, key, condition };
   if (kind === 'get') return { kind, key };

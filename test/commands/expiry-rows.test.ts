@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EXPIRIES, LATEST, spaceOf } from '../../src/lsm/row-key.js';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import type { Host } from '../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../sim/cluster/staged-cluster.js';
 import { answered, TxnWorld } from '../transactions/txn-world.js';
@@ -26,7 +26,7 @@ test('a value that is replaced leaves no row of its expiry, however often it is 
   const { service } = host!.running!.node;
   const rows = (): Promise<number> => expiryRows(host!);
   const expiry = { ttlSeconds: 3600, expiresAtMs: 0 };
-  const key = placeKey(Buffer.from('a'), 1);
+  const key = hashKey(Buffer.from('a'), 1);
   const set = { ...putOf(1, 'a', '1', { ttlSeconds: 3600 }), condition: null };
   const patch = Buffer.from('[]');
   const renew = [

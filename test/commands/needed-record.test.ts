@@ -4,14 +4,14 @@ import { Prng } from '../../src/base/prng.js';
 import { recordContentType, recordExpiresAt, writeRecordHeader } from '../../src/lsm/record.js';
 import { RETRIES, USER_DATA } from '../../src/lsm/row-key.js';
 import type { Txn } from '../../src/commands/command.js';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import { neededRecord } from '../../src/commands/needed-record.js';
 import { SimNode } from '../node/sim-node.js';
 import { SimMachine } from '../sim/sim-machine.js';
 import { answered } from '../transactions/txn-world.js';
 import { deletionOf, write } from '../sim/writing.js';
 
-const keyOf = (name: string) => placeKey(Buffer.from(name), 1);
+const keyOf = (name: string) => hashKey(Buffer.from(name), 1);
 const deletion = (name: string) => ({ kind: 'delete', key: keyOf(name), condition: null }) as const;
 
 test('deletes keep only the header of a large value, and rows of the system stay whole', () => {

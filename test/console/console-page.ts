@@ -7,7 +7,7 @@ import { after, type TestContext } from 'node:test';
 import { chromium, type Browser, type BrowserContextOptions, type ConsoleMessage, type Page } from 'playwright-core';
 import { missing, pathOf } from '../deploy/tool.js';
 import { Cluster, NODES } from '../integration/cluster-processes.js';
-import { afterwards, PATIENCE_MS, temporaryDirectory, until } from '../integration/data-directory.js';
+import { afterwards, TIMEOUT_MS, temporaryDirectory, until } from '../integration/data-directory.js';
 
 /** What to say instead of a test, or false when there is a browser. */
 export const NO_BROWSER = missing('chromium');
@@ -101,7 +101,7 @@ async function openPage(t: TestContext, cluster: Cluster, options: ConsolePageOp
   browser ??= chromium.launch({ executablePath: pathOf('chromium'), chromiumSandbox: process.getuid?.() !== 0 });
   const context = await (await browser).newContext(options.browser);
   afterwards(t, () => context.close());
-  context.setDefaultTimeout(PATIENCE_MS);
+  context.setDefaultTimeout(TIMEOUT_MS);
   const page = await context.newPage();
   const problems: string[] = [];
   const expected: RegExp[] = [];

@@ -7,7 +7,7 @@ import path from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { chromium } from 'playwright-core';
 import { missing, pathOf } from '../deploy/tool.js';
-import { afterwards, PATIENCE_MS, temporaryDirectory, until } from '../integration/data-directory.js';
+import { afterwards, TIMEOUT_MS, temporaryDirectory, until } from '../integration/data-directory.js';
 import { startInProcess } from '../integration/node-in-process.js';
 import { projectRoot } from '../tidy/source-tree.js';
 
@@ -51,7 +51,7 @@ test('the examples of the docs work in pages of other origins', { skip: missing(
   });
   afterwards(t, () => browser.close());
   const page = await browser.newPage();
-  page.setDefaultTimeout(PATIENCE_MS);
+  page.setDefaultTimeout(TIMEOUT_MS);
 
   await page.goto(otherSite);
   await page.evaluate(`(async () => {${withAddress(example('reference/http-api.md', 'js'))}})()`);

@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { AwsClient } from 'aws4fetch';
 import { localPort } from '../../bench/runner/loopback.js';
-import { openPlace } from '../../src/platform/backup/open-place.js';
+import { openTarget } from '../../src/platform/backup/open-place.js';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
 import { startServer } from '../integration/server-process.js';
 import { placeBehaviours } from '../platform/backup/place-conformance.js';
@@ -77,7 +77,7 @@ test('MinIO does what every place must do', { skip }, async (t) => {
   const store = await startMinio(t);
   for (const [behaviour, check] of placeBehaviours()) {
     const address = `s3://${BUCKET}/${randomUUID()}`;
-    await t.test(behaviour, () => check(openPlace(address, {}, store), openPlace(address, {}, store)));
+    await t.test(behaviour, () => check(openTarget(address, {}, store), openTarget(address, {}, store)));
   }
 });
 

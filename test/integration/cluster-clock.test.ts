@@ -11,7 +11,7 @@ const DAY_SECONDS = 86_400;
 const REVISION_EPOCH_MS = Date.UTC(2025, 0, 1);
 const REVISIONS_PER_MS = 4096;
 /** Half a second, and what the clocks of one machine's processes and a crash may add. */
-const MOST_AHEAD_MS = 10_000;
+const MAX_AHEAD_MS = 10_000;
 
 test(
   'Rule revisions-only-rise: of three processes one has its clock a day ahead: revisions of all partitions stay at the time of the others',
@@ -32,7 +32,7 @@ test(
         const answer = await cluster.call('n2', 'PUT', `/api/v1/kv/${key}`, '{"value":1}');
         if (answer.status !== 200) continue;
         const aheadMs = Number(member(answer.body, 'revision')) / REVISIONS_PER_MS + REVISION_EPOCH_MS - Date.now();
-        assert.ok(aheadMs < MOST_AHEAD_MS, `${key} is ${Math.round(aheadMs)} ms ahead`);
+        assert.ok(aheadMs < MAX_AHEAD_MS, `${key} is ${Math.round(aheadMs)} ms ahead`);
       }
     };
     await cluster.whole();

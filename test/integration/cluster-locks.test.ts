@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterStatus } from '../../src/api/management/cluster-status.js';
 import { CairnClient, type HeldLock } from '../../src/client/index.js';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import { Cluster, NODES } from './cluster-processes.js';
 import { afterwards, temporaryDirectory, until } from './data-directory.js';
 import { PARTITIONS } from './partition-keys.js';
@@ -26,7 +26,7 @@ test('a lock outlives the leader of its partition, and the next one gets it when
     return client;
   };
   const { body } = await cluster.manage('n1', '/api/v1/cluster');
-  const { partition } = placeKey(Buffer.from('lock:{job}'), PARTITIONS);
+  const { partition } = hashKey(Buffer.from('lock:{job}'), PARTITIONS);
   const leader = (JSON.parse(body) as ClusterStatus).partitions[partition]!.leader!;
   const others = NODES.filter((node) => node !== leader);
 

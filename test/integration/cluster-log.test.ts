@@ -5,8 +5,8 @@ import { afterwards, temporaryDirectory, until } from './data-directory.js';
 
 const LOST = 'partitions have no leader';
 const BACK = 'all partitions have a leader again';
-/** See `LeaderWatch`. */
-const MOST_LINES_AN_OUTAGE = 7;
+/** See `LeaderMonitor`. */
+const MAX_LINES_AN_OUTAGE = 7;
 
 /** The lines of the node's log with that message. */
 function said(cluster: Cluster, node: string, message: string): Record<string, unknown>[] {
@@ -46,7 +46,7 @@ test('what a node of a cluster logs of its start and of a lost majority', async 
     await until('the outage is logged', () => said(cluster, 'n1', LOST).length > before);
     await cluster.startNode('n2');
     await until('its end is logged', () => said(cluster, 'n1', BACK).length > ends);
-    assert.ok(said(cluster, 'n1', LOST).length <= before + MOST_LINES_AN_OUTAGE);
+    assert.ok(said(cluster, 'n1', LOST).length <= before + MAX_LINES_AN_OUTAGE);
     assert.equal(said(cluster, 'n1', 'ready').length, 1);
   });
 });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Agent } from 'node:http';
 import { join } from 'node:path';
 import { Loopback } from '../../bench/runner/loopback.js';
-import { PATIENCE_MS } from './data-directory.js';
+import { TIMEOUT_MS } from './data-directory.js';
 import { call, keepAliveAgent } from './http-call.js';
 import { keyOfEachPartition } from './partition-keys.js';
 import { startServer, type ServerProcess } from './server-process.js';
@@ -105,7 +105,7 @@ export class Cluster {
     const started = performance.now();
     for (;;) {
       const answer = await this.call(name, 'GET', path);
-      if (answer.status !== 503 || performance.now() - started > PATIENCE_MS) return answer;
+      if (answer.status !== 503 || performance.now() - started > TIMEOUT_MS) return answer;
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
   }
@@ -129,7 +129,7 @@ export class Cluster {
       if (answer?.status === 200) return;
       const found = answer === null ? 'no answer' : answer.body;
       assert.ok(
-        performance.now() - started < PATIENCE_MS,
+        performance.now() - started < TIMEOUT_MS,
         `Rule recovery-within-5-s: a majority that can talk recovers; found ${found}`,
       );
       await new Promise((resolve) => setTimeout(resolve, 20));

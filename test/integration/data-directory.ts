@@ -13,7 +13,7 @@ import { call, type Answer } from './http-call.js';
 export const SMALL = ['--memtable-size-mb', '1', '--log-segment-size-mb', '18'];
 
 /** Long enough for everything that does happen, also on a very busy machine. */
-export const PATIENCE_MS = 120_000;
+export const TIMEOUT_MS = 120_000;
 
 const cleanups = new WeakMap<TestContext, (() => unknown)[]>();
 
@@ -54,9 +54,9 @@ export function listing(directory: string): Record<string, string> {
 
 /** Waits for something that the node does in the background. */
 export async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + PATIENCE_MS;
+  const deadline = performance.now() + TIMEOUT_MS;
   while (!(await holds())) {
-    assert.ok(performance.now() < deadline, `not within ${PATIENCE_MS / 1000} s: ${what}`);
+    assert.ok(performance.now() < deadline, `not within ${TIMEOUT_MS / 1000} s: ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
 }

@@ -1,12 +1,12 @@
 import { openNode, type Node, type NodeOptions } from '../../src/node/node.js';
 import type { NodeService } from '../../src/service/node-service.js';
 import type { BatchOperation, Condition } from '../../src/commands/command.js';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import type { SimMachine } from '../sim/sim-machine.js';
 import { aloneOn } from './alone.js';
 import { collectItems } from '../../src/reads/scan-items.js';
 import { LocalOnly } from '../service/local-only.js';
-import { batch, put, remove, type PutWishes, type Written } from '../sim/writing.js';
+import { batch, put, remove, type PutOptions, type Written } from '../sim/writing.js';
 
 /**
  * A node on a simulated machine, for tests of one situation. All its keys are in one partition by
@@ -42,7 +42,7 @@ export class SimNode {
     return this.machine.scheduler.run(promise, limitMs);
   }
 
-  put(name: string, value: string, wishes: PutWishes = {}): Promise<Written> {
+  put(name: string, value: string, wishes: PutOptions = {}): Promise<Written> {
     return put(new LocalOnly(this.service), name, value, wishes);
   }
 
@@ -62,7 +62,7 @@ export class SimNode {
       const { bytes, start, length } = this.service.found;
       return Buffer.from(bytes.slice(start, start + length)).toString();
     }
-    const version = await this.service.get(placeKey(key, this.service.partitionCount), { at: 0 });
+    const version = await this.service.get(hashKey(key, this.service.partitionCount), { at: 0 });
     return version === null ? null : Buffer.from(version.value).toString();
   }
 

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
 import { SILENT_LOGGER, type Logger } from '../../src/base/logger.js';
 import { Prng } from '../../src/base/prng.js';
-import { WriteWatch } from '../../src/node/write-watch.js';
+import { WriteMonitor } from '../../src/node/write-watch.js';
 import { Scheduler } from '../sim/ports/scheduler.js';
 import { SimClock } from '../sim/ports/sim-clock.js';
 
@@ -20,7 +20,7 @@ class World {
       (fields, text) =>
         void this.lines.push([level, text, fields]);
     const logger = { ...SILENT_LOGGER, info: take('info'), warn: take('warn') };
-    new WriteWatch({ refusal: () => this.refusal, clock: new SimClock(this.scheduler), logger });
+    new WriteMonitor({ refusal: () => this.refusal, clock: new SimClock(this.scheduler), logger });
   }
 
   async be(refusal: CairnError | null, forMs: number): Promise<void> {

@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { History, type HistoryOptions, type NodeGauges } from '../../src/observability/metrics-history.js';
+import {
+  MetricsHistory,
+  type MetricsHistoryOptions,
+  type NodeGauges,
+} from '../../src/observability/metrics-history.js';
 import { Metrics, ROUTE_GET, ROUTE_MANAGEMENT, ROUTE_PUT } from '../../src/observability/metrics.js';
 import { RequestKinds } from '../../src/api/binary/request-kinds.js';
 import { ManualClock } from '../api/binary/harness.js';
@@ -8,11 +12,15 @@ import { ManualClock } from '../api/binary/harness.js';
 const GAUGES: NodeGauges = { logBytes: 1, tableBytes: 2, compactedBytes: 0, memoryBytes: 3, loopDelayP99Ms: 1.234 };
 const STEP_MS = 10_000;
 
-function start(options: Partial<HistoryOptions> = {}): { clock: ManualClock; metrics: Metrics; history: History } {
+function start(options: Partial<MetricsHistoryOptions> = {}): {
+  clock: ManualClock;
+  metrics: Metrics;
+  history: MetricsHistory;
+} {
   const clock = new ManualClock();
   const metrics = new Metrics();
   const diskSpace = (): Promise<{ freeBytes: number }> => Promise.resolve({ freeBytes: 5 });
-  const history = new History({ clock, traffic: metrics.traffic, gauges: () => GAUGES, diskSpace, ...options });
+  const history = new MetricsHistory({ clock, traffic: metrics.traffic, gauges: () => GAUGES, diskSpace, ...options });
   return { clock, metrics, history };
 }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Attempts, backOffMs } from '../../src/ports/backoff.js';
+import { Backoff, backOffMs } from '../../src/ports/backoff.js';
 import type { Clock } from '../../src/ports/clock.js';
 
 test('pauses between attempts double up to the longest one, and end before the timeout', async () => {
@@ -17,7 +17,7 @@ test('pauses between attempts double up to the longest one, and end before the t
     },
     defer: queueMicrotask,
   };
-  const attempts = new Attempts(clock, 1000, 100, 300);
+  const attempts = new Backoff(clock, 1000, 100, 300);
   while (!attempts.areOver) await attempts.pause();
   assert.deepEqual(pausesMs, [100, 200, 300, 300]);
 });

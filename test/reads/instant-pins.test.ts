@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../src/base/prng.js';
 import { instantOfTime } from '../../src/base/times.js';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import { SimNode } from '../node/sim-node.js';
 import { SimMachine } from '../sim/sim-machine.js';
 
@@ -12,7 +12,7 @@ async function started(): Promise<{
   readonly read: (at: number) => Promise<number | undefined>;
 }> {
   const node = await SimNode.start(SimMachine.first(new Prng(1)));
-  const key = placeKey(Buffer.from('a'), node.service.partitionCount);
+  const key = hashKey(Buffer.from('a'), node.service.partitionCount);
   return {
     node,
     timeIn: (ms) => instantOfTime(node.machine.clock.wallMs() + ms),

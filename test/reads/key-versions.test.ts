@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../src/base/prng.js';
 import { revisionToMs } from '../../src/groups/revision-clock.js';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import { SimNode } from '../node/sim-node.js';
 import { StagedCluster } from '../sim/cluster/staged-cluster.js';
 import { SimMachine } from '../sim/sim-machine.js';
@@ -42,7 +42,7 @@ async function writeAndCompare(seed: number): Promise<{ oldest: number; gone: nu
       oldest = Math.max(oldest, revisions.length);
       for (const at of [minRevision, ...revisions.flatMap((each) => [each - 1, each, each + 1])]) {
         if (at < minRevision) continue;
-        const found = await node.run(service.get(placeKey(Buffer.from(name), 1), { at }));
+        const found = await node.run(service.get(hashKey(Buffer.from(name), 1), { at }));
         const shown = shownAt(history, at, revisionToMs);
         assert.equal(found?.revision, shown?.revision, `seed ${seed}: ${name} at ${at}`);
       }
@@ -76,7 +76,7 @@ test('a page ends at 256 KiB, whatever the caller wants', async () => {
   const node = await SimNode.start(SimMachine.first(new Prng(1)), { logSegmentSizeBytes: 2 << 20 });
   const value = JSON.stringify('x'.repeat(12 << 10));
   for (let i = 0; i < 50; i++) assert.equal((await node.run(node.put('a', value))).code, 'ok');
-  const key = placeKey(Buffer.from('a'), 1);
+  const key = hashKey(Buffer.from('a'), 1);
   const sizes: number[] = [];
   for (let before = 0, isDone = false; !isDone;) {
     const { versions, done } = await node.run(node.service.versions(key, { before, limit: 40 }));

@@ -4,7 +4,7 @@ import { SILENT_LOGGER, type LogFields } from '../../src/base/logger.js';
 import type { Group } from '../../src/groups/group.js';
 import { PayloadSlabs } from '../../src/base/payload-slabs.js';
 import { RowReader, RowWriter } from '../../src/groups/rows.js';
-import { KnownSchemas } from '../../src/schemas/known-schemas.js';
+import { SchemaCache } from '../../src/schemas/known-schemas.js';
 import { ValueChecker } from '../../src/schemas/value-checker.js';
 import type { State, Version } from '../../src/commands/state.js';
 import { putOf } from '../sim/writing.js';
@@ -12,14 +12,14 @@ import { PLAIN_STATE } from '../commands/plain-state.js';
 
 const leading = (term: number): Group => ({ partition: 0, raft: { term } }) as unknown as Group;
 
-function knowing(epoch: number): KnownSchemas {
-  const known = new KnownSchemas({ longChecks: null as never, clock: { monotonicMs: () => 0 }, logger: SILENT_LOGGER });
+function knowing(epoch: number): SchemaCache {
+  const known = new SchemaCache({ longChecks: null as never, clock: { monotonicMs: () => 0 }, logger: SILENT_LOGGER });
   if (epoch > 0) known.changed({ epoch, schemas: [] });
   return known;
 }
 
 /** What a leader finds in its partition after the entry of another one. */
-function stateAfter(other: KnownSchemas): State {
+function stateAfter(other: SchemaCache): State {
   const rows = new RowWriter().open(new PayloadSlabs(1024));
   other.adopt(rows);
   const reader = new RowReader().open(rows.payload, 0, rows.length, 5);
@@ -56,7 +56,7 @@ test('a schema that only warns logs what it expects, and nothing of key and valu
   const lines: LogFields[] = [];
   const logger = { ...SILENT_LOGGER, warn: (fields: LogFields) => void lines.push(fields) };
   let nowMs = 0;
-  const known = new KnownSchemas({ longChecks: null as never, clock: { monotonicMs: () => (nowMs += 1000) }, logger });
+  const known = new SchemaCache({ longChecks: null as never, clock: { monotonicMs: () => (nowMs += 1000) }, logger });
   known.changed({ epoch: 1, schemas: [{ prefix: 'user/', mode: 'warn', version: 1, schema }] });
   const checker = new ValueChecker(known);
   for (const value of ['{"cards":{"secret":{"number":"secret, found secret"}}}', '{"secret":"secret"}']) {

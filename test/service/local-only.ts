@@ -13,7 +13,7 @@ import type {
   VersionsPage,
 } from '../../src/service/service.js';
 import { writeParts } from '../../src/commands/batch-parts.js';
-import { homeOf, type Command, type Done } from '../../src/commands/command.js';
+import { primaryPartitionOf, type Command, type Done } from '../../src/commands/command.js';
 import type { Key } from '../../src/commands/key.js';
 
 /**
@@ -56,7 +56,7 @@ export class LocalOnly implements Service {
   }
 
   write(command: Command, done: Done): void {
-    if (command.kind !== 'batch') this.#write(homeOf(command), command, done);
+    if (command.kind !== 'batch') this.#write(primaryPartitionOf(command), command, done);
     else writeParts(command, (partition, part, partDone) => this.#write(partition, part, partDone), done);
   }
 

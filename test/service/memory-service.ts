@@ -19,14 +19,14 @@ import { storedVersion } from '../../src/reads/record-view.js';
 import { isAbsentAt, isTombstone, recordExpiresAt } from '../../src/lsm/record.js';
 import type { Group } from '../../src/groups/group.js';
 import { USER_DATA } from '../../src/lsm/row-key.js';
-import { Retries } from '../../src/writes/idempotency/retries.js';
+import { Idempotency } from '../../src/writes/idempotency/retries.js';
 import { PayloadSlabs } from '../../src/base/payload-slabs.js';
 import { REVISION_EPOCH_MS, revisionAtMs } from '../../src/groups/revision-clock.js';
 import { RowReader, RowWriter } from '../../src/groups/rows.js';
 import { batchAnswer, type Command, type Done, type Outcome } from '../../src/commands/command.js';
 import { evaluate, problemOf } from '../../src/commands/evaluate.js';
 import type { State, Version } from '../../src/commands/state.js';
-import { placeKey, type Key } from '../../src/commands/key.js';
+import { hashKey, type Key } from '../../src/commands/key.js';
 import { PLAIN_STATE } from '../commands/plain-state.js';
 
 /** A key that a scan sees, with the version at its instant. */
@@ -77,7 +77,7 @@ export class MemoryStore implements Omit<Service, 'write' | 'openWatch'> {
   nowMs = REVISION_EPOCH_MS + 1;
   readonly #histories = new Map<string, History>();
   readonly #systemRows = new Map<string, Version>();
-  readonly #retries = new Retries(PARTITIONS);
+  readonly #retries = new Idempotency(PARTITIONS);
   readonly #rows = new RowWriter();
   readonly #reader = new RowReader();
   #revision = 4096;
@@ -87,7 +87,7 @@ export class MemoryStore implements Omit<Service, 'write' | 'openWatch'> {
   }
 
   tryGet(key: Uint8Array, start: number, length: number): 'found' | 'absent' | 'blocked' {
-    const { partition, bytes } = placeKey(key.subarray(start, start + length), PARTITIONS);
+    const { partition, bytes } = hashKey(key.subarray(start, start + length), PARTITIONS);
     this.triedPartition = partition;
     if (this.blocked) return 'blocked';
     const version = this.#versionAt(bytes, 0);

@@ -5,7 +5,7 @@ import { Prng } from '../../src/base/prng.js';
 import { REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../src/groups/revision-clock.js';
 import { NodeService } from '../../src/service/node-service.js';
 import type { NodeStatus } from '../../src/service/service.js';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import { SimNode } from '../node/sim-node.js';
 import { SimMachine } from '../sim/sim-machine.js';
 import { deletionOf, putOperation } from '../sim/writing.js';
@@ -73,7 +73,7 @@ test('a delete of an expired key names a revision at which the key is absent, al
   await machine.scheduler.runFor(60_000);
   const alone = await node.run(node.delete('timed'));
   const [inBatch] = await node.run(node.batch([deletionOf(1, 'timed')]));
-  const key = placeKey(Buffer.from('timed'), 1);
+  const key = hashKey(Buffer.from('timed'), 1);
   assert.ok((await node.run(node.service.get(key, { at: written }))) !== null);
   for (const { deleted, revision } of [alone, inBatch!]) {
     assert.equal(deleted, false);
@@ -159,9 +159,9 @@ test('a put with an instant of expiry ends then; one whose instant has passed hi
   const { revision } = await node.run(node.put('past', 'old'));
   await node.run(node.put('past', 'new', { expiresAtMs: nowMs - HOUR_MS }));
   assert.equal(await node.run(node.get('past')), null);
-  const before = await node.run(node.service.get(placeKey(Buffer.from('past'), 1), { at: revision }));
+  const before = await node.run(node.service.get(hashKey(Buffer.from('past'), 1), { at: revision }));
   assert.equal(Buffer.from(before!.value).toString(), 'old', 'a read of the past still finds it');
-  const soon = await node.run(node.service.get(placeKey(Buffer.from('soon'), 1), { at: 0 }));
+  const soon = await node.run(node.service.get(hashKey(Buffer.from('soon'), 1), { at: 0 }));
   assert.equal(soon?.expiresAtMs, nowMs + 60_000);
   await machine.scheduler.runFor(60_000);
   assert.equal(await node.run(node.get('soon')), null);

@@ -4,7 +4,7 @@ import type { CairnError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import type { StoredVersion } from '../../src/codec/versions.js';
 import type { Condition } from '../../src/commands/command.js';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import { SimNode } from '../node/sim-node.js';
 import { NodeHistory, type Item, type Write } from './node-history.js';
 import { PowerLoss } from './ports/power-loss.js';
@@ -139,7 +139,7 @@ class Clients {
       version = { value: bytes.slice(start, start + length), revision, expiresAtMs, contentType };
     } else if (outcome === 'blocked') {
       try {
-        version = await service.get(placeKey(key, service.partitionCount), { at: 0 });
+        version = await service.get(hashKey(key, service.partitionCount), { at: 0 });
       } catch (error) {
         this.#failed(error);
         return undefined;

@@ -7,9 +7,9 @@ import { createNodeJobs, type NodeJobs } from '../../src/node/node-jobs.js';
 import type { RoutedService } from '../../src/service/routing/routed-service.js';
 import type { StoredVersion } from '../../src/codec/versions.js';
 import type { Condition } from '../../src/commands/command.js';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import { aloneOn } from '../node/alone.js';
-import { batch, deletionOf, put, putOperation, remove, type PutWishes } from './writing.js';
+import { batch, deletionOf, put, putOperation, remove, type PutOptions } from './writing.js';
 import type { CrashScript } from './crash-harness.js';
 import { SimLogWriter } from './ports/sim-log-writer.js';
 import type { SimMachine } from './sim-machine.js';
@@ -363,14 +363,14 @@ class NodeWorld {
   async #get(name: string): Promise<StoredVersion | null> {
     const key = Buffer.from(name);
     const outcome = this.#service.tryGet(key, 0, key.length);
-    if (outcome === 'blocked') return this.#service.get(placeKey(key, this.#service.partitionCount), { at: 0 });
+    if (outcome === 'blocked') return this.#service.get(hashKey(key, this.#service.partitionCount), { at: 0 });
     if (outcome === 'absent') return null;
     const { bytes, start, length, revision, expiresAtMs, contentType } = this.#service.found;
     return { value: bytes.slice(start, start + length), revision, expiresAtMs, contentType };
   }
 
   /** The revision, or null when the write was refused or its condition did not hold. */
-  async #write(name: string, value: string, wishes: PutWishes = {}): Promise<number | null> {
+  async #write(name: string, value: string, wishes: PutOptions = {}): Promise<number | null> {
     const { error, revision } = await put(this.#service, name, value, wishes);
     if (error === null) {
       this.#noteRevision(revision);

@@ -1,5 +1,5 @@
 import type { PastVersion } from '../../src/codec/versions.js';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import type { Service } from '../../src/service/service.js';
 
 export interface History {
@@ -14,7 +14,7 @@ export async function versionsOf(
   name: string,
   limit = 0,
 ): Promise<History> {
-  const key = placeKey(Buffer.from(name), service.partitionCount);
+  const key = hashKey(Buffer.from(name), service.partitionCount);
   const versions: PastVersion[] = [];
   for (;;) {
     const page = await service.versions(key, { before: versions.at(-1)?.revision ?? 0, limit });

@@ -10,7 +10,7 @@ import {
   type Put,
   type Retry,
 } from '../../src/commands/command.js';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import { withRetry } from '../../src/writes/idempotency/idempotency-keys.js';
 
 /** What tests write to. */
@@ -25,7 +25,7 @@ export interface Written {
   readonly error: CairnError | null;
 }
 
-export interface PutWishes {
+export interface PutOptions {
   readonly ttlSeconds?: number;
   readonly expiresAtMs?: number;
   readonly contentType?: string;
@@ -34,12 +34,12 @@ export interface PutWishes {
 
 type Bytes = string | Uint8Array;
 
-export function putOf(partitionCount: number, key: Bytes, value: Bytes, wishes: PutWishes = {}): Put {
+export function putOf(partitionCount: number, key: Bytes, value: Bytes, wishes: PutOptions = {}): Put {
   const { ttlSeconds = 0, expiresAtMs = 0, contentType = '', condition = null } = wishes;
   const expiry = { ttlSeconds, expiresAtMs };
   return {
     kind: 'put',
-    key: placeKey(bytesOf(key), partitionCount),
+    key: hashKey(bytesOf(key), partitionCount),
     value: bytesOf(value),
     contentType,
     expiry,
@@ -48,11 +48,11 @@ export function putOf(partitionCount: number, key: Bytes, value: Bytes, wishes: 
 }
 
 export function putOperation(partitionCount: number, key: Bytes, value: Bytes): BatchOperation {
-  return plainPut(placeKey(bytesOf(key), partitionCount), bytesOf(value));
+  return plainPut(hashKey(bytesOf(key), partitionCount), bytesOf(value));
 }
 
 export function deletionOf(partitionCount: number, key: Bytes): BatchOperation {
-  return { kind: 'delete', key: placeKey(bytesOf(key), partitionCount), condition: null };
+  return { kind: 'delete', key: hashKey(bytesOf(key), partitionCount), condition: null };
 }
 
 export function write(target: WriteTarget, command: Command): Promise<Outcome> {
@@ -82,18 +82,18 @@ export function keyed(target: WriteTarget, key: string): WriteTarget {
   };
 }
 
-export function put(target: WriteTarget, key: Bytes, value: Bytes, wishes: PutWishes = {}): Promise<Written> {
+export function put(target: WriteTarget, key: Bytes, value: Bytes, wishes: PutOptions = {}): Promise<Written> {
   return write(target, putOf(target.partitionCount, key, value, wishes)).then(written);
 }
 
 /** Does the same as `put` of JSON with a merge patch that is not an object. */
-export function mergeWhole(target: WriteTarget, key: Bytes, value: Bytes, wishes: PutWishes = {}): Promise<Written> {
+export function mergeWhole(target: WriteTarget, key: Bytes, value: Bytes, wishes: PutOptions = {}): Promise<Written> {
   const { value: patch, key: placed, expiry, condition } = putOf(target.partitionCount, key, value, wishes);
   return write(target, { kind: 'patch', format: 'merge', key: placed, patch, expiry, condition }).then(written);
 }
 
 export function remove(target: WriteTarget, name: Bytes, condition: Condition | null = null): Promise<Written> {
-  const key = placeKey(bytesOf(name), target.partitionCount);
+  const key = hashKey(bytesOf(name), target.partitionCount);
   return write(target, { kind: 'delete', key, condition }).then(written);
 }
 

@@ -3,12 +3,12 @@ import { test } from 'node:test';
 import { Prng } from '../../src/base/prng.js';
 import type { Group } from '../../src/groups/group.js';
 import { plainPut, type Put } from '../../src/commands/command.js';
-import { keyName, placeKey } from '../../src/commands/key.js';
+import { keyName, hashKey } from '../../src/commands/key.js';
 import { LeaderLocks } from '../../src/transactions/leader-locks.js';
 import type { OpenRecords } from '../../src/transactions/open-records.js';
 import { SimMachine } from '../sim/sim-machine.js';
 
-const key = placeKey(Buffer.from('hot'), 1);
+const key = hashKey(Buffer.from('hot'), 1);
 const group = { partition: 0, isServing: true, raft: { term: 1 } } as unknown as Group;
 
 /** Locks of one partition whose only key is locked until `free` is called. */

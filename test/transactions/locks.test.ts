@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../src/base/mutations.js';
-import { watchPlaces, type Place } from '../../src/base/places.js';
+import { watchFailpoints, type Failpoint } from '../../src/base/places.js';
 import { REVISIONS_PER_MS } from '../../src/groups/revision-clock.js';
 import { RowReader } from '../../src/groups/rows.js';
 import type { CairnError } from '../../src/base/errors.js';
 import { plainPut, type Outcome } from '../../src/commands/command.js';
-import { placeKey } from '../../src/commands/key.js';
-import { EndStep } from '../../src/transactions/end-step.js';
-import type { OpenLock } from '../../src/transactions/open-record.js';
+import { hashKey } from '../../src/commands/key.js';
+import { ResolveStep } from '../../src/transactions/end-step.js';
+import type { OpenIntent } from '../../src/transactions/open-record.js';
 import { versionsOf, type History } from '../sim/versions-of.js';
 import { put, write, type Written } from '../sim/writing.js';
 import type { Host } from '../sim/cluster/sim-cluster.js';
@@ -16,13 +16,13 @@ import { answered, PARTITIONS, txnOf, TxnWorld } from './txn-world.js';
 
 afterEach(() => {
   plantMutations([]);
-  watchPlaces(null);
+  watchFailpoints(null);
 });
 
 /** Runs `act` when the code comes to a place for the first time. */
-function at(place: Place, act: () => void): void {
+function at(place: Failpoint, act: () => void): void {
   let isDone = false;
-  watchPlaces({
+  watchFailpoints({
     takes: () => false,
     passed: (passed) => {
       if (passed !== place || isDone) return;
@@ -178,7 +178,7 @@ test('Rule locked-keys-stay: a node knows its locks after a restart, also when t
 
 test('the end of a lock shares the entry of the next write, and comes at once when a write wants its key', async () => {
   const { world, keys, home, other } = await twoLeaders(18);
-  const { partition } = placeKey(Buffer.from(keys[1]), PARTITIONS);
+  const { partition } = hashKey(Buffer.from(keys[1]), PARTITIONS);
   const neighbour = world.keysOf(partition, 2)[1]!;
   const { raft } = world.group(other, partition);
   const { records, writer } = other.running!.node.transactions;
@@ -201,7 +201,7 @@ test('the end of a lock shares the entry of the next write, and comes at once wh
 
 test('an entry ends a lock once, also if several nodes have asked for that', async () => {
   const { world, keys, home, other } = await twoLeaders(18);
-  const { partition } = placeKey(Buffer.from(keys[1]), PARTITIONS);
+  const { partition } = hashKey(Buffer.from(keys[1]), PARTITIONS);
   const neighbour = world.keysOf(partition, 2)[1]!;
   const group = world.group(other, partition);
   const { records, writer, participants, locks } = other.running!.node.transactions;
@@ -209,14 +209,14 @@ test('an entry ends a lock once, also if several nodes have asked for that', asy
   for (const next of ['put', 'end'] as const) {
     const txn = answered(await world.run(world.txn(home, { put: { [keys[0]]: 'new', [keys[1]]: 'new' } })));
     await world.until('the end of the lock waits', () => !writer.ends.isEmpty);
-    const [{ attempt }] = [...records.of(partition).locks.values] as [OpenLock];
+    const [{ attempt }] = [...records.of(partition).locks.values] as [OpenIntent];
     const committed = { revision: txn.revision, succeeded: true };
     const again = participants.answerEnd({ partition, attempt, committed, canWait: true });
     if (next === 'put') await world.run(put(world.serviceOf(other), neighbour, '"put"'));
     else {
       // As one that had to wait for its turn.
       const latestTrusted = (): number => host.latestTrusted;
-      const step = new EndStep({ group, attempt, committed, partitionCount: PARTITIONS, latestTrusted, locks });
+      const step = new ResolveStep({ group, attempt, committed, partitionCount: PARTITIONS, latestTrusted, locks });
       await world.run(new Promise((resolve) => assert.equal(writer.write(partition, step, resolve), null)));
     }
     const { data, revision } = group.raft.entry(group.raft.lastIndex);
@@ -232,7 +232,7 @@ test('an entry ends a lock once, also if several nodes have asked for that', asy
 
 test('a stale read of a key that transactions change is no older than others', async () => {
   const { world, keys, home, other } = await twoLeaders(16);
-  const key = placeKey(Buffer.from(keys[1]), PARTITIONS);
+  const key = hashKey(Buffer.from(keys[1]), PARTITIONS);
   let [oldestMs, reads] = [0, 0];
   let isOver = false;
   const reading = async (): Promise<void> => {
@@ -262,7 +262,7 @@ test('a stale read of a key says how long a transaction has had it', async () =>
   let stalenessMs = 0;
   const onStaleness = (ms: number): void => void (stalenessMs = ms);
   const options = { at: 0, consistency: 'stale', onStaleness } as const;
-  const key = placeKey(Buffer.from(keys[1]), PARTITIONS);
+  const key = hashKey(Buffer.from(keys[1]), PARTITIONS);
   const found = await world.run(other.running!.node.localService.get(key, options));
   const isOld = Buffer.from(found!.value).toString() === '"old"';
   assert.ok(isOld && stalenessMs >= world.scheduler.nowMs - answeredMs, `${stalenessMs} ms`);
@@ -275,7 +275,7 @@ test('Rule outcomes-are-final: only the leader of the home says what became of a
   const told: unknown[] = [];
   const ask = (node: Host): void => {
     const { coordinator, records } = node.running!.node.transactions;
-    const { partition } = placeKey(Buffer.from(keys[1]), PARTITIONS);
+    const { partition } = hashKey(Buffer.from(keys[1]), PARTITIONS);
     const [lock] = other.running!.node.transactions.records.of(partition).locks.values;
     assert.ok(records.isRead(0));
     void coordinator.outcomeOf(lock!.attempt, 0).then((outcome) => told.push(outcome));
@@ -350,7 +350,7 @@ test('a get sees an answered transaction at once, also when the clock of its hom
 test('Rule locked-keys-stay: while the locks of a new snapshot are read, the partition takes no writes', async () => {
   const { world, keys, home, other } = await twoLeaders(10);
   const { host, localService, transactions } = other.running!.node;
-  const key = placeKey(Buffer.from(keys[1]), PARTITIONS);
+  const key = hashKey(Buffer.from(keys[1]), PARTITIONS);
   let refusal: CairnError | null | undefined;
   at('txn-locked', () => {
     const group = host.groups[key.partition]!;
@@ -374,7 +374,7 @@ test('a put in a transaction may expire at any instant, also long ago and after 
     [Date.UTC(9999, 0), 'x'],
   ] as const) {
     const success = keys.map((name) => ({
-      ...plainPut(placeKey(Buffer.from(name), PARTITIONS), Buffer.from('"x"')),
+      ...plainPut(hashKey(Buffer.from(name), PARTITIONS), Buffer.from('"x"')),
       expiry: { ttlSeconds: 0, expiresAtMs },
     }));
     answered(await world.run(write(service, { kind: 'txn', compares: [], success, failure: [] })));
@@ -399,7 +399,7 @@ test('Transactions wait for younger ones only: many of the same keys in any orde
 
 test('while transactions go on, the ends of locks and the deletions of decisions need no entries of their own', async () => {
   const { world, keys, home, other } = await twoLeaders(22);
-  const { partition } = placeKey(Buffer.from(keys[1]), PARTITIONS);
+  const { partition } = hashKey(Buffer.from(keys[1]), PARTITIONS);
   const entries = (): number => world.group(home, 0).raft.lastIndex + world.group(other, partition).raft.lastIndex;
   const before = entries();
   const count = 200;
@@ -416,7 +416,7 @@ test('Rule no-lock-stays: a decision is deleted also while all later transaction
   const { world, keys, home } = await twoLeaders(23);
   answered(await world.run(world.txn(home, { put: { [keys[0]]: 1, [keys[1]]: 'no number' } })));
   const put = txnOf({ put: { [keys[0]]: 2 } });
-  const increment = { kind: 'increment', key: placeKey(Buffer.from(keys[1]), PARTITIONS), path: '', by: 1 } as const;
+  const increment = { kind: 'increment', key: hashKey(Buffer.from(keys[1]), PARTITIONS), path: '', by: 1 } as const;
   for (let i = 0; i < 30; i++) {
     const outcome = await world.run(write(world.serviceOf(home), { ...put, success: [...put.success, increment] }));
     assert.ok(outcome instanceof Error);

@@ -8,14 +8,14 @@ import { RowReader, RowWriter } from '../../src/groups/rows.js';
 import { recordExpiresAt } from '../../src/lsm/record.js';
 import { LATEST, TRANSACTIONS, USER_DATA } from '../../src/lsm/row-key.js';
 import type { State, Version } from '../../src/commands/state.js';
-import { Retries } from '../../src/writes/idempotency/retries.js';
+import { Idempotency } from '../../src/writes/idempotency/retries.js';
 import type { Attempt } from '../../src/transactions/attempt.js';
-import { DecideStep } from '../../src/transactions/decide-step.js';
-import { EndStep, type Committed } from '../../src/transactions/end-step.js';
-import { Forgettable } from '../../src/transactions/forgettable.js';
+import { CommitStep } from '../../src/transactions/decide-step.js';
+import { ResolveStep, type Committed } from '../../src/transactions/end-step.js';
+import { CleanupQueue } from '../../src/transactions/forgettable.js';
 import type { LeaderLocks } from '../../src/transactions/leader-locks.js';
 import { LiveAttempt } from '../../src/transactions/live-attempt.js';
-import { LockStep, type LockedPart } from '../../src/transactions/lock-step.js';
+import { PrepareStep, type LockedPart } from '../../src/transactions/lock-step.js';
 import type { OpenRecords } from '../../src/transactions/open-records.js';
 import { partsOf } from '../../src/commands/txn-parts.js';
 import { PLAIN_STATE } from '../commands/plain-state.js';
@@ -51,7 +51,7 @@ const EMPTY: State = { revision: 1, read: () => null, ...PLAIN_STATE };
 
 const TXN = txnOf({ put: { a: 1, b: 2, c: 3, d: 4, e: 5 } });
 
-function decide(locked: Partial<LockedPart>): { readonly live: LiveAttempt; readonly step: DecideStep } {
+function decide(locked: Partial<LockedPart>): { readonly live: LiveAttempt; readonly step: CommitStep } {
   const [home, other] = partsOf(TXN);
   const live = new LiveAttempt(ATTEMPT, AGE);
   const branch = { problem: null, results: other!.txn.success.map(() => ({ kind: 'written' }) as const) };
@@ -66,8 +66,8 @@ function decide(locked: Partial<LockedPart>): { readonly live: LiveAttempt; read
   };
   const others = [{ part: other!, locked: found }];
   const latestTrusted = (): number => 10_000;
-  const given = { group: leading(TERM), txn: TXN, retries: new Retries(8), patienceMs: 0, latestTrusted };
-  return { live, step: new DecideStep({ ...given, live, home: home!, others, forgettable: new Forgettable() }) };
+  const given = { group: leading(TERM), txn: TXN, retries: new Idempotency(8), patienceMs: 0, latestTrusted };
+  return { live, step: new CommitStep({ ...given, live, home: home!, others, forgettable: new CleanupQueue() }) };
 }
 
 test('Rule only-live-attempts-decide: neither an attempt that was given up nor one of an earlier term is decided', () => {
@@ -103,14 +103,22 @@ test('Rule no-value-escapes-its-schema: a transaction is tried again when schema
 function end(committed: Committed | null, txn = txnOf({ put: { a: 'new' } }), clockLag = 0): ReturnType<Entry['rows']> {
   const records = { lockedKeyCount: () => 0 } as unknown as OpenRecords;
   const locking = new Entry();
-  const lock = new LockStep({ group: leading(TERM), attempt: ATTEMPT, age: AGE, txn, patienceMs: 0, records, locks });
+  const lock = new PrepareStep({
+    group: leading(TERM),
+    attempt: ATTEMPT,
+    age: AGE,
+    txn,
+    patienceMs: 0,
+    records,
+    locks,
+  });
   assert.ok(!(lock.evaluate({ ...EMPTY, clockLag }, LIMITS, 100, locking.writer) instanceof CairnError));
   const [row] = locking.rows(100);
   assert.equal(row!.namespace, TRANSACTIONS, 'a lock changes no data of users');
   const state = { revision: 1, read: () => row!.record, ...PLAIN_STATE };
   const ending = new Entry();
   const latestTrusted = (): number => 10_000;
-  const step = new EndStep({
+  const step = new ResolveStep({
     group: leading(TERM),
     attempt: ATTEMPT,
     committed,
@@ -160,6 +168,6 @@ test('a lock is refused if the entry that ends it would not fit, as it could nev
   const state: State = { revision: 1, read: () => there, ...PLAIN_STATE };
   const limits = { maxValueBytes: 1000, maxEntryBytes: 2500 };
   const options = { group: leading(TERM), attempt: ATTEMPT, age: AGE, txn, patienceMs: 0, records, locks };
-  const outcome = new LockStep(options).evaluate(state, limits, 100, new Entry().writer);
+  const outcome = new PrepareStep(options).evaluate(state, limits, 100, new Entry().writer);
   assert.equal(outcome instanceof CairnError && outcome.code, 'too_large');
 });

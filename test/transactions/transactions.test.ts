@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
 import type { Outcome, Txn } from '../../src/commands/command.js';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import { put, remove, write } from '../sim/writing.js';
 import { answered, PARTITIONS, TxnWorld } from './txn-world.js';
 
@@ -37,7 +37,7 @@ test('an error names the place of its operation in the whole transaction', async
   for (const wrong of [0, 3]) {
     await world.run(world.put(node!, keys[wrong]!, 'text'));
     const success = keys.map((key) => {
-      return { kind: 'increment', key: placeKey(Buffer.from(key), PARTITIONS), path: '', by: 1 } as const;
+      return { kind: 'increment', key: hashKey(Buffer.from(key), PARTITIONS), path: '', by: 1 } as const;
     });
     const txn = { kind: 'txn', compares: [], success, failure: [] } as const;
     const outcome = await world.run(write(world.serviceOf(node!), txn));
@@ -105,7 +105,7 @@ test('patches in a transaction are limited by what they read and write, not only
   const patch = Buffer.from(JSON.stringify([...grow, { op: 'replace', path: '', value: ['x'.repeat(1000)] }]));
   const patches = (count: number): Txn['success'] =>
     Array.from({ length: count }, () => {
-      const operation = { kind: 'patch', key: placeKey(Buffer.from(key!), PARTITIONS), format: 'json', patch } as const;
+      const operation = { kind: 'patch', key: hashKey(Buffer.from(key!), PARTITIONS), format: 'json', patch } as const;
       return { ...operation, expiry: null, condition: null };
     });
   const run = (success: Txn['success']): Promise<Outcome> =>

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { CairnError } from '../../src/base/errors.js';
 import type { Compare, Outcome, Txn, TxnOperation } from '../../src/commands/command.js';
-import { placeKey, type Key } from '../../src/commands/key.js';
+import { hashKey, type Key } from '../../src/commands/key.js';
 import type { Service } from '../../src/service/service.js';
 import { StagedCluster } from '../sim/cluster/staged-cluster.js';
 import type { Host } from '../sim/cluster/sim-cluster.js';
@@ -85,7 +85,7 @@ export function txnOf(wish: Wish): Txn {
 }
 
 function keyOf(key: string): Key {
-  return placeKey(Buffer.from(key), PARTITIONS);
+  return hashKey(Buffer.from(key), PARTITIONS);
 }
 
 /** The answer of a transaction that must not fail. */

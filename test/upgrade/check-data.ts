@@ -2,7 +2,7 @@
 // so they can be repeated on the same nodes.
 import assert from 'node:assert/strict';
 import { LockHeldError, SchemaError, type CairnClient } from '../../src/client/index.js';
-import { PATIENCE_MS } from '../integration/data-directory.js';
+import { TIMEOUT_MS } from '../integration/data-directory.js';
 import { assertRestored, restore } from './backups.js';
 import { TODAY } from './builds.js';
 import type { Nodes } from './nodes.js';
@@ -61,7 +61,7 @@ async function checkHistory(client: CairnClient, { history, expiredRevision }: W
     listed.filter(isAnswered),
     history.filter(({ value }) => value !== null),
   );
-  const signal = AbortSignal.timeout(PATIENCE_MS);
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
   for await (const { type } of client.watch({ key: 'expired', since: expiredRevision, signal })) {
     assert.equal(type, 'expire');
     break;

@@ -6,12 +6,12 @@ import type { TestContext } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Loopback } from '../../bench/runner/loopback.js';
 import type { CairnClient } from '../../src/client/index.js';
-import { afterwards, PATIENCE_MS, temporaryDirectory } from '../integration/data-directory.js';
+import { afterwards, TIMEOUT_MS, temporaryDirectory } from '../integration/data-directory.js';
 import '../platform/backup/no-aws.js';
 import type { Build } from './builds.js';
 
 const PORTS = ['http', 'management', 'client', 'peer'] as const;
-const MOST_NODES = 4;
+const MAX_NODES = 4;
 const FLAGS = [
   ['--partitions', '4'],
   ['--log-segment-size-mb', '18'],
@@ -78,7 +78,7 @@ export class Nodes {
   /** Nodes that are no founders join. */
   static async claim(folder: string, founders: readonly string[]): Promise<Nodes> {
     const loopback = await Loopback.claim();
-    return new Nodes(folder, founders, loopback.host, await loopback.port(MOST_NODES * PORTS.length));
+    return new Nodes(folder, founders, loopback.host, await loopback.port(MAX_NODES * PORTS.length));
   }
 
   /** Of those that run. */
@@ -120,7 +120,7 @@ export class Nodes {
   }
 
   client(build: Build, token = this.token): CairnClient {
-    const patience = { deadlineMs: PATIENCE_MS, connectTimeoutMs: 30_000 };
+    const patience = { deadlineMs: TIMEOUT_MS, connectTimeoutMs: 30_000 };
     const client = new build.Client({ endpoints: this.endpoints, ...patience, ...(token !== '' && { token }) });
     this.#clients.push(client);
     return client;
@@ -137,7 +137,7 @@ export class Nodes {
       ...call.headers,
     };
     const body = call.body === undefined ? null : JSON.stringify(call.body);
-    const deadline = performance.now() + PATIENCE_MS;
+    const deadline = performance.now() + TIMEOUT_MS;
     for (; ; await pause(50)) {
       const url = `http://${this.#address(call.node ?? this.names[0]!, port)}/api/v1${path}`;
       const [status, text] = await answerTo(url, { method, headers, body });
@@ -168,7 +168,7 @@ export class Nodes {
   /** Runs Node.js to its end. */
   async node(args: readonly string[], variables: NodeJS.ProcessEnv = {}, input = ''): Promise<Ended> {
     const { child, ended } = this.#spawn(args, variables, input);
-    const limit = setTimeout(() => child.kill('SIGKILL'), PATIENCE_MS);
+    const limit = setTimeout(() => child.kill('SIGKILL'), TIMEOUT_MS);
     return ended.finally(() => clearTimeout(limit));
   }
 
@@ -206,7 +206,7 @@ export class Nodes {
 
   async #ready(build: Build, name: string): Promise<void> {
     const { child, ended } = this.#running.get(name)!;
-    const deadline = performance.now() + PATIENCE_MS;
+    const deadline = performance.now() + TIMEOUT_MS;
     for (; ; await pause(100)) {
       const [status, text] = await answerTo(`http://${this.#address(name, 'management')}/readyz`);
       if (status === 200) return;

@@ -4,7 +4,7 @@ import { CairnError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import type { Clock } from '../../src/ports/clock.js';
 import type { Outcome, Patch } from '../../src/commands/command.js';
-import { placeKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/commands/key.js';
 import { NodeService } from '../../src/service/node-service.js';
 import { SimNode } from '../node/sim-node.js';
 import { SimMachine } from '../sim/sim-machine.js';
@@ -45,7 +45,7 @@ async function nodeWithSlowPatches(stepMs: number): Promise<SlowNode> {
       new Promise((resolve) => {
         const command: Patch = {
           kind: 'patch',
-          key: placeKey(Buffer.from('key'), 1),
+          key: hashKey(Buffer.from('key'), 1),
           format: 'merge',
           patch: Buffer.from(`{"${name}":1}`),
           expiry: null,

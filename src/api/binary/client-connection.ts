@@ -1,5 +1,5 @@
 import type { Identity } from '../../access/identity.js';
-import type { KnownAccess } from '../../access/known-access.js';
+import type { Authenticator } from '../../access/known-access.js';
 import type { RateLimits } from '../../access/rate-limits.js';
 import { AssertionFailure, unreachable } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
@@ -33,7 +33,7 @@ import {
 import { FrameSplitter } from '../../codec/frame.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Connection } from '../../ports/network.js';
-import type { KeptWriters } from '../kept-writers.js';
+import type { WriterPool } from '../kept-writers.js';
 import type { ReadOptions, Service } from '../../service/service.js';
 import type { AuditLog } from '../../observability/audit-log.js';
 import type { BodyBudget } from '../body-budget.js';
@@ -58,7 +58,7 @@ export interface ConnectionHost {
   readonly limits: TcpLimits;
   readonly logger: Logger;
   /** Null: the port has no authentication. */
-  readonly access: KnownAccess | null;
+  readonly access: Authenticator | null;
   /** For clients that don't have to say who they are. */
   readonly requests: UnaryRequests;
   requestsOf(service: Service, user: string): UnaryRequests;
@@ -69,7 +69,7 @@ export interface ConnectionHost {
   readonly rateLimits: RateLimits;
   clusterMap(): ClusterMapFields;
   readonly writer: AnswerWriter;
-  readonly writers: KeptWriters;
+  readonly writers: WriterPool;
   readonly reader: HotRequestReader;
   readonly draining: boolean;
   /** For requests that have not arrived as a whole. */
@@ -525,7 +525,7 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     this.#wake();
   }
 
-  get writers(): KeptWriters {
+  get writers(): WriterPool {
     return this.#host.writers;
   }
 

@@ -1,9 +1,9 @@
 import { CairnError } from '../../base/errors.js';
-import type { KeptWriters } from '../kept-writers.js';
+import type { WriterPool } from '../kept-writers.js';
 
 /** The connection, as a stream sees it. */
 export interface StreamOwner {
-  readonly writers: KeptWriters;
+  readonly writers: WriterPool;
   /** False while too much output waits for the peer. `resume` is called when that ends. */
   readonly acceptsPages: boolean;
   /** The stream has ended with its last page, or with this error. */

@@ -20,7 +20,7 @@ import {
 } from '../../commands/command.js';
 import { conditionOf, patchOf, putOf, storedType } from '../../commands/operation-codec.js';
 import { answerFields, type CommandFields } from '../../commands/command-codec.js';
-import { placeKey } from '../../commands/key.js';
+import { hashKey } from '../../commands/key.js';
 import { MAX_BOUND_BYTES } from '../../reads/user-keys.js';
 import { withRetry } from '../../writes/idempotency/idempotency-keys.js';
 import type { StoredVersion } from '../../codec/versions.js';
@@ -202,7 +202,7 @@ function onceCommandOf(fields: CommandFields, checks: CommandChecks): CheckedCom
 function checkedPatch(fields: PatchFields, checks: CommandChecks): Patch {
   const problem = patchProblem(fields, checks);
   if (problem !== null) throw problem;
-  return patchOf(placeKey(fields.key ?? NO_BYTES, checks.partitionCount), fields);
+  return patchOf(hashKey(fields.key ?? NO_BYTES, checks.partitionCount), fields);
 }
 
 function patchProblem(fields: PatchFields, { limits }: CommandChecks): CairnError | null {
@@ -260,7 +260,7 @@ function batchOf(fields: readonly OperationFields[], checks: CommandChecks): Che
 }
 
 function operationOf({ put, delete: deletion }: OperationFields, partitionCount: number): Put | Delete {
-  const key = placeKey((put ?? deletion)!.key!, partitionCount);
+  const key = hashKey((put ?? deletion)!.key!, partitionCount);
   return put ? putOf(key, put) : { kind: 'delete', key, condition: conditionOf(deletion!.condition) };
 }
 

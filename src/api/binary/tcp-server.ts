@@ -1,4 +1,4 @@
-import type { KnownAccess } from '../../access/known-access.js';
+import type { Authenticator } from '../../access/known-access.js';
 import { NO_RATE_LIMITS, type RateLimits } from '../../access/rate-limits.js';
 import { CairnError } from '../../base/errors.js';
 import { SILENT_LOGGER, type Logger } from '../../base/logger.js';
@@ -6,7 +6,7 @@ import { HotRequestReader } from '../../codec/client-hot-codec.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Listener, Network } from '../../ports/network.js';
 import { BodyBudget } from '../body-budget.js';
-import { KeptWriters } from '../kept-writers.js';
+import { WriterPool } from '../kept-writers.js';
 import type { Metrics } from '../../observability/metrics.js';
 import type { Service } from '../../service/service.js';
 import type { AuditLog } from '../../observability/audit-log.js';
@@ -22,7 +22,7 @@ import { UnaryRequests } from './unary-requests.js';
 export interface TcpServerOptions {
   readonly service: Service;
   /** Default: nobody has to say who he is. */
-  readonly access?: KnownAccess | null;
+  readonly access?: Authenticator | null;
   readonly network: Network;
   readonly clock: Clock;
   readonly host: string;
@@ -49,7 +49,7 @@ const DRAIN_POLL_MS = 20;
 /** The server of the binary client protocol (proto/README.md). */
 export class TcpServer implements ConnectionHost {
   readonly service: Service;
-  readonly access: KnownAccess | null;
+  readonly access: Authenticator | null;
   readonly limits: TcpLimits;
   readonly logger: Logger;
   readonly requests: UnaryRequests;
@@ -60,7 +60,7 @@ export class TcpServer implements ConnectionHost {
   readonly rateLimits: RateLimits;
   readonly clusterMap: () => ClusterMapFields;
   readonly writer = new AnswerWriter();
-  readonly writers = new KeptWriters();
+  readonly writers = new WriterPool();
   readonly reader = new HotRequestReader();
   readonly bodies: BodyBudget;
   draining = false;

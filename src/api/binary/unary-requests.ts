@@ -3,9 +3,9 @@ import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import type { HotRequestReader } from '../../codec/client-hot-codec.js';
 import type { Request, ResponseFields } from '../../codec/client-protocol.js';
-import { homeOf, isGet, plainPut, type Command, type Done } from '../../commands/command.js';
+import { primaryPartitionOf, isGet, plainPut, type Command, type Done } from '../../commands/command.js';
 import type { CommandFields } from '../../commands/command-codec.js';
-import { placeKey } from '../../commands/key.js';
+import { hashKey } from '../../commands/key.js';
 import type { StoredVersion } from '../../codec/versions.js';
 import type { Caller, MultiGetResult, ReadOptions } from '../../service/service.js';
 import type { TcpLimits } from './limits.js';
@@ -79,7 +79,7 @@ export class UnaryRequests {
     const client = clientStart < 0 ? '' : clientName(bytes, clientStart);
     const retry = clientStart < 0 ? null : ({ by: 'session', client, slot, sequence, isRepeated: repeated } as const);
     const value = bytes.subarray(valueStart, valueStart + valueLength);
-    const key = placeKey(bytes.subarray(keyStart, keyStart + keyLength), this.#checks.partitionCount);
+    const key = hashKey(bytes.subarray(keyStart, keyStart + keyLength), this.#checks.partitionCount);
     this.#service.write(plainPut(key, value, retry), this.#putCall(sink, id, key.partition).done);
   }
 
@@ -96,7 +96,7 @@ export class UnaryRequests {
     const { refused } = checked;
     const { kind } = checked.command;
     const call = findsValues(checked.command) ? 'read' : 'write';
-    sink.began(call, checked.command.kind === 'batch' ? -1 : homeOf(checked.command));
+    sink.began(call, checked.command.kind === 'batch' ? -1 : primaryPartitionOf(checked.command));
     this.#service.write(checked.command, (outcome) => {
       sink.ended(call);
       if (outcome instanceof CairnError) sink.answerError(id, outcome);
@@ -119,7 +119,7 @@ export class UnaryRequests {
       sink.answerError(id, problem);
       return;
     }
-    const key = placeKey(copyBytes(bytes), this.#checks.partitionCount);
+    const key = hashKey(copyBytes(bytes), this.#checks.partitionCount);
     if (options.consistency === 'stale') {
       let stalenessMs = 0;
       const onStaleness = (ms: number): void => void (stalenessMs = ms);
@@ -143,7 +143,7 @@ export class UnaryRequests {
       sink.answerError(id, problem);
       return;
     }
-    const key = placeKey(copyBytes(given!), this.#checks.partitionCount);
+    const key = hashKey(copyBytes(given!), this.#checks.partitionCount);
     const options = { before: before ?? 0, limit: limit ?? 0, caller: sink };
     this.#waitFor(sink, id, key.partition, this.#service.versions(key, options), ({ versions, ...page }) =>
       sink.answer({ id, versions: { versions: [...versions], ...page } }),

@@ -1,5 +1,5 @@
 import { GuardedCalls } from '../../access/guarded-service.js';
-import type { KnownAccess } from '../../access/known-access.js';
+import type { Authenticator } from '../../access/known-access.js';
 import { AssertionFailure } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
@@ -27,7 +27,7 @@ export interface ForwardedCallsOptions {
   readonly local: LocalService;
   readonly map: PartitionMap;
   /** Default: rights are not checked. */
-  readonly access?: KnownAccess;
+  readonly access?: Authenticator;
   readonly clock: Clock;
   readonly logger: Logger;
   /** A write was taken that came in through another node. */
@@ -49,7 +49,7 @@ const FORWARDABLE: Readonly<Record<'get' | 'versions' | Command['kind'], true>> 
 };
 /** Calls that are being executed, and their bytes, of all nodes together. */
 const DEFAULT_MAX_CALLS = 16_384;
-const MOST_SENDERS = 10_000;
+const MAX_SENDERS = 10_000;
 const DEFAULT_MAX_BYTES = 64 << 20;
 /** Values were checked where they came in, and frames between nodes have checksums. */
 const checkedBefore = (): null => null;
@@ -57,7 +57,7 @@ const checkedBefore = (): null => null;
 /** Answers what other nodes send on because this node leads the partitions, or holds their data. */
 export class ForwardedCalls {
   readonly #requestsFrom: (nodeId: string, user: Principal, isChecked: boolean) => UnaryRequests;
-  readonly #access: KnownAccess | null;
+  readonly #access: Authenticator | null;
   /** By the node that sends them, their user, and whether its rights are checked here too. */
   readonly #requests = new Map<string, UnaryRequests>();
   readonly #clock: Clock;
@@ -136,7 +136,7 @@ export class ForwardedCalls {
     const name = user === '' ? nodeId : `${nodeId} ${isChecked} ${user}`;
     let requests = this.#requests.get(name);
     if (requests === undefined) {
-      if (this.#requests.size >= MOST_SENDERS) this.#requests.clear();
+      if (this.#requests.size >= MAX_SENDERS) this.#requests.clear();
       this.#requests.set(name, (requests = this.#requestsFrom(nodeId, user, isChecked)));
     }
     return requests;

@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import { homeOf, type Batch, type Command, type Done } from '../../commands/command.js';
+import { primaryPartitionOf, type Batch, type Command, type Done } from '../../commands/command.js';
 import type { Key } from '../../commands/key.js';
 import type { StoredVersion } from '../../codec/versions.js';
 import type {
@@ -38,7 +38,7 @@ export class NeverForwards implements KeyCalls {
   }
 
   #take(command: Command, done: Done): CairnError | null {
-    const partition = command.kind === 'batch' ? partitionOfAll(command) : homeOf(command);
+    const partition = command.kind === 'batch' ? partitionOfAll(command) : primaryPartitionOf(command);
     if (partition === null) {
       return new CairnError('protocol_error', 'expected a batch of keys in one partition, found none or several');
     }

@@ -14,7 +14,7 @@ export interface AuditedCall {
 
 const NAMED_IN_QUERY: ReadonlySet<string> = new Set(['key', 'prefix', 'startKey', 'endKey']);
 /** Who puts a token in a path by mistake finds only its beginning in the log. */
-const MOST_ID_LENGTH = 64;
+const MAX_ID_LENGTH = 64;
 const VARIABLE = /\{(\w+)\}/;
 
 /** As the OpenAPI description writes it: `/api/v1/kv/*` becomes `/api/v1/kv/{key}`. */
@@ -36,7 +36,7 @@ export function auditedCall(template: string, request: HttpRequest, identity: Id
     const found = isWholeRest ? request.getUrl().slice(variable.index) : (request.getParameter(0) ?? '');
     const whole = decoded(found);
     // No token has a "#", and names of another issuer's users may differ only at their end.
-    names[name] = isWholeRest || FOREIGN_USER_NAME.test(whole) ? whole : whole.slice(0, MOST_ID_LENGTH);
+    names[name] = isWholeRest || FOREIGN_USER_NAME.test(whole) ? whole : whole.slice(0, MAX_ID_LENGTH);
   }
   for (const part of (request.getQuery() ?? '').split('&')) {
     const end = part.indexOf('=');
@@ -71,5 +71,5 @@ function decoded(text: string): string {
 }
 
 function shortened(names: Readonly<Record<string, string>>): Record<string, string> {
-  return Object.fromEntries(Object.entries(names).map(([name, text]) => [name, text.slice(0, MOST_ID_LENGTH)]));
+  return Object.fromEntries(Object.entries(names).map(([name, text]) => [name, text.slice(0, MAX_ID_LENGTH)]));
 }

@@ -1,6 +1,6 @@
 import { CairnError } from '../../base/errors.js';
 import type { Identity } from '../../access/identity.js';
-import type { KnownAccess } from '../../access/known-access.js';
+import type { Authenticator } from '../../access/known-access.js';
 import type { AnswerTarget } from './response/answer.js';
 import { isSameHost, type BrowserGuard } from './browser-guard.js';
 import type { Route } from './routes.js';
@@ -30,7 +30,7 @@ const COOKIE_VALUE = new RegExp(`(?:^|; )${COOKIE_NAME}=([^;]*)`);
  * user lacks the right that the route names.
  */
 export function identify(
-  access: KnownAccess,
+  access: Authenticator,
   { right, isAboutAccess }: Pick<Route, 'right' | 'isAboutAccess'>,
   request: HttpRequest,
   guard: BrowserGuard,

@@ -18,9 +18,9 @@ const [HOST, ORIGIN, FETCH_SITE, FETCH_MODE] = ['host', 'origin', 'sec-fetch-sit
 const EXPOSED_HEADERS =
   'ETag, Link, RateLimit, RateLimit-Policy, Retry-After, X-Cairn-Expires-At, X-Cairn-Node, X-Cairn-Partition, X-Cairn-Staleness-Ms, X-Request-Id';
 /** What is known about hosts is cleared at this size, so that no client can fill the memory. */
-const MOST_KNOWN_HOSTS = 1000;
+const MAX_KNOWN_HOSTS = 1000;
 /** Of a value of `Host` that is remembered: a name has at most 253 characters. */
-const MOST_HOST_LENGTH = 260;
+const MAX_HOST_LENGTH = 260;
 
 /**
  * Refuses requests from web pages that the operator did not allow. A page of any site could reach a
@@ -100,7 +100,7 @@ export class BrowserGuard {
         `Host: expected ${expected} or a name given with --allow-host, found "${host.slice(0, 100)}"`,
       );
     }
-    if (this.#acceptedHosts.size === MOST_KNOWN_HOSTS) this.#acceptedHosts.clear();
+    if (this.#acceptedHosts.size === MAX_KNOWN_HOSTS) this.#acceptedHosts.clear();
     this.#acceptedHosts.add(host);
     return null;
   }
@@ -109,8 +109,8 @@ export class BrowserGuard {
     const known = this.#names.get(host);
     if (known !== undefined) return known;
     const name = hostName(host);
-    if (this.#names.size === MOST_KNOWN_HOSTS) this.#names.clear();
-    if (host.length <= MOST_HOST_LENGTH) this.#names.set(host, name);
+    if (this.#names.size === MAX_KNOWN_HOSTS) this.#names.clear();
+    if (host.length <= MAX_HOST_LENGTH) this.#names.set(host, name);
     return name;
   }
 }

@@ -3,13 +3,13 @@ import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
 import type { Metrics } from '../../observability/metrics.js';
 import type { Identity } from '../../access/identity.js';
-import type { KnownAccess } from '../../access/known-access.js';
+import type { Authenticator } from '../../access/known-access.js';
 import type { Service } from '../../service/service.js';
 import { NO_RATE_LIMITS, type RateLimits } from '../../access/rate-limits.js';
 import type { AuditLog } from '../../observability/audit-log.js';
 import type { SlowRequestLog } from '../../observability/slow-requests.js';
 import { ByteWriter } from '../../codec/items/byte-writer.js';
-import { KeptWriters } from '../kept-writers.js';
+import { WriterPool } from '../kept-writers.js';
 import { BodyBudget } from '../body-budget.js';
 import type { BrowserGuard } from './browser-guard.js';
 import { KeyDecoder } from './request/key.js';
@@ -30,7 +30,7 @@ export interface HttpContextOptions {
   /** As `HistoryBegin.revision`. Default: 0. */
   readonly storeBegin?: (() => number) | undefined;
   /** Null: the port has no authentication. */
-  readonly access?: KnownAccess | null;
+  readonly access?: Authenticator | null;
   readonly metrics: Metrics;
   readonly clock: Pick<Clock, 'monotonicMs' | 'defer'>;
   readonly random: Pick<Random, 'uint32'>;
@@ -54,7 +54,7 @@ export class HttpContext {
   readonly nodeId: string;
   readonly partitionCount: number;
   readonly storeBegin: () => number;
-  readonly access: KnownAccess | null;
+  readonly access: Authenticator | null;
   readonly metrics: Metrics;
   readonly clock: Pick<Clock, 'monotonicMs' | 'defer'>;
   readonly logger: Logger;
@@ -71,7 +71,7 @@ export class HttpContext {
   readonly scanner = new JsonScanner();
   readonly writer = new ByteWriter(SCRATCH_BYTES, SCRATCH_BYTES);
   /** For answers that take longer than the current call stack. */
-  readonly writers = new KeptWriters();
+  readonly writers = new WriterPool();
   /** True once the node shuts down: each answer then closes its connection. */
   draining = false;
   /** Answers that wait for slow clients. */

@@ -1,4 +1,4 @@
-import type { KnownAccess } from '../../access/known-access.js';
+import type { Authenticator } from '../../access/known-access.js';
 import { NO_RATE_LIMITS, type RateLimits } from '../../access/rate-limits.js';
 import type { Logger } from '../../base/logger.js';
 import type { Clock } from '../../ports/clock.js';
@@ -22,7 +22,7 @@ export interface HttpServerOptions extends BrowserGuardOptions, DataCalls {
   /** As `HistoryBegin.revision`. Default: 0. */
   readonly storeBegin?: () => number;
   /** Default: nobody has to say who he is. */
-  readonly access?: KnownAccess | null;
+  readonly access?: Authenticator | null;
   readonly metrics: Metrics;
   readonly clock: Clock;
   readonly random: Random;

@@ -5,11 +5,11 @@ import {
   LISTED,
   LOGGED_IN,
   LOGIN_MS,
-  MOST_TOKEN_MS,
+  MAX_TOKEN_MS,
   mustHave,
   noAdministrator,
   type AccessChange,
-  type AccessSet,
+  type AuthConfig,
 } from '../../access/access-set.js';
 import { describedChange, type DescribedChange } from '../../access/described-change.js';
 import type { Identity } from '../../access/identity.js';
@@ -60,14 +60,14 @@ type Answer = Readonly<{ status?: number; body: object }>;
 const PATH = '/api/v1/auth';
 /** A revoked token is remembered for so much longer than it counts, as other clocks may be behind. */
 const CLOCKS_MS = 3_600_000;
-const MOST_BODY_BYTES = 64 << 10;
+const MAX_BODY_BYTES = 64 << 10;
 const WRONG_CURRENT_PASSWORD = 'currentPassword: expected the password that counts until now, found another one';
 const DEFAULT_TOKEN_SECONDS = 90 * 24 * 3600;
 const LOCAL_USER_NAME = /^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$/;
 const USER_NAME = new RegExp(`${LOCAL_USER_NAME.source}|${FOREIGN_USER_NAME.source}`);
 const PASSWORD_HASH = /^\$argon2id\$v=19\$m=(\d{1,6}),t=(\d{1,2}),p=1\$[\w+/]{22,88}\$[\w+/]{43,88}$/;
-const MOST_HASH_KIB = 64 << 10;
-const MOST_HASH_PASSES = 4;
+const MAX_HASH_KIB = 64 << 10;
+const MAX_HASH_PASSES = 4;
 const ROLE_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
 
 /** Users, roles and tokens (docs/operate/security.md). */
@@ -141,7 +141,7 @@ function addUserRoutes(
   admin: Pick<Route, 'metric' | 'right' | 'isAboutAccess'>,
   anyUser: Pick<Route, 'metric' | 'right' | 'isAboutAccess'>,
 ): void {
-  const entry = ({ name, password, roles }: AccessSet['users'][number]): object => ({
+  const entry = ({ name, password, roles }: AuthConfig['users'][number]): object => ({
     name,
     roles,
     hasPassword: password !== '',
@@ -268,8 +268,8 @@ function addTokenRoutes(
       withBody(target, [], ['user', 'note', 'ttl'], async (members) => {
         const user = textOf(members, 'user') ?? mustBe(target.identity).user;
         const ttl = 'ttl' in members ? secondsOfJson(JSON.stringify(members['ttl'])) : DEFAULT_TOKEN_SECONDS;
-        if (!(ttl >= 1 && ttl * 1000 <= MOST_TOKEN_MS)) {
-          throw wrong('ttl', `seconds from 1 to ${MOST_TOKEN_MS / 1000}, or a duration such as "30d"`);
+        if (!(ttl >= 1 && ttl * 1000 <= MAX_TOKEN_MS)) {
+          throw wrong('ttl', `seconds from 1 to ${MAX_TOKEN_MS / 1000}, or a duration such as "30d"`);
         }
         const note = (textOf(members, 'note') ?? '').slice(0, 200);
         const createdAtMs = access.known.nowMs;
@@ -296,7 +296,7 @@ function addTokenRoutes(
         if (notOwn !== null) throw notOwn;
         const { nowMs } = access.known;
         // A token of another issuer may live longer than a login.
-        const longestMs = nowMs + (id.startsWith(LOGGED_IN) ? LOGIN_MS : MOST_TOKEN_MS);
+        const longestMs = nowMs + (id.startsWith(LOGGED_IN) ? LOGIN_MS : MAX_TOKEN_MS);
         const expiresAtMs = isOwn ? Math.min(longestMs, identity.proof.expiresAtMs + CLOCKS_MS) : longestMs;
         const revoked = { id, expiresAtMs, ...(isOwn && { user: identity.user }) };
         return stored(await change(calls, target, { what: 'no-token', nowMs, ...revoked }), { id });
@@ -421,7 +421,7 @@ function rateLimitOf(text: unknown): RateLimit {
   }
 }
 
-async function setOf({ access }: AccessCalls): Promise<Pick<AccessSet, 'users' | 'roles' | 'tokens'>> {
+async function setOf({ access }: AccessCalls): Promise<Pick<AuthConfig, 'users' | 'roles' | 'tokens'>> {
   return (await access.latest()) ?? { users: [], roles: [], tokens: [] };
 }
 
@@ -450,7 +450,7 @@ function withBody(
   run: (members: Members) => Promise<Answer>,
 ): void {
   const exchange = new Exchange(target);
-  readBody(exchange, MOST_BODY_BYTES, (body) => {
+  readBody(exchange, MAX_BODY_BYTES, (body) => {
     const names = [...required.map((name) => `"${name}"`), ...optional.map((name) => `"${name}"?`)].join(', ');
     let members: unknown;
     try {
@@ -485,7 +485,7 @@ function hashOf(password: unknown, identity: Identity | null): string | null {
   const { hash } = password as Members;
   const [, memory, passes] = (typeof hash === 'string' && PASSWORD_HASH.exec(hash)) || [];
   // A costly one would keep the logins of others waiting.
-  const isCheap = Number(memory) <= MOST_HASH_KIB && Number(passes) <= MOST_HASH_PASSES;
+  const isCheap = Number(memory) <= MAX_HASH_KIB && Number(passes) <= MAX_HASH_PASSES;
   if (!isCheap || Object.keys(password).length > 1) throw wrong('password', 'text, or {"hash": a hash of argon2id}');
   const refusal = identity?.clusterRefusal('admin') ?? null;
   if (refusal !== null) throw refusal;

@@ -32,11 +32,11 @@ export interface BackupCalls {
 }
 
 const PATH = '/api/v1/backup';
-const MOST_BODY_BYTES = 16 << 10;
+const MAX_BODY_BYTES = 16 << 10;
 const SETTINGS = ['endpoint', 'region', 'addressing', 'accessKeyId', 'secretAccessKey', 'sessionToken'];
 const MEMBERS = ['address', 'keep', 'baseEvery', ...SETTINGS];
 const DEFAULTS = { keep: '7d,4w,12m', baseEvery: '1d' };
-const LEAST_BASE_MS = 60_000;
+const MIN_BASE_MS = 60_000;
 const common = { metric: ROUTE_MANAGEMENT, right: 'backup' } as const;
 /** A backup has all keys and the hashes of passwords, so only users may begin one as soon as there are some. */
 const change = { ...common, isAboutAccess: true } as const;
@@ -80,13 +80,13 @@ export function addBackupRoutes(routes: Routes, backups: BackupCalls): void {
     takesBody: true,
     handle(target) {
       const exchange = new Exchange(target);
-      readBody(exchange, MOST_BODY_BYTES, (body) => {
+      readBody(exchange, MAX_BODY_BYTES, (body) => {
         const { address, keep = DEFAULTS.keep, baseEvery = DEFAULTS.baseEvery, ...settings } = membersOf(body);
         // Each node would understand a relative path in its own way.
         if (!/^(?:\/|s3:\/\/|file:\/\/\/)/.test(address ?? '')) throw wrong('address', 's3://bucket/prefix or /folder');
         if (!backups.isKeep(keep)) throw wrong('keep', 'for example 7d,4w,12m');
         const baseEveryMs = secondsOrDurationToMs(baseEvery);
-        if (!(baseEveryMs >= LEAST_BASE_MS)) throw wrong('baseEvery', 'a duration of at least 1m, for example 1d');
+        if (!(baseEveryMs >= MIN_BASE_MS)) throw wrong('baseEvery', 'a duration of at least 1m, for example 1d');
         set(exchange, { address: address!, settings, keep, baseEveryMs }).catch((error: unknown) =>
           exchange.fail(error),
         );
@@ -97,7 +97,7 @@ export function addBackupRoutes(routes: Routes, backups: BackupCalls): void {
     ...change,
     handle(target) {
       const exchange = new Exchange(target);
-      const none = { address: '', settings: {}, keep: DEFAULTS.keep, baseEveryMs: LEAST_BASE_MS };
+      const none = { address: '', settings: {}, keep: DEFAULTS.keep, baseEveryMs: MIN_BASE_MS };
       set(exchange, none).catch((error: unknown) => exchange.fail(error));
     },
   });

@@ -9,7 +9,7 @@ import { addAccessRoutes, type AccessCalls } from './access-routes.js';
 import { addBackupRoutes, type BackupCalls } from './backup-routes.js';
 import { clusterStatus, type ClusterStatus } from './cluster-status.js';
 import { addConsoleRoutes, type ConsoleFile } from './console-files.js';
-import { STEP_SECONDS, type History, type NodeHistory } from '../../observability/metrics-history.js';
+import { STEP_SECONDS, type MetricsHistory, type NodeHistory } from '../../observability/metrics-history.js';
 import { changeLeader, changeNode, membersStatus, removeNode, type Members } from './members.js';
 import { askAllNodes } from './node-statuses.js';
 import { OPENAPI } from './openapi.js';
@@ -28,7 +28,7 @@ export interface ManagementServerOptions extends Omit<HttpServerOptions, 'access
   readonly upgrade: () => Promise<number>;
   /** Merges all tables; resolves when that is done. */
   readonly compact: () => Promise<unknown>;
-  readonly history: Pick<History, 'samples'>;
+  readonly history: Pick<MetricsHistory, 'samples'>;
   readonly recentSlowRequests: Pick<RecentSlowRequests, 'items' | 'thresholdMs'>;
   /** Default: the node has no console. */
   readonly consoleFiles?: readonly ConsoleFile[];

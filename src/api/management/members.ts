@@ -11,7 +11,7 @@ import { parseObject, unexpected } from './json-body.js';
 /** The part of `Membership` that the management port uses. */
 export type Members = Pick<Membership, 'request' | 'lead' | 'map' | 'moves'>;
 
-const MOST_BODY_BYTES = 4096;
+const MAX_BODY_BYTES = 4096;
 const FIELDS: ReadonlySet<string> = new Set(['id', 'weight', 'state']);
 
 const NOTHING: NodeMoves = { toCome: 0, toGo: 0 };
@@ -54,7 +54,7 @@ function memberEntries({ nodes }: ClusterMap): MemberEntry[] {
 
 /** `POST /api/v1/cluster/nodes`: `{"id", "weight"?, "state"?: "active" or "draining"}`. */
 export function changeNode(members: Members, exchange: Exchange): void {
-  readBody(exchange, MOST_BODY_BYTES, (body) => {
+  readBody(exchange, MAX_BODY_BYTES, (body) => {
     const { id, weight, state } = parseChange(body);
     const change = async (): Promise<ClusterAnswer> => {
       if (weight !== undefined) {
@@ -69,7 +69,7 @@ export function changeNode(members: Members, exchange: Exchange): void {
 
 /** `POST /api/v1/cluster/partitions/{n}/leader`: `{"node"}`. Answers when that node leads it. */
 export function changeLeader(members: Members, exchange: Exchange, partition: string): void {
-  readBody(exchange, MOST_BODY_BYTES, (body) => {
+  readBody(exchange, MAX_BODY_BYTES, (body) => {
     const expected = 'expected {"node": "n2"}';
     const found = parseObject(body, expected);
     const { node } = found;

@@ -1,11 +1,11 @@
 import { CairnError, CorruptionError } from '../../base/errors.js';
-import type { BackupPlace, Compressor } from '../../ports/backup-place.js';
+import type { BackupTarget, Compressor } from '../../ports/backup-place.js';
 import { parseLine, type OperationLine } from './line-reader.js';
 
 const LINE_FEED = 0x0a;
 
 export interface ReaderOptions {
-  readonly place: Pick<BackupPlace, 'read'>;
+  readonly place: Pick<BackupTarget, 'read'>;
   readonly compressor: Pick<Compressor, 'gunzip'>;
 }
 

@@ -19,14 +19,14 @@ export interface ChangesFile {
 }
 
 /** When the parts of a base were read. */
-export interface BaseInstants {
+export interface FullBackupRevisions {
   /** Of its first part. */
   readonly begun: number;
   /** Above `begun` if the base was interrupted. Then each key is as it was at an instant between them. */
   readonly revision: number;
 }
 
-export interface Base extends BaseInstants {
+export interface FullBackup extends FullBackupRevisions {
   readonly isWhole: boolean;
   /** In the order of their names. */
   readonly parts: readonly BackupFile[];
@@ -38,21 +38,21 @@ function digits(value: number, count: number): string {
   return String(value).padStart(count, '0');
 }
 
-function baseFile({ begun, revision }: BaseInstants, name: string, ending: string): string {
+function baseFile({ begun, revision }: FullBackupRevisions, name: string, ending: string): string {
   const suffix = revision === begun ? '' : `-${digits(revision, REVISION_DIGITS)}`;
   return `${BASES}${digits(begun, REVISION_DIGITS)}/${name}${suffix}${ending}`;
 }
 
-export function partName(base: BaseInstants, part: number): string {
+export function partName(base: FullBackupRevisions, part: number): string {
   return baseFile(base, digits(part, PART_DIGITS), LINES);
 }
 
 /** Names the parts that an interrupted base had when it went on at `revision`. */
-export function earlierName(base: BaseInstants): string {
+export function earlierName(base: FullBackupRevisions): string {
   return baseFile(base, 'earlier', '.json');
 }
 
-export function wholeName(base: BaseInstants): string {
+export function wholeName(base: FullBackupRevisions): string {
   return baseFile(base, 'whole', '.json');
 }
 
@@ -70,7 +70,7 @@ export function settingsRevision(name: string): number {
 }
 
 /** By revision. Ignores files with other names. An interrupted base counts with its last instant. */
-export function basesOf(files: readonly BackupFile[]): Base[] {
+export function fullBackupsOf(files: readonly BackupFile[]): FullBackup[] {
   const found = new Map<number, { whole: number[]; last: number; parts: BackupFile[]; earlier: string[] }>();
   for (const file of files) {
     const [, begun, kind, later = begun] =
@@ -83,7 +83,7 @@ export function basesOf(files: readonly BackupFile[]): Base[] {
     else if (kind === 'earlier') base.earlier.push(file.name);
     else base.parts.push(file);
   }
-  const bases = Array.from(found, ([begun, { whole, last, parts, earlier }]): Base => {
+  const bases = Array.from(found, ([begun, { whole, last, parts, earlier }]): FullBackup => {
     const isWhole = whole.length > 0;
     // Two nodes may have gone on with it.
     const revision = isWhole ? Math.min(...whole) : last;

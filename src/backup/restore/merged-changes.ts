@@ -2,14 +2,14 @@ import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { REVISIONS_PER_MS } from '../../base/times.js';
 import { sleep } from '../../ports/backoff.js';
-import type { BackupPlace, Compressor } from '../../ports/backup-place.js';
+import type { BackupTarget, Compressor } from '../../ports/backup-place.js';
 import type { Clock } from '../../ports/clock.js';
 import { readFile, unpack } from '../format/file-reader.js';
 import { CHANGES, changesName, changesOf, withoutParts, type ChangesFile } from '../format/names.js';
 import type { BackupTuning } from '../write/tuning.js';
 
 export interface MergeOptions {
-  readonly place: BackupPlace;
+  readonly place: BackupTarget;
   readonly compressor: Compressor;
   readonly clock: Clock;
   readonly tuning: Pick<BackupTuning, 'mergeMs' | 'mergedBytes' | 'fileBytes' | 'doubtMs'>;

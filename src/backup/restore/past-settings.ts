@@ -1,5 +1,5 @@
 import { CorruptionError } from '../../base/errors.js';
-import type { BackupPlace } from '../../ports/backup-place.js';
+import type { BackupTarget } from '../../ports/backup-place.js';
 import { SETTINGS, settingsRevision } from '../format/names.js';
 import { jsonOf } from './restore-plan.js';
 
@@ -22,7 +22,7 @@ const MEMBERS = {
  * As they were at a revision. The first file also counts for the time before it, as it is written soon after
  * the first base. Throws `corruption`.
  */
-export async function settingsAt(place: BackupPlace, revision: number): Promise<PastSettings> {
+export async function settingsAt(place: BackupTarget, revision: number): Promise<PastSettings> {
   const none = { isKnown: false, schemas: [], users: [], roles: [] };
   const files = await place.list(SETTINGS);
   const file = files.findLast(({ name }) => settingsRevision(name) <= revision) ?? files[0];

@@ -9,7 +9,7 @@ const PARTS_AHEAD = 2;
 /** There is one for every few seconds, most are small, and a store may take long for each. */
 const CHANGES_AHEAD = 16;
 /** They take some 500 MB. A Map has room for 16.7 million. */
-const MOST_CHANGED = 5_000_000;
+const MAX_CHANGED = 5_000_000;
 const SAMPLES = 1000;
 
 /** All keys from `start` up to `end`, which is not one of them. Null: no end. */
@@ -67,7 +67,7 @@ export class PastState {
 
   /** Reads the changes once. Throws `corruption` for a damaged file. */
   static async open(plan: RestorePlan, options: PastOptions, wanted: KeySpan): Promise<PastState> {
-    const { mostChanged = MOST_CHANGED } = options;
+    const { mostChanged = MAX_CHANGED } = options;
     const changed = new Map<string, number>();
     let { end } = wanted;
     for await (const { key, revision } of changesWithin(plan, options, wanted)) {

@@ -1,11 +1,11 @@
 import { CairnError, CorruptionError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { instantOfTime, revisionAtMs, revisionToMs } from '../../base/times.js';
-import type { BackupFile, BackupPlace } from '../../ports/backup-place.js';
+import type { BackupFile, BackupTarget } from '../../ports/backup-place.js';
 import { restorable, type Restorable } from '../write/keep.js';
 import {
   BASES,
-  basesOf,
+  fullBackupsOf,
   CHANGES,
   changesOf,
   earlierName,
@@ -13,8 +13,8 @@ import {
   partName,
   reachOf,
   wholeName,
-  type Base,
-  type BaseInstants,
+  type FullBackup,
+  type FullBackupRevisions,
   type ChangesFile,
 } from '../format/names.js';
 
@@ -36,7 +36,7 @@ export interface RestorePlan {
 }
 
 /** The id of the cluster whose backup is in the place. Throws `configuration` if there is none. */
-export async function clusterOf(place: BackupPlace): Promise<string> {
+export async function clusterOf(place: BackupTarget): Promise<string> {
   const marker = await place.read(MARKER);
   if (marker === null) throw new CairnError('configuration', `${place.address} has no backup: no file ${MARKER}`);
   return ownerIn(marker).clusterId;
@@ -60,8 +60,8 @@ export function ownerIn(marker: Uint8Array): { readonly clusterId: string; reado
  * Chooses the newest base at or below the target, and the changes from there on. Throws
  * `history_gone` if the backup does not have the revision, and `corruption` for a missing file.
  */
-export async function planRestore(place: BackupPlace, target: RestoreTarget): Promise<RestorePlan> {
-  const [bases, changes] = [basesOf(await place.list(BASES)), changesOf(await place.list(CHANGES))];
+export async function planRestore(place: BackupTarget, target: RestoreTarget): Promise<RestorePlan> {
+  const [bases, changes] = [fullBackupsOf(await place.list(BASES)), changesOf(await place.list(CHANGES))];
   const spans = restorable(bases, changes);
   const revision = revisionOf(target, spans);
   if (revision === undefined || !spans.some(({ from, to }) => from <= revision && revision <= to)) {
@@ -94,8 +94,8 @@ function revisionOf(target: RestoreTarget, spans: readonly Restorable[]): number
 }
 
 async function planFrom(
-  place: BackupPlace,
-  base: Base,
+  place: BackupTarget,
+  base: FullBackup,
   changes: readonly ChangesFile[],
   revision: number,
 ): Promise<RestorePlan> {
@@ -118,7 +118,10 @@ async function planFrom(
 }
 
 /** The names of the parts that an interrupted base had when it went on. Throws `corruption`. */
-export async function readEarlier(place: Pick<BackupPlace, 'read'>, base: BaseInstants): Promise<readonly string[]> {
+export async function readEarlier(
+  place: Pick<BackupTarget, 'read'>,
+  base: FullBackupRevisions,
+): Promise<readonly string[]> {
   const name = earlierName(base);
   const { parts } = jsonOf((await place.read(name)) ?? missing(name), name);
   if (Array.isArray(parts) && parts.every((part) => typeof part === 'string')) return parts;

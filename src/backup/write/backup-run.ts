@@ -2,15 +2,24 @@ import { CairnError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { revisionToMs } from '../../base/times.js';
-import type { BackupPlace } from '../../ports/backup-place.js';
+import type { BackupTarget } from '../../ports/backup-place.js';
 import { sleep } from '../../ports/backoff.js';
-import { BaseCopier } from './base-copier.js';
+import { FullBackupCopier } from './base-copier.js';
 import { ChangeCopier, type CopierOptions } from './change-copier.js';
 import { continuationOf } from './interrupted-base.js';
 import { outdated, restorable, type Keep } from './keep.js';
-import type { LeasedPlace } from './leased-place.js';
+import type { LeasedTarget } from './leased-place.js';
 import { mergeChanges } from '../restore/merged-changes.js';
-import { BASES, basesOf, CHANGES, changesOf, LEASE, MARKER, type Base, type BaseInstants } from '../format/names.js';
+import {
+  BASES,
+  fullBackupsOf,
+  CHANGES,
+  changesOf,
+  LEASE,
+  MARKER,
+  type FullBackup,
+  type FullBackupRevisions,
+} from '../format/names.js';
 import { ownerIn, planRestore } from '../restore/restore-plan.js';
 import { SettingsCopier, type Settings } from './settings-copier.js';
 
@@ -29,7 +38,7 @@ export interface BackupRunOptions extends Omit<CopierOptions, 'onTrouble'>, Owne
   readonly settings: () => Settings;
   readonly logger: Logger;
   /** Of the place. Null for one that anybody may write to. */
-  readonly lease: Pick<LeasedPlace, 'take' | 'keep' | 'isLost'> | null;
+  readonly lease: Pick<LeasedTarget, 'take' | 'keep' | 'isLost'> | null;
 }
 
 export interface BackupProgress {
@@ -42,7 +51,7 @@ export interface BackupProgress {
   readonly trouble: string | null;
 }
 
-const LOOK_MS = 1000;
+const POLL_INTERVAL_MS = 1000;
 const TROUBLE_SHOWN_MS = 10_000;
 
 /** Keeps a backup up to date until it is stopped. Another node may do the same at the same time. */
@@ -51,7 +60,7 @@ export class BackupRun {
   readonly #settings: SettingsCopier;
   readonly #startedMs: number;
   #changes: ChangeCopier | null = null;
-  #base: BaseCopier | null = null;
+  #base: FullBackupCopier | null = null;
   /** The changes follow on a whole base. Otherwise a new one is on its way. */
   #hasBase = false;
   /** Of that base. With fewer changes it can't be restored, if it was interrupted. */
@@ -146,15 +155,15 @@ export class BackupRun {
     if (marker === null) [this.#changes, this.#reachBefore] = [null, null];
     checkOwner(place, marker, this.#options);
     await lease?.take(() => this.#isStopped);
-    const [bases, files] = [basesOf(await place.list(BASES)), changesOf(await place.list(CHANGES))];
+    const [bases, files] = [fullBackupsOf(await place.list(BASES)), changesOf(await place.list(CHANGES))];
     this.#reachBefore = restorable(bases, files).at(-1)?.to ?? null;
     const rest = continuationOf(bases, files, this.#lostAt);
     const copier: CopierOptions = { ...this.#options, onTrouble: this.#onTrouble };
     // Behind a gap, what came before it can still be restored, and so can what comes behind a new base.
     let base =
-      rest === null || rest.whole === null ? await BaseCopier.begin(copier, rest === null ? Infinity : 0) : null;
+      rest === null || rest.whole === null ? await FullBackupCopier.begin(copier, rest === null ? Infinity : 0) : null;
     this.#hasBase = base === null || (this.#reachBefore !== null && bugPlanted('backup-gap-unsaid'));
-    let last: BaseInstants = base?.instants ?? rest!.whole!;
+    let last: FullBackupRevisions = base?.instants ?? rest!.whole!;
     this.#baseRevision = last.revision;
     const ownPosition = bugPlanted('backup-leader-own-position') ? this.#options.settings().revision : null;
     const from = rest === null ? last.revision : (ownPosition ?? rest.from);
@@ -172,7 +181,7 @@ export class BackupRun {
     let tidiedMs = -Infinity;
     try {
       while (!mustEnd()) {
-        if (nowMs() - revisionToMs(last.revision) >= baseEveryMs) base ??= await BaseCopier.begin(copier, 0);
+        if (nowMs() - revisionToMs(last.revision) >= baseEveryMs) base ??= await FullBackupCopier.begin(copier, 0);
         if (mustEnd()) break;
         if (base !== null) {
           last = base.instants;
@@ -186,13 +195,13 @@ export class BackupRun {
           if (damage && damage.file.to > last.begun) {
             // Nothing behind it can be restored without a new base.
             [this.#hasBase, this.#reachBefore] = [false, damage.file.from];
-            base = await BaseCopier.begin(copier, damage.file.to);
+            base = await FullBackupCopier.begin(copier, damage.file.to);
           }
           if (base === null && (await this.#lacksParts())) {
             [this.#hasBase, this.#reachBefore] = [false, null];
             // A place that loses the same file of each base must not be filled with them.
             if (clock.monotonicMs() - this.#replacedMs >= baseEveryMs) {
-              base = await BaseCopier.begin(copier, 0);
+              base = await FullBackupCopier.begin(copier, 0);
               this.#replacedMs = clock.monotonicMs();
             }
           }
@@ -200,7 +209,7 @@ export class BackupRun {
             throw new CairnError('unavailable', `${place.address}: files of the backup were deleted`);
           }
         }
-        await sleep(clock, LOOK_MS);
+        await sleep(clock, POLL_INTERVAL_MS);
       }
     } finally {
       isOver = true;
@@ -216,7 +225,7 @@ export class BackupRun {
     throw new CairnError('history_gone', text, { cause: failure });
   }
 
-  async #copyBase(base: BaseCopier): Promise<void> {
+  async #copyBase(base: FullBackupCopier): Promise<void> {
     const { logger, place, tuning, baseEveryMs } = this.#options;
     // Without an earlier base nothing new can be restored, so then speed counts most.
     const gentleMs = this.#hasBase ? Math.min(tuning.gentleMs, baseEveryMs / 2) : 0;
@@ -242,7 +251,7 @@ export class BackupRun {
         // Some places let nobody delete files for a while.
         await prune(place, keep, pruningMs(nowMs(), clock.wallMs()), mustEnd).catch(this.#onTrouble);
       }
-      await sleep(clock, LOOK_MS);
+      await sleep(clock, POLL_INTERVAL_MS);
     }
   }
 
@@ -251,7 +260,7 @@ export class BackupRun {
     const { place } = this.#options;
     const reach = this.#reach ?? 0;
     try {
-      const [bases, changes] = [basesOf(await place.list(BASES)), changesOf(await place.list(CHANGES))];
+      const [bases, changes] = [fullBackupsOf(await place.list(BASES)), changesOf(await place.list(CHANGES))];
       return (restorable(bases, changes).at(-1)?.to ?? 0) < reach;
     } catch (error) {
       this.#onTrouble(error as Error);
@@ -296,7 +305,7 @@ export class BackupRun {
       } catch (error) {
         this.#onTrouble(error as Error);
       }
-      await sleep(clock, LOOK_MS);
+      await sleep(clock, POLL_INTERVAL_MS);
     }
     if (lease?.isLost === true) this.#base?.stop();
   }
@@ -309,13 +318,13 @@ export class BackupRun {
 }
 
 /** Begins a backup. Throws `backup_refused` if the place has that of another cluster. */
-export async function claim(place: BackupPlace, { clusterId, id }: Owner): Promise<void> {
+export async function claim(place: BackupTarget, { clusterId, id }: Owner): Promise<void> {
   const marker = Buffer.from(JSON.stringify({ version: 1, clusterId, id }));
   if (!(await place.create(MARKER, marker))) checkOwner(place, await place.read(MARKER), { clusterId, id });
 }
 
 /** Only one cluster writes to a place. */
-function checkOwner(place: BackupPlace, marker: Uint8Array | null, { clusterId, id }: Owner): void {
+function checkOwner(place: BackupTarget, marker: Uint8Array | null, { clusterId, id }: Owner): void {
   // Otherwise a node whose mount is missing would begin a backup on its own disk.
   if (marker === null) {
     const advice = 'mount the place again, or begin a new backup there with `cairn backup start`';
@@ -338,7 +347,7 @@ export function pruningMs(newestMs: number, wallMs: number): number {
 
 /** Removes what is too old. Returns how many files. */
 export async function prune(
-  place: BackupPlace,
+  place: BackupTarget,
   keep: Keep,
   nowMs: number,
   mustEnd: () => boolean = () => false,
@@ -353,11 +362,11 @@ export async function prune(
 
 /** What `prune` removes, in its order. */
 export async function oldFiles(
-  place: BackupPlace,
+  place: BackupTarget,
   keep: Keep,
   nowMs: number,
 ): Promise<{ readonly names: readonly string[]; readonly bytes: number }> {
-  const [bases, changes] = [basesOf(await place.list(BASES)), changesOf(await place.list(CHANGES))];
+  const [bases, changes] = [fullBackupsOf(await place.list(BASES)), changesOf(await place.list(CHANGES))];
   const old = outdated(bases, changes, keep, nowMs);
   const files = [...old.bases.flatMap(({ parts }) => parts), ...old.changes];
   return {
@@ -367,6 +376,6 @@ export async function oldFiles(
 }
 
 /** The file that makes the base whole goes first. */
-function namesOf({ parts, lists }: Base): string[] {
+function namesOf({ parts, lists }: FullBackup): string[] {
   return [...lists, ...parts.map(({ name }) => name)];
 }

@@ -1,7 +1,7 @@
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import type { ItemView } from '../../codec/versions.js';
 import { sleep } from '../../ports/backoff.js';
 import type { TableReads } from '../../reads/table-reads.js';
@@ -10,7 +10,7 @@ import type { CopierOptions } from './change-copier.js';
 import type { CopyKeysOutput } from './copy-job.js';
 import { findInterruption, type Interruption } from './interrupted-base.js';
 import { LineWriter } from '../format/line-writer.js';
-import { earlierName, partName, wholeName, type BaseInstants } from '../format/names.js';
+import { earlierName, partName, wholeName, type FullBackupRevisions } from '../format/names.js';
 
 const PAGE_BYTES = 256 << 10;
 /** Most parts are smaller when they are compressed. */
@@ -28,9 +28,9 @@ const PAUSE_STEP_MS = 200;
  * the tables of this node, or if it does not have all partitions, of the nodes that have them. Where that fails, as
  * with a damaged table, the main thread scans the cluster.
  */
-export class BaseCopier {
+export class FullBackupCopier {
   count = 0;
-  readonly instants: BaseInstants;
+  readonly instants: FullBackupRevisions;
   readonly #options: CopierOptions;
   readonly #tables: TableReads;
   readonly #before: Interruption | null;
@@ -52,12 +52,12 @@ export class BaseCopier {
   }
 
   /** Goes on with a base that was interrupted, if it was begun at `since` or later. Earlier changes may be lost. */
-  static async begin(options: CopierOptions, since: number): Promise<BaseCopier> {
+  static async begin(options: CopierOptions, since: number): Promise<FullBackupCopier> {
     const tables = await options.service.openTables();
-    crashPoint('backup-base-begun');
+    failpoint('backup-base-begun');
     try {
       const before = await findInterruption(options, tables.revision, since);
-      return new BaseCopier(options, tables, before);
+      return new FullBackupCopier(options, tables, before);
     } catch (error) {
       tables.close();
       throw error;

@@ -1,8 +1,8 @@
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import { revisionAtMs } from '../../base/times.js';
-import type { BackupPlace, Compressor } from '../../ports/backup-place.js';
+import type { BackupTarget, Compressor } from '../../ports/backup-place.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Executor } from '../../ports/executor.js';
@@ -18,7 +18,7 @@ import type { BackupTuning } from './tuning.js';
 export type CopiedService = Pick<Service, 'openWatch' | 'openScan'> & Pick<NodeService, 'openTables'>;
 
 export interface CopierOptions {
-  readonly place: BackupPlace;
+  readonly place: BackupTarget;
   readonly compressor: Compressor;
   readonly service: CopiedService;
   readonly executor: Executor<BackupJobs>;
@@ -114,7 +114,7 @@ export class ChangeCopier {
     this.#lines.reset();
     const from = bugPlanted('backup-gap-between-files') ? this.copiedUpTo + 1 : this.copiedUpTo;
     const name = changesName(from, to);
-    crashPoint('backup-changes-due');
+    failpoint('backup-changes-due');
     while (!this.#isStopped) {
       try {
         await place.write(name, packed);

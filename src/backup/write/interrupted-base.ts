@@ -1,16 +1,24 @@
 import { CairnError } from '../../base/errors.js';
 import { REVISIONS_PER_MS } from '../../base/times.js';
 import { lastKeyOf, type ReaderOptions } from '../format/file-reader.js';
-import { BASES, basesOf, earlierName, partName, reachOf, type Base, type ChangesFile } from '../format/names.js';
+import {
+  BASES,
+  fullBackupsOf,
+  earlierName,
+  partName,
+  reachOf,
+  type FullBackup,
+  type ChangesFile,
+} from '../format/names.js';
 import { readEarlier } from '../restore/restore-plan.js';
-import type { BackupPlace } from '../../ports/backup-place.js';
+import type { BackupTarget } from '../../ports/backup-place.js';
 
 /** Later it may be removed (keep.ts). */
 const LATEST = 24 * 3_600_000 * REVISIONS_PER_MS;
 
 /** Where a base goes on that was interrupted. */
 export interface Interruption {
-  /** As in BaseInstants. */
+  /** As in FullBackupRevisions. */
   readonly begun: number;
   /** The names of the parts that it has. */
   readonly parts: readonly string[];
@@ -18,7 +26,7 @@ export interface Interruption {
 }
 
 /** The newest base that somebody began to copy after the last whole one. */
-export function interruptedOf(bases: readonly Base[]): Base | null {
+export function interruptedOf(bases: readonly FullBackup[]): FullBackup | null {
   const whole = bases.findLast(({ isWhole }) => isWhole);
   const last = bases.findLast(({ isWhole, parts }) => !isWhole && parts.length > 0);
   return last !== undefined && last.begun > (whole?.begun ?? 0) ? last : null;
@@ -26,12 +34,12 @@ export function interruptedOf(bases: readonly Base[]): Base | null {
 
 /** Null if a new base must begin. The changes behind `since` must be there, or still come. */
 export async function findInterruption(
-  options: ReaderOptions & { readonly place: Pick<BackupPlace, 'list'> },
+  options: ReaderOptions & { readonly place: Pick<BackupTarget, 'list'> },
   now: number,
   since: number,
 ): Promise<Interruption | null> {
   const { place } = options;
-  const base = interruptedOf(basesOf(await place.list(BASES)));
+  const base = interruptedOf(fullBackupsOf(await place.list(BASES)));
   if (base === null || base.begun < since) return null;
   // A node that was behind has read its keys at an earlier instant, and can't go on with later ones.
   if (now <= base.revision || now - base.revision > LATEST) return null;
@@ -46,7 +54,7 @@ export async function findInterruption(
 }
 
 /** Without those of another node that has gone on with the same base. */
-async function partsOf(base: Base, { place }: ReaderOptions): Promise<readonly string[]> {
+async function partsOf(base: FullBackup, { place }: ReaderOptions): Promise<readonly string[]> {
   const parts = base.lists.includes(earlierName(base)) ? [...(await readEarlier(place, base))] : [];
   const written = new Set(base.parts.map(({ name }) => name));
   for (;;) {
@@ -61,10 +69,10 @@ async function partsOf(base: Base, { place }: ReaderOptions): Promise<readonly s
  * interrupted. Null if a new base must begin. `lostAt`: the nodes no longer have the changes behind it.
  */
 export function continuationOf(
-  bases: readonly Base[],
+  bases: readonly FullBackup[],
   changes: readonly ChangesFile[],
   lostAt: number,
-): { readonly from: number; readonly whole: Base | null } | null {
+): { readonly from: number; readonly whole: FullBackup | null } | null {
   const whole = bases.findLast(({ isWhole }) => isWhole) ?? null;
   if (whole !== null) {
     // The changes may not have reached the last base yet. The nodes keep them for a day.

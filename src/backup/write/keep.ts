@@ -1,6 +1,6 @@
 import { bugPlanted } from '../../base/mutations.js';
 import { durationToMs, revisionToMs } from '../../base/times.js';
-import { reachOf, withoutParts, type Base, type ChangesFile } from '../format/names.js';
+import { reachOf, withoutParts, type FullBackup, type ChangesFile } from '../format/names.js';
 
 const DAY_MS = 24 * 3_600_000;
 /** Another node may still copy a base that is not whole. Without its first parts it would be damaged when it is. */
@@ -37,7 +37,7 @@ export interface Restorable {
 }
 
 /** In their order. A base without changes behind it is a single revision. */
-export function restorable(bases: readonly Base[], changes: readonly ChangesFile[]): Restorable[] {
+export function restorable(bases: readonly FullBackup[], changes: readonly ChangesFile[]): Restorable[] {
   const spans: { from: number; to: number }[] = [];
   for (const base of bases) {
     if (!canBeRestored(base, changes)) continue;
@@ -51,17 +51,17 @@ export function restorable(bases: readonly Base[], changes: readonly ChangesFile
 }
 
 /** Behind an interruption, a base is worth nothing without all changes since it was begun. */
-function canBeRestored({ isWhole, begun, revision }: Base, changes: readonly ChangesFile[]): boolean {
+function canBeRestored({ isWhole, begun, revision }: FullBackup, changes: readonly ChangesFile[]): boolean {
   return isWhole && (begun === revision || reachOf(changes, begun) >= revision);
 }
 
 /** The bases and files of changes that can go. */
 export function outdated(
-  bases: readonly Base[],
+  bases: readonly FullBackup[],
   changes: readonly ChangesFile[],
   { everythingMs, steps }: Keep,
   nowMs: number,
-): { readonly bases: readonly Base[]; readonly changes: readonly ChangesFile[] } {
+): { readonly bases: readonly FullBackup[]; readonly changes: readonly ChangesFile[] } {
   const whole = bases.filter((base) => canBeRestored(base, changes));
   // A restore may have begun when the time to keep was still an earlier one.
   const fromMs = nowMs - everythingMs - LONGEST_RESTORE_MS;

@@ -9,7 +9,7 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import type { Disk } from '../../ports/disk.js';
 import type { BackupTuning } from './tuning.js';
 
-export interface KeptHistoryOptions {
+export interface RetentionHoldOptions {
   readonly engine: Pick<Engine, 'keepFrom'>;
   readonly host: Pick<GroupHost, 'now'>;
   readonly disk: Pick<Disk, 'freeBytes'>;
@@ -27,15 +27,15 @@ export interface KeptHistoryOptions {
  * Keeps old versions on this node until they are in the backup. So nothing is lost when the place is away for
  * longer than the history window. The node must have kept everything since its start.
  */
-export class KeptHistory {
+export class RetentionHold {
   /** The disk has room for old versions. */
   hasRoom = true;
-  readonly #options: KeptHistoryOptions;
+  readonly #options: RetentionHoldOptions;
   #copiedUpTo: Revision = 0;
   #timer: Timer | null = null;
   #isClosed = false;
 
-  constructor(options: KeptHistoryOptions) {
+  constructor(options: RetentionHoldOptions) {
     this.#options = options;
   }
 

@@ -1,14 +1,14 @@
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { sleep } from '../../ports/backoff.js';
-import type { BackupFile, BackupPlace } from '../../ports/backup-place.js';
+import type { BackupFile, BackupTarget } from '../../ports/backup-place.js';
 import type { Clock } from '../../ports/clock.js';
 import { LEASE } from '../format/names.js';
 import type { BackupTuning } from './tuning.js';
 import { isLease, type Lease } from './writers.js';
 
 export interface LeaseOptions {
-  readonly place: BackupPlace;
+  readonly place: BackupTarget;
   /** Random, of this process. */
   readonly writer: string;
   /** Whether a process of this cluster has written the lease, as a quorum knows it. */
@@ -27,7 +27,7 @@ const NO_ROOM: ReadonlySet<string> = new Set(['disk_full', 'overloaded']);
  * A place that only the original of a cluster writes to. A copy of its data directories, or a cluster that was set
  * back to an earlier time, has the same ids but other changes, and would damage the backup.
  */
-export class LeasedPlace implements BackupPlace {
+export class LeasedTarget implements BackupTarget {
   readonly address: string;
   /** Another process has written meanwhile, or files were deleted: the place must be looked at again, after `take`. */
   isLost = false;
@@ -175,12 +175,12 @@ export class LeasedPlace implements BackupPlace {
 }
 
 /** Rejects with `backup_refused` if another cluster with the same data has written to the place. */
-export async function refuseCopy(place: BackupPlace, isOurs: LeaseOptions['isOurs']): Promise<void> {
+export async function refuseCopy(place: BackupTarget, isOurs: LeaseOptions['isOurs']): Promise<void> {
   const found = await readLease(place);
   if (found !== null && !(await isOurs(found))) throw isCopy(place);
 }
 
-async function readLease(place: BackupPlace): Promise<Lease | null> {
+async function readLease(place: BackupTarget): Promise<Lease | null> {
   const bytes = await place.read(LEASE);
   if (bytes === null) return null;
   const text = Buffer.from(bytes).toString();
@@ -194,7 +194,7 @@ async function readLease(place: BackupPlace): Promise<Lease | null> {
   throw new CairnError('backup_refused', `${place.address}: expected ${LEASE} to name who writes, found ${found}`);
 }
 
-function isCopy({ address }: BackupPlace): CairnError {
+function isCopy({ address }: BackupTarget): CairnError {
   const text = `another cluster with the same data has written to ${address}, as this one is a copy or was set back`;
   return new CairnError('backup_refused', `${text}; start the backup in another folder or prefix, or stop it`);
 }

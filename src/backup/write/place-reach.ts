@@ -1,21 +1,21 @@
 import { CairnError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { GroupHost } from '../../groups/group-host.js';
-import type { Ask } from '../../peers/rpc.js';
+import type { PeerCall } from '../../peers/rpc.js';
 import { succeedsWithin } from '../../ports/backoff.js';
-import type { BackupPlace } from '../../ports/backup-place.js';
+import type { BackupTarget } from '../../ports/backup-place.js';
 import type { Clock } from '../../ports/clock.js';
 import { MARKER } from '../format/names.js';
-import type { BackupWishes, PlaceSettings } from '../plan.js';
+import type { BackupOptions, TargetSettings } from '../plan.js';
 import { BACKUP } from '../requests.js';
 import { ownerIn } from '../restore/restore-plan.js';
 
-export interface PlaceReachOptions {
+export interface TargetReachOptions {
   readonly nodeId: string;
   readonly host: Pick<GroupHost, 'meta' | 'leadership'>;
   /** Throws `configuration`. */
-  readonly openPlace: (address: string, settings: PlaceSettings) => BackupPlace;
-  readonly ask: Ask;
+  readonly openTarget: (address: string, settings: TargetSettings) => BackupTarget;
+  readonly ask: PeerCall;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -30,11 +30,11 @@ interface Finding {
 const FIND_MS = 3000;
 
 /** Finds out which nodes can read the place of a backup. Each has its own mounts, credentials and network. */
-export class PlaceReach {
-  readonly #options: PlaceReachOptions;
-  #last: { readonly name: string; readonly place: BackupPlace } | null = null;
+export class TargetReach {
+  readonly #options: TargetReachOptions;
+  #last: { readonly name: string; readonly place: BackupTarget } | null = null;
 
-  constructor(options: PlaceReachOptions) {
+  constructor(options: TargetReachOptions) {
     this.#options = options;
   }
 
@@ -42,16 +42,16 @@ export class PlaceReach {
    * Returns the same object for the same place. On a dead mount, the calls of each object block
    * threads, so new objects would use up all threads. Throws `configuration`.
    */
-  open(plan: Pick<BackupWishes, 'address' | 'settings' | 'version'>): BackupPlace {
+  open(plan: Pick<BackupOptions, 'address' | 'settings' | 'version'>): BackupTarget {
     const { address } = plan;
     const settings = { ...plan.settings, hasBasicProfile: plan.version === undefined };
     const name = JSON.stringify([address, settings]);
-    if (this.#last?.name !== name) this.#last = { name, place: this.#options.openPlace(address, settings) };
+    if (this.#last?.name !== name) this.#last = { name, place: this.#options.openTarget(address, settings) };
     return this.#last.place;
   }
 
   /** Rejects with `backup_refused` if this node does not find the backup with this id. */
-  async find(plan: BackupWishes, id: string): Promise<void> {
+  async find(plan: BackupOptions, id: string): Promise<void> {
     try {
       const place = this.open(plan);
       const marker = await place.read(MARKER);
@@ -72,7 +72,7 @@ export class PlaceReach {
   }
 
   /** Any node may have to take over. One that does not answer is no reason to have no backup. */
-  async mustBeFoundByOthers(plan: BackupWishes, id: string): Promise<void> {
+  async mustBeFoundByOthers(plan: BackupOptions, id: string): Promise<void> {
     const { logger } = this.#options;
     const reasons: string[] = [];
     for (const { nodeId: peer, error } of await this.#askOthers(plan, id)) {
@@ -85,7 +85,7 @@ export class PlaceReach {
   }
 
   /** Hands the meta group, and so the backup, to a node that can read the place, if this one can't. */
-  async handOverIfCutOff(plan: BackupWishes, id: string): Promise<void> {
+  async handOverIfCutOff(plan: BackupOptions, id: string): Promise<void> {
     const { host, logger } = this.#options;
     if (this.#others.length === 0 || (await this.#findsInTime(plan, id))) return;
     const heirs = (await this.#askOthers(plan, id)).filter(({ error }) => error === null);
@@ -108,11 +108,11 @@ export class PlaceReach {
     return host.meta.raft.configuration.members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== self);
   }
 
-  #findsInTime(plan: BackupWishes, id: string): Promise<boolean> {
+  #findsInTime(plan: BackupOptions, id: string): Promise<boolean> {
     return succeedsWithin(this.#options.clock, this.find(plan, id), FIND_MS);
   }
 
-  #askOthers(plan: BackupWishes, id: string): Promise<Finding[]> {
+  #askOthers(plan: BackupOptions, id: string): Promise<Finding[]> {
     const { ask } = this.#options;
     return Promise.all(
       this.#others.map(async (nodeId) => ({

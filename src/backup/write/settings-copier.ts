@@ -1,4 +1,4 @@
-import type { BackupPlace } from '../../ports/backup-place.js';
+import type { BackupTarget } from '../../ports/backup-place.js';
 import { SETTINGS, settingsName } from '../format/names.js';
 
 export interface Settings {
@@ -9,11 +9,11 @@ export interface Settings {
 }
 
 /** A script may change users all the time while the place is away. */
-const MOST_WAITING = 20;
+const MAX_WAITING = 20;
 
 /** Copies schemas, users and roles when they change. */
 export class SettingsCopier {
-  readonly #place: BackupPlace;
+  readonly #place: BackupTarget;
   readonly #now: () => Settings;
   /** The last file in the place; null before the first copy. */
   #copied: { readonly name: string; readonly text: string } | null = null;
@@ -21,7 +21,7 @@ export class SettingsCopier {
   readonly #waiting: Settings[] = [];
 
   /** `now`: the settings as they are at each call. */
-  constructor(place: BackupPlace, now: () => Settings) {
+  constructor(place: BackupTarget, now: () => Settings) {
     this.#place = place;
     this.#now = now;
   }
@@ -30,7 +30,7 @@ export class SettingsCopier {
   note(): void {
     const { text, revision } = this.#now();
     if (text === (this.#waiting.at(-1) ?? this.#copied)?.text) return;
-    const replaced = this.#waiting.length < MOST_WAITING ? undefined : this.#waiting.pop();
+    const replaced = this.#waiting.length < MAX_WAITING ? undefined : this.#waiting.pop();
     this.#waiting.push({ text, revision: replaced?.revision ?? revision });
   }
 

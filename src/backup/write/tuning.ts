@@ -40,7 +40,7 @@ export interface BackupTuning {
   readonly stillMs: number;
 }
 
-export const USUAL_TUNING: BackupTuning = {
+export const DEFAULT_TUNING: BackupTuning = {
   fileMs: 5000,
   quietMs: 60_000,
   fileBytes: 32 << 20,

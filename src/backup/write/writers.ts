@@ -29,7 +29,7 @@ const RECENT_WRITERS = 50;
 /** The last one may have ended before it could write. Then the place still has the lease of the one before. */
 const KEPT_OF_PLACE = 2;
 /** The oldest places are forgotten. A cluster that returns to them needs another place. */
-const MOST_LEASES = 100;
+const MAX_LEASES = 100;
 
 /** JSON, the value of one row. */
 export const BACKUP_WRITERS: DocumentKind<BackupWriters> = {
@@ -88,5 +88,5 @@ function keptOf(leases: readonly KnownLease[]): KnownLease[] {
     place === undefined ||
     i >= leases.length - RECENT_WRITERS ||
     leases.slice(i + 1).filter((later) => later.place === place).length < KEPT_OF_PLACE;
-  return leases.filter(isKept).slice(-MOST_LEASES);
+  return leases.filter(isKept).slice(-MAX_LEASES);
 }

@@ -13,7 +13,7 @@ export interface ClientOptions extends ConnectionOptions {
 
 const CONNECT_TIMEOUT_MS = 5000;
 /** A node answers a hello at once. If it does not, an HTTP port is the most likely cause. */
-const PATIENCE_MS = 500;
+const TIMEOUT_MS = 500;
 
 /**
  * Connects, runs `work` and disconnects, whatever happens. Rejects at once when no endpoint
@@ -44,7 +44,7 @@ const OTHER_NAME = "does not match certificate's altnames";
 async function connect(client: CairnClient, endpoints: readonly string[], options: TlsOptions): Promise<void> {
   const connected = new AbortController();
   const connecting = client.connect().then(() => connected.abort());
-  await Promise.race([connecting.catch(() => undefined), after(PATIENCE_MS, undefined, { ref: false })]);
+  await Promise.race([connecting.catch(() => undefined), after(TIMEOUT_MS, undefined, { ref: false })]);
   const httpPort = connected.signal.aborted ? undefined : await findHttpPort(endpoints, options, connected.signal);
   if (httpPort !== undefined) {
     throw new UsageError(`${httpPort} is an HTTP port; --endpoints takes the client port of a node, 9090 by default`);

@@ -30,10 +30,10 @@ interface Search {
 type Told = Omit<PortsAnswer, 'clusterId'> & { readonly clusterId: string | null };
 type Found = FoundNode & Pick<Told, 'clusterId' | 'ready'>;
 
-const USUAL_PORTS = { http: 8080, management: 8081, client: 9090 } as const;
+const DEFAULT_PORTS = { http: 8080, management: 8081, client: 9090 } as const;
 const FLAGS = { http: '--http', management: '--management', client: '--endpoints' } as const;
 const HIGHEST_PORT = 65_535;
-const MOST_WAIT_MS = 5000;
+const MAX_WAIT_MS = 5000;
 /** How long the other nodes may take after the first one that is ready. */
 const GRACE_MS = 250;
 /** A variable or the current context is easily forgotten. */
@@ -51,7 +51,7 @@ export async function findNodes(
 ): Promise<FoundNode[]> {
   const over = new AbortController();
   const { signal } = over;
-  const search = { tls: tlsOptionsOf(options), timeoutMs: Math.min(options.timeoutMs, MOST_WAIT_MS), signal };
+  const search = { tls: tlsOptionsOf(options), timeoutMs: Math.min(options.timeoutMs, MAX_WAIT_MS), signal };
   const results: (Found | Error | null)[] = urls.map(() => null);
   const asked = urls.map(async (url, i) => {
     const result = await findNode(url, wanted, search).catch((error: Error) => error);
@@ -107,8 +107,8 @@ async function ask(url: URL, { tls, timeoutMs, signal }: Search): Promise<Told> 
 /** For release 21ecdda: the ports are as far apart as the usual ones. A 404 of its management port lists /readyz. */
 function assumed(url: URL, headers: Headers, detail: string): Told {
   const port = detail.includes('/readyz') ? 'management' : 'http';
-  const shift = portOf(url) - USUAL_PORTS[port];
-  const ports = Object.fromEntries(Object.entries(USUAL_PORTS).map(([name, usual]) => [name, usual + shift]));
+  const shift = portOf(url) - DEFAULT_PORTS[port];
+  const ports = Object.fromEntries(Object.entries(DEFAULT_PORTS).map(([name, usual]) => [name, usual + shift]));
   return { nodeId: headers.get('x-cairn-node') ?? '', clusterId: null, ready: true, port, ports };
 }
 
@@ -157,7 +157,7 @@ async function checkClientPort(address: string, told: Told, { tls, timeoutMs }: 
     });
     if (told.clusterId !== null && clusterId !== told.clusterId) throw new Error('this is a node of another cluster');
     // Without TLS an assumed port is trusted with a token only where a command without --url would send it too.
-    if (clusterId === undefined && tls.tlsCa === undefined && told.ports.client !== USUAL_PORTS.client) {
+    if (clusterId === undefined && tls.tlsCa === undefined && told.ports.client !== DEFAULT_PORTS.client) {
       throw new Error('a node there wants a token, but does not say whose it is');
     }
     return address;

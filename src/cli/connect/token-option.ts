@@ -13,7 +13,7 @@ export interface AccessOptions extends TlsOptions {
 }
 
 const FILE_FLAG = '--token-file';
-const MOST_TOKEN_BYTES = 16 << 10;
+const MAX_TOKEN_BYTES = 16 << 10;
 
 /** `addTls`: for commands that use the client port, `addClientTlsOptions`. */
 export function addAccessOptions(command: Command, addTls = addTlsOption): Command {
@@ -70,7 +70,7 @@ export function usableToken(token: string, where: string, terminal: Terminal): s
 
 /** A broken token would be shown by the errors of `fetch`. */
 function isToken(text: string): boolean {
-  return /^[\x21-\x7e]+$/.test(text) && text.length <= MOST_TOKEN_BYTES;
+  return /^[\x21-\x7e]+$/.test(text) && text.length <= MAX_TOKEN_BYTES;
 }
 
 function noToken(text: string): string {

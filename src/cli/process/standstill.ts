@@ -1,8 +1,8 @@
 import { colour, say, type Terminal } from '../terminal/output.js';
 
 /** A node tells its progress every second, and a lost connection is replaced within two. */
-const PATIENCE_MS = 4000;
-const LOOK_MS = 1000;
+const TIMEOUT_MS = 4000;
+const POLL_INTERVAL_MS = 1000;
 
 /** Says on stderr when a watch gets no further, and when it goes on. */
 export class Standstill {
@@ -15,7 +15,7 @@ export class Standstill {
 
   constructor(terminal: Terminal) {
     this.#terminal = terminal;
-    this.#timer = setInterval(() => this.#look(), LOOK_MS);
+    this.#timer = setInterval(() => this.#look(), POLL_INTERVAL_MS);
   }
 
   advanced(): void {
@@ -29,7 +29,7 @@ export class Standstill {
   }
 
   #look(): void {
-    if (this.isPrinting || this.#isTold || performance.now() - this.#advancedMs < PATIENCE_MS) return;
+    if (this.isPrinting || this.#isTold || performance.now() - this.#advancedMs < TIMEOUT_MS) return;
     this.#isTold = true;
     const warning = colour(this.#terminal, 'yellow', 'warning');
     say(this.#terminal, `${warning}: the watch stands still: no node answers, or a partition has no leader`);

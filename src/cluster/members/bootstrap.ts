@@ -10,7 +10,7 @@ import { placePartitions } from './ring.js';
  * founders, a partition on those that the ring gives it. All founders compute the same, so their
  * first configurations agree. For a node that joined later the lists are empty.
  */
-export function birthplaces(
+export function initialReplicas(
   identity: Pick<NodeIdentity, 'members' | 'partitions' | 'replicationFactor'>,
 ): readonly (readonly string[])[] {
   const { members, partitions, replicationFactor } = identity;
@@ -33,6 +33,6 @@ export function storeBegin(
 }
 
 /** The first configuration of a group, as this node knows it: an empty one if it has no replica. */
-export function birthConfiguration(nodeId: string, bornOn: readonly string[]): Configuration {
+export function bootstrapConfiguration(nodeId: string, bornOn: readonly string[]): Configuration {
   return bornOn.includes(nodeId) ? initialConfiguration(bornOn) : NO_CONFIGURATION;
 }

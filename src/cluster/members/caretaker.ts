@@ -1,24 +1,24 @@
 import type { Logger } from '../../base/logger.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
-import type { Directory } from './directory.js';
+import type { LeaderCache } from './directory.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import { storeBegin } from './bootstrap.js';
-import { firstMap, withState, withoutNode, type ClusterMap, type NodeFacts } from './cluster-map.js';
+import { firstMap, withState, withoutNode, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
 import type { MetaDocument } from '../meta-document.js';
 
-export interface CaretakerOptions {
+export interface MembershipControllerOptions {
   readonly host: GroupHost;
   readonly map: MetaDocument<ClusterMap>;
   readonly replicationFactor: number;
   readonly deadAfterMs: number;
-  readonly founders: () => readonly NodeFacts[] | null;
+  readonly founders: () => readonly NodeDescriptor[] | null;
   /** As in NodeIdentity. */
   readonly createdAt: Revision | undefined;
   readonly version: Pick<ClusterVersion, 'current' | 'has'>;
   /** Knows the partitions that have no replica here. */
-  readonly directory: Pick<Directory, 'refresh' | 'report'>;
+  readonly directory: Pick<LeaderCache, 'refresh' | 'report'>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -27,10 +27,10 @@ export interface CaretakerOptions {
  * What the leader of the meta group changes in the map by itself: it makes the first map, marks
  * nodes as lost or back, and drops those that have left.
  */
-export class Caretaker {
-  readonly #options: CaretakerOptions;
+export class MembershipController {
+  readonly #options: MembershipControllerOptions;
 
-  constructor(options: CaretakerOptions) {
+  constructor(options: MembershipControllerOptions) {
     this.#options = options;
   }
 

@@ -34,7 +34,7 @@ export interface RemovedNode {
 }
 
 /** What a node says of itself. */
-export type NodeFacts = Omit<MapNode, 'weight' | 'state'>;
+export type NodeDescriptor = Omit<MapNode, 'weight' | 'state'>;
 
 /**
  * The nodes of the cluster. Each change is an entry of the meta group, which has a replica on every
@@ -57,13 +57,13 @@ export interface ClusterMap {
 }
 
 const NODE_STATES: readonly NodeState[] = ['active', 'draining', 'leaving', 'lost'];
-export const MOST_NODES = 100;
-export const MOST_WEIGHT = 100;
+export const MAX_NODES = 100;
+export const MAX_WEIGHT = 100;
 /** Older removals are forgotten. Such a node is refused as no member, not as removed. */
 const REMEMBERED_REMOVALS = 100;
 
 export function firstMap(
-  nodes: readonly NodeFacts[],
+  nodes: readonly NodeDescriptor[],
   beganAt?: Revision,
   version: number = LOWEST_VERSION,
 ): ClusterMap {
@@ -107,12 +107,12 @@ export function strangerReason(map: ClusterMap, { nodeId, incarnation }: Removed
 // CairnError when the change is not possible.
 
 /** Adds a node, or changes the address of a known one. */
-export function withNode(map: ClusterMap, node: NodeFacts): ClusterMap | null {
+export function withNode(map: ClusterMap, node: NodeDescriptor): ClusterMap | null {
   const known = nodeOf(map, node.nodeId);
   if (known === undefined) {
     const wasRemoved = map.removed.some(({ incarnation }) => incarnation === node.incarnation);
     if (wasRemoved) throw refusal(strangerReason(map, node)!);
-    if (map.nodes.length >= MOST_NODES) throw refusal(`expected at most ${MOST_NODES} nodes, found one more`);
+    if (map.nodes.length >= MAX_NODES) throw refusal(`expected at most ${MAX_NODES} nodes, found one more`);
     refuseTakenAddress(map, node);
     refuseUnreachable(map, node);
     const { nodeId, incarnation, host, port, clientPort } = node;
@@ -128,8 +128,8 @@ export function withNode(map: ClusterMap, node: NodeFacts): ClusterMap | null {
 }
 
 export function withWeight(map: ClusterMap, nodeId: string, weight: number): ClusterMap | null {
-  if (!Number.isInteger(weight) || weight < 1 || weight > MOST_WEIGHT) {
-    throw new CairnError('invalid_request', `expected a weight from 1 to ${MOST_WEIGHT}, found ${weight}`);
+  if (!Number.isInteger(weight) || weight < 1 || weight > MAX_WEIGHT) {
+    throw new CairnError('invalid_request', `expected a weight from 1 to ${MAX_WEIGHT}, found ${weight}`);
   }
   return mustKnow(map, nodeId).weight === weight ? null : changedNode(map, nodeId, { weight });
 }

@@ -22,7 +22,7 @@ export interface HeardReport extends LedPartition {
   readonly heardMs: number;
 }
 
-export interface DirectoryOptions {
+export interface LeaderCacheOptions {
   readonly clock: Clock;
   /** The other nodes of the cluster, as they are now. */
   readonly others: () => readonly string[];
@@ -44,8 +44,8 @@ interface Known {
  * replica. It asks the nodes themselves. The answers may be outdated. Then a node that is asked as
  * the leader refuses, and another one is asked.
  */
-export class Directory {
-  readonly #options: DirectoryOptions;
+export class LeaderCache {
+  readonly #options: LeaderCacheOptions;
   readonly #clock: Clock;
   readonly #known = new Map<number, Known>();
   /** By node: the partitions that it holds. */
@@ -57,7 +57,7 @@ export class Directory {
   #isNeeded: () => boolean = () => false;
   #isClosed = false;
 
-  constructor(options: DirectoryOptions) {
+  constructor(options: LeaderCacheOptions) {
     this.#options = options;
     this.#clock = options.clock;
   }

@@ -2,7 +2,7 @@ import { placePartitions } from './ring.js';
 import type { ClusterMap } from './cluster-map.js';
 
 /** Where a group's replicas belong. */
-export interface Goal {
+export interface DesiredPlacement {
   readonly nodes: readonly string[];
   /**
    * The nodes that may vote, and how many of them do at most. The number of voters is odd: one more
@@ -17,15 +17,19 @@ export interface Goal {
 /** With more voters each change of the map would take longer. */
 const META_VOTERS = 5;
 
-export interface Goals {
+export interface DesiredPlacements {
   /** For the meta group. Every node has a replica, also one that leaves, until the map drops it. */
-  readonly meta: Goal;
+  readonly meta: DesiredPlacement;
   /** By partition. */
-  readonly partitions: readonly Goal[];
+  readonly partitions: readonly DesiredPlacement[];
 }
 
 /** A pure function of the map, so that all leaders move towards the same goals. */
-export function goalsOf({ nodes }: ClusterMap, partitions: number, replicationFactor: number): Goals {
+export function desiredPlacementsOf(
+  { nodes }: ClusterMap,
+  partitions: number,
+  replicationFactor: number,
+): DesiredPlacements {
   const active = nodes.filter(({ state }) => state === 'active');
   const placements = placePartitions(active, partitions, replicationFactor);
   return {

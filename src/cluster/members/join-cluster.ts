@@ -1,7 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { HIGHEST_VERSION, LOWEST_VERSION } from '../../base/versions.js';
-import { Attempts } from '../../ports/backoff.js';
+import { Backoff } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 import type { SyncDisk } from '../../ports/disk.js';
 import type { Network } from '../../ports/network.js';
@@ -9,11 +9,11 @@ import type { Random } from '../../ports/random.js';
 import { versionOf } from './cluster-map.js';
 import { atVersion, createIdentity, writeIdentity, type NodeIdentity } from './node-identity.js';
 import type { PeerAddress } from '../../peers/host.js';
-import { askStranger } from '../../peers/question.js';
+import { callSeed } from '../../peers/question.js';
 import { MEMBERSHIP, type ClusterAnswer } from './requests.js';
 
 /** How long to try, as the nodes of the cluster may be starting too. */
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const ANSWER_MS = 15_000;
 const FIRST_PAUSE_MS = 100;
 const LAST_PAUSE_MS = 2_000;
@@ -28,7 +28,7 @@ export interface JoinClusterOptions {
   /** 0 if not configured. Otherwise these must equal the cluster's values. */
   readonly partitions: number;
   readonly replicationFactor: number;
-  /** As in IdentityWishes. */
+  /** As in IdentityOptions. */
   readonly highestVersion?: number;
   /** The identity in the directory, if an earlier attempt was interrupted. */
   readonly known: NodeIdentity | null;
@@ -81,13 +81,13 @@ async function askUntilAnswered(
   const question = { kind: 'join', nodeId, incarnation, host, port, clientPort: 0 } as const;
   const versions = { highestVersion, clusterVersion: LOWEST_VERSION };
   const self = { nodeId, clusterId: '', incarnation, mapEpoch: 0, address: own, wallClock: 0, ...versions };
-  const attempts = new Attempts(clock, PATIENCE_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
+  const attempts = new Backoff(clock, TIMEOUT_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
   for (;;) {
     const reasons: string[] = [];
     for (const address of addresses) {
       try {
         const options = { network, clock, self, timeoutMs: ANSWER_MS };
-        return (await askStranger(options, address, MEMBERSHIP, question)) as ClusterAnswer;
+        return (await callSeed(options, address, MEMBERSHIP, question)) as ClusterAnswer;
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
         if (error.code === 'membership_refused') throw new CairnError('configuration', `--join: ${error.message}`);

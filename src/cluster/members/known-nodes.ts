@@ -7,7 +7,7 @@ import { PeerBindings } from './peer-bindings.js';
 import type { PeerIdentity } from '../../peers/handshake.js';
 import type { PeerAddress } from '../../peers/host.js';
 import type { Refusal } from '../../peers/refusal.js';
-import { strangerReason, versionOf, wasRemoved, type ClusterMap, type NodeFacts } from './cluster-map.js';
+import { strangerReason, versionOf, wasRemoved, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
 
 export interface KnownNodesOptions {
@@ -73,7 +73,7 @@ export class KnownNodes {
   }
 
   /** For the first cluster map: all nodes that the cluster begins with; null while one of them was not met. */
-  foundersMet(self: NodeFacts): NodeFacts[] | null {
+  foundersMet(self: NodeDescriptor): NodeDescriptor[] | null {
     const { identity, contacts } = this.#options;
     const met = identity.members.flatMap((nodeId) => {
       if (nodeId === self.nodeId) return [self];

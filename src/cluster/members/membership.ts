@@ -6,11 +6,11 @@ import type { Revision } from '../../lsm/row-key.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.js';
 import type { Group } from '../../groups/group.js';
-import { askLeader } from '../ask-leader.js';
-import type { Directory } from './directory.js';
+import { callMetaLeader } from '../ask-leader.js';
+import type { LeaderCache } from './directory.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import { placeOf } from './node-report.js';
-import { Caretaker } from './caretaker.js';
+import { MembershipController } from './caretaker.js';
 import {
   mustKnow,
   nodeOf,
@@ -18,12 +18,12 @@ import {
   withState,
   withWeight,
   type ClusterMap,
-  type NodeFacts,
+  type NodeDescriptor,
   type RemovedNode,
 } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
 import type { MetaDocument } from '../meta-document.js';
-import { movesOf, type Moves, type Place } from './moves.js';
+import { movesOf, type Moves, type Placement } from './moves.js';
 import { Rebalancer } from './rebalancer.js';
 import type {
   ClusterAnswer,
@@ -35,8 +35,8 @@ import type {
 } from './requests.js';
 
 /** How often a node checks whether something has to change. */
-const LOOK_MS = 500;
-const BUSY_LOOK_MS = 50;
+const POLL_INTERVAL_MS = 500;
+const BUSY_POLL_MS = 50;
 const ASK_MS = 2_000;
 /** A replica that hears no leader for this many checks asks whether it is still a member. */
 const SILENT_LOOKS = 4;
@@ -53,15 +53,15 @@ export interface MembershipOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** What the map should say of this node. */
-  readonly facts: () => NodeFacts;
+  readonly facts: () => NodeDescriptor;
   /** The founders with their data directories, or null until this node has met all of them. */
-  readonly founders: () => readonly NodeFacts[] | null;
+  readonly founders: () => readonly NodeDescriptor[] | null;
   /** As in NodeIdentity. */
   readonly createdAt: Revision | undefined;
   readonly version: Pick<ClusterVersion, 'current' | 'has' | 'tooOldReason'>;
   readonly isUp: (nodeId: string) => boolean;
-  /** As in `CaretakerOptions`. */
-  readonly directory: Pick<Directory, 'refresh' | 'report'>;
+  /** As in `MembershipControllerOptions`. */
+  readonly directory: Pick<LeaderCache, 'refresh' | 'report'>;
   readonly ask: (nodeId: string, request: MembershipRequest, timeoutMs: number) => Promise<MembershipAnswer>;
   /** A node that is silent for this long is marked as lost, and others take its replicas. */
   readonly deadAfterMs: number;
@@ -76,7 +76,7 @@ export interface MembershipOptions {
  */
 export class Membership {
   readonly #options: MembershipOptions;
-  readonly #caretaker: Caretaker;
+  readonly #caretaker: MembershipController;
   readonly #rebalancer: Rebalancer;
   readonly #silentLooks = new Map<Group, number>();
   /** Replicas that have left, and when their data are deleted. */
@@ -92,7 +92,7 @@ export class Membership {
 
   constructor(options: MembershipOptions) {
     this.#options = options;
-    this.#caretaker = new Caretaker(options);
+    this.#caretaker = new MembershipController(options);
     this.#rebalancer = new Rebalancer(options);
   }
 
@@ -127,7 +127,7 @@ export class Membership {
     return this.#movesOf((group) => (group.isServing ? placeOf(group.raft) : null));
   }
 
-  #movesOf(place: (group: Group) => Place | null): Moves | null {
+  #movesOf(place: (group: Group) => Placement | null): Moves | null {
     const { goals } = this.#rebalancer;
     return goals === null ? null : movesOf(goals.partitions, this.#options.host.groups.map(place));
   }
@@ -162,7 +162,7 @@ export class Membership {
 
   #askLeader(group: Group, request: MembershipRequest, hint: string): Promise<MembershipAnswer> {
     const { ask, self } = this.#options;
-    return askLeader(this.#options, group, hint, (leader) =>
+    return callMetaLeader(this.#options, group, hint, (leader) =>
       leader === self.nodeId ? this.#handle(request) : ask(leader, request, ASK_MS),
     );
   }
@@ -255,7 +255,7 @@ export class Membership {
   // --- What happens by itself.
 
   #next(): Timer {
-    return this.#options.clock.setTimer(this.#isBusy ? BUSY_LOOK_MS : LOOK_MS, () => {
+    return this.#options.clock.setTimer(this.#isBusy ? BUSY_POLL_MS : POLL_INTERVAL_MS, () => {
       if (this.#isClosed) return;
       void this.#look().finally(() => {
         if (!this.#isClosed) this.#timer = this.#next();
@@ -268,7 +268,7 @@ export class Membership {
     this.#isLooking = true;
     this.#isBusy = this.#rebalancer.look();
     const nowMs = this.#options.clock.monotonicMs();
-    if (nowMs - this.#lookedMs >= LOOK_MS) {
+    if (nowMs - this.#lookedMs >= POLL_INTERVAL_MS) {
       this.#lookedMs = nowMs;
       await this.#attempt(() => this.#caretaker.look());
       await this.#attempt(() => this.#announce());

@@ -1,8 +1,8 @@
 import type { LedPartition } from '../../codec/report-protocol.js';
-import type { Goal } from './goals.js';
+import type { DesiredPlacement } from './goals.js';
 
 /** Where a group's replicas are. */
-export type Place = Pick<LedPartition, 'members' | 'isChanging'>;
+export type Placement = Pick<LedPartition, 'members' | 'isChanging'>;
 
 /** How far replicas are from where the cluster map wants them. */
 export interface Moves {
@@ -22,7 +22,7 @@ export interface NodeMoves {
 }
 
 /** Counts the partitions whose place is known. Both arrays are by partition. */
-export function movesOf(goals: readonly Goal[], places: readonly (Place | null)[]): Moves {
+export function movesOf(goals: readonly DesiredPlacement[], places: readonly (Placement | null)[]): Moves {
   let waiting = 0;
   let moving = 0;
   const nodes = new Map<string, NodeMoves>();
@@ -53,7 +53,7 @@ export interface Move {
  * What is left to do for one partition, in the order of `nextChange`: new members are added, then
  * they become voters and the others leave.
  */
-export function moveOf({ nodes, candidates, maxVoters }: Goal, { members, isChanging }: Place): Move {
+export function moveOf({ nodes, candidates, maxVoters }: DesiredPlacement, { members, isChanging }: Placement): Move {
   const present = members.filter(({ role }) => role !== 'leaving').map(({ nodeId }) => nodeId);
   const voting = members.filter(({ nodeId, role }) => role === 'voter' && nodes.includes(nodeId));
   const voters = new Set(voting.map(({ nodeId }) => nodeId));

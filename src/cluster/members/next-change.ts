@@ -1,7 +1,7 @@
 import type { ConfigChange, Configuration, Member } from '../../raft/configuration.js';
 import type { MemberId } from '../../raft/entry.js';
 import { nodeOf, wasRemoved, type ClusterMap } from './cluster-map.js';
-import type { Goal } from './goals.js';
+import type { DesiredPlacement } from './goals.js';
 
 /**
  * The next change that brings a group closer to its goal. Null if the goal is reached, or if
@@ -12,7 +12,7 @@ import type { Goal } from './goals.js';
  */
 export function nextChange(
   configuration: Configuration,
-  goal: Goal,
+  goal: DesiredPlacement,
   map: ClusterMap,
   isCaughtUp: (id: MemberId) => boolean,
 ): ConfigChange | null {

@@ -53,7 +53,7 @@ export interface Contact extends Member {
 export const DATA_FORMAT = 2;
 export const IDENTITY_FILE = 'identity.json';
 
-export interface IdentityWishes {
+export interface IdentityOptions {
   readonly nodeId: string;
   /** 0 if not configured. */
   readonly partitions: number;
@@ -72,7 +72,7 @@ export const DEFAULT_REPLICATION_FACTOR = 3;
 /**
  * Null if the directory holds no identity yet. Throws if its format, node or fixed settings differ.
  */
-export function readIdentity(disk: SyncDisk, directory: string, wishes: IdentityWishes): NodeIdentity | null {
+export function readIdentity(disk: SyncDisk, directory: string, wishes: IdentityOptions): NodeIdentity | null {
   const identity = readCheckedJson(disk, `${directory}/${IDENTITY_FILE}`) as NodeIdentity | null;
   if (identity === null) return null;
   const { highestVersion = HIGHEST_VERSION } = wishes;
@@ -111,7 +111,7 @@ function refuseChange(flag: string, stored: number, wished: number, directory: s
 }
 
 /** The directory begins at the highest version. It takes that of its cluster before it stores any data. */
-export function createIdentity(wishes: IdentityWishes, random: Random, clock: Pick<Clock, 'wallMs'>): NodeIdentity {
+export function createIdentity(wishes: IdentityOptions, random: Random, clock: Pick<Clock, 'wallMs'>): NodeIdentity {
   const identity = {
     format: DATA_FORMAT,
     nodeId: wishes.nodeId,

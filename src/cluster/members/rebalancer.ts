@@ -2,7 +2,7 @@ import type { Logger } from '../../base/logger.js';
 import type { Group } from '../../groups/group.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import type { ClusterMap } from './cluster-map.js';
-import { goalsOf, type Goal, type Goals } from './goals.js';
+import { desiredPlacementsOf, type DesiredPlacement, type DesiredPlacements } from './goals.js';
 import type { MetaDocument } from '../meta-document.js';
 import { nextChange } from './next-change.js';
 
@@ -10,7 +10,7 @@ import { nextChange } from './next-change.js';
  * Partitions that a node copies to new members at a time. Their snapshots share its disk and its
  * bandwidth with everything else.
  */
-const MOST_MOVING = 2;
+const MAX_MOVING = 2;
 
 /** 2 s. A member that is silent for longer takes no snapshot, so another partition may move. */
 const GONE_TICKS = 40;
@@ -33,7 +33,7 @@ export interface RebalancerOptions {
 export class Rebalancer {
   readonly #options: RebalancerOptions;
   #goalsFor: ClusterMap | null = null;
-  #goals: Goals | null = null;
+  #goals: DesiredPlacements | null = null;
   #isBusy = false;
 
   constructor(options: RebalancerOptions) {
@@ -50,7 +50,7 @@ export class Rebalancer {
     for (const [partition, group] of host.groups.entries())
       if (this.#isMoving(group, goals.partitions[partition]!)) moving++;
     for (const [partition, group] of host.groups.entries()) {
-      const step = this.#step(group, goals.partitions[partition]!, moving < MOST_MOVING);
+      const step = this.#step(group, goals.partitions[partition]!, moving < MAX_MOVING);
       if (step !== 'none') steps++;
       if (step === 'added') moving++;
     }
@@ -63,18 +63,18 @@ export class Rebalancer {
   }
 
   /** The goals of the current cluster map, or null if there is none yet. */
-  get goals(): Goals | null {
+  get goals(): DesiredPlacements | null {
     const { map, partitions, replicationFactor } = this.#options;
     const { current } = map;
     if (current !== this.#goalsFor && current !== null) {
-      this.#goals = goalsOf(current, partitions, replicationFactor);
+      this.#goals = desiredPlacementsOf(current, partitions, replicationFactor);
       this.#goalsFor = current;
       this.#options.host.leadership.want(this.#goals.partitions);
     }
     return this.#goals;
   }
 
-  #step(group: Group, goal: Goal, mayAdd: boolean): 'added' | 'changed' | 'none' {
+  #step(group: Group, goal: DesiredPlacement, mayAdd: boolean): 'added' | 'changed' | 'none' {
     const { host, map, isUp, logger } = this.#options;
     const { raft } = group;
     if (!group.isServing || raft.configurationIndex > raft.commitIndex) return 'none';
@@ -99,7 +99,7 @@ export class Rebalancer {
    * A new member gets its copy. A voter that is behind does not count: the disk of its node may be
    * full, and then other nodes must be able to take its replicas.
    */
-  #isMoving(group: Group, goal: Goal): boolean {
+  #isMoving(group: Group, goal: DesiredPlacement): boolean {
     const { raft } = group;
     if (!group.isServing) return false;
     return raft.progress.some(

@@ -2,7 +2,7 @@ import { CairnError } from '../../base/errors.js';
 import { peerWire } from '../../codec/peer-protocol.js';
 import { jsonCodec, type Rpc } from '../../peers/rpc.js';
 import type { MemberId } from '../../raft/entry.js';
-import type { ClusterMap, NodeFacts, NodeState } from './cluster-map.js';
+import type { ClusterMap, NodeDescriptor, NodeState } from './cluster-map.js';
 
 /** What nodes ask each other about the cluster's members. It is JSON, as it is rare and small. */
 export type MembershipRequest =
@@ -10,7 +10,7 @@ export type MembershipRequest =
    * From a node that wants to join the cluster, or that has a new address. Any node takes it. The node that a
    * stranger asks adds `highestVersion` from its hello, unless its release is that of the lowest version.
    */
-  | ({ readonly kind: 'join'; readonly highestVersion?: number } & NodeFacts)
+  | ({ readonly kind: 'join'; readonly highestVersion?: number } & NodeDescriptor)
   | { readonly kind: 'state'; readonly nodeId: string; readonly state: NodeState }
   | { readonly kind: 'weight'; readonly nodeId: string; readonly weight: number }
   /**

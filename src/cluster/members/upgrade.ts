@@ -2,9 +2,9 @@ import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { LOWEST_VERSION } from '../../base/versions.js';
 import { peerWire } from '../../codec/peer-protocol.js';
-import { jsonCodec, type Ask, type Rpc } from '../../peers/rpc.js';
-import { Attempts } from '../../ports/backoff.js';
-import { askLeader, type AskLeaderOptions } from '../ask-leader.js';
+import { jsonCodec, type PeerCall, type Rpc } from '../../peers/rpc.js';
+import { Backoff } from '../../ports/backoff.js';
+import { callMetaLeader, type MetaLeaderCallOptions } from '../ask-leader.js';
 import { versionOf, withVersion, type ClusterMap } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
 import type { MetaDocument } from '../meta-document.js';
@@ -37,11 +37,11 @@ const ANSWER_MS = 3000;
 const UPGRADE_MS = 4 * ANSWER_MS;
 const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [20, 200];
 
-export interface UpgradeOptions extends AskLeaderOptions {
+export interface UpgradeOptions extends MetaLeaderCallOptions {
   readonly nodeId: string;
   readonly version: ClusterVersion;
   readonly map: MetaDocument<ClusterMap>;
-  readonly ask: Ask;
+  readonly ask: PeerCall;
 }
 
 /**
@@ -70,7 +70,7 @@ export class Upgrade {
   async run(): Promise<number> {
     const { host } = this.#options;
     const request = { kind: 'upgrade' } as const;
-    return askLeader(this.#options, host.meta, '', (leader) => this.#ask(leader, request, UPGRADE_MS));
+    return callMetaLeader(this.#options, host.meta, '', (leader) => this.#ask(leader, request, UPGRADE_MS));
   }
 
   /** Answers another node, or this one. */
@@ -127,7 +127,7 @@ export class Upgrade {
   }
 
   async #askPatiently(nodeId: string, request: UpgradeRequest): Promise<number> {
-    const attempts = new Attempts(this.#options.clock, ANSWER_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
+    const attempts = new Backoff(this.#options.clock, ANSWER_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
     for (;;) {
       const answer = await this.#ask(nodeId, request, Math.max(1, Math.ceil(attempts.leftMs))).catch(expected);
       if (typeof answer === 'number') return answer;

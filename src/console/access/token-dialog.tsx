@@ -18,8 +18,8 @@ interface TokenDialogProps {
 }
 
 const DAY_SECONDS = 86_400;
-const MOST_DAYS = 366;
-const MOST_NOTE_CHARACTERS = 200;
+const MAX_DAYS = 366;
+const MAX_NOTE_CHARACTERS = 200;
 export const DEFAULT_TTL_SECONDS = 90 * DAY_SECONDS;
 
 /** Asks for a token and shows it. The token is only in the state of this dialog, and ends with it. */
@@ -46,11 +46,11 @@ export function TokenDialog({ self, isAdmin, onCreated, onClose }: TokenDialogPr
   const blocked =
     user === ''
       ? 'Type a user first'
-      : note.length > MOST_NOTE_CHARACTERS
-        ? `A note has at most ${MOST_NOTE_CHARACTERS} characters`
-        : wish.ttl >= 1 && wish.ttl <= MOST_DAYS * DAY_SECONDS
+      : note.length > MAX_NOTE_CHARACTERS
+        ? `A note has at most ${MAX_NOTE_CHARACTERS} characters`
+        : wish.ttl >= 1 && wish.ttl <= MAX_DAYS * DAY_SECONDS
           ? null
-          : `Expected a number of days above 0, and at most ${MOST_DAYS}`;
+          : `Expected a number of days above 0, and at most ${MAX_DAYS}`;
   return (
     <Confirm
       title="New token"
@@ -82,7 +82,7 @@ export function TokenDialog({ self, isAdmin, onCreated, onClose }: TokenDialogPr
       ) : (
         <p>The token has your rights.</p>
       )}
-      <Field label="Days until it expires" value={days} onInput={setDays} hint={`At most ${MOST_DAYS}.`} />
+      <Field label="Days until it expires" value={days} onInput={setDays} hint={`At most ${MAX_DAYS}.`} />
     </Confirm>
   );
 }

@@ -22,7 +22,7 @@ export interface Activity {
   readonly stop: () => void;
 }
 
-const MOST_MARKS = 20_000;
+const MAX_MARKS = 20_000;
 const KEPT_MARKS = 10_000;
 /** The history of another node may begin a little later. */
 const MARGIN_MS = 2_000;
@@ -54,7 +54,7 @@ export function followActivity(target: WatchTarget): Activity {
         onChange({ kind, item }) {
           found.push({ revision: item.revision, kind, key: item.key });
           timer ||= setTimeout(draw, DRAW_MS);
-          if (found.length <= MOST_MARKS) return;
+          if (found.length <= MAX_MARKS) return;
           if (item.revision < startedAt) {
             // Too much has happened to look at all of it: go on with what happens now.
             found = found.slice(0, KEPT_MARKS);

@@ -10,7 +10,7 @@ export interface Difference {
 }
 
 /** A transaction has at most this many operations. */
-export const MOST_RESTORED = 1_000;
+export const MAX_RESTORED = 1_000;
 const PAGE_KEYS = 10_000;
 const CONCURRENT_READS = 6;
 

@@ -142,7 +142,7 @@ export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }:
         onEnd={more}
         render={(item) => (
           <div role="listitem" key={item.key} class="key-row">
-            <a href={addressOf({ ...openPlace(), key: item.key })}>
+            <a href={addressOf({ ...openTarget(), key: item.key })}>
               <span class="name">{visible(item.key.slice(prefix.length) || item.key)}</span>
               <span class="preview">{preview(item)}</span>
               {item.expiresAtMs !== null && at === undefined && (
@@ -157,7 +157,7 @@ export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }:
   );
 }
 
-function openPlace(): ReturnType<typeof place.peek> {
+function openTarget(): ReturnType<typeof place.peek> {
   const { tab: _, ...others } = place.peek();
   return others;
 }

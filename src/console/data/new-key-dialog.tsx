@@ -4,7 +4,7 @@ import { Confirm } from '../parts/confirm.js';
 import { change } from '../state/address.js';
 import { beginKey } from './open-key.js';
 
-const MOST_BYTES = 4_096;
+const MAX_BYTES = 4_096;
 
 /** Asks for the name only. The value is written in the editor. */
 export function NewKeyDialog({
@@ -17,7 +17,7 @@ export function NewKeyDialog({
   const [name, setName] = useState(prefix);
   const length = new TextEncoder().encode(name).length;
   const blocked =
-    length === 0 ? 'Type a name first' : length > MOST_BYTES ? `A key has at most ${MOST_BYTES} bytes` : null;
+    length === 0 ? 'Type a name first' : length > MAX_BYTES ? `A key has at most ${MAX_BYTES} bytes` : null;
   return (
     <Confirm
       title="New key"

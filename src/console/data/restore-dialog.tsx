@@ -6,7 +6,7 @@ import { say } from '../parts/toasts.js';
 import { clockTime, count } from '../parts/text.js';
 import { Failure, Loading } from '../parts/states.js';
 import { change } from '../state/address.js';
-import { differencesSince, MOST_RESTORED, restoreGroup, type Difference } from './group-restore.js';
+import { differencesSince, MAX_RESTORED, restoreGroup, type Difference } from './group-restore.js';
 import { refreshTree } from './tree.js';
 
 interface RestoreDialogProps {
@@ -33,8 +33,8 @@ export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.
       ? 'Comparing the keys'
       : number === 0
         ? 'Nothing has changed since then'
-        : number > MOST_RESTORED
-          ? `At most ${MOST_RESTORED} keys can be restored together. Open a smaller group.`
+        : number > MAX_RESTORED
+          ? `At most ${MAX_RESTORED} keys can be restored together. Open a smaller group.`
           : null;
   return (
     <Confirm

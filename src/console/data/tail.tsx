@@ -11,7 +11,7 @@ import { shortcuts } from '../parts/shortcuts.js';
 import { preview } from './key-table.js';
 import { WatchLabel } from './watch-label.js';
 
-const MOST_ROWS = 1_000;
+const MAX_ROWS = 1_000;
 const ROW_PX = 30;
 const DRAW_MS = 120;
 const RATE_SECONDS = 3;
@@ -52,7 +52,7 @@ export function Tail({ prefix }: { readonly prefix: string }): JSX.Element {
           const { key, revision } = item;
           incoming.current.push({ id: ++total.current, kind, key, revision, preview: copied(preview(item)) });
           // While it is paused, only the newest are kept.
-          if (incoming.current.length > 2 * MOST_ROWS) incoming.current = incoming.current.slice(-MOST_ROWS);
+          if (incoming.current.length > 2 * MAX_ROWS) incoming.current = incoming.current.slice(-MAX_ROWS);
         },
         onState: setState,
         onGap: () => setGap(true),
@@ -62,7 +62,7 @@ export function Tail({ prefix }: { readonly prefix: string }): JSX.Element {
       if (isHeld.current || incoming.current.length === 0) return;
       const fresh = incoming.current.reverse();
       incoming.current = [];
-      setRows((last) => [...fresh, ...last].slice(0, MOST_ROWS));
+      setRows((last) => [...fresh, ...last].slice(0, MAX_ROWS));
     }, DRAW_MS);
     let before = 0;
     const measuring = setInterval(() => {

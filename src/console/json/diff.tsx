@@ -10,8 +10,8 @@ interface Line {
 
 const CONTEXT_LINES = 3;
 /** To hide fewer would save no space. */
-const LEAST_HIDDEN = 10;
-const MOST_LINES = 2_000;
+const MIN_HIDDEN = 10;
+const MAX_LINES = 2_000;
 /** Large texts with little in common could take minutes. */
 const TIMEOUT_MS = 1_000;
 
@@ -24,7 +24,7 @@ export function changedLines(before: string, after: string): Line[] | null {
     const head = i === 0 ? 0 : CONTEXT_LINES;
     const tail = i === changes.length - 1 ? 0 : CONTEXT_LINES;
     const same = value.map((text): Line => ({ mark: ' ', text }));
-    if (value.length < head + tail + LEAST_HIDDEN) return same;
+    if (value.length < head + tail + MIN_HIDDEN) return same;
     const folded: Line = { mark: '…', text: `${value.length - head - tail} lines are the same` };
     return [...same.slice(0, head), folded, ...same.slice(value.length - tail)];
   });
@@ -44,14 +44,14 @@ export function Diff({ before, after, isJson, label }: DiffProps): JSX.Element {
   if (lines.every(({ mark }) => mark === ' ' || mark === '…')) return <p class="note">Both values are the same.</p>;
   return (
     <div class="diff" role="region" aria-label={label} tabIndex={0}>
-      {lines.slice(0, MOST_LINES).map(({ mark, text }, i) => (
+      {lines.slice(0, MAX_LINES).map(({ mark, text }, i) => (
         <div key={i} class={mark === '+' ? 'added' : mark === '-' ? 'removed' : mark === '…' ? 'folded' : ''}>
           <span class="mark">{mark}</span>
           <span class="hidden">{mark === '+' ? 'added: ' : mark === '-' ? 'removed: ' : ''}</span>
           {text}
         </div>
       ))}
-      {lines.length > MOST_LINES && <div class="folded">… {lines.length - MOST_LINES} more lines</div>}
+      {lines.length > MAX_LINES && <div class="folded">… {lines.length - MAX_LINES} more lines</div>}
     </div>
   );
 }

@@ -14,7 +14,7 @@ interface SchemaCheckProps {
   readonly blocked: string | null;
 }
 
-const MOST_VIOLATIONS = 5;
+const MAX_VIOLATIONS = 5;
 
 /** Lists the stored values that do not fit. It changes nothing, so it works in read-only mode. */
 export function SchemaCheck({ prefix, text, blocked }: SchemaCheckProps): JSX.Element {
@@ -70,10 +70,10 @@ export function SchemaCheck({ prefix, text, blocked }: SchemaCheckProps): JSX.El
               ) : (
                 <a href={addressOf({ view: 'data', key })}>{visible(key)}</a>
               )}
-              {violations.slice(0, MOST_VIOLATIONS).map((violation, i) => (
+              {violations.slice(0, MAX_VIOLATIONS).map((violation, i) => (
                 <p key={i}>{violationText(violation)}</p>
               ))}
-              {violations.length > MOST_VIOLATIONS && <p>and {violations.length - MOST_VIOLATIONS} more</p>}
+              {violations.length > MAX_VIOLATIONS && <p>and {violations.length - MAX_VIOLATIONS} more</p>}
             </li>
           ))}
         </ul>

@@ -13,7 +13,7 @@ import { currentSchemas, readSchemasAgain, schemasError } from './current-schema
 import { FIRST_TEXT, SchemaEditor } from './schema-editor.js';
 import { ModeLabel } from './schema-mark.js';
 
-const MOST_PREFIX_BYTES = 1_024;
+const MAX_PREFIX_BYTES = 1_024;
 const PREVIEW_CHARACTERS = 240;
 
 export function SchemasView(): JSX.Element {
@@ -111,5 +111,5 @@ function NewSchemaDialog({ onClose }: { readonly onClose: () => void }): JSX.Ele
 function whyNoPrefix(prefix: string): string | null {
   if (prefix === '') return 'Type a prefix first. There is no schema for all keys';
   if (prefix === '.' || prefix === '..') return "A browser can't send this prefix in a path";
-  return new Blob([prefix]).size > MOST_PREFIX_BYTES ? `A prefix has at most ${MOST_PREFIX_BYTES} bytes` : null;
+  return new Blob([prefix]).size > MAX_PREFIX_BYTES ? `A prefix has at most ${MAX_PREFIX_BYTES} bytes` : null;
 }

@@ -33,7 +33,7 @@ const MAX_OPEN_FILES = 256;
 /** Weight of the newest read in the moving average. */
 const NEWEST_WEIGHT = 1 / 16;
 /** A longer read counts as this: the thread may have lost its core meanwhile. */
-const MOST_MICROS = 200;
+const MAX_MICROS = 200;
 
 /** The work of the block reader's thread, without the waiting: it answers requests in order. */
 export class ReadLoop {
@@ -70,7 +70,7 @@ export class ReadLoop {
     this.#next = (this.#next + 1) | 0;
     const started = this.#nowMs();
     words[this.#slots.at(slot) + AT_ANSWER] = this.#answer(slot);
-    const micros = Math.min(MOST_MICROS, (this.#nowMs() - started) * 1000);
+    const micros = Math.min(MAX_MICROS, (this.#nowMs() - started) * 1000);
     this.#readMicros += (micros - this.#readMicros) * NEWEST_WEIGHT;
     words[WORD_READ_MICROS] = this.#readMicros;
     this.#slots.publishAnswer(slot);

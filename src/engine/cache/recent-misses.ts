@@ -1,5 +1,5 @@
 /** A place takes 4 bytes, so this is 1 MiB. */
-const MOST_PLACES = 1 << 18;
+const MAX_PLACES = 1 << 18;
 const FEWEST_PLACES = 64;
 
 /**
@@ -13,7 +13,7 @@ export class RecentMisses {
   /** `window`: about how many misses are remembered. */
   constructor(window: number) {
     let places = FEWEST_PLACES;
-    while (places < window && places < MOST_PLACES) places *= 2;
+    while (places < window && places < MAX_PLACES) places *= 2;
     this.#fingerprints = new Int32Array(places);
   }
 

@@ -1,4 +1,4 @@
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import type { TableOptions } from '../../lsm/table/table-builder.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import type { Version } from '../../lsm/version/version.js';
@@ -93,7 +93,7 @@ export class FlushPipeline {
     const { memtables, versions, store, retry, onInstalled } = this.#context;
     const empty = held === null || held.memtable.versionCount === 0;
     const table = empty ? null : await this.#writeTable(held);
-    crashPoint('engine-memtable-written');
+    failpoint('engine-memtable-written');
     const open = table === null ? null : await retry.run('table open', () => store.open(table));
     await versions.commit(
       (version) => ({

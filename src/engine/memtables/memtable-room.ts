@@ -10,7 +10,7 @@ const ENTRY_OVERHEAD_BYTES = 40;
  */
 const SPLIT_BYTES = (128 + 12 * 192) * WORD_BYTES;
 /** Each leaf has more rows than this, or one of these inserts made it. */
-const LEAST_ROWS_IN_LEAF = 16;
+const MIN_ROWS_IN_LEAF = 16;
 
 /**
  * Whether `count` inserts with `bytes` of keys and records are sure to fit. It counts one split for
@@ -32,6 +32,6 @@ export function sizeFor(bytes: number, count: number): number {
 }
 
 function neededBytes(bytes: number, count: number, rowCount: number): number {
-  const splits = Math.min(count, Math.ceil((rowCount + count) / LEAST_ROWS_IN_LEAF)) + 1;
+  const splits = Math.min(count, Math.ceil((rowCount + count) / MIN_ROWS_IN_LEAF)) + 1;
   return bytes + count * (SPACE_BYTES + ENTRY_OVERHEAD_BYTES) + splits * SPLIT_BYTES;
 }

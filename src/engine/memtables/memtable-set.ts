@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.js';
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import { Memtable } from '../../lsm/memtable/memtable.js';
 import { hasRoom, sizeFor } from './memtable-room.js';
 
@@ -68,7 +68,7 @@ export class MemtableSet {
     const full = this.#active;
     full.memtable.freeze();
     this.#frozen.push(full);
-    crashPoint('engine-memtable-frozen');
+    failpoint('engine-memtable-frozen');
     this.#active = { memtable: this.#newMemtable(sizeFor(bytes, count)), pins: 1 };
     return full;
   }

@@ -5,7 +5,7 @@ import type { Memtable } from '../../lsm/memtable/memtable.js';
 import type { Revision } from '../../lsm/row-key.js';
 
 /** Others go into the memtable at once. */
-const MOST_ROWS = 1024;
+const MAX_ROWS = 1024;
 const LARGEST_ROW_BYTES = 2048;
 const SLAB_BYTES = 32 << 10;
 
@@ -56,7 +56,7 @@ export class ShortLivedRows {
   ): boolean {
     const length = keyLength + recordLength;
     const place = placeOf(space, hash);
-    if (length > LARGEST_ROW_BYTES || this.#rows.size >= MOST_ROWS || this.#rows.has(place)) return false;
+    if (length > LARGEST_ROW_BYTES || this.#rows.size >= MAX_ROWS || this.#rows.has(place)) return false;
     const start = this.#slabs.reserve(length);
     const { bytes } = this.#slabs;
     this.#slabs.take(length);

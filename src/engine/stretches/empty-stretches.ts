@@ -22,13 +22,13 @@ import type { Revision } from '../../lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
 
 /** Beyond this the shortest stretch is forgotten. */
-const MOST_STRETCHES = 64;
+const MAX_STRETCHES = 64;
 /** Each running survey costs a write one or two comparisons. */
-const MOST_DRAFTS = 8;
+const MAX_DRAFTS = 8;
 /** Readers at slightly older instants can't use a stretch that has just grown, so they get its predecessors. */
 const KEPT_PREDECESSORS = 3;
 /** A stretch that is cut so often while no scan uses it is being filled again. */
-const MOST_CUTS = 8;
+const MAX_CUTS = 8;
 const UNUSED_MS = 600_000;
 
 export interface Stretch {
@@ -116,7 +116,7 @@ export class EmptyStretches {
 
   /** Notes writes beyond `origin` until `end` is called. Null if too many surveys are running. */
   begin(spaces: readonly number[], origin: Uint8Array, isForward: boolean): Draft | null {
-    if (this.#drafts.length >= MOST_DRAFTS) return null;
+    if (this.#drafts.length >= MAX_DRAFTS) return null;
     const draft = { spaces: new Set(spaces), origin, isForward, written: null };
     this.#drafts.push(draft);
     this.isWatching = true;
@@ -165,7 +165,7 @@ export class EmptyStretches {
       if (compareRanges(high, 0, high.length, bytes, start, length) <= 0) continue;
       key ??= copyBytes(bytes, start, length);
       stretches.splice(i, 1);
-      if (stretch.cuts >= MOST_CUTS) continue;
+      if (stretch.cuts >= MAX_CUTS) continue;
       const piece = { ...stretch, rows: stretch.rows / 2, cuts: stretch.cuts + 1 };
       stretches.push({ ...piece, high: key }, { ...piece, low: key });
     }
@@ -173,8 +173,8 @@ export class EmptyStretches {
   }
 
   #index(): void {
-    if (this.#stretches.length > MOST_STRETCHES) {
-      this.#stretches.sort((a, b) => b.rows - a.rows).length = MOST_STRETCHES;
+    if (this.#stretches.length > MAX_STRETCHES) {
+      this.#stretches.sort((a, b) => b.rows - a.rows).length = MAX_STRETCHES;
     }
     const bounds: Uint8Array[] = [];
     for (const { low, high } of this.#stretches.sort((a, b) => compareBytes(a.low, b.low))) {

@@ -5,7 +5,7 @@ import { deadTables, pickCompaction, pickFromLevel, planRewrite } from '../../ls
 import { rangesOf } from '../../lsm/compaction/older-rows.js';
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import type { Revision } from '../../lsm/row-key.js';
 import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
 import { MAX_LEVELS, overlapping } from '../../lsm/version/version.js';
@@ -417,7 +417,7 @@ export class Compactor {
   async #install(compaction: Compaction, tables: readonly TableFile[], opened: readonly OpenTable[]): Promise<void> {
     const { level, outputLevel, inputs, outputInputs } = compaction;
     const largest = inputs.map((table) => table.largestRow).reduce((a, b) => (compareBytes(a, b) >= 0 ? a : b));
-    crashPoint('engine-tables-compacted');
+    failpoint('engine-tables-compacted');
     await this.#context.versions.commit(
       () => ({
         removed: [

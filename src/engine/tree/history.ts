@@ -8,7 +8,7 @@ import type { VersionSet } from './version-set.js';
 type HistoryOptions = Pick<EngineOptions, 'historyWindowMs' | 'keepFrom' | 'nowRevision' | 'clock'>;
 
 /** How long the installation of a snapshot waits for readers of the history that it replaces. */
-const READER_PATIENCE_MS = 3_000;
+const READER_TIMEOUT_MS = 3_000;
 
 /**
  * Keeps the versions that are visible at `revision` until it is released. The installation of a
@@ -95,7 +95,7 @@ export class History {
     const below = (): RevisionPin[] => [...this.#pins].filter(({ revision }) => revision < floor);
     if (below().length === 0) return;
     let isPatient = true;
-    const patience = this.#clock.setTimer(READER_PATIENCE_MS, () => {
+    const patience = this.#clock.setTimer(READER_TIMEOUT_MS, () => {
       isPatient = bugPlanted('engine-slow-reader-waited-for');
       this.#wakeWaiters();
     });

@@ -1,5 +1,5 @@
 import { assert, AssertionFailure } from '../../base/assert.js';
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import { applyEdit, type Version } from '../../lsm/version/version.js';
 import type { VersionEdit } from '../../lsm/version/version-edit.js';
 import type { Manifest } from '../manifest/manifest.js';
@@ -91,7 +91,7 @@ export class VersionSet {
       const edit = this.#withReservation(version, makeEdit(version));
       const next = applyEdit(version, edit);
       await this.#retry.run('manifest append', () => this.#manifest.append(edit, next));
-      crashPoint('engine-manifest-written');
+      failpoint('engine-manifest-written');
       this.#install(next, tables);
       installed();
     });

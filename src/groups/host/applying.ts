@@ -1,6 +1,6 @@
 import type { CairnError } from '../../base/errors.js';
 import { Fifo } from '../../base/fifo.js';
-import { detour, crashPoint } from '../../base/places.js';
+import { detour, failpoint } from '../../base/places.js';
 import type { Engine } from '../../engine/engine.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Entry } from '../../raft/entry.js';
@@ -66,7 +66,7 @@ export class Applying {
       }
       this.#committed.shift();
       group.raft.applied(to);
-      crashPoint('cluster-entries-applied');
+      failpoint('cluster-entries-applied');
       this.#waiters.get(group)!.settleUpTo(to, null);
     }
   }

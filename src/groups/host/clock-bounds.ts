@@ -1,7 +1,7 @@
 import type { CairnError } from '../../base/errors.js';
 import { Fifo } from '../../base/fifo.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import type { Log } from '../../log/log.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
@@ -74,7 +74,7 @@ export class ClockBounds {
 
   append(bound: Revision): void {
     if (!bugPlanted('cluster-clock-bound-unwritten')) this.#log.appendClockBound(bound);
-    crashPoint('cluster-clock-bound-appended');
+    failpoint('cluster-clock-bound-appended');
   }
 
   /** The log record with this sequence has the bound. */

@@ -1,4 +1,4 @@
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import type { Log } from '../../log/log.js';
 import type { LoggedEntry } from '../../log/entry-reader.js';
 import type { Entry } from '../../raft/entry.js';
@@ -25,7 +25,7 @@ export class EntryLoads {
     void this.#log.readEntries({ replicaId, from, to, maxBytes, termAt }).then((found) => {
       const entries = found === null ? null : asEntries(found);
       this.loaded += entries?.length ?? 0;
-      crashPoint('cluster-entries-loaded');
+      failpoint('cluster-entries-loaded');
       raft.entriesLoaded(follower, from, entries);
       this.#turns.schedule(group);
     });

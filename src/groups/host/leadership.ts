@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import type { Clock } from '../../ports/clock.js';
 import { NO_MEMBER, type MemberId } from '../../raft/entry.js';
 import type { MemberProgress, Raft } from '../../raft/raft.js';
@@ -148,7 +148,7 @@ export class Leadership {
 
   #offer(group: Group, { id, nodeId }: MemberProgress): void {
     group.raft.transferLeadership(id);
-    crashPoint('cluster-leader-offered');
+    failpoint('cluster-leader-offered');
     this.#offered.push({ group, nodeId, term: group.raft.term });
     this.#turns.schedule(group);
   }

@@ -12,7 +12,7 @@ const LOST_TICKS = 600;
  * ticks, so a pause of the process does not count. The watch lasts until the log is closed, as a
  * shutdown can hang too.
  */
-export class LogWatch {
+export class LogMonitor {
   readonly #log: Pick<Log, 'isWriting' | 'durableSequence' | 'admission'>;
   readonly #onLost: () => void;
   #durable = -1;

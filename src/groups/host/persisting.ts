@@ -1,7 +1,7 @@
 import { copyInto } from '../../base/bytes.js';
 import { Fifo } from '../../base/fifo.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import type { Log } from '../../log/log.js';
 import type { Entry } from '../../raft/entry.js';
 import type { Raft } from '../../raft/raft.js';
@@ -80,7 +80,7 @@ export class Persisting {
     writing.replicaId = writing.group.replicaId;
     if (this.#backlog.length === 0 && this.#write(writing)) return;
     this.#backlog.push(writing);
-    crashPoint('cluster-log-full');
+    failpoint('cluster-log-full');
     this.#turns.sealNeeded = true;
     for (const { data } of entries) this.#backlogBytes += data.length;
   }
@@ -99,7 +99,7 @@ export class Persisting {
     this.#turns.sealNeeded = false;
     if (bound > 0) this.#bounds.append(bound);
     this.#sealedSequence = this.#log.seal();
-    crashPoint('cluster-turn-sealed');
+    failpoint('cluster-turn-sealed');
     // On a full disk the bound may go into a later record than the entries.
     if (bound > 0) this.#bounds.appended(this.#log.boundSequence, bound);
     for (let i = this.#writing.length - this.#unsealed; i < this.#writing.length; i++) {
@@ -129,7 +129,7 @@ export class Persisting {
       const { term, vote } = raft.hardState;
       if (!this.#log.appendHardState(groupId, replicaId, term, vote, commit)) return;
       this.#recorded.set(group, commit);
-      crashPoint('cluster-commit-recorded');
+      failpoint('cluster-commit-recorded');
       this.#turns.requestSeal();
     }
   }
@@ -185,7 +185,7 @@ export class Persisting {
     const durable = bugPlanted('cluster-persisted-before-durable') ? Infinity : this.#durableSequence;
     while (head !== undefined && head.logSequence !== -1 && head.logSequence <= durable) {
       this.#writing.shift();
-      crashPoint('cluster-write-durable');
+      failpoint('cluster-write-durable');
       head.raft.persisted(head.request.sequence);
       this.#turns.schedule(head.group);
       head = this.#writing.peek();

@@ -1,6 +1,6 @@
 import type { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
 import type { ReadState } from '../../raft/ready.js';
@@ -68,7 +68,7 @@ export class Reads {
   confirmed(group: Group, read: ReadState): void {
     const waiters = this.#take(group, read.token);
     if (waiters === undefined) return;
-    crashPoint('cluster-read-confirmed');
+    failpoint('cluster-read-confirmed');
     const index = bugPlanted('cluster-read-before-applied') ? 0 : read.index;
     this.#applying.whenReached(group, index, waiters.oldestMs, (error) => waiters.settleAll(error, read.clock));
   }

@@ -1,6 +1,6 @@
 import { bugPlanted } from '../../base/mutations.js';
 import { CairnError } from '../../base/errors.js';
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import type { Engine } from '../../engine/engine.js';
 import { encodeConfiguration } from '../../raft/configuration-codec.js';
 import { NO_CONFIGURATION } from '../../raft/configuration.js';
@@ -51,7 +51,7 @@ export class ReplicaChanges {
     if (message.to <= group.lastMemberId && !bugPlanted('membership-old-id-taken')) return;
     if (this.#coming.has(group) || group.isInstalling) return;
     this.#coming.add(group);
-    crashPoint('cluster-replica-joining');
+    failpoint('cluster-replica-joining');
     this.#join(group, message.to)
       .catch((error: unknown) => this.#options.onFailed(error instanceof Error ? error : new Error(String(error))))
       .finally(() => this.#coming.delete(group));
@@ -104,7 +104,7 @@ export class ReplicaChanges {
     });
     group.left(newCore(group, NO_MEMBER));
     loop.forget(group, gone);
-    crashPoint('cluster-replica-left');
+    failpoint('cluster-replica-left');
     return true;
   }
 

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import type { ReplicaImporter } from '../../engine/snapshot/replica-importer.js';
 import { encodeConfiguration } from '../../raft/configuration-codec.js';
 import type { SnapshotMessage, SnapshotMeta } from '../../raft/message.js';
@@ -52,7 +52,7 @@ export class SnapshotInstalls {
       throw new CairnError('unavailable', `partition ${group.partition} is installing another snapshot`);
     }
     install.imported = importer;
-    crashPoint('cluster-snapshot-received');
+    failpoint('cluster-snapshot-received');
     group.raft.step(message);
     this.#options.turns.schedule(group);
     // In this same step, as the snapshot may have replaced entries that wait to be applied.
@@ -117,10 +117,10 @@ export class SnapshotInstalls {
       group.isInstalling = false;
       group.raft.applied(meta.index);
     };
-    crashPoint('cluster-snapshot-installing');
+    failpoint('cluster-snapshot-installing');
     importer.finish(installed, { floor: meta.floor, clockBound: lowest, onInstalled }).then(
       () => {
-        crashPoint('cluster-snapshot-installed');
+        failpoint('cluster-snapshot-installed');
         for (const held of install.held.splice(0)) persisting.append(held);
         applying.skippedTo(group, meta.index);
         turns.schedule(group);

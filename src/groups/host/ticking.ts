@@ -1,10 +1,10 @@
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Group } from '../group.js';
 import type { Leadership } from './leadership.js';
 import type { Persisting } from './persisting.js';
-import type { LogWatch } from './log-watch.js';
+import type { LogMonitor } from './log-watch.js';
 import type { TurnSchedule } from './turn-schedule.js';
 
 /** How often leadership is balanced. 64 groups settle within some seconds. */
@@ -17,7 +17,7 @@ export interface TickingOptions {
   readonly clock: Clock;
   /** As `Proposing.isUnable`. */
   readonly isUnable: () => boolean;
-  readonly logWatch: LogWatch;
+  readonly logWatch: LogMonitor;
   readonly turns: TurnSchedule;
   readonly leadership: Leadership;
   readonly persisting: Persisting;
@@ -48,7 +48,7 @@ export class Ticking {
 
   #next(): Timer {
     const { clock, tickMs } = this.#options;
-    crashPoint('cluster-tick-set');
+    failpoint('cluster-tick-set');
     return clock.setTimer(tickMs, () => {
       const now = clock.monotonicMs();
       const late = now - this.#lastMs > 2 * tickMs;

@@ -14,7 +14,7 @@ import type { TermRun } from '../../raft/raft-log.js';
 import { applyWrite } from '../apply.js';
 import { COPIED, COPY_ENDS, kindOfEntry } from '../entry-kinds.js';
 import { MANY_KEYS } from '../rows.js';
-import { birthConfiguration } from '../../cluster/members/bootstrap.js';
+import { bootstrapConfiguration } from '../../cluster/members/bootstrap.js';
 import { partitionOfGroup } from '../group-ids.js';
 import { TailBehindDamage } from './tail-behind-damage.js';
 
@@ -188,7 +188,9 @@ class Recovering {
     this.#vote = state.vote;
     this.#commit = state.appliedIndex;
     this.#newest =
-      state.configuration.length === 0 ? birthConfiguration(nodeId, bornOn) : decodeConfiguration(state.configuration);
+      state.configuration.length === 0
+        ? bootstrapConfiguration(nodeId, bornOn)
+        : decodeConfiguration(state.configuration);
     // Before the first flush the member is the one that the group began with, even if the log goes
     // on to its removal.
     const born = this.#newest.members.find((member) => member.nodeId === nodeId)?.id ?? NO_MEMBER;

@@ -37,10 +37,10 @@ export interface Resource {
 }
 
 /** A client may send any number of wrong values. */
-export const MOST_VIOLATIONS = 100;
-const MOST_SHOWN_BYTES = 60;
+export const MAX_VIOLATIONS = 100;
+const MAX_SHOWN_BYTES = 60;
 /** A value has at most 128 levels, and each may pass several schemas that refer to each other. */
-const MOST_LEVELS = 1000;
+const MAX_LEVELS = 1000;
 
 /** Thrown when a check needs more steps than it may take. One object, as a stack costs time. */
 export const TOO_MANY_STEPS = new Error('the check takes too many steps');
@@ -89,7 +89,7 @@ export class CheckRun {
 
   /** Whether further violations are of interest. Otherwise the first one ends the check. */
   get isListing(): boolean {
-    return !this.#isProbing && this.violations.length < MOST_VIOLATIONS;
+    return !this.#isProbing && this.violations.length < MAX_VIOLATIONS;
   }
 
   /** A step takes some 50 ns. Throws TOO_MANY_STEPS. */
@@ -101,7 +101,7 @@ export class CheckRun {
   /** Whether the value fits. Notes why not, unless this only probes. */
   fits({ checks, lastChecks, resource }: Subschema, value: number): boolean {
     this.spend(1 + checks.length);
-    if (++this.#levels > MOST_LEVELS) throw TOO_MANY_STEPS;
+    if (++this.#levels > MAX_LEVELS) throw TOO_MANY_STEPS;
     const scope = this.#scope;
     const isOther = scope[scope.length - 1] !== resource;
     if (isOther) scope.push(resource);
@@ -225,8 +225,8 @@ export class CheckRun {
   /** Enough of a value for an error. */
   #beginningOf(value: number): string {
     const [start, end] = [this.text.start(value), this.text.end(value)];
-    if (end - start <= MOST_SHOWN_BYTES) return this.text.source(value);
+    if (end - start <= MAX_SHOWN_BYTES) return this.text.source(value);
     // The cut may have left a part of a character.
-    return `${this.text.bytes.toString('utf8', start, start + MOST_SHOWN_BYTES).replace(/\uFFFD$/, '')}...`;
+    return `${this.text.bytes.toString('utf8', start, start + MAX_SHOWN_BYTES).replace(/\uFFFD$/, '')}...`;
   }
 }

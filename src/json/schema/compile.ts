@@ -14,18 +14,18 @@ import { Schema } from './schema.js';
 import { valueChecks } from './value-checks.js';
 
 /** The time to compile a schema grows with its length. */
-export const MOST_SCHEMA_BYTES = 64 << 10;
+export const MAX_SCHEMA_BYTES = 64 << 10;
 const META_STEPS = 10_000_000;
-const MOST_UNCHECKED = 20;
+const MAX_UNCHECKED = 20;
 /** For one value. A check needs room on the stack for each, at every level of the value. */
-const MOST_IN_PLACE = 200;
+const MAX_IN_PLACE = 200;
 /** The address of a schema without `$id`. */
 const NO_ADDRESS = 'cairn://schema/';
 
 /** `text` must be valid JSON. Throws `invalid_schema` and `too_large`. */
 export function compileSchema(text: Uint8Array): Schema {
-  if (text.length > MOST_SCHEMA_BYTES) {
-    throw new CairnError('too_large', `expected a schema of at most ${MOST_SCHEMA_BYTES} bytes, found ${text.length}`);
+  if (text.length > MAX_SCHEMA_BYTES) {
+    throw new CairnError('too_large', `expected a schema of at most ${MAX_SCHEMA_BYTES} bytes, found ${text.length}`);
   }
   const document = new JsonText(text);
   refuseInvalid(document, 0);
@@ -103,7 +103,7 @@ class Compiler {
     }
     if (isUsers) {
       for (const name of unknownKeywordsOf(text, value)) {
-        if (this.#unchecked.length < MOST_UNCHECKED) this.#unchecked.push(shortened(pointerTo([...steps, name])));
+        if (this.#unchecked.length < MAX_UNCHECKED) this.#unchecked.push(shortened(pointerTo([...steps, name])));
       }
     }
     for (const inner of innerSchemas(text, keywords)) {
@@ -213,8 +213,7 @@ function refuseEndless(schemas: readonly Subschema[]): void {
       const each = schema.inPlace[last.next];
       if (each === undefined) {
         const length = last.longest + 1;
-        if (length > MOST_IN_PLACE)
-          throw invalid([], `at most ${MOST_IN_PLACE} schemas that lead from one to the next`);
+        if (length > MAX_IN_PLACE) throw invalid([], `at most ${MAX_IN_PLACE} schemas that lead from one to the next`);
         lengths.set(schema, length);
         open.pop();
         continue;

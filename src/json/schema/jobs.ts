@@ -28,11 +28,11 @@ export const schemaJobs: {
 };
 
 /** For one value: up to a second. A job takes no further value after so many. */
-const MOST_STEPS = 10_000_000;
+const MAX_STEPS = 10_000_000;
 
 /** The last schemas of this thread, by their text. */
 const compiled = new Map<string, Schema>();
-const MOST_COMPILED = 16;
+const MAX_COMPILED = 16;
 
 /** A job of the pool. A check that takes too long is a violation, so that it can't be repeated for ever. */
 function checkValues({ schemas, values }: CheckValuesInput): CheckValuesOutput {
@@ -40,8 +40,8 @@ function checkValues({ schemas, values }: CheckValuesInput): CheckValuesOutput {
   const found: (readonly Violation[])[] = [];
   let taken = 0;
   for (const { schema, value } of values) {
-    if (taken >= MOST_STEPS) break;
-    const { violations, steps } = used[schema]!.check(new JsonText(value), MOST_STEPS);
+    if (taken >= MAX_STEPS) break;
+    const { violations, steps } = used[schema]!.check(new JsonText(value), MAX_STEPS);
     taken += steps;
     found.push(violations ?? TOO_LONG);
   }
@@ -49,14 +49,14 @@ function checkValues({ schemas, values }: CheckValuesInput): CheckValuesOutput {
 }
 
 const TOO_LONG = [
-  { path: '', message: `expected a value that can be checked in ${MOST_STEPS} steps, found one that takes more` },
+  { path: '', message: `expected a value that can be checked in ${MAX_STEPS} steps, found one that takes more` },
 ];
 
 function compiledOnce(text: string): Schema {
   const known = compiled.get(text);
   if (known !== undefined) return known;
   const schema = compileSchema(Buffer.from(text));
-  if (compiled.size >= MOST_COMPILED) compiled.delete(compiled.keys().next().value!);
+  if (compiled.size >= MAX_COMPILED) compiled.delete(compiled.keys().next().value!);
   compiled.set(text, schema);
   return schema;
 }

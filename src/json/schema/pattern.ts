@@ -6,7 +6,7 @@ import { shortened } from '../pointer.js';
 import { translatePattern } from './translate-pattern.js';
 
 /** Of all patterns of a schema. It takes some 15 ms to compile 1,000 instructions. */
-const MOST_INSTRUCTIONS = 5000;
+const MAX_INSTRUCTIONS = 5000;
 
 /** Each thread would compile the library's 260 kB at its start, and most nodes never meet a pattern. */
 function loadRe2(): typeof RE2JS {
@@ -24,8 +24,8 @@ export class Patterns {
     if (known !== undefined) return known;
     const pattern = new Pattern(source);
     this.#instructions += pattern.instructions;
-    if (this.#instructions > MOST_INSTRUCTIONS) {
-      const expected = `expected patterns of at most ${MOST_INSTRUCTIONS} instructions in all when they are compiled`;
+    if (this.#instructions > MAX_INSTRUCTIONS) {
+      const expected = `expected patterns of at most ${MAX_INSTRUCTIONS} instructions in all when they are compiled`;
       throw new CairnError('invalid_request', `${expected}, found more at ${shortened(source)}`);
     }
     this.#known.set(nameKey(source), pattern);

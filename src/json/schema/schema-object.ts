@@ -3,7 +3,7 @@ import type { JsonText } from '../json-text.js';
 import type { Subschema } from './check-run.js';
 import type { Patterns } from './pattern.js';
 
-const MOST_DIGITS = 100;
+const MAX_DIGITS = 100;
 
 /** What a schema document has at a place: a schema that is an object. */
 export class SchemaObject {
@@ -34,10 +34,10 @@ export class SchemaObject {
   /** The number as it is written. Throws `invalid_request` for a long one, as each check would read it. */
   number(keyword: string): string {
     const source = this.text.source(this.place(keyword));
-    if (source.length <= MOST_DIGITS) return source;
+    if (source.length <= MAX_DIGITS) return source;
     throw new CairnError(
       'invalid_request',
-      `${keyword}: expected at most ${MOST_DIGITS} digits, found ${source.length}`,
+      `${keyword}: expected at most ${MAX_DIGITS} digits, found ${source.length}`,
     );
   }
 

@@ -10,7 +10,7 @@ import type { SchemaObject } from './schema-object.js';
 const NINE = 0x39;
 const ZERO = 0x30;
 /** Numbers with so few digits are exact as doubles. */
-const MOST_EXACT_DIGITS = 15;
+const MAX_EXACT_DIGITS = 15;
 
 /** The keywords for values of any type, for numbers and for strings. Patterns throw `invalid_request`. */
 export function valueChecks(schema: SchemaObject): Check[] {
@@ -103,7 +103,7 @@ function numberAt(run: CheckRun, value: number): string {
 function digitsAt(text: JsonText, value: number): number | null {
   const { bytes } = text;
   const [start, end] = [text.start(value), text.end(value)];
-  if (end - start > MOST_EXACT_DIGITS) return null;
+  if (end - start > MAX_EXACT_DIGITS) return null;
   let number = 0;
   for (let i = start; i < end; i++) {
     const byte = bytes[i]!;

@@ -1,7 +1,7 @@
 import { LATEST, type Revision } from '../row-key.js';
 
 /** With 128 to 256 samples, the share is right to about 4 points. */
-const MOST_SAMPLES = 256;
+const MAX_SAMPLES = 256;
 /** Spreads the samples within their strides, so that they don't keep step with entries of equal size. */
 const GOLDEN_RATIO = 0.618_033_988_75;
 
@@ -21,7 +21,7 @@ export class GarbageSample {
     this.#bytes += bytes;
     while (this.#nextAt < this.#bytes) {
       this.#revisions.push(garbageFrom);
-      if (this.#revisions.length === MOST_SAMPLES) {
+      if (this.#revisions.length === MAX_SAMPLES) {
         this.#revisions = this.#revisions.filter((_, i) => i % 2 === 0);
         this.#strideBytes *= 2;
       }

@@ -7,11 +7,11 @@ import { TableCursor } from '../../lsm/cursors/table-cursor.js';
 import { recordHeaderBytes, writeRecordHeader } from '../../lsm/record.js';
 import { EXPIRIES, readSpace, SPACE_BYTES, spaceOf, writeSpace, type Revision } from '../../lsm/row-key.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
-import { PLACE_BYTES, readPlace, writePlace } from '../../commands/expiry-rows.js';
-import { placeKey } from '../../commands/key.js';
+import { EXPIRY_KEY_BYTES, readExpiryKey, writeExpiryKey } from '../../commands/expiry-rows.js';
+import { hashKey } from '../../commands/key.js';
 import type { NewTables } from './new-tables.js';
 
-const ROW_KEY_BYTES = SPACE_BYTES + PLACE_BYTES;
+const ROW_KEY_BYTES = SPACE_BYTES + EXPIRY_KEY_BYTES;
 /** The bytes of an expiry row beside the user's key. */
 export const EXPIRY_ROW_BYTES = ROW_KEY_BYTES + recordHeaderBytes(true, 0);
 /** What V8 needs for a Buffer. */
@@ -50,7 +50,7 @@ export class ExpirySorter {
     if (expiresAt <= revision || expiresAt < historyFloor || !liveReplicas.has(replicaId)) return;
     const row = Buffer.allocUnsafe(EXPIRY_ROW_BYTES + key.length);
     writeSpace(row, 0, spaceOf(replicaId, EXPIRIES));
-    writePlace(row.subarray(SPACE_BYTES), placeKey(key, this.#partitions), expiresAt, revision);
+    writeExpiryKey(row.subarray(SPACE_BYTES), hashKey(key, this.#partitions), expiresAt, revision);
     row.set(key, writeRecordHeader(row, ROW_KEY_BYTES, expiresAt, ''));
     this.#rows.push(row);
     this.#bytes += row.length + OBJECT_BYTES;
@@ -63,7 +63,7 @@ export class ExpirySorter {
     for (const row of this.#rows.sort(compareBytes)) {
       // After a replay of the log, two tables may have the same version.
       if (last !== null && equalRanges(last, 0, row, 0, ROW_KEY_BYTES)) continue;
-      const { written } = readPlace(row, SPACE_BYTES);
+      const { written } = readExpiryKey(row, SPACE_BYTES);
       writer.builder.add(row, 0, ROW_KEY_BYTES, written, row, ROW_KEY_BYTES, row.length - ROW_KEY_BYTES);
       last = row;
     }

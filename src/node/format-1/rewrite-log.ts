@@ -10,7 +10,7 @@ import { isTombstone, recordContentType, recordExpiresAt, recordPayloadStart } f
 import { CLUSTER_DATA, MAX_USER_KEY_BYTES, USER_DATA, type Revision } from '../../lsm/row-key.js';
 import type { SyncDisk } from '../../ports/disk.js';
 import { writeValue } from '../../commands/expiry-rows.js';
-import { placeKey } from '../../commands/key.js';
+import { hashKey } from '../../commands/key.js';
 import type { ExpirySorter } from './expiry-sorter.js';
 import type { SegmentWriter } from './segment-writer.js';
 
@@ -106,7 +106,7 @@ function writeRows(
   withExpiryRows: boolean,
 ): void {
   for (const { key: bytes, record } of old) {
-    const key = placeKey(bytes, partitions);
+    const key = hashKey(bytes, partitions);
     const value = record.subarray(recordPayloadStart(record, 0, record.length));
     const contentType = recordContentType(record, 0);
     const expiresAt = recordExpiresAt(record, 0);

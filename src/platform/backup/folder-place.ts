@@ -3,7 +3,7 @@ import { constants, type Dirent } from 'node:fs';
 import fs from 'node:fs/promises';
 import path from 'node:path';
 import { CairnError } from '../../base/errors.js';
-import type { BackupFile, BackupPlace } from '../../ports/backup-place.js';
+import type { BackupFile, BackupTarget } from '../../ports/backup-place.js';
 import type { Clock } from '../../ports/clock.js';
 import { checkFileName, checkPrefix, isFileName } from './file-name.js';
 import { FolderCalls } from './folder-calls.js';
@@ -19,7 +19,7 @@ const ATTEMPTS = 3;
 const PIECE_BYTES = 256 << 10;
 
 /** A folder that all nodes mount. Works on a local disk and on NFS. */
-export class FolderPlace implements BackupPlace {
+export class FolderTarget implements BackupTarget {
   readonly address: string;
   readonly #calls: FolderCalls;
   /** Which folder the last file was written to. */

@@ -1,14 +1,14 @@
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { BackupPlace } from '../../ports/backup-place.js';
+import type { BackupTarget } from '../../ports/backup-place.js';
 import type { Clock } from '../../ports/clock.js';
 import { NodeClock } from '../node-clock.js';
 import { NodeRandom } from '../node-random.js';
 import { AwsProfile, type Environment, type S3Settings } from './aws-profile.js';
-import { FolderPlace } from './folder-place.js';
-import { locate, shown, wrongPlace } from './s3-address.js';
+import { FolderTarget } from './folder-place.js';
+import { locate, shown, wrongTarget } from './s3-address.js';
 import { AwsCredentials } from './s3-credentials.js';
-import { S3Place } from './s3-place.js';
+import { S3Target } from './s3-place.js';
 
 const SETTINGS = ['endpoint', 'region', 'addressing', 'accessKeyId', 'secretAccessKey', 'sessionToken'] as const;
 
@@ -17,39 +17,39 @@ const SETTINGS = ['endpoint', 'region', 'addressing', 'accessKeyId', 'secretAcce
  * `address` of the result is absolute. What `settings` lack comes from the environment, then from `~/.aws`,
  * and credentials at last from AWS's providers. Throws `configuration`. It sends nothing and touches no folder.
  */
-export function openPlace(
+export function openTarget(
   address: string,
   settings: S3Settings = {},
   environment: Environment = process.env,
   clock: Clock = new NodeClock(),
-): BackupPlace {
+): BackupTarget {
   if (/^s3:\/\//i.test(address)) return openBucket(address, settings, environment, clock);
   const unused = SETTINGS.find((name) => settings[name]);
-  if (unused !== undefined) throw wrongPlace(`${unused} to be given only with s3://bucket/prefix`, shown(address));
-  return new FolderPlace(folderOf(address), clock);
+  if (unused !== undefined) throw wrongTarget(`${unused} to be given only with s3://bucket/prefix`, shown(address));
+  return new FolderTarget(folderOf(address), clock);
 }
 
 function folderOf(address: string): string {
   const [scheme] = /^[a-z][a-z0-9+.-]*:/i.exec(address) ?? [];
   if (address.trim() === '' || address.includes('\0') || (scheme !== undefined && !/^file:\/\//i.test(address)))
-    throw wrongPlace('s3://bucket/prefix or a folder', shown(address));
+    throw wrongTarget('s3://bucket/prefix or a folder', shown(address));
   if (scheme === undefined) return path.resolve(address);
   try {
     return path.resolve(fileURLToPath(address));
   } catch {
-    throw wrongPlace('file:///folder, without a host', shown(address));
+    throw wrongTarget('file:///folder, without a host', shown(address));
   }
 }
 
-function openBucket(address: string, settings: S3Settings, environment: Environment, clock: Clock): S3Place {
+function openBucket(address: string, settings: S3Settings, environment: Environment, clock: Clock): S3Target {
   const [, bucket, rest] = /^s3:\/\/([a-z0-9][a-z0-9._-]{1,61}[a-z0-9])(?:\/([^?#]*))?$/i.exec(address) ?? [];
-  if (bucket === undefined) throw wrongPlace('s3://bucket/prefix, with credentials and options apart', shown(address));
+  if (bucket === undefined) throw wrongTarget('s3://bucket/prefix, with credentials and options apart', shown(address));
   const prefix = (rest ?? '').replaceAll(/^\/+|\/+$/g, '');
   // A URL with such parts would name another key, or another bucket.
   if (prefix.split('/').some((part) => part === '.' || part === '..') || /\/\/|\p{Cc}/u.test(prefix))
-    throw wrongPlace('a prefix without empty parts, "." and ".."', shown(address));
+    throw wrongTarget('a prefix without empty parts, "." and ".."', shown(address));
 
-  return new S3Place({
+  return new S3Target({
     bucket,
     prefix,
     ...locate(settings, new AwsProfile(environment, settings)),

@@ -15,7 +15,7 @@ export function locate(given: S3Location, profile: AwsProfile): S3Location {
   const usesProfile = !given.endpoint && (endpoint === undefined || !hasIpAddress(endpoint));
   const addressing = given.addressing || (usesProfile ? profile.addressing : undefined);
   if (addressing !== undefined && addressing !== 'path' && addressing !== 'virtual') {
-    throw wrongPlace('the addressing style path or virtual', JSON.stringify(addressing));
+    throw wrongTarget('the addressing style path or virtual', JSON.stringify(addressing));
   }
   return { endpoint, region: given.region || profile.region, addressing };
 }
@@ -31,7 +31,7 @@ export function bucketUrl(bucket: string, location: S3Location): string {
   // A certificate for `*.s3.region.amazonaws.com` does not cover a bucket with dots.
   const usual = location.endpoint === undefined && !bucket.includes('.') ? 'virtual' : 'path';
   if ((location.addressing ?? usual) === 'path') return `${endpoint}/${bucket}`;
-  if (hasIpAddress(endpoint)) throw wrongPlace('an endpoint with a host name for virtual addressing', shown(endpoint));
+  if (hasIpAddress(endpoint)) throw wrongTarget('an endpoint with a host name for virtual addressing', shown(endpoint));
   const { protocol, host, pathname } = new URL(endpoint);
   return `${protocol}//${bucket}.${host}${pathname.replace(/\/$/, '')}`;
 }
@@ -45,7 +45,7 @@ function checkEndpoint(endpoint: string): void {
   const url = URL.canParse(endpoint) ? new URL(endpoint) : null;
   const isPlain = url !== null && url.username === '' && url.password === '' && url.search === '' && url.hash === '';
   if (isPlain && /^https?:$/.test(url.protocol)) return;
-  throw wrongPlace('an endpoint such as https://minio.example:9000, without credentials and options', shown(endpoint));
+  throw wrongTarget('an endpoint such as https://minio.example:9000, without credentials and options', shown(endpoint));
 }
 
 /** People write credentials before an @. */
@@ -53,6 +53,6 @@ export function shown(address: string): string {
   return JSON.stringify(address.replace(/^([a-z0-9+.-]*:?\/*).*@/i, '$1(hidden)@'));
 }
 
-export function wrongPlace(expected: string, found: string): CairnError {
+export function wrongTarget(expected: string, found: string): CairnError {
   return new CairnError('configuration', `place of a backup: expected ${expected}, found ${found}`);
 }

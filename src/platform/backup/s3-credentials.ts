@@ -3,7 +3,7 @@ import { CairnError } from '../../base/errors.js';
 import { succeedsWithin } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 import { AwsProfile, type Environment, type S3Settings } from './aws-profile.js';
-import { DEFAULT_REGION, wrongPlace } from './s3-address.js';
+import { DEFAULT_REGION, wrongTarget } from './s3-address.js';
 
 export interface S3Credentials {
   readonly accessKeyId: string;
@@ -129,14 +129,14 @@ function keysOf(settings: S3Settings, profile: AwsProfile): S3Credentials | null
   const accessKeyId = first(profile.hasRole ? [settings, variables] : sources, 'accessKeyId');
   if (accessKeyId === undefined) {
     if (!settings.secretAccessKey) return null;
-    throw wrongPlace('an access key id beside the secret access key', 'no access key id');
+    throw wrongTarget('an access key id beside the secret access key', 'no access key id');
   }
   const matching = sources.filter((source) => !source.accessKeyId || source.accessKeyId === accessKeyId);
   const secretAccessKey = first(matching, 'secretAccessKey');
   if (secretAccessKey !== undefined)
     return { accessKeyId, secretAccessKey, sessionToken: first(matching, 'sessionToken') };
   const where = 'in the options, in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or in ~/.aws/credentials';
-  throw wrongPlace(
+  throw wrongTarget(
     `an access key id and its secret access key, ${where}`,
     'no secret access key for the access key id',
   );

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { CairnError } from '../../base/errors.js';
-import type { BackupFile, BackupPlace } from '../../ports/backup-place.js';
+import type { BackupFile, BackupTarget } from '../../ports/backup-place.js';
 import { checkFileName, checkPrefix, isFileName } from './file-name.js';
 import { endpointOf } from './s3-address.js';
 import { parseListing, type S3Answer } from './s3-answer.js';
@@ -12,20 +12,20 @@ const WRITER = 'x-amz-meta-cairn-writer';
 /** Some stores answer so to `If-None-Match`. */
 const NOT_IMPLEMENTED = 501;
 
-export interface S3PlaceOptions extends Omit<S3ClientOptions, 'address'> {
+export interface S3TargetOptions extends Omit<S3ClientOptions, 'address'> {
   /** Of the keys in the bucket, without a slash at its ends. May be empty. */
   readonly prefix: string;
 }
 
 /** A prefix in a bucket of any S3-compatible store. Needs no multipart uploads, as files are small. */
-export class S3Place implements BackupPlace {
+export class S3Target implements BackupTarget {
   readonly address: string;
   readonly endpoint: string;
   readonly #client: S3Client;
   /** Of all keys; empty or with a slash at its end. */
   readonly #folder: string;
 
-  constructor(options: S3PlaceOptions) {
+  constructor(options: S3TargetOptions) {
     const { bucket, prefix } = options;
     this.address = prefix === '' ? `s3://${bucket}` : `s3://${bucket}/${prefix}`;
     this.endpoint = endpointOf(options);

@@ -17,7 +17,7 @@ interface Kept {
  * longer than the history window. A pin ends early when the history floor passes it: a snapshot,
  * which has no history, must not wait for a reader that may be gone.
  */
-export class KeptRevisions {
+export class PinCache {
   readonly #engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
   readonly #clock: Clock;
   readonly #kept = new Map<Revision, Kept>();

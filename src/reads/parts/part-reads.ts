@@ -1,6 +1,6 @@
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import { detour } from '../../base/places.js';
-import type { Directory } from '../../cluster/members/directory.js';
+import type { LeaderCache } from '../../cluster/members/directory.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import type { CompleteIndexes } from '../timestamps/instants.js';
 import {
@@ -34,7 +34,7 @@ export interface PartReadsOptions {
   readonly nodeId: string;
   readonly host: Pick<GroupHost, 'groups'>;
   readonly engine: Engine;
-  readonly directory: Pick<Directory, 'holdersOf' | 'hurry'>;
+  readonly directory: Pick<LeaderCache, 'holdersOf' | 'hurry'>;
   /** Reads the replicas here. */
   readonly server: Pick<PartServer, 'handle'>;
   readonly ask: AskPart;
@@ -47,7 +47,7 @@ export interface PartReadsOptions {
 }
 
 /** An instant, and what replicas must have applied to show it. */
-export interface PartInstant {
+export interface PartTimestamp {
   readonly revision: Revision;
   readonly indexes: CompleteIndexes;
 }
@@ -96,7 +96,7 @@ export class PartReads {
    * at the deadline, or at once with an error that will not pass.
    */
   async places(
-    instant: PartInstant,
+    instant: PartTimestamp,
     partitions: readonly number[],
     failures: Failures,
     deadlineMs: number,
@@ -119,7 +119,11 @@ export class PartReads {
   }
 
   /** As `places`, or a partition for which no node is left. */
-  #places({ indexes }: PartInstant, partitions: readonly number[], failures: Failures): Map<string, number[]> | number {
+  #places(
+    { indexes }: PartTimestamp,
+    partitions: readonly number[],
+    failures: Failures,
+  ): Map<string, number[]> | number {
     const { nodeId: self, host, directory } = this.options;
     const places = new Map<string, number[]>();
     for (const partition of partitions) {
@@ -137,7 +141,7 @@ export class PartReads {
 
   ask(
     nodeId: string,
-    instant: PartInstant,
+    instant: PartTimestamp,
     partitions: readonly number[],
     read: PartRequest['read'],
     maxBytes: number,
@@ -164,12 +168,12 @@ export class PartReads {
   }
 
   /** Fills in what these keys show at the instant. */
-  async get(instant: PartInstant, wanted: readonly WantedKey[], user?: string): Promise<void> {
+  async get(instant: PartTimestamp, wanted: readonly WantedKey[], user?: string): Promise<void> {
     await this.#get(instant, wanted, new Map(), this.deadlineMs(), user === undefined ? {} : { user });
   }
 
   async #get(
-    instant: PartInstant,
+    instant: PartTimestamp,
     wanted: readonly WantedKey[],
     failures: Failures,
     deadlineMs: number,
@@ -200,6 +204,6 @@ export class PartReads {
   }
 }
 
-export function indexesOf({ indexes }: PartInstant, partitions: readonly number[]): number[] {
+export function indexesOf({ indexes }: PartTimestamp, partitions: readonly number[]): number[] {
   return partitions.map((partition) => indexes.get(partition)!);
 }

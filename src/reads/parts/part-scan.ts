@@ -1,4 +1,4 @@
-import type { PinnedInstant } from '../timestamps/instants.js';
+import type { PinnedTimestamp } from '../timestamps/instants.js';
 import type { Revision } from '../../lsm/row-key.js';
 import { collectItems, giveItem } from '../scan-items.js';
 import type { StoredItem } from '../../codec/versions.js';
@@ -8,11 +8,11 @@ const AHEAD_BYTES = 256 << 10;
 
 /** A scan over the cluster. Keeps its instant pinned here until it is closed. */
 export class PartScan implements Scan {
-  readonly #instant: PinnedInstant;
+  readonly #instant: PinnedTimestamp;
   readonly #source: ItemSource;
   #ahead: StoredItem[] = [];
 
-  constructor(instant: PinnedInstant, source: ItemSource) {
+  constructor(instant: PinnedTimestamp, source: ItemSource) {
     this.#instant = instant;
     this.#source = source;
   }

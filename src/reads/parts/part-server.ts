@@ -2,10 +2,10 @@ import { compareBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { allReached, PATIENCE_MS } from '../timestamps/all-reached.js';
+import { allReached, TIMEOUT_MS } from '../timestamps/all-reached.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import { partitionOf } from '../../base/placement.js';
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import type { PartAnswer, PartPage, PartRequest } from '../../codec/part-protocol.js';
 import type { StoredItem } from '../../codec/versions.js';
 import type { Engine } from '../../engine/engine.js';
@@ -16,7 +16,7 @@ import { NodeScan } from '../node-scan.js';
 import { readVersion } from '../read-version.js';
 import { collectItems, countItems } from '../scan-items.js';
 import type { Gate } from '../../transactions/lock-gate.js';
-import { KeptRevisions } from './kept-revisions.js';
+import { PinCache } from './kept-revisions.js';
 
 export interface PartServerOptions {
   readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
@@ -27,7 +27,7 @@ export interface PartServerOptions {
 }
 
 /** Requests at a time, as each holds a page. More are refused as `overloaded`. */
-const MOST_UNDER_WAY = 256;
+const MAX_UNDER_WAY = 256;
 const KEYS_AT_ONCE = 16;
 const ABSENT: StoredItem = {
   key: new Uint8Array(0),
@@ -40,12 +40,12 @@ const ABSENT: StoredItem = {
 /** Shows other nodes what the replicas here have at an instant that these nodes have found. */
 export class PartServer {
   readonly #options: PartServerOptions;
-  readonly #kept: KeptRevisions;
+  readonly #kept: PinCache;
   #underWay = 0;
 
   constructor(options: PartServerOptions) {
     this.#options = options;
-    this.#kept = new KeptRevisions(options.engine, options.clock);
+    this.#kept = new PinCache(options.engine, options.clock);
   }
 
   /**
@@ -54,7 +54,7 @@ export class PartServer {
    * then.
    */
   async handle(request: PartRequest): Promise<PartAnswer> {
-    if (this.#underWay >= MOST_UNDER_WAY) {
+    if (this.#underWay >= MAX_UNDER_WAY) {
       throw new CairnError('overloaded', `${this.#underWay} reads of other nodes are under way here; retry`);
     }
     this.#underWay++;
@@ -73,8 +73,8 @@ export class PartServer {
     if (revision < engine.historyFloor) throw historyGone(revision, engine.historyFloor);
     const pin = engine.pinRevision(revision);
     try {
-      await allReached(this.#options, groups, indexes, revision, PATIENCE_MS);
-      crashPoint('server-part-read');
+      await allReached(this.#options, groups, indexes, revision, TIMEOUT_MS);
+      failpoint('server-part-read');
       const { read } = request;
       return await ('range' in read
         ? this.#page({ ...request, indexes }, read)

@@ -5,7 +5,7 @@ import { giveItem } from '../scan-items.js';
 import type { ItemSource, TakeItem } from '../../service/service.js';
 import { rangeBehind } from '../user-keys.js';
 import { MergedSource } from './merged-source.js';
-import { indexesOf, type Failures, type PartInstant, type PartReads } from './part-reads.js';
+import { indexesOf, type Failures, type PartTimestamp, type PartReads } from './part-reads.js';
 
 /** Items from one node. */
 interface NodeSource extends ItemSource {
@@ -20,7 +20,7 @@ interface NodeSource extends ItemSource {
 export class PartSource implements ItemSource {
   done = false;
   readonly #reads: PartReads;
-  #instant: PartInstant;
+  #instant: PartTimestamp;
   readonly #partitions: readonly number[];
   readonly #failures: Failures;
   /** What was left to read when `#source` was chosen. */
@@ -33,7 +33,7 @@ export class PartSource implements ItemSource {
 
   constructor(
     reads: PartReads,
-    instant: PartInstant,
+    instant: PartTimestamp,
     partitions: readonly number[],
     range: PartRange,
     failures: Failures = new Map(),
@@ -113,11 +113,17 @@ class RemotePages implements NodeSource {
   #isLater = false;
   readonly #reads: PartReads;
   readonly #nodeId: string;
-  readonly #instant: PartInstant;
+  readonly #instant: PartTimestamp;
   readonly #partitions: readonly number[];
   rest: PartRange;
 
-  constructor(reads: PartReads, nodeId: string, instant: PartInstant, partitions: readonly number[], range: PartRange) {
+  constructor(
+    reads: PartReads,
+    nodeId: string,
+    instant: PartTimestamp,
+    partitions: readonly number[],
+    range: PartRange,
+  ) {
     this.#reads = reads;
     this.#nodeId = nodeId;
     this.#instant = instant;

@@ -1,4 +1,4 @@
-import { indexesOf, type Failures, type PartInstant, type PartReads } from '../parts/part-reads.js';
+import { indexesOf, type Failures, type PartTimestamp, type PartReads } from '../parts/part-reads.js';
 import type { RunRequest, SortedRun } from './run-rpc.js';
 import type { RunServer } from './run-server.js';
 
@@ -27,7 +27,7 @@ export class RunReads {
 
   /** Runs that together have the partitions, and about `maxBytes`. Rejects at once when a partition has no node left. */
   read(
-    instant: PartInstant,
+    instant: PartTimestamp,
     partitions: readonly number[],
     startKey: Uint8Array,
     maxBytes: number,
@@ -37,7 +37,7 @@ export class RunReads {
   }
 
   async #read(
-    instant: PartInstant,
+    instant: PartTimestamp,
     partitions: readonly number[],
     startKey: Uint8Array,
     bytesEach: number,

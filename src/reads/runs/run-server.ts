@@ -1,15 +1,15 @@
 import { CairnError } from '../../base/errors.js';
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import type { Engine } from '../../engine/engine.js';
 import type { SharedScan } from '../../engine/shared-scan.js';
 import type { Group } from '../../groups/group.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Executor } from '../../ports/executor.js';
-import { allReached, PATIENCE_MS } from '../timestamps/all-reached.js';
+import { allReached, TIMEOUT_MS } from '../timestamps/all-reached.js';
 import type { Gate } from '../../transactions/lock-gate.js';
 import { historyGone } from '../history-gone.js';
-import { KeptRevisions } from '../parts/kept-revisions.js';
+import { PinCache } from '../parts/kept-revisions.js';
 import { presentGroups } from '../parts/part-server.js';
 import { TableReads } from '../table-reads.js';
 import type { RunRequest, SortedRun } from './run-rpc.js';
@@ -34,13 +34,13 @@ export interface RunServerOptions {
 /** Has a worker read the keys of replicas here from their tables, at an instant that another node has found. */
 export class RunServer {
   readonly #options: RunServerOptions;
-  readonly #kept: KeptRevisions;
+  readonly #kept: PinCache;
   /** Of the last instant, by partitions: what a request has brought into tables is there for the next one, too. */
   readonly #tables = new Map<string, { readonly groups: readonly Group[]; readonly reads: TableReads }>();
 
   constructor(options: RunServerOptions) {
     this.#options = options;
-    this.#kept = new KeptRevisions(options.engine, options.clock);
+    this.#kept = new PinCache(options.engine, options.clock);
   }
 
   /** Rejects as `PartServer.handle` does, and with `corruption`. */
@@ -50,8 +50,8 @@ export class RunServer {
     if (revision < engine.historyFloor) throw historyGone(revision, engine.historyFloor);
     const pin = engine.pinRevision(revision);
     try {
-      await allReached(this.#options, groups, indexes, revision, PATIENCE_MS);
-      crashPoint('server-run-read');
+      await allReached(this.#options, groups, indexes, revision, TIMEOUT_MS);
+      failpoint('server-run-read');
       const shared = await this.#tablesOf(groups, revision, indexes).from(startKey);
       if (shared === null) throw new CairnError('not_leader', 'a replica has just left this node');
       try {

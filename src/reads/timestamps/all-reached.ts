@@ -15,7 +15,7 @@ const FLOOR_CHECK_MS = 20;
  * A replica that is behind for longer than this was removed and does not know it yet, or it hangs.
  * Other nodes have what it lacks.
  */
-export const PATIENCE_MS = 250;
+export const TIMEOUT_MS = 250;
 export const IS_BEHIND = 'not_ready';
 
 export interface ReachingHost {

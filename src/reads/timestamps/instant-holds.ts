@@ -1,7 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { crashPoint } from '../../base/places.js';
-import { type InstantAnswer, type InstantRequest, NO_INSTANT_ANSWER } from '../../codec/instant-protocol.js';
+import { failpoint } from '../../base/places.js';
+import { type TimestampResponse, type TimestampRequest, NO_INSTANT_ANSWER } from '../../codec/instant-protocol.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Group } from '../../groups/group.js';
@@ -34,7 +34,7 @@ export type HoldingHost = Pick<
   | 'linearize'
 >;
 
-export type HomesOf = (groups: readonly Group[], revision: Revision) => readonly number[];
+export type PrimariesOf = (groups: readonly Group[], revision: Revision) => readonly number[];
 
 interface Hold {
   readonly id: number;
@@ -55,10 +55,10 @@ interface Hold {
  * What the leaders on this node do for nodes that read several partitions at one instant (rule
  * scans-hold-later-commits). README.md describes the steps, and why they can't wait in a circle.
  */
-export class InstantHolds {
+export class CommitFences {
   readonly #host: HoldingHost;
   readonly #clock: Clock;
-  readonly #homesOf: HomesOf;
+  readonly #homesOf: PrimariesOf;
   readonly #holds = new Map<number, Hold>();
   /** By partition: its holds, and the term of each. */
   readonly #byPartition: (Map<Hold, number> | undefined)[] = [];
@@ -76,7 +76,7 @@ export class InstantHolds {
    * `homesOf`: the homes of transactions that have locked keys of these groups at or below a
    * revision.
    */
-  constructor(host: HoldingHost, clock: Clock, homesOf: HomesOf = () => []) {
+  constructor(host: HoldingHost, clock: Clock, homesOf: PrimariesOf = () => []) {
     this.#host = host;
     this.#homesOf = homesOf;
     this.#clock = clock;
@@ -89,7 +89,7 @@ export class InstantHolds {
   }
 
   /** Rejects with `not_leader` or `not_ready` and nothing done, or with `unavailable`. */
-  async handle(request: InstantRequest): Promise<InstantAnswer> {
+  async handle(request: TimestampRequest): Promise<TimestampResponse> {
     switch (request.step) {
       case 'raise':
         return this.#raise(request);
@@ -110,7 +110,7 @@ export class InstantHolds {
     }
   }
 
-  async #raise({ revision, partitions, holdMs }: InstantRequest): Promise<InstantAnswer> {
+  async #raise({ revision, partitions, holdMs }: TimestampRequest): Promise<TimestampResponse> {
     const groups = this.#led(partitions);
     this.#checkTrusted(revision);
     if (this.#holds.size >= MAX_HOLDS) {
@@ -138,14 +138,14 @@ export class InstantHolds {
       else this.#end(hold, ended());
     });
     this.#place(hold);
-    crashPoint('cluster-instant-held');
+    failpoint('cluster-instant-held');
     const answer = { ...NO_INSTANT_ANSWER, hold: hold.id, revision: least };
     if (least > revision) return answer;
     await this.#settled(hold);
     return { ...answer, settled: true };
   }
 
-  async #lift(hold: Hold, revision: Revision): Promise<InstantAnswer> {
+  async #lift(hold: Hold, revision: Revision): Promise<TimestampResponse> {
     if (revision > hold.revision) {
       this.#checkTrusted(revision);
       hold.revision = revision;
@@ -155,12 +155,12 @@ export class InstantHolds {
     return { ...NO_INSTANT_ANSWER, settled: true };
   }
 
-  async #confirm(hold: Hold): Promise<InstantAnswer> {
+  async #confirm(hold: Hold): Promise<TimestampResponse> {
     const { groups, revision, bound } = hold;
     // Exactly the entries at or below the instant are committed.
     const indexes = groups.map(({ raft }) => raft.commitIndex);
     const homes = bugPlanted('txn-home-not-held') ? [] : this.#homesOf(groups, revision);
-    crashPoint('cluster-instant-confirmed');
+    failpoint('cluster-instant-confirmed');
     const rounds = bugPlanted('cluster-instant-without-round')
       ? []
       : groups.map((group) => this.#pass(group, revision, bound));
@@ -190,7 +190,7 @@ export class InstantHolds {
    * From now on nothing at or below `revision` is appended, also not by a later leader. When this
    * resolves, it is decided which of the earlier entries count.
    */
-  async #reach(groups: readonly Group[], revision: Revision): Promise<InstantAnswer> {
+  async #reach(groups: readonly Group[], revision: Revision): Promise<TimestampResponse> {
     this.#checkTrusted(revision);
     const bound = this.#host.rely(revision);
     const indexes = groups.map(({ raft }) => raft.indexToCommit(revision));

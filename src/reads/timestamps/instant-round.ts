@@ -2,12 +2,12 @@ import { AssertionFailure } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import {
-  decodeInstantAnswer,
-  decodeInstantRequest,
-  encodeInstantAnswer,
-  encodeInstantRequest,
-  type InstantAnswer,
-  type InstantRequest,
+  decodeTimestampResponse,
+  decodeTimestampRequest,
+  encodeTimestampResponse,
+  encodeTimestampRequest,
+  type TimestampResponse,
+  type TimestampRequest,
 } from '../../codec/instant-protocol.js';
 import { peerWire } from '../../codec/peer-protocol.js';
 import type { Revision } from '../../lsm/row-key.js';
@@ -16,16 +16,16 @@ import type { Rpc } from '../../peers/rpc.js';
 /** The code of the error when a hold has ended by itself before it was confirmed. */
 export const HOLD_ENDED = 'deadline_exceeded';
 
-export const INSTANT: Rpc<InstantRequest, InstantAnswer> = {
+export const INSTANT: Rpc<TimestampRequest, TimestampResponse> = {
   number: peerWire.Rpc.INSTANT,
-  question: { encode: encodeInstantRequest, decode: decodeInstantRequest },
-  answer: { encode: encodeInstantAnswer, decode: decodeInstantAnswer },
+  question: { encode: encodeTimestampRequest, decode: decodeTimestampRequest },
+  answer: { encode: encodeTimestampResponse, decode: decodeTimestampResponse },
 };
 
 /** Asks the leaders on a node, which may be this one. Rejects with a CairnError. */
-export type AskNode = (nodeId: string, request: InstantRequest, timeoutMs: number) => Promise<InstantAnswer>;
+export type AskNode = (nodeId: string, request: TimestampRequest, timeoutMs: number) => Promise<TimestampResponse>;
 
-export interface InstantRoundOptions {
+export interface TimestampRoundOptions {
   /** The partitions to read, by the node that leads them. */
   readonly leaders: ReadonlyMap<string, readonly number[]>;
   /** This node's clock. */
@@ -60,13 +60,13 @@ interface HeldNode {
  * One attempt to find an instant: raise, lift if the leaders' answers differ, confirm. Any failure
  * ends the attempt and its holds, so that writes don't wait longer.
  */
-export class InstantRound {
-  readonly #options: InstantRoundOptions;
+export class TimestampRound {
+  readonly #options: TimestampRoundOptions;
   #failed = false;
   readonly #held: HeldNode[] = [];
   readonly #homes = new Set<number>();
 
-  constructor(options: InstantRoundOptions) {
+  constructor(options: TimestampRoundOptions) {
     this.#options = options;
   }
 
@@ -116,7 +116,7 @@ export class InstantRound {
     });
   }
 
-  #ask(nodeId: string, fields: Partial<InstantRequest> & Pick<InstantRequest, 'step'>): Promise<InstantAnswer> {
+  #ask(nodeId: string, fields: Partial<TimestampRequest> & Pick<TimestampRequest, 'step'>): Promise<TimestampResponse> {
     return this.#options.ask(nodeId, { ...NO_FIELDS, ...fields }, this.#options.timeoutMs);
   }
 }
@@ -128,7 +128,7 @@ export function addIndexes(
   indexes: Map<number, number>,
   nodeId: string,
   partitions: readonly number[],
-  answer: InstantAnswer,
+  answer: TimestampResponse,
 ): void {
   if (answer.indexes.length !== partitions.length) {
     const found = `expected the indexes of ${partitions.length} partitions from ${nodeId}, found ${answer.indexes.length}`;

@@ -1,17 +1,17 @@
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { crashPoint } from '../../base/places.js';
-import type { InstantAnswer, InstantRequest } from '../../codec/instant-protocol.js';
+import { failpoint } from '../../base/places.js';
+import type { TimestampResponse, TimestampRequest } from '../../codec/instant-protocol.js';
 import type { Engine } from '../../engine/engine.js';
 import type { RevisionPin } from '../../engine/tree/history.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
-import type { Directory } from '../../cluster/members/directory.js';
+import type { LeaderCache } from '../../cluster/members/directory.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import { allReached, IS_BEHIND, overtaken } from './all-reached.js';
-import type { InstantHolds } from './instant-holds.js';
-import { addIndexes, HOLD_ENDED, InstantRound, NO_FIELDS, type AskNode, type Confirmed } from './instant-round.js';
+import type { CommitFences } from './instant-holds.js';
+import { addIndexes, HOLD_ENDED, TimestampRound, NO_FIELDS, type AskNode, type Confirmed } from './instant-round.js';
 import { SharedRounds } from './shared-rounds.js';
 
 /**
@@ -33,16 +33,16 @@ const LAST_PAUSE_MS = 100;
  */
 export type CompleteIndexes = Pick<ReadonlyMap<number, number>, 'get'>;
 
-export interface PinnedInstant extends RevisionPin {
+export interface PinnedTimestamp extends RevisionPin {
   readonly indexes: CompleteIndexes;
 }
 
-export interface InstantsOptions {
+export interface ReadTimestampsOptions {
   readonly nodeId: string;
   readonly host: Pick<GroupHost, 'groups' | 'now' | 'leaderOf' | 'notServing' | 'whenReached'>;
   readonly engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
   /** For the leaders on this node. */
-  readonly holds: Pick<InstantHolds, 'handle'>;
+  readonly holds: Pick<CommitFences, 'handle'>;
   /** Asks another node. */
   readonly ask: AskNode;
   readonly clock: Clock;
@@ -54,7 +54,7 @@ export interface InstantsOptions {
    */
   readonly patienceMs?: number;
   /** Told to look for the leaders again after a failure. */
-  readonly directory: Pick<Directory, 'hurry'>;
+  readonly directory: Pick<LeaderCache, 'hurry'>;
 }
 
 /**
@@ -62,8 +62,8 @@ export interface InstantsOptions {
  * that this class chooses is strictly serializable. A read at a revision that a client names is the
  * same each time. README.md says why.
  */
-export class Instants {
-  readonly #options: InstantsOptions;
+export class ReadTimestamps {
+  readonly #options: ReadTimestampsOptions;
   readonly #clock: Clock;
   readonly #rounds: SharedRounds<Confirmed>;
   /** Further attempts, by the nodes that they need. */
@@ -92,7 +92,7 @@ export class Instants {
   /** Rounds that were repeated with the homes of transactions. */
   repeatedRounds = 0;
 
-  constructor(options: InstantsOptions) {
+  constructor(options: ReadTimestampsOptions) {
     this.#options = options;
     this.#clock = options.clock;
     this.#rounds = new SharedRounds(options.clock, (partitions, onHeld) => this.#round(partitions, onHeld, false));
@@ -105,7 +105,7 @@ export class Instants {
    * Chooses an instant between the begin and the end of this call, and pins it until the caller
    * releases it. Rejects with `unavailable` after the request timeout.
    */
-  take(partitions: readonly number[]): Promise<PinnedInstant> {
+  take(partitions: readonly number[]): Promise<PinnedTimestamp> {
     return this.#untilDeadline(async (attempt) => {
       const { engine } = this.#options;
       // Throws if one of the partitions has no leader. Readers of other partitions are not
@@ -223,7 +223,7 @@ export class Instants {
     this.rounds++;
     try {
       const run = (held: readonly number[]): Promise<Confirmed> =>
-        new InstantRound({
+        new TimestampRound({
           leaders: this.#leaders(held),
           from,
           holdMs,
@@ -328,9 +328,9 @@ export class Instants {
 
   async #askLeaders(
     partitions: readonly number[],
-    request: InstantRequest,
+    request: TimestampRequest,
     timeoutMs: number,
-    onAnswer: (nodeId: string, led: readonly number[], answer: InstantAnswer) => void,
+    onAnswer: (nodeId: string, led: readonly number[], answer: TimestampResponse) => void,
   ): Promise<void> {
     await Promise.all(
       Array.from(this.#leaders(partitions), async ([nodeId, led]) => {
@@ -340,9 +340,9 @@ export class Instants {
     );
   }
 
-  #ask(nodeId: string, request: InstantRequest, timeoutMs: number): Promise<InstantAnswer> {
+  #ask(nodeId: string, request: TimestampRequest, timeoutMs: number): Promise<TimestampResponse> {
     const { nodeId: self, holds, ask } = this.#options;
-    crashPoint('cluster-instant-asked');
+    failpoint('cluster-instant-asked');
     const answer = nodeId === self ? holds.handle(request) : ask(nodeId, request, timeoutMs).catch(lost);
     return new Promise((resolve, reject) => {
       const timer = this.#clock.setTimer(timeoutMs, () =>

@@ -10,7 +10,7 @@ import { RoutedRead, type Settling } from './routed-read.js';
  * How long the first replica has to answer a stale read. Each further one has twice the time.
  * Timeouts between nodes come up to 200 ms late.
  */
-const FIRST_PATIENCE_MS = 100;
+const FIRST_TIMEOUT_MS = 100;
 
 /** A point read. */
 export class RoutedGet extends RoutedRead<StoredVersion | null> {
@@ -24,7 +24,7 @@ export class RoutedGet extends RoutedRead<StoredVersion | null> {
   }
 
   override get patienceMs(): number {
-    return this.needsLeader ? Infinity : FIRST_PATIENCE_MS * 2 ** this.attempts;
+    return this.needsLeader ? Infinity : FIRST_TIMEOUT_MS * 2 ** this.attempts;
   }
 
   protected request(): RequestFields {

@@ -2,15 +2,22 @@ import { CairnError } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { partitionOf } from '../../base/placement.js';
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import { HotResponseReader } from '../../codec/client-hot-codec.js';
 import { decodeResponse, type ResponseFields } from '../../codec/client-protocol.js';
-import type { Ask } from '../../peers/rpc.js';
+import type { PeerCall } from '../../peers/rpc.js';
 import type { Clock } from '../../ports/clock.js';
 import { writeParts } from '../../commands/batch-parts.js';
-import { commandBytes, homeOf, ownCommand, type Command, type Done, type KeyedCall } from '../../commands/command.js';
+import {
+  commandBytes,
+  primaryPartitionOf,
+  ownCommand,
+  type Command,
+  type Done,
+  type KeyedCall,
+} from '../../commands/command.js';
 import type { Key } from '../../commands/key.js';
-import type { KeyClaims } from '../../writes/idempotency/key-claims.js';
+import type { IdempotencyReservations } from '../../writes/idempotency/key-claims.js';
 import type { StoredVersion, VersionView } from '../../codec/versions.js';
 import type {
   LocalService,
@@ -39,11 +46,11 @@ export interface RoutedServiceOptions {
   /** Without it nobody can watch. */
   readonly watches?: Pick<Watches, 'open'>;
   /** Without it an idempotency key is only known in the partitions of its request. */
-  readonly claims?: Pick<KeyClaims, 'claim' | 'claimNow'>;
+  readonly claims?: Pick<IdempotencyReservations, 'claim' | 'claimNow'>;
   readonly map: PartitionMap;
   /** Opens ranges and watches for clients without a user. */
   readonly openStreams?: StreamGuard;
-  readonly ask: Ask;
+  readonly ask: PeerCall;
   readonly clock: Clock;
   /** From the call to its answer. */
   readonly requestTimeoutMs: number;
@@ -82,7 +89,7 @@ export class RoutedService implements Service {
   triedPartition = 0;
   readonly #local: LocalService;
   readonly #watches: Pick<Watches, 'open'> | null;
-  readonly #claims: Pick<KeyClaims, 'claim' | 'claimNow'> | null;
+  readonly #claims: Pick<IdempotencyReservations, 'claim' | 'claimNow'> | null;
   readonly #map: PartitionMap;
   readonly #openStreams: StreamGuard | null;
   readonly #clock: Clock;
@@ -90,7 +97,7 @@ export class RoutedService implements Service {
   readonly #onWrite: (partition: number) => void;
   readonly #maxCalls: number;
   readonly #maxBytes: number;
-  readonly #ask: Ask;
+  readonly #ask: PeerCall;
   readonly #reader = new HotResponseReader();
   #heldCalls = 0;
   #heldBytes = 0;
@@ -164,7 +171,7 @@ export class RoutedService implements Service {
         }),
       );
       reading.then(done, (error: unknown) => done(expected(error)));
-    } else if (command.kind !== 'batch') this.#writePart(homeOf(command), command, done);
+    } else if (command.kind !== 'batch') this.#writePart(primaryPartitionOf(command), command, done);
     else writeParts(command, (partition, part, partDone) => this.#writePart(partition, part, partDone), done);
   }
 
@@ -178,7 +185,9 @@ export class RoutedService implements Service {
     };
     this.#bounded(commandBytes(command), async () => this.#claims?.claim(command, retry, deadlineMs)).then(
       () =>
-        command.kind === 'batch' ? writeParts(command, writePart, done) : writePart(homeOf(command), command, done),
+        command.kind === 'batch'
+          ? writeParts(command, writePart, done)
+          : writePart(primaryPartitionOf(command), command, done),
       (error: unknown) => done(expected(error)),
     );
   }
@@ -323,7 +332,7 @@ export class RoutedService implements Service {
     const sentMs = this.#clock.monotonicMs();
     const timeoutMs = Math.max(1, Math.min(call.deadlineMs - sentMs, call.patienceMs));
     this.#forwardedCalls++;
-    crashPoint('server-call-forwarded');
+    failpoint('server-call-forwarded');
     this.#ask(CALL, nodeId, call.encode(), timeoutMs).then(
       (response) => this.#answered(call, nodeId, response, this.#clock.monotonicMs() - sentMs),
       (error: unknown) => this.#notTaken(call, nodeId, error),
@@ -348,7 +357,7 @@ export class RoutedService implements Service {
   /** The other node did not get the call or refused it, or nobody knows what became of it. */
   #notTaken(call: RoutedCall, nodeId: string, error: unknown): void {
     if (!(error instanceof CairnError)) throw error;
-    crashPoint('server-call-failed');
+    failpoint('server-call-failed');
     const isUnknown = error.extra?.['outcome'] === 'unknown';
     if (isUnknown && !call.isRead && !bugPlanted('routing-unknown-retried')) call.fail(error);
     else if (isUnknown || error.code === 'unavailable' || isPeerRefusal(error)) {

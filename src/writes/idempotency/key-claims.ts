@@ -3,7 +3,7 @@ import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Features } from '../../base/versions.js';
 import type { Rpc } from '../../peers/rpc.js';
-import { Attempts } from '../../ports/backoff.js';
+import { Backoff } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Batch, Command, Done, KeyedCall } from '../../commands/command.js';
 import { problemOf } from '../../commands/evaluate.js';
@@ -21,7 +21,7 @@ const ATTEMPT_MS = 1000;
 const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [5, 50];
 const NO_OPERATIONS: Batch['operations'] = [];
 
-export interface KeyClaimsOptions extends WriteLimits {
+export interface IdempotencyReservationsOptions extends WriteLimits {
   readonly partitionCount: number;
   readonly writer: Pick<Writer, 'write' | 'writeAhead'>;
   readonly features: Features;
@@ -44,10 +44,10 @@ export interface KeyClaimsOptions extends WriteLimits {
  * At cluster version 5, a write of one key has no claim. Such a write keeps its answer even if another
  * request has claimed the key since: before it is refused, its partition is asked for its record.
  */
-export class KeyClaims {
-  readonly #options: KeyClaimsOptions;
+export class IdempotencyReservations {
+  readonly #options: IdempotencyReservationsOptions;
 
-  constructor(options: KeyClaimsOptions) {
+  constructor(options: IdempotencyReservationsOptions) {
     this.#options = options;
   }
 
@@ -89,7 +89,7 @@ export class KeyClaims {
     deadlineMs: number,
   ): Promise<void> {
     const { calls, clock } = this.#options;
-    const attempts = new Attempts(clock, deadlineMs - clock.monotonicMs(), FIRST_PAUSE_MS, LAST_PAUSE_MS);
+    const attempts = new Backoff(clock, deadlineMs - clock.monotonicMs(), FIRST_PAUSE_MS, LAST_PAUSE_MS);
     for (;;) {
       let isAnswered = true;
       try {

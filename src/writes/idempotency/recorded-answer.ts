@@ -6,7 +6,7 @@ import { answerFields, outcomeOf } from '../../commands/command-codec.js';
 import type { Command, Outcome } from '../../commands/command.js';
 
 const NO_BYTES = new Uint8Array(0);
-const MOST_VIOLATIONS = 10;
+const MAX_VIOLATIONS = 10;
 
 /**
  * An outcome as a record keeps it: a Response of proto/client.proto, or nothing if the revision of the
@@ -38,8 +38,8 @@ export function recordedOutcome(
 export function withFewViolations(error: CairnError): CairnError {
   const { code, message, extra } = error;
   const violations = extra?.['violations'];
-  if (!Array.isArray(violations) || violations.length <= MOST_VIOLATIONS) return error;
-  return new CairnError(code, message, { extra: { ...extra, violations: violations.slice(0, MOST_VIOLATIONS) } });
+  if (!Array.isArray(violations) || violations.length <= MAX_VIOLATIONS) return error;
+  return new CairnError(code, message, { extra: { ...extra, violations: violations.slice(0, MAX_VIOLATIONS) } });
 }
 
 /** Whether `plainAnswer` gives this outcome. */

@@ -28,7 +28,7 @@ export interface Evaluation {
  * Makes repeated writes take effect once. The answer of a write is a row in the entry of the write, so
  * both are there or neither is (rule retries-meet-their-record).
  */
-export class Retries {
+export class Idempotency {
   readonly #keys: IdempotencyKeys;
   readonly #sessions = new Sessions();
 

@@ -1,7 +1,7 @@
 import { readUint53, writeUint53 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { crashPoint } from '../../base/places.js';
+import { failpoint } from '../../base/places.js';
 import { errorToWire, wire } from '../../codec/client-protocol.js';
 import type { Group } from '../../groups/group.js';
 import { REVISIONS_PER_MS } from '../../groups/revision-clock.js';
@@ -78,7 +78,7 @@ export class Sessions {
       if (bugPlanted('session-late-write-taken')) return null;
       return new CairnError('deadline_exceeded', 'the client has given up this write');
     }
-    crashPoint('store-write-repeated');
+    failpoint('store-write-repeated');
     const answerStart = start + SEQUENCE_BYTES;
     return recordedOutcome(command, bytes, answerStart, recordStart + recordLength - answerStart, revision);
   }

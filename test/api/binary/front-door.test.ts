@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import { placeKey } from '../../../src/commands/key.js';
+import { hashKey } from '../../../src/commands/key.js';
 import { SlowRequests } from '../../../src/observability/slow-requests.js';
 import { LogLines } from '../log-lines.js';
 import { ManualClock, RawClient, bytes, startServer, type Running } from './harness.js';
@@ -94,7 +94,7 @@ test('a request that waits is timed until its answer, and logged without its key
   const common = {
     protocol: 'tcp',
     kind: 'put',
-    partition: placeKey(key, service.partitionCount).partition,
+    partition: hashKey(key, service.partitionCount).partition,
     durationMs: 500,
   };
   assert.deepEqual(logger.of('slow request'), [

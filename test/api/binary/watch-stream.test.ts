@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { WatchStream, type WatchOwner } from '../../../src/api/binary/watch-stream.js';
 import type { Service } from '../../../src/service/service.js';
 import type { Change } from '../../../src/watch/change.js';
-import type { WatchNews } from '../../../src/watch/watch.js';
+import type { WatchEvent } from '../../../src/watch/watch.js';
 
 const BYTES = new Uint8Array(600 << 10);
 
@@ -23,7 +23,7 @@ test('Rule watches-in-order: each part of a long list says how far the client is
     },
   } as Partial<WatchOwner> as WatchOwner;
   const changes = [5, 6, 7, 7, 7, 8].map(deletion);
-  const waiting: (WatchNews | Promise<never>)[] = [{ kind: 'changes', changes, isWhole: true }, new Promise(() => {})];
+  const waiting: (WatchEvent | Promise<never>)[] = [{ kind: 'changes', changes, isWhole: true }, new Promise(() => {})];
   const watch = { told: 8, next: () => Promise.resolve(waiting.shift()!), close: () => undefined };
   const service = { openWatch: () => Promise.resolve(watch) } as unknown as Service;
   const stream = new WatchStream(1, { ranges: [{ startKey: BYTES.subarray(0, 1) }], credits: 2 }, owner);

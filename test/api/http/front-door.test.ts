@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import test from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import { placeKey } from '../../../src/commands/key.js';
+import { hashKey } from '../../../src/commands/key.js';
 import { SlowRequests } from '../../../src/observability/slow-requests.js';
 import { LogLines } from '../log-lines.js';
 import { ManualClock } from '../binary/harness.js';
@@ -107,7 +107,7 @@ test('a slow request is logged with route, partition and duration, and without i
   const slowRequests = new SlowRequests({ thresholdMs: 500, clock, logger });
   const { fetch, service, port } = await startFixture(t, { clock, slowRequests });
   const key = new TextEncoder().encode('secret');
-  const common = { protocol: 'http', partition: placeKey(key, service.partitionCount).partition };
+  const common = { protocol: 'http', partition: hashKey(key, service.partitionCount).partition };
   const remove = service.write.bind(service);
   let durationMs = 0;
   service.write = (...call) => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import type { RequestOptions } from 'node:http';
 import { test } from 'node:test';
-import type { Watch, WatchNews } from '../../../src/watch/watch.js';
+import type { Watch, WatchEvent } from '../../../src/watch/watch.js';
 import { ask, readSlowly } from '../../ports/http-client.js';
 import { SERVERS, type TestedServer } from '../../ports/http-servers.js';
 import { put } from '../../sim/writing.js';
@@ -30,7 +30,7 @@ function assertSame(found: string, expected: string): void {
 }
 
 /** The watch tells the news at once, and then whatever `last` resolves with. */
-function tell(fixture: Fixture, news: readonly WatchNews[], last: Promise<null>): void {
+function tell(fixture: Fixture, news: readonly WatchEvent[], last: Promise<null>): void {
   const rest = [...news];
   const watch = { state: null, from: 5, told: 5, next: async () => rest.shift() ?? last, close() {} };
   fixture.service.openWatch = () => Promise.resolve(watch as unknown as Watch) as Promise<never>;

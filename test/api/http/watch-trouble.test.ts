@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import type { Watch, WatchNews } from '../../../src/watch/watch.js';
+import type { Watch, WatchEvent } from '../../../src/watch/watch.js';
 import { EventReader, type SentEvent } from './event-reader.js';
 import { startFixture } from './http-fixture.js';
 
 /** The events of a watch that tells some news, then fails. */
-async function eventsOf(t: TestContext, news: readonly WatchNews[], error: Error): Promise<SentEvent[]> {
+async function eventsOf(t: TestContext, news: readonly WatchEvent[], error: Error): Promise<SentEvent[]> {
   const fixture = await startFixture(t);
   const rest = [...news];
-  const next = async (): Promise<WatchNews> => {
+  const next = async (): Promise<WatchEvent> => {
     const first = rest.shift();
     if (first === undefined) throw error;
     return first;

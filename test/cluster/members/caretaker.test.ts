@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { Caretaker, type CaretakerOptions } from '../../../src/cluster/members/caretaker.js';
+import { MembershipController, type MembershipControllerOptions } from '../../../src/cluster/members/caretaker.js';
 import {
   firstMap,
   nodeOf,
@@ -35,7 +35,7 @@ async function stateAfter(before: NodeState, wished: NodeState, silentTicks: num
   const host = { nodeId: 'n1', tickMs: 50, meta, allGroups: [], groups: [] };
   const options = { host, map, replicationFactor: 3, deadAfterMs: 1000, logger: SILENT_LOGGER };
   const clock = { monotonicMs: () => 0 };
-  await new Caretaker({ ...options, clock } as unknown as CaretakerOptions).look();
+  await new MembershipController({ ...options, clock } as unknown as MembershipControllerOptions).look();
   return nodeOf(current, 'n4')!.state;
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
-import { Directory } from '../../../src/cluster/members/directory.js';
+import { LeaderCache } from '../../../src/cluster/members/directory.js';
 import { nodeReport } from '../../../src/cluster/members/node-report.js';
 import {
   decodeNodeReport,
@@ -31,7 +31,7 @@ class World {
   readonly asked: string[] = [];
   others = ['n2', 'n3'];
   answerMs = 1;
-  readonly directory = new Directory({
+  readonly directory = new LeaderCache({
     clock: this.clock,
     others: () => this.others,
     ask: async (nodeId) => {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { firstMap } from '../../../src/cluster/members/cluster-map.js';
-import type { Goal } from '../../../src/cluster/members/goals.js';
-import { moveOf, movesOf, type Place } from '../../../src/cluster/members/moves.js';
+import type { DesiredPlacement } from '../../../src/cluster/members/goals.js';
+import { moveOf, movesOf, type Placement } from '../../../src/cluster/members/moves.js';
 import { nextChange } from '../../../src/cluster/members/next-change.js';
 import {
   changedConfiguration,
@@ -18,12 +18,12 @@ const MAP = firstMap(
     .map((nodeId, i) => ({ nodeId, incarnation: `i-${nodeId}`, host: 'h', port: i + 1, clientPort: 0 })),
 );
 
-function goal(nodes: string): Goal {
+function goal(nodes: string): DesiredPlacement {
   return { nodes: nodes.split(''), candidates: nodes.split(''), maxVoters: 3, leader: null };
 }
 
 /** `ab+c`: voters a and b, learner c. */
-function place(members: string, isChanging = false): Place {
+function place(members: string, isChanging = false): Placement {
   return {
     isChanging,
     members: [...members.matchAll(/(\+?)(\w)/g)].map(([, learner, nodeId]) => ({
@@ -34,7 +34,7 @@ function place(members: string, isChanging = false): Place {
   };
 }
 
-function placeIn({ members, joint }: Configuration): Place {
+function placeIn({ members, joint }: Configuration): Placement {
   return {
     isChanging: joint,
     members: members.map(({ nodeId, incoming }) => ({

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { goalsOf, type Goal } from '../../../src/cluster/members/goals.js';
+import { desiredPlacementsOf, type DesiredPlacement } from '../../../src/cluster/members/goals.js';
 import {
   firstMap,
   withNode,
@@ -18,7 +18,7 @@ import {
   type DataDirectory,
 } from '../../../src/raft/configuration.js';
 
-function goal(nodes: string, maxVoters = 3, candidates = nodes): Goal {
+function goal(nodes: string, maxVoters = 3, candidates = nodes): DesiredPlacement {
   return { nodes: nodes.split(''), candidates: candidates.split(''), maxVoters, leader: null };
 }
 
@@ -30,7 +30,7 @@ function shown({ members }: Configuration): string {
 /** Every configuration on the way to the goal, joint ones left out. */
 function way(
   from: Configuration,
-  to: Goal,
+  to: DesiredPlacement,
   isCaughtUp: (id: number) => boolean = () => true,
   map = mapOf('a', 'b', 'c', 'd', 'e', 'f', 'g'),
 ): Configuration[] {
@@ -48,7 +48,7 @@ function way(
   assert.fail('the goal is reached');
 }
 
-function wayShown(from: string, to: Goal): string[] {
+function wayShown(from: string, to: DesiredPlacement): string[] {
   return way(initialConfiguration(from.split('')), to).map(shown);
 }
 
@@ -120,7 +120,7 @@ function mapOf(...names: string[]): ClusterMap {
 test('every node has a replica of the map, and partitions lie on active nodes', () => {
   let map = withNode(mapOf('a', 'b', 'c'), { nodeId: 'd', incarnation: 'i-d', host: 'h', port: 9, clientPort: 0 })!;
   map = withState(map, 'b', 'draining')!;
-  const { meta, partitions } = goalsOf(map, 16, 3);
+  const { meta, partitions } = desiredPlacementsOf(map, 16, 3);
   assert.deepEqual(meta, { nodes: ['a', 'b', 'c', 'd'], candidates: ['a', 'c', 'd'], maxVoters: 5, leader: null });
   for (const { nodes } of partitions) assert.deepEqual([...nodes].sort(), ['a', 'c', 'd']);
 });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
 import type { Clock } from '../../../src/ports/clock.js';
-import { placeKey } from '../../../src/commands/key.js';
+import { hashKey } from '../../../src/commands/key.js';
 import { SimMachine } from '../../sim/sim-machine.js';
 import { SimNode } from '../../node/sim-node.js';
 
@@ -31,7 +31,7 @@ test('on a node alone a client that has its answer reads every write that a scan
   const node = await SimNode.start(machine, { partitions: 2, clock: slowClock(machine.clock) });
   const keysOf = (partition: number): string[] =>
     Array.from({ length: 200 }, (_, i) => `key:${100 + i}`).filter(
-      (name) => placeKey(Buffer.from(name), 2).partition === partition,
+      (name) => hashKey(Buffer.from(name), 2).partition === partition,
     );
   const first = keysOf(0).slice(0, ENTRIES_PER_SLICE);
   const last = first.pop()!;

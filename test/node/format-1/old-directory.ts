@@ -12,7 +12,7 @@ import { emptyGroupState, type AddedTable } from '../../../src/lsm/version/versi
 import { applyEdit, EMPTY_VERSION } from '../../../src/lsm/version/version.js';
 import type { SyncDisk } from '../../../src/ports/disk.js';
 import { makeDirectoryDurablySync, writeNewFileSync } from '../../../src/ports/file-io.js';
-import { placeKey } from '../../../src/commands/key.js';
+import { hashKey } from '../../../src/commands/key.js';
 import type { SimMachine } from '../../sim/sim-machine.js';
 
 // A small data directory of format 1, with all that an upgrade must carry over. Blocks, records and the
@@ -120,7 +120,7 @@ function versionOf(number: number, revision: number): OldVersion {
   const expiresAt = kind < 2 ? revision + HOUR - number : 0;
   const contentType = kind % 2 === 1 ? 'image/png' : '';
   const record = kind === 4 ? TOMBSTONE_RECORD : recordOf(`{\n "at": ${revision}\n}`, expiresAt, contentType);
-  return { group: placeKey(key, PARTITIONS).partition + 1, key, revision, record, expiresAt };
+  return { group: hashKey(key, PARTITIONS).partition + 1, key, revision, record, expiresAt };
 }
 
 function recordOf(text: string, expiresAt: number, contentType: string): Uint8Array {

@@ -16,7 +16,7 @@ import { logFiles } from '../../../src/node/format-1/prepare.js';
 import { isOfFormat1, upgradeFormat1 } from '../../../src/node/format-1/upgrade.js';
 import type { Node } from '../../../src/node/node.js';
 import { readFileSync } from '../../../src/ports/file-io.js';
-import { readPlace } from '../../../src/commands/expiry-rows.js';
+import { readExpiryKey } from '../../../src/commands/expiry-rows.js';
 import { PowerLoss } from '../../sim/ports/power-loss.js';
 import { isMutation } from '../../sim/ports/sim-disk.js';
 import { SimMachine } from '../../sim/sim-machine.js';
@@ -130,7 +130,7 @@ async function expiryRows(engine: Node['engine']): Promise<string[]> {
   const rows: string[] = [];
   while (!row.seekToFirst()) await row.load();
   while (row.valid) {
-    const { expiry, written, partition } = readPlace(row.key, row.keyStart);
+    const { expiry, written, partition } = readExpiryKey(row.key, row.keyStart);
     const { value, valueStart, valueLength } = row;
     const key = value.subarray(recordPayloadStart(value, valueStart, valueLength), valueStart + valueLength);
     rows.push(`${expiry} ${written} ${partition} ${Buffer.from(key).toString('hex')}`);

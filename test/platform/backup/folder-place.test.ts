@@ -6,14 +6,14 @@ import os from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
 import { folderError } from '../../../src/platform/backup/folder-error.js';
-import { FolderPlace } from '../../../src/platform/backup/folder-place.js';
+import { FolderTarget } from '../../../src/platform/backup/folder-place.js';
 import { NodeClock } from '../../../src/platform/node-clock.js';
 import { untilReal } from '../../ports/port-world.js';
 
-async function inFolder(body: (folder: string, place: FolderPlace) => Promise<void>): Promise<void> {
+async function inFolder(body: (folder: string, place: FolderTarget) => Promise<void>): Promise<void> {
   const folder = await fs.mkdtemp(path.join(os.tmpdir(), 'cairn-backup-'));
   try {
-    await body(folder, new FolderPlace(folder, new NodeClock()));
+    await body(folder, new FolderTarget(folder, new NodeClock()));
   } finally {
     await fs.rm(folder, { recursive: true, force: true });
   }
@@ -81,7 +81,7 @@ test('what a writer has left behind is removed after a day', () =>
 test('a folder that is missing is an error for every call', () =>
   inFolder(async (folder) => {
     const missing = path.join(folder, 'mount');
-    const place = new FolderPlace(missing, new NodeClock());
+    const place = new FolderTarget(missing, new NodeClock());
     const refusal = (error: Error & { code?: string }): boolean =>
       error.code === 'unavailable' &&
       error.message.startsWith(
@@ -99,7 +99,7 @@ test('another, empty folder in the same place gets no files, as a mount is missi
   inFolder(async (folder) => {
     const mount = path.join(folder, 'mount');
     await fs.mkdir(mount);
-    const place = new FolderPlace(mount, new NodeClock());
+    const place = new FolderTarget(mount, new NodeClock());
     await place.create('marker', Buffer.from('x'));
     await fs.rename(mount, path.join(folder, 'unmounted'));
     await fs.mkdir(mount);
@@ -135,7 +135,7 @@ test('a folder that is itself a link works', () =>
   inFolder(async (folder) => {
     await fs.mkdir(path.join(folder, 'disk'));
     await fs.symlink('disk', path.join(folder, 'link'));
-    const place = new FolderPlace(path.join(folder, 'link'), new NodeClock());
+    const place = new FolderTarget(path.join(folder, 'link'), new NodeClock());
     await place.write('a/b', Buffer.from('x'));
     assert.equal(await fs.readFile(path.join(folder, 'disk/a/b'), 'utf8'), 'x');
   }));

@@ -4,20 +4,20 @@ import os from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
 import type { Environment, S3Settings } from '../../../src/platform/backup/aws-profile.js';
-import { openPlace } from '../../../src/platform/backup/open-place.js';
+import { openTarget } from '../../../src/platform/backup/open-place.js';
 import { BUCKET, CREDENTIALS, REGION, S3Server } from './s3-server.js';
 
 const { accessKeyId, secretAccessKey } = CREDENTIALS;
 const NOWHERE = { HOME: '/nonexistent' };
 
 test('a path and a file URL open a folder, with its absolute path as address', () => {
-  assert.equal(openPlace('/mnt/backup/', {}, NOWHERE).address, '/mnt/backup');
-  assert.equal(openPlace('file:///mnt/my%20backup', {}, NOWHERE).address, '/mnt/my backup');
-  assert.equal(openPlace('backup', {}, NOWHERE).address, path.resolve('backup'));
+  assert.equal(openTarget('/mnt/backup/', {}, NOWHERE).address, '/mnt/backup');
+  assert.equal(openTarget('file:///mnt/my%20backup', {}, NOWHERE).address, '/mnt/my backup');
+  assert.equal(openTarget('backup', {}, NOWHERE).address, path.resolve('backup'));
 });
 
 test('an address of S3 opens a bucket', () => {
-  const open = (address: string): string => openPlace(address, CREDENTIALS, NOWHERE).address;
+  const open = (address: string): string => openTarget(address, CREDENTIALS, NOWHERE).address;
   assert.equal(open('s3://bucket'), 's3://bucket');
   assert.equal(open('s3://bucket/a/b/'), 's3://bucket/a/b');
 });
@@ -42,15 +42,15 @@ const WRONG: readonly (readonly [string, S3Settings, RegExp])[] = [
 ];
 for (const [address, settings, message] of WRONG) {
   test(`"${address}" with ${Object.keys(settings).join(', ') || 'no settings'} is refused: ${message.source}`, () => {
-    assert.throws(() => openPlace(address, settings, NOWHERE), { code: 'configuration', message });
+    assert.throws(() => openTarget(address, settings, NOWHERE), { code: 'configuration', message });
   });
 }
 
 test('credentials in an address or an endpoint are refused and not shown', () => {
   const attempts = [
-    () => openPlace('s3://someid:somesecret@bucket/a', {}, NOWHERE),
-    () => openPlace('ftp://someid:somesecret@host/a', {}, NOWHERE),
-    () => openPlace('s3://bucket', { ...CREDENTIALS, endpoint: 'https://someid:somesecret@host' }, NOWHERE),
+    () => openTarget('s3://someid:somesecret@bucket/a', {}, NOWHERE),
+    () => openTarget('ftp://someid:somesecret@host/a', {}, NOWHERE),
+    () => openTarget('s3://bucket', { ...CREDENTIALS, endpoint: 'https://someid:somesecret@host' }, NOWHERE),
   ];
   for (const attempt of attempts) {
     assert.throws(attempt, ({ code, message }: Error & { code?: string }) => {
@@ -76,7 +76,7 @@ async function tryPlace(
       name,
       value?.replace('ENDPOINT', server.endpoint),
     ]);
-    const place = openPlace(`s3://${BUCKET}/p`, settings, { HOME: home, ...Object.fromEntries(variables) });
+    const place = openTarget(`s3://${BUCKET}/p`, settings, { HOME: home, ...Object.fromEntries(variables) });
     await place.write('a', Buffer.from('x'));
     assert.deepEqual([...server.objects.keys()], ['p/a']);
   } finally {
@@ -120,7 +120,7 @@ test('keys that are renewed in a file are read again when the old ones are refus
     const file = path.join(folder, 'keys');
     const [old, renewed] = [`[default]\n${KEYS}`.replace(accessKeyId, 'EXPIRED'), `[default]\n${KEYS}`];
     await fs.writeFile(file, old);
-    const place = openPlace(
+    const place = openTarget(
       `s3://${BUCKET}/p`,
       { endpoint: server.endpoint, region: REGION },
       {
@@ -143,5 +143,5 @@ test('keys that are renewed in a file are read again when the old ones are refus
 test('a file with credentials that can not be read is named', async () => {
   const environment = { ...NOWHERE, AWS_SHARED_CREDENTIALS_FILE: os.tmpdir() };
   const message = new RegExp(`expected to read ${os.tmpdir()}, found EISDIR`);
-  assert.throws(() => openPlace('s3://bucket', {}, environment), { code: 'configuration', message });
+  assert.throws(() => openTarget('s3://bucket', {}, environment), { code: 'configuration', message });
 });

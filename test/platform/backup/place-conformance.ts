@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import type { BackupPlace } from '../../../src/ports/backup-place.js';
+import type { BackupTarget } from '../../../src/ports/backup-place.js';
 
 /** One place, as two nodes see it. */
 export interface PlaceWorld {
-  readonly place: BackupPlace;
-  readonly other: BackupPlace;
+  readonly place: BackupTarget;
+  readonly other: BackupTarget;
   close(): Promise<void>;
 }
 
-type Check = (place: BackupPlace, other: BackupPlace) => Promise<void>;
+type Check = (place: BackupTarget, other: BackupTarget) => Promise<void>;
 
 /** Tests each behaviour in a place of its own. `name` says which kind is tried. */
 export function placeConformance(name: string, make: () => Promise<PlaceWorld>): void {

@@ -1,8 +1,8 @@
 import fs from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
-import { FolderPlace } from '../../../src/platform/backup/folder-place.js';
-import { S3Place } from '../../../src/platform/backup/s3-place.js';
+import { FolderTarget } from '../../../src/platform/backup/folder-place.js';
+import { S3Target } from '../../../src/platform/backup/s3-place.js';
 import { NodeClock } from '../../../src/platform/node-clock.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
 import { MemoryPlace } from '../../sim/ports/memory-place.js';
@@ -12,8 +12,8 @@ import { always, BUCKET, CREDENTIALS, REGION, S3Server } from './s3-server.js';
 placeConformance('a folder', async () => {
   const folder = await fs.mkdtemp(path.join(os.tmpdir(), 'cairn-backup-'));
   return {
-    place: new FolderPlace(folder, new NodeClock()),
-    other: new FolderPlace(folder, new NodeClock()),
+    place: new FolderTarget(folder, new NodeClock()),
+    other: new FolderTarget(folder, new NodeClock()),
     close: () => fs.rm(folder, { recursive: true }),
   };
 });
@@ -28,7 +28,7 @@ for (const prefix of ['', 'Kopien & mehr/50% (a+b)!*/é']) {
       region: REGION,
       credentials: always(CREDENTIALS),
     };
-    const open = (): S3Place => new S3Place({ ...options, clock: new NodeClock(), random: new NodeRandom() });
+    const open = (): S3Target => new S3Target({ ...options, clock: new NodeClock(), random: new NodeRandom() });
     return { place: open(), other: open(), close: () => server.close() };
   });
 }

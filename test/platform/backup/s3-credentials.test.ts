@@ -4,8 +4,8 @@ import fs from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { openPlace } from '../../../src/platform/backup/open-place.js';
-import type { BackupPlace } from '../../../src/ports/backup-place.js';
+import { openTarget } from '../../../src/platform/backup/open-place.js';
+import type { BackupTarget } from '../../../src/ports/backup-place.js';
 import { temporaryDirectory } from '../../integration/data-directory.js';
 import { AwsServices } from './aws-services.js';
 import { setAwsVariables } from './no-aws.js';
@@ -21,7 +21,7 @@ interface Machine {
 interface World {
   readonly store: S3Server;
   readonly services: AwsServices;
-  readonly place: BackupPlace;
+  readonly place: BackupTarget;
   readonly home: string;
 }
 
@@ -47,7 +47,7 @@ async function worldOf(t: TestContext, { variables = {}, files = {} }: Machine):
     ...Object.fromEntries(Object.entries(variables).map(([name, value]) => [name, filled(value)])),
   });
   const location = { endpoint: store.endpoint, region: REGION };
-  return { store, services, home, place: openPlace(`s3://${BUCKET}`, location, process.env, new PromptClock()) };
+  return { store, services, home, place: openTarget(`s3://${BUCKET}`, location, process.env, new PromptClock()) };
 }
 
 function isLoaded(): boolean {

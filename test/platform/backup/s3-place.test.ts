@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { S3Place, type S3PlaceOptions } from '../../../src/platform/backup/s3-place.js';
+import { S3Target, type S3TargetOptions } from '../../../src/platform/backup/s3-place.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
 import { PromptClock } from './prompt-clock.js';
 import { always, BUCKET, CREDENTIALS, REGION, S3Server, type S3Fault } from './s3-server.js';
@@ -9,8 +9,8 @@ import { always, BUCKET, CREDENTIALS, REGION, S3Server, type S3Fault } from './s
 interface World {
   readonly server: S3Server;
   readonly clock: PromptClock;
-  readonly place: S3Place;
-  open(options: Partial<S3PlaceOptions>): S3Place;
+  readonly place: S3Target;
+  open(options: Partial<S3TargetOptions>): S3Target;
 }
 
 async function withStore(body: (world: World) => Promise<void>): Promise<void> {
@@ -18,8 +18,8 @@ async function withStore(body: (world: World) => Promise<void>): Promise<void> {
   const clock = new PromptClock();
   const { endpoint } = server;
   const common = { bucket: BUCKET, prefix: 'p', endpoint, region: REGION, credentials: always(CREDENTIALS) };
-  const open = (options: Partial<S3PlaceOptions>): S3Place =>
-    new S3Place({ ...common, clock, random: new NodeRandom(), ...options });
+  const open = (options: Partial<S3TargetOptions>): S3Target =>
+    new S3Target({ ...common, clock, random: new NodeRandom(), ...options });
   server.onHanging = () => clock.exceedLimits();
   try {
     await body({ server, clock, place: open({}), open });
@@ -81,7 +81,7 @@ test('a store that stays broken is an error after five attempts with growing pau
     });
   }));
 
-const REFUSALS: readonly (readonly [string, Partial<S3PlaceOptions>, RegExp])[] = [
+const REFUSALS: readonly (readonly [string, Partial<S3TargetOptions>, RegExp])[] = [
   [
     'a key id that is not known',
     { credentials: always({ ...CREDENTIALS, accessKeyId: 'ANOTHERKEY' }) },
@@ -191,7 +191,7 @@ test('a bucket of Amazon is named by the host, and by the path if it has dots; t
       random: new NodeRandom(),
       prefix: 'p',
     };
-    const places: readonly Partial<S3PlaceOptions>[] = [
+    const places: readonly Partial<S3TargetOptions>[] = [
       { bucket: 'plain' },
       { bucket: 'with.dots', region: 'eu-west-1' },
       { bucket: 'plain', region: 'cn-north-1' },
@@ -200,7 +200,7 @@ test('a bucket of Amazon is named by the host, and by the path if it has dots; t
       { bucket: 'plain', endpoint: 'https://store.example:9000/', addressing: 'virtual' },
       { bucket: 'plain', addressing: 'path' },
     ];
-    for (const options of places) await new S3Place({ bucket: '', ...common, ...options }).read('a');
+    for (const options of places) await new S3Target({ bucket: '', ...common, ...options }).read('a');
   } finally {
     globalThis.fetch = fetch;
   }
@@ -229,8 +229,8 @@ test('Amazon gets a checksum of each object, Cloudflare its own region, and erro
     clock: new PromptClock(),
     random: new NodeRandom(),
   };
-  const writeTo = (options: Partial<S3PlaceOptions>): Promise<void> =>
-    new S3Place({ ...common, ...options }).write('a', Buffer.from('abc'));
+  const writeTo = (options: Partial<S3TargetOptions>): Promise<void> =>
+    new S3Target({ ...common, ...options }).write('a', Buffer.from('abc'));
   await assert.rejects(writeTo({ endpoint: 'https://s3.eu-central-1.amazonaws.com' }), /expected the right to list/);
   await assert.rejects(writeTo({ endpoint: 'https://a.r2.cloudflarestorage.com', region: 'eu-central-1' }));
   const checksums = sent.map((headers) => headers.get('x-amz-checksum-sha256'));

@@ -5,7 +5,7 @@ import type { PartAnswer, PartRequest } from '../../../src/codec/part-protocol.j
 import type { StoredItem } from '../../../src/codec/versions.js';
 import type { Engine } from '../../../src/engine/engine.js';
 import type { Group } from '../../../src/groups/group.js';
-import { PartReads, type PartInstant } from '../../../src/reads/parts/part-reads.js';
+import { PartReads, type PartTimestamp } from '../../../src/reads/parts/part-reads.js';
 import { Scheduler } from '../../sim/ports/scheduler.js';
 import { SimClock } from '../../sim/ports/sim-clock.js';
 
@@ -44,7 +44,7 @@ export class PartWorld {
     });
   }
 
-  get instant(): PartInstant {
+  get instant(): PartTimestamp {
     return { revision: NOW, indexes: new Map(PARTITIONS.map((partition) => [partition, partition + 10])) };
   }
 

@@ -3,9 +3,9 @@ import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { CommitHolds } from '../../../src/groups/host/commit-holds.js';
-import { InstantHolds } from '../../../src/reads/timestamps/instant-holds.js';
+import { CommitFences } from '../../../src/reads/timestamps/instant-holds.js';
 import { NO_FIELDS } from '../../../src/reads/timestamps/instant-round.js';
-import type { InstantAnswer, InstantRequest } from '../../../src/codec/instant-protocol.js';
+import type { TimestampResponse, TimestampRequest } from '../../../src/codec/instant-protocol.js';
 import type { Clock } from '../../../src/ports/clock.js';
 import { initialConfiguration } from '../../../src/raft/configuration.js';
 import type { Group } from '../../../src/groups/group.js';
@@ -22,7 +22,7 @@ const CLOCK = {
 class World {
   readonly hosts: readonly MemoryHost[];
   readonly group: Group;
-  readonly holds: InstantHolds;
+  readonly holds: CommitFences;
   readonly #commitHolds = new CommitHolds(CLOCK, { schedule: () => undefined } as never);
   readonly #reads = new Map<number, (clock: number) => void>();
   #token = 0;
@@ -51,7 +51,7 @@ class World {
     this.start = leader.raft.latestInstant;
     leader.clock = this.start + 500;
     this.group = { partition: 0, raft: leader.raft, isServing: true } as unknown as Group;
-    this.holds = new InstantHolds(
+    this.holds = new CommitFences(
       {
         groups: [this.group],
         now: () => leader.clock,
@@ -104,7 +104,7 @@ class World {
     }
   }
 
-  ask(fields: Partial<InstantRequest> & Pick<InstantRequest, 'step'>): Promise<InstantAnswer> {
+  ask(fields: Partial<TimestampRequest> & Pick<TimestampRequest, 'step'>): Promise<TimestampResponse> {
     return this.holds.handle({ ...NO_FIELDS, holdMs: 50, partitions: [0], ...fields });
   }
 
@@ -116,7 +116,7 @@ class World {
 }
 
 /** Prepares a question. The returned function asks it. */
-type Prepare = (world: World) => Promise<() => Promise<InstantAnswer>>;
+type Prepare = (world: World) => Promise<() => Promise<TimestampResponse>>;
 
 /**
  * Asks a question while another scan holds commits above 150. Returns at which instants later reads

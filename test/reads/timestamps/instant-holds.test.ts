@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { InstantHolds } from '../../../src/reads/timestamps/instant-holds.js';
+import { CommitFences } from '../../../src/reads/timestamps/instant-holds.js';
 import { HOLD_ENDED, NO_FIELDS } from '../../../src/reads/timestamps/instant-round.js';
-import type { InstantAnswer, InstantRequest } from '../../../src/codec/instant-protocol.js';
+import type { TimestampResponse, TimestampRequest } from '../../../src/codec/instant-protocol.js';
 import type { Clock } from '../../../src/ports/clock.js';
 import type { Group } from '../../../src/groups/group.js';
 import { REVISIONS_PER_MS } from '../../../src/groups/revision-clock.js';
@@ -53,7 +53,7 @@ class World {
   relied = 0;
   now = 5000;
   elapsedMs = 0;
-  readonly holds: InstantHolds;
+  readonly holds: CommitFences;
 
   constructor(readToken = 0) {
     const clock = {
@@ -65,7 +65,7 @@ class World {
       },
     } as unknown as Clock;
     const fake = (group: Group): FakeGroup => group as unknown as FakeGroup;
-    this.holds = new InstantHolds(
+    this.holds = new CommitFences(
       {
         groups: this.groups as unknown as Group[],
         now: () => this.now,
@@ -94,11 +94,11 @@ class World {
     );
   }
 
-  ask(fields: Partial<InstantRequest> & Pick<InstantRequest, 'step'>): Promise<InstantAnswer> {
+  ask(fields: Partial<TimestampRequest> & Pick<TimestampRequest, 'step'>): Promise<TimestampResponse> {
     return this.holds.handle({ ...NO_FIELDS, ...fields });
   }
 
-  raise(revision: number, partitions = [0, 1]): Promise<InstantAnswer> {
+  raise(revision: number, partitions = [0, 1]): Promise<TimestampResponse> {
     return this.ask({ step: 'raise', revision, holdMs: HOLD_MS, partitions });
   }
 
@@ -121,7 +121,7 @@ class World {
     for (const { callback, isCancelled } of this.timers.splice(0)) if (!isCancelled) callback();
   }
 
-  confirm(hold: number): Promise<InstantAnswer> {
+  confirm(hold: number): Promise<TimestampResponse> {
     setImmediate(() => {
       for (const { done } of this.rounds.splice(0)) done();
     });
@@ -132,7 +132,7 @@ class World {
 test('Rule scans-hold-later-commits: a raise holds above its instant, and is answered when everything below is committed', async () => {
   const world = new World();
   world.groups[0]!.log.push(300);
-  let answer: InstantAnswer | null = null;
+  let answer: TimestampResponse | null = null;
   void world.raise(400).then((given) => (answer = given));
   assert.deepEqual(world.held, [400, 400]);
   assert.equal(world.relied, 400, 'later revisions lie above it');
@@ -235,7 +235,7 @@ test('a node that does not lead all of the partitions holds none', async () => {
 test('a read of the past waits for what is written below it, and binds the clock, without a hold', async () => {
   const world = new World();
   world.groups[0]!.log.push(300);
-  let answer: InstantAnswer | null = null;
+  let answer: TimestampResponse | null = null;
   void world.ask({ step: 'reach', revision: 350, partitions: [0, 1] }).then((given) => (answer = given));
   assert.deepEqual([world.relied, world.held], [350, [Infinity, Infinity]]);
   for (const { done } of world.rounds.splice(0)) done();
@@ -243,7 +243,7 @@ test('a read of the past waits for what is written below it, and binds the clock
   assert.equal(answer, null);
   world.commit();
   await new Promise(setImmediate);
-  assert.deepEqual((answer as InstantAnswer | null)?.indexes, [3, 2]);
+  assert.deepEqual((answer as TimestampResponse | null)?.indexes, [3, 2]);
 });
 
 test('Rule revisions-only-rise: an instant far ahead of the clocks is refused, and nothing is bound or held by it', async () => {

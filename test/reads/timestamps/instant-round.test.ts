@@ -1,8 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import { InstantRound, type Confirmed } from '../../../src/reads/timestamps/instant-round.js';
-import { type InstantAnswer, type InstantRequest, NO_INSTANT_ANSWER } from '../../../src/codec/instant-protocol.js';
+import { TimestampRound, type Confirmed } from '../../../src/reads/timestamps/instant-round.js';
+import {
+  type TimestampResponse,
+  type TimestampRequest,
+  NO_INSTANT_ANSWER,
+} from '../../../src/codec/instant-protocol.js';
 
 const FROM = 1000;
 const LEADERS = new Map([
@@ -12,8 +16,8 @@ const LEADERS = new Map([
 
 interface Asked {
   readonly node: string;
-  readonly request: InstantRequest;
-  readonly answer: (answer: Partial<InstantAnswer> | CairnError) => void;
+  readonly request: TimestampRequest;
+  readonly answer: (answer: Partial<TimestampResponse> | CairnError) => void;
 }
 
 /** Leaders that answer when the test says so. */
@@ -23,7 +27,7 @@ class World {
   readonly outcome: Promise<Confirmed | CairnError>;
 
   constructor() {
-    const round = new InstantRound({
+    const round = new TimestampRound({
       leaders: LEADERS,
       from: FROM,
       holdMs: 50,
@@ -53,7 +57,7 @@ class World {
 
   #shown = 0;
 
-  answer(node: string, answer: Partial<InstantAnswer> | CairnError): void {
+  answer(node: string, answer: Partial<TimestampResponse> | CairnError): void {
     this.asked.findLast((asked) => asked.node === node)!.answer(answer);
   }
 }

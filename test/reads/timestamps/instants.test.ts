@@ -3,8 +3,12 @@ import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { NO_DIRECTORY } from '../../../src/groups/leaders.js';
 import { HOLD_ENDED } from '../../../src/reads/timestamps/instant-round.js';
-import { Instants } from '../../../src/reads/timestamps/instants.js';
-import { type InstantAnswer, type InstantRequest, NO_INSTANT_ANSWER } from '../../../src/codec/instant-protocol.js';
+import { ReadTimestamps } from '../../../src/reads/timestamps/instants.js';
+import {
+  type TimestampResponse,
+  type TimestampRequest,
+  NO_INSTANT_ANSWER,
+} from '../../../src/codec/instant-protocol.js';
 import { Prng } from '../../../src/base/prng.js';
 import type { Group } from '../../../src/groups/group.js';
 import { Scheduler } from '../../sim/ports/scheduler.js';
@@ -15,7 +19,7 @@ const REQUEST_TIMEOUT_MS = 10_000;
 const NOW = 1000;
 const ROUND_TRIP_MS = 1;
 
-interface Asked extends InstantRequest {
+interface Asked extends TimestampRequest {
   readonly nodeId: string;
   readonly atMs: number;
 }
@@ -29,19 +33,19 @@ class World {
   readonly asked: Asked[] = [];
   readonly leaderless = new Set<number>();
   /** What a leader says instead; null: nothing; undefined: as usual. */
-  answer: (asked: Asked) => InstantAnswer | CairnError | null | undefined = () => undefined;
+  answer: (asked: Asked) => TimestampResponse | CairnError | null | undefined = () => undefined;
   historyFloor = 0;
   /** How long a healthy leader was held in all. */
   heldMs = 0;
   readonly #holds = new Map<number, Asked>();
-  readonly instants: Instants;
+  readonly instants: ReadTimestamps;
   readonly groups = PARTITIONS.map((partition) => ({ partition, isCurrent: true, appliedIndex: 1 }));
 
   constructor() {
     const clock = new SimClock(this.scheduler);
     const floor = (): number => this.historyFloor;
-    const ask = (nodeId: string, request: InstantRequest): Promise<InstantAnswer> => this.#ask(nodeId, request);
-    this.instants = new Instants({
+    const ask = (nodeId: string, request: TimestampRequest): Promise<TimestampResponse> => this.#ask(nodeId, request);
+    this.instants = new ReadTimestamps({
       nodeId: 'n1',
       clock,
       random: { uint32: () => 2 ** 31, fill: () => undefined },
@@ -65,7 +69,7 @@ class World {
     });
   }
 
-  async #ask(nodeId: string, request: InstantRequest): Promise<InstantAnswer> {
+  async #ask(nodeId: string, request: TimestampRequest): Promise<TimestampResponse> {
     const asked = { nodeId, atMs: this.scheduler.nowMs, ...request };
     this.asked.push(asked);
     const said = this.answer(asked);
@@ -75,7 +79,7 @@ class World {
     return said ?? this.#usual(asked);
   }
 
-  #usual(asked: Asked): InstantAnswer {
+  #usual(asked: Asked): TimestampResponse {
     const { step, nodeId, hold, revision } = asked;
     if (step === 'raise') {
       const id = this.asked.indexOf(asked) + 1;

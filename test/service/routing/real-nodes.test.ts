@@ -3,13 +3,13 @@ import { test } from 'node:test';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { Prng } from '../../../src/base/prng.js';
 import { ForwardedCalls } from '../../../src/api/forwarded/forwarded-calls.js';
-import { Questions, type Ask } from '../../../src/peers/rpc.js';
+import { PeerRequests, type PeerCall } from '../../../src/peers/rpc.js';
 import { CALL } from '../../../src/service/routing/routed-call.js';
 import { answerOf } from '../../peers/answer-of.js';
 import type { PartitionMap } from '../../../src/cluster/partition-map.js';
 import { RoutedService } from '../../../src/service/routing/routed-service.js';
-import { placeKey, type Key } from '../../../src/commands/key.js';
-import { batch, deletionOf, put as writePut, putOperation, type PutWishes } from '../../sim/writing.js';
+import { hashKey, type Key } from '../../../src/commands/key.js';
+import { batch, deletionOf, put as writePut, putOperation, type PutOptions } from '../../sim/writing.js';
 import { SimNode } from '../../node/sim-node.js';
 import { SimMachine } from '../../sim/sim-machine.js';
 
@@ -44,13 +44,13 @@ async function threeNodes(machine: SimMachine): Promise<Member[]> {
     };
   });
   const questions = nodes.map(({ service }, i) => {
-    const answered = new Questions();
+    const answered = new PeerRequests();
     const calls = new ForwardedCalls({ local: service, map: maps[i]!, clock, logger: SILENT_LOGGER });
     answered.serve(CALL, (call, from, timeoutMs) => calls.handle(call, from, timeoutMs));
     return answered;
   });
   const askFrom =
-    (from: number): Ask =>
+    (from: number): PeerCall =>
     async (rpc, to, question, timeoutMs) => {
       await machine.scheduler.sleep(1);
       const received = { rpc: rpc.number, body: rpc.question.encode(question), timeoutMs };
@@ -68,7 +68,7 @@ async function threeNodes(machine: SimMachine): Promise<Member[]> {
   }));
 }
 
-async function put({ routed }: Member, name: string, value: string, wishes: PutWishes = {}): Promise<string> {
+async function put({ routed }: Member, name: string, value: string, wishes: PutOptions = {}): Promise<string> {
   return (await writePut(routed, name, value, wishes)).code;
 }
 
@@ -78,7 +78,7 @@ async function get({ routed }: Member, name: string): Promise<string | null> {
 }
 
 function keyOf(name: string): Key {
-  return placeKey(Buffer.from(name), PARTITIONS);
+  return hashKey(Buffer.from(name), PARTITIONS);
 }
 
 test('whatever node is asked, what was written through one is read through all, at the leader alone it is stored', async () => {

@@ -2,7 +2,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { Prng } from '../../../src/base/prng.js';
 import { ForwardedCalls } from '../../../src/api/forwarded/forwarded-calls.js';
-import { Questions, type Rpc } from '../../../src/peers/rpc.js';
+import { PeerRequests, type Rpc } from '../../../src/peers/rpc.js';
 import { CALL } from '../../../src/service/routing/routed-call.js';
 import { answerOf } from '../../peers/answer-of.js';
 import type { PartitionLeader, PartitionMap } from '../../../src/cluster/partition-map.js';
@@ -18,10 +18,10 @@ import {
   type Outcome as StoreOutcome,
   type Put,
 } from '../../../src/commands/command.js';
-import { placeKey, type Key } from '../../../src/commands/key.js';
+import { hashKey, type Key } from '../../../src/commands/key.js';
 import { Scheduler } from '../../sim/ports/scheduler.js';
 import { SimClock } from '../../sim/ports/sim-clock.js';
-import { batch, put, putOperation as placedPut, remove, type PutWishes, type Written } from '../../sim/writing.js';
+import { batch, put, putOperation as placedPut, remove, type PutOptions, type Written } from '../../sim/writing.js';
 import { MemoryStore } from '../memory-service.js';
 
 export const PARTITIONS = 8;
@@ -149,7 +149,7 @@ export class RoutingNode implements PartitionMap {
   readonly known: (string | null)[];
   readonly local: ScriptedService;
   readonly routed: RoutedService;
-  readonly questions = new Questions();
+  readonly questions = new PeerRequests();
   replicas = true;
   /** Whether the node has some state of the partitions, however old. */
   data = true;
@@ -200,7 +200,7 @@ export class RoutingNode implements PartitionMap {
     return this.data;
   }
 
-  put(key: string, value: string, wishes: PutWishes = {}): Promise<Outcome> {
+  put(key: string, value: string, wishes: PutOptions = {}): Promise<Outcome> {
     const scratch = [Buffer.from(key), Buffer.from(value)] as const;
     return this.#timed(put(this.routed, ...scratch, wishes), scratch);
   }
@@ -231,7 +231,7 @@ export class RoutingNode implements PartitionMap {
 }
 
 export function keyOf(name: string): Key {
-  return placeKey(Buffer.from(name), PARTITIONS);
+  return hashKey(Buffer.from(name), PARTITIONS);
 }
 
 export function partitionOfKey(key: string): number {

@@ -22,12 +22,12 @@ export class UndecidedError extends Error {
 }
 
 /** Steps of the search for one key. A correct register takes few more than it has operations. */
-const MOST_STEPS = 2_000_000;
+const MAX_STEPS = 2_000_000;
 
 /** The first violation, or null. Checks each key by itself, as linearizability is local. */
 export function checkLinearizable(
   operations: readonly Operation[],
-  mostSteps = MOST_STEPS,
+  mostSteps = MAX_STEPS,
 ): LinearizabilityViolation | null {
   for (const [key, own] of byKey(operations)) {
     const violation = checkKey(key, own, mostSteps);

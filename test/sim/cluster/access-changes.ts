@@ -9,7 +9,7 @@ import { OperatorCalls } from './operator-calls.js';
 import type { Reached } from './reached.js';
 import { ADMINISTRATOR, type Running, type SimCluster } from './sim-cluster.js';
 
-const PATIENCE_MS = 1_500;
+const TIMEOUT_MS = 1_500;
 const LONGEST_PAUSE_MS = 400;
 const RETRY_MS = 50;
 const LISTEN_MS = 20;
@@ -69,7 +69,7 @@ export class AccessChanges {
 
   constructor(options: AccessChangesOptions) {
     this.#options = options;
-    this.#calls = new OperatorCalls({ ...options, patienceMs: PATIENCE_MS });
+    this.#calls = new OperatorCalls({ ...options, patienceMs: TIMEOUT_MS });
   }
 
   start(): void {

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { DETOURS, PLACES, watchPlaces } from '../../../src/base/places.js';
+import { DETOURS, FAILPOINTS, watchFailpoints } from '../../../src/base/places.js';
 import { Prng } from '../../../src/base/prng.js';
 import { Ambushes, drawAmbushes } from './ambushes.js';
 import { Reached } from './reached.js';
 import { StagedCluster } from './staged-cluster.js';
 import { STRIKES } from './strikes.js';
 
-afterEach(() => watchPlaces(null));
+afterEach(() => watchFailpoints(null));
 
 test('every place has an ambush in some runs, and some runs have none', () => {
   const seeds = Array.from({ length: 200 }, (_, seed) => drawAmbushes(new Prng(seed), 7, 8000));
   const names = new Set(seeds.flatMap((plan) => plan.map(({ fault }) => fault)));
-  assert.deepEqual([...names].sort(), [...Object.keys(PLACES), ...Object.keys(DETOURS)].sort());
+  assert.deepEqual([...names].sort(), [...Object.keys(FAILPOINTS), ...Object.keys(DETOURS)].sort());
   assert.ok(seeds.some(({ length }) => length === 0));
   for (const plan of seeds) plan.forEach(({ number }, i) => assert.equal(number, 7 + i));
 });
@@ -21,7 +21,7 @@ test('the simulator knows which node has come to a place', async () => {
   const world = new StagedCluster(1, { nodes: 3, groups: 4 });
   const { cluster, scheduler } = world;
   const elected: string[] = [];
-  watchPlaces({
+  watchFailpoints({
     passed: (name) => {
       if (name !== 'raft-leader-elected') return;
       const host = cluster.hosts.find(({ machine }) => machine.events === scheduler.process)!;
@@ -46,7 +46,7 @@ for (const strike of STRIKES) {
       const leader = cluster.leaderOf(0)!;
       const prng = new Prng(3);
       let undone: Promise<void> | null = null;
-      watchPlaces({
+      watchFailpoints({
         passed: (name) => {
           if (name !== 'raft-committed' || undone !== null) return;
           undone = strike({ cluster, scheduler }, leader, prng, 1000);
@@ -73,7 +73,7 @@ test('a process that ends in the middle of an event sends nothing behind that pl
     const { cluster, scheduler } = world;
     const leader = cluster.leaderOf(0)!;
     const followers = cluster.hosts.filter((host) => host !== leader);
-    watchPlaces({
+    watchFailpoints({
       // Acknowledgements leave at the end of the same loop turn.
       passed: (name) => {
         const host = followers.find(({ machine }) => machine.events === scheduler.process);
@@ -96,7 +96,7 @@ test('an ambush strikes again and again, until its time is over', async () => {
   await world.start();
   const reached = new Reached();
   const ambushes = new Ambushes(cluster, scheduler, reached);
-  watchPlaces(ambushes);
+  watchFailpoints(ambushes);
   const fault = 'cluster-tick-set';
   await world.run(ambushes.run([{ number: 1, atMs: 0, fault, durationMs: 3000, dice: 1 }]));
   const struck = reached.get(`struck ${fault}`);

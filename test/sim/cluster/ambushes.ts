@@ -1,4 +1,4 @@
-import { DETOURS, PLACES, type Detour, type Place, type PlaceWatcher } from '../../../src/base/places.js';
+import { DETOURS, FAILPOINTS, type Detour, type Failpoint, type FailpointWatcher } from '../../../src/base/places.js';
 import { Prng } from '../../../src/base/prng.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import type { PlannedFault } from './fault-plan.js';
@@ -7,9 +7,9 @@ import type { Host, SimCluster } from './sim-cluster.js';
 import { STRIKES, type Strike, type StrikeWorld } from './strikes.js';
 
 /** A place of the code where something goes wrong in this run, again and again. */
-export type Ambush = PlannedFault<Place | Detour>;
+export type Ambush = PlannedFault<Failpoint | Detour>;
 
-const PLACE_NAMES = Object.keys(PLACES) as Place[];
+const PLACE_NAMES = Object.keys(FAILPOINTS) as Failpoint[];
 const DETOUR_NAMES = Object.keys(DETOURS) as Detour[];
 /** Some runs have none, so that each other fault is also seen alone. */
 const COUNTS = [0, 4, 10, 25];
@@ -24,7 +24,7 @@ const DETOUR_PROBABILITIES = [0.01, 0.1, 0.5];
 
 /** The ambushes of one run, numbered from `firstNumber`. */
 export function drawAmbushes(prng: Prng, firstNumber: number, durationMs: number): Ambush[] {
-  const names = new Set<Place | Detour>();
+  const names = new Set<Failpoint | Detour>();
   const count = prng.pick(COUNTS);
   while (names.size < count) names.add(prng.pick(PLACE_NAMES));
   if (count > 0) for (const name of DETOUR_NAMES) if (prng.chance(DETOUR_SHARE)) names.add(name);
@@ -43,12 +43,12 @@ interface PlacedAmbush {
 }
 
 /** Watches the places that nodes pass, and strikes at those where this run has an ambush. */
-export class Ambushes implements PlaceWatcher {
+export class Ambushes implements FailpointWatcher {
   readonly #cluster: SimCluster;
   readonly #scheduler: Scheduler;
   readonly #reached: Reached;
   readonly #world: StrikeWorld;
-  readonly #places = new Map<Place, PlacedAmbush>();
+  readonly #places = new Map<Failpoint, PlacedAmbush>();
   readonly #detours = new Map<Detour, { readonly prng: Prng; readonly probability: number }>();
   /** Strikes whose effect is not undone yet. */
   readonly #striking = new Set<Promise<void>>();
@@ -62,7 +62,7 @@ export class Ambushes implements PlaceWatcher {
 
   /** Resolves when the time of all ambushes is over and every effect is undone. */
   async run(plan: readonly Ambush[]): Promise<void> {
-    const places = plan.filter(({ fault }) => Object.hasOwn(PLACES, fault)).length;
+    const places = plan.filter(({ fault }) => Object.hasOwn(FAILPOINTS, fault)).length;
     for (const ambush of plan) this.#place(ambush, places);
     this.#cluster.hasFullQueues = this.#detours.has('peers-queue-full');
     const untilMs = Math.max(0, ...plan.map(({ atMs, durationMs }) => atMs + durationMs));
@@ -89,7 +89,7 @@ export class Ambushes implements PlaceWatcher {
       passesLeft: 0,
     };
     this.#wait(ambush);
-    this.#places.set(fault as Place, ambush);
+    this.#places.set(fault as Failpoint, ambush);
   }
 
   #wait(ambush: PlacedAmbush): void {
@@ -98,7 +98,7 @@ export class Ambushes implements PlaceWatcher {
     ambush.passesLeft = prng.chance(0.5) ? 0 : prng.below(LONGEST_WAIT_PASSES);
   }
 
-  passed(name: Place): void {
+  passed(name: Failpoint): void {
     this.#reached.count(`place ${name}`);
     const ambush = this.#places.get(name);
     if (ambush === undefined || this.#scheduler.nowMs < ambush.nextMs || ambush.passesLeft-- > 0) return;

@@ -1,7 +1,7 @@
 import { gzipSync } from 'node:zlib';
 import { BackupRun } from '../../../src/backup/write/backup-run.js';
 import { parseKeep } from '../../../src/backup/write/keep.js';
-import type { BackupWishes } from '../../../src/backup/plan.js';
+import type { BackupOptions } from '../../../src/backup/plan.js';
 import { PastState, type PastItem } from '../../../src/backup/restore/past-state.js';
 import { planRestore } from '../../../src/backup/restore/restore-plan.js';
 import { CairnError } from '../../../src/base/errors.js';
@@ -99,7 +99,7 @@ export class BackingUp {
         const { machine, node } = running;
         const run = new BackupRun({
           ...place.of(machine),
-          place: place.of(machine).openPlace('', {}),
+          place: place.of(machine).openTarget('', {}),
           clusterId: node.identity.clusterId,
           id: plan.id,
           lease: null,
@@ -136,7 +136,7 @@ export class BackingUp {
   }
 
   /** Waits until the node has answered or ended, so that no earlier request takes effect later. */
-  async #ask(plan: BackupWishes): Promise<boolean> {
+  async #ask(plan: BackupOptions): Promise<boolean> {
     const { cluster, scheduler, prng } = this.#options;
     const host = prng.pick([...cluster.hosts]);
     const { running } = host;

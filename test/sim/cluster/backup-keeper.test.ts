@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { USUAL_TUNING } from '../../../src/backup/write/tuning.js';
+import { DEFAULT_TUNING } from '../../../src/backup/write/tuning.js';
 import { Prng } from '../../../src/base/prng.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
 import { MemoryPlace, type PlaceFault } from '../ports/memory-place.js';
@@ -32,13 +32,13 @@ async function start(
     swarm,
     reached: new Reached(),
     backups: (machine) => ({
-      openPlace: () => {
+      openTarget: () => {
         const { name } = cluster.hosts.find(({ running }) => running?.machine === machine) ?? { name: '' };
         return new MemoryPlace({ files: filesOf(name), clock: machine.clock, fault: () => faultOf(name) });
       },
       compressor: INLINE_COMPRESSOR,
     }),
-    backupTuning: USUAL_TUNING,
+    backupTuning: DEFAULT_TUNING,
   });
   await scheduler.run(cluster.startAll(), LIMIT_MS);
   assert.ok(await scheduler.runUntil(() => cluster.isWhole && keeperOf(cluster) !== undefined, LIMIT_MS));
@@ -110,7 +110,7 @@ test('with the usual times, a backup goes on within seconds when its keeper dies
   const others = cluster.hosts.filter((host) => host !== keeper);
   cluster.kill(keeper, 'exit');
   const afterDeathMs = await lagMs(others[0]!.name);
-  assert.ok(afterDeathMs < USUAL_TUNING.stillMs, `${afterDeathMs} ms`);
+  assert.ok(afterDeathMs < DEFAULT_TUNING.stillMs, `${afterDeathMs} ms`);
 
   for (const host of others) cluster.kill(host, 'exit');
   await scheduler.run(cluster.startAll(), LIMIT_MS);

@@ -1,4 +1,4 @@
-import { DETOURS, PLACES } from '../../../src/base/places.js';
+import { DETOURS, FAILPOINTS } from '../../../src/base/places.js';
 import { Reached } from './reached.js';
 import { runCluster, swarmOf, type RunResult } from './run.js';
 import type { Fault } from './swarm.js';
@@ -116,7 +116,7 @@ export const MUST_REACH = [
   'rights changed: enabled',
   'rights changed without all nodes',
   'calls refused for missing rights',
-  ...[...Object.keys(PLACES), ...Object.keys(DETOURS)].map((name) => `place ${name}`),
+  ...[...Object.keys(FAILPOINTS), ...Object.keys(DETOURS)].map((name) => `place ${name}`),
 ] as const;
 /** This many seeds reach nearly everything. */
 const LONG_ENOUGH = 100;
@@ -124,7 +124,7 @@ const LONG_ENOUGH = 100;
 const VERY_LONG = 1_000;
 const RARE: ReadonlySet<string> = new Set(['place raft-snapshot-matched', 'interrupted bases that became whole']);
 /** Of the calls that clients made; the rest was refused or timed out. */
-const LEAST_ANSWERED_SHARE = 0.3;
+const MIN_ANSWERED_SHARE = 0.3;
 
 export class Totals {
   readonly reached = new Reached(MUST_REACH);
@@ -146,7 +146,7 @@ export class Totals {
     if (this.seeds < LONG_ENOUGH) return null;
     const missing = this.reached.missing().filter((name) => this.seeds >= VERY_LONG || !RARE.has(name));
     if (missing.length > 0) return `never reached: ${missing.join(', ')}`;
-    if (this.answered < this.operations * LEAST_ANSWERED_SHARE) {
+    if (this.answered < this.operations * MIN_ANSWERED_SHARE) {
       return `only ${this.answered} of ${this.operations} operations were answered`;
     }
     return null;

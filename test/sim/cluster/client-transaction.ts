@@ -1,6 +1,6 @@
 import { CairnError } from '../../../src/base/errors.js';
 import type { Answer, Txn, TxnOperation } from '../../../src/commands/command.js';
-import { placeKey, type Key } from '../../../src/commands/key.js';
+import { hashKey, type Key } from '../../../src/commands/key.js';
 import { putOf, write, type WriteTarget } from '../writing.js';
 import { keysOf, type TransactionCall, type TransactionOutcome } from '../checkers/transaction.js';
 
@@ -18,7 +18,7 @@ export async function askTransaction(target: WriteTarget, call: TransactionCall)
 }
 
 function txnOf(partitionCount: number, call: TransactionCall): Txn {
-  const place = (name: string): Key => placeKey(Buffer.from(name), partitionCount);
+  const place = (name: string): Key => hashKey(Buffer.from(name), partitionCount);
   const get = (name: string): TxnOperation => ({ kind: 'get', key: place(name) });
   const writes = call.writes.map(({ key, value, ttlMs = 0 }): TxnOperation => {
     if (value === null) return { kind: 'delete', key: place(key), condition: null };
@@ -37,5 +37,5 @@ function txnOf(partitionCount: number, call: TransactionCall): Txn {
 
 /** How many partitions the keys of a transaction are in. */
 export function partitionsOf(call: TransactionCall, partitionCount: number): number {
-  return new Set(keysOf(call).map((key) => placeKey(Buffer.from(key), partitionCount).partition)).size;
+  return new Set(keysOf(call).map((key) => hashKey(Buffer.from(key), partitionCount).partition)).size;
 }

@@ -13,7 +13,7 @@ const SHORTEST_DELAY_MS = 0.1;
 /** Each cut takes time; windows cut as well. */
 const CUT_PROBABILITY = 0.1;
 /** Time-outs of elections are a fifth of those of production. */
-const MOST_PART_BYTES = 16 * 1024;
+const MAX_PART_BYTES = 16 * 1024;
 /** What a message has beside the payload of its entries. */
 const FIELDS_BYTES = 256;
 
@@ -186,7 +186,7 @@ export class ClusterNetwork {
       maxFrameBytes: 4 * largestBytes,
       maxQueuedBytes: Math.ceil((largestBytes * 8) / 7) + limits.sendQueueBytes,
       frameTargetBytes: limits.windowBytes,
-      partBytes: Math.min(limits.windowBytes, MOST_PART_BYTES),
+      partBytes: Math.min(limits.windowBytes, MAX_PART_BYTES),
       maxBulkBufferedBytes: limits.windowBytes,
       maxRequests: limits.requestsUnderWay,
     };

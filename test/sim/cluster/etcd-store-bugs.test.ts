@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { watchPlaces, type Place } from '../../../src/base/places.js';
-import { placeKey } from '../../../src/commands/key.js';
+import { watchFailpoints, type Failpoint } from '../../../src/base/places.js';
+import { hashKey } from '../../../src/commands/key.js';
 import { txnOf, TxnWorld } from '../../transactions/txn-world.js';
 import { versionsOf } from '../versions-of.js';
 import { put, remove, write } from '../writing.js';
@@ -18,16 +18,16 @@ const KEYS = ['a', 'b', 'c', 'd'];
 
 afterEach(() => {
   plantMutations([]);
-  watchPlaces(null);
+  watchFailpoints(null);
 });
 
 /** Ends the process when it comes to this place. */
-function killAt(place: Place, world: StagedCluster, host: Host, end: 'exit' | 'power-loss'): void {
-  watchPlaces({
+function killAt(place: Failpoint, world: StagedCluster, host: Host, end: 'exit' | 'power-loss'): void {
+  watchFailpoints({
     takes: () => false,
     passed: (passed) => {
       if (passed !== place) return;
-      watchPlaces(null);
+      watchFailpoints(null);
       world.scheduler.schedule(0, () => world.cluster.kill(host, end));
     },
   });
@@ -153,7 +153,7 @@ test('etcd 18667: members differed after a transaction that failed in the middle
   // No operation of a transaction names an old revision, so this one fails for another reason.
   for (const keys of [[first], [first, second]]) {
     const txn = txnOf({ put: Object.fromEntries(keys.map((key) => [key, 'new'])) });
-    const key = placeKey(Buffer.from(keys.at(-1)!), host!.running!.node.service.partitionCount);
+    const key = hashKey(Buffer.from(keys.at(-1)!), host!.running!.node.service.partitionCount);
     const failing = { ...txn, success: [...txn.success, { kind: 'increment', key, path: '', by: 1 } as const] };
     assert.ok((await world.run(write(host!.running!.node.service, failing))) instanceof Error);
   }

@@ -3,7 +3,7 @@ import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
 import { revisionToMs } from '../../../src/groups/revision-clock.js';
-import { put as write, type PutWishes } from '../writing.js';
+import { put as write, type PutOptions } from '../writing.js';
 import { Scheduler } from '../ports/scheduler.js';
 import { Reached } from './reached.js';
 import { SimCluster, type Host } from './sim-cluster.js';
@@ -17,7 +17,7 @@ const KEY = Buffer.from('timed');
 
 afterEach(() => plantMutations([]));
 
-async function put({ running }: Host, wishes: PutWishes): Promise<number> {
+async function put({ running }: Host, wishes: PutOptions): Promise<number> {
   const { error, revision } = await write(running!.node.service, KEY, '1', wishes);
   if (error !== null) throw error;
   return revision;

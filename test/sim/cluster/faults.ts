@@ -14,12 +14,12 @@ import { readSlowly } from './faults/slow-reader.js';
 import { FlippedRecord } from './flipped-record.js';
 import type { Reached } from './reached.js';
 import { FINE_WEATHER } from './cluster-network.js';
-import { USUAL_LOG_WRITE_MS, type Host, type SimCluster } from './sim-cluster.js';
+import { DEFAULT_LOG_WRITE_MS, type Host, type SimCluster } from './sim-cluster.js';
 import type { Fault } from './swarm.js';
 
 const DAY_MS = 86_400_000;
 /** Of a cluster that grows. */
-const MOST_NODES = 9;
+const MAX_NODES = 9;
 
 const LONGEST_BACKLOG_MS = 1000;
 
@@ -136,7 +136,7 @@ const INFLICT: Partial<Record<Fault, Inflict>> = {
   'slow-log': (cluster, prng) => {
     const host = prng.pick([...cluster.hosts]);
     host.logWriteMs = prng.pick([50, 300, 1000]);
-    return () => void (host.logWriteMs = USUAL_LOG_WRITE_MS);
+    return () => void (host.logWriteMs = DEFAULT_LOG_WRITE_MS);
   },
   'flipped-disk-byte': (cluster, prng) => {
     // Only one node's disk may lose data, as data that two of three disks have lost are gone. After
@@ -169,7 +169,7 @@ const INFLICT: Partial<Record<Fault, Inflict>> = {
     const canShrink = running.length > 3 && hosts.filter(({ isLeaving }) => !isLeaving).length > 3;
     const kind = prng.pick(canShrink ? (['add', 'remove', 'lose-disk'] as const) : (['add'] as const));
     if (kind === 'add') {
-      if (hosts.length >= MOST_NODES || running.length === 0) return null;
+      if (hosts.length >= MAX_NODES || running.length === 0) return null;
       const host = cluster.add(`n${cluster.nextNumber()}`);
       void restart(cluster, host);
       return () => {};

@@ -3,7 +3,7 @@ import type { StoredVersion } from '../../../src/codec/versions.js';
 import type { Command, Done, TxnOperation } from '../../../src/commands/command.js';
 import type { Key } from '../../../src/commands/key.js';
 import type { ReadOptions, Scan, ScanOptions, Service } from '../../../src/service/service.js';
-import type { Watch, WatchNews } from '../../../src/watch/watch.js';
+import type { Watch, WatchEvent } from '../../../src/watch/watch.js';
 import type { WatchOptions } from '../../../src/watch/watches.js';
 import type { AccessCall, Need } from '../checkers/access.js';
 import type { Running } from './sim-cluster.js';
@@ -106,7 +106,7 @@ export class FrontDoor implements ClientCalls {
     return {
       state: watch.state,
       from: watch.from,
-      next: async (): Promise<WatchNews | null> => {
+      next: async (): Promise<WatchEvent | null> => {
         const news = await watch.next();
         // Whoever waits for news must not get them any more once the rights are gone.
         if (news !== null) this.#record(needs, this.#options.point(), false);

@@ -4,7 +4,7 @@ import { plantMutations } from '../../../src/base/mutations.js';
 import { revisionAtMs } from '../../../src/base/times.js';
 import { readCheckedJson, replaceCheckedJson } from '../../../src/codec/checked-json.js';
 import { IDENTITY_FILE, type NodeIdentity } from '../../../src/cluster/members/node-identity.js';
-import { placeKey } from '../../../src/commands/key.js';
+import { hashKey } from '../../../src/commands/key.js';
 import { DATA_DIR, type Host } from './sim-cluster.js';
 import { ROOMY, StagedCluster } from './staged-cluster.js';
 import { EVERYTHING, StagedWatch } from './staged-watch.js';
@@ -23,7 +23,7 @@ function afterLoss(seed: number, nodes: number): { readonly world: StagedCluster
 /** What becomes of a watch, a get, a range and a page of versions that name the revision. */
 function outcomes(world: StagedCluster, host: Host, at: number): Promise<string[]> {
   const { service } = host.running!.node;
-  const key = placeKey(Buffer.from('a'), service.partitionCount);
+  const key = hashKey(Buffer.from('a'), service.partitionCount);
   const calls = [
     StagedWatch.open(host, { since: at }).then((watch) => watch.close()),
     service.get(key, { at }),

@@ -8,7 +8,7 @@ import { OperatorCalls } from './operator-calls.js';
 import type { Reached } from './reached.js';
 import type { SimCluster } from './sim-cluster.js';
 
-const PATIENCE_MS = 1_000;
+const TIMEOUT_MS = 1_000;
 const LONGEST_PAUSE_MS = 300;
 const KINDS = ['put', 'patch', 'delete', 'batch', 'txn'] as const;
 const REQUESTS_OF_KEY = 3;
@@ -52,7 +52,7 @@ export class KeyReuse {
 
   constructor(options: KeyReuseOptions) {
     this.#options = options;
-    this.#calls = new OperatorCalls({ ...options, patienceMs: PATIENCE_MS });
+    this.#calls = new OperatorCalls({ ...options, patienceMs: TIMEOUT_MS });
   }
 
   start(): void {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
-import { placeKey } from '../../../src/commands/key.js';
+import { hashKey } from '../../../src/commands/key.js';
 import { put, type Written } from '../writing.js';
 import { Scheduler } from '../ports/scheduler.js';
 import { Reached } from './reached.js';
@@ -56,7 +56,7 @@ class World {
   async read(host: Host): Promise<string | null> {
     for (;;) {
       try {
-        const version = await this.scheduler.run(host.running!.node.service.get(placeKey(KEY, 1), { at: 0 }), 10_000);
+        const version = await this.scheduler.run(host.running!.node.service.get(hashKey(KEY, 1), { at: 0 }), 10_000);
         return version === null ? null : (JSON.parse(Buffer.from(version.value).toString()) as string);
       } catch (error) {
         // There is no leader at this moment.

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Host } from './sim-cluster.js';
-import { placeKey } from '../../../src/commands/key.js';
+import { hashKey } from '../../../src/commands/key.js';
 import { StagedCluster } from './staged-cluster.js';
 
 const PARTITIONS = 8;
@@ -28,7 +28,7 @@ async function staleGet(world: StagedCluster, host: Host, key: string): Promise<
   const startedMs = world.scheduler.nowMs;
   let stalenessMs = NaN;
   const options = { at: 0, consistency: 'stale', onStaleness: (ms: number) => void (stalenessMs = ms) } as const;
-  const version = await world.run(host.running!.node.service.get(placeKey(Buffer.from(key), PARTITIONS), options));
+  const version = await world.run(host.running!.node.service.get(hashKey(Buffer.from(key), PARTITIONS), options));
   const value: unknown = version === null ? null : JSON.parse(Buffer.from(version.value).toString());
   return { value, stalenessMs, tookMs: world.scheduler.nowMs - startedMs };
 }

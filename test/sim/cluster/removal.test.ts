@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
-import { PATIENCE_MS } from '../../../src/reads/timestamps/all-reached.js';
+import { TIMEOUT_MS } from '../../../src/reads/timestamps/all-reached.js';
 import { Scheduler } from '../ports/scheduler.js';
 import { Reached } from './reached.js';
 import { SimCluster } from './sim-cluster.js';
@@ -62,7 +62,7 @@ test('a node that is removed holds up no scans, and each that stays leads its sh
   assert.ok(await scheduler.runUntil(() => leaving.isGone, LIMIT_MS));
   assert.ok(scans > 10, `${scans} scans`);
   // A scan waits this long for a replica that was removed.
-  assert.ok(longestMs < PATIENCE_MS, `a scan took ${longestMs} ms`);
+  assert.ok(longestMs < TIMEOUT_MS, `a scan took ${longestMs} ms`);
   await scheduler.runFor(SETTLING_MS);
   assert.deepEqual(Object.values(shares(cluster)), [8, 8, 8, 8]);
   cluster.stopAll();

@@ -1,4 +1,4 @@
-import { watchPlaces } from '../../../src/base/places.js';
+import { watchFailpoints } from '../../../src/base/places.js';
 import { Prng } from '../../../src/base/prng.js';
 import { Scheduler } from '../ports/scheduler.js';
 import type { SimMachine } from '../sim-machine.js';
@@ -61,7 +61,7 @@ const ACCESS_SHARE = 0.3;
 /** Of --auth-max-age. The first one is so short that it ends in a run. */
 const AUTH_MAX_AGES_MS = [1500, 1500, 60_000];
 /** How much later a node may notice it: it looks each second. */
-const AUTH_AGE_LOOK_MS = 1000;
+const AUTH_AGE_POLL_MS = 1000;
 /** The same for backups. */
 const BACKUP_SEEDS = 2 ** 45;
 const BACKUP_SHARE = 0.3;
@@ -157,7 +157,7 @@ export async function runCluster({ seed, only, untilMs = FAULTS_MS }: RunOptions
   } catch (error) {
     failure = error instanceof Error ? error : new Error(String(error));
   } finally {
-    watchPlaces(null);
+    watchFailpoints(null);
   }
   cluster.countRunning();
   cluster.stopAll();
@@ -257,7 +257,7 @@ async function live(
     }
   };
   const ambushes = new Ambushes(cluster, scheduler, reached);
-  watchPlaces(ambushes);
+  watchFailpoints(ambushes);
   const running = Promise.all([
     cluster.startAll(),
     ...Array.from({ length: clients }, (_, number) =>
@@ -325,7 +325,7 @@ async function live(
   await scheduler.run(watching, STUCK_MS);
   for (const { stories } of watchings) history.watches.push(...stories);
   const clockSlack = faults.has('clock-drift') ? SLOWEST_CLOCK : 1;
-  const authMaxAgeMs = (cluster.authMaxAgeMs + AUTH_AGE_LOOK_MS) * clockSlack;
+  const authMaxAgeMs = (cluster.authMaxAgeMs + AUTH_AGE_POLL_MS) * clockSlack;
   checkHistory(history, final, clockSlack, reachedAt, authMaxAgeMs);
   if (access !== null) {
     if (!(await scheduler.runUntil(() => access.isKnown, REPLACE_MS))) {

@@ -3,7 +3,7 @@ import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
 import { REVISIONS_PER_MS } from '../../../src/groups/revision-clock.js';
-import { placeKey } from '../../../src/commands/key.js';
+import { hashKey } from '../../../src/commands/key.js';
 import { put, remove } from '../writing.js';
 import { Scheduler } from '../ports/scheduler.js';
 import type { ScanOutcome } from './cluster-client.js';
@@ -113,7 +113,7 @@ test('Rule scans-hold-later-commits: while a scan holds an instant, reads still 
   const { node } = cluster.leaderOf(0)!.running!;
   const { service } = node;
   const [group] = node.host.groups;
-  const key = placeKey(Buffer.from('key'), 1);
+  const key = hashKey(Buffer.from('key'), 1);
   await scheduler.run(put(service, 'key', '1', { ttlSeconds: 0.05 }), LIMIT_MS);
   node.host.holdCommit(group!, group!.raft.latestInstant);
   await scheduler.runFor(100);
@@ -143,7 +143,7 @@ test('a node can read at a revision that is ahead of its clock, and later reads 
   const { node } = other!.running!;
   const { service } = node;
   assert.ok(at > node.host.now(), `${at} is ahead of ${node.host.now()}`);
-  const key = placeKey(Buffer.from('key'), 1);
+  const key = hashKey(Buffer.from('key'), 1);
   assert.equal((await scheduler.run(service.get(key, { at }), LIMIT_MS))?.revision, at);
   assert.equal(await scheduler.run(service.get(key, { at: at - 1 }), LIMIT_MS), null);
   const tomorrow = at + 86_400_000 * REVISIONS_PER_MS;

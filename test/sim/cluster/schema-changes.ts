@@ -7,7 +7,7 @@ import { OperatorCalls } from './operator-calls.js';
 import type { Reached } from './reached.js';
 import type { SimCluster } from './sim-cluster.js';
 
-const PATIENCE_MS = 5_000;
+const TIMEOUT_MS = 5_000;
 const LONGEST_PAUSE_MS = 600;
 const RETRY_MS = 50;
 
@@ -35,7 +35,7 @@ export class SchemaChanges {
 
   constructor(options: SchemaChangesOptions) {
     this.#options = options;
-    this.#calls = new OperatorCalls({ ...options, patienceMs: PATIENCE_MS });
+    this.#calls = new OperatorCalls({ ...options, patienceMs: TIMEOUT_MS });
   }
 
   start(): void {

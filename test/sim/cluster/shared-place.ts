@@ -1,5 +1,5 @@
 import { restorable, type Restorable } from '../../../src/backup/write/keep.js';
-import { basesOf, changesOf, LEASE, withoutParts } from '../../../src/backup/format/names.js';
+import { fullBackupsOf, changesOf, LEASE, withoutParts } from '../../../src/backup/format/names.js';
 import type { BackupTuning } from '../../../src/backup/write/tuning.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { REVISIONS_PER_MS } from '../../../src/base/times.js';
@@ -18,10 +18,10 @@ const KEEP_REVISIONS = 3_600_000 * REVISIONS_PER_MS;
 const TROUBLES = ['none', 'none', 'none', 'none', 'slow', 'fails', 'fails-when-done', 'is-full'] as const;
 const LONGEST_TROUBLE_MS = 1500;
 const SLOW_MS = 1000;
-const USUAL_MS = 20;
+const DEFAULT_MS = 20;
 /** About so many writes apart, the files are remembered. */
 const MOMENT_EVERY = 5;
-const MOST_MOMENTS = 4;
+const MAX_MOMENTS = 4;
 
 /** So small that a run has many files, and a base several parts. */
 export const BACKUP_TUNING: BackupTuning = {
@@ -67,7 +67,7 @@ class SharedFiles extends Map<string, Uint8Array> {
 
 /** What can be restored with these files. */
 export function spansOf(files: ReadonlyMap<string, Uint8Array>): Restorable[] {
-  return restorable(basesOf(listed(files)), changesOf(listed(files)));
+  return restorable(fullBackupsOf(listed(files)), changesOf(listed(files)));
 }
 
 /** Whether two nodes have written at the same time: then some changes are there twice. */
@@ -108,7 +108,7 @@ export class SharedPlace {
     this.#files.onWrite = () => {
       this.#spans = null;
       if (!prng.chance(1 / MOMENT_EVERY)) return;
-      if (this.moments.length === MOST_MOMENTS) this.moments.splice(prng.below(MOST_MOMENTS), 1);
+      if (this.moments.length === MAX_MOMENTS) this.moments.splice(prng.below(MAX_MOMENTS), 1);
       this.moments.push(new Map(this.#files));
     };
     this.#files.onRemove = (before) => {
@@ -129,8 +129,8 @@ export class SharedPlace {
   /** How the processes on a machine reach it. */
   of({ clock }: SimMachine): NonNullable<NodeOptions['backups']> {
     const files = this.#files;
-    const openPlace = (): MemoryPlace => new MemoryPlace({ files, clock, fault: () => this.#fault() });
-    return { openPlace, compressor: INLINE_COMPRESSOR };
+    const openTarget = (): MemoryPlace => new MemoryPlace({ files, clock, fault: () => this.#fault() });
+    return { openTarget, compressor: INLINE_COMPRESSOR };
   }
 
   heal(): void {
@@ -139,7 +139,7 @@ export class SharedPlace {
 
   #fault(): PlaceFault {
     const { prng, scheduler, reached } = this.#options;
-    const slowMs = prng.unit() * USUAL_MS;
+    const slowMs = prng.unit() * DEFAULT_MS;
     if (this.#isHealed) return { slowMs };
     if (scheduler.nowMs >= this.#troubleEndsMs) {
       this.#trouble = prng.pick([...TROUBLES]);

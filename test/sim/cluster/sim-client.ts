@@ -2,8 +2,8 @@ import { CairnError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
 import type { Service } from '../../../src/service/service.js';
 import type { Condition as StoreCondition } from '../../../src/commands/command.js';
-import { placeKey, type Key } from '../../../src/commands/key.js';
-import { WriteNames, type NamedWrite } from '../../../src/client/write-names.js';
+import { hashKey, type Key } from '../../../src/commands/key.js';
+import { SessionSlots, type NamedWrite } from '../../../src/client/write-names.js';
 import {
   batch,
   keyed,
@@ -24,11 +24,11 @@ import type { BatchEntry, ClusterClient, ScanOutcome, ScanRange, StaleOutcome } 
 import type { ClientCalls } from './front-door.js';
 import type { Running, SimCluster } from './sim-cluster.js';
 
-const PATIENCE_MS = 4_000;
+const TIMEOUT_MS = 4_000;
 const PATCHED_SHARE = 0.1;
 /** The share of writes that are sent again when their answer is late, and how late that is at first. */
 const NAMED_SHARE = 0.5;
-const NAMED_PATIENCE_MS = [10, 100, 1000];
+const NAMED_TIMEOUT_MS = [10, 100, 1000];
 const LONGEST_PAUSE_MS = 50;
 
 /** Asks any node, which sends the call on to who can answer it. */
@@ -38,7 +38,7 @@ export class SimClient implements ClusterClient {
   readonly #prng: Prng;
   readonly #node: string | null;
   readonly #user: string;
-  readonly #names: WriteNames;
+  readonly #names: SessionSlots;
 
   constructor(cluster: SimCluster, scheduler: Scheduler, prng: Prng, node: string | null, user: string) {
     this.#user = user;
@@ -46,7 +46,7 @@ export class SimClient implements ClusterClient {
     this.#cluster = cluster;
     this.#scheduler = scheduler;
     this.#prng = prng;
-    this.#names = new WriteNames(prng);
+    this.#names = new SessionSlots(prng);
   }
 
   put(name: string, value: string, condition: Condition | null, ttlSeconds = 0): Promise<Outcome> {
@@ -172,9 +172,9 @@ export class SimClient implements ClusterClient {
     ask: (target: WriteTarget) => Promise<T>,
   ): Promise<T | { readonly kind: 'failed' | 'unknown' }> {
     const isNamed = this.#prng.chance(NAMED_SHARE);
-    const endMs = this.#scheduler.nowMs + PATIENCE_MS;
+    const endMs = this.#scheduler.nowMs + TIMEOUT_MS;
     const name = this.#names.take()!;
-    let patienceMs = isNamed ? this.#prng.pick(NAMED_PATIENCE_MS) : PATIENCE_MS;
+    let patienceMs = isNamed ? this.#prng.pick(NAMED_TIMEOUT_MS) : TIMEOUT_MS;
     let isUncertain = false;
     for (;;) {
       const running = this.#anyNode();
@@ -231,7 +231,7 @@ export class SimClient implements ClusterClient {
   }
 
   #patience<T>(answer: T): Promise<T> {
-    return this.#scheduler.sleep(PATIENCE_MS).then(() => answer);
+    return this.#scheduler.sleep(TIMEOUT_MS).then(() => answer);
   }
 }
 
@@ -254,7 +254,7 @@ export function arriving<T>({ machine }: Running, ask: () => Promise<T>): Promis
 }
 
 function keyOf(service: Pick<Service, 'partitionCount'>, name: string): Key {
-  return placeKey(Buffer.from(name), service.partitionCount);
+  return hashKey(Buffer.from(name), service.partitionCount);
 }
 
 function storeCondition(condition: Condition | null): StoreCondition | null {

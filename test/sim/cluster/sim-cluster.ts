@@ -5,7 +5,7 @@ import { CairnError, CorruptionError } from '../../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { HIGHEST_VERSION } from '../../../src/base/versions.js';
-import { birthplaces } from '../../../src/cluster/members/bootstrap.js';
+import { initialReplicas } from '../../../src/cluster/members/bootstrap.js';
 import type { LocalNode } from '../../../src/node/local-node.js';
 import { openNode, type Node, type NodeOptions } from '../../../src/node/node.js';
 import type { Member } from '../../../src/cluster/members/members.js';
@@ -27,7 +27,7 @@ import { RaftWatch, type Election } from './raft-watch.js';
 import type { Reached } from './reached.js';
 import { BACKUP_TUNING } from './shared-place.js';
 import { SimClient } from './sim-client.js';
-import { LEAST_KEPT_ENTRIES, type Swarm } from './swarm.js';
+import { MIN_KEPT_ENTRIES, type Swarm } from './swarm.js';
 
 const REQUEST_TIMEOUT_MS = 2_000;
 const MAX_VALUE_BYTES = 14 * 1024;
@@ -48,11 +48,11 @@ const PORT = 9091;
 const DEAD_AFTER_MS = 3000;
 /** Of an append, for each entry that one may have. */
 const APPEND_BYTES_PER_ENTRY = 500;
-export const USUAL_LOG_WRITE_MS = 3;
+export const DEFAULT_LOG_WRITE_MS = 3;
 /** How far ahead of time the durable bound of a node's clock may be. */
 const CLOCK_LEAD_MS = 3000;
 /** Faults leave at least so many nodes. */
-const LEAST_NODES = 3;
+const MIN_NODES = 3;
 /** How fast a clock may run with the fault `clock-drift`. */
 const FASTEST_CLOCK = 2;
 /** After this time a supervisor restarts a process that ended by itself. */
@@ -80,7 +80,7 @@ export class Host {
   /** Ends the waiting for a start when the process is killed. */
   endOfLife: () => void = () => {};
   /** The longest that a write to the log takes. */
-  logWriteMs = USUAL_LOG_WRITE_MS;
+  logWriteMs = DEFAULT_LOG_WRITE_MS;
   /** Something is wrong with the disk, so that the process may end by itself. */
   mayFail = false;
   /** The damage to its log since it last stopped. */
@@ -214,10 +214,10 @@ export class SimCluster {
    */
   #clockVoters(): readonly (readonly string[])[] | number {
     const { nodes, groups: partitions, replicationFactor, faults } = this.#swarm;
-    if (faults.has('node-change')) return Math.max(LEAST_NODES, replicationFactor);
+    if (faults.has('node-change')) return Math.max(MIN_NODES, replicationFactor);
     const members = Array.from({ length: nodes }, (_, i) => nameOf(i));
     if (replicationFactor === 1) return [members];
-    return birthplaces({ members, partitions, replicationFactor });
+    return initialReplicas({ members, partitions, replicationFactor });
   }
 
   /** The longest call of a client. */
@@ -341,7 +341,7 @@ export class SimCluster {
         onRecovered: (groups, log) => {
           // Else entries would be read back from the log's segments wherever a snapshot could be
           // needed.
-          if (limits.snapshotAfterEntries === LEAST_KEPT_ENTRIES) log.readEntries = () => Promise.resolve(null);
+          if (limits.snapshotAfterEntries === MIN_KEPT_ENTRIES) log.readEntries = () => Promise.resolve(null);
           this.#watch.started(groups, log, !host.hasBegun);
         },
         ringBytes: this.#ringBytes === 'smallest' ? smallestRingBytes(this.#maxEntryBytes) : this.#ringBytes,
@@ -598,7 +598,7 @@ export class SimCluster {
     this.network.healAll();
     for (const host of this.hosts) {
       host.mayFail = false;
-      if (!host.isOut) host.logWriteMs = USUAL_LOG_WRITE_MS;
+      if (!host.isOut) host.logWriteMs = DEFAULT_LOG_WRITE_MS;
       host.machine.disk.capacityBytes = Infinity;
       host.machine.disk.heal();
       host.machine.clock.drift(1);

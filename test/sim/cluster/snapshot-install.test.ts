@@ -4,7 +4,7 @@ import { holdsUnlike } from '../../base/holds-unlike.js';
 import { areLevel, checkSameState } from './same-state.js';
 import type { Host } from './sim-cluster.js';
 import { ROOMY, StagedCluster } from './staged-cluster.js';
-import { LEAST_KEPT_ENTRIES } from './swarm.js';
+import { MIN_KEPT_ENTRIES } from './swarm.js';
 
 /** Longer than a change of leaders. */
 const INSTALL_MS = 500;
@@ -30,7 +30,7 @@ function slowDownInstalls({ cluster }: StagedCluster, host: Host): void {
  */
 async function appendDuringInstall(): Promise<void> {
   // What is on its way when links are cut arrives later. It must not be all that the node lacks.
-  const limits = { ...ROOMY, snapshotAfterEntries: LEAST_KEPT_ENTRIES, inFlightBytes: 1000 };
+  const limits = { ...ROOMY, snapshotAfterEntries: MIN_KEPT_ENTRIES, inFlightBytes: 1000 };
   const world = new StagedCluster(1, { nodes: 3, groups: 1, limits });
   await world.start();
   const { cluster } = world;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Prng } from '../../../src/base/prng.js';
 import type { GroupHost } from '../../../src/groups/group-host.js';
-import { placeKey } from '../../../src/commands/key.js';
+import { hashKey } from '../../../src/commands/key.js';
 import { put } from '../writing.js';
 import type { Group } from '../../../src/groups/group.js';
 import { Scheduler } from '../ports/scheduler.js';
@@ -95,7 +95,7 @@ export class StagedCluster {
     const { service } = this.cluster.hosts.find(({ running }) => running !== null)!.running!.node;
     const keys: string[] = [];
     for (let i = 0; keys.length < count; i++) {
-      if (placeKey(Buffer.from(`k${i}`), service.partitionCount).partition === partition) keys.push(`k${i}`);
+      if (hashKey(Buffer.from(`k${i}`), service.partitionCount).partition === partition) keys.push(`k${i}`);
     }
     return keys;
   }
@@ -109,7 +109,7 @@ export class StagedCluster {
   async get(host: Host, name: string): Promise<unknown> {
     try {
       const { service } = host.running!.node;
-      const version = await service.get(placeKey(Buffer.from(name), service.partitionCount), { at: 0 });
+      const version = await service.get(hashKey(Buffer.from(name), service.partitionCount), { at: 0 });
       return version === null ? null : JSON.parse(Buffer.from(version.value).toString());
     } catch {
       return 'error';

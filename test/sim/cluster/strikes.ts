@@ -1,7 +1,7 @@
 import type { Prng } from '../../../src/base/prng.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import { restart } from './faults/inflict.js';
-import { USUAL_LOG_WRITE_MS, type Host, type SimCluster } from './sim-cluster.js';
+import { DEFAULT_LOG_WRITE_MS, type Host, type SimCluster } from './sim-cluster.js';
 
 export interface StrikeWorld {
   readonly cluster: SimCluster;
@@ -24,7 +24,7 @@ const SOON_MS = [0.5, 5, 30];
 const SLOW_WRITES_MS = [20, 200];
 /** How far behind clocks may be after a power cut. */
 const BEHIND_MS = [0, 200, 5000];
-const LOOK_MS = 3;
+const POLL_INTERVAL_MS = 3;
 /** Shorter than an election timeout. For so long the replaced leader believes to lead. */
 const SHORT_REIGN_MS = 40;
 const LONGEST_REIGN_MS = 1000;
@@ -47,7 +47,7 @@ const losePowerBehindSlowWrites: Strike = async (world, host, prng, leftMs) => {
   const writeMs = prng.pick(SLOW_WRITES_MS);
   host.logWriteMs = writeMs;
   await world.scheduler.sleep(Math.min(leftMs, prng.unit() * writeMs));
-  host.logWriteMs = USUAL_LOG_WRITE_MS;
+  host.logWriteMs = DEFAULT_LOG_WRITE_MS;
   if (host.machine === machine) await end(world, host, 'power-loss', prng, leftMs);
 };
 
@@ -126,11 +126,11 @@ const depose: Strike = async ({ cluster, scheduler }, _host, prng, leftMs) => {
   const { events } = former.machine;
   events.pause();
   const heir = (): Host | undefined => cluster.hosts.find((other) => other !== former && leads(other, partition));
-  while (heir() === undefined && restMs() > 0) await scheduler.sleep(LOOK_MS);
+  while (heir() === undefined && restMs() > 0) await scheduler.sleep(POLL_INTERVAL_MS);
   await scheduler.sleep(Math.min(restMs(), prng.unit() * SHORT_REIGN_MS));
-  cluster.probe(former.name, LOOK_MS);
-  cluster.probe(former.name, LOOK_MS);
-  await scheduler.sleep(LOOK_MS);
+  cluster.probe(former.name, POLL_INTERVAL_MS);
+  cluster.probe(former.name, POLL_INTERVAL_MS);
+  await scheduler.sleep(POLL_INTERVAL_MS);
   events.resume(false, prng);
   await scheduler.sleep(Math.min(restMs(), SHORT_REIGN_MS));
   for (const other of others) healLinks(cluster, former.name, other);
@@ -139,9 +139,9 @@ const depose: Strike = async ({ cluster, scheduler }, _host, prng, leftMs) => {
     const raft = reigning.running!.node.host.groups[partition]!.raft;
     const member = raft.progress.find(({ nodeId }) => nodeId === former.name);
     if (member !== undefined) raft.transferLeadership(member.id);
-    await scheduler.sleep(LOOK_MS);
+    await scheduler.sleep(POLL_INTERVAL_MS);
   }
-  cluster.probe(former.name, LOOK_MS);
+  cluster.probe(former.name, POLL_INTERVAL_MS);
 };
 
 export const STRIKES: readonly Strike[] = [

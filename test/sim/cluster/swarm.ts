@@ -55,7 +55,7 @@ export const TRANSACTION_CALLS = ['transaction', 'dependent-write', 'read-transa
 export type CallKind = (typeof CALLS)[number] | (typeof TRANSACTION_CALLS)[number];
 
 /** With this value followers that are behind get snapshots, whatever the log still holds. */
-export const LEAST_KEPT_ENTRIES = 5;
+export const MIN_KEPT_ENTRIES = 5;
 
 /** So small that flushes, new segments, snapshots and full windows come all the time. */
 export interface SwarmLimits {
@@ -126,7 +126,7 @@ export function drawSwarm(prng: Prng): Swarm {
     limits: {
       memtableSizeBytes: prng.pick([16, 64, 256]) * 1024,
       logSegmentSizeBytes: prng.pick([32, 64, 256]) * 1024,
-      snapshotAfterEntries: prng.pick([LEAST_KEPT_ENTRIES, 20, 100, 10_000]),
+      snapshotAfterEntries: prng.pick([MIN_KEPT_ENTRIES, 20, 100, 10_000]),
       inFlightBytes: prng.pick([200, 2000, 1 << 20]),
       sendQueueBytes: prng.pick([0, 0, 1 << 20]),
       windowBytes: prng.pick([500, 5000, 65_536]),

@@ -7,7 +7,7 @@ import { runUpgrade } from './upgrading.js';
 /** The last one has a single node. */
 const SEEDS = [2, 4, 5, 8];
 /** The search for a planted bug ends at the first seed that finds it. */
-const MOST_SEEDS = 200;
+const MAX_SEEDS = 200;
 
 test('upgrades hold among crashes, joins and nodes that go back (rule nothing-new-before-the-version)', async () => {
   const reached = new Reached([
@@ -34,7 +34,7 @@ for (const [bug, firstSeed] of BUGS) {
     plantMutations([bug]);
     t.after(() => plantMutations([]));
     const search = async (): Promise<void> => {
-      for (let seed = firstSeed; seed < firstSeed + MOST_SEEDS; seed++) await runUpgrade(seed, new Reached());
+      for (let seed = firstSeed; seed < firstSeed + MAX_SEEDS; seed++) await runUpgrade(seed, new Reached());
     };
     await assert.rejects(search, { rule: 'nothing-new-before-the-version' });
   });

@@ -10,7 +10,7 @@ import type { Reached } from './reached.js';
 import type { Host } from './sim-cluster.js';
 import { StagedCluster } from './staged-cluster.js';
 
-const MOST_NODES = 5;
+const MAX_NODES = 5;
 /** Restarts with either release before the operator decides for the newest one. */
 const EARLY_RESTARTS = 3;
 /** Upgrades that meet a fault. Later ones are left alone. */
@@ -19,7 +19,7 @@ const LAST_UPGRADES = 20;
 /** An upgrade that meets no fault takes about so long. */
 const UPGRADE_MS = 20;
 const WRITE_EVERY_MS = 150;
-const PATIENCE_MS = 8_000;
+const TIMEOUT_MS = 8_000;
 const LIMIT_MS = 300_000;
 
 /**
@@ -49,7 +49,7 @@ class UpgradeRun {
     this.#prng = new Prng(seed);
     this.world = new StagedCluster(seed, { nodes: seed % 8 === 0 ? 1 : 3, groups: 2 });
     const { cluster, scheduler } = this.world;
-    this.#calls = new OperatorCalls({ cluster, scheduler, prng: this.#prng.fork(), patienceMs: PATIENCE_MS });
+    this.#calls = new OperatorCalls({ cluster, scheduler, prng: this.#prng.fork(), patienceMs: TIMEOUT_MS });
   }
 
   async check(): Promise<void> {
@@ -137,7 +137,7 @@ class UpgradeRun {
 
   async #joinOldNode(): Promise<void> {
     const { cluster } = this.world;
-    if (cluster.hosts.length >= MOST_NODES) return;
+    if (cluster.hosts.length >= MAX_NODES) return;
     const host = cluster.add(`n${cluster.nextNumber()}`);
     host.highestVersion = LOWEST_VERSION;
     await cluster.start(host);

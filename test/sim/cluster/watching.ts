@@ -4,7 +4,7 @@ import type { ItemView, VersionView } from '../../../src/codec/versions.js';
 import { recordExpiresAt } from '../../../src/lsm/record.js';
 import { RecordView } from '../../../src/reads/record-view.js';
 import type { Change } from '../../../src/watch/change.js';
-import type { WatchNews } from '../../../src/watch/watch.js';
+import type { WatchEvent } from '../../../src/watch/watch.js';
 import { compareKeys, type ScanItem } from '../checkers/scan.js';
 import type { Watched, WatchedEvent } from '../checkers/watches.js';
 import type { Scheduler } from '../ports/scheduler.js';
@@ -14,7 +14,7 @@ import type { Reached } from './reached.js';
 import { arriving } from './sim-client.js';
 import type { Running, SimCluster } from './sim-cluster.js';
 
-const PATIENCE_MS = 3_000;
+const TIMEOUT_MS = 3_000;
 const LONGEST_BACK_OFF_MS = 100;
 /** A client that reads slowly waits up to so long between two parts. */
 const LONGEST_PAUSES_MS = [0, 0, 20, 700];
@@ -133,7 +133,7 @@ export class Watching {
 
   /** Null if no answer comes in time. */
   #answered<T>(answer: Promise<T>): Promise<T | null> {
-    return Promise.race([answer, this.#options.scheduler.sleep(PATIENCE_MS).then(() => null)]);
+    return Promise.race([answer, this.#options.scheduler.sleep(TIMEOUT_MS).then(() => null)]);
   }
 
   /** False if the node did not tell all of it. */
@@ -158,7 +158,7 @@ export class Watching {
     this.stories.push({ client, startKey: this.#startKey, endKey: this.#endKey, from, told: from, events: [] });
   }
 
-  #hear(news: WatchNews): void {
+  #hear(news: WatchEvent): void {
     const { reached } = this.#options;
     const story = this.stories.at(-1)!;
     if (news.kind === 'stalled') reached.count('watches that were held up');

@@ -45,7 +45,7 @@ const MEETING_SHARE = 0.3;
 /** The longest ttl whose end a client waits for. */
 const LONGEST_MEETING_MS = 500;
 
-const MOST_TRANSACTION_KEYS = 5;
+const MAX_TRANSACTION_KEYS = 5;
 
 /** A stale read that may be older was answered without a quorum. */
 const OLD_MS = 500;
@@ -280,7 +280,7 @@ export class Workload {
     const compares: { key: string; revision: number }[] = [];
     const reads: string[] = [];
     const writes: TransactionWrite[] = [];
-    for (const key of this.#someKeys(1, MOST_TRANSACTION_KEYS)) {
+    for (const key of this.#someKeys(1, MAX_TRANSACTION_KEYS)) {
       const revision = this.#seen.get(key) ?? 0;
       const isCompared = prng.chance(0.6);
       const isWritten = prng.chance(0.6);
@@ -295,7 +295,7 @@ export class Workload {
   }
 
   #anyReadTransaction(): TransactionCall {
-    const keys = this.#someKeys(1, MOST_TRANSACTION_KEYS);
+    const keys = this.#someKeys(1, MAX_TRANSACTION_KEYS);
     const compared = new Set(keys.filter(() => this.#options.prng.chance(0.3)));
     return {
       compares: [...compared].map((key) => ({ key, revision: this.#seen.get(key) ?? 0 })),
@@ -309,7 +309,7 @@ export class Workload {
    * others.
    */
   async #dependentWrite(number: number, client: ClusterClient): Promise<void> {
-    const keys = this.#someKeys(2, MOST_TRANSACTION_KEYS);
+    const keys = this.#someKeys(2, MAX_TRANSACTION_KEYS);
     const read = await this.#transact(number, client, { compares: [], reads: keys, writes: [] });
     if (read.kind !== 'committed' || this.#isStopped) return;
     const revisions = new Map(read.items.map(({ key, revision }) => [key, revision]));

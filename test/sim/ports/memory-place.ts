@@ -1,7 +1,7 @@
 import { CairnError } from '../../../src/base/errors.js';
 import { checkFileName, checkPrefix } from '../../../src/platform/backup/file-name.js';
 import { sleep } from '../../../src/ports/backoff.js';
-import type { BackupFile, BackupPlace } from '../../../src/ports/backup-place.js';
+import type { BackupFile, BackupTarget } from '../../../src/ports/backup-place.js';
 import type { Clock } from '../../../src/ports/clock.js';
 
 export type PlaceCall = 'list' | 'read' | 'write' | 'create' | 'remove';
@@ -26,7 +26,7 @@ export interface MemoryPlaceOptions {
 }
 
 /** Keeps a backup in memory, and fails as folders and stores do. */
-export class MemoryPlace implements BackupPlace {
+export class MemoryPlace implements BackupTarget {
   readonly address = 'memory';
   readonly files: Map<string, Uint8Array>;
   readonly #options: MemoryPlaceOptions;

@@ -22,7 +22,7 @@ export interface ConnectionWorld {
 }
 
 /** As in Node.js. */
-const MOST_READ_BYTES = 64 << 10;
+const MAX_READ_BYTES = 64 << 10;
 
 function ignore(): void {}
 
@@ -219,7 +219,7 @@ export class SimConnection implements Connection {
     let bytes = first.length;
     for (let next = this.#arrived[0]; next instanceof Uint8Array; next = this.#arrived[0]) {
       bytes += next.length;
-      if (bytes > MOST_READ_BYTES) break;
+      if (bytes > MAX_READ_BYTES) break;
       chunks.push(next);
       this.#arrived.shift();
     }

@@ -16,7 +16,7 @@ export interface LinkProfile {
 }
 
 const FIRST_RETRANSMIT_MS = 200;
-const MOST_RETRANSMITS = 6;
+const MAX_RETRANSMITS = 6;
 
 /** All that travels from one host to another. */
 export class SimLink {
@@ -46,11 +46,7 @@ export class SimLink {
     const { bytesPerMs, latency, lossProbability } = this.profile;
     this.#busyUntilMs = Math.max(nowMs, this.#busyUntilMs) + bytes / bytesPerMs;
     let lostMs = 0;
-    for (
-      let tries = 0;
-      tries < MOST_RETRANSMITS && lossProbability > 0 && this.#prng.chance(lossProbability);
-      tries++
-    ) {
+    for (let tries = 0; tries < MAX_RETRANSMITS && lossProbability > 0 && this.#prng.chance(lossProbability); tries++) {
       lostMs += FIRST_RETRANSMIT_MS * 2 ** tries;
     }
     return this.#busyUntilMs - nowMs + drawDelayMs(latency, this.#prng) + lostMs;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { watchPlaces } from '../../../src/base/places.js';
+import { watchFailpoints } from '../../../src/base/places.js';
 import { REVISIONS_PER_MS } from '../../../src/groups/revision-clock.js';
 import { RETRIES } from '../../../src/lsm/row-key.js';
 import type { Answer, Command, KeyedCall, Outcome } from '../../../src/commands/command.js';
@@ -11,17 +11,17 @@ import { claimPartitionOf, withRetry } from '../../../src/writes/idempotency/ide
 import type { Step } from '../../../src/writes/step.js';
 import type { Host } from '../../sim/cluster/sim-cluster.js';
 import { PARTITIONS, txnOf, TxnWorld } from '../../transactions/txn-world.js';
-import { deletionOf, putOf, write, type PutWishes } from '../../sim/writing.js';
+import { deletionOf, putOf, write, type PutOptions } from '../../sim/writing.js';
 
 const DAY_MS = 24 * 3_600_000;
 
 afterEach(() => {
-  watchPlaces(null);
+  watchFailpoints(null);
   plantMutations([]);
 });
 
 const once = (command: Command, name = 'k1'): Command => withRetry(command, name);
-const putting = (key: string, value: string, wishes: PutWishes = {}): Command =>
+const putting = (key: string, value: string, wishes: PutOptions = {}): Command =>
   putOf(PARTITIONS, key, JSON.stringify(value), wishes);
 
 async function started(seed: number, nodes: 1 | 3 = 3): Promise<{ readonly world: TxnWorld; readonly node: Host }> {
@@ -315,7 +315,7 @@ test('a write that comes again is answered at once, also while a transaction has
   const first = await world.run(write(world.serviceOf(node), once(putting(other, 'old'), nameIn(1))));
   const order: string[] = [];
   let again: Promise<Outcome> | null = null;
-  watchPlaces({
+  watchFailpoints({
     takes: () => false,
     passed: (place) => {
       if (place === 'txn-committed') order.push('txn');

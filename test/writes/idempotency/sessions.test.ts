@@ -7,7 +7,7 @@ import type { Answer, Command, Outcome } from '../../../src/commands/command.js'
 import { holdsUnlike } from '../../base/holds-unlike.js';
 import type { Host } from '../../sim/cluster/sim-cluster.js';
 import { PARTITIONS, txnOf, TxnWorld } from '../../transactions/txn-world.js';
-import { deletionOf, named, putOf, write, type PutWishes } from '../../sim/writing.js';
+import { deletionOf, named, putOf, write, type PutOptions } from '../../sim/writing.js';
 import { withRetry } from '../../../src/writes/idempotency/idempotency-keys.js';
 
 const CLIENT = new Uint8Array(16).fill(0xc3);
@@ -27,7 +27,7 @@ class SessionWorld extends TxnWorld {
     return this.run(write(named(this.serviceOf(to), by), command));
   }
 
-  store(key: string, value: string, by: WriteName, wishes: PutWishes = {}, to?: Host): Promise<Outcome> {
+  store(key: string, value: string, by: WriteName, wishes: PutOptions = {}, to?: Host): Promise<Outcome> {
     return this.send(putOf(PARTITIONS, key, JSON.stringify(value), wishes), by, to);
   }
 

@@ -3,7 +3,7 @@ import { nameKey } from '../../../base/chosen-names.js';
 import { CairnError } from '../../../base/errors.js';
 import { ROUTE_BATCH, ROUTE_BATCH_DELETE, ROUTE_BATCH_GET } from '../../../observability/metrics.js';
 import { plainPut, type Answer, type BatchOperation, type Command, type Outcome } from '../../../commands/command.js';
-import { placeKey } from '../../../commands/key.js';
+import { hashKey } from '../../../commands/key.js';
 import type { StoredVersion } from '../../../codec/versions.js';
 import { reportUnexpected, type AnswerTarget } from '../response/answer.js';
 import { readBody } from '../request/body.js';
@@ -65,7 +65,7 @@ export const BATCH_PUT: Route = {
         });
         requested.push({ key, error });
         if (error === null) {
-          const placed = placeKey(keyBytes(key), context.partitionCount);
+          const placed = hashKey(keyBytes(key), context.partitionCount);
           operations.push(plainPut(placed, body.subarray(valueStart, valueEnd)));
         }
       }
@@ -91,7 +91,7 @@ export const BATCH_DELETE: Route = {
       const { partitionCount } = exchange.context;
       for (const { key, error } of requested) {
         if (error !== null) continue;
-        operations.push({ kind: 'delete', key: placeKey(keyBytes(key), partitionCount), condition: null });
+        operations.push({ kind: 'delete', key: hashKey(keyBytes(key), partitionCount), condition: null });
       }
       const command = commandOf(requested, operations, isAtomic);
       write(exchange, requested, command, ({ deleted, revision }) => `{"deleted":${deleted},"revision":${revision}}`);

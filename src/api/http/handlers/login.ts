@@ -12,7 +12,7 @@ import type { Route } from '../routes.js';
 const REQUIRED = ['user', 'password'];
 const OPTIONAL = ['cookie'];
 /** Strangers send it. */
-const MOST_BODY_BYTES = 16 << 10;
+const MAX_BODY_BYTES = 16 << 10;
 const KNOWN: ReadonlySet<string> = new Set([...REQUIRED, ...OPTIONAL]);
 
 /** `{"user", "password"}`. With `"cookie": true` a browser keeps the token, and scripts don't see it. */
@@ -63,7 +63,7 @@ export function loginRoute(logins: Pick<Logins, 'login' | 'knows'>): Route {
             },
           );
         },
-        MOST_BODY_BYTES,
+        MAX_BODY_BYTES,
       );
     },
   };

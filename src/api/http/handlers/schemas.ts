@@ -1,7 +1,7 @@
 import { CairnError } from '../../../base/errors.js';
 import { JsonText } from '../../../json/json-text.js';
 import { successorOfPrefix } from '../../../reads/user-keys.js';
-import { MOST_PREFIX_BYTES, SCHEMA_MODES, type PrefixSchema, type SchemaMode } from '../../../schemas/schema-set.js';
+import { MAX_PREFIX_BYTES, SCHEMA_MODES, type PrefixSchema, type SchemaMode } from '../../../schemas/schema-set.js';
 import type { Schemas } from '../../../schemas/schemas.js';
 import type { Misfit } from '../../../schemas/trial.js';
 import { ROUTE_SCHEMAS } from '../../../observability/metrics.js';
@@ -21,9 +21,9 @@ export type SchemaCalls = Pick<Schemas, 'list' | 'set' | 'remove' | 'trial'>;
 const PATH = '/api/v1/schemas';
 const metric = ROUTE_SCHEMAS;
 /** A schema has at most 64 KiB, and there may be white space around it. */
-const MOST_BODY_BYTES = 1 << 20;
+const MAX_BODY_BYTES = 1 << 20;
 /** An answer that is no stream names only the first keys. */
-const MOST_LISTED = 100;
+const MAX_LISTED = 100;
 
 export function addSchemaRoutes(routes: Routes, schemas: SchemaCalls): void {
   const later = (target: AnswerTarget, answer: (exchange: Exchange) => Promise<void>): void => {
@@ -80,7 +80,7 @@ function putRoute(schemas: SchemaCalls): Route {
       const { headers, scanner } = target.context;
       if (mediaTypeOf(headers.contentType) !== 'application/schema+json') requireJson(headers.contentType);
       const exchange = new Exchange(target);
-      readBody(exchange, MOST_BODY_BYTES, (body) => {
+      readBody(exchange, MAX_BODY_BYTES, (body) => {
         scanner.reset(body, 0, body.length);
         scanner.value();
         const [start, end] = [scanner.valueStart, scanner.valueEnd];
@@ -158,7 +158,7 @@ async function tryOut(
     while (!scan.done && exchange.isOpen) {
       const found = await trial.next(scan);
       count += found.length;
-      items.push(...found.slice(0, MOST_LISTED - items.length).map(misfitText));
+      items.push(...found.slice(0, MAX_LISTED - items.length).map(misfitText));
     }
     answerJson(exchange, 200, `{"items":[${items.join()}],${summary()}`);
   } finally {
@@ -191,8 +191,8 @@ function answerJson(exchange: Exchange, status: number, body: string): void {
 function prefixOf(request: HttpRequest): string {
   const prefix = decodePercent(request.getUrl().slice(PATH.length + 1), 'the prefix', 'invalid_key');
   const length = prefix === '' ? 0 : checkedKeyLength(prefix, 'the prefix');
-  if (length > 0 && length <= MOST_PREFIX_BYTES) return prefix;
-  throw new CairnError('invalid_key', `the prefix: expected 1 to ${MOST_PREFIX_BYTES} bytes, found ${length}`);
+  if (length > 0 && length <= MAX_PREFIX_BYTES) return prefix;
+  throw new CairnError('invalid_key', `the prefix: expected 1 to ${MAX_PREFIX_BYTES} bytes, found ${length}`);
 }
 
 function modeOf(query: Query): SchemaMode {

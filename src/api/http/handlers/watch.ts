@@ -1,7 +1,7 @@
 import { CairnError } from '../../../base/errors.js';
 import { copyBytes } from '../../../base/bytes.js';
 import type { Change } from '../../../watch/change.js';
-import type { Watch, WatchNews } from '../../../watch/watch.js';
+import type { Watch, WatchEvent } from '../../../watch/watch.js';
 import type { ByteWriter } from '../../../codec/items/byte-writer.js';
 import { ROUTE_WATCH } from '../../../observability/metrics.js';
 import { asCairnError, problemObject } from '../../problem.js';
@@ -118,7 +118,7 @@ class EventStream {
     await this.#send(await this.#written((writer) => writeMark(writer, 'live', { revision: from }, from)));
   }
 
-  #bytesOf(news: WatchNews): Uint8Array {
+  #bytesOf(news: WatchEvent): Uint8Array {
     const { writer } = this.#exchange.context;
     const cache = this.#keysOnly ? writtenKeys : written;
     const known = news.kind === 'changes' ? cache.get(news.changes) : undefined;

@@ -1,7 +1,7 @@
 import { copyBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { MAX_USER_KEY_BYTES } from '../../../lsm/row-key.js';
-import { placeKey, type Key } from '../../../commands/key.js';
+import { hashKey, type Key } from '../../../commands/key.js';
 
 const PERCENT = 0x25;
 const QUOTE = 0x22;
@@ -59,7 +59,7 @@ export class KeyDecoder {
 
   /** The key with its hash and partition, as a copy that the caller may keep. */
   placed(partitionCount: number): Key {
-    return placeKey(copyBytes(this.bytes, 0, this.length), partitionCount);
+    return hashKey(copyBytes(this.bytes, 0, this.length), partitionCount);
   }
 
   #decodeAny(encoded: string): void {

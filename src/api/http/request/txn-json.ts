@@ -8,7 +8,7 @@ import {
   type TxnOperation,
   type Txn,
 } from '../../../commands/command.js';
-import { placeKey, type Key } from '../../../commands/key.js';
+import { hashKey, type Key } from '../../../commands/key.js';
 import { inList, lengthProblem } from '../../../commands/evaluate-txn.js';
 import { JsonMembers, quoted, refusal } from './json-members.js';
 import { checkedKeyLength, keyBytes } from './key.js';
@@ -156,6 +156,6 @@ class Members extends JsonMembers {
   key(): Key {
     const text = this.text('key');
     checkedKeyLength(text, 'the key');
-    return placeKey(keyBytes(text), this.#partitionCount);
+    return hashKey(keyBytes(text), this.#partitionCount);
   }
 }

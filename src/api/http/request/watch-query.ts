@@ -17,7 +17,7 @@ export const WATCH_PARAMETERS: ReadonlySet<string> = new Set([
   'keysOnly',
 ]);
 
-const MOST_PREFIXES = 100;
+const MAX_PREFIXES = 100;
 
 export interface WatchRequest extends WatchOptions {
   readonly keysOnly: boolean;
@@ -57,7 +57,7 @@ function readRanges(query: Query, prefixes: readonly string[]): readonly KeyRang
     const startKey = keyBytes(key);
     return [{ startKey, endKey: keyAfter(startKey) }];
   }
-  if (prefixes.length > MOST_PREFIXES) throw expected(`at most ${MOST_PREFIXES} prefixes, found ${prefixes.length}`);
+  if (prefixes.length > MAX_PREFIXES) throw expected(`at most ${MAX_PREFIXES} prefixes, found ${prefixes.length}`);
   if (prefixes.length > 0) {
     return prefixes.map((prefix) => {
       const startKey = boundaryBytes(prefix, 'prefix');

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import { oldFiles, prune, pruningMs } from '../../../backup/write/backup-run.js';
 import { DEFAULT_KEEP, parseKeep, restorable, type Keep } from '../../../backup/write/keep.js';
-import { BASES, basesOf, CHANGES, changesOf } from '../../../backup/format/names.js';
+import { BASES, fullBackupsOf, CHANGES, changesOf } from '../../../backup/format/names.js';
 import { clusterOf } from '../../../backup/restore/restore-plan.js';
 import { revisionToMs } from '../../../base/times.js';
-import { addPlaceOptions, openBackup, type PlaceOptions } from './backup-place.js';
+import { addTargetOptions, openBackup, type BackupTargetOptions } from './backup-place.js';
 import { addClusterBackup } from './cluster-backup.js';
 import { verifyBackup, type VerifyOptions } from './verify-backup.js';
 import { addOutputOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
@@ -12,8 +12,8 @@ import { UsageError } from '../../exit-code.js';
 import { say, table, timeOf, write, type Terminal } from '../../terminal/output.js';
 import { toOption } from './restore-command.js';
 
-type ListOptions = PlaceOptions & OutputOptions;
-type PruneOptions = PlaceOptions & { readonly keep: string; readonly dryRun?: true };
+type ListOptions = BackupTargetOptions & OutputOptions;
+type PruneOptions = BackupTargetOptions & { readonly keep: string; readonly dryRun?: true };
 
 export function defineBackup(backup: Command, terminal: Terminal): void {
   backup.addHelpText(
@@ -30,7 +30,7 @@ Examples:
   );
   addClusterBackup(backup, terminal);
   const add = (name: string, description: string): Command =>
-    addPlaceOptions(backup.command(`${name} <place>`).description(description));
+    addTargetOptions(backup.command(`${name} <place>`).description(description));
   addOutputOption(add('list', 'print the times that can be restored, and the bases'), 'table').action(
     (name: string, options: ListOptions) => list(terminal, name, options),
   );
@@ -47,7 +47,7 @@ Examples:
 async function list(terminal: Terminal, name: string, options: ListOptions): Promise<void> {
   const { place } = openBackup(terminal, name, options);
   const clusterId = await clusterOf(place);
-  const [bases, changes] = [basesOf(await place.list(BASES)), changesOf(await place.list(CHANGES))];
+  const [bases, changes] = [fullBackupsOf(await place.list(BASES)), changesOf(await place.list(CHANGES))];
   const spans = restorable(bases, changes).map(({ from, to }) => ({ from: timeOf(from), to: timeOf(to) }));
   const sizes = bases.map(({ revision, isWhole, parts }) => ({
     time: timeOf(revision),
@@ -88,7 +88,7 @@ async function runPrune(terminal: Terminal, name: string, options: PruneOptions)
   const keep = keepOf(options.keep);
   const { place } = openBackup(terminal, name, options);
   await clusterOf(place);
-  const spans = restorable(basesOf(await place.list(BASES)), changesOf(await place.list(CHANGES)));
+  const spans = restorable(fullBackupsOf(await place.list(BASES)), changesOf(await place.list(CHANGES)));
   const nowMs = pruningMs(revisionToMs(spans.at(-1)?.to ?? 0), Date.now());
   const { names, bytes } = await oldFiles(place, keep, nowMs);
   if (options.dryRun !== true) await prune(place, keep, nowMs);

@@ -4,22 +4,22 @@ import { Option, type Command } from 'commander';
 import { MARKER } from '../../../backup/format/names.js';
 import { AwsProfile } from '../../../platform/backup/aws-profile.js';
 import { GzipCompressor } from '../../../platform/backup/compressor.js';
-import { openPlace } from '../../../platform/backup/open-place.js';
+import { openTarget } from '../../../platform/backup/open-place.js';
 import { locate, type S3Location } from '../../../platform/backup/s3-address.js';
 import { NodeClock } from '../../../platform/node-clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { UsageError } from '../../exit-code.js';
 import type { Terminal } from '../../terminal/output.js';
-import type { BackupPlace, Compressor } from '../../../ports/backup-place.js';
+import type { BackupTarget, Compressor } from '../../../ports/backup-place.js';
 
 /** The options of every command that names a backup. Secrets don't belong on a command line. */
-export interface PlaceOptions {
+export interface BackupTargetOptions {
   readonly s3Endpoint?: string;
   readonly s3Region?: string;
   readonly s3Addressing?: string;
 }
 
-export function addPlaceOptions(command: Command): Command {
+export function addTargetOptions(command: Command): Command {
   return command
     .addOption(new Option('--s3-endpoint <url>', 'for s3:// places that are not in Amazon S3'))
     .addOption(new Option('--s3-region <name>', 'of the bucket of an s3:// place'))
@@ -29,7 +29,7 @@ export function addPlaceOptions(command: Command): Command {
 }
 
 /** Whether the text names a backup and not a key. */
-export function placeNamed(text: string): boolean {
+export function targetNamed(text: string): boolean {
   return /^(s3|file):\/\//i.test(text) || existsSync(path.join(text, MARKER));
 }
 
@@ -37,11 +37,11 @@ export function placeNamed(text: string): boolean {
 export function openBackup(
   { environment }: Terminal,
   address: string,
-  options: PlaceOptions,
-): { readonly place: BackupPlace; readonly compressor: Compressor } {
+  options: BackupTargetOptions,
+): { readonly place: BackupTarget; readonly compressor: Compressor } {
   // While a request waits to be tried again, nothing else keeps the command running.
   const clock = new NodeClock({ keepsAlive: true });
-  const place = asUsage(() => openPlace(address, givenLocation(options), environment, clock));
+  const place = asUsage(() => openTarget(address, givenLocation(options), environment, clock));
   return { place, compressor: new GzipCompressor() };
 }
 
@@ -49,7 +49,7 @@ export function openBackup(
  * What the nodes are told of the store. If this shell names one, its region and addressing go with it. What is
  * missing comes from the environment of each node. Throws a UsageError.
  */
-export function locationForNodes({ environment }: Terminal, address: string, options: PlaceOptions): S3Location {
+export function locationForNodes({ environment }: Terminal, address: string, options: BackupTargetOptions): S3Location {
   const given = givenLocation(options);
   if (given.endpoint || !/^s3:\/\//i.test(address)) return given;
   const found = asUsage(() => locate(given, new AwsProfile(environment)));
@@ -57,11 +57,11 @@ export function locationForNodes({ environment }: Terminal, address: string, opt
 }
 
 /** With the store, as the same bucket name may exist in several. */
-export function placeText({ address, endpoint }: Pick<BackupPlace, 'address' | 'endpoint'>): string {
+export function targetText({ address, endpoint }: Pick<BackupTarget, 'address' | 'endpoint'>): string {
   return endpoint === undefined ? address : `${address} at ${endpoint}`;
 }
 
-function givenLocation({ s3Endpoint, s3Region, s3Addressing }: PlaceOptions): S3Location {
+function givenLocation({ s3Endpoint, s3Region, s3Addressing }: BackupTargetOptions): S3Location {
   return { endpoint: s3Endpoint, region: s3Region, addressing: s3Addressing };
 }
 

@@ -3,7 +3,7 @@ import { ClientError, ConflictError } from '../../../client/errors.js';
 import type { BatchOperation, BatchResult, CairnClient, Key } from '../../../client/index.js';
 
 /** Names of keys that are told; the others are only counted. */
-const MOST_NAMES = 5;
+const MAX_NAMES = 5;
 
 /** How many keys, and the first of them in their order. */
 export class KeyCount {
@@ -14,10 +14,10 @@ export class KeyCount {
     this.count++;
     const bytes = Buffer.from(key);
     // Answers come in any order.
-    if (this.first.length === MOST_NAMES && compareBytes(bytes, this.first.at(-1)!) > 0) return;
+    if (this.first.length === MAX_NAMES && compareBytes(bytes, this.first.at(-1)!) > 0) return;
     this.first.push(bytes);
     this.first.sort(compareBytes);
-    this.first.length = Math.min(this.first.length, MOST_NAMES);
+    this.first.length = Math.min(this.first.length, MAX_NAMES);
   }
 }
 

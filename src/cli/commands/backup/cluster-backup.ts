@@ -6,10 +6,10 @@ import { addManagementOptions, callManagement, type ManagementOptions } from '..
 import { EXIT_CODES, SaidError } from '../../exit-code.js';
 import { say, warn, write, type Terminal } from '../../terminal/output.js';
 import { readToken } from '../../connect/token-option.js';
-import { addPlaceOptions, locationForNodes, placeText, type PlaceOptions } from './backup-place.js';
+import { addTargetOptions, locationForNodes, targetText, type BackupTargetOptions } from './backup-place.js';
 
 type StartOptions = ManagementOptions &
-  PlaceOptions & {
+  BackupTargetOptions & {
     readonly keep: string;
     readonly baseEvery: string;
     readonly accessKeyId?: string;
@@ -37,7 +37,7 @@ const NO_KEYS = /expected credentials for S3|credentials.* found no access key i
 export function addClusterBackup(backup: Command, terminal: Terminal): void {
   const add = (name: string, description: string, timeoutMs?: number): Command =>
     addManagementOptions(backup.command(name).description(description), { timeoutMs });
-  addPlaceOptions(add('start <place>', 'from now on the cluster copies all that is written there', START_MS))
+  addTargetOptions(add('start <place>', 'from now on the cluster copies all that is written there', START_MS))
     .option('--keep <times>', 'every second of 7 days, then a base for each of 4 weeks and 12 months', DEFAULT_KEEP)
     .option('--base-every <duration>', 'time between two whole copies', '1d')
     .option('--access-key-id <id>', 'without it, each node takes its own variables, ~/.aws or role')
@@ -69,7 +69,7 @@ async function start(terminal: Terminal, place: string, options: StartOptions): 
   const status = await callManagement<Status>(options, 'PUT', PATH, wanted).catch(blameNodes);
   if (options.output === 'json' || status.state !== 'starting') await show(terminal, options, status);
   const endpoint = status.endpoint ?? location.endpoint;
-  const where = placeText({ address: status.address ?? address, ...(endpoint && { endpoint }) });
+  const where = targetText({ address: status.address ?? address, ...(endpoint && { endpoint }) });
   say(terminal, `the backup to ${where} has begun; \`cairn backup status\` says how far it is`);
 }
 

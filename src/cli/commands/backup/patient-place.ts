@@ -1,10 +1,10 @@
 import { CairnError } from '../../../base/errors.js';
-import { Attempts } from '../../../ports/backoff.js';
-import type { BackupPlace } from '../../../ports/backup-place.js';
+import { Backoff } from '../../../ports/backoff.js';
+import type { BackupTarget } from '../../../ports/backup-place.js';
 import type { Clock } from '../../../ports/clock.js';
 
 /** A store can restart in this time. */
-const PATIENCE_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [500, 5000];
 
 /** Whether the place of a backup may answer again soon. */
@@ -13,16 +13,16 @@ export function mayComeBack(error: unknown): error is CairnError {
 }
 
 /** The same place, whose reads wait while it is away. For long work that has begun. */
-export function patientPlace(place: BackupPlace, clock: Clock, say: (text: string) => void): BackupPlace {
+export function retryingTarget(place: BackupTarget, clock: Clock, say: (text: string) => void): BackupTarget {
   const patiently = async <T>(call: () => Promise<T>): Promise<T> => {
-    let attempts: Attempts | null = null;
+    let attempts: Backoff | null = null;
     for (;;) {
       try {
         return await call();
       } catch (error) {
         if (!mayComeBack(error) || attempts?.areOver === true) throw error;
-        if (attempts === null) say(`${error.message}; trying again for ${PATIENCE_MS / 1000} s`);
-        attempts ??= new Attempts(clock, PATIENCE_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
+        if (attempts === null) say(`${error.message}; trying again for ${TIMEOUT_MS / 1000} s`);
+        attempts ??= new Backoff(clock, TIMEOUT_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
         await attempts.pause();
       }
     }

@@ -9,8 +9,8 @@ import { beforeEndBySignal } from '../../process/end-signals.js';
 import { NotServingError, UsageError } from '../../exit-code.js';
 import { say, timeOf, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
-import { openBackup, placeText, type PlaceOptions } from './backup-place.js';
-import { mayComeBack, patientPlace } from './patient-place.js';
+import { openBackup, targetText, type BackupTargetOptions } from './backup-place.js';
+import { mayComeBack, retryingTarget } from './patient-place.js';
 import { revisionNow, spanOf } from './present-keys.js';
 import { report } from './restore-report.js';
 import { checkRestoreRights } from './restore-rights.js';
@@ -27,7 +27,7 @@ import {
 import { SchemaGate } from './schema-gate.js';
 import { writePast, type Written } from './write-past.js';
 
-export type RestoreBackupOptions = PlaceOptions &
+export type RestoreBackupOptions = BackupTargetOptions &
   SettingsOptions & {
     readonly to: RestoreTarget;
     readonly prefix?: string;
@@ -66,11 +66,11 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     if (withUsers && !isDry) await checkUsersPort(options);
     say(
       terminal,
-      `restoring ${placeText(source.place)} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`,
+      `restoring ${targetText(source.place)} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`,
     );
     const span = spanOf(prefix);
     const beganAt = isNew ? null : await revisionNow(client, span.start);
-    const place = patientPlace(source.place, new NodeClock({ keepsAlive: true }), (text) => say(terminal, text));
+    const place = retryingTarget(source.place, new NodeClock({ keepsAlive: true }), (text) => say(terminal, text));
     const open = (keys: KeySpan): Promise<PastState> => PastState.open(plan, { ...source, place }, keys);
     const isSameCluster = (await client.connect()).clusterId === backupCluster;
     if (!isDry) await checkRestoreRights(client, { span, beganAt, isSameCluster, setsSchemas: hasSchemas, open });

@@ -1,7 +1,7 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { RestoreTarget } from '../../../backup/restore/restore-plan.js';
 import { revisionToMs } from '../../../base/times.js';
-import { addPlaceOptions, placeNamed } from './backup-place.js';
+import { addTargetOptions, targetNamed } from './backup-place.js';
 import { restoreBackup, type RestoreBackupOptions } from './restore-backup.js';
 import { httpOption, managementOption } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
@@ -69,7 +69,7 @@ Examples:
       const all = { ...options, unnamed };
       return name === undefined ? runForPrefix(terminal, all) : runRestore(terminal, name, all);
     });
-  addPrintedKeyOptions(addPlaceOptions(restore));
+  addPrintedKeyOptions(addTargetOptions(restore));
 }
 
 /** A moment of a backup. */
@@ -102,7 +102,7 @@ async function runForPrefix(terminal: Terminal, { at, to, ...options }: Options)
 }
 
 async function runRestore(terminal: Terminal, name: string, { at, to, ...options }: Options): Promise<void> {
-  const isPlace = placeNamed(name);
+  const isPlace = targetNamed(name);
   if (at !== undefined) {
     if (options.prefix !== undefined) {
       throw new UsageError(

@@ -8,10 +8,10 @@ import { say, timeOf, write, type Terminal } from '../../terminal/output.js';
 import { openHome } from '../dev/playground/home.js';
 import { Playground } from '../dev/playground/playground.js';
 import { startProgress } from '../../terminal/progress.js';
-import { openBackup, type PlaceOptions } from './backup-place.js';
+import { openBackup, type BackupTargetOptions } from './backup-place.js';
 import { writePast, type Past } from './write-past.js';
 
-export type VerifyOptions = PlaceOptions & { readonly to: RestoreTarget; readonly timeoutMs: number };
+export type VerifyOptions = BackupTargetOptions & { readonly to: RestoreTarget; readonly timeoutMs: number };
 
 const EVERYTHING = { start: new Uint8Array(0), end: null };
 

@@ -3,7 +3,7 @@ import type { CairnClient, CountOptions, ListEntry, RangeOptions } from '../../.
 import { endOfPrefix, keyBehind } from '../../../client/range.js';
 import { textOf } from '../../terminal/output.js';
 
-export interface ListWishes {
+export interface ListOptions {
   readonly prefix: string;
   /** The first of them that ends in a key ends the name of its group. */
   readonly delimiters: readonly string[];
@@ -16,7 +16,7 @@ export interface ListWishes {
 const PAGE_KEYS = 256;
 
 /** As `CairnClient.list`, whose nodes know one delimiter only. All requests read at one instant. */
-export async function* listGroups(client: CairnClient, wishes: ListWishes): AsyncGenerator<ListEntry> {
+export async function* listGroups(client: CairnClient, wishes: ListOptions): AsyncGenerator<ListEntry> {
   const { reverse } = wishes;
   const prefix = Buffer.from(wishes.prefix);
   const delimiters = wishes.delimiters.map((delimiter) => Buffer.from(delimiter));

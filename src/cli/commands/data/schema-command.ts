@@ -34,7 +34,7 @@ interface Summary {
 
 const JSON_BODY = { 'Content-Type': 'application/json' };
 const PATH = '/api/v1/schemas';
-const MOST_CHECK_MS = 24 * 3_600_000;
+const MAX_CHECK_MS = 24 * 3_600_000;
 
 export function defineSchema(schema: Command, terminal: Terminal): void {
   schema.addHelpText(
@@ -175,7 +175,7 @@ async function remove(terminal: Terminal, prefix: string, options: Options): Pro
 async function check(terminal: Terminal, prefix: string, file: string | undefined, options: Options): Promise<void> {
   const body =
     file === undefined ? JSON.stringify((await entry(prefix, options)).schema) : await readJson(file, terminal);
-  const response = await call({ ...options, timeoutMs: MOST_CHECK_MS }, `${pathOf(prefix)}?dryRun=true`, {
+  const response = await call({ ...options, timeoutMs: MAX_CHECK_MS }, `${pathOf(prefix)}?dryRun=true`, {
     method: 'PUT',
     headers: { ...JSON_BODY, Accept: 'application/x-ndjson' },
     body,

@@ -23,8 +23,8 @@ export interface SenderOptions {
 }
 
 /** Errors of nodes that will take the same write later. */
-const MAY_PASS = new Set(['overloaded', 'rate_limited']);
-const PATIENCE_MS = 600_000;
+const RETRYABLE = new Set(['overloaded', 'rate_limited']);
+const TIMEOUT_MS = 600_000;
 const PAUSE_MS = 500;
 /** A request of this size still fits into a frame after a value of the largest size is added. */
 const REQUEST_BYTES = 512 << 10;
@@ -129,7 +129,7 @@ export class OperationSender {
         if (!(error instanceof ClientError)) throw error;
         return lines.map(() => ({ error }));
       });
-    const { name = byNumber, patienceMs = PATIENCE_MS } = this.#options;
+    const { name = byNumber, patienceMs = TIMEOUT_MS } = this.#options;
     if (results.some(({ error }) => error === undefined)) this.#servedMs = performance.now();
     const mayWait = !this.isStopped && performance.now() - this.#servedMs < patienceMs;
     const failures = new Map<string, Line[]>();
@@ -162,7 +162,7 @@ export class OperationSender {
 /** Whether the nodes will take the write later. A call that waited until its deadline names the reason as cause. */
 function mayPass({ code, outcome, cause }: ClientError): boolean {
   if (outcome !== 'not_executed') return false;
-  return MAY_PASS.has(code) || (code === 'unavailable' && cause instanceof ClientError && MAY_PASS.has(cause.code));
+  return RETRYABLE.has(code) || (code === 'unavailable' && cause instanceof ClientError && RETRYABLE.has(cause.code));
 }
 
 export function keyBytesOf(operation: BatchOperation): Buffer {

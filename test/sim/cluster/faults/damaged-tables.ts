@@ -12,7 +12,7 @@ interface FlippedBit {
 /** About as long as a block. */
 const BLOCK_BYTES = 4096;
 /** Many faults end sooner than a node starts again, and no client would have read there. */
-const LEAST_DAMAGED_MS = 1_000;
+const MIN_DAMAGED_MS = 1_000;
 
 /** Flipped bits in the tables of a disk. */
 export class DamagedTables {
@@ -82,7 +82,7 @@ export const damageTables: Inflict = (cluster, prng) => {
     () => undefined,
   );
   return async () => {
-    await new Promise<void>((resolve) => scheduler.schedule(LEAST_DAMAGED_MS, resolve));
+    await new Promise<void>((resolve) => scheduler.schedule(MIN_DAMAGED_MS, resolve));
     isOver = true;
     // Its start was refused, and then the tables were repaired.
     if (damage === null || host.damagedTables !== damage || host.isGone) return;

@@ -5,8 +5,8 @@ import { restart, type Inflict } from './inflict.js';
 import { Promises } from './promises.js';
 
 /** How long to wait until the other nodes are up to date. */
-const PATIENCE_MS = 2000;
-const LOOK_EVERY_MS = 20;
+const TIMEOUT_MS = 2000;
+const POLL_INTERVAL_MS = 20;
 
 /**
  * The one node whose disk may lose data in this run, as data that two of three disks have lost are
@@ -19,9 +19,9 @@ function forgetful(cluster: SimCluster, prng: Prng): Host | null {
 }
 
 async function areSoonKnown(cluster: SimCluster, promises: Promises): Promise<boolean> {
-  for (let waitedMs = 0; waitedMs < PATIENCE_MS; waitedMs += LOOK_EVERY_MS) {
+  for (let waitedMs = 0; waitedMs < TIMEOUT_MS; waitedMs += POLL_INTERVAL_MS) {
     if (promises.areKnown(cluster)) return true;
-    await cluster.sleep(LOOK_EVERY_MS);
+    await cluster.sleep(POLL_INTERVAL_MS);
   }
   return false;
 }

@@ -1,4 +1,4 @@
-import { USUAL_LOG_WRITE_MS } from '../sim-cluster.js';
+import { DEFAULT_LOG_WRITE_MS } from '../sim-cluster.js';
 import { restart, type Inflict } from './inflict.js';
 
 /** A write that takes so long does not return. */
@@ -11,7 +11,7 @@ export const hangLog: Inflict = (cluster, prng) => {
   if (host.isDown || host.isOut) return null;
   host.logWriteMs = NEVER_MS;
   return async () => {
-    host.logWriteMs = USUAL_LOG_WRITE_MS;
+    host.logWriteMs = DEFAULT_LOG_WRITE_MS;
     if (host.isGone) return;
     if (!host.isDown) cluster.kill(host, 'exit');
     await restart(cluster, host);

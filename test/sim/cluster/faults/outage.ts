@@ -1,5 +1,5 @@
 import { FlippedRecord } from '../flipped-record.js';
-import { USUAL_LOG_WRITE_MS, type Host, type SimCluster } from '../sim-cluster.js';
+import { DEFAULT_LOG_WRITE_MS, type Host, type SimCluster } from '../sim-cluster.js';
 import { NEVER_MS } from './hanging-log.js';
 import { restart, type Inflict } from './inflict.js';
 import { isMajorityWithout } from './majority.js';
@@ -62,7 +62,7 @@ export async function endOutage(cluster: SimCluster): Promise<void> {
   const host = nodeThatIsOut(cluster);
   if (host === undefined) return;
   host.isOut = false;
-  host.logWriteMs = USUAL_LOG_WRITE_MS;
+  host.logWriteMs = DEFAULT_LOG_WRITE_MS;
   if (!host.isDown) cluster.kill(host, 'exit');
   await restart(cluster, host);
 }

@@ -12,7 +12,7 @@ const ENOUGH_NODES = 5;
  * How long to wait until an added node votes, and until the groups go on without the paused node.
  */
 const MOVED_MS = 15_000;
-const LOOK_EVERY_MS = 50;
+const POLL_INTERVAL_MS = 50;
 const PROBES = 10;
 const PROBE_EVERY_MS = 30;
 
@@ -57,9 +57,9 @@ async function stage(cluster: SimCluster, prng: Prng): Promise<void> {
 
 /** Waits for the condition. Returns whether it was met in time. */
 async function until(cluster: SimCluster, isSo: () => boolean): Promise<boolean> {
-  for (let waitedMs = 0; waitedMs < MOVED_MS; waitedMs += LOOK_EVERY_MS) {
+  for (let waitedMs = 0; waitedMs < MOVED_MS; waitedMs += POLL_INTERVAL_MS) {
     if (isSo()) return true;
-    await cluster.sleep(LOOK_EVERY_MS);
+    await cluster.sleep(POLL_INTERVAL_MS);
   }
   return false;
 }

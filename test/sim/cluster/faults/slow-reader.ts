@@ -9,7 +9,7 @@ import { cutPairs, type Inflict } from './inflict.js';
 
 /** No other client has this number. */
 const READER = 2000;
-const PATIENCE_MS = 4000;
+const TIMEOUT_MS = 4000;
 const LONGEST_REST_MS = 3000;
 const MAX_BYTES = 1 << 20;
 const ALL: ScanRange = { startKey: '', endKey: null, at: null, pageLimit: 1 };
@@ -85,5 +85,5 @@ function answer<T>(cluster: SimCluster, asked: Promise<T>): Promise<T | null> {
     if (error instanceof CairnError) return null;
     throw error;
   });
-  return Promise.race([refused, cluster.sleep(PATIENCE_MS).then(() => null)]);
+  return Promise.race([refused, cluster.sleep(TIMEOUT_MS).then(() => null)]);
 }

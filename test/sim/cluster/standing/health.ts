@@ -1,7 +1,7 @@
 import type { Group } from '../../../../src/groups/group.js';
 import type { WorkingReplica } from '../../checkers/steady-majority.js';
 import { Streaks } from '../../checkers/streaks.js';
-import { USUAL_LOG_WRITE_MS, type Host, type SimCluster } from '../sim-cluster.js';
+import { DEFAULT_LOG_WRITE_MS, type Host, type SimCluster } from '../sim-cluster.js';
 
 /** After an outage a connection's next try may take up to 3 s, as with TCP (`sim-pipe.ts`). */
 export const RECONNECT_MS = 3_000;
@@ -72,7 +72,7 @@ export class Health {
 
 function isWorking({ running, machine, logWriteMs, damagedTables }: Host): boolean {
   if (running === null || machine.events.isPaused || machine.clock.isLate || damagedTables !== null) return false;
-  if (logWriteMs > USUAL_LOG_WRITE_MS || machine.disk.capacityBytes < Infinity) return false;
+  if (logWriteMs > DEFAULT_LOG_WRITE_MS || machine.disk.capacityBytes < Infinity) return false;
   return running.node.host.missingMembers.length === 0;
 }
 

@@ -10,7 +10,7 @@ import { drawSwarm, type Swarm } from '../swarm.js';
 import { Workload } from '../workload.js';
 import { StandingChecks, StandingViolation } from './standing-checks.js';
 
-const MOST_TRIES = 20;
+const MAX_TRIES = 20;
 
 afterEach(() => plantMutations([]));
 
@@ -115,7 +115,7 @@ test('a leader may be replaced if its heir ends before it is elected', async () 
   const endingHeirs = async (world: WatchedCluster): Promise<void> => {
     const { cluster, scheduler } = world;
     // Either the old leader or the third member is elected then, by chance.
-    for (let tries = 0; tries < MOST_TRIES; tries++) {
+    for (let tries = 0; tries < MAX_TRIES; tries++) {
       const leader = cluster.leaderOf(0)!;
       const { raft } = world.group(leader, 0);
       const [heir, other] = world.othersThan(leader);

@@ -9,7 +9,7 @@ import { LaggingMembers } from './lagging-members.js';
 import { LeaderChanges } from './leader-changes.js';
 import { NodeBounds } from './node-bounds.js';
 
-const LOOK_EVERY_MS = 100;
+const POLL_INTERVAL_MS = 100;
 /** Faults that were over so long before a promise broke are not named. */
 const NAMED_MS = 5_000;
 
@@ -60,7 +60,7 @@ export class StandingChecks {
   }
 
   #next(): void {
-    this.#options.scheduler.schedule(LOOK_EVERY_MS, () => {
+    this.#options.scheduler.schedule(POLL_INTERVAL_MS, () => {
       if (this.#isOver) return;
       this.#health.look();
       for (const look of this.#looks) this.#judge(look());

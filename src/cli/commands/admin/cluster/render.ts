@@ -5,14 +5,14 @@ import { upgradeState } from './versions.js';
 const MEBIBYTE = 1 << 20;
 const NODE_COLUMNS = ['NODE', 'STATE', 'LEADS', 'ROUND TRIP', 'VERSION', 'CAN RUN', 'UPTIME', 'SIZE'];
 /** Without --partitions. */
-const MOST_GROUPS = 5;
+const MAX_GROUPS = 5;
 
 /** Says what is wrong, then lists the nodes, then the partitions: all of them, or a few of those in trouble. */
 export function renderOverview(overview: Overview, allGroups: boolean, nowMs: number): string {
   const { clusterId, revision, nodes, groups, waiting, moving } = overview;
   const isMoving = waiting + moving > 0;
   const troubled = groupsInTrouble(overview);
-  const shown = allGroups ? groups : troubled.slice(0, MOST_GROUPS);
+  const shown = allGroups ? groups : troubled.slice(0, MAX_GROUPS);
   const upgrade = upgradeState(overview);
   const parts = [
     causes(overview),

@@ -8,7 +8,7 @@ export type Ports = Readonly<Record<(typeof PORT_NAMES)[number], number>>;
 export const HOST = '127.0.0.1';
 /** Ports of the first node, as `cairn serve` has them. Each further node has ports 100 higher. */
 const USUAL: Ports = { http: 8080, management: 8081, client: 9090, peer: 9091 };
-const USUAL_STEP = 100;
+const DEFAULT_STEP = 100;
 const HIGHEST_PORT = 65_535;
 
 /**
@@ -25,7 +25,7 @@ export async function choosePorts(nodes: number, first: number | undefined): Pro
   }
   const wanted = Array.from({ length: nodes }, (_, node) =>
     portsOf((name, i) => {
-      if (first === undefined) return USUAL[name] + node * USUAL_STEP;
+      if (first === undefined) return USUAL[name] + node * DEFAULT_STEP;
       return first === 0 ? 0 : first + node * perNode + i;
     }),
   );

@@ -5,7 +5,7 @@
 import { UsageError } from '../../../exit-code.js';
 import { Spool } from '../spool.js';
 import { asText, ColumnType, type ToJson } from '../table/column-type.js';
-import { columnOf, findLayout, LAYOUT_BYTES, listOf, type Layout, type LayoutWishes } from '../table/layout.js';
+import { columnOf, findLayout, LAYOUT_BYTES, listOf, type Layout, type LayoutOptions } from '../table/layout.js';
 import { readRows, type Row } from '../table/rows.js';
 import type { Item, ReadOptions, Source } from './format.js';
 import { KeyTemplate } from './key-template.js';
@@ -19,7 +19,7 @@ export async function* readTable(source: Source, options: ReadOptions): AsyncGen
   try {
     if (source.again === null) for await (const chunk of source.chunks) await spool.add(chunk, chunk.length);
     const text = source.again ?? (() => spool.items());
-    const layout = await findLayout(await headOf(text), layoutWishes(template, options));
+    const layout = await findLayout(await headOf(text), layoutOptions(template, options));
     if (layout === null) return await refuseUnlessEmpty(text, options);
     const reader = readerOf(layout, template, options);
     const putOf = reader.with(await checkRows(text, layout, reader, source, options));
@@ -47,7 +47,7 @@ async function headOf(text: Text): Promise<Buffer> {
   return Buffer.concat(parts).subarray(0, LAYOUT_BYTES);
 }
 
-function layoutWishes(template: KeyTemplate | null, options: ReadOptions): LayoutWishes {
+function layoutOptions(template: KeyTemplate | null, options: ReadOptions): LayoutOptions {
   const wanted = template?.members.map(({ name }) => name);
   const remedy = '--columns names those of a table without a header, and --delimiter what stands between them';
   return {

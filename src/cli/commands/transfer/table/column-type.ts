@@ -12,7 +12,7 @@ type Notation = Decimal | 'plain';
 /** Makes JSON text of a cell. */
 export type ToJson = (cell: string) => string;
 
-export interface TypeWishes {
+export interface TypeOptions {
   readonly decimal?: Decimal | undefined;
   /** Semicolons are the delimiter where the comma is the decimal sign, and 1.234 is more than a thousand. */
   readonly suspectsComma: boolean;
@@ -93,7 +93,7 @@ export class ColumnType {
   }
 
   /** After the last cell. Throws a UsageError if only the user can know what the numbers mean. */
-  decide({ decimal, suspectsComma, takesJson, warn }: TypeWishes): ToJson {
+  decide({ decimal, suspectsComma, takesJson, warn }: TypeOptions): ToJson {
     if (this.isEmpty) return asText;
     if (takesJson && this.#isAllJson) return (cell) => cell.trim() || 'null';
     const { plain, point, comma } = this.#misfits;

@@ -7,7 +7,7 @@
 import { UsageError } from '../../../exit-code.js';
 import { readRows, type Dialect, type Row } from './rows.js';
 
-export interface LayoutWishes {
+export interface LayoutOptions {
   readonly delimiter?: string | undefined;
   readonly hasQuotes: boolean;
   /** The names for a table without a header. */
@@ -44,7 +44,7 @@ interface Reading {
 }
 
 /** `head`: the first LAYOUT_BYTES of the text. Null if no row can be read. */
-export async function findLayout(head: Buffer, wishes: LayoutWishes): Promise<Layout | null> {
+export async function findLayout(head: Buffer, wishes: LayoutOptions): Promise<Layout | null> {
   const { hasQuotes, columns } = wishes;
   const sep = SEP_LINE.exec(head.toString('utf8', 0, 1000))?.[1];
   const named = wishes.delimiter ?? sep;
@@ -65,7 +65,7 @@ export async function findLayout(head: Buffer, wishes: LayoutWishes): Promise<La
   return { ...dialect, width: names.length, header: columns, names, headerLine: sepLine, titles: [] };
 }
 
-function withHeader(readings: readonly Reading[], { fits, refusal }: LayoutWishes): Layout {
+function withHeader(readings: readonly Reading[], { fits, refusal }: LayoutOptions): Layout {
   const candidates = readings.flatMap(({ dialect, rows }) =>
     rows.flatMap(({ line, cells }, index): Layout[] => {
       // Blanks behind every delimiter of the header are no data. The padded reading has this row too.
