@@ -11,8 +11,8 @@ import type { PeerCall } from '../peers/rpc.js';
 import { Backoff, succeedsWithin } from '../ports/backoff.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Random } from '../ports/random.js';
-import { changed, hasLongSubject, isOwn, type AccessChange, type AuthConfig, type SigningKey } from './access-set.js';
-import type { Authenticator } from './known-access.js';
+import { changed, hasLongSubject, isOwn, type AccessChange, type AuthConfig, type SigningKey } from './auth-config.js';
+import type { Authenticator } from './authenticator.js';
 import { ACCESS, type AccessAnswer, type AccessRequest } from './requests.js';
 
 export interface AccessOptions {

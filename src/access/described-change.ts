@@ -1,4 +1,4 @@
-import type { AccessChange } from './access-set.js';
+import type { AccessChange } from './auth-config.js';
 
 /** What a record of a change says: all but its secrets. */
 export type DescribedChange = Readonly<Record<string, unknown>> & { readonly change: string };

@@ -1,7 +1,7 @@
 import { CairnError } from '../base/errors.js';
 import type { Clock } from '../ports/clock.js';
 import type { Passwords } from '../ports/passwords.js';
-import { LOGGED_IN, LOGIN_MS, type User } from './access-set.js';
+import { LOGGED_IN, LOGIN_MS, type User } from './auth-config.js';
 import type { Access } from './access.js';
 
 export interface Login {

@@ -3,7 +3,7 @@ import type { StreamGuard } from '../service/routing/routed-service.js';
 import type { Scan } from '../service/service.js';
 import type { Watch } from '../watch/watch.js';
 import { GuardedScan } from './guarded-service.js';
-import type { Authenticator } from './known-access.js';
+import type { Authenticator } from './authenticator.js';
 
 /** Ranges and watches of clients that had to prove nothing. They end when authentication is turned on. */
 export class OpenStreams implements StreamGuard {

@@ -1,6 +1,6 @@
 import type { CairnError } from '../base/errors.js';
 import type { PartRequest } from '../codec/part-protocol.js';
-import type { Authenticator } from './known-access.js';
+import type { Authenticator } from './authenticator.js';
 
 /**
  * Why the user for whom another node reads may not see this, or null. The other node has checked it too, but

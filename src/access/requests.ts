@@ -1,6 +1,6 @@
 import { peerWire } from '../codec/peer-protocol.js';
 import { jsonCodec, type Rpc } from '../peers/rpc.js';
-import type { AccessChange } from './access-set.js';
+import type { AccessChange } from './auth-config.js';
 
 /** What nodes ask each other about users and rights. It is JSON, as it is rare. */
 export type AccessRequest =

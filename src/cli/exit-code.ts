@@ -13,7 +13,7 @@ import {
   DeadlineError,
 } from '../client/errors.js';
 import { NotTextError } from '../platform/user-text.js';
-import { mayComeBack } from './commands/backup/patient-place.js';
+import { mayComeBack } from './commands/backup/retrying-target.js';
 
 /** Scripts rely on these. `cairn --help` lists them, but `lockLost`, which only `cairn lock` has. */
 export const EXIT_CODES = {

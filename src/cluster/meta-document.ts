@@ -1,6 +1,6 @@
 import { xxHash32 } from '../base/hash.js';
 import type { Logger } from '../base/logger.js';
-import { failpoint } from '../base/places.js';
+import { failpoint } from '../base/failpoints.js';
 import type { Engine } from '../engine/engine.js';
 import { recordPayloadStart } from '../lsm/record.js';
 import { CLUSTER_DATA, LATEST, spaceOf } from '../lsm/row-key.js';

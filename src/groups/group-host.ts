@@ -19,7 +19,7 @@ import { ClusterClocks } from './host/cluster-clocks.js';
 import { Deadlines } from './host/deadlines.js';
 import { EntryMemory } from './host/entry-memory.js';
 import { Leadership } from './host/leadership.js';
-import type { LogMonitor } from './host/log-watch.js';
+import type { LogMonitor } from './host/log-monitor.js';
 import type { RaftTransport } from './host/raft-transport.js';
 import { ReplicaChanges } from './host/replica-changes.js';
 import { Ticking } from './host/ticking.js';

@@ -1,7 +1,7 @@
 import { assert, AssertionFailure } from '../base/assert.js';
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
-import { failpoint } from '../base/places.js';
+import { failpoint } from '../base/failpoints.js';
 import type { Timer } from '../ports/clock.js';
 import type { LogWriter } from '../ports/log-writer.js';
 import { EntryReader, type EntryRequest, type LoggedEntry } from './entry-reader.js';

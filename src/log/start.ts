@@ -1,5 +1,5 @@
 import { CorruptionError } from '../base/errors.js';
-import { failpoint } from '../base/places.js';
+import { failpoint } from '../base/failpoints.js';
 import { DiskError, type SyncDisk } from '../ports/disk.js';
 import type { Random } from '../ports/random.js';
 import { makeDirectoryDurablySync, writeFullySync } from '../ports/file-io.js';

@@ -1,5 +1,5 @@
 import { AssertionFailure } from '../base/assert.js';
-import { failpoint } from '../base/places.js';
+import { failpoint } from '../base/failpoints.js';
 import type { SyncDisk, SyncFile } from '../ports/disk.js';
 import { DiskError } from '../ports/disk.js';
 import type { LogWriterJob } from '../ports/log-writer.js';

@@ -31,7 +31,7 @@ import { initialReplicas } from '../cluster/members/bootstrap.js';
 import type { Leaders } from '../groups/leaders.js';
 import { GroupHost } from '../groups/group-host.js';
 import { groupIds, partitionOfGroup } from '../groups/group-ids.js';
-import { LogMonitor } from '../groups/host/log-watch.js';
+import { LogMonitor } from '../groups/host/log-monitor.js';
 import { LogRelease } from '../groups/log-release.js';
 import type { RaftTransport } from '../groups/host/raft-transport.js';
 import { GARBAGE_INTERVAL_MS, GarbageRounds } from './garbage-rounds.js';

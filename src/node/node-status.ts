@@ -1,5 +1,5 @@
 import type { ClusterVersion } from '../cluster/members/cluster-version.js';
-import type { LeaderCache, HeardReport } from '../cluster/members/directory.js';
+import type { LeaderCache, HeardReport } from '../cluster/members/leader-cache.js';
 import type { LocalNode } from './local-node.js';
 import type { Group } from '../groups/group.js';
 import type { NodeStatus } from '../service/service.js';

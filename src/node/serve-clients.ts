@@ -14,7 +14,7 @@ import { SlowRequests } from '../observability/slow-requests.js';
 import { clusterMapFields } from '../api/binary/cluster-map-answer.js';
 import { TcpServer } from '../api/binary/tcp-server.js';
 import type { Backups } from '../backup/backups.js';
-import { parseKeep } from '../backup/write/keep.js';
+import { parseKeep } from '../backup/write/retention.js';
 import type { Logger } from '../base/logger.js';
 import { jsonProblem } from '../codec/json-scan.js';
 import { STATUS } from '../api/management/cluster-status.js';
@@ -35,10 +35,10 @@ import {
   observeVersion,
   observeWatches,
 } from '../observability/cluster-metrics.js';
-import { LeaderMonitor } from './leader-watch.js';
+import { LeaderMonitor } from './leader-monitor.js';
 import type { Node } from './node.js';
 import { observeProcess, residentBytes, type ObservedProcess } from '../observability/process-metrics.js';
-import { WriteMonitor } from './write-watch.js';
+import { WriteMonitor } from './write-monitor.js';
 
 export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'diskSpace'> {
   readonly host: string;

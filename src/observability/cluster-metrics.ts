@@ -1,6 +1,6 @@
 import type { Backups } from '../backup/backups.js';
-import type { CommitFences } from '../reads/timestamps/instant-holds.js';
-import type { ReadTimestamps } from '../reads/timestamps/instants.js';
+import type { CommitFences } from '../reads/timestamps/commit-fences.js';
+import type { ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
 import type { ClusterVersion } from '../cluster/members/cluster-version.js';
 import type { Membership } from '../cluster/members/membership.js';
 import type { PeerCounters, PeerState, PeerStats } from '../peers/stats.js';
@@ -9,7 +9,7 @@ import { Durations, type Sample } from './durations.js';
 import type { Metrics } from './metrics.js';
 import type { PartReads } from '../reads/parts/part-reads.js';
 import type { Watches } from '../watch/watches.js';
-import type { SchemaCache } from '../schemas/known-schemas.js';
+import type { SchemaCache } from '../schemas/schema-cache.js';
 import type { Transactions } from '../transactions/transactions.js';
 
 /** Adds a sample for each Raft group with a replica here: role, term, lag, elections. */

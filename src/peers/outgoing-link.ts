@@ -1,5 +1,5 @@
 import { CairnError } from '../base/errors.js';
-import { detour, failpoint } from '../base/places.js';
+import { detour, failpoint } from '../base/failpoints.js';
 import type { PeerFrameSplitter } from '../codec/peer-frame.js';
 import { MAX_FRAME_ITEMS, TAG } from '../codec/peer-protocol.js';
 import { varintBytes, writeVarint } from '../codec/varint.js';

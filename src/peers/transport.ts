@@ -20,7 +20,7 @@ import { DEFAULT_PEER_LIMITS, type PeerLimits } from './limits.js';
 import { OutgoingLink } from './outgoing-link.js';
 import type { PeerSocket } from './peer-socket.js';
 import { notDelivered } from './pending-requests.js';
-import { RequestReceiver } from './question-receiver.js';
+import { RequestReceiver } from './request-receiver.js';
 import type { Refusal } from './refusal.js';
 import { PeerRequests, type Handler, type ReceivedCall, type Rpc, type WireAnswer } from './rpc.js';
 import { newCounters, type PeerStats } from './stats.js';

@@ -1,6 +1,6 @@
 import { assert, AssertionFailure } from '../base/assert.js';
 import { bugPlanted } from '../base/mutations.js';
-import { failpoint } from '../base/places.js';
+import { failpoint } from '../base/failpoints.js';
 import type { Configuration } from './configuration.js';
 import { Durability } from './durability.js';
 import { NO_MEMBER, type Entry, type EntryKind, type MemberId } from './entry.js';

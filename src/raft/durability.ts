@@ -1,7 +1,7 @@
 import { AssertionFailure } from '../base/assert.js';
 import { Fifo } from '../base/fifo.js';
 import { bugPlanted } from '../base/mutations.js';
-import { failpoint } from '../base/places.js';
+import { failpoint } from '../base/failpoints.js';
 import type { Message } from './message.js';
 
 interface Writing {

@@ -1,7 +1,7 @@
 import { AssertionFailure } from '../base/assert.js';
 import { Fifo } from '../base/fifo.js';
 import { bugPlanted } from '../base/mutations.js';
-import { failpoint } from '../base/places.js';
+import { failpoint } from '../base/failpoints.js';
 import type { Core, Role, Transitions } from './core.js';
 import { NO_MEMBER } from './entry.js';
 import { takeTail } from './log-tail.js';

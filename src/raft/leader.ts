@@ -1,6 +1,6 @@
 import { assert } from '../base/assert.js';
 import { bugPlanted } from '../base/mutations.js';
-import { failpoint } from '../base/places.js';
+import { failpoint } from '../base/failpoints.js';
 import { encodeConfiguration } from './configuration-codec.js';
 import { changedConfiguration, leftConfiguration, type ConfigChange, type Configuration } from './configuration.js';
 import type { Core, Role, Transitions } from './core.js';

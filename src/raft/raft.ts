@@ -1,6 +1,6 @@
 import { AssertionFailure } from '../base/assert.js';
 import { bugPlanted } from '../base/mutations.js';
-import { failpoint } from '../base/places.js';
+import { failpoint } from '../base/failpoints.js';
 import { Candidate } from './candidate.js';
 import type { ConfigChange, Configuration } from './configuration.js';
 import { Core, type Transitions } from './core.js';

@@ -1,6 +1,6 @@
 import { AssertionFailure } from '../base/assert.js';
 import { bugPlanted } from '../base/mutations.js';
-import { failpoint } from '../base/places.js';
+import { failpoint } from '../base/failpoints.js';
 import type { Core } from './core.js';
 import { entryBytes, type Entry, type MemberId } from './entry.js';
 import type { AppendReject } from './message.js';

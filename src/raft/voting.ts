@@ -1,5 +1,5 @@
 import { bugPlanted } from '../base/mutations.js';
-import { failpoint } from '../base/places.js';
+import { failpoint } from '../base/failpoints.js';
 import type { Core } from './core.js';
 import { NO_MEMBER } from './entry.js';
 import { offerTail } from './log-tail.js';

@@ -2,7 +2,7 @@ import type { Engine } from '../engine/engine.js';
 import type { SharedScan } from '../engine/shared-scan.js';
 import type { Group } from '../groups/group.js';
 import { spaceOf, USER_DATA, type Revision } from '../lsm/row-key.js';
-import type { PinnedTimestamp } from './timestamps/instants.js';
+import type { PinnedTimestamp } from './timestamps/read-timestamps.js';
 import type { Gate } from '../transactions/lock-gate.js';
 import { mustBeKept } from './history-gone.js';
 import type { SortedRun } from './runs/run-rpc.js';

@@ -12,7 +12,7 @@ import type { LeaderCalls } from '../cluster/leader-calls.js';
 import type { Writer } from '../writes/writer.js';
 import { AdoptStep } from './adopt-step.js';
 import type { SchemaJobs } from '../json/schema/jobs.js';
-import type { SchemaCache } from './known-schemas.js';
+import type { SchemaCache } from './schema-cache.js';
 import { rulesOf } from './prefix-rule.js';
 import { SCHEMAS, type SchemaAnswer, type SchemaRequest } from './requests.js';
 import { withoutSchema, withSchema, type PrefixSchema, type SchemaSet } from './schema-set.js';

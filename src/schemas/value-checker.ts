@@ -1,7 +1,7 @@
 import type { CairnError, Violation } from '../base/errors.js';
 import type { ValueToStore } from '../commands/expiry-rows.js';
 import type { Key } from '../commands/key.js';
-import type { SchemaCache } from './known-schemas.js';
+import type { SchemaCache } from './schema-cache.js';
 import type { CheckedValues, LongCheck } from './long-checks.js';
 import { violationError, type PrefixRule } from './prefix-rule.js';
 

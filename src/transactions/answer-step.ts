@@ -3,7 +3,7 @@ import type { Group } from '../groups/group.js';
 import type { RowWriter } from '../groups/rows.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { Outcome, Retry, Txn } from '../commands/command.js';
-import type { Idempotency } from '../writes/idempotency/retries.js';
+import type { Idempotency } from '../writes/idempotency/idempotency.js';
 import type { NeedsFetch, State } from '../commands/state.js';
 import type { Step } from '../writes/step.js';
 import type { WriteLimits } from '../commands/write-limits.js';

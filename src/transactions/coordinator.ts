@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.js';
 import { CairnError, isVerdict } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
-import { failpoint } from '../base/places.js';
+import { failpoint } from '../base/failpoints.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Group } from '../groups/group.js';
 import { TRANSACTIONS, type Revision } from '../lsm/row-key.js';
@@ -12,8 +12,8 @@ import { commandBytes, type Done, type Outcome, type Retry, type Txn } from '../
 import type { Writer } from '../writes/writer.js';
 import { AnswerStep, NOT_ANSWERED } from './answer-step.js';
 import { isSameAttempt, type Age, type Attempt } from './attempt.js';
-import { CommitStep, type LockedTxnPart } from './decide-step.js';
-import type { Committed } from './end-step.js';
+import { CommitStep, type LockedTxnPart } from './commit-step.js';
+import type { Committed } from './resolve-step.js';
 import { LiveAttempt } from './live-attempt.js';
 import { keyLocked } from './leader-locks.js';
 import type { OpenRecords } from './open-records.js';

@@ -1,6 +1,6 @@
 import type { Revision } from '../lsm/row-key.js';
 import type { Age, Attempt } from './attempt.js';
-import type { Committed } from './end-step.js';
+import type { Committed } from './resolve-step.js';
 
 /** An attempt that this node coordinates. It exists only in memory, and ends with the term. */
 export class LiveAttempt {

@@ -10,7 +10,7 @@ import type { Clock } from '../ports/clock.js';
 import type { Random } from '../ports/random.js';
 import type { WriteLimits } from '../commands/write-limits.js';
 import type { PartitionMap } from '../cluster/partition-map.js';
-import type { SchemaCache } from '../schemas/known-schemas.js';
+import type { SchemaCache } from '../schemas/schema-cache.js';
 import { Writer } from '../writes/writer.js';
 import { Coordinator } from './coordinator.js';
 import { LeaderCalls } from '../cluster/leader-calls.js';

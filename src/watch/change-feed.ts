@@ -10,7 +10,7 @@ import { EXPIRIES, LATEST, TRANSACTIONS, USER_DATA, type Revision } from '../lsm
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Entry } from '../raft/entry.js';
 import { readExpiryKey } from '../commands/expiry-rows.js';
-import type { CompleteIndexes, ReadTimestamps } from '../reads/timestamps/instants.js';
+import type { CompleteIndexes, ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
 import type { OpenRecords } from '../transactions/open-records.js';
 import type { RecentChanges } from './recent-changes.js';
 import type { StoredChanges } from './stored-changes.js';

@@ -1,7 +1,7 @@
 import { AssertionFailure } from '../base/assert.js';
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
-import { failpoint } from '../base/places.js';
+import { failpoint } from '../base/failpoints.js';
 import { SmallMap } from '../base/small-map.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Features } from '../base/versions.js';
@@ -17,14 +17,14 @@ import { tooLarge, type WriteLimits } from '../commands/write-limits.js';
 import { Fetched, EvaluationState } from './evaluation-state.js';
 import { neededRecord } from '../commands/needed-record.js';
 import { PatchTurns } from './patch-turns.js';
-import { Idempotency } from './idempotency/retries.js';
+import { Idempotency } from './idempotency/idempotency.js';
 import { CheckTurns, type CheckTurn } from '../schemas/check-turns.js';
-import type { SchemaCache } from '../schemas/known-schemas.js';
+import type { SchemaCache } from '../schemas/schema-cache.js';
 import type { Work } from './step.js';
 import { ATTEMPTS, type Attempt } from '../transactions/attempt.js';
-import { ResolveStep } from '../transactions/end-step.js';
+import { ResolveStep } from '../transactions/resolve-step.js';
 import { keyLocked, type LeaderLocks } from '../transactions/leader-locks.js';
-import { PendingResolves, type PendingResolve } from '../transactions/waiting-ends.js';
+import { PendingResolves, type PendingResolve } from '../transactions/pending-resolves.js';
 
 /** After this many reads from disk the command fails, so that it does not loop for ever. */
 const MAX_FETCHES = 16;

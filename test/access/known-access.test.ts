@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
-import type { AuthConfig } from '../../src/access/access-set.js';
+import type { AuthConfig } from '../../src/access/auth-config.js';
 import type { Identity } from '../../src/access/identity.js';
 import { plantMutations } from '../../src/base/mutations.js';
 import { memoryAccess, peopledAccess } from './memory-access.js';

@@ -1,7 +1,7 @@
 import { randomFillSync } from 'node:crypto';
 import type { Access } from '../../src/access/access.js';
-import { changed, type AccessChange, type AuthConfig } from '../../src/access/access-set.js';
-import { Authenticator, type AuthenticatorOptions } from '../../src/access/known-access.js';
+import { changed, type AccessChange, type AuthConfig } from '../../src/access/auth-config.js';
+import { Authenticator, type AuthenticatorOptions } from '../../src/access/authenticator.js';
 import { Logins } from '../../src/access/logins.js';
 import type { AccessCalls, RecordedChange } from '../../src/api/management/access-routes.js';
 import type { Clock } from '../../src/ports/clock.js';

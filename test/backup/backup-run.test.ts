@@ -4,7 +4,7 @@ import { gunzipSync } from 'node:zlib';
 import { Prng } from '../../src/base/prng.js';
 import { claim } from '../../src/backup/write/backup-run.js';
 import { Backups } from '../../src/backup/backups.js';
-import { restorable } from '../../src/backup/write/keep.js';
+import { restorable } from '../../src/backup/write/retention.js';
 import { fullBackupsOf, changesOf, type FullBackup } from '../../src/backup/format/names.js';
 import { settingsAt } from '../../src/backup/restore/past-settings.js';
 import { PastState } from '../../src/backup/restore/past-state.js';

@@ -1,6 +1,6 @@
 import type { Prng } from '../../src/base/prng.js';
 import { firstMap, type NodeDescriptor } from '../../src/cluster/members/cluster-map.js';
-import { desiredPlacementsOf, type DesiredPlacement } from '../../src/cluster/members/goals.js';
+import { desiredPlacementsOf, type DesiredPlacement } from '../../src/cluster/members/desired-placement.js';
 import type { ClusterStatus } from '../../src/api/management/cluster-status.js';
 import type { Bank } from './bank.js';
 import type { Tally } from './chaos-client.js';

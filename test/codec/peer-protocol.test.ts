@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { CairnError } from '../../src/base/errors.js';
 import { PEER_HEADER_BYTES } from '../../src/codec/peer-frame.js';
 import { FrameReader } from '../../src/peers/frame-reader.js';
-import { decodeTimestampRequest, encodeTimestampRequest } from '../../src/codec/instant-protocol.js';
+import { decodeTimestampRequest, encodeTimestampRequest } from '../../src/codec/timestamp-protocol.js';
 import { decodePeerFrame, encodePeerFields, MAX_PEER_REVISION } from '../../src/codec/peer-protocol.js';
 
 test('integers up to 2^53 - 1 come back as numbers, from varints and fixed fields', () => {

@@ -6,10 +6,10 @@ import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { AwsClient } from 'aws4fetch';
 import { localPort } from '../../bench/runner/loopback.js';
-import { openTarget } from '../../src/platform/backup/open-place.js';
+import { openTarget } from '../../src/platform/backup/open-target.js';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
 import { startServer } from '../integration/server-process.js';
-import { placeBehaviours } from '../platform/backup/place-conformance.js';
+import { placeBehaviours } from '../platform/backup/target-conformance.js';
 import { missing, startTool } from './tool.js';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));

@@ -19,7 +19,7 @@ import { storedVersion } from '../../src/reads/record-view.js';
 import { isAbsentAt, isTombstone, recordExpiresAt } from '../../src/lsm/record.js';
 import type { Group } from '../../src/groups/group.js';
 import { USER_DATA } from '../../src/lsm/row-key.js';
-import { Idempotency } from '../../src/writes/idempotency/retries.js';
+import { Idempotency } from '../../src/writes/idempotency/idempotency.js';
 import { PayloadSlabs } from '../../src/base/payload-slabs.js';
 import { REVISION_EPOCH_MS, revisionAtMs } from '../../src/groups/revision-clock.js';
 import { RowReader, RowWriter } from '../../src/groups/rows.js';

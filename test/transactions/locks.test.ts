@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../src/base/mutations.js';
-import { watchFailpoints, type Failpoint } from '../../src/base/places.js';
+import { watchFailpoints, type Failpoint } from '../../src/base/failpoints.js';
 import { REVISIONS_PER_MS } from '../../src/groups/revision-clock.js';
 import { RowReader } from '../../src/groups/rows.js';
 import type { CairnError } from '../../src/base/errors.js';
 import { plainPut, type Outcome } from '../../src/commands/command.js';
 import { hashKey } from '../../src/commands/key.js';
-import { ResolveStep } from '../../src/transactions/end-step.js';
+import { ResolveStep } from '../../src/transactions/resolve-step.js';
 import type { OpenIntent } from '../../src/transactions/open-record.js';
 import { versionsOf, type History } from '../sim/versions-of.js';
 import { put, write, type Written } from '../sim/writing.js';

@@ -1,5 +1,5 @@
 import type { Identity } from '../../access/identity.js';
-import type { Authenticator } from '../../access/known-access.js';
+import type { Authenticator } from '../../access/authenticator.js';
 import type { RateLimits } from '../../access/rate-limits.js';
 import { AssertionFailure, unreachable } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
@@ -33,7 +33,7 @@ import {
 import { FrameSplitter } from '../../codec/frame.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Connection } from '../../ports/network.js';
-import type { WriterPool } from '../kept-writers.js';
+import type { WriterPool } from '../writer-pool.js';
 import type { ReadOptions, Service } from '../../service/service.js';
 import type { AuditLog } from '../../observability/audit-log.js';
 import type { BodyBudget } from '../body-budget.js';

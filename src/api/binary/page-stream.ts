@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import type { WriterPool } from '../kept-writers.js';
+import type { WriterPool } from '../writer-pool.js';
 
 /** The connection, as a stream sees it. */
 export interface StreamOwner {

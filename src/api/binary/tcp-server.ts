@@ -1,4 +1,4 @@
-import type { Authenticator } from '../../access/known-access.js';
+import type { Authenticator } from '../../access/authenticator.js';
 import { NO_RATE_LIMITS, type RateLimits } from '../../access/rate-limits.js';
 import { CairnError } from '../../base/errors.js';
 import { SILENT_LOGGER, type Logger } from '../../base/logger.js';
@@ -6,7 +6,7 @@ import { HotRequestReader } from '../../codec/client-hot-codec.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Listener, Network } from '../../ports/network.js';
 import { BodyBudget } from '../body-budget.js';
-import { WriterPool } from '../kept-writers.js';
+import { WriterPool } from '../writer-pool.js';
 import type { Metrics } from '../../observability/metrics.js';
 import type { Service } from '../../service/service.js';
 import type { AuditLog } from '../../observability/audit-log.js';

@@ -1,5 +1,5 @@
 import { GuardedCalls } from '../../access/guarded-service.js';
-import type { Authenticator } from '../../access/known-access.js';
+import type { Authenticator } from '../../access/authenticator.js';
 import { AssertionFailure } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';

@@ -1,4 +1,4 @@
-import { FOREIGN_USER_NAME } from '../../access/access-set.js';
+import { FOREIGN_USER_NAME } from '../../access/auth-config.js';
 import type { Identity } from '../../access/identity.js';
 import type { AnswerTarget } from './response/answer.js';
 import type { HttpRequest } from '../../ports/http.js';

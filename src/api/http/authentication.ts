@@ -1,6 +1,6 @@
 import { CairnError } from '../../base/errors.js';
 import type { Identity } from '../../access/identity.js';
-import type { Authenticator } from '../../access/known-access.js';
+import type { Authenticator } from '../../access/authenticator.js';
 import type { AnswerTarget } from './response/answer.js';
 import { isSameHost, type BrowserGuard } from './browser-guard.js';
 import type { Route } from './routes.js';

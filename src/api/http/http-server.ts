@@ -1,4 +1,4 @@
-import type { Authenticator } from '../../access/known-access.js';
+import type { Authenticator } from '../../access/authenticator.js';
 import { NO_RATE_LIMITS, type RateLimits } from '../../access/rate-limits.js';
 import type { Logger } from '../../base/logger.js';
 import type { Clock } from '../../ports/clock.js';

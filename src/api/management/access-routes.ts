@@ -10,7 +10,7 @@ import {
   noAdministrator,
   type AccessChange,
   type AuthConfig,
-} from '../../access/access-set.js';
+} from '../../access/auth-config.js';
 import { describedChange, type DescribedChange } from '../../access/described-change.js';
 import type { Identity } from '../../access/identity.js';
 import type { Logins } from '../../access/logins.js';

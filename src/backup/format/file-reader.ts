@@ -1,5 +1,5 @@
 import { CairnError, CorruptionError } from '../../base/errors.js';
-import type { BackupTarget, Compressor } from '../../ports/backup-place.js';
+import type { BackupTarget, Compressor } from '../../ports/backup-target.js';
 import { parseLine, type OperationLine } from './line-reader.js';
 
 const LINE_FEED = 0x0a;

@@ -1,4 +1,4 @@
-import type { BackupFile } from '../../ports/backup-place.js';
+import type { BackupFile } from '../../ports/backup-target.js';
 
 export const MARKER = 'cairn-backup.json';
 /** Which process writes. */

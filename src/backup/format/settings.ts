@@ -1,4 +1,4 @@
-import type { AuthConfig } from '../../access/access-set.js';
+import type { AuthConfig } from '../../access/auth-config.js';
 import type { SchemaSet } from '../../schemas/schema-set.js';
 
 /** What a backup has beside the keys. Tokens and signing keys are never in it. */

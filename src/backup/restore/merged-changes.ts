@@ -2,7 +2,7 @@ import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { REVISIONS_PER_MS } from '../../base/times.js';
 import { sleep } from '../../ports/backoff.js';
-import type { BackupTarget, Compressor } from '../../ports/backup-place.js';
+import type { BackupTarget, Compressor } from '../../ports/backup-target.js';
 import type { Clock } from '../../ports/clock.js';
 import { readFile, unpack } from '../format/file-reader.js';
 import { CHANGES, changesName, changesOf, withoutParts, type ChangesFile } from '../format/names.js';

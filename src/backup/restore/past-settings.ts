@@ -1,5 +1,5 @@
 import { CorruptionError } from '../../base/errors.js';
-import type { BackupTarget } from '../../ports/backup-place.js';
+import type { BackupTarget } from '../../ports/backup-target.js';
 import { SETTINGS, settingsRevision } from '../format/names.js';
 import { jsonOf } from './restore-plan.js';
 

@@ -1,6 +1,6 @@
 import { compareBytes } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
-import type { BackupFile } from '../../ports/backup-place.js';
+import type { BackupFile } from '../../ports/backup-target.js';
 import { readFiles, type ReaderOptions } from '../format/file-reader.js';
 import type { OperationLine } from '../format/line-reader.js';
 import type { RestorePlan } from './restore-plan.js';

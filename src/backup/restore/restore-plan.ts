@@ -1,8 +1,8 @@
 import { CairnError, CorruptionError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { instantOfTime, revisionAtMs, revisionToMs } from '../../base/times.js';
-import type { BackupFile, BackupTarget } from '../../ports/backup-place.js';
-import { restorable, type Restorable } from '../write/keep.js';
+import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
+import { restorable, type Restorable } from '../write/retention.js';
 import {
   BASES,
   fullBackupsOf,

@@ -2,13 +2,13 @@ import { CairnError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { revisionToMs } from '../../base/times.js';
-import type { BackupTarget } from '../../ports/backup-place.js';
+import type { BackupTarget } from '../../ports/backup-target.js';
 import { sleep } from '../../ports/backoff.js';
-import { FullBackupCopier } from './base-copier.js';
+import { FullBackupCopier } from './full-backup-copier.js';
 import { ChangeCopier, type CopierOptions } from './change-copier.js';
-import { continuationOf } from './interrupted-base.js';
-import { outdated, restorable, type Keep } from './keep.js';
-import type { LeasedTarget } from './leased-place.js';
+import { continuationOf } from './interrupted-full-backup.js';
+import { outdated, restorable, type Keep } from './retention.js';
+import type { LeasedTarget } from './leased-target.js';
 import { mergeChanges } from '../restore/merged-changes.js';
 import {
   BASES,

@@ -1,8 +1,8 @@
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import { revisionAtMs } from '../../base/times.js';
-import type { BackupTarget, Compressor } from '../../ports/backup-place.js';
+import type { BackupTarget, Compressor } from '../../ports/backup-target.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Executor } from '../../ports/executor.js';

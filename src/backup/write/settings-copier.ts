@@ -1,4 +1,4 @@
-import type { BackupTarget } from '../../ports/backup-place.js';
+import type { BackupTarget } from '../../ports/backup-target.js';
 import { SETTINGS, settingsName } from '../format/names.js';
 
 export interface Settings {

@@ -9,7 +9,7 @@ import type { Random } from '../../ports/random.js';
 import { versionOf } from './cluster-map.js';
 import { atVersion, createIdentity, writeIdentity, type NodeIdentity } from './node-identity.js';
 import type { PeerAddress } from '../../peers/host.js';
-import { callSeed } from '../../peers/question.js';
+import { callSeed } from '../../peers/seed-call.js';
 import { MEMBERSHIP, type ClusterAnswer } from './requests.js';
 
 /** How long to try, as the nodes of the cluster may be starting too. */

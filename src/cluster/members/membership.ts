@@ -7,10 +7,10 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.js';
 import type { Group } from '../../groups/group.js';
 import { callMetaLeader } from '../ask-leader.js';
-import type { LeaderCache } from './directory.js';
+import type { LeaderCache } from './leader-cache.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import { placeOf } from './node-report.js';
-import { MembershipController } from './caretaker.js';
+import { MembershipController } from './membership-controller.js';
 import {
   mustKnow,
   nodeOf,

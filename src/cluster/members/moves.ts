@@ -1,5 +1,5 @@
 import type { LedPartition } from '../../codec/report-protocol.js';
-import type { DesiredPlacement } from './goals.js';
+import type { DesiredPlacement } from './desired-placement.js';
 
 /** Where a group's replicas are. */
 export type Placement = Pick<LedPartition, 'members' | 'isChanging'>;

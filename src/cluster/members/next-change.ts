@@ -1,7 +1,7 @@
 import type { ConfigChange, Configuration, Member } from '../../raft/configuration.js';
 import type { MemberId } from '../../raft/entry.js';
 import { nodeOf, wasRemoved, type ClusterMap } from './cluster-map.js';
-import type { DesiredPlacement } from './goals.js';
+import type { DesiredPlacement } from './desired-placement.js';
 
 /**
  * The next change that brings a group closer to its goal. Null if the goal is reached, or if

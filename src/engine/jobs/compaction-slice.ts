@@ -1,4 +1,4 @@
-import { detour } from '../../base/places.js';
+import { detour } from '../../base/failpoints.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { LevelCursor } from '../../lsm/cursors/level-cursor.js';
 import { MergingCursor } from '../../lsm/cursors/merging-cursor.js';

@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.js';
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import { Memtable } from '../../lsm/memtable/memtable.js';
 import { hasRoom, sizeFor } from './memtable-room.js';
 

@@ -5,7 +5,7 @@ import { deadTables, pickCompaction, pickFromLevel, planRewrite } from '../../ls
 import { rangesOf } from '../../lsm/compaction/older-rows.js';
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import type { Revision } from '../../lsm/row-key.js';
 import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
 import { MAX_LEVELS, overlapping } from '../../lsm/version/version.js';

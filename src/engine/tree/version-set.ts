@@ -1,5 +1,5 @@
 import { assert, AssertionFailure } from '../../base/assert.js';
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import { applyEdit, type Version } from '../../lsm/version/version.js';
 import type { VersionEdit } from '../../lsm/version/version-edit.js';
 import type { Manifest } from '../manifest/manifest.js';

@@ -1,6 +1,6 @@
 import type { CairnError } from '../../base/errors.js';
 import { Fifo } from '../../base/fifo.js';
-import { detour, failpoint } from '../../base/places.js';
+import { detour, failpoint } from '../../base/failpoints.js';
 import type { Engine } from '../../engine/engine.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Entry } from '../../raft/entry.js';

@@ -1,7 +1,7 @@
 import type { CairnError } from '../../base/errors.js';
 import { Fifo } from '../../base/fifo.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import type { Log } from '../../log/log.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';

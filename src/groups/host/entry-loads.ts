@@ -1,4 +1,4 @@
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import type { Log } from '../../log/log.js';
 import type { LoggedEntry } from '../../log/entry-reader.js';
 import type { Entry } from '../../raft/entry.js';

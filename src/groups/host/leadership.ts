@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import type { Clock } from '../../ports/clock.js';
 import { NO_MEMBER, type MemberId } from '../../raft/entry.js';
 import type { MemberProgress, Raft } from '../../raft/raft.js';

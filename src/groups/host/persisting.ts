@@ -1,7 +1,7 @@
 import { copyInto } from '../../base/bytes.js';
 import { Fifo } from '../../base/fifo.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import type { Log } from '../../log/log.js';
 import type { Entry } from '../../raft/entry.js';
 import type { Raft } from '../../raft/raft.js';

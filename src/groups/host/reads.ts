@@ -1,6 +1,6 @@
 import type { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
 import type { ReadState } from '../../raft/ready.js';

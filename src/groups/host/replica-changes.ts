@@ -1,6 +1,6 @@
 import { bugPlanted } from '../../base/mutations.js';
 import { CairnError } from '../../base/errors.js';
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import type { Engine } from '../../engine/engine.js';
 import { encodeConfiguration } from '../../raft/configuration-codec.js';
 import { NO_CONFIGURATION } from '../../raft/configuration.js';

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import type { ReplicaImporter } from '../../engine/snapshot/replica-importer.js';
 import { encodeConfiguration } from '../../raft/configuration-codec.js';
 import type { SnapshotMessage, SnapshotMeta } from '../../raft/message.js';

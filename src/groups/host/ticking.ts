@@ -1,10 +1,10 @@
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Group } from '../group.js';
 import type { Leadership } from './leadership.js';
 import type { Persisting } from './persisting.js';
-import type { LogMonitor } from './log-watch.js';
+import type { LogMonitor } from './log-monitor.js';
 import type { TurnSchedule } from './turn-schedule.js';
 
 /** How often leadership is balanced. 64 groups settle within some seconds. */

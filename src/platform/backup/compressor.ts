@@ -1,7 +1,7 @@
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
 import { CorruptionError } from '../../base/errors.js';
-import type { Compressor } from '../../ports/backup-place.js';
+import type { Compressor } from '../../ports/backup-target.js';
 
 const gzip = promisify<Uint8Array, zlib.ZlibOptions, Uint8Array>(zlib.gzip);
 const gunzip = promisify<Uint8Array, zlib.ZlibOptions, Uint8Array>(zlib.gunzip);

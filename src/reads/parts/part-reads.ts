@@ -1,8 +1,8 @@
 import { CairnError, type ErrorCode } from '../../base/errors.js';
-import { detour } from '../../base/places.js';
-import type { LeaderCache } from '../../cluster/members/directory.js';
+import { detour } from '../../base/failpoints.js';
+import type { LeaderCache } from '../../cluster/members/leader-cache.js';
 import type { GroupHost } from '../../groups/group-host.js';
-import type { CompleteIndexes } from '../timestamps/instants.js';
+import type { CompleteIndexes } from '../timestamps/read-timestamps.js';
 import {
   decodePartAnswer,
   decodePartRequest,

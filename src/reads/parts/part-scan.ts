@@ -1,4 +1,4 @@
-import type { PinnedTimestamp } from '../timestamps/instants.js';
+import type { PinnedTimestamp } from '../timestamps/read-timestamps.js';
 import type { Revision } from '../../lsm/row-key.js';
 import { collectItems, giveItem } from '../scan-items.js';
 import type { StoredItem } from '../../codec/versions.js';

@@ -5,7 +5,7 @@ import { bugPlanted } from '../../base/mutations.js';
 import { allReached, TIMEOUT_MS } from '../timestamps/all-reached.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import { partitionOf } from '../../base/placement.js';
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import type { PartAnswer, PartPage, PartRequest } from '../../codec/part-protocol.js';
 import type { StoredItem } from '../../codec/versions.js';
 import type { Engine } from '../../engine/engine.js';
@@ -16,7 +16,7 @@ import { NodeScan } from '../node-scan.js';
 import { readVersion } from '../read-version.js';
 import { collectItems, countItems } from '../scan-items.js';
 import type { Gate } from '../../transactions/lock-gate.js';
-import { PinCache } from './kept-revisions.js';
+import { PinCache } from './pin-cache.js';
 
 export interface PartServerOptions {
   readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;

@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import type { Engine } from '../../engine/engine.js';
 import type { SharedScan } from '../../engine/shared-scan.js';
 import type { Group } from '../../groups/group.js';
@@ -9,7 +9,7 @@ import type { Executor } from '../../ports/executor.js';
 import { allReached, TIMEOUT_MS } from '../timestamps/all-reached.js';
 import type { Gate } from '../../transactions/lock-gate.js';
 import { historyGone } from '../history-gone.js';
-import { PinCache } from '../parts/kept-revisions.js';
+import { PinCache } from '../parts/pin-cache.js';
 import { presentGroups } from '../parts/part-server.js';
 import { TableReads } from '../table-reads.js';
 import type { RunRequest, SortedRun } from './run-rpc.js';

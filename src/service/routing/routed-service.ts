@@ -2,7 +2,7 @@ import { CairnError } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { partitionOf } from '../../base/placement.js';
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import { HotResponseReader } from '../../codec/client-hot-codec.js';
 import { decodeResponse, type ResponseFields } from '../../codec/client-protocol.js';
 import type { PeerCall } from '../../peers/rpc.js';
@@ -17,7 +17,7 @@ import {
   type KeyedCall,
 } from '../../commands/command.js';
 import type { Key } from '../../commands/key.js';
-import type { IdempotencyReservations } from '../../writes/idempotency/key-claims.js';
+import type { IdempotencyReservations } from '../../writes/idempotency/reservations.js';
 import type { StoredVersion, VersionView } from '../../codec/versions.js';
 import type {
   LocalService,

@@ -14,7 +14,7 @@ import { NOT_HERE, type NeedsFetch, type State, type Version } from '../../comma
 import { tooLarge } from '../../commands/write-limits.js';
 import { DailyCounts, DAY } from './daily-counts.js';
 import { answerBytes, recordedOutcome } from './recorded-answer.js';
-import type { Evaluation } from './retries.js';
+import type { Evaluation } from './idempotency.js';
 
 /** In one partition, within 24 hours. A record takes some 100 bytes. */
 const MAX_RECORDS = 1_000_000;

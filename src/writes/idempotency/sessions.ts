@@ -1,7 +1,7 @@
 import { readUint53, writeUint53 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/places.js';
+import { failpoint } from '../../base/failpoints.js';
 import { errorToWire, wire } from '../../codec/client-protocol.js';
 import type { Group } from '../../groups/group.js';
 import { REVISIONS_PER_MS } from '../../groups/revision-clock.js';
@@ -11,7 +11,7 @@ import type { Command, Outcome, SessionCall } from '../../commands/command.js';
 import { systemKey, type Key } from '../../commands/key.js';
 import { NOT_HERE, type NeedsFetch, type State } from '../../commands/state.js';
 import { answerBytes, recordedOutcome } from './recorded-answer.js';
-import type { Evaluation } from './retries.js';
+import type { Evaluation } from './idempotency.js';
 
 /**
  * A slot is forgotten so long after its last write. Clients end their calls within an hour. The day is

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { firstMap } from '../../../src/cluster/members/cluster-map.js';
-import type { DesiredPlacement } from '../../../src/cluster/members/goals.js';
+import type { DesiredPlacement } from '../../../src/cluster/members/desired-placement.js';
 import { moveOf, movesOf, type Placement } from '../../../src/cluster/members/moves.js';
 import { nextChange } from '../../../src/cluster/members/next-change.js';
 import {

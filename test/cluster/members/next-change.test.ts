@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { desiredPlacementsOf, type DesiredPlacement } from '../../../src/cluster/members/goals.js';
+import { desiredPlacementsOf, type DesiredPlacement } from '../../../src/cluster/members/desired-placement.js';
 import {
   firstMap,
   withNode,

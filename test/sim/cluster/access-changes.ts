@@ -1,4 +1,4 @@
-import type { AccessChange, SigningKey } from '../../../src/access/access-set.js';
+import type { AccessChange, SigningKey } from '../../../src/access/auth-config.js';
 import { ADMIN_ROLE, type Rule } from '../../../src/access/roles.js';
 import type { Prng } from '../../../src/base/prng.js';
 import type { AccessChange as SeenChange, AccessState } from '../checkers/access.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { DETOURS, FAILPOINTS, watchFailpoints } from '../../../src/base/places.js';
+import { DETOURS, FAILPOINTS, watchFailpoints } from '../../../src/base/failpoints.js';
 import { Prng } from '../../../src/base/prng.js';
 import { Ambushes, drawAmbushes } from './ambushes.js';
 import { Reached } from './reached.js';

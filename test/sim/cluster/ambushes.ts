@@ -1,4 +1,10 @@
-import { DETOURS, FAILPOINTS, type Detour, type Failpoint, type FailpointWatcher } from '../../../src/base/places.js';
+import {
+  DETOURS,
+  FAILPOINTS,
+  type Detour,
+  type Failpoint,
+  type FailpointWatcher,
+} from '../../../src/base/failpoints.js';
 import { Prng } from '../../../src/base/prng.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import type { PlannedFault } from './fault-plan.js';

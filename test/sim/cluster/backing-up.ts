@@ -1,6 +1,6 @@
 import { gzipSync } from 'node:zlib';
 import { BackupRun } from '../../../src/backup/write/backup-run.js';
-import { parseKeep } from '../../../src/backup/write/keep.js';
+import { parseKeep } from '../../../src/backup/write/retention.js';
 import type { BackupOptions } from '../../../src/backup/plan.js';
 import { PastState, type PastItem } from '../../../src/backup/restore/past-state.js';
 import { planRestore } from '../../../src/backup/restore/restore-plan.js';

@@ -1,4 +1,4 @@
-import { DETOURS, FAILPOINTS } from '../../../src/base/places.js';
+import { DETOURS, FAILPOINTS } from '../../../src/base/failpoints.js';
 import { Reached } from './reached.js';
 import { runCluster, swarmOf, type RunResult } from './run.js';
 import type { Fault } from './swarm.js';

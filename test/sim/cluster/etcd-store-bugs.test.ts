@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { watchFailpoints, type Failpoint } from '../../../src/base/places.js';
+import { watchFailpoints, type Failpoint } from '../../../src/base/failpoints.js';
 import { hashKey } from '../../../src/commands/key.js';
 import { txnOf, TxnWorld } from '../../transactions/txn-world.js';
 import { versionsOf } from '../versions-of.js';

@@ -1,4 +1,4 @@
-import { watchFailpoints } from '../../../src/base/places.js';
+import { watchFailpoints } from '../../../src/base/failpoints.js';
 import { Prng } from '../../../src/base/prng.js';
 import { Scheduler } from '../ports/scheduler.js';
 import type { SimMachine } from '../sim-machine.js';

@@ -1,10 +1,10 @@
-import { restorable, type Restorable } from '../../../src/backup/write/keep.js';
+import { restorable, type Restorable } from '../../../src/backup/write/retention.js';
 import { fullBackupsOf, changesOf, LEASE, withoutParts } from '../../../src/backup/format/names.js';
 import type { BackupTuning } from '../../../src/backup/write/tuning.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { REVISIONS_PER_MS } from '../../../src/base/times.js';
 import type { NodeOptions } from '../../../src/node/node.js';
-import type { BackupFile } from '../../../src/ports/backup-place.js';
+import type { BackupFile } from '../../../src/ports/backup-target.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
 import { MemoryPlace, type PlaceFault } from '../ports/memory-place.js';

@@ -1,6 +1,6 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { CorruptionError } from '../../../src/base/errors.js';
-import type { Compressor } from '../../../src/ports/backup-place.js';
+import type { Compressor } from '../../../src/ports/backup-target.js';
 
 /** Without threads, whose time no seed decides. */
 export const INLINE_COMPRESSOR: Compressor = {

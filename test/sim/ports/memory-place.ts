@@ -1,7 +1,7 @@
 import { CairnError } from '../../../src/base/errors.js';
 import { checkFileName, checkPrefix } from '../../../src/platform/backup/file-name.js';
 import { sleep } from '../../../src/ports/backoff.js';
-import type { BackupFile, BackupTarget } from '../../../src/ports/backup-place.js';
+import type { BackupFile, BackupTarget } from '../../../src/ports/backup-target.js';
 import type { Clock } from '../../../src/ports/clock.js';
 
 export type PlaceCall = 'list' | 'read' | 'write' | 'create' | 'remove';

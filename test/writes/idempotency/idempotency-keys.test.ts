@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { watchFailpoints } from '../../../src/base/places.js';
+import { watchFailpoints } from '../../../src/base/failpoints.js';
 import { REVISIONS_PER_MS } from '../../../src/groups/revision-clock.js';
 import { RETRIES } from '../../../src/lsm/row-key.js';
 import type { Answer, Command, KeyedCall, Outcome } from '../../../src/commands/command.js';

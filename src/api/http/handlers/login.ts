@@ -1,5 +1,5 @@
 import { CairnError } from '../../../base/errors.js';
-import { LOGIN_MS } from '../../../access/access-set.js';
+import { LOGIN_MS } from '../../../access/auth-config.js';
 import type { Logins } from '../../../access/logins.js';
 import { addressText, networkOf } from '../../client-address.js';
 import { ROUTE_LOGIN } from '../../../observability/metrics.js';

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import { oldFiles, prune, pruningMs } from '../../../backup/write/backup-run.js';
-import { DEFAULT_KEEP, parseKeep, restorable, type Keep } from '../../../backup/write/keep.js';
+import { DEFAULT_KEEP, parseKeep, restorable, type Keep } from '../../../backup/write/retention.js';
 import { BASES, fullBackupsOf, CHANGES, changesOf } from '../../../backup/format/names.js';
 import { clusterOf } from '../../../backup/restore/restore-plan.js';
 import { revisionToMs } from '../../../base/times.js';
-import { addTargetOptions, openBackup, type BackupTargetOptions } from './backup-place.js';
+import { addTargetOptions, openBackup, type BackupTargetOptions } from './backup-target.js';
 import { addClusterBackup } from './cluster-backup.js';
 import { verifyBackup, type VerifyOptions } from './verify-backup.js';
 import { addOutputOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';

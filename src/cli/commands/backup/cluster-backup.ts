@@ -1,12 +1,12 @@
 import path from 'node:path';
 import type { Command } from 'commander';
 import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
-import { DEFAULT_KEEP } from '../../../backup/write/keep.js';
+import { DEFAULT_KEEP } from '../../../backup/write/retention.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { EXIT_CODES, SaidError } from '../../exit-code.js';
 import { say, warn, write, type Terminal } from '../../terminal/output.js';
 import { readToken } from '../../connect/token-option.js';
-import { addTargetOptions, locationForNodes, targetText, type BackupTargetOptions } from './backup-place.js';
+import { addTargetOptions, locationForNodes, targetText, type BackupTargetOptions } from './backup-target.js';
 
 type StartOptions = ManagementOptions &
   BackupTargetOptions & {

@@ -1,7 +1,7 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { RestoreTarget } from '../../../backup/restore/restore-plan.js';
 import { revisionToMs } from '../../../base/times.js';
-import { addTargetOptions, targetNamed } from './backup-place.js';
+import { addTargetOptions, targetNamed } from './backup-target.js';
 import { restoreBackup, type RestoreBackupOptions } from './restore-backup.js';
 import { httpOption, managementOption } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';

@@ -8,7 +8,7 @@ import { say, timeOf, write, type Terminal } from '../../terminal/output.js';
 import { openHome } from '../dev/playground/home.js';
 import { Playground } from '../dev/playground/playground.js';
 import { startProgress } from '../../terminal/progress.js';
-import { openBackup, type BackupTargetOptions } from './backup-place.js';
+import { openBackup, type BackupTargetOptions } from './backup-target.js';
 import { writePast, type Past } from './write-past.js';
 
 export type VerifyOptions = BackupTargetOptions & { readonly to: RestoreTarget; readonly timeoutMs: number };

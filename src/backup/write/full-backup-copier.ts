@@ -1,0 +1,205 @@
+import { copyBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { failpoint } from '../../base/failpoints.js';
+import type { ItemView } from '../../codec/versions.js';
+import { sleep } from '../../ports/backoff.js';
+import type { TableReads } from '../../reads/table-reads.js';
+import { keyAfter } from '../../reads/user-keys.js';
+import type { CopierOptions } from './change-copier.js';
+import type { CopyKeysOutput } from './copy-job.js';
+import { findInterruption, type Interruption } from './interrupted-full-backup.js';
+import { LineWriter } from '../format/line-writer.js';
+import { earlierName, partName, wholeName, type FullBackupRevisions } from '../format/names.js';
+
+const PAGE_BYTES = 256 << 10;
+/** Most parts are smaller when they are compressed. */
+const ROOM_BYTES = 9 << 20;
+/** Between pages that the main thread reads, so that requests of clients go on. It takes a third of the time. */
+const SHARE = 2;
+/** A gentle copy pauses so many times as long as it works. So few requests meet it. */
+const GENTLE_PAUSE = 15;
+/** Other nodes keep the instant of a reader for a minute after its last request (`kept-revisions.ts`). */
+const LONGEST_PAUSE_MS = 20_000;
+const PAUSE_STEP_MS = 200;
+
+/**
+ * Copies all keys as they are at one instant, or the rest of them after an interruption. Workers read them from
+ * the tables of this node, or if it does not have all partitions, of the nodes that have them. Where that fails, as
+ * with a damaged table, the main thread scans the cluster.
+ */
+export class FullBackupCopier {
+  count = 0;
+  readonly instants: FullBackupRevisions;
+  readonly #options: CopierOptions;
+  readonly #tables: TableReads;
+  readonly #before: Interruption | null;
+  #parts: number;
+  /** Of the last part. The next one is made meanwhile. */
+  #writing: Promise<unknown> = Promise.resolve();
+  #isStopped = false;
+  readonly #begunMs: number;
+  /** One part is written while the next one is made. */
+  #rooms = newRooms();
+
+  private constructor(options: CopierOptions, tables: TableReads, before: Interruption | null) {
+    this.#options = options;
+    this.#begunMs = options.clock.monotonicMs();
+    this.#tables = tables;
+    this.#before = before;
+    this.#parts = before?.parts.length ?? 0;
+    this.instants = { begun: before?.begun ?? tables.revision, revision: tables.revision };
+  }
+
+  /** Goes on with a base that was interrupted, if it was begun at `since` or later. Earlier changes may be lost. */
+  static async begin(options: CopierOptions, since: number): Promise<FullBackupCopier> {
+    const tables = await options.service.openTables();
+    failpoint('backup-base-begun');
+    try {
+      const before = await findInterruption(options, tables.revision, since);
+      return new FullBackupCopier(options, tables, before);
+    } catch (error) {
+      tables.close();
+      throw error;
+    }
+  }
+
+  get revision(): number {
+    return this.#tables.revision;
+  }
+
+  /**
+   * Resolves with whether the base is whole. Rejects with the errors of a scan. `gentleMs`: for so long it pauses
+   * between parts.
+   */
+  async run(gentleMs: number): Promise<boolean> {
+    try {
+      if (this.#before !== null) await this.#nameEarlier(this.#before);
+      await this.#copyParts(this.#begunMs + gentleMs);
+      if (!bugPlanted('backup-base-whole-early')) await this.#writing;
+      return !this.#isStopped && (await this.#finish(this.#parts, this.count));
+    } finally {
+      this.close();
+    }
+  }
+
+  /** Old versions need not be kept for it any more. */
+  close(): void {
+    this.#tables.close();
+  }
+
+  /** Before the first part, so that the base can go on again. */
+  async #nameEarlier({ parts }: Interruption): Promise<void> {
+    const { place } = this.#options;
+    await this.#untilWritten(() => place.write(earlierName(this.instants), Buffer.from(JSON.stringify({ parts }))));
+  }
+
+  async #copyParts(gentleUntilMs: number): Promise<void> {
+    const { clock } = this.#options;
+    let next: Uint8Array | null = this.#before === null ? new Uint8Array(0) : keyAfter(this.#before.lastKey);
+    while (next !== null && !this.#isStopped) {
+      const startedMs = clock.monotonicMs();
+      const part: CopyKeysOutput = (await this.#copyPart(next)) ?? (await this.#scanPart(next));
+      const pauseMs = Math.min(GENTLE_PAUSE * (clock.monotonicMs() - startedMs), LONGEST_PAUSE_MS);
+      if (part.count > 0) await this.#writePart(part);
+      next = part.next;
+      if (next !== null) await this.#pauseUntil(Math.min(clock.monotonicMs() + pauseMs, gentleUntilMs));
+    }
+  }
+
+  /** Not while the disk is nearly full, as old versions are kept until the base is whole. */
+  async #pauseUntil(untilMs: number): Promise<void> {
+    const { clock, hasRoom } = this.#options;
+    while (!this.#isStopped && hasRoom() && untilMs - clock.monotonicMs() >= 1) {
+      await sleep(clock, Math.min(PAUSE_STEP_MS, untilMs - clock.monotonicMs()));
+    }
+  }
+
+  /** Null if the tables of this node are not enough, and other nodes can't help. */
+  async #copyPart(startKey: Uint8Array): Promise<CopyKeysOutput | null> {
+    const { executor, tuning } = this.#options;
+    const { partBytes } = tuning;
+    const room = this.#rooms[this.#parts % 2 === 0 ? 0 : 1];
+    const shared = await this.#tables.from(startKey);
+    try {
+      if (shared !== null) return await executor.run('copyKeys', { scan: shared.scan, partBytes, room }, 'background');
+      const runs = await this.#tables.runs(startKey, partBytes);
+      return runs === null ? null : await executor.run('joinRuns', { runs, room }, 'background');
+    } catch (error) {
+      // Another node can have what is damaged here. One of an earlier version has no runs.
+      if (error instanceof CairnError) return null;
+      throw error;
+    } finally {
+      shared?.release();
+    }
+  }
+
+  /** Does the same with the reads of the cluster, on the main thread. */
+  async #scanPart(startKey: Uint8Array): Promise<CopyKeysOutput> {
+    const { clock, service, tuning, compressor } = this.#options;
+    const range = { startKey, endKey: null, reverse: false, keysOnly: false };
+    const scan = await service.openScan({ ...range, at: this.revision });
+    const lines = new LineWriter();
+    let last: Uint8Array = startKey;
+    const take = (item: ItemView): void => {
+      lines.item(item);
+      last = copyBytes(item.key, item.keyStart, item.keyLength);
+    };
+    try {
+      while (!scan.done && !this.#isStopped && lines.bytes < tuning.partBytes) {
+        const startedMs = clock.monotonicMs();
+        await scan.read(tuning.pageItems, PAGE_BYTES, take);
+        await sleep(clock, SHARE * (clock.monotonicMs() - startedMs));
+      }
+      const { lines: count } = lines;
+      return { count, packed: await compressor.gzip(lines.take()), next: scan.done ? null : keyAfter(last) };
+    } finally {
+      scan.close();
+    }
+  }
+
+  #finish(parts: number, count: number): Promise<boolean> {
+    const { clock, place } = this.#options;
+    const { revision } = this;
+    const finishedAt = new Date(clock.wallMs()).toISOString();
+    const whole = Buffer.from(JSON.stringify({ revision, parts, count, finishedAt }));
+    return this.#untilWritten(() => place.write(wholeName(this.instants), whole));
+  }
+
+  /** Resolves when the part before is written. */
+  async #writePart({ packed, count }: Pick<CopyKeysOutput, 'packed' | 'count'>): Promise<void> {
+    const { place } = this.#options;
+    await this.#writing;
+    const name = partName(this.instants, ++this.#parts);
+    this.count += count;
+    this.#writing = this.#untilWritten(() => place.write(name, packed));
+    // It is awaited later. Until then its error must not count as unhandled.
+    this.#writing.catch(() => undefined);
+  }
+
+  /** Rejects when old versions can't be kept for the base any longer. */
+  async #untilWritten(write: () => Promise<void>): Promise<boolean> {
+    const { clock, tuning, hasRoom } = this.#options;
+    for (let isFirst = true; !this.#isStopped; isFirst = false) {
+      try {
+        await write();
+        return true;
+      } catch (error) {
+        if (!hasRoom() || clock.monotonicMs() - this.#begunMs > tuning.historyMs) throw error;
+        this.#options.onTrouble(error as Error);
+        // The place may still read the memory, and write it when it can.
+        if (isFirst) this.#rooms = newRooms();
+        await sleep(clock, tuning.pauseMs);
+      }
+    }
+    return false;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+}
+
+function newRooms(): readonly [SharedArrayBuffer, SharedArrayBuffer] {
+  return [new SharedArrayBuffer(ROOM_BYTES), new SharedArrayBuffer(ROOM_BYTES)];
+}

@@ -1,0 +1,88 @@
+import { CairnError } from '../../base/errors.js';
+import { REVISIONS_PER_MS } from '../../base/times.js';
+import { lastKeyOf, type ReaderOptions } from '../format/file-reader.js';
+import {
+  BASES,
+  fullBackupsOf,
+  earlierName,
+  partName,
+  reachOf,
+  type FullBackup,
+  type ChangesFile,
+} from '../format/names.js';
+import { readEarlier } from '../restore/restore-plan.js';
+import type { BackupTarget } from '../../ports/backup-target.js';
+
+/** Later it may be removed (keep.ts). */
+const LATEST = 24 * 3_600_000 * REVISIONS_PER_MS;
+
+/** Where a base goes on that was interrupted. */
+export interface Interruption {
+  /** As in FullBackupRevisions. */
+  readonly begun: number;
+  /** The names of the parts that it has. */
+  readonly parts: readonly string[];
+  readonly lastKey: Uint8Array;
+}
+
+/** The newest base that somebody began to copy after the last whole one. */
+export function interruptedOf(bases: readonly FullBackup[]): FullBackup | null {
+  const whole = bases.findLast(({ isWhole }) => isWhole);
+  const last = bases.findLast(({ isWhole, parts }) => !isWhole && parts.length > 0);
+  return last !== undefined && last.begun > (whole?.begun ?? 0) ? last : null;
+}
+
+/** Null if a new base must begin. The changes behind `since` must be there, or still come. */
+export async function findInterruption(
+  options: ReaderOptions & { readonly place: Pick<BackupTarget, 'list'> },
+  now: number,
+  since: number,
+): Promise<Interruption | null> {
+  const { place } = options;
+  const base = interruptedOf(fullBackupsOf(await place.list(BASES)));
+  if (base === null || base.begun < since) return null;
+  // A node that was behind has read its keys at an earlier instant, and can't go on with later ones.
+  if (now <= base.revision || now - base.revision > LATEST) return null;
+  try {
+    const parts = await partsOf(base, options);
+    const last = parts.at(-1);
+    return last === undefined ? null : { begun: base.begun, parts, lastKey: await lastKeyOf(last, options) };
+  } catch (error) {
+    if (error instanceof CairnError && error.code === 'corruption') return null;
+    throw error;
+  }
+}
+
+/** Without those of another node that has gone on with the same base. */
+async function partsOf(base: FullBackup, { place }: ReaderOptions): Promise<readonly string[]> {
+  const parts = base.lists.includes(earlierName(base)) ? [...(await readEarlier(place, base))] : [];
+  const written = new Set(base.parts.map(({ name }) => name));
+  for (;;) {
+    const next = partName(base, parts.length + 1);
+    if (!written.has(next)) return parts;
+    parts.push(next);
+  }
+}
+
+/**
+ * From which revision on changes are to be copied, so that they follow on a whole base, or else on one that was
+ * interrupted. Null if a new base must begin. `lostAt`: the nodes no longer have the changes behind it.
+ */
+export function continuationOf(
+  bases: readonly FullBackup[],
+  changes: readonly ChangesFile[],
+  lostAt: number,
+): { readonly from: number; readonly whole: FullBackup | null } | null {
+  const whole = bases.findLast(({ isWhole }) => isWhole) ?? null;
+  if (whole !== null) {
+    // The changes may not have reached the last base yet. The nodes keep them for a day.
+    const before = bases.findLast(({ isWhole, begun }) => isWhole && begun < whole.begun);
+    const reach = before === undefined ? 0 : reachOf(changes, before.begun);
+    const isKept = reach < whole.begun && reach > lostAt && whole.begun - reach < LATEST;
+    const from = isKept ? reach : reachOf(changes, whole.begun);
+    if (from > lostAt) return { from, whole };
+  }
+  const interrupted = interruptedOf(bases);
+  const from = interrupted === null ? -1 : reachOf(changes, interrupted.begun);
+  return from > lostAt ? { from, whole: null } : null;
+}

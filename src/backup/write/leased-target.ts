@@ -1,0 +1,204 @@
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { sleep } from '../../ports/backoff.js';
+import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
+import type { Clock } from '../../ports/clock.js';
+import { LEASE } from '../format/names.js';
+import type { BackupTuning } from './tuning.js';
+import { isLease, type Lease } from './writers.js';
+
+export interface LeaseOptions {
+  readonly place: BackupTarget;
+  /** Random, of this process. */
+  readonly writer: string;
+  /** Whether a process of this cluster has written the lease, as a quorum knows it. */
+  readonly isOurs: (lease: Lease) => Promise<boolean>;
+  /** As `nextLease`. */
+  readonly next: (before: Lease | null) => Promise<Lease>;
+  /** The process that other nodes have heard of as the last writer. */
+  readonly heard: () => string | null;
+  readonly clock: Clock;
+  readonly tuning: Pick<BackupTuning, 'beatMs' | 'stillMs'>;
+}
+
+const NO_ROOM: ReadonlySet<string> = new Set(['disk_full', 'overloaded']);
+
+/**
+ * A place that only the original of a cluster writes to. A copy of its data directories, or a cluster that was set
+ * back to an earlier time, has the same ids but other changes, and would damage the backup.
+ */
+export class LeasedTarget implements BackupTarget {
+  readonly address: string;
+  /** Another process has written meanwhile, or files were deleted: the place must be looked at again, after `take`. */
+  isLost = false;
+  readonly #options: LeaseOptions;
+  #heldMs = -Infinity;
+  /** The last one of this process. */
+  #own: Lease | null = null;
+  /** What this process has taken over, until its own lease is there. */
+  #before: Lease | null = null;
+  /** The place had a lease when this process last looked or wrote. */
+  #isThere = false;
+  #renewing: Promise<void> | null = null;
+
+  constructor(options: LeaseOptions) {
+    this.#options = options;
+    this.address = options.place.address;
+  }
+
+  /** Whether this process was the last writer a moment ago. */
+  get isHeld(): boolean {
+    return !this.isLost && this.#options.clock.monotonicMs() - this.#heldMs < this.#options.tuning.stillMs;
+  }
+
+  list(prefix: string): Promise<readonly BackupFile[]> {
+    return this.#options.place.list(prefix);
+  }
+
+  read(name: string): Promise<Uint8Array | null> {
+    return this.#options.place.read(name);
+  }
+
+  async write(name: string, bytes: Uint8Array): Promise<void> {
+    await this.keep();
+    await this.#options.place.write(name, bytes);
+  }
+
+  async create(name: string, bytes: Uint8Array): Promise<boolean> {
+    await this.keep();
+    return this.#options.place.create(name, bytes);
+  }
+
+  async remove(name: string): Promise<void> {
+    await this.keep().catch((error: unknown) => {
+      // Else a full place could never get room again.
+      if (this.isLost || !(error instanceof CairnError) || error.code !== 'disk_full') throw error;
+    });
+    await this.#options.place.remove(name);
+  }
+
+  /**
+   * Resolves when this process may write. Rejects with `backup_refused` if another cluster has written, and
+   * soon after `isOver` says so.
+   */
+  async take(isOver: () => boolean): Promise<void> {
+    const { writer, next, heard, clock, tuning } = this.#options;
+    const found = await this.#read();
+    this.#before = found === null || bugPlanted('backup-copy-unnoticed') ? null : await this.#still(found, isOver);
+    this.isLost = false;
+    this.#isThere = this.#before !== null;
+    this.#own = await next(this.#before);
+    try {
+      await this.#write();
+    } catch (error) {
+      // The place is full. Files can be removed all the same.
+      if (error instanceof CairnError && error.code === 'disk_full') return;
+      throw error;
+    }
+    if (found === null || found.writer === writer || found.writer === heard()) return;
+    // Two copies may have waited at the same time. The last one to write has the lease.
+    await sleep(clock, tuning.beatMs);
+    await this.#check();
+  }
+
+  /** To be called all the time, so that others see the lease. Rejects if it is lost. */
+  keep(): Promise<void> {
+    const { clock, tuning } = this.#options;
+    if (!this.isLost && clock.monotonicMs() - this.#heldMs < tuning.beatMs) return Promise.resolve();
+    return (this.#renewing ??= this.#renew().finally(() => (this.#renewing = null)));
+  }
+
+  async #renew(): Promise<void> {
+    const startedMs = this.#options.clock.monotonicMs();
+    await this.#check();
+    try {
+      this.#own = await this.#options.next(this.#before);
+    } catch (error) {
+      // The cluster has no room for writes. Then its backup matters all the more, and the lease is still there.
+      if (this.#own === null || !(error instanceof CairnError) || !NO_ROOM.has(error.code)) throw error;
+      this.#heldMs = startedMs;
+      return;
+    }
+    await this.#write();
+  }
+
+  async #check(): Promise<void> {
+    const { writer, place } = this.#options;
+    const found = this.isLost ? null : await this.#read();
+    if (found !== null) {
+      const isOwn = found.writer === writer && found.beat <= (this.#own?.beat ?? 0);
+      this.isLost = !isOwn && !isSame(found, this.#before);
+    } else {
+      // Whoever has deleted it may have deleted the rest of the backup too.
+      this.isLost ||= this.#isThere;
+    }
+    if (!this.isLost) return;
+    const text = `expected ${LEASE} of this process, found none or that of another process`;
+    throw new CairnError('unavailable', `${place.address}: ${text}`);
+  }
+
+  async #write(): Promise<void> {
+    const { place, clock } = this.#options;
+    const startedMs = clock.monotonicMs();
+    await place.write(LEASE, Buffer.from(JSON.stringify(this.#own)));
+    this.#before = null;
+    this.#isThere = true;
+    this.#heldMs = startedMs;
+  }
+
+  /**
+   * Resolves with the last lease when nobody else writes any more. A copy that was made a moment ago has the lease of
+   * the original, which must get the time to renew it.
+   */
+  async #still(found: Lease, isOver: () => boolean): Promise<Lease | null> {
+    const { place, writer, isOurs, heard, clock, tuning } = this.#options;
+    let sameSinceMs = clock.monotonicMs();
+    let askedMs = sameSinceMs;
+    for (let last = found; ;) {
+      if (!(await isOurs(last))) throw isCopy(place);
+      if (last.writer === writer || last.writer === heard()) return last;
+      // What an answer says may be as old as the question.
+      if (askedMs - sameSinceMs >= tuning.stillMs) return last;
+      await sleep(clock, tuning.beatMs / 10);
+      if (isOver()) throw new CairnError('unavailable', `${place.address}: nobody waits for it any more`);
+      askedMs = clock.monotonicMs();
+      const next = await this.#read();
+      if (next === null) return null;
+      if (!isSame(next, last)) sameSinceMs = clock.monotonicMs();
+      last = next;
+    }
+  }
+
+  #read(): Promise<Lease | null> {
+    return readLease(this.#options.place);
+  }
+}
+
+/** Rejects with `backup_refused` if another cluster with the same data has written to the place. */
+export async function refuseCopy(place: BackupTarget, isOurs: LeaseOptions['isOurs']): Promise<void> {
+  const found = await readLease(place);
+  if (found !== null && !(await isOurs(found))) throw isCopy(place);
+}
+
+async function readLease(place: BackupTarget): Promise<Lease | null> {
+  const bytes = await place.read(LEASE);
+  if (bytes === null) return null;
+  const text = Buffer.from(bytes).toString();
+  try {
+    const lease: unknown = JSON.parse(text);
+    if (isLease(lease)) return lease;
+  } catch {
+    // Reported below.
+  }
+  const found = JSON.stringify(text.slice(0, 100));
+  throw new CairnError('backup_refused', `${place.address}: expected ${LEASE} to name who writes, found ${found}`);
+}
+
+function isCopy({ address }: BackupTarget): CairnError {
+  const text = `another cluster with the same data has written to ${address}, as this one is a copy or was set back`;
+  return new CairnError('backup_refused', `${text}; start the backup in another folder or prefix, or stop it`);
+}
+
+function isSame(a: Lease, b: Lease | null): boolean {
+  return b !== null && a.writer === b.writer && a.beat === b.beat;
+}

@@ -1,0 +1,136 @@
+import type { Logger } from '../../base/logger.js';
+import type { Revision } from '../../lsm/row-key.js';
+import type { Clock } from '../../ports/clock.js';
+import type { LeaderCache } from './leader-cache.js';
+import type { GroupHost } from '../../groups/group-host.js';
+import { storeBegin } from './bootstrap.js';
+import { firstMap, withState, withoutNode, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
+import type { ClusterVersion } from './cluster-version.js';
+import type { MetaDocument } from '../meta-document.js';
+
+export interface MembershipControllerOptions {
+  readonly host: GroupHost;
+  readonly map: MetaDocument<ClusterMap>;
+  readonly replicationFactor: number;
+  readonly deadAfterMs: number;
+  readonly founders: () => readonly NodeDescriptor[] | null;
+  /** As in NodeIdentity. */
+  readonly createdAt: Revision | undefined;
+  readonly version: Pick<ClusterVersion, 'current' | 'has'>;
+  /** Knows the partitions that have no replica here. */
+  readonly directory: Pick<LeaderCache, 'refresh' | 'report'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/**
+ * What the leader of the meta group changes in the map by itself: it makes the first map, marks
+ * nodes as lost or back, and drops those that have left.
+ */
+export class MembershipController {
+  readonly #options: MembershipControllerOptions;
+
+  constructor(options: MembershipControllerOptions) {
+    this.#options = options;
+  }
+
+  async look(): Promise<void> {
+    const { host, map, createdAt, version } = this.#options;
+    if (!host.meta.isServing) return;
+    if (map.current === null) {
+      const founders = this.#options.founders();
+      if (founders === null) return;
+      await map.change((current) => {
+        if (current !== null) return null;
+        const beganAt = version.has('store-begin') ? storeBegin(host, createdAt) : undefined;
+        return firstMap(founders, beganAt, version.current);
+      });
+      return;
+    }
+    const seen = map.current;
+    for (const { nodeId, state } of seen.nodes) {
+      if (state === 'lost' && this.#isBack(nodeId)) {
+        await this.#change(nodeId, 'is back', seen, withState(seen, nodeId, 'active'));
+        return;
+      }
+      // Even if other nodes are leaving or lost: their replicas might wait for this node to take
+      // them.
+      if (state === 'active' && this.#isSilent(nodeId) && this.#hasRoomWithout(nodeId)) {
+        const what = 'has been silent for too long: its replicas move to other nodes';
+        await this.#change(nodeId, what, seen, withState(seen, nodeId, 'lost'));
+        return;
+      }
+    }
+    // This comes last, as it can fail while a partition has no quorum.
+    const leaving = seen.nodes.filter(({ state }) => state === 'leaving');
+    const holders = leaving.length === 0 ? null : await this.#holders();
+    const left = leaving.find(({ nodeId }) => holders?.has(nodeId) === false);
+    if (left !== undefined) {
+      await this.#change(left.nodeId, 'has left the cluster', seen, withoutNode(seen, left.nodeId));
+    }
+  }
+
+  /** Silent for `deadAfterMs`, all of it under this leader. */
+  #isSilent(nodeId: string): boolean {
+    const { host, deadAfterMs } = this.#options;
+    const member = host.meta.raft.progress.find((each) => each.nodeId === nodeId);
+    return member !== undefined && member.silentTicks * host.tickMs >= deadAfterMs;
+  }
+
+  /**
+   * This leader has heard from the node. A new leader knows no silence yet, which proves nothing.
+   */
+  #isBack(nodeId: string): boolean {
+    const { host } = this.#options;
+    const member = host.meta.raft.progress.find((each) => each.nodeId === nodeId);
+    return nodeId === host.nodeId || (member !== undefined && member.clock > 0 && !this.#isSilent(nodeId));
+  }
+
+  /** The other active nodes are enough to hold all replicas. */
+  #hasRoomWithout(nodeId: string): boolean {
+    const { map, replicationFactor } = this.#options;
+    const others = map.current!.nodes.filter((node) => node.state === 'active' && node.nodeId !== nodeId);
+    return others.length >= replicationFactor;
+  }
+
+  /**
+   * The nodes that have a replica of a partition or a vote in the meta group, according to the
+   * current leaders. Null while a configuration is changing or a leader is missing.
+   */
+  async #holders(): Promise<ReadonlySet<string> | null> {
+    const { host, directory, clock } = this.#options;
+    const here = host.allGroups.filter(({ isCurrent }) => isCurrent);
+    // Asking a partition without a leader takes until the request timeout, and other work waits.
+    if (here.some((group) => host.leaderOf(group) === null)) return null;
+    const elsewhere = host.groups.filter((group) => !here.includes(group));
+    const askedMs = clock.monotonicMs();
+    const reports = elsewhere.length === 0 ? [] : [directory.refresh()];
+    await Promise.all([...reports, ...here.map((group) => host.linearize(group))]);
+    const holders = new Set<string>();
+    for (const group of here) {
+      const { configuration, configurationIndex, commitIndex } = group.raft;
+      // This replica may have left meanwhile. Then it knows no members.
+      if (!group.isPresent || configurationIndex > commitIndex || configuration.joint) return null;
+      for (const { id, nodeId } of configuration.members) {
+        if (group !== host.meta || configuration.isVoter(id)) holders.add(nodeId);
+      }
+    }
+    for (const { partition } of elsewhere) {
+      const report = directory.report(partition);
+      if (report === null || report.heardMs < askedMs || report.isChanging) return null;
+      for (const { nodeId } of report.members) holders.add(nodeId);
+    }
+    return holders;
+  }
+
+  /** Changes nothing if the map is no longer the one that was seen: an operator may have decided otherwise. */
+  async #change(nodeId: string, what: string, seen: ClusterMap, next: ClusterMap | null): Promise<void> {
+    const { map, logger } = this.#options;
+    let isChanged = false;
+    await map.change((current) => {
+      isChanged = current === seen && next !== null;
+      return isChanged ? next : null;
+    });
+    if (isChanged) logger.warn({ node: nodeId }, `node ${nodeId} ${what}`);
+  }
+}

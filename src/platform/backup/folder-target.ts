@@ -1,0 +1,270 @@
+import { randomUUID } from 'node:crypto';
+import { constants, type Dirent } from 'node:fs';
+import fs from 'node:fs/promises';
+import path from 'node:path';
+import { CairnError } from '../../base/errors.js';
+import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
+import type { Clock } from '../../ports/clock.js';
+import { checkFileName, checkPrefix, isFileName } from './file-name.js';
+import { FolderCalls } from './folder-calls.js';
+import { folderError } from './folder-error.js';
+
+/** Of files that are being written. They lie in the folder itself. */
+const TEMPORARY = '.cairn-part-';
+const OLD_MS = 24 * 3_600_000;
+/** The umask decides about the group. Others may never read a backup. */
+const [FILE_MODE, FOLDER_MODE] = [0o660, 0o770];
+const ATTEMPTS = 3;
+/** Of a file that is read. Each one counts as progress. */
+const PIECE_BYTES = 256 << 10;
+
+/** A folder that all nodes mount. Works on a local disk and on NFS. */
+export class FolderTarget implements BackupTarget {
+  readonly address: string;
+  readonly #calls: FolderCalls;
+  /** Which folder the last file was written to. */
+  #folderId = '';
+
+  /** `folder` is an absolute path. It must exist: a new one would hide that a mount is missing. */
+  constructor(folder: string, clock: Clock) {
+    this.address = folder;
+    this.#calls = new FolderCalls(folder, clock);
+  }
+
+  async list(prefix: string): Promise<readonly BackupFile[]> {
+    checkPrefix(prefix);
+    return await this.#run(async (progress) => {
+      const files: BackupFile[] = [];
+      await this.#collect('', prefix, files, progress);
+      return files.sort((a, b) => (a.name < b.name ? -1 : 1));
+    });
+  }
+
+  /** Goes down from the folder itself and follows no links. */
+  async #collect(above: string, prefix: string, files: BackupFile[], progress: () => void): Promise<void> {
+    for (const entry of await this.#entries(above)) {
+      const name = above + entry.name;
+      if (!isFileName(name)) continue;
+      progress();
+      if (entry.isDirectory()) {
+        const inside = `${name}/`;
+        if (inside.startsWith(prefix) || prefix.startsWith(inside))
+          await this.#collect(inside, prefix, files, progress);
+      } else if (entry.isFile() && name.startsWith(prefix)) {
+        const found = await unlessMissing(fs.lstat(path.join(this.address, name)));
+        if (found !== null) files.push({ name, bytes: found.size });
+      }
+    }
+  }
+
+  async #entries(above: string): Promise<Dirent[]> {
+    const reading = fs.readdir(path.join(this.address, above), { withFileTypes: true });
+    return above === '' ? await reading : ((await unlessMissing(reading)) ?? []);
+  }
+
+  async read(name: string): Promise<Uint8Array | null> {
+    checkFileName(name);
+    return await this.#run(async (progress) => {
+      const file = await unlessMissing(this.#locate(await this.#root(), name));
+      return file === null ? null : await unlessMissing(readWhole(file, progress));
+    });
+  }
+
+  async write(name: string, bytes: Uint8Array): Promise<void> {
+    checkFileName(name);
+    await this.#run((progress) => this.#store(name, bytes, fs.rename, progress));
+  }
+
+  async create(name: string, bytes: Uint8Array): Promise<boolean> {
+    checkFileName(name);
+    return await this.#run(async (progress) => {
+      const file = await unlessMissing(this.#locate(await this.#root(), name));
+      if (file !== null && (await unlessMissing(fs.lstat(file))) !== null) return false;
+      return await this.#store(name, bytes, linkNew, progress);
+    });
+  }
+
+  async remove(name: string): Promise<void> {
+    checkFileName(name);
+    await this.#run(async () => {
+      const root = await this.#root();
+      const file = await unlessMissing(this.#locate(root, name));
+      if (file === null) return;
+      await unlessMissing(fs.unlink(file));
+      await removeEmptyFolders(root, file);
+    });
+  }
+
+  async #run<T>(call: (progress: () => void) => Promise<T>): Promise<T> {
+    try {
+      return await this.#calls.run(call);
+    } catch (error) {
+      throw folderError(this.address, error);
+    }
+  }
+
+  #root(): Promise<string> {
+    return fs.realpath(this.address);
+  }
+
+  /** The path of a file. Rejects with ENOENT without its folder, and if a link would lead elsewhere. */
+  async #locate(root: string, name: string): Promise<string> {
+    const expected = path.join(root, path.dirname(name));
+    const found = await fs.realpath(expected);
+    if (found === expected) return path.join(root, name);
+    const text = `folder ${this.address}: expected ${path.dirname(name)} to be a folder in it, found a link to ${found}`;
+    throw new CairnError('unavailable', text);
+  }
+
+  /** As `#locate`, but makes the file's folder if there is none. */
+  async #makeFolder(root: string, name: string): Promise<string> {
+    const file = await unlessMissing(this.#locate(root, name));
+    if (file !== null) return file;
+    const folder = await this.#makeFolder(root, path.dirname(name));
+    // Recursive, as then it may be there already.
+    await fs.mkdir(folder, { recursive: true, mode: FOLDER_MODE });
+    return await this.#locate(root, name);
+  }
+
+  /** `give` gives the whole file its name. Resolves with its result. */
+  async #store<T>(
+    name: string,
+    bytes: Uint8Array,
+    give: (from: string, to: string) => Promise<T>,
+    progress: () => void,
+  ): Promise<T> {
+    const root = await this.#root();
+    const temporary = path.join(root, `${TEMPORARY}${randomUUID()}`);
+    try {
+      const writtenMs = await writeWhole(temporary, bytes, progress);
+      const folderId = await this.#lookAround(root, writtenMs);
+      const result = await this.#give(root, name, (file) => give(temporary, file));
+      await syncFolders(root, path.join(root, name));
+      this.#folderId = folderId;
+      return result;
+    } finally {
+      // If this fails, the file is removed when it is old.
+      await fs.rm(temporary, { force: true }).catch(() => {});
+    }
+  }
+
+  /** Another node may remove a folder that is empty at the moment. */
+  async #give<T>(root: string, name: string, give: (file: string) => Promise<T>): Promise<T> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await give(await this.#makeFolder(root, name));
+      } catch (error) {
+        if (!isMissing(error) || attempt === ATTEMPTS) throw error;
+      }
+    }
+  }
+
+  /**
+   * Finds a missing mount, and removes old temporary files. `nowMs` is by the clock that gives files their
+   * times, which may be that of a server. Resolves with the identity of the folder.
+   */
+  async #lookAround(root: string, nowMs: number): Promise<string> {
+    const { dev, ino } = await fs.stat(root, { bigint: true });
+    const folderId = `${dev}:${ino}`;
+    const names = await fs.readdir(root);
+    const temporary = names.filter((name) => name.startsWith(TEMPORARY));
+    if (this.#folderId !== '' && this.#folderId !== folderId && temporary.length === names.length) {
+      const text = `folder ${this.address}: expected the files of before, found another, empty folder; is it still mounted?`;
+      throw new CairnError('unavailable', text);
+    }
+    for (const name of temporary) {
+      const file = path.join(root, name);
+      const found = await unlessMissing(fs.lstat(file));
+      if (found !== null && nowMs - found.mtimeMs > OLD_MS) await fs.rm(file, { force: true });
+    }
+    return folderId;
+  }
+}
+
+/** Whether there is no file with this name. There may be a folder. */
+function isMissing(error: unknown): boolean {
+  const { code } = error as NodeJS.ErrnoException;
+  return code === 'ENOENT' || code === 'ENOTDIR' || code === 'EISDIR';
+}
+
+async function unlessMissing<T>(call: Promise<T>): Promise<T | null> {
+  try {
+    return await call;
+  } catch (error) {
+    if (isMissing(error)) return null;
+    throw error;
+  }
+}
+
+async function readWhole(file: string, progress: () => void): Promise<Uint8Array> {
+  const handle = await fs.open(file, constants.O_RDONLY | constants.O_NOFOLLOW);
+  try {
+    const pieces: Uint8Array[] = [];
+    for (;;) {
+      const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafe(PIECE_BYTES));
+      if (bytesRead === 0) return Buffer.concat(pieces);
+      pieces.push(buffer.subarray(0, bytesRead));
+      progress();
+    }
+  } finally {
+    await handle.close();
+  }
+}
+
+/** Resolves with the time of the file when it is on disk. */
+async function writeWhole(file: string, bytes: Uint8Array, progress: () => void): Promise<number> {
+  const handle = await fs.open(file, 'wx', FILE_MODE);
+  try {
+    await handle.writeFile(bytes);
+    progress();
+    await handle.sync();
+    progress();
+    return (await handle.stat()).mtimeMs;
+  } finally {
+    await handle.close();
+  }
+}
+
+/** False if the name is taken. */
+async function linkNew(from: string, to: string): Promise<boolean> {
+  try {
+    await fs.link(from, to);
+    return true;
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code !== 'EEXIST') throw error;
+    // An NFS client that gets no answer sends the call again, and then finds its own link: open(2), O_EXCL.
+    return (await fs.lstat(from)).nlink === 2;
+  }
+}
+
+/** Up to the root, as another node may have made them and ended before it could do this. */
+async function syncFolders(root: string, file: string): Promise<void> {
+  for (let folder = path.dirname(file); ; folder = path.dirname(folder)) {
+    await syncFolder(folder);
+    if (folder === root) return;
+  }
+}
+
+async function syncFolder(folder: string): Promise<void> {
+  const handle = await fs.open(folder, constants.O_RDONLY);
+  try {
+    await handle.sync();
+  } catch (error) {
+    // Some file systems can't sync a folder, such as SMB. PostgreSQL ignores the same errors.
+    const { code } = error as NodeJS.ErrnoException;
+    if (code !== 'EINVAL' && code !== 'EBADF') throw error;
+  } finally {
+    await handle.close();
+  }
+}
+
+async function removeEmptyFolders(root: string, file: string): Promise<void> {
+  for (let folder = path.dirname(file); folder !== root; folder = path.dirname(folder)) {
+    try {
+      await fs.rmdir(folder);
+    } catch {
+      return;
+    }
+  }
+}

@@ -1,0 +1,60 @@
+import path from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { BackupTarget } from '../../ports/backup-target.js';
+import type { Clock } from '../../ports/clock.js';
+import { NodeClock } from '../node-clock.js';
+import { NodeRandom } from '../node-random.js';
+import { AwsProfile, type Environment, type S3Settings } from './aws-profile.js';
+import { FolderTarget } from './folder-target.js';
+import { locate, shown, wrongTarget } from './s3-address.js';
+import { AwsCredentials } from './s3-credentials.js';
+import { S3Target } from './s3-target.js';
+
+const SETTINGS = ['endpoint', 'region', 'addressing', 'accessKeyId', 'secretAccessKey', 'sessionToken'] as const;
+
+/**
+ * Opens `s3://bucket/prefix`, `/folder` or `file:///folder`. A relative folder is one below the process's own;
+ * `address` of the result is absolute. What `settings` lack comes from the environment, then from `~/.aws`,
+ * and credentials at last from AWS's providers. Throws `configuration`. It sends nothing and touches no folder.
+ */
+export function openTarget(
+  address: string,
+  settings: S3Settings = {},
+  environment: Environment = process.env,
+  clock: Clock = new NodeClock(),
+): BackupTarget {
+  if (/^s3:\/\//i.test(address)) return openBucket(address, settings, environment, clock);
+  const unused = SETTINGS.find((name) => settings[name]);
+  if (unused !== undefined) throw wrongTarget(`${unused} to be given only with s3://bucket/prefix`, shown(address));
+  return new FolderTarget(folderOf(address), clock);
+}
+
+function folderOf(address: string): string {
+  const [scheme] = /^[a-z][a-z0-9+.-]*:/i.exec(address) ?? [];
+  if (address.trim() === '' || address.includes('\0') || (scheme !== undefined && !/^file:\/\//i.test(address)))
+    throw wrongTarget('s3://bucket/prefix or a folder', shown(address));
+  if (scheme === undefined) return path.resolve(address);
+  try {
+    return path.resolve(fileURLToPath(address));
+  } catch {
+    throw wrongTarget('file:///folder, without a host', shown(address));
+  }
+}
+
+function openBucket(address: string, settings: S3Settings, environment: Environment, clock: Clock): S3Target {
+  const [, bucket, rest] = /^s3:\/\/([a-z0-9][a-z0-9._-]{1,61}[a-z0-9])(?:\/([^?#]*))?$/i.exec(address) ?? [];
+  if (bucket === undefined) throw wrongTarget('s3://bucket/prefix, with credentials and options apart', shown(address));
+  const prefix = (rest ?? '').replaceAll(/^\/+|\/+$/g, '');
+  // A URL with such parts would name another key, or another bucket.
+  if (prefix.split('/').some((part) => part === '.' || part === '..') || /\/\/|\p{Cc}/u.test(prefix))
+    throw wrongTarget('a prefix without empty parts, "." and ".."', shown(address));
+
+  return new S3Target({
+    bucket,
+    prefix,
+    ...locate(settings, new AwsProfile(environment, settings)),
+    credentials: new AwsCredentials(settings, environment, clock),
+    clock,
+    random: new NodeRandom(),
+  });
+}

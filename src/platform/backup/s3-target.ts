@@ -1,0 +1,101 @@
+import { randomUUID } from 'node:crypto';
+import { CairnError } from '../../base/errors.js';
+import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
+import { checkFileName, checkPrefix, isFileName } from './file-name.js';
+import { endpointOf } from './s3-address.js';
+import { parseListing, type S3Answer } from './s3-answer.js';
+import { S3Client, type S3ClientOptions } from './s3-client.js';
+import { errorCode } from './s3-error.js';
+
+/** Tells a writer whether an object is its own. */
+const WRITER = 'x-amz-meta-cairn-writer';
+/** Some stores answer so to `If-None-Match`. */
+const NOT_IMPLEMENTED = 501;
+
+export interface S3TargetOptions extends Omit<S3ClientOptions, 'address'> {
+  /** Of the keys in the bucket, without a slash at its ends. May be empty. */
+  readonly prefix: string;
+}
+
+/** A prefix in a bucket of any S3-compatible store. Needs no multipart uploads, as files are small. */
+export class S3Target implements BackupTarget {
+  readonly address: string;
+  readonly endpoint: string;
+  readonly #client: S3Client;
+  /** Of all keys; empty or with a slash at its end. */
+  readonly #folder: string;
+
+  constructor(options: S3TargetOptions) {
+    const { bucket, prefix } = options;
+    this.address = prefix === '' ? `s3://${bucket}` : `s3://${bucket}/${prefix}`;
+    this.endpoint = endpointOf(options);
+    this.#client = new S3Client({ ...options, address: this.address });
+    this.#folder = prefix === '' ? '' : `${prefix}/`;
+  }
+
+  async list(prefix: string): Promise<readonly BackupFile[]> {
+    checkPrefix(prefix);
+    const files: BackupFile[] = [];
+    let token: string | null = null;
+    do {
+      const more: Record<string, string> = token === null ? {} : { 'continuation-token': token };
+      const query = { 'list-type': '2', prefix: this.#folder + prefix, ...more };
+      const answer = await this.#client.send({ method: 'GET', key: '', query });
+      if (answer.status !== 200) throw this.#client.error(answer);
+      const listing = parseListing(Buffer.from(answer.body).toString());
+      if (listing === null) {
+        const type = answer.headers.get('content-type') ?? 'no type';
+        const text = `${this.address}: expected an answer to ListObjectsV2, found other text (${type}); is the endpoint right?`;
+        throw new CairnError('unavailable', text);
+      }
+      for (const { key, bytes } of listing.objects) {
+        const name = key.slice(this.#folder.length);
+        if (isFileName(name)) files.push({ name, bytes });
+      }
+      token = listing.continuationToken;
+    } while (token !== null);
+    return files.sort((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  async read(name: string): Promise<Uint8Array | null> {
+    return (await this.#get(name))?.body ?? null;
+  }
+
+  async #get(name: string): Promise<S3Answer | null> {
+    checkFileName(name);
+    const answer = await this.#client.send({ method: 'GET', key: this.#folder + name });
+    if (answer.status === 200) return answer;
+    // A proxy may answer 404 by itself.
+    if (answer.status === 404 && errorCode(answer) === 'NoSuchKey') return null;
+    throw this.#client.error(answer);
+  }
+
+  async write(name: string, bytes: Uint8Array): Promise<void> {
+    checkFileName(name);
+    const answer = await this.#client.send({ method: 'PUT', key: this.#folder + name, body: bytes });
+    if (answer.status !== 200) throw this.#client.error(answer);
+  }
+
+  async create(name: string, bytes: Uint8Array): Promise<boolean> {
+    // Stores that ignore or refuse the condition are right at least for a file that was there before.
+    if ((await this.#get(name)) !== null) return false;
+    const writer = randomUUID();
+    const headers = { 'if-none-match': '*', [WRITER]: writer };
+    const answer = await this.#client.send({ method: 'PUT', key: this.#folder + name, headers, body: bytes });
+    if (answer.status === 200) return true;
+    if (answer.status === NOT_IMPLEMENTED || errorCode(answer) === 'NotImplemented') {
+      await this.write(name, bytes);
+      return true;
+    }
+    if (answer.status !== 412) throw this.#client.error(answer);
+    // The answer to an earlier attempt may have been lost, so the file may be ours.
+    return (await this.#get(name))?.headers.get(WRITER) === writer;
+  }
+
+  async remove(name: string): Promise<void> {
+    checkFileName(name);
+    const answer = await this.#client.send({ method: 'DELETE', key: this.#folder + name });
+    const isAbsent = answer.status === 404 && ['NoSuchKey', ''].includes(errorCode(answer));
+    if (answer.status !== 204 && answer.status !== 200 && !isAbsent) throw this.#client.error(answer);
+  }
+}

@@ -1,0 +1,169 @@
+import { copyBytes } from '../base/bytes.js';
+import { CairnError } from '../base/errors.js';
+import type { PinnedTimestamp } from './timestamps/read-timestamps.js';
+import { partitionOfRange } from '../base/placement.js';
+import type { PartRange } from '../codec/part-protocol.js';
+import type { Engine } from '../engine/engine.js';
+import type { Revision } from '../lsm/row-key.js';
+import type { Clock } from '../ports/clock.js';
+import type { Group } from '../groups/group.js';
+import type { TimestampPins } from './timestamp-pins.js';
+import { NodeScan } from './node-scan.js';
+import { indexesOf, type PartReads, type WantedKey } from './parts/part-reads.js';
+import { PartScan } from './parts/part-scan.js';
+import { PartSource } from './parts/part-source.js';
+import { readVersion } from './read-version.js';
+import type { RunReads } from './runs/run-reads.js';
+import { TableReads } from './table-reads.js';
+import type { MultiGetResult, Scan, ScanOptions } from '../service/service.js';
+import type { Gate } from '../transactions/lock-gate.js';
+import { keyName } from '../commands/key.js';
+
+export interface SnapshotReadsOptions {
+  readonly groups: readonly Group[];
+  readonly engine: Engine;
+  readonly clock: Clock;
+  readonly instants: TimestampPins;
+  /** Reads partitions from other nodes. Without it, this node must have all partitions. */
+  readonly parts: PartReads | null;
+  /** The same for large pieces. */
+  readonly runs?: RunReads | null;
+  /** As in NodeScanOptions. */
+  readonly gate?: Gate;
+}
+
+/** For a scan that does not say how many. */
+const EXPECTED_ITEMS = 100;
+
+/** Reads several partitions at one instant, here and on other nodes. */
+export class SnapshotReads {
+  readonly #options: SnapshotReadsOptions;
+  readonly #allPartitions: readonly number[];
+
+  constructor(options: SnapshotReadsOptions) {
+    this.#options = options;
+    this.#allPartitions = options.groups.map(({ partition }) => partition);
+  }
+
+  /**
+   * Reads keys at `at`, or at an instant during this call if that is 0. The keys must not change.
+   * `everywhere` and `user`: as in ReadOptions.
+   */
+  get(wanted: readonly WantedKey[], at: Revision, everywhere = false, user?: string): Promise<MultiGetResult> {
+    const { groups, engine, parts } = this.#options;
+    const partitions = new Set(wanted.map(({ partition }) => partition));
+    return this.#readAt(at, everywhere && at === 0 ? this.#allPartitions : [...partitions], async (instant) => {
+      const { revision } = instant;
+      const ownPartitions = [...partitions].filter((partition) => this.#isHere(instant, partition));
+      const passing = this.#passLocks(instant, ownPartitions, wanted);
+      if (passing !== null) await passing;
+      // A replica may have left meanwhile. One that has just caught up has not passed its locks.
+      const here = wanted.filter(
+        ({ partition }) => ownPartitions.includes(partition) && this.#isHere(instant, partition),
+      );
+      const elsewhere = wanted.filter((each) => !here.includes(each));
+      const reads = here.map(async (each) => {
+        each.found = await readVersion(engine, groups[each.partition]!, each.key, revision);
+      });
+      if (elsewhere.length > 0) reads.push(parts!.get(instant, elsewhere, user));
+      await Promise.all(reads);
+      instant.release();
+      return { revision, versions: wanted.map(({ found }) => found) };
+    });
+  }
+
+  openScan(options: ScanOptions): Promise<Scan> {
+    const { parts } = this.#options;
+    const { reverse, keysOnly, expectedItems = EXPECTED_ITEMS } = options;
+    const startKey = copyBytes(options.startKey);
+    const endKey = options.endKey === null ? null : copyBytes(options.endKey);
+    const { countOnly, groups, user } = options;
+    const range: PartRange = {
+      startKey,
+      endKey,
+      reverse,
+      keysOnly,
+      ...(countOnly && { countOnly }),
+      ...(groups && { groups: { ...groups, delimiter: copyBytes(groups.delimiter) } }),
+      ...(user !== undefined && { user }),
+    };
+    const only = partitionOfRange(startKey, endKey, this.#allPartitions.length);
+    const partitions = only < 0 ? this.#allPartitions : [only];
+    const isWide = options.everywhere === true && options.at === 0;
+    return this.#readAt(options.at, isWide ? this.#allPartitions : partitions, async (instant) => {
+      if (parts === null) return this.#scanAlone(instant, partitions, range);
+      const scan = new PartScan(instant, new PartSource(parts, instant, partitions, range));
+      if (!partitions.every((partition) => this.#isHere(instant, partition)))
+        await scan.begin(countOnly ? 1 : expectedItems);
+      return scan;
+    });
+  }
+
+  /** All keys at an instant during this call. The caller must `close` it. */
+  async openTables(): Promise<TableReads> {
+    return new TableReads(this.#options, await this.#options.instants.pin(0, this.#allPartitions));
+  }
+
+  /** For the partitions that are read here. Other nodes do the same for theirs. */
+  #passLocks(
+    instant: PinnedTimestamp,
+    partitions: readonly number[],
+    wanted: readonly WantedKey[],
+  ): Promise<void> | null {
+    const { groups, gate } = this.#options;
+    if (gate === undefined) return null;
+    // Most reads meet no lock and need no set.
+    let names: ReadonlySet<string> | null = null;
+    const isWanted = (key: Uint8Array): boolean => {
+      names ??= new Set(wanted.map((each) => keyName(each.key)));
+      return names.has(keyName(key));
+    };
+    return gate.pass(
+      partitions.map((partition) => groups[partition]!),
+      instant.revision,
+      isWanted,
+    );
+  }
+
+  /** Whether the replica here has all that the instant shows. */
+  #isHere({ indexes }: PinnedTimestamp, partition: number): boolean {
+    return this.#options.groups[partition]!.appliedIndex >= indexes.get(partition)!;
+  }
+
+  #scanAlone(instant: PinnedTimestamp, partitions: readonly number[], scan: PartRange): NodeScan {
+    const { groups, engine, clock, gate } = this.#options;
+    return new NodeScan({
+      engine,
+      clock,
+      groups: partitions.map((partition) => groups[partition]!),
+      indexes: indexesOf(instant, partitions),
+      scan,
+      revision: instant.revision,
+      onClose: () => instant.release(),
+      ...(gate && { gate }),
+    });
+  }
+
+  /**
+   * `read` releases the instant, unless it fails. If the history at an instant that was chosen here
+   * is gone on another node, this tries again with a new instant.
+   */
+  async #readAt<T>(
+    at: Revision,
+    partitions: readonly number[],
+    read: (instant: PinnedTimestamp) => Promise<T>,
+  ): Promise<T> {
+    const { clock, instants, parts } = this.#options;
+    const deadlineMs = parts?.deadlineMs() ?? 0;
+    for (;;) {
+      const instant = await instants.pin(at, partitions);
+      try {
+        return await read(instant);
+      } catch (error) {
+        instant.release();
+        if (at !== 0 || !(error instanceof CairnError) || error.code !== 'history_gone') throw error;
+        if (clock.monotonicMs() >= deadlineMs) throw new CairnError('unavailable', error.message, { cause: error });
+      }
+    }
+  }
+}

@@ -1,0 +1,123 @@
+import { CairnError } from '../base/errors.js';
+import { instantOfTime, revisionToMs } from '../base/times.js';
+import type { GroupHost } from '../groups/group-host.js';
+import type { CompleteIndexes, ReadTimestamps, PinnedTimestamp } from './timestamps/read-timestamps.js';
+import type { Engine } from '../engine/engine.js';
+import { USER_DATA, type Revision } from '../lsm/row-key.js';
+import type { Group } from '../groups/group.js';
+import { sleep } from '../ports/backoff.js';
+import type { Clock } from '../ports/clock.js';
+import type { Key } from '../commands/key.js';
+import type { HistoryBegin } from './history-begin.js';
+import { historyGone } from './history-gone.js';
+
+export interface TimestampPinsOptions {
+  readonly host: GroupHost;
+  readonly engine: Engine;
+  readonly clock: Clock;
+  /** Asks the leaders on other nodes. Without it, this node must lead all partitions. */
+  readonly instants?: ReadTimestamps;
+  /** Without it the history reaches back to the floor. */
+  readonly historyBegin?: HistoryBegin;
+}
+
+/** The "now" of a client ends with its millisecond, and the client's clock may be ahead by this much. */
+const MAX_TIME_AHEAD_MS = 1000;
+
+/** Finds instants for reads of several partitions, and keeps their versions from compaction. */
+export class TimestampPins {
+  readonly #host: GroupHost;
+  readonly #engine: Engine;
+  readonly #clock: Clock;
+  readonly #instants: ReadTimestamps | null;
+  readonly #historyBegin: HistoryBegin | null;
+
+  constructor({ host, engine, clock, instants, historyBegin }: TimestampPinsOptions) {
+    this.#host = host;
+    this.#engine = engine;
+    this.#clock = clock;
+    this.#instants = instants ?? null;
+    this.#historyBegin = historyBegin ?? null;
+  }
+
+  /**
+   * Pins the instant `at`, or one during this call if `at` is 0. When it resolves, nothing new can
+   * commit at or below the instant in these partitions. The caller releases the pin. Rejects with
+   * `invalid_request` if `at` is in the future, with `history_gone` if it is too old, or with
+   * `unavailable`.
+   */
+  async pin(at: Revision, partitions: readonly number[]): Promise<PinnedTimestamp> {
+    if (at !== 0 && this.#historyBegin !== null) await this.#historyBegin.check(at);
+    const instants = this.#leadsAlone(partitions) ? null : this.#othersNeeded(partitions);
+    if (at === 0 && instants !== null) return instants.take(partitions);
+    const now = this.#host.now();
+    if (at > now) await this.untilPast('at', at, partitions);
+    const revision = at === 0 ? now : at;
+    const floor = this.#engine.historyFloor;
+    if (revision < floor) throw historyGone(revision, floor);
+    const pin = this.#engine.pinRevision(revision);
+    try {
+      const indexes = await (instants?.reach(revision, partitions) ?? this.#reachAlone(revision));
+      return { revision, release: () => pin.release(), indexes };
+    } catch (error) {
+      pin.release();
+      throw error;
+    }
+  }
+
+  /**
+   * Resolves when the instant is not in the future for these partitions. Waits for a time that is about
+   * to come: an earlier instant would miss writes that belong to it. Otherwise rejects with
+   * `invalid_request`, which names the parameter.
+   */
+  async untilPast(name: string, instant: Revision, partitions: readonly number[]): Promise<void> {
+    const latestClock = async (): Promise<Revision> =>
+      this.#leadsAlone(partitions) ? this.#host.now() : this.#othersNeeded(partitions).latestClock(partitions);
+    let now = await latestClock();
+    const aheadMs = revisionToMs(instant) - revisionToMs(now);
+    if (instant > now && instant === instantOfTime(revisionToMs(instant)) && aheadMs <= MAX_TIME_AHEAD_MS) {
+      // The revision clock runs a little slow while it is ahead of the wall clock.
+      await sleep(this.#clock, Math.ceil((aheadMs + 1) * 1.1));
+      now = await latestClock();
+    }
+    if (instant <= now) return;
+    throw new CairnError('invalid_request', `${name}: revision ${instant} is in the future; now is ${now}`, {
+      extra: { currentRevision: now },
+    });
+  }
+
+  /** The replica here has everything that will ever be below this revision in the partition. */
+  completeUpTo(partition: number): Revision {
+    if (this.#instants !== null) return this.#instants.completeUpTo(partition);
+    const group = this.#host.groups[partition]!;
+    return group.pendingCount === 0 ? Infinity : group.pendingAt(0).entry.revision;
+  }
+
+  /**
+   * For a read of this key at `now` that met a version that expired at `expiry`. Resolves when
+   * every write of the key from before the expiry is decided and applied here.
+   */
+  async complete(group: Group, key: Key, expiry: Revision, now: Revision): Promise<void> {
+    if (this.#instants !== null) await this.#instants.complete(group.partition, expiry, now);
+    else if (group.findUnapplied(USER_DATA, key)) await this.#host.whenApplied(group);
+  }
+
+  #leadsAlone(partitions: readonly number[]): boolean {
+    return partitions.every((partition) => this.#host.leadsAlone(this.#host.groups[partition]!));
+  }
+
+  #othersNeeded(partitions: readonly number[]): ReadTimestamps {
+    if (this.#instants !== null) return this.#instants;
+    // This node is alone, and its first entries are not applied yet.
+    throw this.#host.notServing(this.#host.groups[partitions[0]!]!);
+  }
+
+  async #reachAlone(revision: Revision): Promise<CompleteIndexes> {
+    const bound = this.#host.rely(revision);
+    if (bound !== null) await bound;
+    if (this.#host.unappliedEntries > 0) await this.#host.barrier();
+    // By partition. An array, as a map would cost each scan of a few items microseconds.
+    const indexes = this.#host.groups.map(({ appliedIndex }) => appliedIndex);
+    return { get: (partition) => indexes[partition] };
+  }
+}

@@ -1,0 +1,389 @@
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { failpoint } from '../../base/failpoints.js';
+import type { TimestampResponse, TimestampRequest } from '../../codec/timestamp-protocol.js';
+import type { Engine } from '../../engine/engine.js';
+import type { RevisionPin } from '../../engine/tree/history.js';
+import type { Revision } from '../../lsm/row-key.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Random } from '../../ports/random.js';
+import type { LeaderCache } from '../../cluster/members/leader-cache.js';
+import type { GroupHost } from '../../groups/group-host.js';
+import { allReached, IS_BEHIND, overtaken } from './all-reached.js';
+import type { CommitFences } from './commit-fences.js';
+import { addIndexes, HOLD_ENDED, TimestampRound, NO_FIELDS, type AskNode, type Confirmed } from './timestamp-round.js';
+import { SharedRounds } from './shared-rounds.js';
+
+/**
+ * How long leaders hold commits back for one attempt. Doubles when that was too short, and halves
+ * after success.
+ */
+const HOLD_MS = 50;
+const LONGEST_HOLD_MS = 800;
+/** How long leaders may take to show, without a hold, that they can commit. */
+const SETTLE_MS = LONGEST_HOLD_MS;
+/** An answer may take this much longer than the hold. Then a new attempt may find a new leader. */
+const ANSWER_MS = 450;
+const FIRST_PAUSE_MS = 5;
+const LAST_PAUSE_MS = 100;
+
+/**
+ * By partition: the log index that a replica, here or on another node, must have applied to serve a
+ * read at the instant.
+ */
+export type CompleteIndexes = Pick<ReadonlyMap<number, number>, 'get'>;
+
+export interface PinnedTimestamp extends RevisionPin {
+  readonly indexes: CompleteIndexes;
+}
+
+export interface ReadTimestampsOptions {
+  readonly nodeId: string;
+  readonly host: Pick<GroupHost, 'groups' | 'now' | 'leaderOf' | 'notServing' | 'whenReached'>;
+  readonly engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
+  /** For the leaders on this node. */
+  readonly holds: Pick<CommitFences, 'handle'>;
+  /** Asks another node. */
+  readonly ask: AskNode;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly requestTimeoutMs: number;
+  /**
+   * How long to wait for the replicas here, if other nodes can serve the read too. By default there
+   * is no limit.
+   */
+  readonly patienceMs?: number;
+  /** Told to look for the leaders again after a failure. */
+  readonly directory: Pick<LeaderCache, 'hurry'>;
+}
+
+/**
+ * Finds instants at which this node can read partitions that other nodes lead. A read at an instant
+ * that this class chooses is strictly serializable. A read at a revision that a client names is the
+ * same each time. README.md says why.
+ */
+export class ReadTimestamps {
+  readonly #options: ReadTimestampsOptions;
+  readonly #clock: Clock;
+  readonly #rounds: SharedRounds<Confirmed>;
+  /** Further attempts, by the nodes that they need. */
+  readonly #roundsAgain = new Map<string, SharedRounds<Confirmed>>();
+  /**
+   * By partition: a replica that has applied `#completeIndex` has everything that will ever be at
+   * or below the revision `#complete`.
+   */
+  readonly #complete: Float64Array;
+  readonly #completeIndex: Float64Array;
+  /**
+   * By partition: the index that the replica here did not apply in time. Until it has, no read
+   * waits.
+   */
+  readonly #missed: Float64Array;
+  /** By partition: the newest call of `complete` in progress. */
+  readonly #completing = new Map<number, { readonly upTo: Revision; readonly done: Promise<void> }>();
+  #holdMs = HOLD_MS;
+  /** No hold begins before this time: after one that was too short, writes go on for as long. */
+  #restUntilMs = -Infinity;
+  /** Since the start. */
+  rounds = 0;
+  failedRounds = 0;
+  /** Rounds that failed because a hold was too short. */
+  endedHolds = 0;
+  /** Rounds that were repeated with the homes of transactions. */
+  repeatedRounds = 0;
+
+  constructor(options: ReadTimestampsOptions) {
+    this.#options = options;
+    this.#clock = options.clock;
+    this.#rounds = new SharedRounds(options.clock, (partitions, onHeld) => this.#round(partitions, onHeld, false));
+    this.#complete = new Float64Array(options.host.groups.length);
+    this.#completeIndex = new Float64Array(options.host.groups.length);
+    this.#missed = new Float64Array(options.host.groups.length);
+  }
+
+  /**
+   * Chooses an instant between the begin and the end of this call, and pins it until the caller
+   * releases it. Rejects with `unavailable` after the request timeout.
+   */
+  take(partitions: readonly number[]): Promise<PinnedTimestamp> {
+    return this.#untilDeadline(async (attempt) => {
+      const { engine } = this.#options;
+      // Throws if one of the partitions has no leader. Readers of other partitions are not
+      // affected.
+      const leaders = this.#leaders(partitions);
+      const round = attempt === 0 ? this.#rounds.join(partitions) : this.#again(leaders, partitions);
+      const { revision, indexes } = await round;
+      if (revision < engine.historyFloor) throw overtaken();
+      const pin = engine.pinRevision(revision);
+      try {
+        const complete = await this.#bringHere(partitions, indexes, revision);
+        return { revision, release: () => pin.release(), indexes: complete };
+      } catch (error) {
+        pin.release();
+        throw error;
+      }
+    });
+  }
+
+  /**
+   * Resolves when a read of these partitions at `revision` shows the same now and later. The caller
+   * has pinned `revision`, which lies in the past.
+   */
+  async reach(revision: Revision, partitions: readonly number[]): Promise<CompleteIndexes> {
+    const isKnown = partitions.every((partition) => this.#isComplete(partition, revision));
+    if (isKnown || bugPlanted('cluster-past-without-round')) return this.#completeIndexes(partitions);
+    return this.#untilDeadline(async () => {
+      const indexes = new Map<number, number>();
+      const request = { ...NO_FIELDS, step: 'reach', revision } as const;
+      await this.#askLeaders(partitions, request, HOLD_MS + ANSWER_MS, (nodeId, led, answer) =>
+        addIndexes(indexes, nodeId, led, answer),
+      );
+      return this.#bringHere(partitions, indexes, revision);
+    });
+  }
+
+  /** For the replica here if it is read, otherwise for those on other nodes. */
+  #isComplete(partition: number, revision: Revision): boolean {
+    const isRead = this.#options.host.groups[partition]!.isCurrent;
+    return (isRead ? this.completeUpTo(partition) : this.#complete[partition]!) >= revision;
+  }
+
+  /**
+   * The replica here has everything that will ever be at or below this revision in the partition.
+   */
+  completeUpTo(partition: number): Revision {
+    // The replica here may be new, or it has not applied the index that other nodes have.
+    const { appliedIndex } = this.#options.host.groups[partition]!;
+    return appliedIndex < this.#completeIndex[partition]! ? 0 : this.#complete[partition]!;
+  }
+
+  /**
+   * For a read at `now` that met a version that expired at `expiry`. Resolves when every write from
+   * before the expiry is decided and applied here. Otherwise an uncommitted one could take effect
+   * after the answer "absent". Reads that come at the same time share one call.
+   */
+  complete(partition: number, expiry: Revision, now: Revision): Promise<void> {
+    const coming = this.#completing.get(partition);
+    if (coming !== undefined && coming.upTo >= expiry) return coming.done;
+    const over = (): void => {
+      if (this.#completing.get(partition) === completing) this.#completing.delete(partition);
+    };
+    const { host } = this.#options;
+    const done = this.reach(now, [partition]).then(async (indexes) => {
+      // The read looks again on this node, so its replica must have applied it.
+      await host.whenReached(host.groups[partition]!, indexes.get(partition)!);
+    });
+    const completing = { upTo: now, done: done.finally(over) };
+    this.#completing.set(partition, completing);
+    return completing.done;
+  }
+
+  /** The latest clock of this node and of the nodes that lead these partitions. */
+  async latestClock(partitions: readonly number[]): Promise<Revision> {
+    return this.#untilDeadline(async () => {
+      let latest = this.#options.host.now();
+      const request = { ...NO_FIELDS, step: 'now' } as const;
+      await this.#askLeaders(partitions, request, HOLD_MS + ANSWER_MS, (_nodeId, _led, { revision }) => {
+        latest = Math.max(latest, revision);
+      });
+      return latest;
+    });
+  }
+
+  /**
+   * The first attempt may have failed because of a leader that this read does not need. So only
+   * reads that need the same leaders share the next ones.
+   */
+  async #again(leaders: ReadonlyMap<string, unknown>, partitions: readonly number[]): Promise<Confirmed> {
+    const key = [...leaders.keys()].sort((a, b) => (a < b ? -1 : 1)).join(' ');
+    let rounds = this.#roundsAgain.get(key);
+    if (rounds === undefined) {
+      rounds = new SharedRounds(this.#clock, (all, onHeld) => this.#round(all, onHeld, true));
+      this.#roundsAgain.set(key, rounds);
+    }
+    try {
+      return await rounds.join(partitions);
+    } finally {
+      if (rounds.isIdle && this.#roundsAgain.get(key) === rounds) this.#roundsAgain.delete(key);
+    }
+  }
+
+  async #round(partitions: readonly number[], onHeld: () => void, isAgain: boolean): Promise<Confirmed> {
+    const { host, engine } = this.#options;
+    if (isAgain || this.#holdMs > HOLD_MS) {
+      // Without a hold, so that writes elsewhere don't wait for a leader that is silent or can't
+      // commit.
+      await this.#askLeaders(partitions, { ...NO_FIELDS, step: 'reach', revision: host.now() }, SETTLE_MS, () => {});
+    }
+    const restMs = this.#restUntilMs - this.#clock.monotonicMs();
+    if (restMs > 0) await this.#sleep(restMs);
+    const from = Math.max(host.now(), engine.historyFloor);
+    const holdMs = this.#holdMs;
+    const pin = engine.pinRevision(from);
+    this.rounds++;
+    try {
+      const run = (held: readonly number[]): Promise<Confirmed> =>
+        new TimestampRound({
+          leaders: this.#leaders(held),
+          from,
+          holdMs,
+          timeoutMs: holdMs + ANSWER_MS,
+          ask: (nodeId, request, timeoutMs) => this.#ask(nodeId, request, timeoutMs),
+          onHeld,
+        }).run();
+      const confirmed = await this.#withHomes(partitions, run);
+      this.#holdMs = Math.max(HOLD_MS, holdMs / 2);
+      return confirmed;
+    } catch (error) {
+      this.failedRounds++;
+      if (error instanceof CairnError && error.code === HOLD_ENDED) {
+        this.endedHolds++;
+        this.#holdMs = Math.max(this.#holdMs, Math.min(2 * holdMs, LONGEST_HOLD_MS));
+        this.#restUntilMs = this.#clock.monotonicMs() + holdMs;
+      }
+      throw error;
+    } finally {
+      // By then the reads that share the round have pinned its instant.
+      this.#clock.defer(() => pin.release());
+    }
+  }
+
+  /**
+   * Whether a locked key has changed is decided in the home of its transaction. So the homes must
+   * hold too, and the round is repeated if one did not (rule instants-hold-homes).
+   */
+  async #withHomes(
+    partitions: readonly number[],
+    run: (held: readonly number[]) => Promise<Confirmed>,
+  ): Promise<Confirmed> {
+    let held = partitions;
+    for (;;) {
+      const confirmed = await run(held);
+      const missing = [...confirmed.homes].filter((home) => !confirmed.indexes.has(home));
+      if (missing.length === 0) return confirmed;
+      this.repeatedRounds++;
+      held = [...held, ...missing];
+    }
+  }
+
+  /**
+   * Waits until the replicas here have applied these indexes, but at most `patienceMs`: other nodes
+   * have the data too.
+   */
+  async #bringHere(
+    partitions: readonly number[],
+    indexes: ReadonlyMap<number, number>,
+    revision: Revision,
+  ): Promise<CompleteIndexes> {
+    const { groups } = this.#options.host;
+    const here = partitions.filter((partition) => {
+      const { isCurrent, appliedIndex } = groups[partition]!;
+      return isCurrent && appliedIndex >= this.#missed[partition]!;
+    });
+    const needed = bugPlanted('cluster-scan-before-applied') ? () => 0 : (partition: number) => indexes.get(partition)!;
+    const reached = allReached(
+      this.#options,
+      here.map((partition) => groups[partition]!),
+      here.map(needed),
+      revision,
+      this.#options.patienceMs ?? Infinity,
+    );
+    // Mostly there is nothing to wait for.
+    if (reached !== null) {
+      await reached.catch((error: unknown) => {
+        if (!(error instanceof CairnError) || error.code !== IS_BEHIND) throw error;
+        for (const partition of here) {
+          const index = needed(partition);
+          if (groups[partition]!.appliedIndex < index) this.#missed[partition] = index;
+        }
+      });
+    }
+    for (const partition of partitions) {
+      if (this.#complete[partition]! >= revision) continue;
+      this.#complete[partition] = revision;
+      this.#completeIndex[partition] = needed(partition);
+    }
+    return this.#completeIndexes(partitions);
+  }
+
+  #completeIndexes(partitions: readonly number[]): CompleteIndexes {
+    return new Map(partitions.map((partition) => [partition, this.#completeIndex[partition]!]));
+  }
+
+  // --- Asking.
+
+  #leaders(partitions: readonly number[]): ReadonlyMap<string, readonly number[]> {
+    const { host } = this.#options;
+    const leaders = new Map<string, number[]>();
+    for (const partition of partitions) {
+      const group = host.groups[partition]!;
+      const nodeId = host.leaderOf(group);
+      if (nodeId === null) throw host.notServing(group);
+      const led = leaders.get(nodeId);
+      if (led === undefined) leaders.set(nodeId, [partition]);
+      else led.push(partition);
+    }
+    return leaders;
+  }
+
+  async #askLeaders(
+    partitions: readonly number[],
+    request: TimestampRequest,
+    timeoutMs: number,
+    onAnswer: (nodeId: string, led: readonly number[], answer: TimestampResponse) => void,
+  ): Promise<void> {
+    await Promise.all(
+      Array.from(this.#leaders(partitions), async ([nodeId, led]) => {
+        const answer = await this.#ask(nodeId, { ...request, partitions: led }, timeoutMs);
+        onAnswer(nodeId, led, answer);
+      }),
+    );
+  }
+
+  #ask(nodeId: string, request: TimestampRequest, timeoutMs: number): Promise<TimestampResponse> {
+    const { nodeId: self, holds, ask } = this.#options;
+    failpoint('cluster-instant-asked');
+    const answer = nodeId === self ? holds.handle(request) : ask(nodeId, request, timeoutMs).catch(lost);
+    return new Promise((resolve, reject) => {
+      const timer = this.#clock.setTimer(timeoutMs, () =>
+        reject(new CairnError('unavailable', `node "${nodeId}" did not answer a scan within ${timeoutMs} ms`)),
+      );
+      answer.finally(() => timer.cancel()).then(resolve, reject);
+    });
+  }
+
+  /** Repeats `work` after random pauses until the request timeout. */
+  async #untilDeadline<T>(work: (attempt: number) => Promise<T>): Promise<T> {
+    const { random, requestTimeoutMs } = this.#options;
+    const deadlineMs = this.#clock.monotonicMs() + requestTimeoutMs;
+    for (let attempt = 0; ; attempt++) {
+      try {
+        return await work(attempt);
+      } catch (error) {
+        // A node of another version would answer the same again.
+        if (!(error instanceof CairnError) || error.code === 'protocol_error') throw error;
+        this.#options.directory.hurry();
+        const longestMs = Math.min(LAST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** Math.min(attempt, 10));
+        const pauseMs = 1 + (random.uint32() / 2 ** 32) * longestMs;
+        if (this.#clock.monotonicMs() + pauseMs >= deadlineMs) {
+          const text = `could not read several partitions at one instant within ${requestTimeoutMs} ms: ${error.message}`;
+          throw new CairnError('unavailable', text, { cause: error });
+        }
+        await this.#sleep(pauseMs);
+      }
+    }
+  }
+
+  #sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => void this.#clock.setTimer(ms, resolve));
+  }
+}
+
+/**
+ * A lost question and an ended hold share one error code. Only the leader may report an ended hold,
+ * so a lost question becomes `unavailable`.
+ */
+function lost(error: unknown): never {
+  if (!(error instanceof CairnError) || error.extra?.['outcome'] !== 'unknown') throw error;
+  throw new CairnError('unavailable', error.message, { cause: error });
+}

@@ -1,0 +1,138 @@
+import { AssertionFailure } from '../../base/assert.js';
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import {
+  decodeTimestampResponse,
+  decodeTimestampRequest,
+  encodeTimestampResponse,
+  encodeTimestampRequest,
+  type TimestampResponse,
+  type TimestampRequest,
+} from '../../codec/timestamp-protocol.js';
+import { peerWire } from '../../codec/peer-protocol.js';
+import type { Revision } from '../../lsm/row-key.js';
+import type { Rpc } from '../../peers/rpc.js';
+
+/** The code of the error when a hold has ended by itself before it was confirmed. */
+export const HOLD_ENDED = 'deadline_exceeded';
+
+export const INSTANT: Rpc<TimestampRequest, TimestampResponse> = {
+  number: peerWire.Rpc.INSTANT,
+  question: { encode: encodeTimestampRequest, decode: decodeTimestampRequest },
+  answer: { encode: encodeTimestampResponse, decode: decodeTimestampResponse },
+};
+
+/** Asks the leaders on a node, which may be this one. Rejects with a CairnError. */
+export type AskNode = (nodeId: string, request: TimestampRequest, timeoutMs: number) => Promise<TimestampResponse>;
+
+export interface TimestampRoundOptions {
+  /** The partitions to read, by the node that leads them. */
+  readonly leaders: ReadonlyMap<string, readonly number[]>;
+  /** This node's clock. */
+  readonly from: Revision;
+  /** Holds end by themselves after this time. */
+  readonly holdMs: number;
+  /** For each answer. */
+  readonly timeoutMs: number;
+  readonly ask: AskNode;
+  /** All leaders hold. Later reads can't join, as they may have seen something newer. */
+  readonly onHeld: () => void;
+}
+
+export interface Confirmed {
+  /** At some moment of the round, exactly the entries at or below this were committed. */
+  readonly revision: Revision;
+  /** By partition: the log index at which a replica has all these entries. */
+  readonly indexes: ReadonlyMap<number, number>;
+  /** The homes of transactions that have locked keys of these partitions. */
+  readonly homes: ReadonlySet<number>;
+}
+
+interface HeldNode {
+  readonly nodeId: string;
+  readonly partitions: readonly number[];
+  readonly hold: number;
+  readonly revision: Revision;
+  readonly settled: boolean;
+}
+
+/**
+ * One attempt to find an instant: raise, lift if the leaders' answers differ, confirm. Any failure
+ * ends the attempt and its holds, so that writes don't wait longer.
+ */
+export class TimestampRound {
+  readonly #options: TimestampRoundOptions;
+  #failed = false;
+  readonly #held: HeldNode[] = [];
+  readonly #homes = new Set<number>();
+
+  constructor(options: TimestampRoundOptions) {
+    this.#options = options;
+  }
+
+  async run(): Promise<Confirmed> {
+    try {
+      const { leaders, onHeld } = this.#options;
+      await Promise.all(Array.from(leaders, ([nodeId, partitions]) => this.#raise(nodeId, partitions)));
+      const revision = this.#highest();
+      await Promise.all(this.#held.map((node) => this.#lift(node, revision)));
+      onHeld();
+      const indexes = new Map<number, number>();
+      await Promise.all(this.#held.map((node) => this.#confirm(node, indexes)));
+      return { revision, indexes, homes: this.#homes };
+    } catch (error) {
+      this.#failed = true;
+      for (const node of this.#held) this.#release(node);
+      throw error;
+    }
+  }
+
+  async #raise(nodeId: string, partitions: readonly number[]): Promise<void> {
+    const { from, holdMs } = this.#options;
+    const { hold, revision, settled } = await this.#ask(nodeId, { step: 'raise', revision: from, holdMs, partitions });
+    const node = { nodeId, partitions, hold, revision, settled };
+    if (this.#failed) this.#release(node);
+    else this.#held.push(node);
+  }
+
+  #highest(): Revision {
+    if (bugPlanted('cluster-instant-of-one-node')) return this.#held[0]!.revision;
+    return this.#held.reduce((highest, { revision }) => Math.max(highest, revision), 0);
+  }
+
+  async #lift({ nodeId, hold, revision: heldAt, settled }: HeldNode, revision: Revision): Promise<void> {
+    if (heldAt < revision || !settled) await this.#ask(nodeId, { step: 'lift', hold, revision });
+  }
+
+  async #confirm({ nodeId, partitions, hold }: HeldNode, indexes: Map<number, number>): Promise<void> {
+    const answer = await this.#ask(nodeId, { step: 'confirm', hold });
+    addIndexes(indexes, nodeId, partitions, answer);
+    for (const home of answer.homes) this.#homes.add(home);
+  }
+
+  #release({ nodeId, hold }: HeldNode): void {
+    this.#ask(nodeId, { step: 'release', hold }).catch((error: unknown) => {
+      if (error instanceof AssertionFailure) throw error;
+    });
+  }
+
+  #ask(nodeId: string, fields: Partial<TimestampRequest> & Pick<TimestampRequest, 'step'>): Promise<TimestampResponse> {
+    return this.#options.ask(nodeId, { ...NO_FIELDS, ...fields }, this.#options.timeoutMs);
+  }
+}
+
+export const NO_FIELDS = { revision: 0, hold: 0, holdMs: 0, partitions: [] } as const;
+
+/** Adds the indexes of an answer to `confirm` or `reach`. */
+export function addIndexes(
+  indexes: Map<number, number>,
+  nodeId: string,
+  partitions: readonly number[],
+  answer: TimestampResponse,
+): void {
+  if (answer.indexes.length !== partitions.length) {
+    const found = `expected the indexes of ${partitions.length} partitions from ${nodeId}, found ${answer.indexes.length}`;
+    throw new CairnError('protocol_error', found);
+  }
+  partitions.forEach((partition, i) => indexes.set(partition, answer.indexes[i]!));
+}

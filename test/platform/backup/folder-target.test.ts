@@ -1,0 +1,157 @@
+import assert from 'node:assert/strict';
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import fs from 'node:fs/promises';
+import os from 'node:os';
+import path from 'node:path';
+import { test } from 'node:test';
+import { folderError } from '../../../src/platform/backup/folder-error.js';
+import { FolderTarget } from '../../../src/platform/backup/folder-target.js';
+import { NodeClock } from '../../../src/platform/node-clock.js';
+import { untilReal } from '../../ports/port-world.js';
+
+async function inFolder(body: (folder: string, place: FolderTarget) => Promise<void>): Promise<void> {
+  const folder = await fs.mkdtemp(path.join(os.tmpdir(), 'cairn-backup-'));
+  try {
+    await body(folder, new FolderTarget(folder, new NodeClock()));
+  } finally {
+    await fs.rm(folder, { recursive: true, force: true });
+  }
+}
+
+/** Another process, which runs `script` with `place`. */
+function startWriter(folder: string, script: string): ChildProcess {
+  const url = (file: string): string => JSON.stringify(new URL(`../../../src/platform/${file}`, import.meta.url).href);
+  const setup = `
+    const { FolderPlace } = await import(${url('backup/folder-place.js')});
+    const { NodeClock } = await import(${url('node-clock.js')});
+    const place = new FolderPlace(${JSON.stringify(folder)}, new NodeClock());`;
+  const args = ['--input-type=module', '--eval', setup + script];
+  return spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+}
+
+test('of processes that create the same files at once, one succeeds with each', () =>
+  inFolder(async (folder, place) => {
+    const count = 50;
+    const wins = await Promise.all(
+      ['a', 'b', 'c'].map(async (writer) => {
+        const script = `
+          const won = [];
+          for (let i = 0; i < ${count}; i++) if (await place.create('f/' + i, Buffer.from('${writer}'))) won.push(i);
+          console.log(JSON.stringify(won));`;
+        const child = startWriter(folder, script);
+        let output = '';
+        child.stdout!.on('data', (chunk) => (output += String(chunk)));
+        await once(child, 'close');
+        return (JSON.parse(output) as number[]).map((file) => ({ file, writer }));
+      }),
+    );
+    assert.equal(wins.flat().length, count);
+    for (const { file, writer } of wins.flat())
+      assert.equal(String(Buffer.from((await place.read(`f/${file}`))!)), writer);
+  }));
+
+test('kill -9 in the middle of a file leaves no part of it under its name', () =>
+  inFolder(async (folder, place) => {
+    const bytes = 100_000_000;
+    const child = startWriter(folder, `await place.create('marker', Buffer.alloc(${bytes}, 1));`);
+    await untilAsync(async () => (await fs.readdir(folder)).length > 0);
+    child.kill('SIGKILL');
+    await once(child, 'close');
+    assert.deepEqual(await place.list(''), []);
+    assert.equal((await fs.readdir(folder)).length, 1);
+    assert.equal(await place.create('marker', Buffer.from('whole')), true);
+    assert.deepEqual(await place.list(''), [{ name: 'marker', bytes: 5 }]);
+  }));
+
+async function untilAsync(condition: () => Promise<boolean>): Promise<void> {
+  while (!(await condition())) await untilReal(() => true);
+}
+
+test('what a writer has left behind is removed after a day', () =>
+  inFolder(async (folder, place) => {
+    const [old, young] = ['.cairn-part-1', '.cairn-part-2'].map((name) => path.join(folder, name));
+    for (const file of [old!, young!]) await fs.writeFile(file, 'x');
+    const yesterday = Date.now() / 1000 - 25 * 3600;
+    await fs.utimes(old!, yesterday, yesterday);
+    await place.write('a/b', Buffer.from('x'));
+    assert.deepEqual((await fs.readdir(folder)).sort(), ['.cairn-part-2', 'a']);
+  }));
+
+test('a folder that is missing is an error for every call', () =>
+  inFolder(async (folder) => {
+    const missing = path.join(folder, 'mount');
+    const place = new FolderTarget(missing, new NodeClock());
+    const refusal = (error: Error & { code?: string }): boolean =>
+      error.code === 'unavailable' &&
+      error.message.startsWith(
+        `folder ${missing}: expected a folder that exists and is mounted on this node, found ENOENT`,
+      );
+    await assert.rejects(place.list(''), refusal);
+    await assert.rejects(place.read('a'), refusal);
+    await assert.rejects(place.write('a', Buffer.from('x')), refusal);
+    await assert.rejects(place.create('a', Buffer.from('x')), refusal);
+    await assert.rejects(place.remove('a'), refusal);
+    assert.deepEqual(await fs.readdir(folder), []);
+  }));
+
+test('another, empty folder in the same place gets no files, as a mount is missing', () =>
+  inFolder(async (folder) => {
+    const mount = path.join(folder, 'mount');
+    await fs.mkdir(mount);
+    const place = new FolderTarget(mount, new NodeClock());
+    await place.create('marker', Buffer.from('x'));
+    await fs.rename(mount, path.join(folder, 'unmounted'));
+    await fs.mkdir(mount);
+    const refusal = { code: 'unavailable', message: /found another, empty folder; is it still mounted\?$/ };
+    await assert.rejects(place.write('changes/1', Buffer.from('x')), refusal);
+    await assert.rejects(place.create('marker', Buffer.from('x')), refusal);
+    assert.deepEqual(await fs.readdir(mount), []);
+    await fs.rmdir(mount);
+    await fs.rename(path.join(folder, 'unmounted'), mount);
+    await place.write('changes/1', Buffer.from('x'));
+  }));
+
+test('links in the folder lead nowhere', () =>
+  inFolder(async (outside) =>
+    inFolder(async (folder, place) => {
+      await fs.writeFile(path.join(outside, 'secret'), 'x');
+      await fs.symlink(outside, path.join(folder, 'base'));
+      await fs.symlink(path.join(outside, 'secret'), path.join(folder, 'file'));
+      await fs.symlink(path.join(outside, 'new'), path.join(folder, 'dangling'));
+      assert.deepEqual(await place.list(''), []);
+      await assert.rejects(place.read('base/secret'), { code: 'unavailable', message: /found a link to/ });
+      await assert.rejects(place.write('base/deep/er', Buffer.from('y')), /found a link to/);
+      await assert.rejects(place.remove('base/secret'), /found a link to/);
+      await assert.rejects(place.read('file'), { code: 'unavailable', message: /ELOOP/ });
+      assert.equal(await place.create('dangling', Buffer.from('y')), false);
+      await place.write('file', Buffer.from('mine'));
+      assert.deepEqual(await fs.readdir(outside), ['secret']);
+      assert.equal(await fs.readFile(path.join(outside, 'secret'), 'utf8'), 'x');
+    }),
+  ));
+
+test('a folder that is itself a link works', () =>
+  inFolder(async (folder) => {
+    await fs.mkdir(path.join(folder, 'disk'));
+    await fs.symlink('disk', path.join(folder, 'link'));
+    const place = new FolderTarget(path.join(folder, 'link'), new NodeClock());
+    await place.write('a/b', Buffer.from('x'));
+    assert.equal(await fs.readFile(path.join(folder, 'disk/a/b'), 'utf8'), 'x');
+  }));
+
+const ERRORS: readonly (readonly [string, string, RegExp])[] = [
+  ['ENOSPC', 'disk_full', /expected free space, found ENOSPC/],
+  ['EDQUOT', 'disk_full', /expected free space, found EDQUOT/],
+  ['EACCES', 'unavailable', /expected user \d+ of this process to have the right to read and write, found EACCES/],
+  ['EROFS', 'unavailable', /not read-only \(under systemd, ReadWritePaths=.*found EROFS/],
+  ['ESTALE', 'unavailable', /expected it to work, found ESTALE/],
+];
+for (const [code, expected, message] of ERRORS) {
+  test(`${code} becomes an error that names the folder`, () => {
+    const found = folderError('/mnt/backup', Object.assign(new Error(`${code}: reason`), { code }));
+    assert.equal(found.code, expected);
+    assert.match(found.message, /^folder \/mnt\/backup: /);
+    assert.match(found.message, message);
+  });
+}

@@ -1,0 +1,239 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { inspect } from 'node:util';
+import { S3Target, type S3TargetOptions } from '../../../src/platform/backup/s3-target.js';
+import { NodeRandom } from '../../../src/platform/node-random.js';
+import { PromptClock } from './prompt-clock.js';
+import { always, BUCKET, CREDENTIALS, REGION, S3Server, type S3Fault } from './s3-server.js';
+
+interface World {
+  readonly server: S3Server;
+  readonly clock: PromptClock;
+  readonly place: S3Target;
+  open(options: Partial<S3TargetOptions>): S3Target;
+}
+
+async function withStore(body: (world: World) => Promise<void>): Promise<void> {
+  const server = await S3Server.start();
+  const clock = new PromptClock();
+  const { endpoint } = server;
+  const common = { bucket: BUCKET, prefix: 'p', endpoint, region: REGION, credentials: always(CREDENTIALS) };
+  const open = (options: Partial<S3TargetOptions>): S3Target =>
+    new S3Target({ ...common, clock, random: new NodeRandom(), ...options });
+  server.onHanging = () => clock.exceedLimits();
+  try {
+    await body({ server, clock, place: open({}), open });
+  } finally {
+    await server.close();
+  }
+}
+
+const BYTES = Buffer.from('some bytes');
+const PASSING: readonly S3Fault[] = ['hangs', 'answers-500', 'answers-429', 'cuts-its-answer', 'loses-its-answer'];
+
+for (const fault of PASSING) {
+  test(`each call succeeds behind a request that the store ${fault.replaceAll('-', ' ')}`, () =>
+    withStore(async ({ server, place }) => {
+      const fail = (): void => void server.faults.push(fault, fault);
+      fail();
+      await place.write('a', BYTES);
+      fail();
+      assert.deepEqual(Buffer.from((await place.read('a'))!), BYTES);
+      fail();
+      assert.deepEqual(await place.list(''), [{ name: 'a', bytes: BYTES.length }]);
+      fail();
+      await place.remove('a');
+      assert.equal(server.objects.size, 0);
+      assert.deepEqual(server.faults, []);
+    }));
+}
+
+test('create knows whose file it is when answers were lost', () =>
+  withStore(async ({ server, place, open }) => {
+    server.faultyMethod = 'PUT';
+    server.faults.push('answers-500', 'loses-its-answer');
+    assert.equal(await place.create('a', BYTES), true);
+    server.faults.push('loses-its-answer', 'loses-its-answer');
+    const created = await Promise.all([place.create('b', BYTES), open({}).create('b', BYTES)]);
+    assert.deepEqual(created.sort(), [false, true]);
+    assert.deepEqual(server.faults, []);
+  }));
+
+test('create works with a store that knows no conditions', () =>
+  withStore(async ({ server, place }) => {
+    server.refusesConditions = true;
+    assert.deepEqual([await place.create('a', BYTES), await place.create('a', Buffer.from('x'))], [true, false]);
+    assert.deepEqual(Buffer.from((await place.read('a'))!), BYTES);
+  }));
+
+test('a store that stays broken is an error after five attempts with growing pauses', () =>
+  withStore(async ({ server, clock, place }) => {
+    server.faults.push(...Array.from({ length: 5 }, (): S3Fault => 'answers-500'));
+    await assert.rejects(place.read('a'), { code: 'unavailable', message: /^s3:\/\/cairn-test\/p: .*status 500/ });
+    assert.equal(server.requests.length, 5);
+    assert.equal(clock.pausesMs.length, 4);
+    for (const [i, pauseMs] of clock.pausesMs.entries())
+      assert.ok(pauseMs >= 100 * 2 ** i && pauseMs <= 200 * 2 ** i, `pause ${i}: ${pauseMs} ms`);
+    server.faults.push(...Array.from({ length: 5 }, (): S3Fault => 'hangs'));
+    await assert.rejects(place.read('a'), {
+      code: 'unavailable',
+      message: /expected an answer from 127.*none in time$/,
+    });
+  }));
+
+const REFUSALS: readonly (readonly [string, Partial<S3TargetOptions>, RegExp])[] = [
+  [
+    'a key id that is not known',
+    { credentials: always({ ...CREDENTIALS, accessKeyId: 'ANOTHERKEY' }) },
+    /expected an access key id that this store knows/,
+  ],
+  [
+    'a wrong secret',
+    { credentials: always({ ...CREDENTIALS, secretAccessKey: 'wrongsecret' }) },
+    /expected the secret access key that belongs to the access key id/,
+  ],
+  ['a missing bucket', { bucket: 'nothing-here' }, /expected the bucket nothing-here to exist/],
+  ['another region', { region: 'us-east-1' }, /expected region eu-test-1 to be given, not us-east-1/],
+  ['no region', { region: undefined }, /expected region eu-test-1 to be given, not us-east-1/],
+];
+for (const [name, options, message] of REFUSALS) {
+  test(`${name} is refused at once, with what to do`, () =>
+    withStore(async ({ server, open }) => {
+      const place = open(options);
+      const calls: readonly (() => Promise<unknown>)[] = [
+        () => place.list(''),
+        () => place.read('a'),
+        () => place.write('a', BYTES),
+        () => place.create('a', BYTES),
+        () => place.remove('a'),
+      ];
+      for (const call of calls) await assert.rejects(call, { code: 'unavailable', message });
+      assert.equal(server.requests.length, calls.length);
+    }));
+}
+
+test('a clock that is wrong is named with its difference', () =>
+  withStore(async ({ open }) => {
+    class LateClock extends PromptClock {
+      override wallMs(): number {
+        return super.wallMs() - 3_600_000;
+      }
+    }
+    const message = /expected the clock of this node to be right; it is 60 minutes behind that of the store/;
+    await assert.rejects(open({ clock: new LateClock() }).list(''), { code: 'unavailable', message });
+  }));
+
+test('a full store is told apart', () =>
+  withStore(async ({ server, place }) => {
+    server.faults.push('is-full');
+    await assert.rejects(place.write('a', BYTES), {
+      code: 'disk_full',
+      message: /expected free space, found status 507/,
+    });
+  }));
+
+test('an endpoint that is no store is an error, not an empty backup', () =>
+  withStore(async ({ server, place }) => {
+    server.faults.push('answers-html');
+    await assert.rejects(place.list(''), { code: 'unavailable', message: /found other text \(text\/html\)/ });
+  }));
+
+test('a proxy that answers 404 says nothing about a file', () =>
+  withStore(async ({ server, place }) => {
+    await place.write('a', BYTES);
+    server.faults.push('answers-404', 'answers-404');
+    const expected = { code: 'unavailable', message: /found status 404/ };
+    await assert.rejects(place.read('a'), expected);
+    await assert.rejects(place.create('a', BYTES), expected);
+    assert.deepEqual(Buffer.from((await place.read('a'))!), BYTES);
+    assert.equal(await place.read('b'), null);
+  }));
+
+test('a store that can not be reached is named with the reason', () =>
+  withStore(async ({ open }) => {
+    const gone = await S3Server.start();
+    const place = open({ endpoint: gone.endpoint });
+    await gone.close();
+    const message = /^s3:\/\/cairn-test\/p: expected an answer from 127.0.0.1:\d+, found .*ECONNREFUSED/;
+    await assert.rejects(place.list(''), { code: 'unavailable', message });
+  }));
+
+test('no error and no log shows credentials, even if the store sends them back', () =>
+  withStore(async ({ server, place, open }) => {
+    const other = { ...CREDENTIALS, sessionToken: 'tokenofthetest' };
+    const places = [
+      place,
+      open({ bucket: 'nothing-here', credentials: always(other) }),
+      open({ endpoint: 'http://127.0.0.1:1' }),
+    ];
+    server.faults.push(...Array.from({ length: 5 }, (): S3Fault => 'answers-500'));
+    for (const shown of places) {
+      const error: unknown = await shown.list('').then(
+        () => assert.fail('it must fail'),
+        (reason: unknown) => reason,
+      );
+      const text = inspect([error, shown], { depth: 10, showHidden: true }) + JSON.stringify([error, shown]);
+      for (const secret of Object.values(other)) assert.ok(!text.includes(secret), text);
+    }
+  }));
+
+test('a bucket of Amazon is named by the host, and by the path if it has dots; the addressing style says otherwise', async () => {
+  const asked: string[] = [];
+  const { fetch } = globalThis;
+  globalThis.fetch = async (url) => {
+    asked.push((url as URL).href);
+    return new Response('<Error><Code>NoSuchKey</Code></Error>', { status: 404 });
+  };
+  try {
+    const common = {
+      credentials: always(CREDENTIALS),
+      clock: new PromptClock(),
+      random: new NodeRandom(),
+      prefix: 'p',
+    };
+    const places: readonly Partial<S3TargetOptions>[] = [
+      { bucket: 'plain' },
+      { bucket: 'with.dots', region: 'eu-west-1' },
+      { bucket: 'plain', region: 'cn-north-1' },
+      { bucket: 'plain', endpoint: 'https://store.example/s3/' },
+      { bucket: 'minio', endpoint: 'https://minio.int.store.example' },
+      { bucket: 'plain', endpoint: 'https://store.example:9000/', addressing: 'virtual' },
+      { bucket: 'plain', addressing: 'path' },
+    ];
+    for (const options of places) await new S3Target({ bucket: '', ...common, ...options }).read('a');
+  } finally {
+    globalThis.fetch = fetch;
+  }
+  assert.deepEqual(asked, [
+    'https://plain.s3.us-east-1.amazonaws.com/p/a',
+    'https://s3.eu-west-1.amazonaws.com/with.dots/p/a',
+    'https://plain.s3.cn-north-1.amazonaws.com.cn/p/a',
+    'https://store.example/s3/plain/p/a',
+    'https://minio.int.store.example/minio/p/a',
+    'https://plain.store.example:9000/p/a',
+    'https://s3.us-east-1.amazonaws.com/plain/p/a',
+  ]);
+});
+
+test('Amazon gets a checksum of each object, Cloudflare its own region, and errors name the region that was used', async (t) => {
+  const sent: Headers[] = [];
+  t.mock.method(globalThis, 'fetch', async (_url: URL, { headers }: { headers: Headers }) => {
+    sent.push(headers);
+    const refusal = { status: 403, headers: { 'x-amz-bucket-region': 'eu-central-1' } };
+    return new Response('<Error><Code>AccessDenied</Code></Error>', refusal);
+  });
+  const common = {
+    bucket: 'plain',
+    prefix: '',
+    credentials: always(CREDENTIALS),
+    clock: new PromptClock(),
+    random: new NodeRandom(),
+  };
+  const writeTo = (options: Partial<S3TargetOptions>): Promise<void> =>
+    new S3Target({ ...common, ...options }).write('a', Buffer.from('abc'));
+  await assert.rejects(writeTo({ endpoint: 'https://s3.eu-central-1.amazonaws.com' }), /expected the right to list/);
+  await assert.rejects(writeTo({ endpoint: 'https://a.r2.cloudflarestorage.com', region: 'eu-central-1' }));
+  const checksums = sent.map((headers) => headers.get('x-amz-checksum-sha256'));
+  assert.deepEqual(checksums, ['ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0=', null]);
+  assert.match(sent[1]!.get('authorization')!, /\/auto\/s3\//);
+});

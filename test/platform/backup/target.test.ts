@@ -1,0 +1,39 @@
+import fs from 'node:fs/promises';
+import os from 'node:os';
+import path from 'node:path';
+import { FolderTarget } from '../../../src/platform/backup/folder-target.js';
+import { S3Target } from '../../../src/platform/backup/s3-target.js';
+import { NodeClock } from '../../../src/platform/node-clock.js';
+import { NodeRandom } from '../../../src/platform/node-random.js';
+import { MemoryPlace } from '../../sim/ports/memory-place.js';
+import { placeConformance } from './target-conformance.js';
+import { always, BUCKET, CREDENTIALS, REGION, S3Server } from './s3-server.js';
+
+placeConformance('a folder', async () => {
+  const folder = await fs.mkdtemp(path.join(os.tmpdir(), 'cairn-backup-'));
+  return {
+    place: new FolderTarget(folder, new NodeClock()),
+    other: new FolderTarget(folder, new NodeClock()),
+    close: () => fs.rm(folder, { recursive: true }),
+  };
+});
+
+for (const prefix of ['', 'Kopien & mehr/50% (a+b)!*/é']) {
+  placeConformance(`S3 with prefix "${prefix}"`, async () => {
+    const server = await S3Server.start();
+    const options = {
+      bucket: BUCKET,
+      prefix,
+      endpoint: server.endpoint,
+      region: REGION,
+      credentials: always(CREDENTIALS),
+    };
+    const open = (): S3Target => new S3Target({ ...options, clock: new NodeClock(), random: new NodeRandom() });
+    return { place: open(), other: open(), close: () => server.close() };
+  });
+}
+
+placeConformance('memory', async () => {
+  const place = new MemoryPlace();
+  return { place, other: new MemoryPlace({ files: place.files }), close: async () => {} };
+});
