@@ -5,10 +5,10 @@ import { gzipSync } from 'node:zlib';
 import { changesName, earlierName, MARKER, partName, settingsName, wholeName } from '../../src/backup/format/names.js';
 import { GzipCompressor } from '../../src/platform/backup/compressor.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
-import { MemoryPlace } from '../sim/ports/memory-place.js';
+import { MemoryTarget } from '../sim/ports/memory-target.js';
 
 /** A backup in memory, with functions that write its files by hand. */
-export class MemoryBackup extends MemoryPlace {
+export class MemoryBackup extends MemoryTarget {
   /** The names that were read, in their order. */
   readonly reads: string[] = [];
 

@@ -18,7 +18,7 @@ import { SimNode } from '../node/sim-node.js';
 import { INLINE_COMPRESSOR } from '../sim/ports/inline-compressor.js';
 import { SimMachine } from '../sim/sim-machine.js';
 import { putOperation } from '../sim/writing.js';
-import { MemoryPlace, type PlaceFault } from '../sim/ports/memory-place.js';
+import { MemoryTarget, type PlaceFault } from '../sim/ports/memory-target.js';
 
 const EVERYTHING = { start: new Uint8Array(0), end: null };
 const PLAN = { address: '/backup', settings: {}, keep: '7d', baseEveryMs: 3_600_000 };
@@ -29,7 +29,7 @@ interface Kept {
   readonly machine: SimMachine;
   readonly node: SimNode;
   readonly backups: Backups;
-  readonly place: MemoryPlace;
+  readonly place: MemoryTarget;
   fault: PlaceFault | null;
   /** Lets this much time pass. */
   pass(ms: number): Promise<void>;
@@ -43,7 +43,7 @@ async function keep(options: Partial<NodeOptions> = {}, before?: Kept, isCopy = 
     : (before?.machine.next(new Prng(2), 'exit') ?? SimMachine.first(new Prng(1)));
   const kept = { fault: before?.fault ?? null };
   const files = before?.place.files ?? new Map<string, Uint8Array>();
-  const place = new MemoryPlace({ files, clock: machine.clock, fault: () => kept.fault });
+  const place = new MemoryTarget({ files, clock: machine.clock, fault: () => kept.fault });
   const node = await SimNode.start(machine, {
     backups: { openTarget: () => place, compressor: INLINE_COMPRESSOR },
     ...options,
@@ -291,14 +291,14 @@ test('while a place is not mounted, a backup waits, and then needs no new base',
   );
 });
 
-async function restorableSpans(place: MemoryPlace): Promise<number> {
+async function restorableSpans(place: MemoryTarget): Promise<number> {
   return restorable(fullBackupsOf(await place.list('base/')), changesOf(await place.list('changes/'))).length;
 }
 
 test('a plan and a place of an earlier version, which had no id, still belong together', async () => {
   const clusterId = 'c1';
   const plan = BACKUP_PLAN.decode(Buffer.from(JSON.stringify({ ...PLAN, epoch: 3 })));
-  const place = new MemoryPlace();
+  const place = new MemoryTarget();
   place.files.set('cairn-backup.json', Buffer.from(JSON.stringify({ version: 1, clusterId })));
   await claim(place, { clusterId, id: plan.id });
   await assert.rejects(claim(place, { clusterId, id: 'b2' }), /another cluster with the same nodes/);
@@ -623,7 +623,7 @@ async function restoredAfterInterruption(isLong = false): Promise<{ names: strin
 }
 
 /** The values of all keys, sorted. */
-async function restoredValues(place: MemoryPlace): Promise<number[]> {
+async function restoredValues(place: MemoryTarget): Promise<number[]> {
   const plan = await planRestore(place, 'newest');
   const state = await PastState.open(plan, { place, compressor: INLINE_COMPRESSOR }, EVERYTHING);
   const values: number[] = [];

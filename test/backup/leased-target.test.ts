@@ -4,7 +4,7 @@ import { LeasedTarget } from '../../src/backup/write/leased-target.js';
 import { DEFAULT_TUNING } from '../../src/backup/write/tuning.js';
 import { isOurs, nextLease, type BackupWriters } from '../../src/backup/write/writers.js';
 import { Prng } from '../../src/base/prng.js';
-import { MemoryPlace, type PlaceFault } from '../sim/ports/memory-place.js';
+import { MemoryTarget, type PlaceFault } from '../sim/ports/memory-target.js';
 import { SimMachine } from '../sim/sim-machine.js';
 
 const SECOND = 1000;
@@ -24,7 +24,7 @@ class World {
     const { clock } = this.machine;
     const address = files === this.files ? 'first' : 'second';
     return new LeasedTarget({
-      place: new MemoryPlace({ files, clock, fault }),
+      place: new MemoryTarget({ files, clock, fault }),
       writer,
       isOurs: (lease) => isOurs(cluster, lease),
       next: (before) => nextLease(cluster, writer, address, before),

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
 import { retryingTarget } from '../../src/cli/commands/backup/retrying-target.js';
 import type { Clock } from '../../src/ports/clock.js';
-import { MemoryPlace } from '../sim/ports/memory-place.js';
+import { MemoryTarget } from '../sim/ports/memory-target.js';
 
 /** Reads a file of a place that fails until `backMs`. Each timer fires at once, and moves the time. */
 async function read(backMs: number, mayPass: boolean): Promise<{ found: string; said: number; tookMs: number }> {
@@ -18,7 +18,7 @@ async function read(backMs: number, mayPass: boolean): Promise<{ found: string; 
       return { cancel: () => undefined };
     },
   };
-  const place = new MemoryPlace();
+  const place = new MemoryTarget();
   place.read = async () => {
     if (nowMs < backMs) throw new CairnError('unavailable', 'away', { extra: { mayPass } });
     return Buffer.from('bytes');

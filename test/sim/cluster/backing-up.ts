@@ -12,11 +12,11 @@ import { createNodeJobs, type NodeJobs } from '../../../src/node/node-jobs.js';
 import type { Restored, RestoredItem } from '../checkers/backups.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
-import { MemoryPlace } from '../ports/memory-place.js';
+import { MemoryTarget } from '../ports/memory-target.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import type { ClientHistory } from './client-history.js';
 import type { Reached } from './reached.js';
-import { BACKUP_TUNING, hasMerged, hasTwoWriters, KEEP, spansOf, type SharedPlace } from './shared-place.js';
+import { BACKUP_TUNING, hasMerged, hasTwoWriters, KEEP, spansOf, type SharedTarget } from './shared-target.js';
 import type { SimCluster } from './sim-cluster.js';
 
 const CLIENT = 3000;
@@ -34,7 +34,7 @@ const EVERYTHING = { start: new Uint8Array(0), end: null };
 
 export interface BackingUpOptions {
   readonly cluster: SimCluster;
-  readonly place: SharedPlace;
+  readonly place: SharedTarget;
   readonly scheduler: Scheduler;
   readonly prng: Prng;
   readonly history: ClientHistory;
@@ -213,7 +213,7 @@ export class BackingUp {
   }
 
   async #restoreAt(files: ReadonlyMap<string, Uint8Array>, at: number): Promise<Restored> {
-    const place = new MemoryPlace({ files: new Map(files) });
+    const place = new MemoryTarget({ files: new Map(files) });
     const options = { place, compressor: INLINE_COMPRESSOR };
     const items: RestoredItem[] = [];
     try {

@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { DEFAULT_TUNING } from '../../../src/backup/write/tuning.js';
 import { Prng } from '../../../src/base/prng.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
-import { MemoryPlace, type PlaceFault } from '../ports/memory-place.js';
+import { MemoryTarget, type PlaceFault } from '../ports/memory-target.js';
 import { Scheduler } from '../ports/scheduler.js';
 import { Reached } from './reached.js';
-import { spansOf } from './shared-place.js';
+import { spansOf } from './shared-target.js';
 import { SimCluster } from './sim-cluster.js';
 import { drawSwarm } from './swarm.js';
 
@@ -34,7 +34,7 @@ async function start(
     backups: (machine) => ({
       openTarget: () => {
         const { name } = cluster.hosts.find(({ running }) => running?.machine === machine) ?? { name: '' };
-        return new MemoryPlace({ files: filesOf(name), clock: machine.clock, fault: () => faultOf(name) });
+        return new MemoryTarget({ files: filesOf(name), clock: machine.clock, fault: () => faultOf(name) });
       },
       compressor: INLINE_COMPRESSOR,
     }),

@@ -18,7 +18,7 @@ import { ADMINISTRATOR, SimCluster } from './sim-cluster.js';
 import { asSmallCluster } from './small-cluster.js';
 import { checkLogsShrink } from './standing/flushed-logs.js';
 import { SchemaChanges } from './schema-changes.js';
-import { SharedPlace } from './shared-place.js';
+import { SharedTarget } from './shared-target.js';
 import { StandingChecks } from './standing/standing-checks.js';
 import { drawSwarm, mostlyTransactions, withTransactions, type Fault, type Swarm } from './swarm.js';
 import { Watching } from './watching.js';
@@ -116,7 +116,7 @@ export async function runCluster({ seed, only, untilMs = FAULTS_MS }: RunOptions
   const reached = new Reached();
   const history = new ClientHistory(() => scheduler.nowMs);
   const backupDice = new Prng(BACKUP_SEEDS + seed);
-  const place = keepsBackup(seed) ? new SharedPlace({ scheduler, prng: backupDice.fork(), reached }) : null;
+  const place = keepsBackup(seed) ? new SharedTarget({ scheduler, prng: backupDice.fork(), reached }) : null;
   const backups = place === null ? {} : { backups: (machine: SimMachine) => place.of(machine) };
   const ring = seed % SMALLEST_RING_EVERY === 0 ? ({ ringBytes: 'smallest' } as const) : {};
   const cluster = new SimCluster({ scheduler, prng: prng.fork(), swarm, reached, ...ring, ...backups });

@@ -25,7 +25,7 @@ import type { FlippedRecord } from './flipped-record.js';
 import type { ClientCalls } from './front-door.js';
 import { RaftWatch, type Election } from './raft-watch.js';
 import type { Reached } from './reached.js';
-import { BACKUP_TUNING } from './shared-place.js';
+import { BACKUP_TUNING } from './shared-target.js';
 import { SimClient } from './sim-client.js';
 import { MIN_KEPT_ENTRIES, type Swarm } from './swarm.js';
 

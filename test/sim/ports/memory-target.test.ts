@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
 import { Scheduler } from './scheduler.js';
 import { SimClock } from './sim-clock.js';
-import { MemoryPlace, type PlaceFault } from './memory-place.js';
+import { MemoryTarget, type PlaceFault } from './memory-target.js';
 
 const BYTES = Buffer.from('x');
 
@@ -14,7 +14,7 @@ test('a call that fails has an effect only if the fault says so', async () => {
     ['fails-when-done', 1],
   ]);
   for (const [fault, files] of effects) {
-    const place = new MemoryPlace({ fault: (call, name) => (call === 'write' && name === 'a' ? fault : null) });
+    const place = new MemoryTarget({ fault: (call, name) => (call === 'write' && name === 'a' ? fault : null) });
     await assert.rejects(place.write('a', BYTES), { code: fault === 'is-full' ? 'disk_full' : 'unavailable' });
     assert.equal((await place.list('')).length, files);
     assert.equal(await place.create('b', BYTES), true);
@@ -23,7 +23,7 @@ test('a call that fails has an effect only if the fault says so', async () => {
 
 test('a slow write has its effect in the middle of its time', async () => {
   const scheduler = new Scheduler(new Prng(1));
-  const place = new MemoryPlace({
+  const place = new MemoryTarget({
     clock: new SimClock(scheduler),
     fault: (call) => (call === 'write' ? { slowMs: 1000 } : null),
   });

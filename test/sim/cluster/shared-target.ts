@@ -7,7 +7,7 @@ import type { NodeOptions } from '../../../src/node/node.js';
 import type { BackupFile } from '../../../src/ports/backup-target.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
-import { MemoryPlace, type PlaceFault } from '../ports/memory-place.js';
+import { MemoryTarget, type PlaceFault } from '../ports/memory-target.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import type { SimMachine } from '../sim-machine.js';
 import type { Reached } from './reached.js';
@@ -92,7 +92,7 @@ export interface SharedPlaceOptions {
 }
 
 /** Where the nodes of a run keep their backup. It is slow, fails, and is full now and then. */
-export class SharedPlace {
+export class SharedTarget {
   /** What there was at some moments. If everything burns then, only this is left. */
   readonly moments: ReadonlyMap<string, Uint8Array>[] = [];
   readonly #options: SharedPlaceOptions;
@@ -129,7 +129,7 @@ export class SharedPlace {
   /** How the processes on a machine reach it. */
   of({ clock }: SimMachine): NonNullable<NodeOptions['backups']> {
     const files = this.#files;
-    const openTarget = (): MemoryPlace => new MemoryPlace({ files, clock, fault: () => this.#fault() });
+    const openTarget = (): MemoryTarget => new MemoryTarget({ files, clock, fault: () => this.#fault() });
     return { openTarget, compressor: INLINE_COMPRESSOR };
   }
 

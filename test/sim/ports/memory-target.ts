@@ -26,7 +26,7 @@ export interface MemoryPlaceOptions {
 }
 
 /** Keeps a backup in memory, and fails as folders and stores do. */
-export class MemoryPlace implements BackupTarget {
+export class MemoryTarget implements BackupTarget {
   readonly address = 'memory';
   readonly files: Map<string, Uint8Array>;
   readonly #options: MemoryPlaceOptions;
