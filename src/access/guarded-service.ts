@@ -2,18 +2,16 @@ import type { CairnError } from '../base/errors.js';
 import type { VersionView, StoredVersion } from '../codec/versions.js';
 import type { BatchOperation, Command, Done, TxnOperation } from '../commands/command.js';
 import type { Key } from '../commands/key.js';
+import type { NodeStatus, Readiness, Service } from '../service/service.js';
 import type {
   MultiGetResult,
-  NodeStatus,
-  Readiness,
   ReadOptions,
   Scan,
   ScanOptions,
-  Service,
   TakeItem,
   VersionsOptions,
   VersionsPage,
-} from '../service/service.js';
+} from '../reads/scan.js';
 import type { Watch } from '../watch/watch.js';
 import type { WatchOptions } from '../watch/watches.js';
 import type { Identity } from './identity.js';

@@ -1,6 +1,6 @@
 import { bugPlanted } from '../base/mutations.js';
 import type { StreamGuard } from '../service/routing/routed-service.js';
-import type { Scan } from '../service/service.js';
+import type { Scan } from '../reads/scan.js';
 import type { Watch } from '../watch/watch.js';
 import { GuardedScan } from './guarded-service.js';
 import type { Authenticator } from './authenticator.js';

@@ -61,3 +61,7 @@ export function secondsOrDurationToMs(text: string): number {
 export function durationToMs(text: string): number {
   return /\d$/.test(text) ? Number.NaN : Math.round(parseDuration(text, 'ms'));
 }
+
+export function isoTime(milliseconds: number): string {
+  return new Date(milliseconds).toISOString();
+}

@@ -49,3 +49,8 @@ export interface StoredItem extends StoredVersion {
   /** As in ItemView. */
   readonly count?: number;
 }
+
+export function viewOf(version: StoredVersion): VersionView {
+  const { value, revision, expiresAtMs, contentType } = version;
+  return { bytes: value, start: 0, length: value.length, revision, expiresAtMs, contentType };
+}

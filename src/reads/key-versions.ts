@@ -4,7 +4,7 @@ import type { Engine } from '../engine/engine.js';
 import type { Cursor } from '../lsm/cursor.js';
 import { isAbsentAt, isTombstone, recordExpiresAt } from '../lsm/record.js';
 import { makeRowKey, type Revision } from '../lsm/row-key.js';
-import type { VersionsOptions, VersionsPage } from '../service/service.js';
+import type { VersionsOptions, VersionsPage } from './scan.js';
 import { storedVersion } from './record-view.js';
 import { keyAfter } from './user-keys.js';
 

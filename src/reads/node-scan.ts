@@ -9,7 +9,7 @@ import type { Clock, Timer } from '../ports/clock.js';
 import type { Group } from '../groups/group.js';
 import { mustBeKept } from './history-gone.js';
 import { CursorItem } from './cursor-item.js';
-import type { Scan, TakeItem } from '../service/service.js';
+import type { Scan, TakeItem } from './scan.js';
 import type { Gate } from '../transactions/lock-gate.js';
 import { keyAfter, rangeBehind, successorOfPrefix } from './user-keys.js';
 

@@ -1,7 +1,7 @@
 import { copyBytes } from '../base/bytes.js';
 import type { ItemView, StoredItem } from '../codec/versions.js';
 import { MAX_USER_KEY_BYTES } from '../lsm/row-key.js';
-import type { ItemSource, TakeItem } from '../service/service.js';
+import type { ItemSource, TakeItem } from './scan.js';
 
 const NO_BYTES = new Uint8Array(0);
 const FIRST_KEY_BYTES = 64;

@@ -15,7 +15,7 @@ import { PartSource } from './parts/part-source.js';
 import { readVersion } from './read-version.js';
 import type { RunReads } from './runs/run-reads.js';
 import { TableReads } from './table-reads.js';
-import type { MultiGetResult, Scan, ScanOptions } from '../service/service.js';
+import type { MultiGetResult, Scan, ScanOptions } from './scan.js';
 import type { Gate } from '../transactions/lock-gate.js';
 import { keyName } from '../commands/key.js';
 

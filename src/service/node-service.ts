@@ -22,17 +22,8 @@ import { listVersions } from '../reads/key-versions.js';
 import type { PartReads } from '../reads/parts/part-reads.js';
 import type { RunReads } from '../reads/runs/run-reads.js';
 import type { StoredVersion } from '../codec/versions.js';
-import type {
-  LocalService,
-  MultiGetResult,
-  NodeStatus,
-  Readiness,
-  ReadOptions,
-  Scan,
-  ScanOptions,
-  VersionsOptions,
-  VersionsPage,
-} from './service.js';
+import type { LocalService, NodeStatus, Readiness } from './service.js';
+import type { MultiGetResult, ReadOptions, Scan, ScanOptions, VersionsOptions, VersionsPage } from '../reads/scan.js';
 import { isWithin, ownCommand, type Command, type Done, type Txn } from '../commands/command.js';
 import { problemOf } from '../commands/evaluate.js';
 import type { WriteLimits } from '../commands/write-limits.js';

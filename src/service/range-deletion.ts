@@ -5,7 +5,8 @@ import type { Revision } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
 import { hashKey } from '../commands/key.js';
 import { LastKey } from '../reads/scan-items.js';
-import type { Caller, ScanOptions, Service } from './service.js';
+import type { Service } from './service.js';
+import type { Caller, ScanOptions } from '../reads/scan.js';
 
 /** Deletes the keys in [startKey, endKey) that have not changed since a revision. */
 export interface RangeDeletion {

@@ -2,7 +2,7 @@ import { revisionAtMs } from '../groups/revision-clock.js';
 import { primaryPartitionOf, isGet, isWithin, keysOf, ownCommand, type Answer, type Txn } from '../commands/command.js';
 import { keyName } from '../commands/key.js';
 import type { StoredVersion } from '../codec/versions.js';
-import type { MultiGetResult, ReadOptions } from './service.js';
+import type { MultiGetResult, ReadOptions } from '../reads/scan.js';
 import { runAll, txnProblem } from '../commands/evaluate-txn.js';
 import { Effort } from '../commands/effort.js';
 import { answerOf, TxnView, type FoundContent } from '../commands/txn-view.js';

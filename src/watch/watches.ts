@@ -14,7 +14,7 @@ import { hashKey } from '../commands/key.js';
 import { TimestampPins } from '../reads/timestamp-pins.js';
 import { keyAfter } from '../reads/user-keys.js';
 import type { PartReads } from '../reads/parts/part-reads.js';
-import type { Scan, ScanOptions } from '../service/service.js';
+import type { Scan, ScanOptions } from '../reads/scan.js';
 import type { OpenRecords } from '../transactions/open-records.js';
 import type { Change, ChangeList } from './change.js';
 import { ChangeFeed } from './change-feed.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { OpenStreams } from '../../src/access/open-streams.js';
 import type { CairnError } from '../../src/base/errors.js';
-import type { Scan } from '../../src/service/service.js';
+import type { Scan } from '../../src/reads/scan.js';
 import type { Watch } from '../../src/watch/watch.js';
 import { peopledAccess } from './memory-access.js';
 

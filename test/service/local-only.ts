@@ -1,17 +1,14 @@
 import { CairnError } from '../../src/base/errors.js';
 import type { StoredVersion, VersionView } from '../../src/codec/versions.js';
+import type { LocalService, NodeStatus, Readiness, Service } from '../../src/service/service.js';
 import type {
-  LocalService,
   MultiGetResult,
-  NodeStatus,
-  Readiness,
   ReadOptions,
   Scan,
   ScanOptions,
-  Service,
   VersionsOptions,
   VersionsPage,
-} from '../../src/service/service.js';
+} from '../../src/reads/scan.js';
 import { writeParts } from '../../src/commands/batch-parts.js';
 import { primaryPartitionOf, type Command, type Done } from '../../src/commands/command.js';
 import type { Key } from '../../src/commands/key.js';

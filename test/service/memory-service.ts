@@ -2,18 +2,16 @@ import { assert } from '../../src/base/assert.js';
 import { compareBytes } from '../../src/base/bytes.js';
 import { CairnError } from '../../src/base/errors.js';
 import type { StoredVersion, VersionView } from '../../src/codec/versions.js';
+import type { NodeStatus, Readiness, Service } from '../../src/service/service.js';
 import type {
   MultiGetResult,
-  NodeStatus,
-  Readiness,
   ReadOptions,
   Scan,
   TakeItem,
   ScanOptions,
-  Service,
   VersionsOptions,
   VersionsPage,
-} from '../../src/service/service.js';
+} from '../../src/reads/scan.js';
 import { giveItem } from '../../src/reads/scan-items.js';
 import { storedVersion } from '../../src/reads/record-view.js';
 import { isAbsentAt, isTombstone, recordExpiresAt } from '../../src/lsm/record.js';

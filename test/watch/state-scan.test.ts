@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
-import type { Scan } from '../../src/service/service.js';
+import type { Scan } from '../../src/reads/scan.js';
 import { StateScan } from '../../src/watch/state-scan.js';
 
 const FROM_A = { startKey: Buffer.from('a'), endKey: Buffer.from('b') };

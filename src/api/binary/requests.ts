@@ -24,7 +24,7 @@ import { hashKey } from '../../commands/key.js';
 import { MAX_BOUND_BYTES } from '../../reads/user-keys.js';
 import { withRetry } from '../../writes/idempotency/idempotency-keys.js';
 import type { StoredVersion } from '../../codec/versions.js';
-import type { ReadOptions } from '../../service/service.js';
+import type { ReadOptions } from '../../reads/scan.js';
 import { inList, lengthProblem } from '../../commands/evaluate-txn.js';
 import { txnOf, type TxnFields } from '../../commands/txn-codec.js';
 import type { TcpLimits } from './limits.js';

@@ -7,7 +7,7 @@ import { primaryPartitionOf, isGet, plainPut, type Command, type Done } from '..
 import type { CommandFields } from '../../commands/command-codec.js';
 import { hashKey } from '../../commands/key.js';
 import type { StoredVersion } from '../../codec/versions.js';
-import type { Caller, MultiGetResult, ReadOptions } from '../../service/service.js';
+import type { Caller, MultiGetResult, ReadOptions } from '../../reads/scan.js';
 import type { TcpLimits } from './limits.js';
 import {
   type CheckedCommand,

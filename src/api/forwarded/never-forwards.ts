@@ -2,13 +2,8 @@ import { CairnError } from '../../base/errors.js';
 import { primaryPartitionOf, type Batch, type Command, type Done } from '../../commands/command.js';
 import type { Key } from '../../commands/key.js';
 import type { StoredVersion } from '../../codec/versions.js';
-import type {
-  LocalService,
-  MultiGetResult,
-  ReadOptions,
-  VersionsOptions,
-  VersionsPage,
-} from '../../service/service.js';
+import type { LocalService } from '../../service/service.js';
+import type { MultiGetResult, ReadOptions, VersionsOptions, VersionsPage } from '../../reads/scan.js';
 import type { KeyCalls } from '../../access/guarded-service.js';
 import type { PartitionMap } from '../../cluster/partition-map.js';
 

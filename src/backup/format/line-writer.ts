@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { ByteWriter } from '../../codec/items/byte-writer.js';
 import { makeOneLine } from '../../codec/items/one-line.js';
-import { writeListItem } from '../../api/http/response/list-item.js';
+import { writeListItem } from '../../codec/items/list-item.js';
 import { copyBytes } from '../../base/bytes.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { ItemView } from '../../codec/versions.js';

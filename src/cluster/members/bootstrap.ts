@@ -1,4 +1,3 @@
-import { initialConfiguration, NO_CONFIGURATION, type Configuration } from '../../raft/configuration.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import type { Revision } from '../../lsm/row-key.js';
 import { groupIds } from '../../groups/group-ids.js';
@@ -30,9 +29,4 @@ export function storeBegin(
   createdAt: Revision | undefined,
 ): Revision | undefined {
   return createdAt === undefined ? undefined : Math.max(0, clusterClocks.bySlowestClock(createdAt) - 1);
-}
-
-/** The first configuration of a group, as this node knows it: an empty one if it has no replica. */
-export function bootstrapConfiguration(nodeId: string, bornOn: readonly string[]): Configuration {
-  return bornOn.includes(nodeId) ? initialConfiguration(bornOn) : NO_CONFIGURATION;
 }

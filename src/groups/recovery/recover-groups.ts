@@ -14,7 +14,7 @@ import type { TermRun } from '../../raft/raft-log.js';
 import { applyWrite } from '../apply.js';
 import { COPIED, COPY_ENDS, kindOfEntry } from '../entry-kinds.js';
 import { MANY_KEYS } from '../rows.js';
-import { bootstrapConfiguration } from '../../cluster/members/bootstrap.js';
+import { bootstrapConfiguration } from './bootstrap-configuration.js';
 import { partitionOfGroup } from '../group-ids.js';
 import { TailBehindDamage } from './tail-behind-damage.js';
 

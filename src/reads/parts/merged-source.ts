@@ -1,7 +1,7 @@
 import { compareBytes } from '../../base/bytes.js';
 import { collectItems, countItems, giveItem } from '../scan-items.js';
 import type { StoredItem } from '../../codec/versions.js';
-import type { ItemSource, TakeItem } from '../../service/service.js';
+import type { ItemSource, TakeItem } from '../scan.js';
 
 export interface Share {
   readonly source: ItemSource;

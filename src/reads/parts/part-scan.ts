@@ -2,7 +2,7 @@ import type { PinnedTimestamp } from '../timestamps/read-timestamps.js';
 import type { Revision } from '../../lsm/row-key.js';
 import { collectItems, giveItem } from '../scan-items.js';
 import type { StoredItem } from '../../codec/versions.js';
-import type { ItemSource, Scan, TakeItem } from '../../service/service.js';
+import type { ItemSource, Scan, TakeItem } from '../scan.js';
 
 const AHEAD_BYTES = 256 << 10;
 

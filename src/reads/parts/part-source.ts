@@ -2,7 +2,7 @@ import { bugPlanted } from '../../base/mutations.js';
 import type { PartRange } from '../../codec/part-protocol.js';
 import { NodeScan } from '../node-scan.js';
 import { giveItem } from '../scan-items.js';
-import type { ItemSource, TakeItem } from '../../service/service.js';
+import type { ItemSource, TakeItem } from '../scan.js';
 import { rangeBehind } from '../user-keys.js';
 import { MergedSource } from './merged-source.js';
 import { indexesOf, type Failures, type PartTimestamp, type PartReads } from './part-reads.js';

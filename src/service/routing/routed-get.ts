@@ -2,7 +2,8 @@ import { copyBytes } from '../../base/bytes.js';
 import { rolesField, userField } from '../../base/principal.js';
 import { type RequestFields, type ResponseFields, wire } from '../../codec/client-protocol.js';
 import type { StoredVersion } from '../../codec/versions.js';
-import type { LocalService, ReadOptions } from '../service.js';
+import type { LocalService } from '../service.js';
+import type { ReadOptions } from '../../reads/scan.js';
 import type { Key } from '../../commands/key.js';
 import { RoutedRead, type Settling } from './routed-read.js';
 

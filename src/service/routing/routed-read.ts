@@ -2,7 +2,8 @@ import type { CairnError } from '../../base/errors.js';
 import { encodeRequestFrame, type RequestFields, type ResponseFields } from '../../codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../codec/frame.js';
 import type { Key } from '../../commands/key.js';
-import type { Caller, LocalService } from '../service.js';
+import type { LocalService } from '../service.js';
+import type { Caller } from '../../reads/scan.js';
 import { ONLY_ID, RoutedCall, answerError, isPeerRefusal, isRefusal, type Refused } from './routed-call.js';
 
 /** The callbacks of a promise. */

@@ -19,18 +19,15 @@ import {
 import type { Key } from '../../commands/key.js';
 import type { IdempotencyReservations } from '../../writes/idempotency/reservations.js';
 import type { StoredVersion, VersionView } from '../../codec/versions.js';
+import type { LocalService, NodeStatus, Readiness, Service } from '../service.js';
 import type {
-  LocalService,
   MultiGetResult,
-  NodeStatus,
-  Readiness,
   ReadOptions,
   Scan,
   ScanOptions,
-  Service,
   VersionsOptions,
   VersionsPage,
-} from '../service.js';
+} from '../../reads/scan.js';
 import { readsPartitions, readTxn } from '../read-txn.js';
 import type { Watch } from '../../watch/watch.js';
 import type { Watches, WatchOptions } from '../../watch/watches.js';

@@ -2,7 +2,8 @@ import { copyBytes } from '../../base/bytes.js';
 import { rolesField, userField } from '../../base/principal.js';
 import type { RequestFields, ResponseFields } from '../../codec/client-protocol.js';
 import type { Key } from '../../commands/key.js';
-import type { LocalService, VersionsOptions, VersionsPage } from '../service.js';
+import type { LocalService } from '../service.js';
+import type { VersionsOptions, VersionsPage } from '../../reads/scan.js';
 import { RoutedRead, type Settling } from './routed-read.js';
 
 /** A page of the versions of a key. */

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { MergedSource } from '../../../src/reads/parts/merged-source.js';
 import { collectItems, giveItem } from '../../../src/reads/scan-items.js';
 import type { StoredItem } from '../../../src/codec/versions.js';
-import type { ItemSource, TakeItem } from '../../../src/service/service.js';
+import type { ItemSource, TakeItem } from '../../../src/reads/scan.js';
 
 function item(key: string): StoredItem {
   return { key: Buffer.from(key), value: new Uint8Array(3), revision: 1, expiresAtMs: 0, contentType: '' };

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { encodeResponseFrame } from '../../../src/codec/client-protocol.js';
 import type { StoredVersion } from '../../../src/codec/versions.js';
-import type { Caller, ReadOptions } from '../../../src/service/service.js';
+import type { Caller, ReadOptions } from '../../../src/reads/scan.js';
 import { NEVER, type BatchOperation } from '../../../src/commands/command.js';
 import { deletionOf } from '../../sim/writing.js';
 import { type Fate, PARTITIONS, RoutingWorld, TIMEOUT_MS, keyIn, keyOf, putOperation } from './routing-world.js';

@@ -8,7 +8,8 @@ import { answerOf } from '../../peers/answer-of.js';
 import type { PartitionLeader, PartitionMap } from '../../../src/cluster/partition-map.js';
 import { RoutedService, type RoutedServiceOptions } from '../../../src/service/routing/routed-service.js';
 import type { StoredVersion } from '../../../src/codec/versions.js';
-import type { LocalService, ReadOptions } from '../../../src/service/service.js';
+import type { LocalService } from '../../../src/service/service.js';
+import type { ReadOptions } from '../../../src/reads/scan.js';
 import {
   batchAnswer,
   type BatchOperation,

@@ -12,11 +12,11 @@ import type { HttpContext } from '../context.js';
 import { Exchange } from '../exchange.js';
 import { ByteWriter } from '../../../codec/items/byte-writer.js';
 import { checkedKeyLength, keyBytes } from '../request/key.js';
-import { writeVersionMembers } from '../response/list-item.js';
+import { writeVersionMembers } from '../../../codec/items/list-item.js';
 import { checkValueSize } from './put.js';
 import { booleanParameter, instantParameter, isStaleRead, stalenessHeader } from '../request/query.js';
 import type { Route } from '../routes.js';
-import { viewOf } from '../response/version-answer.js';
+import { viewOf } from '../../../codec/versions.js';
 
 /** Bounds how long one request can hold the event loop. */
 export const MAX_BATCH_KEYS = 10_000;

@@ -1,13 +1,14 @@
 import { CairnError } from '../../../base/errors.js';
 import { ROUTE_GET } from '../../../observability/metrics.js';
 import type { StoredVersion } from '../../../codec/versions.js';
-import type { ReadOptions } from '../../../service/service.js';
+import type { ReadOptions } from '../../../reads/scan.js';
 import { writeProblem, type AnswerTarget } from '../response/answer.js';
 import { Exchange } from '../exchange.js';
 import { booleanParameter, instantParameter, isStaleRead, stalenessHeader, type Query } from '../request/query.js';
 import type { Route } from '../routes.js';
 import { answerVersions, isVersionsQuery } from './key-versions.js';
-import { viewOf, writeVersion } from '../response/version-answer.js';
+import { writeVersion } from '../response/version-answer.js';
+import { viewOf } from '../../../codec/versions.js';
 import type { HttpRequest } from '../../../ports/http.js';
 
 export const KEY_OFFSET = '/api/v1/kv/'.length;

@@ -2,7 +2,7 @@ import { GroupedKeys } from '../../../base/key-groups.js';
 import type { ItemView } from '../../../codec/versions.js';
 import { LastKey } from '../../../reads/scan-items.js';
 import type { ByteWriter } from '../../../codec/items/byte-writer.js';
-import { groupElement, writeListItem } from '../response/list-item.js';
+import { groupElement, writeListItem } from '../../../codec/items/list-item.js';
 import { MAX_PAGE_BYTES } from './pages.js';
 import type { RangeRequest } from '../request/range-query.js';
 

@@ -1,7 +1,7 @@
 import { ROUTE_RANGE } from '../../../observability/metrics.js';
 import type { ByteWriter } from '../../../codec/items/byte-writer.js';
 import { countItems } from '../../../reads/scan-items.js';
-import type { Scan } from '../../../service/service.js';
+import type { Scan } from '../../../reads/scan.js';
 import type { AnswerTarget } from '../response/answer.js';
 import { encodeCursor } from '../request/cursor-token.js';
 import { Exchange } from '../exchange.js';

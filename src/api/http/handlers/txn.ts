@@ -4,10 +4,10 @@ import type { ByteWriter } from '../../../codec/items/byte-writer.js';
 import { ROUTE_TXN } from '../../../observability/metrics.js';
 import { receiveJson } from './batch.js';
 import type { Exchange } from '../exchange.js';
-import { writeVersionMembers } from '../response/list-item.js';
+import { writeVersionMembers } from '../../../codec/items/list-item.js';
 import type { Route } from '../routes.js';
 import { parseTxn } from '../request/txn-json.js';
-import { viewOf } from '../response/version-answer.js';
+import { viewOf } from '../../../codec/versions.js';
 
 /** `{"compare": [...], "success": [...], "failure": [...]}`. */
 export const TXN: Route = {

@@ -1,7 +1,7 @@
 import { compareBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { MAX_USER_KEY_BYTES } from '../../../lsm/row-key.js';
-import type { ScanOptions } from '../../../service/service.js';
+import type { ScanOptions } from '../../../reads/scan.js';
 import { rangeBehind, shortBound, successorOfPrefix } from '../../../reads/user-keys.js';
 import { decodeCursor } from './cursor-token.js';
 import { keyBytes } from './key.js';

@@ -2,7 +2,7 @@ import type { ItemView, StoredVersion } from '../../../codec/versions.js';
 import { RecordView } from '../../../reads/record-view.js';
 import type { Change } from '../../../watch/change.js';
 import type { ByteWriter } from '../../../codec/items/byte-writer.js';
-import { writeListItem, writeValueMembers } from './list-item.js';
+import { writeListItem, writeValueMembers } from '../../../codec/items/list-item.js';
 import { makeOneLine } from '../../../codec/items/one-line.js';
 
 /** One change as an item of a list, for the functions that write those. */

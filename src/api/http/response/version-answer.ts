@@ -1,15 +1,7 @@
-import type { StoredVersion, VersionView } from '../../../codec/versions.js';
+import { isoTime } from '../../../base/times.js';
+import type { VersionView } from '../../../codec/versions.js';
 import { writeAnswer, type AnswerTarget } from './answer.js';
 import { namesRevision } from '../request/conditions.js';
-
-export function viewOf(version: StoredVersion): VersionView {
-  const { value, revision, expiresAtMs, contentType } = version;
-  return { bytes: value, start: 0, length: value.length, revision, expiresAtMs, contentType };
-}
-
-export function isoTime(milliseconds: number): string {
-  return new Date(milliseconds).toISOString();
-}
 
 /**
  * A stored page comes from the address of the node, so BrowserGuard lets it do everything. It may show

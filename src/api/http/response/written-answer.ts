@@ -5,8 +5,8 @@ import type { Outcome } from '../../../commands/command.js';
 import type { Key } from '../../../commands/key.js';
 import { reportUnexpected } from './answer.js';
 import type { Exchange } from '../exchange.js';
-import { writeVersionMembers } from './list-item.js';
-import { viewOf } from './version-answer.js';
+import { writeVersionMembers } from '../../../codec/items/list-item.js';
+import { viewOf } from '../../../codec/versions.js';
 
 export interface WrittenKey {
   readonly key: Key;

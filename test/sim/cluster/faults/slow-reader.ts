@@ -1,6 +1,6 @@
 import { CairnError } from '../../../../src/base/errors.js';
 import { collectItems } from '../../../../src/reads/scan-items.js';
-import type { Scan } from '../../../../src/service/service.js';
+import type { Scan } from '../../../../src/reads/scan.js';
 import type { ScanItem } from '../../checkers/scan.js';
 import type { ScanRange } from '../cluster-client.js';
 import { arriving } from '../sim-client.js';

@@ -1,8 +1,9 @@
 import { isUtf8 } from 'node:buffer';
-import { copyBytes } from '../../../base/bytes.js';
-import type { ByteWriter } from '../../../codec/items/byte-writer.js';
-import type { ItemView, PastVersion, VersionView } from '../../../codec/versions.js';
-import { isoTime, viewOf } from './version-answer.js';
+import { copyBytes } from '../../base/bytes.js';
+import type { ByteWriter } from './byte-writer.js';
+import type { ItemView, PastVersion, VersionView } from '../versions.js';
+import { isoTime } from '../../base/times.js';
+import { viewOf } from '../versions.js';
 
 /** `"value":...,"revision":n[,"expiresAt":...]`; a raw value as `"valueBase64","contentType"`. */
 export function writeVersionMembers(writer: ByteWriter, version: VersionView): void {
