@@ -27,6 +27,7 @@ import { Raft } from '../raft/raft.js';
 import { UncommittedBytes } from '../raft/uncommitted-bytes.js';
 import { Group } from '../groups/group.js';
 import { RevisionClock } from '../groups/revision-clock.js';
+import { every } from '../cluster/jobs.js';
 import { initialReplicas } from '../cluster/members/bootstrap.js';
 import type { Leaders } from '../groups/leaders.js';
 import { GroupHost } from '../groups/group-host.js';
@@ -379,14 +380,6 @@ function coreFactory(
     };
     return new Raft(start, environment, options);
   };
-}
-
-function every(clock: Clock, intervalMs: number, work: () => void): Timer {
-  let timer = clock.setTimer(intervalMs, function next() {
-    timer = clock.setTimer(intervalMs, next);
-    work();
-  });
-  return { cancel: () => timer.cancel() };
 }
 
 /** The state of each group in the manifest. In a new directory this makes the groups. */
