@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { localPort } from '../../bench/runner/loopback.js';
-import type { PortsAnswer } from '../../src/api/http/handlers/ports.js';
+import type { PortsAnswer } from '../../src/api/operations/ports.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
 import { WatchedNode } from '../node/watched-node.js';
 import { runCli, type Ran } from './run-cli.js';

@@ -1,17 +1,17 @@
 import type { Logins } from '../../access/logins.js';
-import { BATCH_DELETE, BATCH_GET, BATCH_PUT } from './handlers/batch.js';
-import { DELETE } from './handlers/delete.js';
-import { GET } from './handlers/get.js';
-import { loginRoute, LOGOUT } from './handlers/login.js';
-import { PATCH } from './handlers/patch.js';
-import { portsRoute, type HttpPortName, type OpenPorts } from './handlers/ports.js';
-import { PUT } from './handlers/put.js';
-import { RANGE_DELETE } from './handlers/range-delete.js';
-import { RANGE_PATH, rangeOrKey } from './handlers/range.js';
+import { BATCH_DELETE, BATCH_GET, BATCH_PUT } from '../operations/batch.js';
+import { DELETE } from '../operations/delete.js';
+import { GET } from '../operations/get.js';
+import { loginRoute, LOGOUT } from '../operations/login.js';
+import { PATCH } from '../operations/patch.js';
+import { portsRoute, type HttpPortName, type OpenPorts } from '../operations/ports.js';
+import { PUT } from '../operations/put.js';
+import { RANGE_DELETE } from '../operations/range-delete.js';
+import { RANGE_PATH, rangeOrKey } from '../operations/range.js';
 import type { Routes } from './routes.js';
-import { addSchemaRoutes, type SchemaCalls } from './handlers/schemas.js';
-import { TXN } from './handlers/txn.js';
-import { WATCH } from './handlers/watch.js';
+import { addSchemaRoutes, type SchemaCalls } from '../operations/schemas.js';
+import { TXN } from '../operations/txn.js';
+import { WATCH } from '../operations/watch.js';
 
 export interface DataCalls {
   readonly schemas: SchemaCalls;

@@ -5,14 +5,14 @@ import { contextOf, type HttpServerOptions } from '../http/http-server.js';
 import { openServer, type HttpServer } from '../http/open-server.js';
 import { ROUTE_MANAGEMENT } from '../../observability/metrics.js';
 import type { RecentSlowRequests } from '../../observability/recent-slow-requests.js';
-import { addAccessRoutes, type AccessCalls } from './access-routes.js';
-import { addBackupRoutes, type BackupCalls } from './backup-routes.js';
+import { addAccessRoutes, type AccessCalls } from '../operations/management/auth.js';
+import { addBackupRoutes, type BackupCalls } from '../operations/management/backup.js';
 import { clusterStatus, type ClusterStatus } from './cluster-status.js';
-import { addConsoleRoutes, type ConsoleFile } from './console-files.js';
+import { addConsoleRoutes, type ConsoleFile } from '../operations/management/console.js';
 import { STEP_SECONDS, type MetricsHistory, type NodeHistory } from '../../observability/metrics-history.js';
 import { changeLeader, changeNode, membersStatus, removeNode, type Members } from './members.js';
 import { askAllNodes } from './node-statuses.js';
-import { OPENAPI } from './openapi.js';
+import { OPENAPI } from '../operations/openapi.js';
 
 export interface ManagementServerOptions extends Omit<HttpServerOptions, 'access' | 'logins'> {
   readonly members: Members;

@@ -10,7 +10,7 @@ import {
   problem,
   string,
   type Schema,
-} from './openapi-parts.js';
+} from '../operations/openapi-parts.js';
 
 const time: Schema = { ...string, format: 'date-time' };
 const pending: Schema = { ...array(string), description: 'with 202: nodes that have not confirmed the change' };

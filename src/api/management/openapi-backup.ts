@@ -1,4 +1,4 @@
-import { duration, integer, json, object, problem, string, type Schema } from './openapi-parts.js';
+import { duration, integer, json, object, problem, string, type Schema } from '../operations/openapi-parts.js';
 
 const tags = ['management'];
 const status: Schema = object(

@@ -1,4 +1,4 @@
-import { boolean, integer, json, object, string, type Schema } from './openapi-parts.js';
+import { boolean, integer, json, object, string, type Schema } from '../operations/openapi-parts.js';
 
 export const PORTS_PATHS: Schema = {
   '/api/v1/ports': {

@@ -6,7 +6,7 @@
  * without a token, whose it is. The host is always that of the URL. An answer can't send a token elsewhere.
  */
 import { setTimeout as after } from 'node:timers/promises';
-import type { PortName, PortsAnswer } from '../../api/http/handlers/ports.js';
+import type { PortName, PortsAnswer } from '../../api/operations/ports.js';
 import { errorOf, reasonOf } from './call-http.js';
 import { clientTls } from './client-tls.js';
 import { messageOf, NotServingError, UsageError } from '../exit-code.js';

@@ -6,7 +6,7 @@
  * no other. That of a variable goes to no context, unless CAIRN_CONTEXT names it in the same environment.
  */
 import type { Command } from 'commander';
-import type { PortName } from '../../api/http/handlers/ports.js';
+import type { PortName } from '../../api/operations/ports.js';
 import { UsageError } from '../exit-code.js';
 import { PUBLIC_AUTHORITIES, type TlsOptions } from './fetch-node.js';
 import { warn, type Terminal } from '../terminal/output.js';

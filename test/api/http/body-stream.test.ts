@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { BodyStream } from '../../../src/api/http/request/body-stream.js';
+import { BodyStream } from '../../../src/api/http/response/body-stream.js';
 import type { Exchange } from '../../../src/api/http/exchange.js';
 import { MAX_CORKED_BYTES } from '../../../src/ports/http.js';
 

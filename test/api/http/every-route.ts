@@ -4,8 +4,8 @@ import { request, type IncomingHttpHeaders, type IncomingMessage } from 'node:ht
 import type { TestContext } from 'node:test';
 import type { BrowserGuardOptions } from '../../../src/api/http/browser-guard.js';
 import type { HttpServerOptions } from '../../../src/api/http/http-server.js';
-import type { BackupCalls } from '../../../src/api/management/backup-routes.js';
-import { OPENAPI } from '../../../src/api/management/openapi.js';
+import type { BackupCalls } from '../../../src/api/operations/management/backup.js';
+import { OPENAPI } from '../../../src/api/operations/openapi.js';
 import { memoryAccess, type MemoryAccess } from '../../access/memory-access.js';
 import { startMemoryManagement } from '../management/memory-management.js';
 import { startFixture, type Fixture } from './http-fixture.js';

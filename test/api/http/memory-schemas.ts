@@ -1,4 +1,4 @@
-import type { SchemaCalls } from '../../../src/api/http/handlers/schemas.js';
+import type { SchemaCalls } from '../../../src/api/operations/schemas.js';
 import { schemaJobs } from '../../../src/json/schema/jobs.js';
 import { LongChecks } from '../../../src/schemas/long-checks.js';
 import { rulesOf } from '../../../src/schemas/prefix-rule.js';

@@ -5,7 +5,7 @@ import type { ScanOptions } from '../../../reads/scan.js';
 import { rangeBehind, shortBound, successorOfPrefix } from '../../../reads/user-keys.js';
 import { decodeCursor } from './cursor-token.js';
 import { keyBytes } from './key.js';
-import { cursorParameters, limitParameter } from '../handlers/pages.js';
+import { cursorParameters, limitParameter } from './pages.js';
 import { booleanParameter, instantParameter, isStaleRead, type Query } from './query.js';
 
 export const RANGE_PARAMETERS: ReadonlySet<string> = new Set([

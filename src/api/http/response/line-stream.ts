@@ -1,7 +1,7 @@
 import type { ByteWriter } from '../../../codec/items/byte-writer.js';
 import { asCairnError, problemObject } from '../../problem.js';
 import { commonHeaders, reportUnexpected } from './answer.js';
-import { BodyStream } from '../request/body-stream.js';
+import { BodyStream } from './body-stream.js';
 import type { Exchange } from '../exchange.js';
 
 /** About how much is collected before it is sent. */

@@ -3,7 +3,7 @@ import type { ItemView } from '../../../codec/versions.js';
 import { LastKey } from '../../../reads/scan-items.js';
 import type { ByteWriter } from '../../../codec/items/byte-writer.js';
 import { groupElement, writeListItem } from '../../../codec/items/list-item.js';
-import { MAX_PAGE_BYTES } from './pages.js';
+import { MAX_PAGE_BYTES } from '../request/pages.js';
 import type { RangeRequest } from '../request/range-query.js';
 
 /** Writes the members `items` and `prefixes` of a page. */

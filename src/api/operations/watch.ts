@@ -1,18 +1,18 @@
-import { CairnError } from '../../../base/errors.js';
-import { copyBytes } from '../../../base/bytes.js';
-import type { Change } from '../../../watch/change.js';
-import type { Watch, WatchEvent } from '../../../watch/watch.js';
-import type { ByteWriter } from '../../../codec/items/byte-writer.js';
-import { ROUTE_WATCH } from '../../../observability/metrics.js';
-import { asCairnError, problemObject } from '../../problem.js';
-import { commonHeaders, reportUnexpected, type AnswerTarget } from '../response/answer.js';
-import { BodyStream } from '../request/body-stream.js';
-import { writeChangeEvent, writeMark, writeStateEvent } from '../response/event-writer.js';
-import { Exchange } from '../exchange.js';
-import type { Query } from '../request/query.js';
-import type { Route } from '../routes.js';
-import type { HttpRequest } from '../../../ports/http.js';
-import { readWatchQuery, WATCH_PARAMETERS, type WatchRequest } from '../request/watch-query.js';
+import { CairnError } from '../../base/errors.js';
+import { copyBytes } from '../../base/bytes.js';
+import type { Change } from '../../watch/change.js';
+import type { Watch, WatchEvent } from '../../watch/watch.js';
+import type { ByteWriter } from '../../codec/items/byte-writer.js';
+import { ROUTE_WATCH } from '../../observability/metrics.js';
+import { asCairnError, problemObject } from '../problem.js';
+import { commonHeaders, reportUnexpected, type AnswerTarget } from '../http/response/answer.js';
+import { BodyStream } from '../http/response/body-stream.js';
+import { writeChangeEvent, writeMark, writeStateEvent } from '../http/response/event-writer.js';
+import { Exchange } from '../http/exchange.js';
+import type { Query } from '../http/request/query.js';
+import type { Route } from '../http/routes.js';
+import type { HttpRequest } from '../../ports/http.js';
+import { readWatchQuery, WATCH_PARAMETERS, type WatchRequest } from '../http/request/watch-query.js';
 
 const EVENT_STREAM = 'text/event-stream';
 /** A browser reconnects after this time. */

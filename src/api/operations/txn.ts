@@ -1,13 +1,13 @@
-import { CairnError } from '../../../base/errors.js';
-import { keysOf, type Answer, type Outcome, type Txn } from '../../../commands/command.js';
-import type { ByteWriter } from '../../../codec/items/byte-writer.js';
-import { ROUTE_TXN } from '../../../observability/metrics.js';
+import { CairnError } from '../../base/errors.js';
+import { keysOf, type Answer, type Outcome, type Txn } from '../../commands/command.js';
+import type { ByteWriter } from '../../codec/items/byte-writer.js';
+import { ROUTE_TXN } from '../../observability/metrics.js';
 import { receiveJson } from './batch.js';
-import type { Exchange } from '../exchange.js';
-import { writeVersionMembers } from '../../../codec/items/list-item.js';
-import type { Route } from '../routes.js';
-import { parseTxn } from '../request/txn-json.js';
-import { viewOf } from '../../../codec/versions.js';
+import type { Exchange } from '../http/exchange.js';
+import { writeVersionMembers } from '../../codec/items/list-item.js';
+import type { Route } from '../http/routes.js';
+import { parseTxn } from '../http/request/txn-json.js';
+import { viewOf } from '../../codec/versions.js';
 
 /** `{"compare": [...], "success": [...], "failure": [...]}`. */
 export const TXN: Route = {

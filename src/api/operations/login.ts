@@ -1,13 +1,13 @@
-import { CairnError } from '../../../base/errors.js';
-import { LOGIN_MS } from '../../../access/auth-config.js';
-import type { Logins } from '../../../access/logins.js';
-import { addressText, networkOf } from '../../client-address.js';
-import { ROUTE_LOGIN } from '../../../observability/metrics.js';
-import { writeAnswer } from '../response/answer.js';
-import { cookieScope, tokenCookie } from '../authentication.js';
+import { CairnError } from '../../base/errors.js';
+import { LOGIN_MS } from '../../access/auth-config.js';
+import type { Logins } from '../../access/logins.js';
+import { addressText, networkOf } from '../client-address.js';
+import { ROUTE_LOGIN } from '../../observability/metrics.js';
+import { writeAnswer } from '../http/response/answer.js';
+import { cookieScope, tokenCookie } from '../http/authentication.js';
 import { receiveJson } from './batch.js';
-import { JsonMembers } from '../request/json-members.js';
-import type { Route } from '../routes.js';
+import { JsonMembers } from '../http/request/json-members.js';
+import type { Route } from '../http/routes.js';
 
 const REQUIRED = ['user', 'password'];
 const OPTIONAL = ['cookie'];

@@ -1,20 +1,20 @@
-import { CairnError } from '../../../base/errors.js';
-import { JsonText } from '../../../json/json-text.js';
-import { successorOfPrefix } from '../../../reads/user-keys.js';
-import { MAX_PREFIX_BYTES, SCHEMA_MODES, type PrefixSchema, type SchemaMode } from '../../../schemas/schema-set.js';
-import type { Schemas } from '../../../schemas/schemas.js';
-import type { Misfit } from '../../../schemas/trial.js';
-import { ROUTE_SCHEMAS } from '../../../observability/metrics.js';
-import type { AnswerTarget } from '../response/answer.js';
-import { readBody } from '../request/body.js';
-import { mediaTypeOf, requireJson } from '../request/content-type.js';
-import { Exchange } from '../exchange.js';
-import { checkedKeyLength, decodePercent, keyBytes } from '../request/key.js';
-import { streamLines } from '../response/line-stream.js';
-import { booleanParameter, type Query } from '../request/query.js';
+import { CairnError } from '../../base/errors.js';
+import { JsonText } from '../../json/json-text.js';
+import { successorOfPrefix } from '../../reads/user-keys.js';
+import { MAX_PREFIX_BYTES, SCHEMA_MODES, type PrefixSchema, type SchemaMode } from '../../schemas/schema-set.js';
+import type { Schemas } from '../../schemas/schemas.js';
+import type { Misfit } from '../../schemas/trial.js';
+import { ROUTE_SCHEMAS } from '../../observability/metrics.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { readBody } from '../http/request/body.js';
+import { mediaTypeOf, requireJson } from '../http/request/content-type.js';
+import { Exchange } from '../http/exchange.js';
+import { checkedKeyLength, decodePercent, keyBytes } from '../http/request/key.js';
+import { streamLines } from '../http/response/line-stream.js';
+import { booleanParameter, type Query } from '../http/request/query.js';
 import { acceptsNdjson } from './range.js';
-import type { Route, Routes } from '../routes.js';
-import type { HttpRequest } from '../../../ports/http.js';
+import type { Route, Routes } from '../http/routes.js';
+import type { HttpRequest } from '../../ports/http.js';
 
 export type SchemaCalls = Pick<Schemas, 'list' | 'set' | 'remove' | 'trial'>;
 

@@ -1,8 +1,8 @@
-import { CairnError } from '../../base/errors.js';
-import { writeAnswer, type AnswerTarget } from '../http/response/answer.js';
-import type { Route, Routes } from '../http/routes.js';
-import type { HttpRequest } from '../../ports/http.js';
-import { ROUTE_MANAGEMENT } from '../../observability/metrics.js';
+import { CairnError } from '../../../base/errors.js';
+import { writeAnswer, type AnswerTarget } from '../../http/response/answer.js';
+import type { Route, Routes } from '../../http/routes.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import { ROUTE_MANAGEMENT } from '../../../observability/metrics.js';
 
 /** A file of the built console (`src/console/`), compressed when it was built. */
 export interface ConsoleFile {

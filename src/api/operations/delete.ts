@@ -1,11 +1,11 @@
-import { CairnError } from '../../../base/errors.js';
-import { ROUTE_DELETE } from '../../../observability/metrics.js';
-import type { AnswerTarget } from '../response/answer.js';
-import { writeCondition } from '../request/conditions.js';
-import { Exchange } from '../exchange.js';
+import { CairnError } from '../../base/errors.js';
+import { ROUTE_DELETE } from '../../observability/metrics.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { writeCondition } from '../http/request/conditions.js';
+import { Exchange } from '../http/exchange.js';
 import { KEY_OFFSET } from './get.js';
-import type { Route } from '../routes.js';
-import type { HttpRequest } from '../../../ports/http.js';
+import type { Route } from '../http/routes.js';
+import type { HttpRequest } from '../../ports/http.js';
 
 export const DELETE: Route = {
   metric: ROUTE_DELETE,

@@ -1,18 +1,18 @@
-import { ROUTE_RANGE } from '../../../observability/metrics.js';
-import type { ByteWriter } from '../../../codec/items/byte-writer.js';
-import { countItems } from '../../../reads/scan-items.js';
-import type { Scan } from '../../../reads/scan.js';
-import type { AnswerTarget } from '../response/answer.js';
-import { encodeCursor } from '../request/cursor-token.js';
-import { Exchange } from '../exchange.js';
+import { ROUTE_RANGE } from '../../observability/metrics.js';
+import type { ByteWriter } from '../../codec/items/byte-writer.js';
+import { countItems } from '../../reads/scan-items.js';
+import type { Scan } from '../../reads/scan.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { encodeCursor } from '../http/request/cursor-token.js';
+import { Exchange } from '../http/exchange.js';
 import { GET } from './get.js';
-import { nextPageHeader } from './pages.js';
-import { stalenessHeader, type Query } from '../request/query.js';
-import { RangePage } from './range-page.js';
-import { RANGE_PARAMETERS, readRangeQuery, type RangeRequest } from '../request/range-query.js';
-import { streamRange } from './range-stream.js';
-import type { Route } from '../routes.js';
-import type { HttpRequest } from '../../../ports/http.js';
+import { nextPageHeader } from '../http/request/pages.js';
+import { stalenessHeader, type Query } from '../http/request/query.js';
+import { RangePage } from '../http/response/range-page.js';
+import { RANGE_PARAMETERS, readRangeQuery, type RangeRequest } from '../http/request/range-query.js';
+import { streamRange } from '../http/response/range-lines.js';
+import type { Route } from '../http/routes.js';
+import type { HttpRequest } from '../../ports/http.js';
 
 export const RANGE_PATH = '/api/v1/kv/range';
 

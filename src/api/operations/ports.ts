@@ -1,6 +1,6 @@
-import { ROUTE_MANAGEMENT } from '../../../observability/metrics.js';
-import { writeAnswer } from '../response/answer.js';
-import type { Route } from '../routes.js';
+import { ROUTE_MANAGEMENT } from '../../observability/metrics.js';
+import { writeAnswer } from '../http/response/answer.js';
+import type { Route } from '../http/routes.js';
 
 export type HttpPortName = 'http' | 'management';
 export type PortName = HttpPortName | 'client';

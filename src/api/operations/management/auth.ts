@@ -1,5 +1,5 @@
-import { CairnError } from '../../base/errors.js';
-import type { Access, Stored } from '../../access/access.js';
+import { CairnError } from '../../../base/errors.js';
+import type { Access, Stored } from '../../../access/access.js';
 import {
   FOREIGN_USER_NAME,
   LISTED,
@@ -10,26 +10,26 @@ import {
   noAdministrator,
   type AccessChange,
   type AuthConfig,
-} from '../../access/auth-config.js';
-import { describedChange, type DescribedChange } from '../../access/described-change.js';
-import type { Identity } from '../../access/identity.js';
-import type { Logins } from '../../access/logins.js';
-import { RateLimit } from '../../access/rate-limits.js';
-import { CLUSTER_RIGHTS, KEY_RIGHTS, rulesOf, type ClusterRight, type KeyRight } from '../../access/roles.js';
-import { successorOfPrefix } from '../../reads/user-keys.js';
-import type { AnswerTarget } from '../http/response/answer.js';
-import { tokenOf } from '../http/authentication.js';
-import { readBody } from '../http/request/body.js';
-import { secondsOfJson } from '../http/request/ttl.js';
-import { Exchange } from '../http/exchange.js';
-import { decodePercent, keyBytes } from '../http/request/key.js';
-import type { Query } from '../http/request/query.js';
-import type { Route, Routes } from '../http/routes.js';
-import type { HttpRequest } from '../../ports/http.js';
-import { networkOf } from '../client-address.js';
-import { ROUTE_MANAGEMENT } from '../../observability/metrics.js';
-import type { BackupCalls } from './backup-routes.js';
-import { asCairnError, statusOf } from '../problem.js';
+} from '../../../access/auth-config.js';
+import { describedChange, type DescribedChange } from '../../../access/described-change.js';
+import type { Identity } from '../../../access/identity.js';
+import type { Logins } from '../../../access/logins.js';
+import { RateLimit } from '../../../access/rate-limits.js';
+import { CLUSTER_RIGHTS, KEY_RIGHTS, rulesOf, type ClusterRight, type KeyRight } from '../../../access/roles.js';
+import { successorOfPrefix } from '../../../reads/user-keys.js';
+import type { AnswerTarget } from '../../http/response/answer.js';
+import { tokenOf } from '../../http/authentication.js';
+import { readBody } from '../../http/request/body.js';
+import { secondsOfJson } from '../../http/request/ttl.js';
+import { Exchange } from '../../http/exchange.js';
+import { decodePercent, keyBytes } from '../../http/request/key.js';
+import type { Query } from '../../http/request/query.js';
+import type { Route, Routes } from '../../http/routes.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import { networkOf } from '../../client-address.js';
+import { ROUTE_MANAGEMENT } from '../../../observability/metrics.js';
+import type { BackupCalls } from './backup.js';
+import { asCairnError, statusOf } from '../../problem.js';
 
 /** The secret in the data directory of this node. Whoever can read it owns the node. */
 export interface DirectoryToken {

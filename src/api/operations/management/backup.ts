@@ -1,9 +1,9 @@
-import { CairnError } from '../../base/errors.js';
-import { secondsOrDurationToMs } from '../../base/times.js';
-import { readBody } from '../http/request/body.js';
-import { Exchange } from '../http/exchange.js';
-import type { Routes } from '../http/routes.js';
-import { ROUTE_MANAGEMENT } from '../../observability/metrics.js';
+import { CairnError } from '../../../base/errors.js';
+import { secondsOrDurationToMs } from '../../../base/times.js';
+import { readBody } from '../../http/request/body.js';
+import { Exchange } from '../../http/exchange.js';
+import type { Routes } from '../../http/routes.js';
+import { ROUTE_MANAGEMENT } from '../../../observability/metrics.js';
 
 /** The part of `Backups` that the management port uses. */
 export interface BackupCalls {

@@ -3,7 +3,7 @@ import type { ItemView } from '../../../codec/versions.js';
 import type { Scan } from '../../../reads/scan.js';
 import type { ByteWriter } from '../../../codec/items/byte-writer.js';
 import type { Exchange } from '../exchange.js';
-import { CHUNK_BYTES, streamLines } from '../response/line-stream.js';
+import { CHUNK_BYTES, streamLines } from './line-stream.js';
 import { groupObject, writeListItem } from '../../../codec/items/list-item.js';
 import { makeOneLine } from '../../../codec/items/one-line.js';
 import { stalenessHeader } from '../request/query.js';

@@ -1,5 +1,5 @@
 import { CairnError } from '../../../base/errors.js';
-import type { Query } from '../request/query.js';
+import type { Query } from './query.js';
 
 // What all lists that come in pages have in common.
 

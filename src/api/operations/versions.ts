@@ -1,15 +1,15 @@
-import { compareBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import type { Key } from '../../../commands/key.js';
-import type { VersionsPage } from '../../../reads/scan.js';
-import type { ByteWriter } from '../../../codec/items/byte-writer.js';
-import { ROUTE_VERSIONS } from '../../../observability/metrics.js';
-import type { AnswerTarget } from '../response/answer.js';
-import { decodeCursor, encodeCursor } from '../request/cursor-token.js';
-import { Exchange } from '../exchange.js';
-import { writePastVersion } from '../../../codec/items/list-item.js';
-import { cursorParameters, limitParameter, MAX_PAGE_BYTES, nextPageHeader } from './pages.js';
-import { booleanParameter, isStaleRead, type Query } from '../request/query.js';
+import { compareBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import type { Key } from '../../commands/key.js';
+import type { VersionsPage } from '../../reads/scan.js';
+import type { ByteWriter } from '../../codec/items/byte-writer.js';
+import { ROUTE_VERSIONS } from '../../observability/metrics.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { decodeCursor, encodeCursor } from '../http/request/cursor-token.js';
+import { Exchange } from '../http/exchange.js';
+import { writePastVersion } from '../../codec/items/list-item.js';
+import { cursorParameters, limitParameter, MAX_PAGE_BYTES, nextPageHeader } from '../http/request/pages.js';
+import { booleanParameter, isStaleRead, type Query } from '../http/request/query.js';
 
 /** `GET /kv/{key}?versions=true`, checked. */
 interface VersionsRequest {

@@ -1,15 +1,15 @@
-import { compareBytes } from '../../../base/bytes.js';
-import { ALL_KEYS } from '../../../base/key-ranges.js';
-import type { JsonScanner } from '../../../codec/json-scan.js';
-import { deleteStep, type RangeDeletion } from '../../../service/range-deletion.js';
-import { keyAfter, successorOfPrefix } from '../../../reads/user-keys.js';
-import { ROUTE_RANGE_DELETE } from '../../../observability/metrics.js';
+import { compareBytes } from '../../base/bytes.js';
+import { ALL_KEYS } from '../../base/key-ranges.js';
+import type { JsonScanner } from '../../codec/json-scan.js';
+import { deleteStep, type RangeDeletion } from '../../service/range-deletion.js';
+import { keyAfter, successorOfPrefix } from '../../reads/user-keys.js';
+import { ROUTE_RANGE_DELETE } from '../../observability/metrics.js';
 import { receiveJson } from './batch.js';
-import { decodeCursor, encodeCursor } from '../request/cursor-token.js';
-import type { Exchange } from '../exchange.js';
-import { JsonMembers, refusal } from '../request/json-members.js';
-import { boundaryBytes } from '../request/range-query.js';
-import type { Route } from '../routes.js';
+import { decodeCursor, encodeCursor } from '../http/request/cursor-token.js';
+import type { Exchange } from '../http/exchange.js';
+import { JsonMembers, refusal } from '../http/request/json-members.js';
+import { boundaryBytes } from '../http/request/range-query.js';
+import type { Route } from '../http/routes.js';
 
 const RANGE_MEMBERS = ['prefix', 'startKey', 'endKey'];
 const MEMBERS = [...RANGE_MEMBERS, 'revision', 'dryRun', 'cursor'];

@@ -1,19 +1,19 @@
-import { CairnError } from '../../../base/errors.js';
-import type { JsonScanner } from '../../../codec/json-scan.js';
-import { MAX_USER_KEY_BYTES } from '../../../lsm/row-key.js';
-import { ROUTE_PUT } from '../../../observability/metrics.js';
-import { NEVER, type Condition, type Put } from '../../../commands/command.js';
-import type { AnswerTarget } from '../response/answer.js';
-import { readBody } from '../request/body.js';
-import { writeCondition } from '../request/conditions.js';
-import { checkRawContentType, isJsonContentType } from '../request/content-type.js';
-import { envelopeHint } from '../request/envelope-hint.js';
-import { Exchange } from '../exchange.js';
+import { CairnError } from '../../base/errors.js';
+import type { JsonScanner } from '../../codec/json-scan.js';
+import { MAX_USER_KEY_BYTES } from '../../lsm/row-key.js';
+import { ROUTE_PUT } from '../../observability/metrics.js';
+import { NEVER, type Condition, type Put } from '../../commands/command.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { readBody } from '../http/request/body.js';
+import { writeCondition } from '../http/request/conditions.js';
+import { checkRawContentType, isJsonContentType } from '../http/request/content-type.js';
+import { envelopeHint } from '../http/request/envelope-hint.js';
+import { Exchange } from '../http/exchange.js';
 import { KEY_OFFSET } from './get.js';
-import type { Route } from '../routes.js';
-import { parseTtl } from '../request/ttl.js';
-import type { HttpRequest } from '../../../ports/http.js';
-import { answerWritten, type WrittenKey } from '../response/written-answer.js';
+import type { Route } from '../http/routes.js';
+import { parseTtl } from '../http/request/ttl.js';
+import type { HttpRequest } from '../../ports/http.js';
+import { answerWritten, type WrittenKey } from '../http/response/written-answer.js';
 
 /** What a body may have beyond its value: names, braces, the ttl and white space. */
 const ENVELOPE_BYTES = MAX_USER_KEY_BYTES + 1024;

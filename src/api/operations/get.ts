@@ -1,15 +1,15 @@
-import { CairnError } from '../../../base/errors.js';
-import { ROUTE_GET } from '../../../observability/metrics.js';
-import type { StoredVersion } from '../../../codec/versions.js';
-import type { ReadOptions } from '../../../reads/scan.js';
-import { writeProblem, type AnswerTarget } from '../response/answer.js';
-import { Exchange } from '../exchange.js';
-import { booleanParameter, instantParameter, isStaleRead, stalenessHeader, type Query } from '../request/query.js';
-import type { Route } from '../routes.js';
-import { answerVersions, isVersionsQuery } from './key-versions.js';
-import { writeVersion } from '../response/version-answer.js';
-import { viewOf } from '../../../codec/versions.js';
-import type { HttpRequest } from '../../../ports/http.js';
+import { CairnError } from '../../base/errors.js';
+import { ROUTE_GET } from '../../observability/metrics.js';
+import type { StoredVersion } from '../../codec/versions.js';
+import type { ReadOptions } from '../../reads/scan.js';
+import { writeProblem, type AnswerTarget } from '../http/response/answer.js';
+import { Exchange } from '../http/exchange.js';
+import { booleanParameter, instantParameter, isStaleRead, stalenessHeader, type Query } from '../http/request/query.js';
+import type { Route } from '../http/routes.js';
+import { answerVersions, isVersionsQuery } from './versions.js';
+import { writeVersion } from '../http/response/version-answer.js';
+import { viewOf } from '../../codec/versions.js';
+import type { HttpRequest } from '../../ports/http.js';
 
 export const KEY_OFFSET = '/api/v1/kv/'.length;
 

@@ -1,6 +1,6 @@
 /** The OpenAPI 3.1 description of both ports. A test compares it with the routes. */
-import { ACCESS_PATHS } from './openapi-access.js';
-import { BACKUP_PATHS } from './openapi-backup.js';
+import { ACCESS_PATHS } from '../management/openapi-access.js';
+import { BACKUP_PATHS } from '../management/openapi-backup.js';
 import {
   array,
   boolean,
@@ -15,7 +15,7 @@ import {
   string,
   type Schema,
 } from './openapi-parts.js';
-import { PORTS_PATHS } from './openapi-ports.js';
+import { PORTS_PATHS } from '../management/openapi-ports.js';
 
 const LIST_HEADERS: Schema = {
   'X-Cairn-Node': { schema: string, description: 'the node that answered' },
