@@ -1,11 +1,9 @@
 import type { Identity } from '../../access/identity.js';
-import type { Authenticator } from '../../access/authenticator.js';
 import type { RateLimits } from '../../access/rate-limits.js';
 import { AssertionFailure, unreachable } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import {
-  MAX_PROGRESS_FRAME_BYTES,
   MAX_PUT_ANSWER_FRAME_BYTES,
   type HotRequestReader,
   maxGetAnswerFrameBytes,
@@ -13,77 +11,54 @@ import {
   writeAbsentAnswerFrame,
   writeGetAnswerFrame,
   writePageFrame,
-  writeProgressFrame,
-  writePutAnswerFrame,
 } from '../../codec/client-hot-codec.js';
 import {
   CONNECTION_ID,
   MAX_HELLO_BYTES,
-  PROTOCOL_MAGIC,
-  PROTOCOL_MAJOR,
-  PROTOCOL_MINOR,
   type Request,
   type ResponseFields,
   decodeRequest,
-  encodeResponse,
   errorToWire,
-  frame,
   maxWatchFrameBytes,
 } from '../../codec/client-protocol.js';
 import { FrameSplitter } from '../../codec/frame.js';
-import type { Clock } from '../../ports/clock.js';
 import type { Connection } from '../../ports/network.js';
 import type { WriterPool } from '../writer-pool.js';
 import type { Service } from '../../service/service.js';
 import type { ReadOptions } from '../../reads/scan.js';
-import type { AuditLog } from '../../observability/audit-log.js';
 import type { BodyBudget } from '../body-budget.js';
 import { networkOf } from '../client-address.js';
-import type { SlowRequestLog } from '../../observability/slow-requests.js';
-import type { AnswerWriter } from './answer-writer.js';
 import type { ClusterMapFields } from './cluster-map-answer.js';
+import { ConnectionOutput, type OutputHost } from './connection-output.js';
+import { ConnectionTimeouts } from './connection-timeouts.js';
+import { authenticate, helloOf, helloResponse, type HandshakeHost } from './handshake.js';
 import { rightsAnswer } from './rights-answer.js';
 import { auditedNames, countedKeys, textOf } from './counted-requests.js';
-import type { TcpLimits } from './limits.js';
 import type { PageStream } from './page-stream.js';
 import { RangeStream, type RangeOwner, type RangePage } from './range-stream.js';
-import { OK, type RequestKind, type RequestKinds } from './request-kinds.js';
-import { RequestsUnderWay } from './requests-under-way.js';
+import { OK, type RequestKind } from './request-kinds.js';
+import { RequestsUnderWay, type RequestObservers } from './requests-under-way.js';
 import { LATEST_READ, keyProblem, readOptionsOf } from './requests.js';
 import { WatchStream, type WatchOwner } from './watch-stream.js';
 import { type AnswerSink, type CallKind, type UnaryRequests, answerTooLarge } from './unary-requests.js';
 
 /** What the connections of one server share. */
-export interface ConnectionHost {
-  readonly service: Service;
-  readonly limits: TcpLimits;
+export interface ConnectionHost extends HandshakeHost, OutputHost, RequestObservers {
   readonly logger: Logger;
-  /** Null: the port has no authentication. */
-  readonly access: Authenticator | null;
-  /** For clients that don't have to say who they are. */
+  /** Executes the requests of anonymous clients. */
   readonly requests: UnaryRequests;
   requestsOf(service: Service, user: string): UnaryRequests;
-  readonly kinds: RequestKinds;
-  readonly clock: Pick<Clock, 'monotonicMs'>;
-  readonly slowRequests: SlowRequestLog;
-  readonly audit: Pick<AuditLog, 'record'> | null;
   readonly rateLimits: RateLimits;
   clusterMap(): ClusterMapFields;
-  readonly writer: AnswerWriter;
   readonly writers: WriterPool;
   readonly reader: HotRequestReader;
   readonly draining: boolean;
-  /** For requests that have not arrived as a whole. */
+  /** Limits the memory of requests that have arrived only in part. */
   readonly bodies: BodyBudget;
-  /** Output that waits for slow peers. */
-  unreadBytes: number;
   /** Asks for `finishTurn` at the end of this loop turn. */
   wake(connection: ClientConnection): void;
   closed(connection: ClientConnection): void;
 }
-
-/** Larger ones are written without another copy, and only while `maxUnreadBytes` has room. */
-const LARGE_ANSWER_BYTES = 64 << 10;
 
 type State =
   /** Waits for the hello. */
@@ -102,13 +77,15 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
   readonly #host: ConnectionHost;
   readonly #stream: Connection;
   readonly #underWay: RequestsUnderWay;
-  /** For rate limits of clients without a user. */
+  readonly #output: ConnectionOutput;
+  readonly #timeouts: ConnectionTimeouts;
+  /** Anonymous clients share a rate limit with their network. */
   readonly #network: string;
   /** The partition of the request that is being read; -1 without a key and with several. */
   #partition = -1;
   readonly #splitter: FrameSplitter;
   #state: State = 'hello';
-  /** Null while nobody has to say who he is. */
+  /** Null while authentication is off. */
   #identity: Identity | null = null;
   /** What this client may do. */
   #service: Service;
@@ -117,31 +94,13 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
   #waitingReads = 0;
   /** Ranges and watches. */
   readonly #streams = new Map<number, PageStream>();
-  /** Answers to puts since the last write: id, revision, id, revision. */
-  #putAnswers: number[] = [];
-  /** The same of watches that have told their progress. */
-  #progress: number[] = [];
-  #frames: Uint8Array[] = [];
   #reading = false;
   #paused = false;
-  /** At least `maxBufferedBytes` wait for the peer. `onDrain` ends this. */
-  #outputFull = false;
-  /** What this connection has added to `unreadBytes` of the host. */
-  #unreadBytes = 0;
   #peerEnded = false;
   #awake = false;
-
-  // `sweep` compares these with the time or the state at its last call.
-  #openedMs: number;
+  /** Input has arrived since the last sweep. */
   #active = true;
-  #activeMs: number;
-  #closingMs = 0;
   #framesRead = 0;
-  #frameMs: number;
-  #framesReadAtFrameMs = 0;
-  #writtenBytes = 0;
-  #takenBytes = 0;
-  #takenMs: number;
 
   constructor(stream: Connection, host: ConnectionHost, nowMs: number) {
     this.#stream = stream;
@@ -151,7 +110,8 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     this.#requests = host.requests;
     this.#underWay = new RequestsUnderWay(host, stream.peer);
     this.#network = networkOf(this.#underWay.address);
-    this.#openedMs = this.#activeMs = this.#frameMs = this.#takenMs = nowMs;
+    this.#output = new ConnectionOutput(stream, host, this.#underWay);
+    this.#timeouts = new ConnectionTimeouts(host.limits, nowMs);
     stream.onData = (chunk) => this.#receive(chunk);
     stream.onDrain = () => this.#drained();
     stream.onEnd = () => {
@@ -166,7 +126,7 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
   }
 
   get acceptsPages(): boolean {
-    return !this.#outputFull;
+    return !this.#output.isFull;
   }
 
   // --- Input ---
@@ -190,9 +150,9 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
         break;
       }
       if (!this.#nextRequest()) break;
-      if (this.#host.writer.pendingBytes >= this.#host.limits.maxBufferedBytes) this.#flush();
+      if (this.#host.writer.pendingBytes >= this.#host.limits.maxBufferedBytes) this.#output.flush();
     }
-    this.#flush();
+    this.#output.flush();
     this.#reading = false;
     if (waits !== this.#paused && this.#state !== 'closed') {
       this.#paused = waits;
@@ -204,7 +164,7 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
 
   #mustWait(): boolean {
     const limits = this.#host.limits;
-    return this.#inFlight >= limits.maxInFlight || this.#waitingReads >= limits.maxWaitingReads || this.#outputFull;
+    return this.#inFlight >= limits.maxInFlight || this.#waitingReads >= limits.maxWaitingReads || this.#output.isFull;
   }
 
   /** False when the next request is incomplete, or the connection ends. */
@@ -212,7 +172,7 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     try {
       if (!this.#splitter.next()) return false;
     } catch (error) {
-      this.#fail(CONNECTION_ID, expected(error));
+      this.refuse(expected(error));
       return false;
     }
     this.#framesRead++;
@@ -229,7 +189,7 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     try {
       request = decodeRequest(bytes, start, end);
     } catch (error) {
-      this.#fail(CONNECTION_ID, expected(error));
+      this.refuse(expected(error));
       return false;
     }
     this.#admit(request.id, kinds.of(request), request);
@@ -248,7 +208,7 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     if (request !== null && this.#state === 'hello') this.#hello(request);
     else if (id === CONNECTION_ID) {
       const problem = 'expected a request id of at least 1, found 0 or none';
-      this.#fail(CONNECTION_ID, new CairnError('protocol_error', problem));
+      this.refuse(new CairnError('protocol_error', problem));
     } else if (this.#host.draining) this.answerError(id, shuttingDown());
     else if (this.#mayCall(id) && this.#isWithinLimit(id, request)) {
       if (request !== null) this.#dispatch(request);
@@ -285,7 +245,7 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     return refusal === null;
   }
 
-  /** Of the Get or Put that the host's reader has just read. */
+  /** The key of the Get or Put that the host's reader has just read. */
   #plainKey(): string {
     const { keyStart, keyLength } = this.#host.reader;
     return textOf(this.#splitter.bytes.subarray(keyStart, keyStart + keyLength));
@@ -300,77 +260,18 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
   }
 
   #hello(request: Request): void {
-    const hello = request.hello;
-    const { service, limits } = this.#host;
-    if (!hello || hello.magic !== PROTOCOL_MAGIC) {
-      const found = hello ? `magic 0x${(hello.magic ?? 0).toString(16)}` : (request.body ?? 'something else');
-      this.#fail(
-        request.id,
-        new CairnError('protocol_error', `expected a hello with magic 0x4e524943 first, found ${found}`),
-      );
-      return;
-    }
-    if (hello.versionMajor !== PROTOCOL_MAJOR) {
-      const problem = `expected protocol version ${PROTOCOL_MAJOR}.x, found ${hello.versionMajor ?? 0}.${hello.versionMinor ?? 0}`;
-      const extra = { versionMajor: PROTOCOL_MAJOR, versionMinor: PROTOCOL_MINOR };
-      this.#fail(request.id, new CairnError('protocol_error', problem, { extra }));
-      return;
-    }
+    const host = this.#host;
     try {
-      this.#identify(hello.token ?? '');
+      const hello = helloOf(request);
+      this.#serve(authenticate(host, this.#stream, hello));
+      const response = helloResponse(host, hello, this.#identity !== null);
+      if (host.draining) throw shuttingDown();
+      this.#state = 'open';
+      this.#splitter.maxFrameBytes = host.limits.maxFrameBytes;
+      this.answer({ id: request.id, hello: response });
     } catch (error) {
-      // So a client can find out whose port this is before it sends a token.
-      const { code, message, extra } = expected(error);
-      const { clusterId } = service.status();
-      this.#fail(request.id, new CairnError(code, message, { extra: { ...extra, clusterId } }));
-      return;
+      this.#fail(request.id, expected(error));
     }
-    const status = service.status();
-    if (hello.clusterId && hello.clusterId !== status.clusterId) {
-      const problem = `expected a client of cluster ${status.clusterId}, found one of ${hello.clusterId}`;
-      this.#fail(request.id, new CairnError('protocol_error', problem));
-      return;
-    }
-    if (this.#host.draining) {
-      this.#fail(request.id, shuttingDown());
-      return;
-    }
-    this.#state = 'open';
-    this.#splitter.maxFrameBytes = limits.maxFrameBytes;
-    this.answer({
-      id: request.id,
-      hello: {
-        magic: PROTOCOL_MAGIC,
-        versionMajor: PROTOCOL_MAJOR,
-        versionMinor: PROTOCOL_MINOR,
-        nodeId: service.nodeId,
-        clusterId: status.clusterId,
-        serverVersion: status.version,
-        maxFrameBytes: limits.maxFrameBytes,
-        maxInFlight: limits.maxInFlight,
-        maxValueBytes: limits.maxValueBytes,
-        partitionCount: status.partitions.length,
-        hasUser: this.#identity !== null,
-      },
-    });
-  }
-
-  /** Throws `unauthenticated`. */
-  #identify(token: string): void {
-    const { access } = this.#host;
-    if (access === null || !access.isRequired) return;
-    const { certifiedUser, certifiedUntilMs = Infinity, certificateProblem } = this.#stream;
-    if (token === '' && certificateProblem !== undefined) {
-      const expected = 'expected a token, or a certificate for one user';
-      throw new CairnError('unauthenticated', `${expected}, found ${certificateProblem}`);
-    }
-    const identity =
-      token === '' && certifiedUser !== undefined
-        ? access.ofCertificate(certifiedUser, certifiedUntilMs)
-        : access.identify(token);
-    const refusal = identity.refusal();
-    if (refusal !== null) throw refusal;
-    this.#serve(identity);
   }
 
   #serve(identity: Identity | null): void {
@@ -517,12 +418,12 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
   sendPart(id: number, watch: NonNullable<ResponseFields['watch']>): void {
     const { maxFrameBytes, maxValueBytes } = this.#host.limits;
     this.answer({ id, watch }, maxWatchFrameBytes(maxFrameBytes, maxValueBytes));
-    this.#flush();
+    this.#output.flush();
   }
 
   sendProgress(id: number, revision: number): void {
     if (this.#state === 'closed') return;
-    this.#progress.push(id, revision);
+    this.#output.addProgress(id, revision);
     this.#wake();
   }
 
@@ -540,7 +441,7 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
       writer.at = writePageFrame(writer.bytes, writer.at, id, items, revision, done, stalenessMs);
     }
     // The range reads on in the same turn, so `acceptsPages` must already count this page.
-    this.#flush();
+    this.#output.flush();
   }
 
   streamEnded(id: number, error: CairnError | null): void {
@@ -573,38 +474,13 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
   // --- Output ---
 
   answerPut(id: number, revision: number): void {
-    this.#putAnswers.push(id, revision);
+    this.#output.addPut(id, revision);
   }
 
   answer(response: ResponseFields, maxFrameBytes = this.#host.limits.maxFrameBytes): void {
     if (this.#state === 'closed') return;
-    const id = response.id ?? CONNECTION_ID;
-    let message = encodeResponse(response);
-    let code = response.error?.code ?? OK;
-    const error =
-      message.len > maxFrameBytes
-        ? answerTooLarge(maxFrameBytes)
-        : message.len > LARGE_ANSWER_BYTES
-          ? this.#noRoomFor(response, message.len)
-          : null;
-    if (error !== null) {
-      message = encodeResponse({ id, error: errorToWire(error) });
-      code = error.code;
-    }
-    this.#underWay.answered(id, code);
-    this.#frames.push(frame(message));
-    // The next answer of this turn must find this one counted.
-    if (message.len > LARGE_ANSWER_BYTES) this.#countUnread(this.#unreadBytes + message.len);
+    this.#output.add(response, maxFrameBytes);
     this.#wake();
-  }
-
-  /** Null if there is room. A watch sends no more than its client reads, and a batch gets no values. */
-  #noRoomFor({ watch, batch, txn }: ResponseFields, bytes: number): CairnError | null {
-    const { limits, unreadBytes } = this.#host;
-    if (watch || batch || unreadBytes + bytes <= limits.maxUnreadBytes) return null;
-    const problem = `${unreadBytes} bytes of answers wait for clients that read slowly; retry`;
-    // A transaction has taken effect already, so its answer must not say that it was refused.
-    return new CairnError(txn ? 'deadline_exceeded' : 'overloaded', problem);
   }
 
   answerError(id: number, error: CairnError): void {
@@ -621,73 +497,14 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
   finishTurn(): void {
     this.#awake = false;
     if (this.#state === 'closed') return;
-    this.#flush();
+    this.#output.flush();
     if (this.#paused) this.#readRequests();
     this.#endWhenDone();
   }
 
-  #flush(): void {
-    const writer = this.#host.writer;
-    if (this.#putAnswers.length > 0) this.#writePutAnswers();
-    if (this.#progress.length > 0) this.#writeProgress();
-    if (this.#frames.length > 0) {
-      const frames = this.#frames;
-      this.#frames = [];
-      for (const each of frames) {
-        if (each.length <= LARGE_ANSWER_BYTES) writer.append(each);
-        else {
-          this.#write(writer.take());
-          this.#write(each);
-        }
-      }
-    }
-    if (writer.pendingBytes > 0) this.#write(writer.take());
-  }
-
-  #write(bytes: Uint8Array): void {
-    if (bytes.length === 0 || this.#state === 'closed') return;
-    this.#underWay.written();
-    this.#writtenBytes += bytes.length;
-    this.#stream.write(bytes);
-    const { bufferedBytes } = this.#stream;
-    if (bufferedBytes >= this.#host.limits.maxBufferedBytes) {
-      this.#outputFull = true;
-      this.#countUnread(bufferedBytes);
-    } else if (this.#unreadBytes > 0) this.#countUnread(0);
-  }
-
-  #countUnread(bytes: number): void {
-    this.#host.unreadBytes += bytes - this.#unreadBytes;
-    this.#unreadBytes = bytes;
-  }
-
-  #writePutAnswers(): void {
-    const { writer, clock } = this.#host;
-    const answers = this.#putAnswers;
-    const nowMs = clock.monotonicMs();
-    this.#putAnswers = [];
-    for (let i = 0; i < answers.length; i += 2) {
-      const id = answers[i]!;
-      this.#underWay.answered(id, OK, nowMs);
-      writer.reserve(MAX_PUT_ANSWER_FRAME_BYTES);
-      writer.at = writePutAnswerFrame(writer.bytes, writer.at, id, answers[i + 1]!);
-    }
-  }
-
-  #writeProgress(): void {
-    const { writer } = this.#host;
-    const progress = this.#progress;
-    writer.reserve((progress.length / 2) * MAX_PROGRESS_FRAME_BYTES);
-    for (let i = 0; i < progress.length; i += 2) {
-      writer.at = writeProgressFrame(writer.bytes, writer.at, progress[i]!, progress[i + 1]!);
-    }
-    this.#progress = [];
-  }
-
   #drained(): void {
-    if (!this.#outputFull) return;
-    this.#outputFull = false;
-    this.#countUnread(0);
+    if (!this.#output.isFull) return;
+    this.#output.drained();
     for (const range of this.#streams.values()) range.resume();
     if (this.#paused) this.#readRequests();
   }
@@ -706,13 +523,13 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
 
   #close(): void {
     if (this.#state === 'closing' || this.#state === 'closed') return;
-    this.#flush();
+    this.#output.flush();
     this.#state = 'closing';
     this.#stopStreams();
     this.#stream.end();
   }
 
-  /** For a connection over the limit. */
+  /** Ends the connection with an error that belongs to no request. */
   refuse(error: CairnError): void {
     this.#fail(CONNECTION_ID, error);
   }
@@ -739,10 +556,10 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
    * tells the client that requests without an answer were not executed.
    */
   endDrain(): void {
-    if (this.#state === 'hello') this.#fail(CONNECTION_ID, shuttingDown());
+    if (this.#state === 'hello') this.refuse(shuttingDown());
     if (this.#state !== 'open' || !this.#isIdle) return;
     const drained = new CairnError('shutting_down', 'the node is shutting down', { extra: { drained: true } });
-    this.#fail(CONNECTION_ID, drained);
+    this.refuse(drained);
   }
 
   destroy(): void {
@@ -752,12 +569,9 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
 
   #closed(): void {
     this.#state = 'closed';
-    this.#countUnread(0);
+    this.#output.close();
     this.#splitter.drop();
     this.#underWay.abort();
-    this.#frames = [];
-    this.#putAnswers = [];
-    this.#progress = [];
     this.#stopStreams();
     this.#host.closed(this);
   }
@@ -767,71 +581,34 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     this.#streams.clear();
   }
 
-  // --- Time-outs ---
-
-  /** Checks all time-outs. Called every `sweepMs`. */
+  /** Checks all timeouts. Called every `sweepMs`. */
   sweep(nowMs: number): void {
-    const { limits } = this.#host;
     if (this.#state === 'closed') return;
+    const { limits, logger } = this.#host;
+    const timeouts = this.#timeouts;
+    const { peer, bufferedBytes } = this.#stream;
+    const isStalled = timeouts.isOutputStalled(nowMs, bufferedBytes, this.#output.writtenBytes);
     if (this.#state === 'closing') {
-      // The connection stays while the peer still reads its answers.
-      if (this.#closingMs === 0 || (this.#stream.bufferedBytes > 0 && !this.#hasStalledOutput(nowMs)))
-        this.#closingMs = nowMs;
-      else if (nowMs - this.#closingMs >= limits.lingerMs) this.#stream.destroy();
-      return;
-    }
-    if (this.#state === 'hello' && nowMs - this.#openedMs >= limits.helloTimeoutMs) {
-      this.#fail(
-        CONNECTION_ID,
-        new CairnError('protocol_error', `expected a hello within ${limits.helloTimeoutMs} ms`),
-      );
-      return;
-    }
-    if (this.#hasStalledOutput(nowMs)) {
-      this.#host.logger.debug(
-        { peer: this.#stream.peer, bufferedBytes: this.#stream.bufferedBytes },
-        'closing a client connection: the client does not read its answers',
-      );
+      if (timeouts.hasLingered(nowMs, bufferedBytes > 0 && !isStalled)) this.#stream.destroy();
+    } else if (this.#state === 'hello' && timeouts.isHelloLate(nowMs)) {
+      this.refuse(new CairnError('protocol_error', `expected a hello within ${limits.helloTimeoutMs} ms`));
+    } else if (isStalled) {
+      logger.debug({ peer, bufferedBytes }, 'closing a client connection: the client does not read its answers');
       this.#stream.destroy();
-      return;
-    }
-    if (this.#hasStalledFrame(nowMs)) {
-      this.#fail(
-        CONNECTION_ID,
-        new CairnError('protocol_error', `expected the rest of a frame within ${limits.frameTimeoutMs} ms`),
-      );
-      return;
-    }
-    for (const range of this.#streams.values())
-      if (range.isAbandoned(nowMs, limits.rangeTimeoutMs)) this.#abandon(range);
-    if (this.#active || !this.#isIdle) {
+    } else if (timeouts.isFrameStalled(nowMs, this.#splitter.inFrame && !this.#paused, this.#framesRead)) {
+      this.refuse(new CairnError('protocol_error', `expected the rest of a frame within ${limits.frameTimeoutMs} ms`));
+    } else {
+      for (const range of this.#streams.values())
+        if (range.isAbandoned(nowMs, limits.rangeTimeoutMs)) this.#abandon(range);
+      if (timeouts.isIdleTooLong(nowMs, !this.#active && this.#isIdle)) this.#close();
       this.#active = false;
-      this.#activeMs = nowMs;
-    } else if (nowMs - this.#activeMs >= limits.idleTimeoutMs) this.#close();
+    }
   }
 
   #abandon(range: PageStream): void {
     this.#stopStream(range.id);
     const problem = `expected a request for more pages within ${this.#host.limits.rangeTimeoutMs} ms`;
     this.answerError(range.id, new CairnError('deadline_exceeded', problem));
-  }
-
-  #hasStalledOutput(nowMs: number): boolean {
-    const buffered = this.#stream.bufferedBytes;
-    const taken = this.#writtenBytes - buffered;
-    if (buffered === 0 || taken !== this.#takenBytes) {
-      this.#takenBytes = taken;
-      this.#takenMs = nowMs;
-    }
-    return nowMs - this.#takenMs >= this.#host.limits.writeTimeoutMs;
-  }
-
-  #hasStalledFrame(nowMs: number): boolean {
-    if (!this.#splitter.inFrame || this.#paused || this.#framesRead !== this.#framesReadAtFrameMs) {
-      this.#framesReadAtFrameMs = this.#framesRead;
-      this.#frameMs = nowMs;
-    }
-    return nowMs - this.#frameMs >= this.#host.limits.frameTimeoutMs;
   }
 }
 

@@ -1,0 +1,96 @@
+// The first request on a connection is a hello. It names the protocol version, the cluster that the
+// client expects and its token. The response tells the client the limits of this node.
+
+import type { Authenticator } from '../../access/authenticator.js';
+import type { Identity } from '../../access/identity.js';
+import { CairnError } from '../../base/errors.js';
+import {
+  PROTOCOL_MAGIC,
+  PROTOCOL_MAJOR,
+  PROTOCOL_MINOR,
+  type Request,
+  type ResponseFields,
+} from '../../codec/client-protocol.js';
+import type { Connection } from '../../ports/network.js';
+import type { Service } from '../../service/service.js';
+import type { TcpLimits } from './limits.js';
+
+export interface HandshakeHost {
+  readonly service: Service;
+  readonly limits: TcpLimits;
+  /** Null: the port has no authentication. */
+  readonly access: Authenticator | null;
+}
+
+type Hello = NonNullable<Request['hello']>;
+
+/** Throws `protocol_error` unless the request is a hello in this major version of the protocol. */
+export function helloOf({ hello, body }: Request): Hello {
+  if (!hello || hello.magic !== PROTOCOL_MAGIC) {
+    const found = hello ? `magic 0x${(hello.magic ?? 0).toString(16)}` : (body ?? 'something else');
+    throw new CairnError('protocol_error', `expected a hello with magic 0x4e524943 first, found ${found}`);
+  }
+  if (hello.versionMajor === PROTOCOL_MAJOR) return hello;
+  const problem = `expected protocol version ${PROTOCOL_MAJOR}.x, found ${hello.versionMajor ?? 0}.${hello.versionMinor ?? 0}`;
+  const extra = { versionMajor: PROTOCOL_MAJOR, versionMinor: PROTOCOL_MINOR };
+  throw new CairnError('protocol_error', problem, { extra });
+}
+
+/** Returns null while authentication is off. Throws `unauthenticated`. */
+export function authenticate({ access, service }: HandshakeHost, stream: Connection, hello: Hello): Identity | null {
+  if (access === null || !access.isRequired) return null;
+  try {
+    return identify(access, stream, hello.token ?? '');
+  } catch (error) {
+    if (!(error instanceof CairnError)) throw error;
+    // The cluster id lets a client find out whose port this is before it sends a token.
+    throw new CairnError(error.code, error.message, {
+      extra: { ...error.extra, clusterId: service.status().clusterId },
+    });
+  }
+}
+
+function identify(access: Authenticator, stream: Connection, token: string): Identity {
+  const { certifiedUser, certifiedUntilMs = Infinity, certificateProblem } = stream;
+  if (token === '' && certificateProblem !== undefined) {
+    throw new CairnError(
+      'unauthenticated',
+      `expected a token, or a certificate for one user, found ${certificateProblem}`,
+    );
+  }
+  const identity =
+    token === '' && certifiedUser !== undefined
+      ? access.ofCertificate(certifiedUser, certifiedUntilMs)
+      : access.identify(token);
+  const refusal = identity.refusal();
+  if (refusal !== null) throw refusal;
+  return identity;
+}
+
+/** Throws `protocol_error` if the client expects another cluster. */
+export function helloResponse(
+  { service, limits }: HandshakeHost,
+  hello: Hello,
+  hasUser: boolean,
+): NonNullable<ResponseFields['hello']> {
+  const { clusterId, version, partitions } = service.status();
+  if (hello.clusterId && hello.clusterId !== clusterId) {
+    throw new CairnError(
+      'protocol_error',
+      `expected a client of cluster ${clusterId}, found one of ${hello.clusterId}`,
+    );
+  }
+  return {
+    magic: PROTOCOL_MAGIC,
+    versionMajor: PROTOCOL_MAJOR,
+    versionMinor: PROTOCOL_MINOR,
+    nodeId: service.nodeId,
+    clusterId,
+    serverVersion: version,
+    maxFrameBytes: limits.maxFrameBytes,
+    maxInFlight: limits.maxInFlight,
+    maxValueBytes: limits.maxValueBytes,
+    partitionCount: partitions.length,
+    hasUser,
+  };
+}
