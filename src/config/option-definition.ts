@@ -10,6 +10,8 @@ export interface OptionDefinition {
   readonly help: string;
   /** Throws an Error that names what was expected and what was found. */
   readonly parse: (text: string) => unknown;
+  /** The value when the option has no default and is not given. Default: '', or an empty list. */
+  readonly unset?: 0 | null;
   /** The flag stands alone. In the environment and in a file it has the value `true`. */
   readonly isSwitch?: true;
   /** Its values are separated by commas. A file may have a list of them. */

@@ -34,7 +34,7 @@ export function environmentName(flag: string): string {
   return PREFIX + flag.replaceAll('-', '_').toUpperCase();
 }
 
-/** Whether the variable is known, but not one of `OPTIONS` in config.ts. */
+/** Whether the variable is known, but not one of `OPTIONS` in options.ts. */
 export function isOfOthers(variable: string): boolean {
   return OF_TOOLS.test(variable) || COMMAND_FLAGS.some((flag) => environmentName(flag) === variable);
 }

@@ -5,7 +5,7 @@ import { test, type TestContext } from 'node:test';
 import { BinaryClient } from '../../src/client/client.js';
 import { AuthError, CairnClient, UnavailableError } from '../../src/client/index.js';
 import { encodeResponseFrame, type ResponseFields } from '../../src/codec/client-protocol.js';
-import { loadConfig } from '../../src/config.js';
+import { loadConfig } from '../../src/config/load.js';
 import { NodeNetwork } from '../../src/platform/node-network.js';
 import { NodeRandom } from '../../src/platform/node-random.js';
 import { ManualClock, startServer } from '../api/binary/harness.js';

@@ -3,7 +3,8 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { loadConfig, type Config } from '../../src/config.js';
+import type { Config } from '../../src/config/options.js';
+import { loadConfig } from '../../src/config/load.js';
 import { afterwards, temporaryDirectory } from '../integration/data-directory.js';
 
 /** Relative paths are the subject, so each test runs in a directory of its own. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import { tellSizes } from '../../src/cli/commands/admin/serve/tell-sizes.js';
-import { loadConfig } from '../../src/config.js';
+import { loadConfig } from '../../src/config/load.js';
 import { defaultSizes, neededBytes } from '../../src/config/default-sizes.js';
 
 const MIB = 1 << 20;

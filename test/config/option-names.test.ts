@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { OPTIONS } from '../../src/config.js';
+import { OPTIONS } from '../../src/config/options.js';
 import { nearestOption, readEnvironment } from '../../src/config/option-names.js';
 
 const FLAGS: readonly string[] = Object.values(OPTIONS).map(({ flag }) => flag);

@@ -14,7 +14,7 @@ import { statusOf } from '../../src/api/problem.js';
 import type { ErrorCode } from '../../src/base/errors.js';
 import { EXIT_CODES } from '../../src/cli/exit-code.js';
 import { buildProgram } from '../../src/cli/program.js';
-import { OPTIONS } from '../../src/config.js';
+import { OPTIONS } from '../../src/config/options.js';
 import { environmentName } from '../../src/config/option-names.js';
 import { startInProcess } from '../integration/node-in-process.js';
 import { projectRoot } from '../tidy/source-tree.js';

@@ -130,7 +130,13 @@ const BANNED = [
 ];
 for (const source of BANNED) {
   test(`the port rule finds: ${source}`, () => {
-    for (const file of ['src/base/x.ts', 'src/engine/x.ts', 'src/api/http/x.ts', 'src/client/x.ts', 'src/config.ts']) {
+    for (const file of [
+      'src/base/x.ts',
+      'src/engine/x.ts',
+      'src/api/http/x.ts',
+      'src/client/x.ts',
+      'src/config/x.ts',
+    ]) {
       const found = bannedUses(withFile(file, source));
       assert.ok(found.length > 0 && found.every((line) => line.startsWith(file)), file);
     }

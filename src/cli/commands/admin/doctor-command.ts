@@ -4,7 +4,7 @@ import path from 'node:path';
 import { Option, type Command } from 'commander';
 import { build } from 'hdr-histogram-js';
 import { NodeSyncDisk } from '../../../platform/node-disk.js';
-import { HTTP_SERVERS, type HttpServerName } from '../../../config.js';
+import { HTTP_SERVERS, type HttpServerName } from '../../../config/options.js';
 import { descriptorLimit } from '../../../platform/descriptor-reserve.js';
 import { chooseServer } from '../../../platform/http/choose-server.js';
 import { glibcVersion } from '../../../platform/http/uws-library.js';

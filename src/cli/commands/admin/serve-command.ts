@@ -2,15 +2,9 @@ import type { Command } from 'commander';
 import type { Logger } from 'pino';
 import type { RunningNode } from '../../../main.js';
 import { CairnError } from '../../../base/errors.js';
-import {
-  configWarnings,
-  ignoredVariables,
-  loadConfig,
-  OPTIONS,
-  variableHints,
-  type Config,
-  type OptionDefinition,
-} from '../../../config.js';
+import { OPTIONS, type Config } from '../../../config/options.js';
+import type { OptionDefinition } from '../../../config/option-definition.js';
+import { configWarnings, ignoredVariables, loadConfig, variableHints } from '../../../config/load.js';
 import { environmentName } from '../../../config/option-names.js';
 import { machineLimits, type MachineLimits } from '../../../platform/machine-limits.js';
 import { onEndSignals } from '../../process/end-signals.js';

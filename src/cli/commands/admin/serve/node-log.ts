@@ -1,5 +1,5 @@
 import type { Logger } from 'pino';
-import type { LogLevel } from '../../../../config.js';
+import type { LogLevel } from '../../../../config/options.js';
 import { neverBlock, openLineOutput, type LineOutput } from '../../../../platform/line-output.js';
 import { harmless } from '../../../terminal/terminal-guard.js';
 

@@ -1,4 +1,4 @@
-import { OPTIONS } from '../../../../config.js';
+import { OPTIONS } from '../../../../config/options.js';
 import { commandName } from '../../../command-name.js';
 import { fetchNode } from '../../../connect/fetch-node.js';
 import { HOST } from './addresses.js';

@@ -3,8 +3,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CairnError } from '../src/base/errors.js';
-import { configWarnings, loadConfig, OPTIONS, type OptionName } from '../src/config.js';
+import { CairnError } from '../../src/base/errors.js';
+import { OPTIONS, type OptionName } from '../../src/config/options.js';
+import { configWarnings, loadConfig } from '../../src/config/load.js';
 
 function refusal(flags: Record<string, string>, environment: Record<string, string> = {}): string {
   try {

@@ -1,0 +1,124 @@
+// Makes a `Config` from its sources. A flag overrides an environment variable, which overrides the
+// configuration file, which overrides the default.
+
+import { CairnError } from '../base/errors.js';
+import { checkConfig } from './checks.js';
+import { readConfigFile, type FileValues } from './config-file.js';
+import { defaultSizes, LARGE_MACHINE, type Machine } from './default-sizes.js';
+import { chooseReading } from './earlier-reading.js';
+import type { OptionDefinition } from './option-definition.js';
+import {
+  environmentName,
+  nearestOption,
+  readEnvironment,
+  type Environment,
+  type ReadEnvironment,
+} from './option-names.js';
+import { OPTIONS, type Config, type OptionName } from './options.js';
+import { originWarning } from './origins.js';
+
+const OPTION_NAMES = Object.keys(OPTIONS) as OptionName[];
+
+const DEFINITIONS: readonly OptionDefinition[] = Object.values(OPTIONS);
+const FLAGS: readonly string[] = DEFINITIONS.map(({ flag }) => flag);
+
+/** Where the values come from. The names of `flags` have no leading dashes. */
+export interface ConfigSources {
+  readonly flags: Readonly<Record<string, string | undefined>>;
+  readonly environment: Environment;
+  /** `--config`: a YAML file whose keys are the flags' names. */
+  readonly file?: string | undefined;
+  /** Sets the defaults of sizes. Default: a large one. */
+  readonly machine?: Machine;
+  /** Gets what is wrong with the file, but does not stop a start. */
+  readonly warn?: (text: string) => void;
+}
+
+/** Throws CairnError 'configuration' with the option, its source, what was expected and found. */
+export function loadConfig(sources: ConfigSources): Config {
+  const fileName = sources.file ?? sources.environment['CAIRN_CONFIG'];
+  const environment = readEnvironment(sources.environment, FLAGS).values;
+  const fileValues = fileName === undefined || fileName === '' ? {} : valuesOfFile(fileName, sources, environment);
+  refuseUnknown(Object.keys(sources.flags), '');
+  refuseUnknown(Object.keys(fileValues), `${fileName}: `);
+  const sizes = defaultSizes(sources.machine ?? LARGE_MACHINE);
+  const values: Partial<Record<OptionName, unknown>> = {};
+  for (const name of OPTION_NAMES) {
+    const option: OptionDefinition = OPTIONS[name];
+    const fromFlag = sources.flags[option.flag];
+    const fromEnvironment = foreignValue(option, environment) === null ? environment.get(option.flag) : undefined;
+    const [text, source] =
+      fromFlag !== undefined
+        ? [fromFlag, `--${option.flag}`]
+        : fromEnvironment !== undefined
+          ? [fromEnvironment, environmentName(option.flag)]
+          : fileValues[option.flag] !== undefined
+            ? [fileValues[option.flag]!, `${fileName}: ${option.flag}`]
+            : [option.defaultText, ''];
+    if (text === '' && option.defaultText === '' && source === '') {
+      values[name] = 'unset' in option ? option.unset : option.isList ? [] : '';
+      continue;
+    }
+    if (source === '' && (name === 'memtableSizeBytes' || name === 'blockCacheSizeBytes')) {
+      values[name] = sizes[name];
+      continue;
+    }
+    try {
+      values[name] = option.parse(text);
+    } catch (cause) {
+      const reason = cause instanceof Error ? cause.message : String(cause);
+      throw new CairnError('configuration', `${source}: ${reason}`, { cause });
+    }
+  }
+  if (values.workers === 0) values.workers = sizes.workers;
+  const config = values as unknown as Config;
+  checkConfig(config);
+  return config;
+}
+
+function valuesOfFile(
+  path: string,
+  { flags, warn = () => undefined }: ConfigSources,
+  environment: ReadEnvironment['values'],
+): FileValues {
+  const effective = (values: FileValues, flag: string): string =>
+    flags[flag] ?? environment.get(flag) ?? values[flag] ?? DEFINITIONS[FLAGS.indexOf(flag)]!.defaultText;
+  return chooseReading(readConfigFile(path, DEFINITIONS), { path, options: DEFINITIONS, effective, warn });
+}
+
+/** Variables that begin with CAIRN_ but are no options. */
+export function ignoredVariables(environment: Environment): readonly string[] {
+  return readEnvironment(environment, FLAGS).ignored;
+}
+
+/** A sentence for each of them that is nearly an option. */
+export function variableHints(environment: Environment): readonly string[] {
+  return readEnvironment(environment, FLAGS).hints;
+}
+
+/** What does not stop a start, but is probably a mistake. */
+export function configWarnings({ corsOrigins }: Config, environment: Environment): string[] {
+  const { values } = readEnvironment(environment, FLAGS);
+  const foreign = OPTION_NAMES.map((name) => foreignValue(OPTIONS[name], values));
+  return [...foreign, ...corsOrigins.map(originWarning)].filter((warning) => warning !== null);
+}
+
+/** The warning if the variable of an option is taken for that of another program, else null. */
+function foreignValue(option: OptionDefinition, values: ReadEnvironment['values']): string | null {
+  const text = values.get(option.flag);
+  try {
+    if (option.hasCommonName === true && text !== undefined) option.parse(text);
+    return null;
+  } catch {
+    // Without the value, which may be a URL with a password.
+    return `${environmentName(option.flag)} is ignored: its value is none that --${option.flag} takes`;
+  }
+}
+
+function refuseUnknown(names: readonly string[], source: string): void {
+  const name = names.find((each) => !FLAGS.includes(each));
+  if (name === undefined) return;
+  const nearest = nearestOption(name, FLAGS);
+  const hint = nearest === null ? '' : `; did you mean "${nearest}"?`;
+  throw new CairnError('configuration', `${source}unknown option "${name}"${hint}`);
+}
