@@ -9,21 +9,22 @@ import type { BackupTarget, Compressor } from '../ports/backup-target.js';
 import type { Timer } from '../ports/clock.js';
 import type { Executor } from '../ports/executor.js';
 import type { Random } from '../ports/random.js';
+import type { Consumer, Consumers } from '../watch/consumer.js';
 import { BackupRun, claim, type BackupProgress, type BackupRunOptions } from './write/backup-run.js';
 import type { CopiedService } from './write/change-copier.js';
 import type { BackupJobs } from './write/copy-job.js';
 import { DEFAULT_KEEP, parseKeep } from './write/retention.js';
-import { RetentionHold, type RetentionHoldOptions } from './write/retention-hold.js';
 import { LeasedTarget, refuseCopy } from './write/leased-target.js';
 import { TargetReach } from './write/target-reach.js';
 import { planAt, type BackupPlan, type BackupOptions, type TargetSettings } from './plan.js';
 import { BACKUP, type BackupAnswer, type BackupRequest } from './requests.js';
 import { isOurs, nextLease, type BackupWriters } from './write/writers.js';
 
-export interface BackupsOptions
-  extends
-    Pick<BackupRunOptions, 'settings' | 'clusterId' | 'tuning'>,
-    Omit<RetentionHoldOptions, 'isOn' | 'copiedUpTo'> {
+export interface BackupsOptions extends Pick<
+  BackupRunOptions,
+  'settings' | 'clusterId' | 'tuning' | 'clock' | 'logger'
+> {
+  readonly consumers: Consumers;
   readonly nodeId: string;
   readonly host: GroupHost;
   readonly document: MetaDocument<BackupPlan>;
@@ -63,7 +64,7 @@ export class Backups {
   /** Why the last run could not go on. It is tried again: the next start or leader may be able to. */
   #failure: { readonly epoch: number; readonly message: string; readonly atMs: number } | null = null;
   #knownEndpoint: { readonly epoch: number; readonly url: string | null } | null = null;
-  readonly #keptHistory: RetentionHold;
+  readonly consumer: Consumer;
   readonly #reach: TargetReach;
   /** Infinity while this node looks for a better keeper. */
   #nextHandOverMs = -Infinity;
@@ -74,17 +75,22 @@ export class Backups {
     this.#options = options;
     this.#id = randomId(options.random);
     this.#reach = new TargetReach(options);
-    this.#keptHistory = new RetentionHold({ ...options, isOn: () => this.#isOn, copiedUpTo: () => this.#copiedUpTo() });
+    this.consumer = options.consumers.add({
+      name: 'backup',
+      isOn: () => this.#isOn,
+      fetchCheckpoint: () => this.#copiedUpTo(),
+      pollIntervalMs: options.tuning.historyLookMs,
+      maxHistoryMs: options.tuning.historyMs,
+      minFreeBytes: options.tuning.leastFreeBytes,
+    });
   }
 
   start(): void {
-    this.#keptHistory.start();
     this.#look();
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#keptHistory.close();
     this.#timer?.cancel();
     this.#run?.run.stop();
   }
@@ -248,7 +254,6 @@ export class Backups {
     if (this.#isClosed) return;
     const { host, clock } = this.#options;
     const { plan } = this;
-    this.#keptHistory.keep();
     void this.#askForNewWriter();
     const wanted = host.meta.isServing && this.#isOn ? plan!.epoch : 0;
     if (this.#run !== null && this.#run.epoch !== wanted) {
@@ -298,7 +303,8 @@ export class Backups {
         lease: place,
         keep: parseKeep(keep)!,
         baseEveryMs,
-        hasRoom: () => this.#keptHistory.hasRoom,
+        consumer: this.consumer,
+        hasRoom: () => this.consumer.hasRoom,
       });
       this.#run = { epoch, run, place };
       run.run().catch((error: unknown) => {

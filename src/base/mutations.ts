@@ -158,6 +158,7 @@ export const MUTATIONS = {
   'version-join-unchecked': 'a node that can not run the cluster version gets into the map',
   'version-hello-unchecked': 'a node talks to a peer that can not run the cluster version',
   'watch-expiry-forgotten': 'a watch does not look for keys that expire',
+  'consumer-hold-overwritten': 'a node keeps the history for only one of several consumers',
   'backup-gap-between-files': 'a file of changes begins behind the end of the one before',
   'backup-failed-write-forgotten': 'a file of changes that could not be written counts as written',
   'upgrade-not-committed': 'an upgrade exchanges the files while the identity still says format 1',

@@ -549,8 +549,8 @@ export class Engine {
     return this.#history.pin(revision);
   }
 
-  /** As `EngineOptions.keepFrom`, from now on. */
-  keepFrom(revision: Revision): void {
+  /** Replaces `EngineOptions.keepFrom` by a function, which each compaction calls. */
+  keepFrom(revision: () => Revision): void {
     this.#history.keepFrom = revision;
   }
 

@@ -48,6 +48,7 @@ import { Schemas } from '../schemas/schemas.js';
 import type { NodeStatus } from '../service/service.js';
 import { LeaderCalls } from '../cluster/leader-calls.js';
 import { Transactions } from '../transactions/transactions.js';
+import { Consumers } from '../watch/consumer.js';
 import { Watches } from '../watch/watches.js';
 import { registerRpcs } from './register-rpcs.js';
 import { claimIdentity, contactsOf, type PlaceOptions } from './claim-identity.js';
@@ -107,6 +108,7 @@ export interface Node extends LocalNode {
   readonly parts: PartReads;
   readonly transactions: Transactions;
   readonly watches: Watches;
+  readonly consumers: Consumers;
   readonly historyBegin: HistoryBegin;
   readonly schemas: Schemas;
   readonly access: Access;
@@ -165,8 +167,8 @@ export async function openNode(options: NodeOptions): Promise<Node> {
     transport: tuning?.carry?.(peers) ?? peers,
     directory,
     missingMembers: () => known.missingMembers,
-    // Until it is known how far the backup has got.
-    ...(options.backups === undefined ? {} : { keepFrom: 0 }),
+    // Compactions drop no history before the consumers have their holds.
+    keepFrom: 0,
   });
   try {
     await options.onOpened?.(local);
@@ -278,13 +280,11 @@ async function startServices(options: NodeOptions, beginnings: NodeCore): Promis
     onWrite: (partition) => host.writeOrigins.cameThrough(partition, nodeId),
     ...tuning?.routed,
   });
+  const consumers = new Consumers({ ...options, host, engine: local.engine, watches });
   const backups = await openBackups(options, beginnings, {
     // Not over `service`: that ends what has no user when authentication is turned on.
-    service: {
-      openTables: () => localService.openTables(),
-      openScan: (scan) => localService.openScan(scan),
-      openWatch: (watch) => watches.open(watch),
-    },
+    service: localService,
+    consumers,
     settings: () => settingsOf(document.current, access.known.set),
   });
   registerRpcs(options, {
@@ -305,6 +305,7 @@ async function startServices(options: NodeOptions, beginnings: NodeCore): Promis
   });
   access.start();
   backups?.start();
+  consumers.start();
   await listen(options, beginnings, membership);
   directory.start(() => host.groups.some(({ isCurrent, raft }) => !isCurrent || raft.leader === NO_MEMBER));
   if (known.missingMembers.length > 0) {
@@ -325,6 +326,7 @@ async function startServices(options: NodeOptions, beginnings: NodeCore): Promis
     ...reads,
     transactions,
     watches,
+    consumers,
     historyBegin,
     schemas,
     access,
@@ -332,6 +334,7 @@ async function startServices(options: NodeOptions, beginnings: NodeCore): Promis
     async close() {
       backups?.close();
       access.close();
+      consumers.close();
       watches.close();
       await local.close();
       transactions.close();
@@ -385,7 +388,7 @@ async function openAccess(options: NodeOptions, { local, version, known, peers }
 async function openBackups(
   { backups, ...options }: NodeOptions,
   { local, version, peers }: NodeCore,
-  { service, settings }: Pick<BackupsOptions, 'service'> & { readonly settings: () => string },
+  { service, consumers, settings }: Pick<BackupsOptions, 'service' | 'consumers'> & { readonly settings: () => string },
 ): Promise<Backups | null> {
   if (backups === undefined) return null;
   const { host, engine, identity } = local;
@@ -397,8 +400,8 @@ async function openBackups(
     tuning: { ...DEFAULT_TUNING, ...options.tuning?.backups },
     clusterId: identity.clusterId,
     host,
-    engine,
     service,
+    consumers,
     document: await MetaDocument.open({ host, engine, kind: BACKUP_PLAN, onChanged, logger }),
     writers: await MetaDocument.open({ host, engine, kind: BACKUP_WRITERS, onChanged, logger }),
     settings: () => ({ text: settings(), revision: host.now() }),

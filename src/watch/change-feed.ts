@@ -17,8 +17,8 @@ import type { StoredChanges } from './stored-changes.js';
 
 /** How often the leaders are asked while nothing changes. Expiries are late by at most this. */
 const IDLE_MS = 200;
-/** The same if all watches are bulk ones. A round over 64 partitions keeps the event loop for a millisecond. */
-const BULK_IDLE_MS = 500;
+/** The same if only consumers watch. A round over 64 partitions keeps the event loop for a millisecond. */
+const CONSUMER_IDLE_MS = 500;
 /** The shortest time between two rounds. Changes that come meanwhile share the next one. */
 const BUSY_MS = 5;
 /** If a round takes longer, its partitions are asked one by one, as only one may be stuck. */
@@ -76,6 +76,8 @@ export interface ChangeFeedOptions {
   readonly onUnknown: (revision: Revision) => void;
   /** `upTo` has risen for some partitions. */
   readonly onAdvanced: () => void;
+  /** The revision that every consumer has read up to. Null while a client watches too. */
+  readonly consumedUpTo: () => Revision | null;
 }
 
 interface Followed {
@@ -123,16 +125,12 @@ export class ChangeFeed {
   #wantedLater: Revision = 0;
   /** The newest change of a partition without a replica here. The clock of its leader may be ahead of this one. */
   #newestElsewhere: Revision = 0;
-  /** How many of those who follow are no bulk watches. */
-  #inAHurry = 0;
   #startedMs = -Infinity;
   #timer: Timer | null = null;
   /** The next round begins in this loop turn, or as soon as it may. */
   #isDue = false;
   #pin: RevisionPin | null = null;
   #isClosed = false;
-  /** A bulk watch needs no changes up to this revision any more. */
-  bulkReadUpTo: Revision = 0;
   /** Since the start. */
   rounds = 0;
 
@@ -151,8 +149,7 @@ export class ChangeFeed {
   }
 
   /** Begins to follow these partitions. `unfollow` is the counterpart. */
-  follow(partitions: readonly number[], isBulk = false): void {
-    if (!isBulk) this.#inAHurry++;
+  follow(partitions: readonly number[]): void {
     const nowMs = this.#clock.monotonicMs();
     for (const partition of partitions) {
       const followed = (this.#followed[partition] ??= this.#begin(partition));
@@ -184,8 +181,7 @@ export class ChangeFeed {
     if (this.#timer === null) this.#later(UNWATCHED_MS);
   }
 
-  unfollow(partitions: readonly number[], isBulk = false): void {
-    if (!isBulk) this.#inAHurry--;
+  unfollow(partitions: readonly number[]): void {
     for (const partition of partitions) {
       const followed = this.#followed[partition]!;
       followed.watches--;
@@ -292,23 +288,24 @@ export class ChangeFeed {
     this.#timer = null;
     const nowMs = this.#clock.monotonicMs();
     this.#startedMs = nowMs;
-    this.#forgetUnneeded(nowMs);
+    const consumedUpTo = this.#options.consumedUpTo();
+    this.#forgetUnneeded(nowMs, consumedUpTo);
     const watched = this.#followed.filter((followed) => followed !== undefined && followed.watches > 0) as Followed[];
     this.#movePin(nowMs);
-    if (watched.length > 0) this.#later(this.#inAHurry > 0 ? IDLE_MS : BULK_IDLE_MS);
+    if (watched.length > 0) this.#later(consumedUpTo === null ? IDLE_MS : CONSUMER_IDLE_MS);
     else if (this.#followed.some(Boolean)) this.#later(UNWATCHED_MS);
     for (const part of this.#byLeader(watched, nowMs)) void this.#round(part);
   }
 
-  #forgetUnneeded(nowMs: number): void {
+  #forgetUnneeded(nowMs: number, consumedUpTo: Revision | null): void {
     this.#followed.forEach((followed, partition) => {
       if (followed === undefined || nowMs - followed.leftMs < KEPT_MS) return;
       if (followed.watches === 0) {
         this.#options.recent.end(partition);
         this.#followed[partition] = undefined;
-      } else if (this.#inAHurry === 0) {
+      } else if (consumedUpTo !== null) {
         // Otherwise a backup would keep 64 MB, and their growth would cause full garbage collections.
-        this.#options.recent.dropUpTo(partition, this.bulkReadUpTo);
+        this.#options.recent.dropUpTo(partition, consumedUpTo);
       }
     });
   }

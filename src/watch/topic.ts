@@ -22,10 +22,12 @@ export class Topic {
   readonly ranges: readonly KeyRange[];
   readonly partitions: readonly number[];
   readonly withPrevious: boolean;
-  /** As in WatchOptions. */
-  readonly isBulk: boolean;
-  /** Of a bulk topic: changes that no round was begun for. */
+  /** The topic belongs to a named consumer, and no client shares it. */
+  readonly isConsumer: boolean;
+  /** How many changes of a consumer's topic wait for a round. */
   gathered = 0;
+  /** A consumer has read all changes up to this revision. */
+  consumedUpTo: Revision = 0;
   watches = 0;
   /** A key has changed, up to the revision `newest`. All changes up to `after` were published. */
   isMarked = false;
@@ -41,14 +43,19 @@ export class Topic {
   constructor(
     clock: Pick<Clock, 'defer'>,
     name: string,
-    { ranges, partitions, withPrevious, isBulk }: Pick<Topic, 'ranges' | 'partitions' | 'withPrevious' | 'isBulk'>,
+    {
+      ranges,
+      partitions,
+      withPrevious,
+      isConsumer,
+    }: Pick<Topic, 'ranges' | 'partitions' | 'withPrevious' | 'isConsumer'>,
   ) {
     this.#clock = clock;
     this.name = name;
     this.ranges = ranges;
     this.partitions = partitions;
     this.withPrevious = withPrevious;
-    this.isBulk = isBulk;
+    this.isConsumer = isConsumer;
   }
 
   publish(list: ChangeList): void {

@@ -36,10 +36,10 @@ export interface WatchOptions {
   readonly withState: boolean;
   readonly withPrevious: boolean;
   /**
-   * For a copy of all changes. It takes more memory and catches up faster, as it reads old changes in long
-   * lists. New ones come up to half a second later, a few at a time.
+   * The name of the consumer that the watch belongs to. Such a watch reads old changes in long lists,
+   * so it takes more memory and catches up faster. New ones come up to half a second late.
    */
-  readonly isBulk?: boolean;
+  readonly consumer?: string;
   /** As in a command. */
   readonly user?: string;
 }
@@ -60,12 +60,12 @@ export interface WatchesOptions {
 const MAX_WATCHES = 100_000;
 /** So many marked topics begin to read in one loop turn. */
 const PUBLISHED_AT_ONCE = 4096;
-/** Of the changes that a bulk watch reads at once. */
-const BULK_BYTES = 32 << 20;
-/** So many changes are worth a round for a bulk watch. */
-const BULK_CHANGES = 1024;
-/** Before each list of a bulk watch. Most requests of clients then meet at most one list. */
-const BULK_PAUSE_MS = 4;
+/** A consumer reads at most so many bytes of changes at once. */
+const CONSUMER_BYTES = 32 << 20;
+/** So many changes are worth a round for a consumer. */
+const CONSUMER_CHANGES = 1024;
+/** A consumer pauses before each list, so that most requests of clients wait for at most one. */
+const CONSUMER_PAUSE_MS = 4;
 /** Each watch looks at the time once in so many sweeps, to tell its progress. */
 const SWEEP_MS = 50;
 const SWEEPS = 18;
@@ -88,6 +88,7 @@ export class Watches implements WatchHost {
   readonly #watchReads: SharedReads;
   readonly #allPartitions: readonly number[];
   readonly #topics = new Map<string, Topic>();
+  readonly #consumerTopics = new Set<Topic>();
   readonly #keys = new WatchedKeys<Topic>();
   readonly #marked = new Set<Topic>();
   /** The marked topics are being visited, in several loop turns. `again`: the feed has advanced since that began. */
@@ -127,6 +128,7 @@ export class Watches implements WatchHost {
         for (const topic of this.#topics.values()) this.#mark(topic, revision);
       },
       onAdvanced: () => this.#advanced(),
+      consumedUpTo: () => this.#consumedUpTo(),
     });
     this.reader = new ChangeReader({
       groups,
@@ -153,12 +155,12 @@ export class Watches implements WatchHost {
    * Rejects with `invalid_request` if `since` is in the future, with `overloaded`, or with
    * `unavailable`. The caller closes the watch.
    */
-  async open({ ranges, since, withState, withPrevious, isBulk = false }: WatchOptions): Promise<Watch> {
+  async open({ ranges, since, withState, withPrevious, consumer = '' }: WatchOptions): Promise<Watch> {
     if (this.#count >= MAX_WATCHES) throw new CairnError('overloaded', `this node has ${this.#count} watches already`);
     const own = disjoint(ranges);
     if (own.length === 0) throw new CairnError('invalid_request', 'expected keys to watch, found an empty range');
     // Changes are recorded from here on, so that nothing is missing behind the first state.
-    const topic = this.#join(own, withPrevious, isBulk);
+    const topic = this.#join(own, withPrevious, consumer);
     let state: StateScan | null = null;
     try {
       if (withState) state = await StateScan.open(topic.ranges, this.#options.openScan);
@@ -183,11 +185,12 @@ export class Watches implements WatchHost {
     return since;
   }
 
-  #join(ranges: readonly KeyRange[], withPrevious: boolean, isBulk: boolean): Topic {
-    const name = `${withPrevious} ${isBulk} ${ranges.map(nameOf).join(' ')}`;
+  #join(ranges: readonly KeyRange[], withPrevious: boolean, consumer: string): Topic {
+    const name = `${withPrevious} ${consumer} ${ranges.map(nameOf).join(' ')}`;
     let topic = this.#topics.get(name);
     if (topic === undefined) {
-      topic = new Topic(this.clock, name, { ranges, partitions: this.#partitionsOf(ranges), withPrevious, isBulk });
+      const isConsumer = consumer !== '';
+      topic = new Topic(this.clock, name, { ranges, partitions: this.#partitionsOf(ranges), withPrevious, isConsumer });
       if (!this.#keys.add(topic)) {
         throw new CairnError(
           'overloaded',
@@ -195,9 +198,10 @@ export class Watches implements WatchHost {
         );
       }
       this.#topics.set(name, topic);
+      if (isConsumer) this.#consumerTopics.add(topic);
     }
     if (topic.watches++ === 0) {
-      this.feed.follow(topic.partitions, isBulk);
+      this.feed.follow(topic.partitions);
       // Changes that were applied before, and are not complete yet, were not marked for it.
       if (!bugPlanted('watch-begins-late')) this.#mark(topic, this.feed.horizon(topic.partitions));
     }
@@ -209,10 +213,16 @@ export class Watches implements WatchHost {
   ended(topic: Topic): void {
     this.#count--;
     if (--topic.watches > 0) return;
-    this.feed.unfollow(topic.partitions, topic.isBulk);
+    this.feed.unfollow(topic.partitions);
     this.#topics.delete(topic.name);
+    this.#consumerTopics.delete(topic);
     this.#keys.remove(topic);
     this.#marked.delete(topic);
+  }
+
+  #consumedUpTo(): Revision | null {
+    if (this.#consumerTopics.size < this.#topics.size) return null;
+    return Math.min(...Array.from(this.#consumerTopics, ({ consumedUpTo }) => consumedUpTo));
   }
 
   #partitionsOf(ranges: readonly KeyRange[]): readonly number[] {
@@ -249,11 +259,13 @@ export class Watches implements WatchHost {
 
   read(topic: Topic, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList> {
     const from = bugPlanted('watch-since-included') ? after - 1 : after;
-    if (!topic.isBulk) return this.#watchReads.read(topic, from, within, upTo);
+    if (!topic.isConsumer) return this.#watchReads.read(topic, from, within, upTo);
     const { ranges, partitions, withPrevious } = topic;
-    const request = { ranges, partitions, withPrevious, after: from, within, upTo, maxBytes: BULK_BYTES };
-    this.feed.bulkReadUpTo = after;
-    return sleep(this.clock, BULK_PAUSE_MS).then(() => this.#readList({ ...request, inSlices: true }, this.#indexOf));
+    const request = { ranges, partitions, withPrevious, after: from, within, upTo, maxBytes: CONSUMER_BYTES };
+    topic.consumedUpTo = after;
+    return sleep(this.clock, CONSUMER_PAUSE_MS).then(() =>
+      this.#readList({ ...request, inSlices: true }, this.#indexOf),
+    );
   }
 
   #readList(request: ChangesRequest, indexOf: IndexOf): Promise<ChangeList> {
@@ -287,7 +299,7 @@ export class Watches implements WatchHost {
       this.#marked.add(topic);
     }
     if (revision > topic.newest) topic.newest = revision;
-    if (topic.isBulk && ++topic.gathered < BULK_CHANGES) this.feed.wantLater(revision);
+    if (topic.isConsumer && ++topic.gathered < CONSUMER_CHANGES) this.feed.wantLater(revision);
     else {
       topic.gathered = 0;
       this.feed.want(revision);
@@ -325,8 +337,8 @@ export class Watches implements WatchHost {
   }
 
   async #readFor(topic: Topic, upTo: Revision): Promise<void> {
-    // At the begin nobody knows yet what came before. A bulk watch reads at its own pace.
-    if (topic.after === 0 || topic.isBulk) {
+    // At the begin nobody knows yet what came before. A consumer reads at its own pace.
+    if (topic.after === 0 || topic.isConsumer) {
       topic.skipTo(upTo);
       return;
     }

@@ -55,6 +55,7 @@ class World {
       onChange: () => undefined,
       onUnknown: (revision) => void this.unknown.push(revision),
       onAdvanced: () => undefined,
+      consumedUpTo: () => null,
     });
   }
 

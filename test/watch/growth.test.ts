@@ -126,9 +126,9 @@ for (const [where, nodes] of [
     assert.ok(reads() < WATCHES / 3, `${reads()} reads`);
   });
 
-  for (const [who, isBulk] of [
-    ['a watch', false],
-    ['the watch of a backup', true],
+  for (const [who, consumer] of [
+    ['a watch', ''],
+    ['the watch of a consumer', 'backup'],
   ] as const) {
     test(`${where}, ${who} that resumes far behind looks at each version once`, async (t) => {
       const world = await World.start(t, nodes);
@@ -143,7 +143,7 @@ for (const [where, nodes] of [
         4,
       );
       await world.staged.scheduler.runFor(1_000);
-      const watch = await world.staged.run(StagedWatch.open(world.host, { since, isBulk }));
+      const watch = await world.staged.run(StagedWatch.open(world.host, { since, consumer }));
       await world.staged.until('all is told', () => watch.events.length >= count);
       assert.deepEqual(watch.story.toSorted(), keys.map((key) => `${key}=${valueOf(key)}`).sort());
       assert.ok(watch.events.every(({ revision }, i, all) => i === 0 || revision >= all[i - 1]!.revision));

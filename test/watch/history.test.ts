@@ -104,9 +104,9 @@ test('a watch of a range without keys is refused', async () => {
 });
 
 test('the watch of a backup gets all changes in few rounds', async () => {
-  const roundsOf = async (isBulk: boolean): Promise<number> => {
+  const roundsOf = async (consumer: string): Promise<number> => {
     const { world, host } = await lonelyNode();
-    const watch = await world.run(StagedWatch.open(host, { isBulk }));
+    const watch = await world.run(StagedWatch.open(host, { consumer }));
     for (let i = 0; i < 100; i++) {
       assert.equal(await world.run(world.put(host, `key${i}`, 'value')), 'ok');
       await world.scheduler.runFor(10);
@@ -117,14 +117,14 @@ test('the watch of a backup gets all changes in few rounds', async () => {
     world.cluster.stopAll();
     return rounds;
   };
-  const [usual, bulk] = [await roundsOf(false), await roundsOf(true)];
+  const [usual, bulk] = [await roundsOf(''), await roundsOf('backup')];
   assert.ok(usual >= 100 && bulk <= 20, `${usual} and ${bulk} rounds`);
 });
 
 test('what only a backup needs is dropped when it has read it, and what a client may need is kept', async () => {
   const keptBytes = async (hasClient: boolean): Promise<number> => {
     const { world, host } = await lonelyNode();
-    const watch = await world.run(StagedWatch.open(host, { isBulk: true }));
+    const watch = await world.run(StagedWatch.open(host, { consumer: 'backup' }));
     if (hasClient) await world.run(StagedWatch.open(host, {}));
     for (const count of [500, 1]) {
       await world.run(Promise.all(Array.from({ length: count }, (_, i) => world.put(host, `key${i}`, 'value'))));

@@ -6,7 +6,7 @@ import { Watch } from '../../src/watch/watch.js';
 import { Scheduler } from '../sim/ports/scheduler.js';
 import { SimClock } from '../sim/ports/sim-clock.js';
 
-const NOTHING = { ranges: [], partitions: [0], withPrevious: false, isBulk: false };
+const NOTHING = { ranges: [], partitions: [0], withPrevious: false, isConsumer: false };
 
 test('a watch that reads a long history tells after some seconds that it lives, then each second', async () => {
   const scheduler = new Scheduler(new Prng(1));

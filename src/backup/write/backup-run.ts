@@ -4,8 +4,9 @@ import { bugPlanted } from '../../base/mutations.js';
 import { revisionToMs } from '../../base/times.js';
 import type { BackupTarget } from '../../ports/backup-target.js';
 import { sleep } from '../../ports/backoff.js';
+import type { ConsumerRun } from '../../watch/consumer-run.js';
 import { FullBackupCopier } from './full-backup-copier.js';
-import { ChangeCopier, type CopierOptions } from './change-copier.js';
+import { copyChanges, type CopierOptions } from './change-copier.js';
 import { continuationOf } from './interrupted-full-backup.js';
 import { outdated, restorable, type Keep } from './retention.js';
 import type { LeasedTarget } from './leased-target.js';
@@ -59,7 +60,7 @@ export class BackupRun {
   readonly #options: BackupRunOptions;
   readonly #settings: SettingsCopier;
   readonly #startedMs: number;
-  #changes: ChangeCopier | null = null;
+  #changes: ConsumerRun | null = null;
   #base: FullBackupCopier | null = null;
   /** The changes follow on a whole base. Otherwise a new one is on its way. */
   #hasBase = false;
@@ -107,13 +108,13 @@ export class BackupRun {
   get #reach(): number | null {
     const changes = this.#changes;
     // As the files say it, and so `restore`: behind it nothing may have changed.
-    const isReached = changes !== null && this.#hasBase && changes.copiedUpTo >= this.#baseRevision;
-    return isReached ? changes.copiedUpTo : this.#reachBefore;
+    const isReached = changes !== null && this.#hasBase && changes.checkpoint >= this.#baseRevision;
+    return isReached ? changes.checkpoint : this.#reachBefore;
   }
 
   /** The backup needs no versions that were replaced at or below this revision; null if that is not known. */
   get neededFrom(): number | null {
-    return this.#changes === null ? null : Math.min(this.#changes.copiedUpTo, this.#base?.revision ?? Infinity);
+    return this.#changes === null ? null : Math.min(this.#changes.checkpoint, this.#base?.revision ?? Infinity);
   }
 
   /** To be called every second, also while the place does not answer. */
@@ -167,7 +168,7 @@ export class BackupRun {
     this.#baseRevision = last.revision;
     const ownPosition = bugPlanted('backup-leader-own-position') ? this.#options.settings().revision : null;
     const from = rest === null ? last.revision : (ownPosition ?? rest.from);
-    const changes = (this.#changes = new ChangeCopier(copier, from));
+    const changes = (this.#changes = copyChanges(copier, from));
     const nowMs = (): number => revisionToMs(changes.seenUpTo);
     let failure: Error | null = null;
     const following = changes.run().catch((error: Error) => {
@@ -219,8 +220,8 @@ export class BackupRun {
     }
     if (failure === null) return;
     if ((failure as CairnError).code !== 'history_gone') throw failure as Error;
-    this.#lostAt = changes.copiedUpTo;
-    const since = new Date(revisionToMs(changes.copiedUpTo)).toISOString();
+    this.#lostAt = changes.checkpoint;
+    const since = new Date(revisionToMs(changes.checkpoint)).toISOString();
     const text = `the nodes no longer have all changes since ${since}; see --history-window`;
     throw new CairnError('history_gone', text, { cause: failure });
   }

@@ -34,14 +34,14 @@ export class History {
   /** Called when a pin is released. */
   #waiters: (() => void)[] = [];
   #announced: Revision;
-  /** The floor stays at or below this revision, until a snapshot of another node raises it. */
-  keepFrom: Revision;
+  /** The floor stays at or below the revision that this returns, unless a snapshot raises it. */
+  keepFrom: () => Revision;
 
   constructor(versions: VersionSet, { historyWindowMs, keepFrom = Infinity, nowRevision, clock }: HistoryOptions) {
     this.#clock = clock;
     this.#versions = versions;
     this.#windowUnits = historyWindowMs * REVISION_UNITS_PER_MS;
-    this.keepFrom = keepFrom;
+    this.keepFrom = () => keepFrom;
     this.#nowRevision = nowRevision;
     this.#announced = versions.current.version.historyFloor;
   }
@@ -80,7 +80,7 @@ export class History {
 
   /** The same, if the revision clock showed `now`. */
   attainableAt(now: Revision): Revision {
-    let target = Math.min(Math.max(this.#announced, now - this.#windowUnits), this.keepFrom);
+    let target = Math.min(Math.max(this.#announced, now - this.#windowUnits), this.keepFrom());
     for (const pin of this.#pins) target = Math.min(target, pin.revision);
     return Math.max(this.#versions.current.version.historyFloor, Math.floor(target));
   }

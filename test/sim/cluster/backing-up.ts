@@ -11,6 +11,7 @@ import { revisionToMs } from '../../../src/base/times.js';
 import { createNodeJobs, type NodeJobs } from '../../../src/node/node-jobs.js';
 import type { Restored, RestoredItem } from '../checkers/backups.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
+import { checkRetention } from '../checkers/retention.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
 import { MemoryTarget } from '../ports/memory-target.js';
 import type { Scheduler } from '../ports/scheduler.js';
@@ -26,6 +27,8 @@ const LONGEST_TWIN_MS = 4000;
 const RETRY_MS = 50;
 /** A new base is whole soon, and until then a node may say too much. */
 const LISTEN_MS = 10;
+/** A second consumer stays at its checkpoint for so long. */
+const LAG_MS = 1500;
 /** With the last one there is no second base unless changes were lost. */
 const BASES_EVERY_MS = [300, 2500, 3_600_000];
 /** Revisions that are restored from the files of each moment. */
@@ -54,6 +57,7 @@ export class BackingUp {
   start(): void {
     this.#running = this.#run();
     void this.#listen();
+    void this.#lagBehind();
   }
 
   /** The place works from now on. */
@@ -103,6 +107,7 @@ export class BackingUp {
           clusterId: node.identity.clusterId,
           id: plan.id,
           lease: null,
+          consumer: node.backups!.consumer,
           hasRoom: () => true,
           keep: parseKeep(KEEP)!,
           baseEveryMs,
@@ -111,7 +116,6 @@ export class BackingUp {
           service: {
             openTables: () => node.localService.openTables(),
             openScan: (options) => node.localService.openScan(options),
-            openWatch: (options) => node.watches.open(options),
           },
           clock: machine.clock,
           tuning: BACKUP_TUNING,
@@ -167,6 +171,28 @@ export class BackingUp {
         if (untilMs > revisionToMs(reach)) history.backupClaims.push({ untilMs, reach });
       }
       await scheduler.sleep(LISTEN_MS);
+    }
+  }
+
+  /** On one node after the other, a second consumer lags behind the backup and is then dropped. */
+  async #lagBehind(): Promise<void> {
+    const { cluster, scheduler } = this.#options;
+    for (let turn = 0; !this.#isStopped; turn++) {
+      const host = cluster.hosts[turn % cluster.hosts.length]!;
+      const node = host.running?.node;
+      const checkpoint = node?.host.now() ?? 0;
+      node?.consumers.add({
+        name: 'laggard',
+        isOn: () => true,
+        fetchCheckpoint: () => Promise.resolve(checkpoint),
+        pollIntervalMs: LAG_MS,
+        maxHistoryMs: Infinity,
+        minFreeBytes: 0,
+      });
+      await scheduler.sleep(LAG_MS);
+      const problem = node && host.running?.node === node ? checkRetention(node, checkpoint) : null;
+      if (problem !== null) scheduler.fail(new InvariantViolation('retention', `${host.name} ${problem}`));
+      node?.consumers.drop('laggard');
     }
   }
 

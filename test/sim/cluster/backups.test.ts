@@ -23,7 +23,11 @@ async function found(mutation: Mutation, firstSeed: number): Promise<string> {
 // Each run takes long, so these are the bugs that are found at once. docs/internals/simulator.md lists all.
 test('Rule backups-restore-what-was: a backup that lacks or invents something is found', async () => {
   assert.match(await found('backup-expiry-left-out', 20), /^backup: .* expires at 0 ms, expected/);
-  assert.match(await found('backup-base-whole-early', 88), /^backup: .* can not be restored/);
+  assert.match(await found('backup-deletes-left-out', 1), /^backup: /);
+});
+
+test('Rule consumers-keep-their-history: a hold that the backup overwrites is found', async () => {
+  assert.match(await found('consumer-hold-overwritten', 1), /^retention: /);
 });
 
 test('Rule backups-hide-no-gap: a gap between files is found', async () => {
