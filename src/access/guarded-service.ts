@@ -1,6 +1,7 @@
 import type { CairnError } from '../base/errors.js';
 import type { VersionView, StoredVersion } from '../codec/versions.js';
-import type { BatchOperation, Command, Done, TxnOperation } from '../commands/command.js';
+import { specOf } from '../commands/command-table.js';
+import type { Command, Done } from '../commands/command.js';
 import type { Key } from '../commands/key.js';
 import type { NodeStatus, Readiness, Service } from '../service/service.js';
 import type {
@@ -49,7 +50,7 @@ export class GuardedCalls<S extends KeyCalls> implements KeyCalls {
   }
 
   write(command: Command, done: Done): void {
-    const refusal = commandRefusal(this.identity, command);
+    const refusal = specOf(command).rights(command, this.identity);
     if (refusal === null) this.service.write({ user: this.identity.principal, ...command }, done);
     else queueMicrotask(() => done(refusal));
   }
@@ -143,40 +144,4 @@ export class GuardedScan implements Scan {
   close(): void {
     this.#scan.close();
   }
-}
-
-/** Why the user may not execute the command, or null. */
-export function commandRefusal(identity: Identity, command: Command): CairnError | null {
-  switch (command.kind) {
-    case 'batch':
-      return firstRefusal(identity, command.operations);
-    case 'txn': {
-      for (const { key } of command.compares) {
-        const refusal = identity.keyRefusal('read', key.bytes);
-        if (refusal !== null) return refusal;
-      }
-      return firstRefusal(identity, command.success) ?? firstRefusal(identity, command.failure);
-    }
-    default:
-      return operationRefusal(identity, command);
-  }
-}
-
-function firstRefusal(identity: Identity, operations: readonly (BatchOperation | TxnOperation)[]): CairnError | null {
-  for (const operation of operations) {
-    const refusal = operationRefusal(identity, operation);
-    if (refusal !== null) return refusal;
-  }
-  return null;
-}
-
-/** Patches and increments need both rights: their answers tell of the value that was there. */
-function operationRefusal(
-  identity: Identity,
-  { kind, key }: Exclude<Command, { kind: 'batch' | 'txn' }> | TxnOperation,
-): CairnError | null {
-  const { bytes } = key;
-  const reads = kind === 'get' || kind === 'patch' || kind === 'increment';
-  const refusal = reads ? identity.keyRefusal('read', bytes) : null;
-  return refusal ?? (kind === 'get' ? null : identity.keyRefusal('write', bytes));
 }

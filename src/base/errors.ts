@@ -92,6 +92,12 @@ export class CairnError extends Error {
   }
 }
 
+/** Returns a caught error if it is an expected failure. Any other is a bug, and is thrown again. */
+export function errorOrThrow(error: unknown): CairnError {
+  if (error instanceof CairnError) return error;
+  throw error;
+}
+
 /** Bytes on disk that fail their checksum or break their format. */
 export class CorruptionError extends CairnError {
   override readonly name: string = 'CorruptionError';

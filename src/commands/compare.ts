@@ -5,8 +5,54 @@ import { equalValues } from '../json/equal.js';
 import { findValue } from '../json/find.js';
 import { JsonText } from '../json/json-text.js';
 import { parsePointer } from '../json/pointer.js';
-import type { Compare, CompareOperator } from './command.js';
+import type { RequestFields } from '../codec/client-protocol.js';
+import type { Revision } from '../lsm/row-key.js';
+import { needsRead, type OperationSpec } from './command-spec.js';
+import { copyValue } from './content.js';
+import { copyKey, type Key } from './key.js';
 import type { FoundContent } from './txn-view.js';
+import { keyProblem, pathProblem } from './write-limits.js';
+
+/** The operators, in the order of their numbers in proto/client.proto. */
+export const OPERATORS = ['=', '!=', '<', '<=', '>', '>='] as const;
+export type CompareOperator = (typeof OPERATORS)[number];
+
+export type Compare =
+  /** The revision of an absent key is 0. */
+  | { readonly target: 'revision'; readonly key: Key; readonly operator: CompareOperator; readonly revision: Revision }
+  | { readonly target: 'exists'; readonly key: Key; readonly exists: boolean }
+  /**
+   * Compares the JSON value at `path` (a JSON pointer, '' for all of it) with `value`, JSON text.
+   * Numbers and strings have an order; other values can only be equal or not. What is absent, or
+   * no JSON, equals nothing.
+   */
+  | {
+      readonly target: 'value';
+      readonly key: Key;
+      readonly path: string;
+      readonly operator: CompareOperator;
+      readonly value: Uint8Array;
+    };
+
+export type CompareFields = NonNullable<NonNullable<RequestFields['txn']>['compare']>[number];
+
+export const COMPARE: OperationSpec<Compare, CompareFields> = {
+  rights: needsRead,
+  bytes: (compare) => compare.key.bytes.length + (compare.target === 'value' ? compare.value.length : 0),
+  validate: (compare) => keyProblem(compare.key) ?? (compare.target === 'value' ? pathProblem(compare.path) : null),
+  readsValue: ({ target }) => target === 'value',
+  own(compare) {
+    const key = copyKey(compare.key);
+    return compare.target === 'value' ? { ...compare, key, value: copyValue(compare.value) } : { ...compare, key };
+  },
+  encode(compare) {
+    const key = compare.key.bytes;
+    if (compare.target === 'exists') return { key, exists: compare.exists };
+    const operator = OPERATORS.indexOf(compare.operator);
+    if (compare.target === 'revision') return { key, operator, revision: compare.revision };
+    return { key, operator, value: compare.value, path: compare.path };
+  },
+};
 
 /** Whether a comparison holds for what was found under its key; null for an absent key. */
 export function holds(compare: Compare, found: FoundContent | null): boolean {

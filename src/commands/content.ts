@@ -4,7 +4,8 @@ import { JsonPatch } from '../json/json-patch.js';
 import { MergePatch } from '../json/merge-patch.js';
 import { recordContentType, recordExpiresAt, recordPayloadStart } from '../lsm/record.js';
 import type { Revision } from '../lsm/row-key.js';
-import type { Expiry, Patch } from './command.js';
+import type { Expiry } from './command.js';
+import type { Patch } from './patch.js';
 import type { Version } from './state.js';
 
 /** What a key holds, or what a write puts there. */
@@ -16,6 +17,11 @@ export interface Content {
   readonly expiry: Expiry | null;
   /** 0: never. */
   readonly expiresAt: Revision;
+}
+
+/** Copies into Node's buffer pool: an array of its own costs 0.8 us, and commands are short-lived. */
+export function copyValue(value: Uint8Array): Uint8Array {
+  return Buffer.from(value);
 }
 
 /** The value is a view, valid as long as the version. */

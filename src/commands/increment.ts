@@ -4,8 +4,35 @@ import { JsonPatch } from '../json/json-patch.js';
 import { findValue } from '../json/find.js';
 import { JsonText } from '../json/json-text.js';
 import { parsePointer } from '../json/pointer.js';
-import type { Increment } from './command.js';
+import { needsReadAndWrite, type OperationSpec } from './command-spec.js';
 import type { Content } from './content.js';
+import { copyKey, type Key } from './key.js';
+import type { OperationFields } from './txn-operation.js';
+import { keyProblem, pathProblem } from './write-limits.js';
+
+/** Adds to a whole number. An absent one counts as 0. */
+export interface Increment {
+  readonly kind: 'increment';
+  readonly key: Key;
+  /** A JSON pointer into the value; '' when the value is the number. */
+  readonly path: string;
+  /** A whole number, exact as a double. */
+  readonly by: number;
+}
+
+export const INCREMENT: OperationSpec<Increment, OperationFields> = {
+  rights: needsReadAndWrite,
+  bytes: ({ key }) => key.bytes.length,
+  own: (increment) => ({ ...increment, key: copyKey(increment.key) }),
+  validate: ({ key, path, by }) => keyProblem(key) ?? amountProblem(by) ?? pathProblem(path),
+  readsValue: () => true,
+  encode: ({ key, path, by }) => ({ increment: { key: key.bytes, path, by } }),
+};
+
+function amountProblem(by: number): CairnError | null {
+  if (Number.isSafeInteger(by)) return null;
+  return new CairnError('invalid_request', `expected a whole number within 2^53 to add, found ${by}`);
+}
 
 const NO_MEMBERS = Buffer.from('{}');
 

@@ -1,6 +1,5 @@
 import type { CairnError } from '../base/errors.js';
 import type { Revision } from '../lsm/row-key.js';
-import type { ValueToStore } from './expiry-rows.js';
 import type { Key } from './key.js';
 
 /**
@@ -25,6 +24,11 @@ export interface State {
   readonly schemaEpoch: number;
   /** As `GroupHost.clockLag`. Everything that is kept for a time is kept so much longer. */
   readonly clockLag: Revision;
+}
+
+export interface ValueToStore {
+  readonly value: Uint8Array;
+  readonly contentType: string;
 }
 
 export interface Version {

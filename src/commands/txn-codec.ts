@@ -1,43 +1,29 @@
 import { CairnError } from '../base/errors.js';
 import type { RequestFields, ResponseFields } from '../codec/client-protocol.js';
-import { operationFields, patchOf, putOf } from './operation-codec.js';
-import type { Answer, Compare, CompareOperator, Txn, TxnOperation } from './command.js';
+import type { Answer } from './command.js';
+import { COMPARE, OPERATORS, type Compare, type CompareFields } from './compare.js';
+import { patchOf } from './patch.js';
+import { putOf } from './put.js';
+import { operationSpecOf, type OperationFields, type TxnOperation } from './txn-operation.js';
+import type { Txn } from './txn.js';
 import { hashKey, type Key } from './key.js';
 import type { StoredVersion } from '../codec/versions.js';
 
 // Transactions and their answers as messages of proto/client.proto.
 
 export type TxnFields = NonNullable<RequestFields['txn']>;
-type CompareFields = NonNullable<TxnFields['compare']>[number];
-type OperationFields = NonNullable<TxnFields['success']>[number];
 export type TxnAnswerFields = NonNullable<ResponseFields['txn']>;
 type ResultFields = NonNullable<TxnAnswerFields['results']>[number];
 
 const NO_BYTES = new Uint8Array(0);
-/** By their numbers in CompareOperator. */
-const OPERATORS: readonly CompareOperator[] = ['=', '!=', '<', '<=', '>', '>='];
 
 export function txnFields({ compares, success, failure }: Txn): TxnFields {
+  const encode = (each: TxnOperation): OperationFields => operationSpecOf(each).encode(each);
   return {
-    compare: compares.map(compareFields),
-    success: success.map(txnOperationFields),
-    failure: failure.map(txnOperationFields),
+    compare: compares.map((each) => COMPARE.encode(each)),
+    success: success.map(encode),
+    failure: failure.map(encode),
   };
-}
-
-function compareFields(compare: Compare): CompareFields {
-  const key = compare.key.bytes;
-  if (compare.target === 'exists') return { key, exists: compare.exists };
-  const operator = OPERATORS.indexOf(compare.operator);
-  if (compare.target === 'revision') return { key, operator, revision: compare.revision };
-  return { key, operator, value: compare.value, path: compare.path };
-}
-
-function txnOperationFields(operation: TxnOperation): OperationFields {
-  const key = operation.key.bytes;
-  if (operation.kind === 'get') return { get: { key } };
-  if (operation.kind === 'increment') return { increment: { key, path: operation.path, by: operation.by } };
-  return operationFields(operation);
 }
 
 /** Throws `invalid_request` for what this version can't read. Byte fields are views. */
@@ -113,9 +99,13 @@ function resultOf({ kind }: TxnOperation, { revision, deleted, found }: ResultFi
   return kind === 'get' || kind === 'increment' ? { ...answer, found: found ? versionOf(found) : null } : answer;
 }
 
-function versionOf(fields: NonNullable<ResponseFields['get']>): StoredVersion {
+/** The value is a view of the message, unless `keep` copies it. */
+export function versionOf(
+  fields: NonNullable<ResponseFields['get']>,
+  keep = (view: Uint8Array) => view,
+): StoredVersion {
   return {
-    value: fields.value ?? NO_BYTES,
+    value: keep(fields.value ?? NO_BYTES),
     revision: fields.revision ?? 0,
     expiresAtMs: fields.expiresAtMs ?? 0,
     contentType: fields.contentType ?? '',

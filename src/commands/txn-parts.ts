@@ -1,5 +1,7 @@
 import { CairnError } from '../base/errors.js';
-import { primaryPartitionOf, type Compare, type Txn, type TxnOperation } from './command.js';
+import type { Compare } from './compare.js';
+import type { TxnOperation } from './txn-operation.js';
+import { TXN, type Txn } from './txn.js';
 
 /** What a transaction does in one partition. */
 export interface TxnPart {
@@ -18,7 +20,7 @@ type List = 'success' | 'failure';
 
 /** Splits a transaction by partition. The first part is that of its home. */
 export function partsOf(whole: Txn): readonly TxnPart[] {
-  const parts = [emptyPart(primaryPartitionOf(whole))];
+  const parts = [emptyPart(TXN.partition(whole))];
   for (const compare of whole.compares) partIn(parts, compare.key.partition).txn.compares.push(compare);
   addOperations(parts, 'success', whole.success);
   addOperations(parts, 'failure', whole.failure);

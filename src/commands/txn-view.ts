@@ -1,21 +1,16 @@
 import type { CairnError } from '../base/errors.js';
 import { copyBytes } from '../base/bytes.js';
 import { SmallMap } from '../base/small-map.js';
-import { LATEST, USER_DATA, type Revision } from '../lsm/row-key.js';
+import { LATEST, type Revision } from '../lsm/row-key.js';
 import { revisionToMs } from '../groups/revision-clock.js';
-import { ROW_OVERHEAD_BYTES, type RowWriter } from '../groups/rows.js';
-import { isNever, type Answer, type Compare, type TxnOperation } from './command.js';
+import type { RowWriter } from '../groups/rows.js';
+import { isNever, type Answer } from './command.js';
+import type { Compare } from './compare.js';
+import type { TxnOperation } from './txn-operation.js';
 import { contentOf, expiryOf, patchedContent, type Content } from './content.js';
-import {
-  deleteExpiryKey,
-  MAX_DELETED_BYTES,
-  mostValueBytes,
-  expiryKeyOf,
-  writeValue,
-  type ValueToStore,
-} from './expiry-rows.js';
+import { applyChange, maxChangeBytes, staleRowsOf } from './apply-change.js';
 import { tooLarge, type WriteLimits } from './write-limits.js';
-import type { State } from './state.js';
+import type { State, ValueToStore } from './state.js';
 import { KEY_BYTES, type Key } from './key.js';
 import { holds } from './compare.js';
 import { Effort } from './effort.js';
@@ -206,9 +201,8 @@ export function writeChanges(
   rows.reserve(bytes);
   for (const { key, content } of changes) {
     const expiresAt = content === null ? 0 : expiryOf(content, revision, state.clockLag);
-    if (content === null) rows.delete(USER_DATA, key, own);
-    else writeValue(rows, key, content, expiresAt, revision, own);
-    if (content === null || expiresAt !== 0) deleteExpiryKey(rows, expiryKeyOf(key, state.read(key)), own);
+    const stale = content === null || expiresAt !== 0 ? staleRowsOf(key, state.read(key)) : null;
+    applyChange(rows, key, content, expiresAt, stale, revision, own);
   }
 }
 
@@ -216,9 +210,8 @@ export function writeChanges(
 export function changesBytes(changes: readonly Change[]): number {
   let sum = 0;
   for (const { key, content } of changes) {
-    if (content === null) sum += ROW_OVERHEAD_BYTES + key.bytes.length + MAX_DELETED_BYTES;
-    else
-      sum += mostValueBytes(key, content, content.expiry === null ? content.expiresAt !== 0 : !isNever(content.expiry));
+    const expires = content !== null && (content.expiry === null ? content.expiresAt !== 0 : !isNever(content.expiry));
+    sum += maxChangeBytes(key, content, expires);
   }
   return sum;
 }

@@ -1,10 +1,9 @@
 import { CairnError } from '../base/errors.js';
 import { KeyTurns, type Turn } from '../base/key-turns.js';
 import type { Clock } from '../ports/clock.js';
-import { commandBytes } from '../commands/command.js';
 import { keyName } from '../commands/key.js';
-import type { Work } from '../writes/step.js';
-import { claimOf, keyLocked } from '../transactions/leader-locks.js';
+import { workSpecOf, type Work } from '../writes/step.js';
+import { keyLocked } from '../transactions/leader-locks.js';
 
 /** Of all partitions together. More writes are refused. */
 const MAX_WAITING = 16_384;
@@ -45,13 +44,14 @@ export class CheckTurns {
 
   keysInDemand(work: Work): Uint8Array[] {
     if (this.#turns.isEmpty) return [];
-    return claimOf(work).keys.flatMap(({ bytes }) => (this.#turns.has(keyName(bytes)) ? [bytes] : []));
+    const keys = workSpecOf(work).keys(work);
+    return keys.flatMap(({ bytes }) => (this.#turns.has(keyName(bytes)) ? [bytes] : []));
   }
 
   /** Returns a turn that has the keys and those of `held`, which it replaces. */
   take(work: Work, keys: readonly Uint8Array[], held: CheckTurn | null): CheckTurn {
     // What puts store does not depend on each other, so they share a key.
-    const isExclusive = work.kind !== 'put' && work.kind !== 'batch' && work.kind !== 'delete';
+    const isExclusive = workSpecOf(work).isLong;
     const wanted = new Map(held?.turn.keys);
     for (const key of keys) wanted.set(keyName(key), isExclusive);
     if (held !== null && wanted.size === held.turn.keys.size) return { turn: held.turn, begun: null };
@@ -67,7 +67,7 @@ export class CheckTurns {
   }
 
   async #wait(work: Work, begun: Promise<void>): Promise<void> {
-    const bytes = work.kind === 'step' ? 0 : commandBytes(work);
+    const bytes = workSpecOf(work).bytes(work);
     if (this.#waiting >= MAX_WAITING || this.#waitingBytes + bytes > MAX_WAITING_BYTES) {
       const found = `${this.#waiting} writes with ${this.#waitingBytes} bytes`;
       throw new CairnError('overloaded', `${found} wait for schema checks of their keys; retry`);

@@ -4,7 +4,7 @@ import { JsonText } from '../json/json-text.js';
 import { MAX_VIOLATIONS } from '../json/schema/check-run.js';
 import { compileSchema } from '../json/schema/compile.js';
 import type { Schema } from '../json/schema/schema.js';
-import type { ValueToStore } from '../commands/expiry-rows.js';
+import type { ValueToStore } from '../commands/state.js';
 import type { PrefixSchema } from './schema-set.js';
 
 /** Longer values are checked in a worker. */

@@ -1,5 +1,5 @@
 import type { CairnError, Violation } from '../base/errors.js';
-import type { ValueToStore } from '../commands/expiry-rows.js';
+import type { ValueToStore } from '../commands/state.js';
 import type { Key } from '../commands/key.js';
 import type { SchemaCache } from './schema-cache.js';
 import type { CheckedValues, LongCheck } from './long-checks.js';

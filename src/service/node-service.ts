@@ -24,8 +24,8 @@ import type { RunReads } from '../reads/runs/run-reads.js';
 import type { StoredVersion } from '../codec/versions.js';
 import type { LocalService, NodeStatus, Readiness } from './service.js';
 import type { MultiGetResult, ReadOptions, Scan, ScanOptions, VersionsOptions, VersionsPage } from '../reads/scan.js';
-import { isWithin, ownCommand, type Command, type Done, type Txn } from '../commands/command.js';
-import { problemOf } from '../commands/evaluate.js';
+import type { Command, Done } from '../commands/command.js';
+import { isWithin, TXN } from '../commands/txn.js';
 import type { WriteLimits } from '../commands/write-limits.js';
 import { hashKey, type Key } from '../commands/key.js';
 import type { OpenIntent } from '../transactions/open-record.js';
@@ -236,8 +236,8 @@ export class NodeService implements LocalService {
     const isWide = command.kind === 'txn' && !isWithin(command, partition);
     if (!isWide || this.#transactions === null) return this.#writer.write(partition, command, done);
     const group = this.#groups[partition]!;
-    const refusal = this.#host.refusalFor(group) ?? problemOf(command, this.#limits);
-    return refusal ?? this.#transactions.coordinator.begin(group, ownCommand(command) as Txn, done);
+    const refusal = this.#host.refusalFor(group) ?? TXN.validate(command, this.#limits);
+    return refusal ?? this.#transactions.coordinator.begin(group, TXN.own(command), done);
   }
 
   writeNow(partition: number, command: Command, done: Done): CairnError | 'later' | null {

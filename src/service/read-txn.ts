@@ -1,31 +1,25 @@
 import { revisionAtMs } from '../groups/revision-clock.js';
-import { primaryPartitionOf, isGet, isWithin, keysOf, ownCommand, type Answer, type Txn } from '../commands/command.js';
+import type { Answer } from '../commands/command.js';
+import { TXN, type Txn } from '../commands/txn.js';
 import { keyName } from '../commands/key.js';
 import type { StoredVersion } from '../codec/versions.js';
 import type { MultiGetResult, ReadOptions } from '../reads/scan.js';
-import { runAll, txnProblem } from '../commands/evaluate-txn.js';
+import { runAll } from '../commands/evaluate-txn.js';
 import { Effort } from '../commands/effort.js';
 import { answerOf, TxnView, type FoundContent } from '../commands/txn-view.js';
 
 /** Keys that are read at a time, so that too many bytes are noticed early. */
 const KEYS_AT_ONCE = 64;
 
-/** Whether a transaction writes nothing and has keys in several partitions. */
-export function readsPartitions(txn: Txn): boolean {
-  // The answer to a request with an idempotency key is written.
-  if (txn.retry !== undefined) return false;
-  return txn.success.every(isGet) && txn.failure.every(isGet) && !isWithin(txn, primaryPartitionOf(txn));
-}
-
 /** Carries out a transaction that only reads, at one instant. It locks nothing. */
 export async function readTxn(
   command: Txn,
   read: (keys: readonly Uint8Array[], options: ReadOptions) => Promise<MultiGetResult>,
 ): Promise<Answer> {
-  const problem = txnProblem(command, { maxValueBytes: 0, maxEntryBytes: 0 });
+  const problem = TXN.validate(command, { maxValueBytes: 0, maxEntryBytes: 0 });
   if (problem !== null) throw problem;
-  const txn = ownCommand(command) as Txn;
-  const names = new Map(keysOf(txn).map(({ bytes }) => [keyName(bytes), bytes]));
+  const txn = TXN.own(command);
+  const names = new Map(TXN.keys(txn).map(({ bytes }) => [keyName(bytes), bytes]));
   const found = new Map<string, FoundContent | null>();
   let revision = 0;
   const effort = new Effort();

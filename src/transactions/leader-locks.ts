@@ -3,9 +3,9 @@ import { bugPlanted } from '../base/mutations.js';
 import { SmallMap } from '../base/small-map.js';
 import type { Group } from '../groups/group.js';
 import type { Clock, Timer } from '../ports/clock.js';
-import { commandBytes, keysOf, type Done } from '../commands/command.js';
+import type { Done } from '../commands/command.js';
 import { KEY_BYTES, type Key } from '../commands/key.js';
-import type { Work } from '../writes/step.js';
+import { workSpecOf, type Work } from '../writes/step.js';
 import { ATTEMPTS, isYounger, type Age, type Attempt } from './attempt.js';
 import type { OpenIntent } from './open-record.js';
 import type { OpenRecords } from './open-records.js';
@@ -104,9 +104,9 @@ export class LeaderLocks {
 
   /** Whether the work may take place now. Call it in the same synchronous step as its evaluation. */
   judge(group: Group, work: Work): Verdict {
-    const { keys, age } = claimOf(work);
+    const age = work.kind === 'step' ? work.age : null;
     let verdict: Verdict = 'free';
-    for (const { bytes } of keys) {
+    for (const { bytes } of workSpecOf(work).keys(work)) {
       const holder = this.#holderOf(group, bytes);
       if (holder === null) continue;
       // A transaction waits only for younger ones, so nobody waits in a circle.
@@ -178,7 +178,7 @@ export class LeaderLocks {
    */
   wait(group: Group, work: Work, done: Done, sinceMs?: number): CairnError | null {
     const { clock, patienceMs: usualMs } = this.#options;
-    const bytes = work.kind === 'step' ? 0 : commandBytes(work);
+    const bytes = workSpecOf(work).bytes(work);
     if (this.waitingCount >= MAX_WAITING || this.#waitingBytes + bytes > MAX_WAITING_BYTES) {
       const text = `${this.waitingCount} writes with ${this.#waitingBytes} bytes wait for locked keys; retry`;
       return new CairnError('overloaded', text);
@@ -258,18 +258,4 @@ function isEnding({ endingTerm }: Pick<OpenIntent, 'endingTerm'>, term: number):
 
 export function keyLocked(why: string): CairnError {
   return new CairnError('key_locked', `${why}, and nothing was written; retry`);
-}
-
-/** The keys that must be free, and the age of the transaction that wants them. */
-export function claimOf(work: Work): { readonly keys: readonly Key[]; readonly age: Age | null } {
-  switch (work.kind) {
-    case 'step':
-      return work;
-    case 'txn':
-      return { keys: keysOf(work), age: null };
-    case 'batch':
-      return { keys: work.operations.map(({ key }) => key), age: null };
-    default:
-      return { keys: [work.key], age: null };
-  }
 }

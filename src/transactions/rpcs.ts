@@ -3,7 +3,7 @@ import { decodeError, decodeTxnFields, encodeError, wire } from '../codec/client
 import { decodePeerMessage, peerWire, type AttemptFields, type FoundBranchFields } from '../codec/peer-protocol.js';
 import { LATEST, type Revision } from '../lsm/row-key.js';
 import { NOTHING, type Rpc } from '../peers/rpc.js';
-import type { TxnOperation } from '../commands/command.js';
+import type { TxnOperation } from '../commands/txn-operation.js';
 import type { Age, Attempt } from './attempt.js';
 import type { Committed } from './resolve-step.js';
 import type { FoundBranch, LockedPart } from './prepare-step.js';

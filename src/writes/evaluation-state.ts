@@ -5,7 +5,7 @@ import { isAbsentAt, isTombstone } from '../lsm/record.js';
 import { LATEST, spaceOf, USER_DATA, type Revision } from '../lsm/row-key.js';
 import type { Group } from '../groups/group.js';
 import type { GroupHost } from '../groups/group-host.js';
-import type { ValueToStore } from '../commands/expiry-rows.js';
+import type { ValueToStore } from '../commands/state.js';
 import type { SchemaCache } from '../schemas/schema-cache.js';
 import { CheckedValues } from '../schemas/long-checks.js';
 import { ValueChecker } from '../schemas/value-checker.js';

@@ -2,7 +2,10 @@ import type { CairnError } from '../base/errors.js';
 import type { Group } from '../groups/group.js';
 import type { RowWriter } from '../groups/rows.js';
 import type { Revision } from '../lsm/row-key.js';
-import type { Command, Outcome, Txn } from '../commands/command.js';
+import type { CommandSpec } from '../commands/command-spec.js';
+import { specOf } from '../commands/command-table.js';
+import { TXN, type Txn } from '../commands/txn.js';
+import type { Command, Outcome } from '../commands/command.js';
 import type { NeedsFetch, State } from '../commands/state.js';
 import type { WriteLimits } from '../commands/write-limits.js';
 import type { Key } from '../commands/key.js';
@@ -35,3 +38,25 @@ export interface Step {
 }
 
 export type Work = Command | Step;
+
+/** What commands and steps have in common. */
+interface WorkSpec extends Pick<CommandSpec<Command>, 'isLong'> {
+  keys(work: Work): readonly Key[];
+  bytes(work: Work): number;
+  own(work: Work): Work;
+  validate(work: Work, limits: WriteLimits): CairnError | null;
+  readsValue(work: Work, key: Key): boolean;
+}
+
+const STEP: WorkSpec = {
+  isLong: true,
+  keys: (step: Step) => step.keys,
+  bytes: () => 0,
+  own: (step) => step,
+  validate: () => null,
+  readsValue: ({ txn }: Step, key) => txn === undefined || TXN.readsValue(txn, key),
+};
+
+export function workSpecOf(work: Work): WorkSpec {
+  return work.kind === 'step' ? STEP : specOf(work);
+}

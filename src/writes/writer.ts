@@ -10,17 +10,17 @@ import { LATEST, spaceOf, type Revision } from '../lsm/row-key.js';
 import type { EntryDone, Group } from '../groups/group.js';
 import type { RowWriter } from '../groups/rows.js';
 import type { Clock } from '../ports/clock.js';
-import { commandBytes, ownCommand, type Command, type Done, type Outcome } from '../commands/command.js';
-import { evaluate, problemOf } from '../commands/evaluate.js';
+import { specOf } from '../commands/command-table.js';
+import type { Command, Done, Outcome } from '../commands/command.js';
 import type { NeedsFetch, State } from '../commands/state.js';
 import { tooLarge, type WriteLimits } from '../commands/write-limits.js';
 import { Fetched, EvaluationState } from './evaluation-state.js';
-import { neededRecord } from '../commands/needed-record.js';
+import { neededRecord } from './needed-record.js';
 import { PatchTurns } from './patch-turns.js';
 import { Idempotency } from './idempotency/idempotency.js';
 import { CheckTurns, type CheckTurn } from '../schemas/check-turns.js';
 import type { SchemaCache } from '../schemas/schema-cache.js';
-import type { Work } from './step.js';
+import { workSpecOf, type Work } from './step.js';
 import { ATTEMPTS, type Attempt } from '../transactions/attempt.js';
 import { ResolveStep } from '../transactions/resolve-step.js';
 import { keyLocked, type LeaderLocks } from '../transactions/leader-locks.js';
@@ -79,23 +79,24 @@ export class Writer {
   /** As `LocalService.write`. */
   write(partition: number, work: Work, done: Done): CairnError | null {
     const group = this.#host.groups[partition]!;
-    const isStep = work.kind === 'step';
-    const refusal = this.#host.refusalFor(group) ?? (isStep ? null : problemOf(work, this.#limits));
+    const spec = workSpecOf(work);
+    const refusal = this.#host.refusalFor(group) ?? spec.validate(work, this.#limits);
     if (refusal !== null) return refusal;
-    if ((!takesLong(work) || this.#patchTurns.hasTime) && !this.#checkTurns.isInDemand(work)) {
+    if ((!spec.isLong || this.#patchTurns.hasTime) && !this.#checkTurns.isInDemand(work)) {
       const outcome = this.#attempt(group, work, null, done);
-      if (outcome === 'locked') return this.#locks!.wait(group, ownWork(work), done);
+      if (outcome === 'locked') return this.#locks!.wait(group, spec.own(work), done);
       if (outcome !== 'needs-fetch') return outcome;
     }
-    void this.#fetchAndEvaluate(group, ownWork(work), done);
+    void this.#fetchAndEvaluate(group, spec.own(work), done);
     return null;
   }
 
   /** As `LocalService.writeNow`. */
   writeNow(partition: number, command: Command, done: Done): CairnError | 'later' | null {
-    if (takesLong(command) || this.#checkTurns.isInDemand(command)) return 'later';
+    const spec = specOf(command);
+    if (spec.isLong || this.#checkTurns.isInDemand(command)) return 'later';
     const group = this.#host.groups[partition]!;
-    const refusal = this.#host.refusalFor(group) ?? problemOf(command, this.#limits);
+    const refusal = this.#host.refusalFor(group) ?? spec.validate(command, this.#limits);
     if (refusal !== null) return refusal;
     const outcome = this.#attempt(group, command, null, done, true);
     return outcome === null || outcome instanceof CairnError ? outcome : 'later';
@@ -153,12 +154,12 @@ export class Writer {
     const unknown = schemas === null ? null : schemas.refusal(group, state);
     if (unknown !== null) return unknown;
     const rows = host.proposing.rowsOf(group);
-    const isLong = takesLong(work);
+    const { isLong } = workSpecOf(work);
     if (isLong) this.#patchTurns.begin();
     const outcome = isStep
       ? work.evaluate(state, this.#limits, revision, rows)
       : work.retry === undefined
-        ? evaluate(work, state, this.#limits, revision, rows)
+        ? specOf(work).evaluate(work, state, this.#limits, revision, rows)
         : this.retries.evaluate(work, work.retry, { group, state, limits: this.#limits, revision, rows });
     if (isLong) this.#patchTurns.end();
     if (outcome === 'needs-fetch' || state.checker.unchecked.length > 0) return 'needs-fetch';
@@ -230,6 +231,7 @@ export class Writer {
    * as for `LeaderLocks.wait`.
    */
   async #fetchAndEvaluate(group: Group, work: Work, done: Done, waitedSinceMs?: number): Promise<void> {
+    const spec = workSpecOf(work);
     let fetched = new Fetched(group);
     let turn: CheckTurn | null = null;
     try {
@@ -240,7 +242,7 @@ export class Writer {
           // After a wait the keys have other values, so the last evaluation is of no use.
           if (keys.length > 0 && turn!.begun !== null) await turn!.begun;
           else if (fetches > 0) await this.#fetch(group, work, fetched);
-          if (takesLong(work) && !this.#patchTurns.hasTime) await this.#patchTurns.wait(workBytes(work));
+          if (spec.isLong && !this.#patchTurns.hasTime) await this.#patchTurns.wait(spec.bytes(work));
         } catch (error) {
           done(asCairnError(error));
           return;
@@ -306,26 +308,13 @@ export class Writer {
 
 function ignore(): void {}
 
-/** Whether the work may patch large values. Such work shares the time of a loop turn. */
-function takesLong({ kind }: Work): boolean {
-  return kind === 'patch' || kind === 'txn' || kind === 'step';
-}
-
 /**
  * How many steps the checks with schemas may take here. A small value takes some 40, and 20,000 take a
  * millisecond.
  */
 function checkStepsOf(work: Work): number {
-  if (takesLong(work)) return 200_000;
+  if (workSpecOf(work).isLong) return 200_000;
   return work.kind === 'batch' ? Math.max(20_000, 50 * work.operations.length) : 20_000;
-}
-
-function ownWork(work: Work): Work {
-  return work.kind === 'step' ? work : ownCommand(work);
-}
-
-function workBytes(work: Work): number {
-  return work.kind === 'step' ? 0 : commandBytes(work);
 }
 
 /**

@@ -3,7 +3,7 @@ import test from 'node:test';
 import fc from 'fast-check';
 import { parseJsonString } from '../../src/base/chosen-names.js';
 import { commandOf } from '../../src/api/binary/requests.js';
-import { problemOf } from '../../src/commands/evaluate.js';
+import { problemOf } from '../../src/commands/command-table.js';
 import { merged } from '../json/text.js';
 import { deletionOf } from '../sim/writing.js';
 import { startFixture } from './http/http-fixture.js';

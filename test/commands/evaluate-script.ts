@@ -5,22 +5,17 @@ import { EXPIRIES, USER_DATA } from '../../src/lsm/row-key.js';
 import { REVISIONS_PER_MS, revisionToMs } from '../../src/groups/revision-clock.js';
 import { RowReader, RowWriter } from '../../src/groups/rows.js';
 import { storedVersion } from '../../src/reads/record-view.js';
-import type {
-  BatchOperation,
-  Command,
-  Compare,
-  CompareOperator,
-  Condition,
-  Delete,
-  Get,
-  Increment,
-  Outcome,
-  Patch,
-  Put,
-  Txn,
-  TxnOperation,
-} from '../../src/commands/command.js';
-import { evaluate, problemOf } from '../../src/commands/evaluate.js';
+import type { Command, Outcome } from '../../src/commands/command.js';
+import type { Condition } from '../../src/commands/condition.js';
+import type { Compare, CompareOperator } from '../../src/commands/compare.js';
+import type { Increment } from '../../src/commands/increment.js';
+import type { Get, TxnOperation } from '../../src/commands/txn-operation.js';
+import type { Txn } from '../../src/commands/txn.js';
+import type { BatchOperation } from '../../src/commands/batch.js';
+import type { Patch } from '../../src/commands/patch.js';
+import type { Delete } from '../../src/commands/delete.js';
+import type { Put } from '../../src/commands/put.js';
+import { problemOf, specOf } from '../../src/commands/command-table.js';
 import { NOT_HERE, type State, type Version } from '../../src/commands/state.js';
 import { hashKey } from '../../src/commands/key.js';
 import type { StoredVersion } from '../../src/codec/versions.js';
@@ -83,7 +78,7 @@ function execute(command: Command, versions: ReadonlyMap<string, Version>): stri
     },
   };
   const rows = new RowWriter().open(new PayloadSlabs(1024));
-  const outcome = evaluate(command, state, LIMITS, NOW, rows);
+  const outcome = specOf(command).evaluate(command, state, LIMITS, NOW, rows);
   if (outcome === 'needs-fetch') return [`fetch ${missing.join(' ')}`];
   return [...rowTexts(rows.payload), outcomeText(outcome)];
 }

@@ -1,6 +1,7 @@
 import { openNode, type Node, type NodeOptions } from '../../src/node/node.js';
 import type { NodeService } from '../../src/service/node-service.js';
-import type { BatchOperation, Condition } from '../../src/commands/command.js';
+import type { Condition } from '../../src/commands/condition.js';
+import type { BatchOperation } from '../../src/commands/batch.js';
 import { hashKey } from '../../src/commands/key.js';
 import type { SimMachine } from '../sim/sim-machine.js';
 import { aloneOn } from './alone.js';

@@ -9,8 +9,8 @@ import type {
   VersionsOptions,
   VersionsPage,
 } from '../../src/reads/scan.js';
-import { writeParts } from '../../src/commands/batch-parts.js';
-import { primaryPartitionOf, type Command, type Done } from '../../src/commands/command.js';
+import { specOf } from '../../src/commands/command-table.js';
+import type { Command, Done } from '../../src/commands/command.js';
 import type { Key } from '../../src/commands/key.js';
 
 /**
@@ -53,8 +53,8 @@ export class LocalOnly implements Service {
   }
 
   write(command: Command, done: Done): void {
-    if (command.kind !== 'batch') this.#write(primaryPartitionOf(command), command, done);
-    else writeParts(command, (partition, part, partDone) => this.#write(partition, part, partDone), done);
+    const write = this.#write.bind(this);
+    specOf(command).submit(command, { write, read: (txn) => write(specOf(txn).partition(txn), txn, done) }, done);
   }
 
   multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {

@@ -21,8 +21,9 @@ import { Idempotency } from '../../src/writes/idempotency/idempotency.js';
 import { PayloadSlabs } from '../../src/base/payload-slabs.js';
 import { REVISION_EPOCH_MS, revisionAtMs } from '../../src/groups/revision-clock.js';
 import { RowReader, RowWriter } from '../../src/groups/rows.js';
-import { batchAnswer, type Command, type Done, type Outcome } from '../../src/commands/command.js';
-import { evaluate, problemOf } from '../../src/commands/evaluate.js';
+import type { Command, Done, Outcome } from '../../src/commands/command.js';
+import { batchAnswer } from '../../src/commands/batch.js';
+import { problemOf, specOf } from '../../src/commands/command-table.js';
 import type { State, Version } from '../../src/commands/state.js';
 import { hashKey, type Key } from '../../src/commands/key.js';
 import { PLAIN_STATE } from '../commands/plain-state.js';
@@ -143,7 +144,7 @@ export class MemoryStore implements Omit<Service, 'write' | 'openWatch'> {
     const writer = this.#rows.open(new PayloadSlabs(4096));
     const outcome =
       retry === undefined
-        ? evaluate(command, state, LIMITS, at, writer)
+        ? specOf(command).evaluate(command, state, LIMITS, at, writer)
         : this.#retries.evaluate(command, retry, {
             group: ONLY_GROUP,
             state,

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { CairnError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import type { StoredVersion } from '../../src/codec/versions.js';
-import type { Condition } from '../../src/commands/command.js';
+import type { Condition } from '../../src/commands/condition.js';
 import { hashKey } from '../../src/commands/key.js';
 import { SimNode } from '../node/sim-node.js';
 import { NodeHistory, type Item, type Write } from './node-history.js';

@@ -6,7 +6,7 @@ import { openNode, type Node } from '../../src/node/node.js';
 import { createNodeJobs, type NodeJobs } from '../../src/node/node-jobs.js';
 import type { RoutedService } from '../../src/service/routing/routed-service.js';
 import type { StoredVersion } from '../../src/codec/versions.js';
-import type { Condition } from '../../src/commands/command.js';
+import type { Condition } from '../../src/commands/condition.js';
 import { hashKey } from '../../src/commands/key.js';
 import { aloneOn } from '../node/alone.js';
 import { batch, deletionOf, put, putOperation, remove, type PutOptions } from './writing.js';

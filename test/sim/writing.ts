@@ -1,15 +1,10 @@
 import { CairnError } from '../../src/base/errors.js';
 import type { WriteName } from '../../src/codec/client-hot-codec.js';
 import type { Service } from '../../src/service/service.js';
-import {
-  plainPut,
-  type BatchOperation,
-  type Command,
-  type Condition,
-  type Outcome,
-  type Put,
-  type Retry,
-} from '../../src/commands/command.js';
+import type { Command, Outcome, Retry } from '../../src/commands/command.js';
+import type { Condition } from '../../src/commands/condition.js';
+import type { BatchOperation } from '../../src/commands/batch.js';
+import { plainPut, type Put } from '../../src/commands/put.js';
 import { hashKey } from '../../src/commands/key.js';
 import { withRetry } from '../../src/writes/idempotency/idempotency-keys.js';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../src/base/prng.js';
 import type { Group } from '../../src/groups/group.js';
-import { plainPut, type Put } from '../../src/commands/command.js';
+import { plainPut, type Put } from '../../src/commands/put.js';
 import { keyName, hashKey } from '../../src/commands/key.js';
 import { LeaderLocks } from '../../src/transactions/leader-locks.js';
 import type { OpenRecords } from '../../src/transactions/open-records.js';

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
-import type { Outcome, Txn } from '../../src/commands/command.js';
+import type { Outcome } from '../../src/commands/command.js';
+import type { Txn } from '../../src/commands/txn.js';
 import { hashKey } from '../../src/commands/key.js';
 import { put, remove, write } from '../sim/writing.js';
 import { answered, PARTITIONS, TxnWorld } from './txn-world.js';

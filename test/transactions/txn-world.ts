@@ -1,11 +1,14 @@
 import assert from 'node:assert/strict';
 import { CairnError } from '../../src/base/errors.js';
-import type { Compare, Outcome, Txn, TxnOperation } from '../../src/commands/command.js';
+import type { Outcome } from '../../src/commands/command.js';
+import type { Compare } from '../../src/commands/compare.js';
+import type { TxnOperation } from '../../src/commands/txn-operation.js';
+import type { Txn } from '../../src/commands/txn.js';
 import { hashKey, type Key } from '../../src/commands/key.js';
 import type { Service } from '../../src/service/service.js';
 import { StagedCluster } from '../sim/cluster/staged-cluster.js';
 import type { Host } from '../sim/cluster/sim-cluster.js';
-import { plainPut } from '../../src/commands/command.js';
+import { plainPut } from '../../src/commands/put.js';
 import { write } from '../sim/writing.js';
 
 export const PARTITIONS = 8;

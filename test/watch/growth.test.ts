@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import type { KeyRange } from '../../src/base/key-ranges.js';
-import type { BatchOperation } from '../../src/commands/command.js';
+import type { BatchOperation } from '../../src/commands/batch.js';
 import { peerWire } from '../../src/codec/peer-protocol.js';
 import { CHANGES } from '../../src/watch/changes-rpc.js';
 import type { WatchOptions } from '../../src/watch/watches.js';

@@ -9,23 +9,26 @@ import {
   MAX_TTL_SECONDS,
   MIN_TTL_SECONDS,
   type Answer,
-  type BatchOperation,
   type Command,
-  type Delete,
   type Outcome,
-  type Patch,
-  type Put,
   type SessionCall,
-  type Txn,
 } from '../../commands/command.js';
-import { conditionOf, patchOf, putOf, storedType } from '../../commands/operation-codec.js';
+import type { Txn } from '../../commands/txn.js';
+import type { BatchOperation } from '../../commands/batch.js';
+import type { Patch } from '../../commands/patch.js';
+import type { Delete } from '../../commands/delete.js';
+import type { Put } from '../../commands/put.js';
+import { conditionOf } from '../../commands/condition.js';
+import { patchOf } from '../../commands/patch.js';
+import { putOf, storedType } from '../../commands/put.js';
 import { answerFields, type CommandFields } from '../../commands/command-codec.js';
 import { hashKey } from '../../commands/key.js';
 import { MAX_BOUND_BYTES } from '../../reads/user-keys.js';
 import { withRetry } from '../../writes/idempotency/idempotency-keys.js';
 import type { StoredVersion } from '../../codec/versions.js';
 import type { ReadOptions } from '../../reads/scan.js';
-import { inList, lengthProblem } from '../../commands/evaluate-txn.js';
+import { inList } from '../../commands/evaluate-txn.js';
+import { lengthProblem } from '../../commands/txn.js';
 import { txnOf, type TxnFields } from '../../commands/txn-codec.js';
 import type { TcpLimits } from './limits.js';
 

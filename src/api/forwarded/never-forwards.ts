@@ -1,5 +1,6 @@
 import { CairnError } from '../../base/errors.js';
-import { primaryPartitionOf, type Batch, type Command, type Done } from '../../commands/command.js';
+import type { Command, Done } from '../../commands/command.js';
+import { primaryPartitionOf } from '../../commands/command-table.js';
 import type { Key } from '../../commands/key.js';
 import type { StoredVersion } from '../../codec/versions.js';
 import type { LocalService } from '../../service/service.js';
@@ -33,8 +34,8 @@ export class NeverForwards implements KeyCalls {
   }
 
   #take(command: Command, done: Done): CairnError | null {
-    const partition = command.kind === 'batch' ? partitionOfAll(command) : primaryPartitionOf(command);
-    if (partition === null) {
+    const partition = primaryPartitionOf(command);
+    if (partition === -1) {
       return new CairnError('protocol_error', 'expected a batch of keys in one partition, found none or several');
     }
     const leader = this.#map.leaderOf(partition);
@@ -60,13 +61,6 @@ export class NeverForwards implements KeyCalls {
   async multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
     return this.#local.multiGet(keys, options);
   }
-}
-
-/** Null if there is no such partition. */
-function partitionOfAll({ operations }: Batch): number | null {
-  const partitions = new Set(operations.map(({ key }) => key.partition));
-  const [first = null] = partitions;
-  return partitions.size === 1 ? first : null;
 }
 
 function notLeader(partition: number, leader: string | undefined): CairnError {

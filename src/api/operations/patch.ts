@@ -1,6 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import { parseDuration } from '../../base/times.js';
-import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, type Expiry, type Patch } from '../../commands/command.js';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, type Expiry } from '../../commands/command.js';
+import type { Patch } from '../../commands/patch.js';
 import { ROUTE_PATCH } from '../../observability/metrics.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { readBody } from '../http/request/body.js';

@@ -1,5 +1,6 @@
 import { CairnError } from '../../base/errors.js';
-import { keysOf, type Answer, type Outcome, type Txn } from '../../commands/command.js';
+import type { Answer, Outcome } from '../../commands/command.js';
+import { keysOf, type Txn } from '../../commands/txn.js';
 import type { ByteWriter } from '../../codec/items/byte-writer.js';
 import { ROUTE_TXN } from '../../observability/metrics.js';
 import { receiveJson } from './batch.js';

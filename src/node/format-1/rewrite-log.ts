@@ -9,7 +9,7 @@ import { recoverSegments, type LogRecoverySink } from '../../log/recovery.js';
 import { isTombstone, recordContentType, recordExpiresAt, recordPayloadStart } from '../../lsm/record.js';
 import { CLUSTER_DATA, MAX_USER_KEY_BYTES, USER_DATA, type Revision } from '../../lsm/row-key.js';
 import type { SyncDisk } from '../../ports/disk.js';
-import { writeValue } from '../../commands/expiry-rows.js';
+import { applyChange } from '../../commands/apply-change.js';
 import { hashKey } from '../../commands/key.js';
 import type { ExpirySorter } from './expiry-sorter.js';
 import type { SegmentWriter } from './segment-writer.js';
@@ -111,7 +111,7 @@ function writeRows(
     const contentType = recordContentType(record, 0);
     const expiresAt = recordExpiresAt(record, 0);
     if (isTombstone(record, 0)) rows.delete(namespace, key);
-    else if (withExpiryRows) writeValue(rows, key, { value, contentType }, expiresAt, revision);
+    else if (withExpiryRows) applyChange(rows, key, { value, contentType }, expiresAt, null, revision);
     else rows.put(namespace, key, value, expiresAt, contentType);
   }
 }

@@ -41,12 +41,10 @@ export abstract class RoutedCall {
 
   /** The size of its keys and values. */
   abstract readonly bytes: number;
-  /** It may be tried again even if nobody knows whether it was executed. */
+  /** Any replica can answer a read, and it may be retried even if its outcome is unknown. */
   abstract readonly isRead: boolean;
-  /** Every node with the partition's data can answer, not only its leader. */
-  readonly isForReplicas: boolean = false;
   /** Whether the call has to wait while the partition has no leader. */
-  readonly needsLeader: boolean = true;
+  abstract readonly needsLeader: boolean;
   /** A node that has not answered after this time is given up, and another one is asked. */
   get patienceMs(): number {
     return Infinity;

@@ -1,49 +1,71 @@
 import type { CairnError } from '../../base/errors.js';
+import { rolesField, userField } from '../../base/principal.js';
 import { encodeRequestFrame, type RequestFields, type ResponseFields } from '../../codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../codec/frame.js';
 import type { Key } from '../../commands/key.js';
 import type { LocalService } from '../service.js';
-import type { Caller } from '../../reads/scan.js';
+import type { ReadOptions } from '../../reads/scan.js';
 import { ONLY_ID, RoutedCall, answerError, isPeerRefusal, isRefusal, type Refused } from './routed-call.js';
 
+/** Describes one kind of read of a single key: how to run it here, and how to ask another node. */
+export interface KeyRead<Options, T> {
+  run(local: LocalService, key: Key, options: Options): Promise<T>;
+  encode(key: Uint8Array, options: Options): RequestFields;
+  /** Returns a copy of what another node has read, or undefined if the response has no such answer. */
+  decode(response: ResponseFields, options: Options, underWayMs: number): T | undefined;
+}
+
+export type KeyReadOptions = Pick<ReadOptions, 'caller' | 'user' | 'consistency'>;
+
 /** The callbacks of a promise. */
-export interface Settling<T> {
+interface Settling<T> {
   readonly resolve: (result: T) => void;
   readonly reject: (error: unknown) => void;
 }
 
+/**
+ * How long the first replica has to answer a stale read. Each further one has twice the time.
+ * Timeouts between nodes come up to 200 ms late.
+ */
+const FIRST_TIMEOUT_MS = 100;
+
 /** A read of one key. Every node with the key's partition can answer it. */
-export abstract class RoutedRead<T> extends RoutedCall {
+export class RoutedRead<Options extends KeyReadOptions, T> extends RoutedCall {
   readonly isRead = true;
-  override readonly isForReplicas = true;
+  readonly needsLeader: boolean;
   readonly bytes: number;
-  protected readonly key: Key;
-  readonly #caller: Caller | undefined;
+  readonly #read: KeyRead<Options, T>;
+  readonly #key: Key;
+  readonly #options: Options;
   readonly #settling: Settling<T>;
 
-  constructor(key: Key, deadlineMs: number, caller: Caller | undefined, settling: Settling<T>) {
+  constructor(read: KeyRead<Options, T>, key: Key, options: Options, deadlineMs: number, settling: Settling<T>) {
     super(key.partition, deadlineMs);
-    this.key = key;
+    this.needsLeader = options.consistency !== 'stale';
     this.bytes = key.bytes.length;
-    this.#caller = caller;
+    this.#read = read;
+    this.#key = key;
+    this.#options = options;
     this.#settling = settling;
   }
 
-  protected abstract request(): RequestFields;
-  protected abstract read(local: LocalService): Promise<T>;
-  /** What another node has read, in memory of its own; undefined if the response has no such answer. */
-  protected abstract resultOf(response: ResponseFields, underWayMs: number): T | undefined;
+  override get patienceMs(): number {
+    return this.needsLeader ? Infinity : FIRST_TIMEOUT_MS * 2 ** this.attempts;
+  }
 
   override get isWanted(): boolean {
-    return this.#caller?.isOpen !== false;
+    return this.#options.caller?.isOpen !== false;
   }
 
   encode(): Uint8Array {
-    return encodeRequestFrame({ id: ONLY_ID, ...this.request() }).subarray(FRAME_HEADER_BYTES);
+    const { user } = this.#options;
+    const read = this.#read.encode(this.#key.bytes, this.#options);
+    const frame = encodeRequestFrame({ id: ONLY_ID, user: userField(user), roles: rolesField(user), ...read });
+    return frame.subarray(FRAME_HEADER_BYTES);
   }
 
   runLocal(local: LocalService, refused: Refused): void {
-    this.read(local).then(
+    this.#read.run(local, this.#key, this.#options).then(
       (result) => this.#end(result),
       (error: CairnError) => {
         if (isRefusal(error)) refused(error);
@@ -53,7 +75,7 @@ export abstract class RoutedRead<T> extends RoutedCall {
   }
 
   answered(response: ResponseFields, underWayMs: number): CairnError | null {
-    const result = this.resultOf(response, underWayMs);
+    const result = this.#read.decode(response, this.#options, underWayMs);
     if (result !== undefined) {
       this.#end(result);
       return null;

@@ -2,13 +2,15 @@ import { CairnError } from '../../base/errors.js';
 import type { ResponseFields } from '../../codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../codec/frame.js';
 import { encodeCommandFrame, outcomeOf } from '../../commands/command-codec.js';
-import { commandBytes, ownCommand, type Command, type Done, type Outcome } from '../../commands/command.js';
+import type { Command, Done, Outcome } from '../../commands/command.js';
+import { commandBytes, ownCommand } from '../../commands/command-table.js';
 import type { LocalService } from '../service.js';
 import { ONLY_ID, RoutedCall, isPeerRefusal, isRefusal, unknownOutcome, type Refused } from './routed-call.js';
 
 /** A command of one partition. */
 export class RoutedWrite extends RoutedCall {
   readonly isRead = false;
+  readonly needsLeader = true;
   readonly bytes: number;
   readonly #command: Command;
   readonly #done: Done;

@@ -7,8 +7,9 @@ import { crc32c } from '../../codec/crc32c.js';
 import { ROW_OVERHEAD_BYTES } from '../../groups/rows.js';
 import { recordPayloadStart } from '../../lsm/record.js';
 import { RETRIES } from '../../lsm/row-key.js';
-import { encodeCommandFrame, isPlainPut } from '../../commands/command-codec.js';
-import { plainPut, type Command, type KeyedCall, type Outcome } from '../../commands/command.js';
+import { encodeCommandFrame } from '../../commands/command-codec.js';
+import { isPlainPut, plainPut } from '../../commands/put.js';
+import { hasOneKey, type Command, type KeyedCall, type Outcome } from '../../commands/command.js';
 import { systemKey, type Key } from '../../commands/key.js';
 import { NOT_HERE, type NeedsFetch, type State, type Version } from '../../commands/state.js';
 import { tooLarge } from '../../commands/write-limits.js';
@@ -104,8 +105,7 @@ export function claimKeyOf(recordKey: Uint8Array): Key {
 
 /** Whether the command is a write of one key in the partition of its claim. Its entry then has the claim too. */
 export function bringsOwnClaim(command: Command, { rowKey }: KeyedCall, partitionCount: number): boolean {
-  if (command.kind === 'batch' || command.kind === 'txn') return false;
-  return command.key.partition === claimPartitionOf(rowKey, partitionCount);
+  return hasOneKey(command) && command.key.partition === claimPartitionOf(rowKey, partitionCount);
 }
 
 /** Whether a record or claim is that of the request with this fingerprint. */

@@ -3,8 +3,8 @@ import { featuresOf, HIGHEST_VERSION, type Features } from '../../base/versions.
 import type { Group } from '../../groups/group.js';
 import type { RowWriter } from '../../groups/rows.js';
 import type { Revision } from '../../lsm/row-key.js';
-import { commandBytes, type Command, type Outcome, type Retry } from '../../commands/command.js';
-import { evaluate } from '../../commands/evaluate.js';
+import { specOf } from '../../commands/command-table.js';
+import type { Command, Outcome, Retry } from '../../commands/command.js';
 import type { NeedsFetch, State } from '../../commands/state.js';
 import { tooLarge, type WriteLimits } from '../../commands/write-limits.js';
 import { IdempotencyKeys } from './idempotency-keys.js';
@@ -41,9 +41,10 @@ export class Idempotency {
     const { state, limits, revision, rows, group } = evaluation;
     const before = this.answerOf(command, retry, group, state);
     if (before !== null) return before;
+    const spec = specOf(command);
     // Room for the record too, so that a large value is not copied once more.
-    if (command.kind === 'put') rows.reserve(commandBytes(command) + command.contentType.length + RECORD_BYTES);
-    const evaluated = evaluate(command, state, limits, revision, rows);
+    if (command.kind === 'put') rows.reserve(spec.bytes(command) + command.contentType.length + RECORD_BYTES);
+    const evaluated = spec.evaluate(command, state, limits, revision, rows);
     if (evaluated === 'needs-fetch') return evaluated;
     const isTooLarge = rows.length > limits.maxEntryBytes;
     const outcome = isTooLarge ? tooLarge(rows.length, limits.maxEntryBytes) : evaluated;

@@ -2,7 +2,8 @@ import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { decodeResponse, errorToWire, wire } from '../../codec/client-protocol.js';
 import type { Revision } from '../../lsm/row-key.js';
-import { answerFields, outcomeOf } from '../../commands/command-codec.js';
+import { outcomeOf } from '../../commands/command-codec.js';
+import { specOf } from '../../commands/command-table.js';
 import type { Command, Outcome } from '../../commands/command.js';
 
 const NO_BYTES = new Uint8Array(0);
@@ -13,12 +14,12 @@ const MAX_VIOLATIONS = 10;
  * record tells it, as for nearly all writes. `isChange`: the entry of the record changes users' data.
  */
 export function answerBytes(command: Command, outcome: Outcome, isChange: boolean): Uint8Array {
-  if (isChange && isPlain(command, outcome)) return NO_BYTES;
-  const fields =
-    outcome instanceof CairnError
-      ? { error: errorToWire(withFewViolations(outcome)) }
-      : answerFields(command.kind, outcome);
-  return wire.Response.encode(fields).finish();
+  if (outcome instanceof CairnError)
+    return wire.Response.encode({ error: errorToWire(withFewViolations(outcome)) }).finish();
+  const spec = specOf(command);
+  return isChange && spec.isPlainAnswer(outcome)
+    ? NO_BYTES
+    : wire.Response.encode(spec.encodeAnswer(outcome, 0)).finish();
 }
 
 /** Reads such bytes from a record with this revision. Null if they answer another kind of command. */
@@ -29,7 +30,7 @@ export function recordedOutcome(
   length: number,
   revision: Revision,
 ): Outcome | null {
-  if (length === 0) return plainAnswer(command, revision);
+  if (length === 0) return specOf(command).plainAnswer(command, revision);
   // A copy, as the answer lives longer than the version.
   return outcomeOf(command, decodeResponse(copyBytes(bytes, start, length), 0, length));
 }
@@ -40,21 +41,4 @@ export function withFewViolations(error: CairnError): CairnError {
   const violations = extra?.['violations'];
   if (!Array.isArray(violations) || violations.length <= MAX_VIOLATIONS) return error;
   return new CairnError(code, message, { extra: { ...extra, violations: violations.slice(0, MAX_VIOLATIONS) } });
-}
-
-/** Whether `plainAnswer` gives this outcome. */
-function isPlain(command: Command, outcome: Outcome): boolean {
-  if (outcome instanceof CairnError || command.kind === 'txn') return false;
-  if (command.kind === 'batch') {
-    return outcome.results!.every((result, i) => isPlain(command.operations[i]!, result));
-  }
-  return command.kind !== 'delete' || outcome.deleted === true;
-}
-
-/** The answer to a command all of whose operations have changed something. */
-function plainAnswer(command: Command, revision: Revision): Outcome {
-  if (command.kind === 'batch') {
-    return { revision, results: command.operations.map((operation) => plainAnswer(operation, revision)) };
-  }
-  return command.kind === 'delete' ? { revision, deleted: true } : { revision };
 }

@@ -5,8 +5,9 @@ import type { Features } from '../../base/versions.js';
 import type { Rpc } from '../../peers/rpc.js';
 import { Backoff } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
-import type { Batch, Command, Done, KeyedCall } from '../../commands/command.js';
-import { problemOf } from '../../commands/evaluate.js';
+import { hasOneKey, type Command, type Done, type KeyedCall } from '../../commands/command.js';
+import type { Batch } from '../../commands/batch.js';
+import { problemOf } from '../../commands/command-table.js';
 import { systemKey } from '../../commands/key.js';
 import type { Work } from '../step.js';
 import type { LeaderCalls, LocalAnswer } from '../../cluster/leader-calls.js';
@@ -53,7 +54,7 @@ export class IdempotencyReservations {
 
   /** True if the command may be written at once. Otherwise nothing has happened, and it needs `claim`. */
   claimNow(command: Command, retry: KeyedCall): boolean {
-    if (command.kind === 'txn' || command.kind === 'batch') return false;
+    if (!hasOneKey(command)) return false;
     const { partitionCount, writer, features } = this.#options;
     if (!features.has('write-claims')) return true;
     if (bringsOwnClaim(command, retry, partitionCount) || bugPlanted('idempotency-write-unclaimed')) return true;
@@ -70,11 +71,10 @@ export class IdempotencyReservations {
     if (problem !== null) throw problem;
     const claim = { recordKey: rowKey.bytes, fingerprint };
     const partition = claimPartitionOf(rowKey, this.#options.partitionCount);
-    const hasOneKey = command.kind !== 'txn' && command.kind !== 'batch';
     try {
-      await this.#ask(partition, hasOneKey ? WRITE_CLAIM : CLAIM, claim, this.answer, deadlineMs);
+      await this.#ask(partition, hasOneKey(command) ? WRITE_CLAIM : CLAIM, claim, this.answer, deadlineMs);
     } catch (error) {
-      if (!hasOneKey || !(error instanceof CairnError) || error.code !== 'idempotency_key_reused') throw error;
+      if (!hasOneKey(command) || !(error instanceof CairnError) || error.code !== 'idempotency_key_reused') throw error;
       const home = command.key.partition;
       await this.#ask(home, FIND_RECORD, { partition: home, ...claim }, this.findRecord, deadlineMs);
     }

@@ -4,7 +4,8 @@ import { CairnError } from '../../../src/base/errors.js';
 import { encodeResponseFrame } from '../../../src/codec/client-protocol.js';
 import type { StoredVersion } from '../../../src/codec/versions.js';
 import type { Caller, ReadOptions } from '../../../src/reads/scan.js';
-import { NEVER, type BatchOperation } from '../../../src/commands/command.js';
+import { NEVER } from '../../../src/commands/command.js';
+import type { BatchOperation } from '../../../src/commands/batch.js';
 import { deletionOf } from '../../sim/writing.js';
 import { type Fate, PARTITIONS, RoutingWorld, TIMEOUT_MS, keyIn, keyOf, putOperation } from './routing-world.js';
 

@@ -10,15 +10,10 @@ import { RoutedService, type RoutedServiceOptions } from '../../../src/service/r
 import type { StoredVersion } from '../../../src/codec/versions.js';
 import type { LocalService } from '../../../src/service/service.js';
 import type { ReadOptions } from '../../../src/reads/scan.js';
-import {
-  batchAnswer,
-  type BatchOperation,
-  type Command,
-  type Condition,
-  type Done,
-  type Outcome as StoreOutcome,
-  type Put,
-} from '../../../src/commands/command.js';
+import type { Command, Done, Outcome as StoreOutcome } from '../../../src/commands/command.js';
+import type { Condition } from '../../../src/commands/condition.js';
+import { batchAnswer, type BatchOperation } from '../../../src/commands/batch.js';
+import type { Put } from '../../../src/commands/put.js';
 import { hashKey, type Key } from '../../../src/commands/key.js';
 import { Scheduler } from '../../sim/ports/scheduler.js';
 import { SimClock } from '../../sim/ports/sim-clock.js';

@@ -1,5 +1,7 @@
 import { CairnError } from '../../../src/base/errors.js';
-import type { Answer, Txn, TxnOperation } from '../../../src/commands/command.js';
+import type { Answer } from '../../../src/commands/command.js';
+import type { TxnOperation } from '../../../src/commands/txn-operation.js';
+import type { Txn } from '../../../src/commands/txn.js';
 import { hashKey, type Key } from '../../../src/commands/key.js';
 import { putOf, write, type WriteTarget } from '../writing.js';
 import { keysOf, type TransactionCall, type TransactionOutcome } from '../checkers/transaction.js';

@@ -1,6 +1,7 @@
 import { CairnError } from '../../../src/base/errors.js';
 import type { StoredVersion } from '../../../src/codec/versions.js';
-import type { Command, Done, TxnOperation } from '../../../src/commands/command.js';
+import type { Command, Done } from '../../../src/commands/command.js';
+import type { TxnOperation } from '../../../src/commands/txn-operation.js';
 import type { Key } from '../../../src/commands/key.js';
 import type { Service } from '../../../src/service/service.js';
 import type { ReadOptions, Scan, ScanOptions } from '../../../src/reads/scan.js';

@@ -1,7 +1,7 @@
 import { CairnError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
 import type { Service } from '../../../src/service/service.js';
-import type { Condition as StoreCondition } from '../../../src/commands/command.js';
+import type { Condition as StoreCondition } from '../../../src/commands/condition.js';
 import { hashKey, type Key } from '../../../src/commands/key.js';
 import { SessionSlots, type NamedWrite } from '../../../src/client/write-names.js';
 import {

@@ -1,6 +1,6 @@
 import { CairnError } from '../../../base/errors.js';
 import type { Revision } from '../../../lsm/row-key.js';
-import type { Condition } from '../../../commands/command.js';
+import type { Condition } from '../../../commands/condition.js';
 import type { AnswerTarget } from '../response/answer.js';
 
 /** One entity tag and the comma or the end after it (RFC 9110 section 8.8.3). */

@@ -1,15 +1,12 @@
 import { CairnError } from '../../../base/errors.js';
 import type { JsonScanner } from '../../../codec/json-scan.js';
-import {
-  NEVER,
-  type Compare,
-  type CompareOperator,
-  type Expiry,
-  type TxnOperation,
-  type Txn,
-} from '../../../commands/command.js';
+import { NEVER, type Expiry } from '../../../commands/command.js';
+import type { Compare, CompareOperator } from '../../../commands/compare.js';
+import type { TxnOperation } from '../../../commands/txn-operation.js';
+import type { Txn } from '../../../commands/txn.js';
 import { hashKey, type Key } from '../../../commands/key.js';
-import { inList, lengthProblem } from '../../../commands/evaluate-txn.js';
+import { inList } from '../../../commands/evaluate-txn.js';
+import { lengthProblem } from '../../../commands/txn.js';
 import { JsonMembers, quoted, refusal } from './json-members.js';
 import { checkedKeyLength, keyBytes } from './key.js';
 import { parseTtl, secondsOfJson } from './ttl.js';

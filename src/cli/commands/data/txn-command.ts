@@ -3,7 +3,9 @@ import { CairnError } from '../../../base/errors.js';
 import type { RawEntry, RawTxnResult, TxnAnswer, TxnCompare, TxnOperation, TxnRequest } from '../../../client/index.js';
 import { JsonScanner } from '../../../codec/json-scan.js';
 import { parseTxn } from '../../../api/http/request/txn-json.js';
-import type * as store from '../../../commands/command.js';
+import type { Compare } from '../../../commands/compare.js';
+import type { TxnOperation as Operation } from '../../../commands/txn-operation.js';
+import type { Txn } from '../../../commands/txn.js';
 import { withClient } from '../../connect/connection.js';
 import {
   addConnectionOptions,
@@ -70,7 +72,7 @@ async function runTxn(terminal: Terminal, file: string, options: Options): Promi
   throw new SaidError(EXIT_CODES.conflict);
 }
 
-function parse(text: Buffer): store.Txn {
+function parse(text: Buffer): Txn {
   try {
     // The client finds the partitions of the keys.
     return parseTxn(new JsonScanner(), text, 1);
@@ -80,7 +82,7 @@ function parse(text: Buffer): store.Txn {
   }
 }
 
-function requestOf({ compares, success, failure }: store.Txn): TxnRequest {
+function requestOf({ compares, success, failure }: Txn): TxnRequest {
   return {
     compare: compares.map(compareOf),
     success: success.map(operationOf),
@@ -88,7 +90,7 @@ function requestOf({ compares, success, failure }: store.Txn): TxnRequest {
   };
 }
 
-function compareOf(compare: store.Compare): TxnCompare {
+function compareOf(compare: Compare): TxnCompare {
   const key = compare.key.bytes;
   if (compare.target === 'exists') return { key, exists: compare.exists };
   const { operator: op } = compare;
@@ -96,7 +98,7 @@ function compareOf(compare: store.Compare): TxnCompare {
   return { key, op, path: compare.path, value: compare.value };
 }
 
-function operationOf(operation: store.TxnOperation): TxnOperation {
+function operationOf(operation: Operation): TxnOperation {
   const key = operation.key.bytes;
   switch (operation.kind) {
     case 'put': {
@@ -127,7 +129,7 @@ function answerJson({ succeeded, revision, results }: TxnAnswer<RawTxnResult>): 
   return jsonObject({ succeeded: String(succeeded), revision: String(revision), results: `[${texts.join(',')}]` });
 }
 
-function answerTable(operations: readonly store.TxnOperation[], { results }: TxnAnswer<RawTxnResult>): string {
+function answerTable(operations: readonly Operation[], { results }: TxnAnswer<RawTxnResult>): string {
   const rows = results.map((result, i) => {
     const { kind, key } = operations[i]!;
     const [revision, found] = result === null ? ['', 'nothing'] : [String(result.revision), resultCell(result)];
