@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isRemote, schemaGroups } from '../json/schema/suite.js';
+import { isRemote, LACKS_SCHEMA_SUITE, schemaGroups } from '../json/schema/suite.js';
 import { temporaryDirectory } from './data-directory.js';
 import { startInProcess } from './node-in-process.js';
 
 const HEADERS = { 'Content-Type': 'application/json' };
 
-test('the public test suite for JSON Schema passes over HTTP', async (t) => {
+test('the public test suite for JSON Schema passes over HTTP', { skip: LACKS_SCHEMA_SUITE }, async (t) => {
   const node = await startInProcess(temporaryDirectory(t), ['--partitions', '1']);
   t.after(() => node.stop());
   const call = async (path: string, body: string): Promise<number> => {

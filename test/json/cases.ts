@@ -2,12 +2,13 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import { findPointer } from './find-pointer.js';
+import { lacksPublicData, PUBLIC_DATA } from './public-data.js';
 
 // The data of others, each case as the text that stands in the file: some give a member twice,
 // which JSON.parse would hide. Cases marked "disabled" there are for libraries that differ; all run
 // here.
 
-const FOLDER = path.join(process.cwd(), 'test/data/conformance');
+export const LACKS_PATCH_CASES = lacksPublicData('json-patch-tests', 'json-merge-patch');
 
 export interface PatchCase {
   readonly name: string;
@@ -55,7 +56,7 @@ function read(
   count: number,
   caseOf: (file: Buffer, each: Record<string, unknown>, position: number) => PatchCase,
 ): PatchCase[] {
-  const file = fs.readFileSync(path.join(FOLDER, name));
+  const file = fs.readFileSync(path.join(PUBLIC_DATA, name));
   const cases = JSON.parse(file.toString()) as Record<string, unknown>[];
   assert.equal(cases.length, count, `${name} has all its cases`);
   return cases.map((each, i) => caseOf(file, each, i));

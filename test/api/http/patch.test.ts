@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
-import test from 'node:test';
-import { patchCases } from '../../json/cases.js';
+import test, { type TestContext } from 'node:test';
+import { LACKS_PATCH_CASES, patchCases, type PatchCase } from '../../json/cases.js';
+import { OWN_PATCH_CASES } from '../../json/own-cases.js';
 import { problemOf, startFixture, type Fixture } from './http-fixture.js';
 
 const TYPES = { merge: 'application/merge-patch+json', json: 'application/json-patch+json' };
@@ -25,9 +26,12 @@ async function putText({ fetch }: Fixture, text: string | Uint8Array, ttl = ''):
   return ((await response.json()) as { revision: number }).revision;
 }
 
-test('the public cases for patches give over HTTP what they should', async (t) => {
+test('the cases for patches give over HTTP what they should', (t) => checkCases(t, OWN_PATCH_CASES));
+test('so do the public cases', { skip: LACKS_PATCH_CASES }, (t) => checkCases(t, patchCases()));
+
+async function checkCases(t: TestContext, cases: readonly PatchCase[]): Promise<void> {
   const fixture = await startFixture(t);
-  for (const { name, format, document, patch: body, expected, mustFail } of patchCases()) {
+  for (const { name, format, document, patch: body, expected, mustFail } of cases) {
     await putText(fixture, document);
     const response = await patch(fixture, format, body);
     if (mustFail) {
@@ -38,7 +42,7 @@ test('the public cases for patches give over HTTP what they should', async (t) =
     const found = (await (await fixture.fetch('/api/v1/kv/a')).json()) as { value: unknown };
     if (expected !== undefined) assert.deepEqual(found.value, expected, name);
   }
-});
+}
 
 test('what a patch does not touch keeps its text; the answer has the new revision', async (t) => {
   const fixture = await startFixture(t);

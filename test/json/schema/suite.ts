@@ -1,8 +1,10 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { findPointer } from '../find-pointer.js';
+import { lacksPublicData, PUBLIC_DATA } from '../public-data.js';
 
-const FOLDER = path.join(process.cwd(), 'test/data/conformance/json-schema-test-suite');
+const FOLDER = path.join(PUBLIC_DATA, 'json-schema-test-suite');
+export const LACKS_SCHEMA_SUITE = lacksPublicData('json-schema-test-suite');
 
 /** One schema of the public test suite, and values for it. All are the texts that stand in the file. */
 export interface SchemaGroup {
