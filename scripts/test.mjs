@@ -1,24 +1,24 @@
-// `npm test [-- WORD... [--node-test-flag=value]...]`: prepares what is missing, then runs the
-// compiled tests with node:test. Words choose test files by a part of their path; anything that
-// starts with a dash goes on to node:test. Limits by environment:
-//   CAIRN_TEST_CONCURRENCY      test files at once (default: the cores and one more)
-//   CAIRN_TEST_TIMEOUT_SECONDS  for one test file, to end one that hangs (default: 600)
+// `npm test [-- WORD... [--node-test-flag=value]...]` and `npm run test:system`: prepares what is
+// missing, then runs the compiled tests of one suite (test-suites.mjs) with node:test. Words choose
+// test files of any suite by a part of their path, and each of them gets a process of its own.
+// Anything else that starts with a dash goes on to node:test. Limits by environment:
+//   CAIRN_TEST_CONCURRENCY      test processes at once (default: the cores and one more)
+//   CAIRN_TEST_TIMEOUT_SECONDS  for one test process, to end one that hangs (default: 600)
 import { spawn } from 'node:child_process';
 import os from 'node:os';
 import { list, prepare, root } from './prepare.mjs';
-
-// node:test starts files in the order given. Long ones start first, so no core is idle at the end.
-const LONGEST_FIRST = ['chaos', 'integration', 'console', 'deploy', 'sim', 'cli'];
+import { shareProcesses, suiteOf } from './test-suites.mjs';
 
 prepare();
 const given = process.argv.slice(2);
-const flags = given.filter((word) => word.startsWith('-'));
+const suite = given.includes('--system') ? 'system' : 'plain';
+const flags = given.filter((word) => word.startsWith('-') && word !== '--system');
 const words = given.filter((word) => !word.startsWith('-'));
 // Node 20's runner takes no globs, so the files are named.
-const files = list('dist/test', (name) => name.endsWith('.test.js')).filter(
-  (file) => words.length === 0 || words.some((word) => file.includes(word)),
-);
-files.sort((a, b) => rankOf(a) - rankOf(b));
+const all = list('dist/test', (name) => name.endsWith('.test.js'));
+const isChosen = (file) => (words.length === 0 ? suiteOf(file) === suite : words.some((word) => file.includes(word)));
+const chosen = all.filter(isChosen);
+const files = words.length === 0 ? shareProcesses(chosen, suite) : chosen;
 if (files.length === 0) {
   process.stderr.write(`cairn: no test file matches ${words.length === 0 ? 'test/**/*.test.ts' : words.join(', ')}\n`);
   process.exit(1);
@@ -48,11 +48,6 @@ runner.on('close', (code, signal) => {
   if (signal !== null) process.stderr.write(`cairn: node:test was ended by ${signal}\n`);
   process.exit(code ?? 1);
 });
-
-function rankOf(file) {
-  const rank = LONGEST_FIRST.indexOf(file.split('/')[2]);
-  return rank === -1 ? LONGEST_FIRST.length : rank;
-}
 
 function positive(name, otherwise) {
   const text = process.env[name];

@@ -2,61 +2,14 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, afterEach, before, beforeEach, it, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import { Keyv } from 'keyv';
 import { CairnClient } from '../../src/client/index.js';
 import { KeyvCairn } from '../../src/client/keyv.js';
 import type { RunningNode } from '../../src/main.js';
 import { startInProcess } from '../integration/node-in-process.js';
 
-// Keyv's own test suite is made for Vitest. It only uses what this offers.
-
-interface Expectation {
-  toBe(expected: unknown): void;
-  toEqual(expected: unknown): void;
-  toBeTruthy(): void;
-  toBeFalsy(): void;
-  toBeUndefined(): void;
-  toBeDefined(): void;
-  toBeNull(): void;
-}
-
-function expectation(found: unknown): Expectation {
-  return {
-    toBe: (expected) => assert.equal(found, expected),
-    toEqual: (expected) => assert.deepEqual(found, expected),
-    toBeTruthy: () => assert.ok(found),
-    toBeFalsy: () => assert.ok(!found),
-    toBeUndefined: () => assert.equal(found, undefined),
-    toBeDefined: () => assert.notEqual(found, undefined),
-    toBeNull: () => assert.equal(found, null),
-  };
-}
-
-type Case = (context: { expect: typeof expectation }) => unknown;
-
-const vitest = {
-  beforeEach,
-  afterEach,
-  it(name: string, work: Case): void {
-    it(name, async () => {
-      let count = 0;
-      let expected = -1;
-      const counting = (found: unknown): Expectation => {
-        count++;
-        return expectation(found);
-      };
-      await work({ expect: Object.assign(counting, { assertions: (most: number) => void (expected = most) }) });
-      if (expected >= 0) assert.equal(count, expected, 'all assertions were made');
-    });
-  },
-};
-
-type Suite = (test: typeof vitest, keyv: typeof Keyv, store: () => KeyvCairn) => void;
-
-// Not as a literal: its types need Vitest.
-const SUITE: string = '@keyv/test-suite';
-const suites = (await import(SUITE)) as { default: Suite; keyvIteratorTests: Suite };
+// Keyv's own test suite runs in test/install/keyv-suite.ts.
 
 let node: RunningNode;
 let client: CairnClient;
@@ -72,9 +25,6 @@ after(async () => {
   await node.stop();
   rmSync(directory, { recursive: true });
 });
-
-suites.default(vitest, Keyv, () => new KeyvCairn(client));
-suites.keyvIteratorTests(vitest, Keyv, () => new KeyvCairn(client));
 
 test('values are JSON that other clients can read, and expire in Cairn too', async () => {
   const keyv = new Keyv({ store: new KeyvCairn(client), namespace: 'app' });

@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import { temporaryDirectory } from '../integration/data-directory.js';
 import { projectRoot } from '../tidy/source-tree.js';
 import { checkInstalled } from './installed-package.js';
+import { runKeyvSuite } from './keyv-suite.js';
 import { startLockedRegistry } from './locked-registry.js';
 import { commitSnapshot, hasGit } from './snapshot.js';
 
@@ -80,7 +81,7 @@ describe('installing', { concurrency: true }, () => {
 
   test('with the settings of a clone, npm install runs no script of a dependency and builds nothing', async (t) => {
     const cloned = await clone(t);
-    await npm(cloned, 'pkg', 'delete', 'dependencies', 'devDependencies', 'bundleDependencies', 'overrides');
+    await npm(cloned, 'pkg', 'delete', 'dependencies', 'devDependencies', 'bundleDependencies');
     await npm(cloned, 'pkg', 'set', 'dependencies.bufferutil=*');
     const output = await npm(cloned, 'install', '--foreground-scripts');
     assert.ok(fs.existsSync(path.join(cloned, 'node_modules/bufferutil/binding.gyp')));
@@ -94,6 +95,9 @@ describe('installing', { concurrency: true }, () => {
     assert.match(await npm(projectRoot(), 'exec', '--no', '--', 'cairn', '--version'), /^\d+\.\d+\.\d+/);
   });
 });
+
+// After the builds: one of its tests must read a key within a second.
+test("Keyv's own test suite passes with the adapter", runKeyvSuite);
 
 async function npm(cwd: string, ...args: string[]): Promise<string> {
   return (await run('npm', args, { cwd, env, timeout: LIMIT_MS, maxBuffer: 1 << 26 })).stdout;

@@ -1,0 +1,74 @@
+// Which suite a test file belongs to, and which files share a process.
+//
+// A process for each file spends half of its time on loading and compiling the same modules again.
+// So the files of a folder are imported by one generated file, and run one after the other.
+import fs from 'node:fs';
+import path from 'node:path';
+import { root } from './prepare.mjs';
+
+/** Paths below test/ of `npm run test:system`. Those of `npm test` need only Node.js. */
+const SYSTEM_TESTS = [
+  // They need other programs or a browser.
+  /^deploy\//,
+  /^console\/(?!built-files)[^/]+$/,
+  /^client\/package\./,
+  /^cli\/(?:.*\/)?(?:completion|lock-command|terminal|terminal-guard)\.test/,
+  // They start, stop and kill real processes, which takes minutes.
+  /^(?:integration|chaos)\//,
+  // They run whole seeds of the simulator, which takes minutes.
+  /^sim\/cluster\/(?:run|access-changes|backups|rejoined-directory|standing\/standing-checks)\./,
+];
+
+/** These wait for real processes, or change what all tests of a process have in common. */
+const ALONE_BY_PATH = /^(?:integration|chaos|deploy|surface|docs|client)\/|^console\/[^/]+$/;
+const ALONE_BY_CODE = [
+  // A hook that only takes planted bugs out again is right after every test.
+  /^(?:before|after|beforeEach|afterEach)\((?!\(\) => plantMutations\(\[\]\))/m,
+  /^(?:(?:const|let) .*)?\bawait /m,
+  /\b(?:memoryUsage|getHeapStatistics|expose[-_]gc)\b/,
+  /\bprocess\.(?:on|once|chdir)\(|\bprocess\.env\[[^\]]+\] = |\bdelete process\.env/,
+];
+
+/** A larger folder gets several processes, so that no core is idle at the end. */
+const MAX_FILES_IN_PROCESS = 14;
+
+/** 'check' is a part of `npm run check`. */
+export function suiteOf(file) {
+  if (belowTest(file).startsWith('tidy/')) return 'check';
+  return SYSTEM_TESTS.some((pattern) => pattern.test(belowTest(file))) ? 'system' : 'plain';
+}
+
+/** Returns the files for node:test. It sorts them by path, so the shared processes start first. */
+export function shareProcesses(files, suite) {
+  const alone = [];
+  const byFolder = new Map();
+  for (const file of files) {
+    const folder = belowTest(file).split(/[/.]/)[0];
+    if (runsAlone(file)) alone.push(file);
+    else byFolder.set(folder, [...(byFolder.get(folder) ?? []), file]);
+  }
+  const output = `dist/test-processes/${suite}`;
+  fs.rmSync(path.join(root, output), { recursive: true, force: true });
+  fs.mkdirSync(path.join(root, output), { recursive: true });
+  const shared = [...byFolder].flatMap(([folder, members]) => {
+    const count = Math.ceil(members.length / MAX_FILES_IN_PROCESS);
+    return Array.from({ length: count }, (_, i) => {
+      const entry = `${output}/${folder}-${i + 1}.js`;
+      const part = members.slice((i * members.length) / count, ((i + 1) * members.length) / count);
+      const imports = part.map((file) => `import '${path.posix.relative(output, file)}';\n`);
+      fs.writeFileSync(path.join(root, entry), imports.join(''));
+      return entry;
+    });
+  });
+  return [...shared, ...alone];
+}
+
+function runsAlone(file) {
+  if (ALONE_BY_PATH.test(belowTest(file))) return true;
+  const code = fs.readFileSync(path.join(root, file), 'utf8');
+  return ALONE_BY_CODE.some((pattern) => pattern.test(code));
+}
+
+function belowTest(file) {
+  return file.slice('dist/test/'.length);
+}

@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import fs from 'node:fs';
+import path from 'node:path';
+import type { TestContext } from 'node:test';
+import { promisify } from 'node:util';
+import { afterwards, temporaryDirectory } from '../integration/data-directory.js';
+import { startInProcess } from '../integration/node-in-process.js';
+import { projectRoot } from '../tidy/source-tree.js';
+
+const run = promisify(execFile);
+
+/** Installs Keyv's own test suite outside the checkout, and runs it with the adapter and a real node. */
+export async function runKeyvSuite(t: TestContext): Promise<void> {
+  const folder = temporaryDirectory(t);
+  fs.cpSync(path.join(projectRoot(), 'test/install/keyv-suite'), folder, { recursive: true });
+  await run('npm', ['ci', '--ignore-scripts', '--prefer-offline', '--prefix', folder], { cwd: folder });
+
+  const node = await startInProcess(temporaryDirectory(t), ['--partitions', '4']);
+  afterwards(t, () => node.stop());
+  const env = {
+    ...process.env,
+    CLIENT_FOLDER: path.join(projectRoot(), 'dist/src/client'),
+    ENDPOINT: `127.0.0.1:${node.clientPort}`,
+  };
+  const vitest = ['node_modules/vitest/vitest.mjs', 'run', '--reporter=json', '--testTimeout=60000'];
+  const { stdout } = await run(process.execPath, [...vitest, '--hookTimeout=60000'], { cwd: folder, env });
+  const { numTotalTests, numPassedTests } = JSON.parse(stdout) as { numTotalTests: number; numPassedTests: number };
+  assert.ok(numTotalTests >= 30, `the suite has ${numTotalTests} tests`);
+  assert.equal(numPassedTests, numTotalTests);
+}
