@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { outdated, parseKeep } from '../../src/backup/write/retention.js';
-import { mergeable, mergeChanges } from '../../src/backup/restore/merged-changes.js';
+import { mergeable, mergeChanges } from '../../src/backup/write/merged-changes.js';
 import { changesName, changesOf, withoutParts, type ChangesFile } from '../../src/backup/format/names.js';
 import { PastState } from '../../src/backup/restore/past-state.js';
 import { planRestore } from '../../src/backup/restore/restore-plan.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Tally } from '../../src/backup/format/tally.js';
+import { Tally } from '../../src/backup/restore/tally.js';
 import type { PastValue } from '../../src/backup/restore/past-state.js';
 
 const NOW_MS = Date.parse('2026-11-22T12:00:00Z');

@@ -10,7 +10,7 @@ import { copyChanges, type CopierOptions } from './change-copier.js';
 import { continuationOf } from './interrupted-full-backup.js';
 import { outdated, restorable, type Keep } from './retention.js';
 import type { LeasedTarget } from './leased-target.js';
-import { mergeChanges } from '../restore/merged-changes.js';
+import { mergeChanges } from './merged-changes.js';
 import {
   BASES,
   fullBackupsOf,

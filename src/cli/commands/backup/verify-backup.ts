@@ -1,6 +1,6 @@
 import { PastState, type PastItem } from '../../../backup/restore/past-state.js';
 import { clusterOf, planRestore, type RestoreTarget } from '../../../backup/restore/restore-plan.js';
-import { Tally } from '../../../backup/format/tally.js';
+import { Tally } from '../../../backup/restore/tally.js';
 import type { CairnClient } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import { onEndSignals } from '../../process/end-signals.js';

@@ -6,7 +6,7 @@ import type { BackupTarget, Compressor } from '../../ports/backup-target.js';
 import type { Clock } from '../../ports/clock.js';
 import { readFile, unpack } from '../format/file-reader.js';
 import { CHANGES, changesName, changesOf, withoutParts, type ChangesFile } from '../format/names.js';
-import type { BackupTuning } from '../write/tuning.js';
+import type { BackupTuning } from './tuning.js';
 
 export interface MergeOptions {
   readonly place: BackupTarget;
