@@ -10,7 +10,8 @@ import type { Timer } from '../ports/clock.js';
 import type { Executor } from '../ports/executor.js';
 import type { Random } from '../ports/random.js';
 import type { Consumer, Consumers } from '../watch/consumer.js';
-import { BackupRun, claim, type BackupProgress, type BackupRunOptions } from './write/backup-run.js';
+import { BackupRun, type BackupProgress, type BackupRunOptions } from './write/backup-run.js';
+import { claim } from './ownership.js';
 import type { CopiedService } from './write/change-copier.js';
 import type { BackupJobs } from './write/copy-job.js';
 import { DEFAULT_KEEP, parseKeep } from './write/retention.js';
@@ -262,7 +263,6 @@ export class Backups {
     }
     const waitsUntilMs = this.#failure?.epoch === wanted ? this.#failure.atMs + AGAIN_MS : -Infinity;
     if (this.#run === null && wanted > 0 && clock.monotonicMs() >= waitsUntilMs) this.#begin(plan!);
-    this.#run?.run.noteSettings();
     if (wanted > 0 && this.#shownProgress().state === 'trouble') void this.#considerHandOver(plan!);
     this.#timer = clock.setTimer(POLL_INTERVAL_MS, () => this.#look());
   }

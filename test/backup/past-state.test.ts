@@ -149,7 +149,7 @@ test('damaged, cut off and missing files are named', async () => {
   const changes = 'changes/0000000000000010-0000000000000020.ndjson.gz';
   const cases: readonly (readonly [(place: MemoryBackup) => unknown, RegExp])[] = [
     [(place) => place.files.set(part, place.files.get(part)!.subarray(0, 30)), /000002\.ndjson\.gz: .*unexpected end/],
-    [(place) => place.files.set(part, gzipSync(put('b', '1', 6))), /000002.*: expected a line feed behind line 1/],
+    [(place) => place.files.set(part, gzipSync(put('b', '1', 6))), /000002.*: expected a line feed after line 1/],
     [(place) => place.lines(part, ['{"key":"b","value":1']), /000002.*, line 1: not a JSON object/],
     [(place) => place.lines(part, ['{"key":"b","value":1}']), /000002.*, line 1: expected a put or delete with its/],
     [(place) => place.lines(part, [deletion('b', 6)]), /000002.*: expected no delete in a base, found one of "b"/],

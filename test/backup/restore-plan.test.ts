@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clusterOf, planRestore } from '../../src/backup/restore/restore-plan.js';
+import { planRestore } from '../../src/backup/restore/restore-plan.js';
+import { clusterOf } from '../../src/backup/ownership.js';
 import { MemoryBackup, put } from './backup-fixture.js';
 
 test('a plan has the newest whole base at or below the revision and the changes from there on', async () => {
@@ -70,7 +71,7 @@ test('a revision that the backup does not have is refused with the times that it
       return error.message.endsWith(`revision ${target}${advice}`);
     });
   }
-  await assert.rejects(planRestore(new MemoryBackup(), 'newest'), /no whole base/);
+  await assert.rejects(planRestore(new MemoryBackup(), 'newest'), /no complete full backup/);
 });
 
 test('a time means the last revision of its millisecond that can be restored', async () => {
@@ -101,7 +102,7 @@ test('a base that was interrupted needs the changes since it was begun, and is n
   assert.deepEqual([plan.baseCount, plan.uncounted], [1, 1]);
   await assert.rejects(planRestore(place, 24), { code: 'history_gone' });
   place.files.delete('changes/0000000000000020-0000000000000030.ndjson.gz');
-  await assert.rejects(planRestore(place, 'newest'), /no whole base/);
+  await assert.rejects(planRestore(place, 'newest'), /no complete full backup/);
 });
 
 test('a missing part of a base is named', async () => {

@@ -9,16 +9,16 @@ export interface ReaderOptions {
   readonly compressor: Pick<Compressor, 'gunzip'>;
 }
 
-/** The lines of files, in their order. `mostAhead`: how many are read at the same time. Each error names its file. */
+/** The lines of files, in their order. Up to `maxAhead` are read at the same time. Each error names its file. */
 export async function* readFiles(
   files: readonly { readonly name: string }[],
   options: ReaderOptions,
-  mostAhead: number,
+  maxAhead: number,
 ): AsyncGenerator<{ readonly name: string; readonly lines: Iterable<OperationLine> }, void, undefined> {
   const ahead: Promise<Uint8Array>[] = [];
   let next = 0;
   for (const { name } of files) {
-    while (next < files.length && ahead.length < mostAhead) {
+    while (next < files.length && ahead.length < maxAhead) {
       const packed = readFile(files[next++]!.name, options);
       // It is awaited later. Until then its error must not count as unhandled.
       packed.catch(() => undefined);
@@ -37,10 +37,34 @@ export async function lastKeyOf(name: string, options: ReaderOptions): Promise<U
   return Buffer.from('delete' in operation ? operation.delete : operation.put);
 }
 
-export async function readFile(name: string, { place }: ReaderOptions): Promise<Uint8Array> {
-  const packed = await place.read(name);
-  if (packed === null) throw new CorruptionError(name, 'a file', 'none');
-  return packed;
+export async function readFile(name: string, { place }: Pick<ReaderOptions, 'place'>): Promise<Uint8Array> {
+  return (await place.read(name)) ?? missing(name);
+}
+
+export function missing(name: string): never {
+  throw new CorruptionError(name, 'a file', 'none');
+}
+
+/** Parses a JSON file. Throws `corruption`. */
+export function jsonOf(bytes: Uint8Array, name: string): Readonly<Record<string, unknown>> {
+  const object = objectIn(bytes);
+  if (object === null) throw new CorruptionError(name, 'a JSON object', excerpt(bytes));
+  return object;
+}
+
+/** Returns null if the bytes are not a JSON object. */
+export function objectIn(bytes: Uint8Array): Readonly<Record<string, unknown>> | null {
+  try {
+    const value: unknown = JSON.parse(Buffer.from(bytes).toString());
+    return typeof value === 'object' ? (value as Readonly<Record<string, unknown>> | null) : null;
+  } catch {
+    return null;
+  }
+}
+
+/** Quotes the first characters of a text, for an error message. */
+export function excerpt(bytes: Uint8Array): string {
+  return JSON.stringify(Buffer.from(bytes).toString().slice(0, 100));
 }
 
 export async function unpack(name: string, packed: Uint8Array, { compressor }: ReaderOptions): Promise<Uint8Array> {
@@ -57,7 +81,7 @@ function* linesOf(name: string, bytes: Uint8Array): Generator<OperationLine, voi
   for (let start = 0; start < text.length;) {
     number++;
     const end = text.indexOf(LINE_FEED, start);
-    if (end === -1) throw new CorruptionError(name, `a line feed behind line ${number}`, 'the end of the file');
+    if (end === -1) throw new CorruptionError(name, `a line feed after line ${number}`, 'the end of the file');
     yield lineOf(`${name}, line ${number}`, text.subarray(start, end));
     start = end + 1;
   }
@@ -71,7 +95,7 @@ function lineOf(where: string, text: Buffer): OperationLine {
     throw damaged(where, error);
   }
   if ('operation' in line && Number.isSafeInteger(line.revision) && line.revision > 0) return line;
-  throw new CorruptionError(where, 'a put or delete with its revision', JSON.stringify(text.toString().slice(0, 100)));
+  throw new CorruptionError(where, 'a put or delete with its revision', excerpt(text));
 }
 
 function damaged(where: string, error: unknown): unknown {

@@ -1,7 +1,6 @@
 import { equalRanges } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { parseDuration, timeToMs } from '../../base/times.js';
-import type { BatchOperation } from '../../client/options.js';
 import { jsonProblem, JsonScanner } from '../../codec/json-scan.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../commands/command.js';
 import { fromBase64 } from '../../codec/base64.js';
@@ -25,10 +24,21 @@ export interface ExportEnd {
   readonly count: number;
 }
 
+/** What a line says. The client takes it as an operation of a batch. */
+type LineOperation = LinePut | { readonly delete: string | Uint8Array };
+
+interface LinePut {
+  readonly put: string | Uint8Array;
+  readonly bytes: Uint8Array;
+  readonly contentType: string;
+  readonly ttlSeconds?: number;
+  readonly expiresAt?: Date;
+}
+
 /** A put or a delete. */
 export interface OperationLine {
-  readonly operation: BatchOperation;
-  /** That of the original; 0 if the line has none. */
+  readonly operation: LineOperation;
+  /** The revision of the original write; 0 if the line has none. */
   readonly revision: number;
 }
 
@@ -54,7 +64,7 @@ function usualPut(line: Buffer): OperationLine | null {
   const [start, valueEnd] = [keyEnd + BEFORE_VALUE.length, digits - BEFORE_REVISION.length];
   if (digits === end || line[digits] === ZERO || start >= valueEnd) return null;
   if (!has(line, keyEnd, BEFORE_VALUE) || !has(line, valueEnd, BEFORE_REVISION)) return null;
-  // Other members behind the value make this no single value.
+  // Other members after the value make this no single value.
   if (line[start]! <= SPACE || line[valueEnd - 1]! <= SPACE || !isOneValue(line, start, valueEnd)) return null;
   let revision = 0;
   for (let at = digits; at < end; at++) revision = 10 * revision + (line[at]! - ZERO);
@@ -75,7 +85,7 @@ function isOneValue(line: Buffer, start: number, end: number): boolean {
   return jsonProblem(line, start, end - start) === null;
 }
 
-/** As `parseLine`, without the short cut. */
+/** Does the work of `parseLine` without its fast path. */
 export function parseAnyLine(line: Buffer): OperationLine | ExportEnd {
   const members = new Members(line);
   if (members.has('done')) return exportEnd(members);
@@ -85,7 +95,7 @@ export function parseAnyLine(line: Buffer): OperationLine | ExportEnd {
   return { operation, revision: Number(members.json('revision')?.toString() ?? 0) };
 }
 
-function putOf(members: Members): BatchOperation {
+function putOf(members: Members): LinePut {
   const expiry = expiryOf(members);
   const put = members.key('key');
   const value = members.json('value');
@@ -113,7 +123,7 @@ function exportEnd(members: Members): ExportEnd {
   throw wrong(`expected a whole number in "count" beside "done", found ${count}`);
 }
 
-function expiryOf(members: Members): { ttlSeconds?: number; expiresAt?: Date } {
+function expiryOf(members: Members): Pick<LinePut, 'ttlSeconds' | 'expiresAt'> {
   const ttl = members.json('ttl')?.toString();
   const expiresAt = members.text('expiresAt');
   if (ttl !== undefined && expiresAt !== undefined) throw wrong('expected "ttl" or "expiresAt", found both');

@@ -23,7 +23,7 @@ export class LineWriter {
   readonly #item = new ChangedItem();
   lines = 0;
 
-  /** `reset` keeps so much memory. */
+  /** `reset` keeps up to `keptBytes` of the buffer. */
   constructor(keptBytes = FIRST_BYTES) {
     this.#writer = new ByteWriter(FIRST_BYTES, keptBytes);
   }
@@ -76,12 +76,5 @@ export class LineWriter {
   reset(): void {
     this.#writer.reset();
     this.lines = 0;
-  }
-
-  /** The lines so far, in memory of their own. Begins anew. */
-  take(): Uint8Array {
-    const bytes = copyBytes(this.view());
-    this.reset();
-    return bytes;
   }
 }

@@ -1,7 +1,9 @@
-import type { BackupFile } from '../../ports/backup-target.js';
+// A backup has no index that could get lost or stale. The names of its files say which revisions
+// they cover, so one listing tells which points in time can be restored (FORMAT.md).
+import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
 
 export const MARKER = 'cairn-backup.json';
-/** Which process writes. */
+/** This file names the process that writes. */
 export const LEASE = 'lease.json';
 export const BASES = 'base/';
 export const CHANGES = 'changes/';
@@ -10,7 +12,7 @@ const LINES = '.ndjson.gz';
 const REVISION_DIGITS = 16;
 const PART_DIGITS = 6;
 
-/** The changes in (from, to]. */
+/** An incremental file. It has the changes in (from, to]. */
 export interface ChangesFile {
   readonly name: string;
   readonly from: number;
@@ -18,19 +20,19 @@ export interface ChangesFile {
   readonly bytes: number;
 }
 
-/** When the parts of a base were read. */
+/** The read timestamps of the parts of a full backup. */
 export interface FullBackupRevisions {
-  /** Of its first part. */
+  /** The read timestamp of its first part. */
   readonly begun: number;
-  /** Above `begun` if the base was interrupted. Then each key is as it was at an instant between them. */
+  /** This is above `begun` after an interruption. Then each key was read somewhere between the two. */
   readonly revision: number;
 }
 
 export interface FullBackup extends FullBackupRevisions {
   readonly isWhole: boolean;
-  /** In the order of their names. */
+  /** The parts are in the order of their names. */
   readonly parts: readonly BackupFile[];
-  /** The other files. The one that makes the base whole is the first. */
+  /** The other files. The one that marks the backup as complete is the first. */
   readonly lists: readonly string[];
 }
 
@@ -69,7 +71,7 @@ export function settingsRevision(name: string): number {
   return Number(/(\d+)\.json$/.exec(name)?.[1] ?? Number.NaN);
 }
 
-/** By revision. Ignores files with other names. An interrupted base counts with its last instant. */
+/** Sorts by revision, and ignores other files. An interrupted one counts with its last revision. */
 export function fullBackupsOf(files: readonly BackupFile[]): FullBackup[] {
   const found = new Map<number, { whole: number[]; last: number; parts: BackupFile[]; earlier: string[] }>();
   for (const file of files) {
@@ -93,7 +95,7 @@ export function fullBackupsOf(files: readonly BackupFile[]): FullBackup[] {
   return bases.sort((a, b) => a.revision - b.revision);
 }
 
-/** In the order in which they begin. Ignores files with other names. */
+/** Returns the incremental files in the order in which they begin, and ignores other files. */
 export function changesOf(files: readonly BackupFile[]): ChangesFile[] {
   return files.flatMap(({ name, bytes }) => {
     const [, from, to] = /^changes\/(\d{16})-(\d{16})\.ndjson\.gz$/.exec(name) ?? [];
@@ -101,7 +103,7 @@ export function changesOf(files: readonly BackupFile[]): ChangesFile[] {
   });
 }
 
-/** Up to which revision there is no gap behind `revision`. */
+/** Returns the revision up to which the files follow on `revision` without a gap. */
 export function reachOf(changes: readonly ChangesFile[], revision: number): number {
   let reach = revision;
   for (const { from, to } of changes) {
@@ -111,7 +113,7 @@ export function reachOf(changes: readonly ChangesFile[], revision: number): numb
   return reach;
 }
 
-/** Without files whose changes are all in another one. In the order in which they begin. */
+/** Leaves out each file whose changes are all in another one, such as a merged file. */
 export function withoutParts(changes: readonly ChangesFile[]): ChangesFile[] {
   const whole: ChangesFile[] = [];
   for (const file of changes) {
@@ -121,4 +123,41 @@ export function withoutParts(changes: readonly ChangesFile[]): ChangesFile[] {
     whole.push(file);
   }
   return whole;
+}
+
+/** A span of revisions of which each can be restored. */
+export interface Restorable {
+  readonly from: number;
+  readonly to: number;
+}
+
+/** Returns the spans in order. A full backup without later changes is a single revision. */
+export function restorable(bases: readonly FullBackup[], changes: readonly ChangesFile[]): Restorable[] {
+  const spans: { from: number; to: number }[] = [];
+  for (const base of bases) {
+    if (!canBeRestored(base, changes)) continue;
+    const { begun, revision } = base;
+    const to = reachOf(changes, begun);
+    const last = spans.at(-1);
+    if (last !== undefined && revision <= last.to) last.to = Math.max(last.to, to);
+    else spans.push({ from: revision, to });
+  }
+  return spans;
+}
+
+/** An interrupted full backup is worth nothing without all changes since it was begun. */
+export function canBeRestored({ isWhole, begun, revision }: FullBackup, changes: readonly ChangesFile[]): boolean {
+  return isWhole && (begun === revision || reachOf(changes, begun) >= revision);
+}
+
+/** Lists the full backups and incremental files of a target, and what they can restore. */
+export async function listBackup(
+  target: BackupTarget,
+): Promise<{ fullBackups: FullBackup[]; changes: ChangesFile[]; spans: Restorable[] }> {
+  const [fullBackups, changes] = [fullBackupsOf(await target.list(BASES)), changesOf(await target.list(CHANGES))];
+  return { fullBackups, changes, spans: restorable(fullBackups, changes) };
+}
+
+export function bytesIn(files: readonly BackupFile[]): number {
+  return files.reduce((sum, { bytes }) => sum + bytes, 0);
 }

@@ -14,7 +14,7 @@ export interface Difference {
 }
 
 /**
- * Compares a past state with the keys that are there now, which come in their order. Tells each key
+ * Compares a past state with the keys that are there now, which come in their order. Yields each key
  * that was there then or is there now, once. What has expired by `nowMs` counts as absent.
  */
 export async function* differences(
@@ -22,7 +22,7 @@ export async function* differences(
   present: AsyncIterable<PresentKey>,
   nowMs: number,
 ): AsyncGenerator<Difference, void, undefined> {
-  /** Those of `state.changed` that are there now. */
+  /** Maps the keys of `state.changed` that are there now to their revisions. */
   const known = new Map<string, number>();
   const keys = present[Symbol.asyncIterator]();
   const absent = function* ({ keyBytes, revision }: PresentKey): Generator<Difference> {

@@ -1,7 +1,7 @@
 import { CorruptionError } from '../../base/errors.js';
 import type { BackupTarget } from '../../ports/backup-target.js';
+import { jsonOf } from '../format/file-reader.js';
 import { SETTINGS, settingsRevision } from '../format/names.js';
-import { jsonOf } from './restore-plan.js';
 
 /** Schemas, users and roles of a backup (FORMAT.md). */
 export interface PastSettings {

@@ -1,3 +1,7 @@
+// Point-in-time recovery needs the state at one revision: a full backup with the later changes
+// applied. That state may be larger than memory. So the incremental files are read once, to learn
+// the last revision of each changed key. Then the full backup is streamed without these keys, and
+// the incremental files are streamed again for their last changes.
 import { compareBytes } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
 import type { BackupFile } from '../../ports/backup-target.js';
@@ -6,9 +10,9 @@ import type { OperationLine } from '../format/line-reader.js';
 import type { RestorePlan } from './restore-plan.js';
 
 const PARTS_AHEAD = 2;
-/** There is one for every few seconds, most are small, and a store may take long for each. */
+/** There is an incremental file for every few seconds, most are small, and a store may take long for each. */
 const CHANGES_AHEAD = 16;
-/** They take some 500 MB. A Map has room for 16.7 million. */
+/** So many changed keys take some 500 MB. A Map has room for 16.7 million. */
 const MAX_CHANGED = 5_000_000;
 const SAMPLES = 1000;
 
@@ -33,7 +37,7 @@ export interface PastValue {
 }
 
 export interface PastOptions extends ReaderOptions {
-  /** Keys in `changed`; at least 1. */
+  /** Limits the keys in `changed`; at least 1. */
   readonly mostChanged?: number;
 }
 
@@ -79,7 +83,7 @@ export class PastState {
     return new PastState(plan, options, wanted, end, changed);
   }
 
-  /** The state of the keys behind this span; null if it ends where it was wanted. */
+  /** The state of the keys after this span; null if it ends where it was wanted. */
   async rest(): Promise<PastState | null> {
     const { end } = this.span;
     if (end === null || end === this.#wanted.end) return null;
@@ -161,7 +165,7 @@ function removeUpperHalf(changed: Map<string, number>): Buffer {
   return middle;
 }
 
-/** Each change behind the base once, also if two writers have written it. */
+/** Yields each change after the full backup once, also if two writers have written it. */
 async function* changesWithin(
   { changes, baseRevision, revision }: RestorePlan,
   options: ReaderOptions,
@@ -185,8 +189,7 @@ async function* changesWithin(
 
 function itemOf({ operation, revision }: OperationLine): PastItem {
   if ('delete' in operation) return { key: Buffer.from(operation.delete), revision, value: null };
-  if (!('bytes' in operation)) throw new TypeError('expected a line with its bytes');
-  const { put, bytes, contentType = '', expiresAt } = operation;
+  const { put, bytes, contentType, expiresAt } = operation;
   const value = expiresAt === undefined ? { bytes, contentType } : { bytes, contentType, expiresAt };
   return { key: Buffer.from(put), revision, value };
 }

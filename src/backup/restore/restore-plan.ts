@@ -2,21 +2,9 @@ import { CairnError, CorruptionError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { instantOfTime, revisionAtMs, revisionToMs } from '../../base/times.js';
 import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
-import { restorable, type Restorable } from '../write/retention.js';
-import {
-  BASES,
-  fullBackupsOf,
-  CHANGES,
-  changesOf,
-  earlierName,
-  MARKER,
-  partName,
-  reachOf,
-  wholeName,
-  type FullBackup,
-  type FullBackupRevisions,
-  type ChangesFile,
-} from '../format/names.js';
+import { jsonOf, missing, readFile } from '../format/file-reader.js';
+import { earlierName, listBackup, partName, reachOf, wholeName } from '../format/names.js';
+import type { ChangesFile, FullBackup, FullBackupRevisions, Restorable } from '../format/names.js';
 
 /** A revision, or a time. That means all changes within its millisecond too, as times in a list are cut off. */
 export type RestoreTarget = number | 'newest' | { readonly timeMs: number };
@@ -27,7 +15,7 @@ export interface RestorePlan {
   readonly revision: number;
   /** Changes up to this one are in the base. */
   readonly baseRevision: number;
-  /** Keys in the base, but those of the first `uncounted` parts. */
+  /** The number of keys in the full backup, without those of the first `uncounted` parts. */
   readonly baseCount: number;
   readonly uncounted: number;
   readonly parts: readonly BackupFile[];
@@ -35,47 +23,25 @@ export interface RestorePlan {
   readonly changes: readonly ChangesFile[];
 }
 
-/** The id of the cluster whose backup is in the place. Throws `configuration` if there is none. */
-export async function clusterOf(place: BackupTarget): Promise<string> {
-  const marker = await place.read(MARKER);
-  if (marker === null) throw new CairnError('configuration', `${place.address} has no backup: no file ${MARKER}`);
-  return ownerIn(marker).clusterId;
-}
-
-/** What the marker of a backup says. Throws `backup_refused` for anything else. */
-export function ownerIn(marker: Uint8Array): { readonly clusterId: string; readonly id: string } {
-  const text = Buffer.from(marker).toString();
-  try {
-    // Earlier versions wrote no id.
-    const { version, clusterId, id = '' } = JSON.parse(text) as Readonly<Record<string, unknown>>;
-    if (version === 1 && typeof clusterId === 'string' && typeof id === 'string') return { clusterId, id };
-  } catch {
-    // Told below.
-  }
-  const found = JSON.stringify(text.slice(0, 100));
-  throw new CairnError('backup_refused', `${MARKER}: expected version 1 and the id of a cluster, found ${found}`);
-}
-
 /**
  * Chooses the newest base at or below the target, and the changes from there on. Throws
  * `history_gone` if the backup does not have the revision, and `corruption` for a missing file.
  */
 export async function planRestore(place: BackupTarget, target: RestoreTarget): Promise<RestorePlan> {
-  const [bases, changes] = [fullBackupsOf(await place.list(BASES)), changesOf(await place.list(CHANGES))];
-  const spans = restorable(bases, changes);
+  const { fullBackups, changes, spans } = await listBackup(place);
   const revision = revisionOf(target, spans);
   if (revision === undefined || !spans.some(({ from, to }) => from <= revision && revision <= to)) {
     throw notCovered(revision, spans);
   }
-  const possible = bases.filter((base) => base.isWhole && base.revision <= revision).reverse();
+  const possible = fullBackups.filter((base) => base.isWhole && base.revision <= revision).reverse();
   let problem: CairnError | null = null;
   for (const base of possible) {
-    // The changes may begin behind an earlier base.
+    // The changes may begin after an earlier base.
     if (reachOf(changes, base.begun) < revision) break;
     try {
       return await planFrom(place, base, changes, revision);
     } catch (error) {
-      // An earlier base and the changes behind it have the same.
+      // An earlier base and the changes after it have the same.
       if (!(error instanceof CairnError) || error.code !== 'corruption') throw error;
       problem ??= error;
     }
@@ -83,7 +49,7 @@ export async function planRestore(place: BackupTarget, target: RestoreTarget): P
   throw problem ?? notCovered(revision, spans);
 }
 
-/** Undefined: nothing can be restored. */
+/** Returns undefined if nothing can be restored. */
 function revisionOf(target: RestoreTarget, spans: readonly Restorable[]): number | undefined {
   if (target === 'newest') return spans.at(-1)?.to;
   if (typeof target === 'number') return target;
@@ -100,7 +66,7 @@ async function planFrom(
   revision: number,
 ): Promise<RestorePlan> {
   const whole = wholeName(base);
-  const { parts, count } = jsonOf((await place.read(whole)) ?? missing(whole), whole);
+  const { parts, count } = jsonOf(await readFile(whole, { place }), whole);
   if (typeof parts !== 'number' || typeof count !== 'number') {
     throw new CorruptionError(whole, 'numbers in "parts" and "count"', `${String(parts)} and ${String(count)}`);
   }
@@ -123,14 +89,14 @@ export async function readEarlier(
   base: FullBackupRevisions,
 ): Promise<readonly string[]> {
   const name = earlierName(base);
-  const { parts } = jsonOf((await place.read(name)) ?? missing(name), name);
+  const { parts } = jsonOf(await readFile(name, { place }), name);
   if (Array.isArray(parts) && parts.every((part) => typeof part === 'string')) return parts;
   throw new CorruptionError(name, 'names in "parts"', JSON.stringify(parts)?.slice(0, 100) ?? 'nothing');
 }
 
 function notCovered(revision: number | undefined, spans: readonly Restorable[]): CairnError {
   if (revision === undefined) {
-    return new CairnError('history_gone', 'nothing can be restored yet: the backup has no whole base');
+    return new CairnError('history_gone', 'nothing can be restored yet: the backup has no complete full backup');
   }
   const known = spans.map(({ from, to }) => (from === to ? timeOf(from) : `${timeOf(from)} to ${timeOf(to)}`));
   const expected = `expected a time that the backup has (${known.join(', ') || 'it has none yet'})`;
@@ -147,7 +113,7 @@ function timeOf(revision: number): string {
 function covering(changes: readonly ChangesFile[], from: number, to: number): ChangesFile[] {
   const chosen: ChangesFile[] = [];
   let reach = from;
-  /** Of the files that begin without a gap, the one that reaches farthest. */
+  /** The file that reaches farthest among those that begin without a gap. */
   let next: ChangesFile | null = null;
   for (const file of changes) {
     if (file.from > reach && next !== null) {
@@ -159,19 +125,4 @@ function covering(changes: readonly ChangesFile[], from: number, to: number): Ch
     if (file.to > (next?.to ?? reach)) next = file;
   }
   return next === null || reach >= to ? chosen : [...chosen, next];
-}
-
-function missing(name: string): never {
-  throw new CorruptionError(name, 'a file', 'none');
-}
-
-export function jsonOf(bytes: Uint8Array, name: string): Readonly<Record<string, unknown>> {
-  const text = Buffer.from(bytes).toString();
-  try {
-    const value: unknown = JSON.parse(text);
-    if (typeof value === 'object' && value !== null) return value as Readonly<Record<string, unknown>>;
-  } catch {
-    // Told below.
-  }
-  throw new CorruptionError(name, 'a JSON object', JSON.stringify(text.slice(0, 100)));
 }

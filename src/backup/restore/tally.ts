@@ -31,7 +31,7 @@ export class Tally {
     sum.high = (sum.high + hash.readUIntBE(SUM_BYTES, SUM_BYTES)) % SUM_LIMIT;
   }
 
-  /** Of what is still there a minute after `nowMs`. */
+  /** Sums up the keys that are still there a minute after `nowMs`. */
   at(nowMs: number): { readonly count: number; readonly checksum: string } {
     const first = Math.floor(nowMs / BUCKET_MS) + 2;
     const total: Sum = { count: 0, low: 0, high: 0 };

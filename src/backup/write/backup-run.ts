@@ -1,382 +1,255 @@
+// Point-in-time recovery needs a full backup and every change after it, without a gap, while the
+// target, the node or a partition may fail at any moment. So a run keeps no position of its own:
+// each attempt takes the lease, lists the files in the target, and goes on where they end. Four
+// tasks then run side by side: incremental files, full backups, the lease, and retention. The first
+// task that ends stops the others, and the next attempt begins with the files again.
 import { CairnError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { revisionToMs } from '../../base/times.js';
-import type { BackupTarget } from '../../ports/backup-target.js';
+import { every } from '../../cluster/jobs.js';
 import { sleep } from '../../ports/backoff.js';
+import { LEASE, listBackup, MARKER, type FullBackupRevisions } from '../format/names.js';
+import { checkOwner, claim, type Owner } from '../ownership.js';
 import type { ConsumerRun } from '../../watch/consumer-run.js';
-import { FullBackupCopier } from './full-backup-copier.js';
 import { copyChanges, type CopierOptions } from './change-copier.js';
+import { FullBackupCopier } from './full-backup-copier.js';
+import { Integrity } from './integrity.js';
 import { continuationOf } from './interrupted-full-backup.js';
-import { outdated, restorable, type Keep } from './retention.js';
 import type { LeasedTarget } from './leased-target.js';
-import { mergeChanges } from './merged-changes.js';
-import {
-  BASES,
-  fullBackupsOf,
-  CHANGES,
-  changesOf,
-  LEASE,
-  MARKER,
-  type FullBackup,
-  type FullBackupRevisions,
-} from '../format/names.js';
-import { ownerIn, planRestore } from '../restore/restore-plan.js';
+import { prune, pruningMs, type Keep } from './retention.js';
 import { SettingsCopier, type Settings } from './settings-copier.js';
-
-/** Whose backup it is. */
-interface Owner {
-  readonly clusterId: string;
-  /** As in BackupPlan. */
-  readonly id: string;
-}
 
 export interface BackupRunOptions extends Omit<CopierOptions, 'onTrouble'>, Owner {
   readonly keep: Keep;
-  /** The time between two bases. */
+  /** The time between two full backups. */
   readonly baseEveryMs: number;
-  /** As they are now. */
+  /** Returns the current cluster settings. */
   readonly settings: () => Settings;
   readonly logger: Logger;
-  /** Of the place. Null for one that anybody may write to. */
+  /** The lease on the target. The simulator passes null for a second writer that is not fenced. */
   readonly lease: Pick<LeasedTarget, 'take' | 'keep' | 'isLost'> | null;
 }
 
+/** Nodes send this to each other, and the management API shows it. */
 export interface BackupProgress {
   readonly state: 'starting' | 'copying' | 'following' | 'trouble';
-  /** Everything up to this time can be restored; null before the first base is whole. */
+  /** Everything up to this time can be restored; null until the first full backup is complete. */
   readonly restorableUntilMs: number | null;
-  /** Keys of the base that is being copied. */
+  /** How many keys the full backup has that is being copied. */
   readonly copiedKeys: number;
-  /** Null while all goes well. */
+  /** The last error, while the backup is failing. */
   readonly trouble: string | null;
 }
 
 const POLL_INTERVAL_MS = 1000;
-const TROUBLE_SHOWN_MS = 10_000;
+const ERROR_SHOWN_MS = 10_000;
 
-/** Keeps a backup up to date until it is stopped. Another node may do the same at the same time. */
+/** Keeps a backup up to date until it is stopped. */
 export class BackupRun {
-  readonly #options: BackupRunOptions;
+  readonly #options: BackupRunOptions & CopierOptions;
   readonly #settings: SettingsCopier;
+  readonly #integrity: Integrity;
   readonly #startedMs: number;
-  #changes: ConsumerRun | null = null;
-  #base: FullBackupCopier | null = null;
-  /** The changes follow on a whole base. Otherwise a new one is on its way. */
-  #hasBase = false;
-  /** Of that base. With fewer changes it can't be restored, if it was interrupted. */
-  #baseRevision = 0;
-  /** When a base began because the one before lacked files. */
-  #replacedMs = -Infinity;
-  /** What could be restored before this run, as a revision; null for nothing. */
-  #reachBefore: number | null = null;
-  /** The nodes no longer have the changes behind this revision. */
+  /** The full backup that is being copied. */
+  #full: FullBackupCopier | null = null;
+  /** The nodes no longer have the changes after this revision. */
   #lostAt = -1;
-  #trouble: string | null = null;
-  #troubleMs = -Infinity;
+  #lastError: { readonly message: string; readonly atMs: number } | null = null;
   #isStopped = false;
 
   constructor(options: BackupRunOptions) {
-    this.#options = options;
+    this.#options = { ...options, onTrouble: (error) => this.#noteError(error) };
     this.#startedMs = options.clock.monotonicMs();
     this.#settings = new SettingsCopier(options.place, options.settings);
+    this.#integrity = new Integrity(this.#options);
   }
 
   get progress(): BackupProgress {
-    const trouble = this.#shownTrouble();
-    const [changes, reach] = [this.#changes, this.#reach];
+    const trouble = this.#shownError();
+    const { changes, reach } = this.#integrity;
+    const state = this.#full !== null ? 'copying' : changes === null ? 'starting' : 'following';
     return {
-      state:
-        trouble !== null ? 'trouble' : this.#base !== null ? 'copying' : changes === null ? 'starting' : 'following',
+      state: trouble === null ? state : 'trouble',
       restorableUntilMs: reach === null ? null : revisionToMs(reach),
-      copiedKeys: this.#base?.count ?? 0,
+      copiedKeys: this.#full?.count ?? 0,
       trouble,
     };
   }
 
-  /** A place that hangs gives an error only now and then, and a partition without a majority gives none. */
-  #shownTrouble(): string | null {
-    const { clock, tuning } = this.#options;
-    const nowMs = clock.monotonicMs();
-    if (nowMs - this.#troubleMs < TROUBLE_SHOWN_MS) return this.#trouble;
-    const stalledMs = nowMs - (this.#changes?.advancedMs ?? this.#startedMs);
-    if (stalledMs < tuning.stalledMs) return null;
-    return `the backup has stood still for ${Math.round(stalledMs / 1000)} s; its place or a partition does not answer`;
-  }
-
-  /** Everything up to this revision can be restored; null for nothing. */
-  get #reach(): number | null {
-    const changes = this.#changes;
-    // As the files say it, and so `restore`: behind it nothing may have changed.
-    const isReached = changes !== null && this.#hasBase && changes.checkpoint >= this.#baseRevision;
-    return isReached ? changes.checkpoint : this.#reachBefore;
-  }
-
-  /** The backup needs no versions that were replaced at or below this revision; null if that is not known. */
+  /** The backup needs no version that was replaced at or below this revision. Null: not known. */
   get neededFrom(): number | null {
-    return this.#changes === null ? null : Math.min(this.#changes.checkpoint, this.#base?.revision ?? Infinity);
+    const { changes } = this.#integrity;
+    return changes === null ? null : Math.min(changes.checkpoint, this.#full?.revision ?? Infinity);
   }
 
-  /** To be called every second, also while the place does not answer. */
-  noteSettings(): void {
-    this.#settings.note();
-  }
-
-  /** Rejects with `backup_refused` if the place belongs to another cluster. */
+  /** Resolves after `stop`. Rejects with `backup_refused` if another cluster uses the target. */
   async run(): Promise<void> {
-    while (!this.#isStopped) {
-      try {
-        await this.#keepUp();
-      } catch (error) {
-        if (!(error instanceof Error) || (error instanceof CairnError && error.code === 'backup_refused')) throw error;
-        this.#onTrouble(error);
-        await sleep(this.#options.clock, this.#options.tuning.againMs);
+    const { clock, tuning } = this.#options;
+    // A change of the settings gets its own time, also while the target does not answer.
+    this.#settings.note();
+    const noting = every(clock, POLL_INTERVAL_MS, () => this.#isStopped || this.#settings.note());
+    try {
+      while (!this.#isStopped) {
+        await this.#attempt().catch((error: unknown) => {
+          if (!(error instanceof Error) || (error as CairnError).code === 'backup_refused') throw error;
+          this.#noteError(error);
+          return sleep(clock, tuning.againMs);
+        });
       }
+    } finally {
+      noting.cancel();
     }
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#changes?.stop();
-    this.#base?.stop();
+    this.#integrity.changes?.stop();
+    this.#full?.stop();
   }
 
-  readonly #onTrouble = (error: Error): void => {
-    this.#troubleMs = this.#options.clock.monotonicMs();
-    if (this.#trouble === error.message) return;
-    this.#trouble = error.message;
-    this.#options.logger.warn({ reason: error.message, place: this.#options.place.address }, 'the backup has trouble');
-  };
-
-  /** Until it is stopped, or changes are missing. */
-  async #keepUp(): Promise<void> {
-    const { place, lease, clock, baseEveryMs, tuning } = this.#options;
-    const marker = await place.read(MARKER);
-    // The place was emptied or is not mounted, so nobody knows what can be restored.
-    if (marker === null) [this.#changes, this.#reachBefore] = [null, null];
-    checkOwner(place, marker, this.#options);
-    await lease?.take(() => this.#isStopped);
-    const [bases, files] = [fullBackupsOf(await place.list(BASES)), changesOf(await place.list(CHANGES))];
-    this.#reachBefore = restorable(bases, files).at(-1)?.to ?? null;
-    const rest = continuationOf(bases, files, this.#lostAt);
-    const copier: CopierOptions = { ...this.#options, onTrouble: this.#onTrouble };
-    // Behind a gap, what came before it can still be restored, and so can what comes behind a new base.
-    let base =
-      rest === null || rest.whole === null ? await FullBackupCopier.begin(copier, rest === null ? Infinity : 0) : null;
-    this.#hasBase = base === null || (this.#reachBefore !== null && bugPlanted('backup-gap-unsaid'));
-    let last: FullBackupRevisions = base?.instants ?? rest!.whole!;
-    this.#baseRevision = last.revision;
-    const ownPosition = bugPlanted('backup-leader-own-position') ? this.#options.settings().revision : null;
-    const from = rest === null ? last.revision : (ownPosition ?? rest.from);
-    const changes = (this.#changes = copyChanges(copier, from));
-    const nowMs = (): number => revisionToMs(changes.seenUpTo);
-    let failure: Error | null = null;
-    const following = changes.run().catch((error: Error) => {
-      failure = error;
-      this.#base?.stop();
-    });
+  async #attempt(): Promise<void> {
+    const { lease, clock, place, keep, tuning, onTrouble } = this.#options;
+    const { changes, first, last } = await this.#resume();
     let isOver = false;
-    const mustEnd = (): boolean => isOver || this.#isStopped || failure !== null || lease?.isLost === true;
-    const settings = this.#followSettings(mustEnd);
-    const removing = this.#removeOld(nowMs, mustEnd);
-    let tidiedMs = -Infinity;
+    const mustEnd = (): boolean => isOver || this.#isStopped || lease?.isLost === true;
+    // Retention is a task of its own, because a full backup may be waiting for room in the target.
+    const removeOld = this.#atMostEvery(tuning.tidyMs, () =>
+      prune(place, keep, pruningMs(revisionToMs(changes.seenUpTo), clock.wallMs()), mustEnd),
+    );
+    const restoreDeleted = this.#atMostEvery(tuning.onceMs, () => this.#rewriteDeleted(), clock.monotonicMs());
+    const renew = async (): Promise<void> => {
+      await lease?.keep();
+      await restoreDeleted();
+      await this.#settings.copy();
+    };
+    const tasks = [
+      this.#followChanges(changes),
+      this.#repeat(mustEnd, () => renew().catch(onTrouble)),
+      this.#repeat(mustEnd, () => removeOld().catch(onTrouble)),
+      this.#copyFullBackups(changes, first, last, mustEnd),
+    ];
     try {
-      while (!mustEnd()) {
-        if (nowMs() - revisionToMs(last.revision) >= baseEveryMs) base ??= await FullBackupCopier.begin(copier, 0);
-        if (mustEnd()) break;
-        if (base !== null) {
-          last = base.instants;
-          await this.#copyBase(base);
-          base = null;
-        }
-        if (clock.monotonicMs() - tidiedMs >= tuning.tidyMs) {
-          tidiedMs = clock.monotonicMs();
-          const damage = await mergeChanges(this.#options, changes.seenUpTo, mustEnd).catch(this.#onTrouble);
-          if (damage) this.#onTrouble(damage.error);
-          if (damage && damage.file.to > last.begun) {
-            // Nothing behind it can be restored without a new base.
-            [this.#hasBase, this.#reachBefore] = [false, damage.file.from];
-            base = await FullBackupCopier.begin(copier, damage.file.to);
-          }
-          if (base === null && (await this.#lacksParts())) {
-            [this.#hasBase, this.#reachBefore] = [false, null];
-            // A place that loses the same file of each base must not be filled with them.
-            if (clock.monotonicMs() - this.#replacedMs >= baseEveryMs) {
-              base = await FullBackupCopier.begin(copier, 0);
-              this.#replacedMs = clock.monotonicMs();
-            }
-          }
-          if (await this.#lacksFiles()) {
-            throw new CairnError('unavailable', `${place.address}: files of the backup were deleted`);
-          }
-        }
-        await sleep(clock, POLL_INTERVAL_MS);
-      }
+      await Promise.race(tasks);
     } finally {
       isOver = true;
-      base?.close();
       changes.stop();
-      await Promise.all([following, settings, removing]);
+      this.#full?.stop();
+      await Promise.allSettled(tasks);
     }
-    if (failure === null) return;
-    if ((failure as CairnError).code !== 'history_gone') throw failure as Error;
-    this.#lostAt = changes.checkpoint;
-    const since = new Date(revisionToMs(changes.checkpoint)).toISOString();
-    const text = `the nodes no longer have all changes since ${since}; see --history-window`;
-    throw new CairnError('history_gone', text, { cause: failure });
   }
 
-  async #copyBase(base: FullBackupCopier): Promise<void> {
+  /** Takes the lease, and finds where the files end. `first` is a full backup that is due now. */
+  async #resume(): Promise<{ changes: ConsumerRun; first: FullBackupCopier | null; last: FullBackupRevisions }> {
+    const { place, lease, settings } = this.#options;
+    const integrity = this.#integrity;
+    const marker = await place.read(MARKER);
+    // The target was emptied or is not mounted, so nobody knows what can be restored.
+    if (marker === null) [integrity.changes, integrity.earlierReach] = [null, null];
+    checkOwner(place, marker, this.#options);
+    await lease?.take(() => this.#isStopped);
+    const files = await listBackup(place);
+    integrity.earlierReach = files.spans.at(-1)?.to ?? null;
+    const rest = continuationOf(files.fullBackups, files.changes, this.#lostAt);
+    // After a gap, the time before it can still be restored, and so can that after a full backup.
+    const first = rest?.whole ? null : await FullBackupCopier.begin(this.#options, rest === null ? Infinity : 0);
+    const last = first?.instants ?? rest!.whole!;
+    const isComplete = first === null || (integrity.earlierReach !== null && bugPlanted('backup-gap-unsaid'));
+    integrity.fullRevision = isComplete ? last.revision : null;
+    const ownPosition = bugPlanted('backup-leader-own-position') ? settings().revision : null;
+    integrity.changes = copyChanges(this.#options, rest === null ? last.revision : (ownPosition ?? rest.from));
+    return { changes: integrity.changes, first, last };
+  }
+
+  async #followChanges(changes: ConsumerRun): Promise<void> {
+    try {
+      await changes.run();
+    } catch (error) {
+      if ((error as CairnError).code !== 'history_gone') throw error;
+      this.#lostAt = changes.checkpoint;
+      const since = new Date(revisionToMs(changes.checkpoint)).toISOString();
+      const text = `the nodes no longer have all changes since ${since}; see --history-window`;
+      throw new CairnError('history_gone', text, { cause: error });
+    }
+  }
+
+  /** Copies `next`, and then a full backup whenever one is due or the check asks for one. */
+  async #copyFullBackups(
+    changes: ConsumerRun,
+    next: FullBackupCopier | null,
+    last: FullBackupRevisions,
+    mustEnd: () => boolean,
+  ): Promise<void> {
+    const { baseEveryMs, tuning } = this.#options;
+    const check = this.#atMostEvery(tuning.tidyMs, async () => {
+      const since = await this.#integrity.check(last, mustEnd);
+      if (since !== null) next = await FullBackupCopier.begin(this.#options, since);
+    });
+    await this.#repeat(mustEnd, async () => {
+      const isDue = revisionToMs(changes.seenUpTo) - revisionToMs(last.revision) >= baseEveryMs;
+      if (isDue) next ??= await FullBackupCopier.begin(this.#options, 0);
+      if (next !== null && !mustEnd()) {
+        last = next.instants;
+        await this.#copyFullBackup(next);
+        next = null;
+      }
+      if (!mustEnd()) await check();
+    }).finally(() => next?.close());
+  }
+
+  async #copyFullBackup(full: FullBackupCopier): Promise<void> {
     const { logger, place, tuning, baseEveryMs } = this.#options;
-    // Without an earlier base nothing new can be restored, so then speed counts most.
-    const gentleMs = this.#hasBase ? Math.min(tuning.gentleMs, baseEveryMs / 2) : 0;
-    this.#base = base;
+    // Without an earlier full backup nothing new can be restored, so then speed counts most.
+    const gentleMs = this.#integrity.fullRevision === null ? 0 : Math.min(tuning.gentleMs, baseEveryMs / 2);
+    this.#full = full;
     try {
-      if (!(await base.run(gentleMs))) return;
-      // Otherwise the changes follow on an earlier base too.
-      if (!this.#hasBase) this.#baseRevision = base.revision;
-      this.#hasBase = true;
-      logger.info({ keys: base.count, place: place.address }, 'a new base of the backup is whole');
+      if (!(await full.run(gentleMs))) return;
+      this.#integrity.fullRevision ??= full.revision;
+      logger.info({ keys: full.count, place: place.address }, 'a new full backup is complete');
     } finally {
-      this.#base = null;
+      this.#full = null;
     }
   }
 
-  /** Also while a base is copied: if the place is full, that waits until old files have gone. */
-  async #removeOld(nowMs: () => number, mustEnd: () => boolean): Promise<void> {
-    const { place, keep, clock, tuning } = this.#options;
-    let lookedMs = -Infinity;
-    while (!mustEnd()) {
-      if (clock.monotonicMs() - lookedMs >= tuning.tidyMs) {
-        lookedMs = clock.monotonicMs();
-        // Some places let nobody delete files for a while.
-        await prune(place, keep, pruningMs(nowMs(), clock.wallMs()), mustEnd).catch(this.#onTrouble);
-      }
-      await sleep(clock, POLL_INTERVAL_MS);
-    }
-  }
-
-  /** Whether somebody has deleted files that are needed. The run must begin again, with a new base if need be. */
-  async #lacksFiles(): Promise<boolean> {
-    const { place } = this.#options;
-    const reach = this.#reach ?? 0;
-    try {
-      const [bases, changes] = [fullBackupsOf(await place.list(BASES)), changesOf(await place.list(CHANGES))];
-      return (restorable(bases, changes).at(-1)?.to ?? 0) < reach;
-    } catch (error) {
-      this.#onTrouble(error as Error);
-      return false;
-    }
-  }
-
-  /** Whether somebody has deleted a part of the last base, and an earlier one can't replace it. */
-  async #lacksParts(): Promise<boolean> {
-    const { clock, tuning } = this.#options;
-    if ((await this.#damageOfBase()) === null) return false;
-    await sleep(clock, tuning.doubtMs);
-    const damage = await this.#damageOfBase();
-    if (damage !== null) this.#onTrouble(damage);
-    return damage !== null;
-  }
-
-  /** Null also if the place does not answer. */
-  async #damageOfBase(): Promise<CairnError | null> {
-    const reach = this.#reach;
-    if (reach === null) return null;
-    try {
-      await planRestore(this.#options.place, reach);
-    } catch (error) {
-      if (error instanceof CairnError && error.code === 'corruption') return error;
-    }
-    return null;
-  }
-
-  async #followSettings(mustEnd: () => boolean): Promise<void> {
-    const { place, lease, clock, tuning } = this.#options;
-    let lookedMs = clock.monotonicMs();
-    while (!mustEnd()) {
-      try {
-        await lease?.keep();
-        if (clock.monotonicMs() - lookedMs >= tuning.onceMs) {
-          lookedMs = clock.monotonicMs();
-          // Without the lease it may be another folder, as a mount is missing.
-          if ((await place.read(LEASE)) !== null) await this.#keepWrittenOnce();
-        }
-        await this.#settings.copy();
-      } catch (error) {
-        this.#onTrouble(error as Error);
-      }
-      await sleep(clock, POLL_INTERVAL_MS);
-    }
-    if (lease?.isLost === true) this.#base?.stop();
-  }
-
-  /** Writes again what is missing: a bucket may have a rule that deletes old files. */
-  async #keepWrittenOnce(): Promise<void> {
+  /** A bucket may have a rule that deletes old files, and these two are written only once. */
+  async #rewriteDeleted(): Promise<void> {
+    // Without the lease file it may be another folder, because a mount is missing.
+    if ((await this.#options.place.read(LEASE)) === null) return;
     await claim(this.#options.place, this.#options);
     await this.#settings.keep();
   }
-}
 
-/** Begins a backup. Throws `backup_refused` if the place has that of another cluster. */
-export async function claim(place: BackupTarget, { clusterId, id }: Owner): Promise<void> {
-  const marker = Buffer.from(JSON.stringify({ version: 1, clusterId, id }));
-  if (!(await place.create(MARKER, marker))) checkOwner(place, await place.read(MARKER), { clusterId, id });
-}
-
-/** Only one cluster writes to a place. */
-function checkOwner(place: BackupTarget, marker: Uint8Array | null, { clusterId, id }: Owner): void {
-  // Otherwise a node whose mount is missing would begin a backup on its own disk.
-  if (marker === null) {
-    const advice = 'mount the place again, or begin a new backup there with `cairn backup start`';
-    throw new CairnError('unavailable', `${place.address}: expected ${MARKER}, found none; ${advice}`);
+  async #repeat(mustEnd: () => boolean, work: () => Promise<void>): Promise<void> {
+    while (!mustEnd()) {
+      await work();
+      await sleep(this.#options.clock, POLL_INTERVAL_MS);
+    }
   }
-  const owner = ownerIn(marker);
-  if (owner.id === id && owner.clusterId === clusterId) return;
-  const whose = owner.clusterId === clusterId ? 'another cluster with the same nodes' : `cluster ${owner.clusterId}`;
-  const text = `${place.address} has the backup of ${whose}; choose another folder or prefix`;
-  throw new CairnError('backup_refused', text);
-}
 
-/**
- * The time from which to count back what is kept: the earlier one of the newest time in the backup and that of the
- * clock here. If either is a day ahead, all that should be kept would be too old.
- */
-export function pruningMs(newestMs: number, wallMs: number): number {
-  return bugPlanted('backup-pruned-by-wall-clock') ? wallMs : Math.min(newestMs, wallMs);
-}
-
-/** Removes what is too old. Returns how many files. */
-export async function prune(
-  place: BackupTarget,
-  keep: Keep,
-  nowMs: number,
-  mustEnd: () => boolean = () => false,
-): Promise<number> {
-  const { names } = await oldFiles(place, keep, nowMs);
-  for (const name of names) {
-    if (mustEnd()) break;
-    await place.remove(name);
+  /** Returns a function that does the work, unless it has begun it within the last interval. */
+  #atMostEvery(intervalMs: number, work: () => Promise<unknown>, lastMs = -Infinity): () => Promise<void> {
+    const { clock } = this.#options;
+    return async () => {
+      if (clock.monotonicMs() - lastMs < intervalMs) return;
+      lastMs = clock.monotonicMs();
+      await work();
+    };
   }
-  return names.length;
-}
 
-/** What `prune` removes, in its order. */
-export async function oldFiles(
-  place: BackupTarget,
-  keep: Keep,
-  nowMs: number,
-): Promise<{ readonly names: readonly string[]; readonly bytes: number }> {
-  const [bases, changes] = [fullBackupsOf(await place.list(BASES)), changesOf(await place.list(CHANGES))];
-  const old = outdated(bases, changes, keep, nowMs);
-  const files = [...old.bases.flatMap(({ parts }) => parts), ...old.changes];
-  return {
-    names: [...old.bases.flatMap(namesOf), ...old.changes.map(({ name }) => name)],
-    bytes: files.reduce((sum, { bytes }) => sum + bytes, 0),
-  };
-}
+  #noteError({ message }: Error): void {
+    const { clock, logger, place } = this.#options;
+    const isNew = message !== this.#lastError?.message;
+    if (isNew) logger.warn({ reason: message, place: place.address }, 'the backup has trouble');
+    this.#lastError = { message, atMs: clock.monotonicMs() };
+  }
 
-/** The file that makes the base whole goes first. */
-function namesOf({ parts, lists }: FullBackup): string[] {
-  return [...lists, ...parts.map(({ name }) => name)];
+  /** A target that hangs gives an error only now and then, and a partition without a majority none. */
+  #shownError(): string | null {
+    const { clock, tuning } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (this.#lastError !== null && nowMs - this.#lastError.atMs < ERROR_SHOWN_MS) return this.#lastError.message;
+    const stalledMs = nowMs - (this.#integrity.changes?.advancedMs ?? this.#startedMs);
+    if (stalledMs < tuning.stalledMs) return null;
+    return `the backup has stood still for ${Math.round(stalledMs / 1000)} s; its target or a partition does not answer`;
+  }
 }

@@ -9,28 +9,28 @@ import type { RunJobs } from '../../reads/runs/run-server.js';
 import { LineWriter } from '../format/line-writer.js';
 import { addKey, joinRuns } from './sorted-runs.js';
 
-/** Of lines. A part may be longer by its last one. */
+/** The size of the line buffer that a worker reuses. A part may exceed its limit by one line. */
 const KEPT_BYTES = 9 << 20;
 
 export interface CopyKeysInput {
   readonly scan: SharedScan;
-  /** Of lines before compression. */
+  /** A part ends when its lines have this size before compression. */
   readonly partBytes: number;
-  /** For the part, if it fits. Memory that came with each part would make V8 collect garbage all the time. */
+  /** Receives the part if it fits. Memory that came with each part would make V8 collect garbage all the time. */
   readonly room: SharedArrayBuffer;
 }
 
 /** A part of a base (FORMAT.md). */
 export interface CopyKeysOutput {
-  /** In `room`, or in memory of its own. */
+  /** The compressed part is in `room`, or in memory of its own. */
   readonly packed: Uint8Array;
   readonly count: number;
-  /** The first key behind the part; null at the end. */
+  /** The first key after the part; null at the end. */
   readonly next: Uint8Array | null;
 }
 
 export interface JoinRunsInput {
-  /** They have different keys. */
+  /** No two runs have the same key. */
   readonly runs: readonly SortedRun[];
   readonly room: SharedArrayBuffer;
 }
@@ -46,12 +46,12 @@ export function createBackupJobs(
   disk: SyncDisk,
   gzip: (bytes: Uint8Array) => Uint8Array,
 ): { readonly [Name in keyof BackupJobs]: (input: BackupJobs[Name]['input']) => BackupJobs[Name]['output'] } {
-  // Kept for the next part.
+  // These buffers are reused for the next part.
   const lines = new LineWriter(KEPT_BYTES);
   const keys = new ByteWriter(KEPT_BYTES >> 3, KEPT_BYTES >> 3);
   const item = new CursorItem();
 
-  /** Returns the first key behind the lines; null at the end. */
+  /** Returns the first key after the lines; null at the end. */
   const read = (scan: SharedScan, maxBytes: number): Uint8Array | null => {
     const source = new SyncBlockSource(disk);
     lines.reset();

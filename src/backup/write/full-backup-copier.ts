@@ -15,16 +15,16 @@ import { earlierName, partName, wholeName, type FullBackupRevisions } from '../f
 const PAGE_BYTES = 256 << 10;
 /** Most parts are smaller when they are compressed. */
 const ROOM_BYTES = 9 << 20;
-/** Between pages that the main thread reads, so that requests of clients go on. It takes a third of the time. */
+/** After a page, the main thread pauses so many times as long as it has read, to serve clients. */
 const SHARE = 2;
 /** A gentle copy pauses so many times as long as it works. So few requests meet it. */
 const GENTLE_PAUSE = 15;
-/** Other nodes keep the instant of a reader for a minute after its last request (`kept-revisions.ts`). */
+/** Other nodes pin the read timestamp of a reader for a minute after its last request. */
 const LONGEST_PAUSE_MS = 20_000;
 const PAUSE_STEP_MS = 200;
 
 /**
- * Copies all keys as they are at one instant, or the rest of them after an interruption. Workers read them from
+ * Copies all keys as they are at one read timestamp, or the rest of them after an interruption. Workers read them from
  * the tables of this node, or if it does not have all partitions, of the nodes that have them. Where that fails, as
  * with a damaged table, the main thread scans the cluster.
  */
@@ -35,7 +35,7 @@ export class FullBackupCopier {
   readonly #tables: TableReads;
   readonly #before: Interruption | null;
   #parts: number;
-  /** Of the last part. The next one is made meanwhile. */
+  /** The upload of the last part. The next one is made meanwhile. */
   #writing: Promise<unknown> = Promise.resolve();
   #isStopped = false;
   readonly #begunMs: number;
@@ -51,7 +51,7 @@ export class FullBackupCopier {
     this.instants = { begun: before?.begun ?? tables.revision, revision: tables.revision };
   }
 
-  /** Goes on with a base that was interrupted, if it was begun at `since` or later. Earlier changes may be lost. */
+  /** Resumes an interrupted full backup, if it was begun at `since` or later. Earlier changes may be lost. */
   static async begin(options: CopierOptions, since: number): Promise<FullBackupCopier> {
     const tables = await options.service.openTables();
     failpoint('backup-base-begun');
@@ -69,7 +69,7 @@ export class FullBackupCopier {
   }
 
   /**
-   * Resolves with whether the base is whole. Rejects with the errors of a scan. `gentleMs`: for so long it pauses
+   * Resolves with whether the full backup is complete. Rejects with the errors of a scan. For `gentleMs` it pauses
    * between parts.
    */
   async run(gentleMs: number): Promise<boolean> {
@@ -88,7 +88,7 @@ export class FullBackupCopier {
     this.#tables.close();
   }
 
-  /** Before the first part, so that the base can go on again. */
+  /** Lists the earlier parts before the first new one, so that the copy can be resumed again. */
   async #nameEarlier({ parts }: Interruption): Promise<void> {
     const { place } = this.#options;
     await this.#untilWritten(() => place.write(earlierName(this.instants), Buffer.from(JSON.stringify({ parts }))));
@@ -107,7 +107,7 @@ export class FullBackupCopier {
     }
   }
 
-  /** Not while the disk is nearly full, as old versions are kept until the base is whole. */
+  /** Does not pause while the disk is nearly full, as old versions are kept until the copy ends. */
   async #pauseUntil(untilMs: number): Promise<void> {
     const { clock, hasRoom } = this.#options;
     while (!this.#isStopped && hasRoom() && untilMs - clock.monotonicMs() >= 1) {
@@ -126,7 +126,7 @@ export class FullBackupCopier {
       const runs = await this.#tables.runs(startKey, partBytes);
       return runs === null ? null : await executor.run('joinRuns', { runs, room }, 'background');
     } catch (error) {
-      // Another node can have what is damaged here. One of an earlier version has no runs.
+      // Another node can have what is damaged here. It may also not know the RPC for runs.
       if (error instanceof CairnError) return null;
       throw error;
     } finally {
@@ -151,8 +151,8 @@ export class FullBackupCopier {
         await scan.read(tuning.pageItems, PAGE_BYTES, take);
         await sleep(clock, SHARE * (clock.monotonicMs() - startedMs));
       }
-      const { lines: count } = lines;
-      return { count, packed: await compressor.gzip(lines.take()), next: scan.done ? null : keyAfter(last) };
+      const packed = await compressor.gzip(lines.view());
+      return { count: lines.lines, packed, next: scan.done ? null : keyAfter(last) };
     } finally {
       scan.close();
     }

@@ -1,38 +1,31 @@
 import { CairnError } from '../../base/errors.js';
 import { REVISIONS_PER_MS } from '../../base/times.js';
 import { lastKeyOf, type ReaderOptions } from '../format/file-reader.js';
-import {
-  BASES,
-  fullBackupsOf,
-  earlierName,
-  partName,
-  reachOf,
-  type FullBackup,
-  type ChangesFile,
-} from '../format/names.js';
+import { BASES, earlierName, fullBackupsOf, partName, reachOf } from '../format/names.js';
+import type { ChangesFile, FullBackup } from '../format/names.js';
 import { readEarlier } from '../restore/restore-plan.js';
 import type { BackupTarget } from '../../ports/backup-target.js';
 
-/** Later it may be removed (keep.ts). */
+/** Retention may delete an older interrupted full backup, so it is not resumed. */
 const LATEST = 24 * 3_600_000 * REVISIONS_PER_MS;
 
-/** Where a base goes on that was interrupted. */
+/** Where an interrupted full backup resumes. */
 export interface Interruption {
-  /** As in FullBackupRevisions. */
+  /** The read timestamp of its first part. */
   readonly begun: number;
   /** The names of the parts that it has. */
   readonly parts: readonly string[];
   readonly lastKey: Uint8Array;
 }
 
-/** The newest base that somebody began to copy after the last whole one. */
+/** The newest base that somebody began to copy after the last complete one. */
 export function interruptedOf(bases: readonly FullBackup[]): FullBackup | null {
   const whole = bases.findLast(({ isWhole }) => isWhole);
   const last = bases.findLast(({ isWhole, parts }) => !isWhole && parts.length > 0);
   return last !== undefined && last.begun > (whole?.begun ?? 0) ? last : null;
 }
 
-/** Null if a new base must begin. The changes behind `since` must be there, or still come. */
+/** Null if a new base must begin. The changes after `since` must be there, or still come. */
 export async function findInterruption(
   options: ReaderOptions & { readonly place: Pick<BackupTarget, 'list'> },
   now: number,
@@ -41,7 +34,7 @@ export async function findInterruption(
   const { place } = options;
   const base = interruptedOf(fullBackupsOf(await place.list(BASES)));
   if (base === null || base.begun < since) return null;
-  // A node that was behind has read its keys at an earlier instant, and can't go on with later ones.
+  // A node that was behind has read its keys at an earlier read timestamp, and can't go on with later ones.
   if (now <= base.revision || now - base.revision > LATEST) return null;
   try {
     const parts = await partsOf(base, options);
@@ -53,7 +46,7 @@ export async function findInterruption(
   }
 }
 
-/** Without those of another node that has gone on with the same base. */
+/** Leaves out the parts of another node that has resumed the same full backup. */
 async function partsOf(base: FullBackup, { place }: ReaderOptions): Promise<readonly string[]> {
   const parts = base.lists.includes(earlierName(base)) ? [...(await readEarlier(place, base))] : [];
   const written = new Set(base.parts.map(({ name }) => name));
@@ -65,8 +58,8 @@ async function partsOf(base: FullBackup, { place }: ReaderOptions): Promise<read
 }
 
 /**
- * From which revision on changes are to be copied, so that they follow on a whole base, or else on one that was
- * interrupted. Null if a new base must begin. `lostAt`: the nodes no longer have the changes behind it.
+ * Returns the revision from which changes are to be copied, so that they follow on a complete full backup, or else on one that was
+ * interrupted. Null if a new base must begin. The nodes no longer have the changes after `lostAt`.
  */
 export function continuationOf(
   bases: readonly FullBackup[],

@@ -1,19 +1,26 @@
+// A copy of a cluster's data directories, or a cluster that was set back to an earlier time, has
+// the same ids as the original but other changes. If it wrote to the same backup target, the backup
+// would mix two histories. So a writer holds a lease: a file with its random id and a counter. It
+// stores each new count in the meta group first, and then in the target. A cluster that finds a
+// count in the target that its meta group does not know is a copy, and is fenced for good. The
+// same lease fences an old job owner: it finds the id of its successor, and stops writing.
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { sleep } from '../../ports/backoff.js';
 import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
 import type { Clock } from '../../ports/clock.js';
+import { excerpt, objectIn } from '../format/file-reader.js';
 import { LEASE } from '../format/names.js';
 import type { BackupTuning } from './tuning.js';
 import { isLease, type Lease } from './writers.js';
 
 export interface LeaseOptions {
   readonly place: BackupTarget;
-  /** Random, of this process. */
+  /** The random id of this process. */
   readonly writer: string;
   /** Whether a process of this cluster has written the lease, as a quorum knows it. */
   readonly isOurs: (lease: Lease) => Promise<boolean>;
-  /** As `nextLease`. */
+  /** Resolves with the next lease of this process when a quorum knows it (`nextLease`). */
   readonly next: (before: Lease | null) => Promise<Lease>;
   /** The process that other nodes have heard of as the last writer. */
   readonly heard: () => string | null;
@@ -23,19 +30,16 @@ export interface LeaseOptions {
 
 const NO_ROOM: ReadonlySet<string> = new Set(['disk_full', 'overloaded']);
 
-/**
- * A place that only the original of a cluster writes to. A copy of its data directories, or a cluster that was set
- * back to an earlier time, has the same ids but other changes, and would damage the backup.
- */
+/** A backup target that renews its lease before it writes or deletes a file. */
 export class LeasedTarget implements BackupTarget {
   readonly address: string;
-  /** Another process has written meanwhile, or files were deleted: the place must be looked at again, after `take`. */
+  /** Another process has written meanwhile, or files were deleted: the place must be read again, after `take`. */
   isLost = false;
   readonly #options: LeaseOptions;
   #heldMs = -Infinity;
-  /** The last one of this process. */
+  /** The last lease of this process. */
   #own: Lease | null = null;
-  /** What this process has taken over, until its own lease is there. */
+  /** The lease that this process has taken over, until its own one is in the target. */
   #before: Lease | null = null;
   /** The place had a lease when this process last looked or wrote. */
   #isThere = false;
@@ -71,7 +75,7 @@ export class LeasedTarget implements BackupTarget {
 
   async remove(name: string): Promise<void> {
     await this.keep().catch((error: unknown) => {
-      // Else a full place could never get room again.
+      // Otherwise a full place could never get room again.
       if (this.isLost || !(error instanceof CairnError) || error.code !== 'disk_full') throw error;
     });
     await this.#options.place.remove(name);
@@ -101,7 +105,7 @@ export class LeasedTarget implements BackupTarget {
     await this.#check();
   }
 
-  /** To be called all the time, so that others see the lease. Rejects if it is lost. */
+  /** Renews the lease if that is due. It must be called often, and rejects if the lease is lost. */
   keep(): Promise<void> {
     const { clock, tuning } = this.#options;
     if (!this.isLost && clock.monotonicMs() - this.#heldMs < tuning.beatMs) return Promise.resolve();
@@ -157,10 +161,11 @@ export class LeasedTarget implements BackupTarget {
     for (let last = found; ;) {
       if (!(await isOurs(last))) throw isCopy(place);
       if (last.writer === writer || last.writer === heard()) return last;
-      // What an answer says may be as old as the question.
+      // Measure up to the start of the last read: the lease may have been renewed while it ran.
       if (askedMs - sameSinceMs >= tuning.stillMs) return last;
       await sleep(clock, tuning.beatMs / 10);
-      if (isOver()) throw new CairnError('unavailable', `${place.address}: nobody waits for it any more`);
+      if (isOver())
+        throw new CairnError('unavailable', `${place.address}: the backup was stopped while it waited for the lease`);
       askedMs = clock.monotonicMs();
       const next = await this.#read();
       if (next === null) return null;
@@ -183,15 +188,10 @@ export async function refuseCopy(place: BackupTarget, isOurs: LeaseOptions['isOu
 async function readLease(place: BackupTarget): Promise<Lease | null> {
   const bytes = await place.read(LEASE);
   if (bytes === null) return null;
-  const text = Buffer.from(bytes).toString();
-  try {
-    const lease: unknown = JSON.parse(text);
-    if (isLease(lease)) return lease;
-  } catch {
-    // Reported below.
-  }
-  const found = JSON.stringify(text.slice(0, 100));
-  throw new CairnError('backup_refused', `${place.address}: expected ${LEASE} to name who writes, found ${found}`);
+  const lease: unknown = objectIn(bytes);
+  if (isLease(lease)) return lease;
+  const text = `expected ${LEASE} to name who writes, found ${excerpt(bytes)}`;
+  throw new CairnError('backup_refused', `${place.address}: ${text}`);
 }
 
 function isCopy({ address }: BackupTarget): CairnError {

@@ -27,8 +27,8 @@ export interface Damage {
 }
 
 /**
- * Makes one file of those of an hour, so that a restore reads few. The others stay for a while, as somebody may be
- * reading them (keep.ts). `now`: a revision. Resolves with the last damage that it has found twice.
+ * Merges the incremental files of an hour into one, so that a restore reads few. The others stay for a while, as somebody may be
+ * reading them (retention.ts). `now` is a revision. Resolves with the last damage that it has found twice.
  */
 export async function mergeChanges(options: MergeOptions, now: number, mustEnd: () => boolean): Promise<Damage | null> {
   const { place, clock, tuning } = options;

@@ -1,9 +1,21 @@
+// Retention deletes what `--keep` no longer needs, and must never delete more: not the full backup
+// that later changes follow on, not a file that a restore may be reading, not one that another node
+// is still completing, and nothing because a clock is wrong. `outdated` decides this from the
+// listing alone. `prune` deletes in an order that leaves a valid backup after every step.
 import { bugPlanted } from '../../base/mutations.js';
 import { durationToMs, revisionToMs } from '../../base/times.js';
-import { reachOf, withoutParts, type FullBackup, type ChangesFile } from '../format/names.js';
+import type { BackupTarget } from '../../ports/backup-target.js';
+import {
+  bytesIn,
+  canBeRestored,
+  listBackup,
+  withoutParts,
+  type FullBackup,
+  type ChangesFile,
+} from '../format/names.js';
 
 const DAY_MS = 24 * 3_600_000;
-/** Another node may still copy a base that is not whole. Without its first parts it would be damaged when it is. */
+/** Another node may still be copying an incomplete full backup for so long, and needs its parts. */
 const LONGEST_COPY_MS = 2 * DAY_MS;
 /** Somebody may still read files that are no longer needed. */
 const LONGEST_RESTORE_MS = DAY_MS;
@@ -30,32 +42,7 @@ export function parseKeep(text: string): Keep | null {
   return { everythingMs, steps: steps as Keep['steps'] };
 }
 
-/** A span of revisions of which each can be restored. */
-export interface Restorable {
-  readonly from: number;
-  readonly to: number;
-}
-
-/** In their order. A base without changes behind it is a single revision. */
-export function restorable(bases: readonly FullBackup[], changes: readonly ChangesFile[]): Restorable[] {
-  const spans: { from: number; to: number }[] = [];
-  for (const base of bases) {
-    if (!canBeRestored(base, changes)) continue;
-    const { begun, revision } = base;
-    const to = reachOf(changes, begun);
-    const last = spans.at(-1);
-    if (last !== undefined && revision <= last.to) last.to = Math.max(last.to, to);
-    else spans.push({ from: revision, to });
-  }
-  return spans;
-}
-
-/** Behind an interruption, a base is worth nothing without all changes since it was begun. */
-function canBeRestored({ isWhole, begun, revision }: FullBackup, changes: readonly ChangesFile[]): boolean {
-  return isWhole && (begun === revision || reachOf(changes, begun) >= revision);
-}
-
-/** The bases and files of changes that can go. */
+/** Returns the full backups and incremental files that can be deleted. */
 export function outdated(
   bases: readonly FullBackup[],
   changes: readonly ChangesFile[],
@@ -65,7 +52,7 @@ export function outdated(
   const whole = bases.filter((base) => canBeRestored(base, changes));
   // A restore may have begun when the time to keep was still an earlier one.
   const fromMs = nowMs - everythingMs - LONGEST_RESTORE_MS;
-  // The last base before the time of which everything is kept, as the changes need it.
+  // The changes need the last full backup before the time of which everything is kept.
   const first = whole.findLast(({ revision }) => revisionToMs(revision) <= fromMs) ?? whole[0];
   if (first === undefined) return { bases: [], changes: [] };
   const kept = new Set(whole.filter(({ revision }) => revision >= first.revision));
@@ -92,4 +79,28 @@ export function outdated(
     (file.to <= first.revision && !isNeeded(file)) ||
     (!merged.has(file) && revisionToMs(file.to) <= nowMs - LONGEST_RESTORE_MS);
   return { bases: old, changes: changes.filter(isOld) };
+}
+
+/**
+ * The time from which retention counts back: the newest time in the backup or that of this clock,
+ * whichever is earlier. If either is a day ahead, everything that should be kept would be too old.
+ */
+export function pruningMs(newestMs: number, wallMs: number): number {
+  return bugPlanted('backup-pruned-by-wall-clock') ? wallMs : Math.min(newestMs, wallMs);
+}
+
+/** Deletes outdated files until `mustEnd` says so. Resolves with how much was outdated. */
+export async function prune(
+  target: BackupTarget,
+  keep: Keep,
+  nowMs: number,
+  mustEnd: () => boolean,
+): Promise<{ readonly files: number; readonly bytes: number }> {
+  const { fullBackups, changes } = await listBackup(target);
+  const old = outdated(fullBackups, changes, keep, nowMs);
+  // The file that marks a full backup as complete goes before its parts.
+  const full = old.bases.flatMap(({ lists, parts }) => [...lists, ...parts.map(({ name }) => name)]);
+  const names = [...full, ...old.changes.map(({ name }) => name)];
+  for (const name of names) if (!mustEnd()) await target.remove(name);
+  return { files: names.length, bytes: bytesIn([...old.bases.flatMap(({ parts }) => parts), ...old.changes]) };
 }

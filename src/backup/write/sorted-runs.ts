@@ -15,7 +15,7 @@ export function addKey(keys: ByteWriter, { key, keyStart, keyLength }: Cursor, l
   keys.length += LENGTH_BYTES;
 }
 
-/** Stands at a line of a run. */
+/** Points to one line of a run. */
 class RunCursor {
   readonly keys: Uint8Array;
   keyStart = 0;
@@ -55,7 +55,7 @@ class RunCursor {
 
 /**
  * Merges the lines of runs that begin at one key and have different keys, in the order of the keys. It ends
- * where the first run ends, as that partition may have more keys behind it.
+ * where the first run ends, as that partition may have more keys after it.
  */
 export function joinRuns(runs: readonly SortedRun[]): {
   readonly joined: Uint8Array;

@@ -6,9 +6,9 @@ import { succeedsWithin } from '../../ports/backoff.js';
 import type { BackupTarget } from '../../ports/backup-target.js';
 import type { Clock } from '../../ports/clock.js';
 import { MARKER } from '../format/names.js';
+import { ownerIn } from '../ownership.js';
 import type { BackupOptions, TargetSettings } from '../plan.js';
 import { BACKUP } from '../requests.js';
-import { ownerIn } from '../restore/restore-plan.js';
 
 export interface TargetReachOptions {
   readonly nodeId: string;

@@ -1,42 +1,42 @@
 /** Times and sizes that users have no option for; the simulator makes them tiny. */
 export interface BackupTuning {
-  /** A file has at most the changes of this time. */
+  /** An incremental file has at most the changes of this time. */
   readonly fileMs: number;
-  /** While nothing changes, only so often is there a file that says so. */
+  /** While nothing changes, an empty incremental file is written so often. */
   readonly quietMs: number;
-  /** A file with so many bytes before compression is written at once. */
+  /** An incremental file with so many bytes before compression is written at once. */
   readonly fileBytes: number;
-  /** Of a base, before compression. */
+  /** A part of a full backup has about this size before compression. */
   readonly partBytes: number;
-  /** Keys that are read at once for a base. */
+  /** The main thread reads so many keys at once for a full backup. */
   readonly pageItems: number;
-  /** A base that follows on a whole one is copied with pauses for so long. Old versions stay meanwhile. */
+  /** A full backup that follows a complete one pauses for so long. Old versions stay meanwhile. */
   readonly gentleMs: number;
-  /** Old versions are kept for so long until they are in the backup, */
+  /** Old versions that are not in the backup yet are kept for at most so long. */
   readonly historyMs: number;
-  /** while so much of the disk is free. */
+  /** They are kept only while so much of the disk is free. */
   readonly leastFreeBytes: number;
-  /** Between two looks at how far the backup has got. */
+  /** Each node asks the job owner so often how far the backup has got. */
   readonly historyLookMs: number;
-  /** Until a write to the place that has failed is tried again. */
+  /** A failed write to the target is retried after this pause. */
   readonly pauseMs: number;
-  /** A backup that has not read further for so long has trouble. */
+  /** A backup that has not read further for so long is failing. */
   readonly stalledMs: number;
-  /** Until a run that could not go on begins again. */
+  /** A failed attempt, and the search for a better job owner, are repeated after this pause. */
   readonly againMs: number;
-  /** Until a file that is missing or damaged is read again: only then it counts as lost. Longer than `beatMs`. */
+  /** A bad file counts as lost if it is still bad after this time. It must exceed `beatMs`. */
   readonly doubtMs: number;
-  /** Between two looks at what is too old or can be merged. */
+  /** Retention, merging and the integrity check run so often. */
   readonly tidyMs: number;
-  /** Between two looks at whether the files that are written once are still there. */
+  /** The marker and the settings file are checked so often, and written again if they are gone. */
   readonly onceMs: number;
-  /** The changes of so much time become one file when they are older than that, */
+  /** The incremental files of so much time are merged when they are older than that. */
   readonly mergeMs: number;
-  /** or several files of this size at most, compressed. */
+  /** A merged file has at most this size, compressed. */
   readonly mergedBytes: number;
-  /** Whoever writes to a place says so at least so often, */
+  /** The writer renews its lease at least so often. */
   readonly beatMs: number;
-  /** and has ended when nothing was said for so long. */
+  /** A lease that has not been renewed for so long has expired. */
   readonly stillMs: number;
 }
 

@@ -16,7 +16,7 @@ export interface S3Settings {
   readonly accessKeyId?: string | undefined;
   readonly secretAccessKey?: string | undefined;
   readonly sessionToken?: string | undefined;
-  /** Of the profile, only the keys, `region` and the `endpoint_url` in `~/.aws/config` count. */
+  /** Only the profile's keys, `region` and the `endpoint_url` in `~/.aws/config` count. */
   readonly hasBasicProfile?: boolean | undefined;
 }
 
@@ -55,7 +55,7 @@ export class AwsProfile {
     this.#config = parseSection(this.#configText, titles);
   }
 
-  /** In the order of AWS's tools. Throws `configuration` instead of falling back to Amazon. */
+  /** Looks in the same order as AWS's tools. Throws `configuration` instead of falling back to Amazon. */
   endpoint(): string | undefined {
     const { AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, AWS_IGNORE_CONFIGURED_ENDPOINT_URLS } = this.#environment;
     if (this.#isBasic) return AWS_ENDPOINT_URL_S3 || AWS_ENDPOINT_URL || this.#config.get('endpoint_url');
@@ -66,7 +66,7 @@ export class AwsProfile {
       AWS_ENDPOINT_URL ||
       this.#services()?.get('s3.endpoint_url') ||
       this.#setting('endpoint_url') ||
-      // Where a plugin of AWS's command line reads it.
+      // A plugin of AWS's command line reads it here.
       this.#setting('s3.endpoint_url')
     );
   }
@@ -94,7 +94,7 @@ export class AwsProfile {
     ];
   }
 
-  /** Keys in the files then serve only to get those of the role. */
+  /** With a role, the keys in the files serve only to get the role's credentials. */
   get hasRole(): boolean {
     return this.#setting('role_arn') !== undefined;
   }

@@ -6,12 +6,12 @@ import type { Compressor } from '../../ports/backup-target.js';
 const gzip = promisify<Uint8Array, zlib.ZlibOptions, Uint8Array>(zlib.gzip);
 const gunzip = promisify<Uint8Array, zlib.ZlibOptions, Uint8Array>(zlib.gunzip);
 
-/** A file of a backup has at most some 32 MiB. A few bytes from a stranger could become many gigabytes. */
+/** A file of a backup has at most some 32 MiB. A few crafted bytes could unpack to many gigabytes. */
 const LARGEST_BYTES = 1 << 30;
-/** The event loop turns for each chunk of the result. Node's own 16 KiB took 2 to 6 times as long. */
+/** The event loop turns for each chunk of the result. Node's default of 16 KiB is several times slower. */
 const CHUNK_BYTES = 256 << 10;
 
-/** For a worker, which has nothing else to do. The result has memory of its own, in one piece. */
+/** Blocks, so it is for workers only. The result has memory of its own, in one piece. */
 export function gzipNow(bytes: Uint8Array): Uint8Array {
   return zlib.gzipSync(bytes, { level: 1, chunkSize: (bytes.length >> 1) + CHUNK_BYTES });
 }

@@ -5,7 +5,7 @@ const NAME = new RegExp(`^${PART}(?:/${PART})*$`);
 const PREFIX = new RegExp(`^(?:${PART}(?:/${PART})*/?)?$`);
 const LONGEST = 250;
 
-/** Only such names are listed. No part begins with a dot, so a name can't lead out of its place. */
+/** Only such names are listed. No part begins with a dot, so a name can't lead out of the backup target. */
 export function isFileName(name: string): boolean {
   return name.length <= LONGEST && NAME.test(name);
 }
@@ -15,7 +15,7 @@ export function checkFileName(name: string): void {
   if (!isFileName(name)) throw wrongName('file name', name);
 }
 
-/** What names may begin with. Throws `invalid_request`. */
+/** Checks the prefix of a listing. Throws `invalid_request`. */
 export function checkPrefix(prefix: string): void {
   if (prefix.length > LONGEST || !PREFIX.test(prefix)) throw wrongName('prefix', prefix);
 }

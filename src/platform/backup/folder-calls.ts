@@ -12,7 +12,7 @@ const LIMIT_MS = 60_000;
 export class FolderCalls {
   readonly #folder: string;
   readonly #clock: Clock;
-  /** What starts each of them, and what sets its time limit again. */
+  /** Maps the function that starts a waiting call to the one that resets its time limit. */
   readonly #waiting = new Map<() => void, () => void>();
   #running = 0;
 

@@ -1,3 +1,7 @@
+// A backup target in a folder must behave like an object store: a file is complete or absent, and
+// it is durable when the write resolves, also on NFS and after a crash. So each file is written
+// under a temporary name, synced, and then renamed, or linked if it must be new. A mount that is
+// missing looks like an empty folder, so a write also checks that the folder is still the same.
 import { randomUUID } from 'node:crypto';
 import { constants, type Dirent } from 'node:fs';
 import fs from 'node:fs/promises';
@@ -9,13 +13,13 @@ import { checkFileName, checkPrefix, isFileName } from './file-name.js';
 import { FolderCalls } from './folder-calls.js';
 import { folderError } from './folder-error.js';
 
-/** Of files that are being written. They lie in the folder itself. */
+/** The prefix of files that are being written. They lie in the top folder. */
 const TEMPORARY = '.cairn-part-';
 const OLD_MS = 24 * 3_600_000;
 /** The umask decides about the group. Others may never read a backup. */
 const [FILE_MODE, FOLDER_MODE] = [0o660, 0o770];
 const ATTEMPTS = 3;
-/** Of a file that is read. Each one counts as progress. */
+/** A file is read in pieces of this size, and each one counts as progress. */
 const PIECE_BYTES = 256 << 10;
 
 /** A folder that all nodes mount. Works on a local disk and on NFS. */
@@ -116,12 +120,12 @@ export class FolderTarget implements BackupTarget {
     throw new CairnError('unavailable', text);
   }
 
-  /** As `#locate`, but makes the file's folder if there is none. */
+  /** Returns the path of a file, and makes its folder if there is none. */
   async #makeFolder(root: string, name: string): Promise<string> {
     const file = await unlessMissing(this.#locate(root, name));
     if (file !== null) return file;
     const folder = await this.#makeFolder(root, path.dirname(name));
-    // Recursive, as then it may be there already.
+    // With `recursive`, it is no error if another node has just made the folder.
     await fs.mkdir(folder, { recursive: true, mode: FOLDER_MODE });
     return await this.#locate(root, name);
   }
@@ -137,7 +141,7 @@ export class FolderTarget implements BackupTarget {
     const temporary = path.join(root, `${TEMPORARY}${randomUUID()}`);
     try {
       const writtenMs = await writeWhole(temporary, bytes, progress);
-      const folderId = await this.#lookAround(root, writtenMs);
+      const folderId = await this.#checkMount(root, writtenMs);
       const result = await this.#give(root, name, (file) => give(temporary, file));
       await syncFolders(root, path.join(root, name));
       this.#folderId = folderId;
@@ -163,13 +167,13 @@ export class FolderTarget implements BackupTarget {
    * Finds a missing mount, and removes old temporary files. `nowMs` is by the clock that gives files their
    * times, which may be that of a server. Resolves with the identity of the folder.
    */
-  async #lookAround(root: string, nowMs: number): Promise<string> {
+  async #checkMount(root: string, nowMs: number): Promise<string> {
     const { dev, ino } = await fs.stat(root, { bigint: true });
     const folderId = `${dev}:${ino}`;
     const names = await fs.readdir(root);
     const temporary = names.filter((name) => name.startsWith(TEMPORARY));
     if (this.#folderId !== '' && this.#folderId !== folderId && temporary.length === names.length) {
-      const text = `folder ${this.address}: expected the files of before, found another, empty folder; is it still mounted?`;
+      const text = `folder ${this.address}: expected the files that were written before, found another, empty folder; is it still mounted?`;
       throw new CairnError('unavailable', text);
     }
     for (const name of temporary) {
@@ -238,7 +242,7 @@ async function linkNew(from: string, to: string): Promise<boolean> {
   }
 }
 
-/** Up to the root, as another node may have made them and ended before it could do this. */
+/** Syncs all folders up to the root: another node may have made them and crashed before its sync. */
 async function syncFolders(root: string, file: string): Promise<void> {
   for (let folder = path.dirname(file); ; folder = path.dirname(folder)) {
     await syncFolder(folder);

@@ -20,7 +20,7 @@ export function locate(given: S3Location, profile: AwsProfile): S3Location {
   return { endpoint, region: given.region || profile.region, addressing };
 }
 
-/** Amazon's if there is no other. */
+/** Returns Amazon's endpoint if the location names none. */
 export function endpointOf({ endpoint, region = DEFAULT_REGION }: S3Location): string {
   return endpoint?.replace(/\/+$/, '') ?? `https://s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
 }
@@ -48,11 +48,11 @@ function checkEndpoint(endpoint: string): void {
   throw wrongTarget('an endpoint such as https://minio.example:9000, without credentials and options', shown(endpoint));
 }
 
-/** People write credentials before an @. */
+/** Quotes an address for a message, and hides the credentials that may stand before an @. */
 export function shown(address: string): string {
   return JSON.stringify(address.replace(/^([a-z0-9+.-]*:?\/*).*@/i, '$1(hidden)@'));
 }
 
 export function wrongTarget(expected: string, found: string): CairnError {
-  return new CairnError('configuration', `place of a backup: expected ${expected}, found ${found}`);
+  return new CairnError('configuration', `backup target: expected ${expected}, found ${found}`);
 }

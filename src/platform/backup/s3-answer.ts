@@ -1,4 +1,4 @@
-/** What a store answered, and how its XML is read. */
+/** The HTTP response of a store. */
 export interface S3Answer {
   readonly status: number;
   readonly headers: Headers;
@@ -7,7 +7,7 @@ export interface S3Answer {
 
 export interface Listing {
   readonly objects: readonly { readonly key: string; readonly bytes: number }[];
-  /** Asks for what comes behind; null at the end. */
+  /** Requests the next page; null at the end. */
   readonly continuationToken: string | null;
 }
 
@@ -36,7 +36,7 @@ export function parseListing(xml: string): Listing | null {
   if (objects.some(({ key, bytes }) => key === '' || !Number.isSafeInteger(bytes))) return null;
   const hasMore = elementText(xml, 'IsTruncated') === 'true';
   const continuationToken = elementText(xml, 'NextContinuationToken');
-  // A store of the first version of this call would give its first page again and again.
+  // A store that knows only ListObjects V1 would give its first page again and again.
   if (hasMore && continuationToken === null) return null;
   return { objects, continuationToken: hasMore ? continuationToken : null };
 }

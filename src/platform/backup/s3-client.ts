@@ -7,11 +7,11 @@ import type { Random } from '../../ports/random.js';
 import { bucketUrl, DEFAULT_REGION, type S3Location } from './s3-address.js';
 import type { S3Answer } from './s3-answer.js';
 import type { CredentialSource, S3Credentials } from './s3-credentials.js';
-import { isPassing, s3Error, type S3Target } from './s3-error.js';
+import { isTransient, s3Error, type S3ErrorContext } from './s3-error.js';
 
 /** Without a region, the one that the endpoint names counts, or `us-east-1`. */
 export interface S3ClientOptions extends S3Location {
-  /** For people, such as `s3://bucket/prefix`. */
+  /** Names the target in messages, such as `s3://bucket/prefix`. */
   readonly address: string;
   readonly bucket: string;
   readonly credentials: CredentialSource;
@@ -21,7 +21,7 @@ export interface S3ClientOptions extends S3Location {
 
 export interface S3Request {
   readonly method: 'GET' | 'PUT' | 'DELETE';
-  /** Empty for the bucket itself. */
+  /** The key is empty for a request about the bucket itself. */
   readonly key: string;
   readonly query?: Readonly<Record<string, string>>;
   readonly headers?: Readonly<Record<string, string>>;
@@ -29,7 +29,7 @@ export interface S3Request {
 }
 
 const ATTEMPTS = 5;
-/** Of answers to credentials that are unknown or have expired, and to some other requests. */
+/** A store answers unknown or expired credentials with one of these statuses. */
 const REFUSED: ReadonlySet<number> = new Set([400, 401, 403]);
 const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [200, 5000];
 const MAX_HIDDEN_SECRETS = 30;
@@ -37,13 +37,13 @@ const ANSWER_MS = 30_000;
 /** 100 kB/s. A slower connection can't keep up with a backup. */
 const SLOWEST_BYTES_PER_MS = 100;
 
-/** Signs requests to one bucket, sends them, and repeats them while the failure may pass. */
+/** Signs requests to one bucket, sends them, and repeats them after a transient failure. */
 export class S3Client {
   readonly #options: S3ClientOptions;
   readonly #base: string;
   readonly #isAmazon: boolean;
   readonly #region: string | undefined;
-  readonly #target: S3Target;
+  readonly #target: S3ErrorContext;
   readonly #signingKeys = new Map<string, ArrayBuffer>();
 
   constructor(options: S3ClientOptions) {
@@ -75,7 +75,7 @@ export class S3Client {
       });
       if (answer !== null) {
         if (failures < ATTEMPTS && REFUSED.has(answer.status) && (await credentials.renew(used))) continue;
-        if (failures === ATTEMPTS || !isPassing(answer)) return answer;
+        if (failures === ATTEMPTS || !isTransient(answer)) return answer;
       }
       await sleep(clock, backOffMs(random, FIRST_PAUSE_MS, LAST_PAUSE_MS, failures));
     }
@@ -161,7 +161,7 @@ function secretsOf({ accessKeyId, secretAccessKey, sessionToken = '' }: S3Creden
   return [secretAccessKey, sessionToken, accessKeyId].filter((text) => text.length > 3);
 }
 
-/** On libuv's pool. */
+/** Runs on libuv's pool. */
 async function sha256(bytes: Uint8Array): Promise<Buffer> {
   return Buffer.from(await crypto.subtle.digest('SHA-256', bytes));
 }

@@ -13,9 +13,9 @@ export interface S3Credentials {
 
 /** Both calls reject with `unavailable`. */
 export interface CredentialSource {
-  /** Those for the next request. */
+  /** Resolves with the credentials for the next request. */
   current(): Promise<S3Credentials>;
-  /** After the store has refused a request. Resolves with whether there are others than `used`. */
+  /** Is called after the store has refused `used`. Resolves with whether there are new credentials. */
   renew(used: S3Credentials): Promise<boolean>;
 }
 
@@ -28,7 +28,7 @@ const RENEWAL_PAUSE_MS = 10_000;
 const SILENT = { debug(): void {}, info(): void {}, warn(): void {}, error(): void {} };
 
 /**
- * The credentials of a place: keys from its settings, the variables or `~/.aws`, or else what AWS's providers find.
+ * The credentials of a backup target: keys from its settings, the variables or `~/.aws`, or else what AWS's providers find.
  * These know roles, single sign-on, `credential_process`, containers and EC2, and renew credentials before they
  * expire. They are loaded when the first request needs them, and read their own variables from `process.env`.
  */
@@ -55,7 +55,7 @@ export class AwsCredentials implements CredentialSource {
     try {
       return await this.#ask((this.#provider ??= this.#newProvider()));
     } catch (error) {
-      // The operator may have mended the profile, or put keys there.
+      // The operator may have corrected the profile, or put keys there.
       if (!this.#hasProvided) this.#provider = null;
       this.#readKeys();
       if (this.#keys === null) throw error;
@@ -85,7 +85,7 @@ export class AwsCredentials implements CredentialSource {
     try {
       this.#keys = keysOf(this.#settings, new AwsProfile(this.#environment, this.#settings));
     } catch (error) {
-      // One may be writing the file.
+      // A tool may be writing the file right now.
       if (!(error instanceof CairnError)) throw error;
     }
   }

@@ -2,19 +2,19 @@ import { CairnError } from '../../base/errors.js';
 import { elementText, type S3Answer } from './s3-answer.js';
 
 /** What the error of a store is about. */
-export interface S3Target {
-  /** For people, such as `s3://bucket/prefix`. */
+export interface S3ErrorContext {
+  /** Names the target in messages, such as `s3://bucket/prefix`. */
   readonly address: string;
   readonly bucket: string;
-  /** For which the requests are signed. */
+  /** The region for which the requests are signed. */
   region: string;
-  /** Must not appear in any text. */
+  /** These must not appear in any message. */
   readonly secrets: string[];
 }
 
-const PASSING_STATUS: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
+const TRANSIENT_STATUS: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
 /** `ConditionalRequestConflict`: somebody else writes the same name now. */
-const PASSING_CODES: ReadonlySet<string> = new Set([
+const TRANSIENT_CODES: ReadonlySet<string> = new Set([
   'RequestTimeout',
   'ConditionalRequestConflict',
   'OperationAborted',
@@ -25,25 +25,25 @@ export function errorCode({ body }: S3Answer): string {
 }
 
 /** Whether the same request may succeed soon. */
-export function isPassing(answer: S3Answer): boolean {
-  return PASSING_STATUS.has(answer.status) || (answer.status >= 400 && PASSING_CODES.has(errorCode(answer)));
+export function isTransient(answer: S3Answer): boolean {
+  return TRANSIENT_STATUS.has(answer.status) || (answer.status >= 400 && TRANSIENT_CODES.has(errorCode(answer)));
 }
 
 /**
  * `disk_full` or `unavailable`, with what the operator can do about it. `nowMs` is by the clock of this node.
  * The extra `mayPass` says whether it is worth trying again.
  */
-export function s3Error(target: S3Target, answer: S3Answer, nowMs: number): CairnError {
+export function s3Error(target: S3ErrorContext, answer: S3Answer, nowMs: number): CairnError {
   const { status, body } = answer;
   const code = errorCode(answer);
   const said = [`status ${status}`, code, elementText(Buffer.from(body).toString(), 'Message') ?? ''];
   const found = hideSecrets(said.filter((text) => text !== '').join(', '), target.secrets);
   const isFull = status === 507 || /Full|Quota/.test(code);
   const text = `${target.address}: expected ${isFull ? 'free space' : expectation(target, answer, code, nowMs)}, found ${found}`;
-  return new CairnError(isFull ? 'disk_full' : 'unavailable', text, { extra: { mayPass: isPassing(answer) } });
+  return new CairnError(isFull ? 'disk_full' : 'unavailable', text, { extra: { mayPass: isTransient(answer) } });
 }
 
-function expectation({ bucket, region }: S3Target, answer: S3Answer, code: string, nowMs: number): string {
+function expectation({ bucket, region }: S3ErrorContext, answer: S3Answer, code: string, nowMs: number): string {
   const rightRegion =
     answer.headers.get('x-amz-bucket-region') ?? elementText(Buffer.from(answer.body).toString(), 'Region');
   if (rightRegion !== null && rightRegion !== region) return `region ${rightRegion} to be given, not ${region}`;

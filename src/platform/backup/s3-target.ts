@@ -13,7 +13,7 @@ const WRITER = 'x-amz-meta-cairn-writer';
 const NOT_IMPLEMENTED = 501;
 
 export interface S3TargetOptions extends Omit<S3ClientOptions, 'address'> {
-  /** Of the keys in the bucket, without a slash at its ends. May be empty. */
+  /** The prefix of the keys in the bucket, without a slash at either end. It may be empty. */
   readonly prefix: string;
 }
 
@@ -22,7 +22,7 @@ export class S3Target implements BackupTarget {
   readonly address: string;
   readonly endpoint: string;
   readonly #client: S3Client;
-  /** Of all keys; empty or with a slash at its end. */
+  /** All keys begin with this. It is empty or ends with a slash. */
   readonly #folder: string;
 
   constructor(options: S3TargetOptions) {

@@ -121,7 +121,6 @@ export class BackingUp {
           tuning: BACKUP_TUNING,
           logger: SILENT_LOGGER,
         });
-        run.noteSettings();
         machine.events.arrive(() => {
           if (!machine.disk.isOff) run.run().catch((error: unknown) => scheduler.fail(error));
         });

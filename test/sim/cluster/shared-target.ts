@@ -1,4 +1,4 @@
-import { restorable, type Restorable } from '../../../src/backup/write/retention.js';
+import { restorable, type Restorable } from '../../../src/backup/format/names.js';
 import { fullBackupsOf, changesOf, LEASE, withoutParts } from '../../../src/backup/format/names.js';
 import type { BackupTuning } from '../../../src/backup/write/tuning.js';
 import type { Prng } from '../../../src/base/prng.js';

@@ -21,8 +21,8 @@ export interface BackupTargetOptions {
 
 export function addTargetOptions(command: Command): Command {
   return command
-    .addOption(new Option('--s3-endpoint <url>', 'for s3:// places that are not in Amazon S3'))
-    .addOption(new Option('--s3-region <name>', 'of the bucket of an s3:// place'))
+    .addOption(new Option('--s3-endpoint <url>', 'for s3:// targets that are not in Amazon S3'))
+    .addOption(new Option('--s3-region <name>', 'region of the bucket of an s3:// target'))
     .addOption(
       new Option('--s3-addressing <style>', 'virtual: the host name has the bucket').choices(['path', 'virtual']),
     );
@@ -56,7 +56,7 @@ export function locationForNodes({ environment }: Terminal, address: string, opt
   return found.endpoint === undefined ? given : found;
 }
 
-/** With the store, as the same bucket name may exist in several. */
+/** Names the store too, as the same bucket name may exist in several. */
 export function targetText({ address, endpoint }: Pick<BackupTarget, 'address' | 'endpoint'>): string {
   return endpoint === undefined ? address : `${address} at ${endpoint}`;
 }

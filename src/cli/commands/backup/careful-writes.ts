@@ -2,7 +2,7 @@ import { compareBytes } from '../../../base/bytes.js';
 import { ClientError, ConflictError } from '../../../client/errors.js';
 import type { BatchOperation, BatchResult, CairnClient, Key } from '../../../client/index.js';
 
-/** Names of keys that are told; the others are only counted. */
+/** So many keys are named in the output. The others are only counted. */
 const MAX_NAMES = 5;
 
 /** How many keys, and the first of them in their order. */
@@ -22,14 +22,14 @@ export class KeyCount {
 }
 
 type Kind = 'written' | 'deleted' | 'same' | 'changed';
-type Put = Extract<BatchOperation, { readonly bytes: Uint8Array }>;
+export type Put = Extract<BatchOperation, { readonly bytes: Uint8Array }>;
 
 export interface CarefulOptions {
   /** What has a higher revision was written by others since the restore began. */
   readonly beganAt: number;
-  /** Only count. */
+  /** A dry run only counts. */
   readonly isDry: boolean;
-  /** For a dry run: the error that a write would end with. */
+  /** Tells a dry run the error that a write would end with. */
   readonly foresee?: ((put: Put) => Promise<ClientError | null>) | undefined;
 }
 
@@ -37,7 +37,7 @@ export interface CarefulOptions {
 export class CarefulWrites implements Pick<CairnClient, 'batch'> {
   readonly written = new KeyCount();
   readonly deleted = new KeyCount();
-  /** They have the value already. */
+  /** These keys have the value already. */
   readonly same = new KeyCount();
   /** Others have changed them meanwhile, so they stay as they are. */
   readonly changed = new KeyCount();
@@ -50,7 +50,7 @@ export class CarefulWrites implements Pick<CairnClient, 'batch'> {
     this.#options = options;
   }
 
-  /** To be called before `batch`. `nowRevision`: that of the key in the cluster, or 0. */
+  /** Must be called before `batch`, with the key's revision in the cluster, or 0 if it is absent. */
   expect(operation: BatchOperation, nowRevision: number): void {
     this.#nowRevisions.set(operation, nowRevision);
   }
@@ -81,34 +81,30 @@ export class CarefulWrites implements Pick<CairnClient, 'batch'> {
       return 'deleted';
     }
     const { put, bytes, ...options } = operation as Put;
-    if (ifRevision !== 0 && (await this.#has(operation as Put))) return 'same';
+    if (ifRevision !== 0 && isSameValue(await this.#client.getRaw(put), operation as Put)) return 'same';
     if (isDry) {
       if (ifRevision === 0 && (await this.#hasChanged(put))) return 'changed';
       const refusal = await foresee?.(operation as Put);
       if (refusal) throw refusal;
       return 'written';
     }
-    // For an absent key: others may have deleted it since the restore began.
+    // Others may have deleted an absent key since the restore began.
     const condition = ifRevision === 0 ? { ifUnchangedSince: this.#options.beganAt } : { ifRevision };
     await this.#client.putRaw(put, bytes, { ...options, ...condition });
     return 'written';
   }
 
-  /** For an absent key. Its newest version says whether somebody has deleted it since the restore began. */
+  /** The newest version of an absent key says whether somebody has deleted it since the restore began. */
   async #hasChanged(key: Key): Promise<boolean> {
     for await (const { revision } of this.#client.versionsRaw(key, { limit: 1 })) {
       return revision > this.#options.beganAt;
     }
     return false;
   }
+}
 
-  async #has({ put, bytes, contentType, expiresAt }: Put): Promise<boolean> {
-    const entry = await this.#client.getRaw(put);
-    return (
-      entry !== null &&
-      entry.contentType === contentType &&
-      entry.expiresAt?.getTime() === expiresAt?.getTime() &&
-      compareBytes(entry.bytes, bytes) === 0
-    );
-  }
+/** Compares content type, expiry and bytes. The revisions may differ. */
+export function isSameValue(a: Omit<Put, 'put'> | null, b: Omit<Put, 'put'>): boolean {
+  if (a === null || a.contentType !== b.contentType || a.expiresAt?.getTime() !== b.expiresAt?.getTime()) return false;
+  return compareBytes(a.bytes, b.bytes) === 0;
 }

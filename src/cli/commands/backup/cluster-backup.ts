@@ -18,7 +18,7 @@ type StartOptions = ManagementOptions &
 
 interface Status {
   readonly address: string | null;
-  /** Earlier versions do not say these two. */
+  /** Release 21ecdda does not send `endpoint`. */
   readonly endpoint?: string;
   readonly node?: string | null;
   readonly state: 'starting' | 'copying' | 'following' | 'trouble';
@@ -28,7 +28,7 @@ interface Status {
 }
 
 const PATH = '/api/v1/backup';
-/** To reach a store that is far away, and its retries. */
+/** The start has this long to reach a distant store, retries included. */
 const START_MS = 30_000;
 /** What a node without keys says; the second text is that of release 21ecdda. */
 const NO_KEYS = /expected credentials for S3|credentials.* found no access key id/;
@@ -37,12 +37,16 @@ const NO_KEYS = /expected credentials for S3|credentials.* found no access key i
 export function addClusterBackup(backup: Command, terminal: Terminal): void {
   const add = (name: string, description: string, timeoutMs?: number): Command =>
     addManagementOptions(backup.command(name).description(description), { timeoutMs });
-  addTargetOptions(add('start <place>', 'from now on the cluster copies all that is written there', START_MS))
-    .option('--keep <times>', 'every second of 7 days, then a base for each of 4 weeks and 12 months', DEFAULT_KEEP)
-    .option('--base-every <duration>', 'time between two whole copies', '1d')
+  addTargetOptions(add('start <target>', 'from now on the cluster copies all that is written there', START_MS))
+    .option(
+      '--keep <times>',
+      'every second of 7 days, then a full backup for each of 4 weeks and 12 months',
+      DEFAULT_KEEP,
+    )
+    .option('--base-every <duration>', 'time between two full backups', '1d')
     .option('--access-key-id <id>', 'without it, each node takes its own variables, ~/.aws or role')
     .option('--secret-key-file <file>', 'file with the secret of that key; all nodes store it unencrypted')
-    .action((place: string, options: StartOptions) => start(terminal, place, options));
+    .action((target: string, options: StartOptions) => start(terminal, target, options));
   add('status', 'show up to which second everything can be restored; fails without a backup or with trouble').action(
     async (options: ManagementOptions) => {
       const status = await callManagement<Status>(options, 'GET', PATH);
@@ -58,11 +62,11 @@ export function addClusterBackup(backup: Command, terminal: Terminal): void {
   });
 }
 
-async function start(terminal: Terminal, place: string, options: StartOptions): Promise<void> {
+async function start(terminal: Terminal, target: string, options: StartOptions): Promise<void> {
   const { keep, baseEvery, accessKeyId, secretKeyFile } = options;
   const secretAccessKey = secretKeyFile === undefined ? undefined : readToken(secretKeyFile, '--secret-key-file');
   // A node has another working directory.
-  const address = /^[a-z0-9]+:\/\//i.test(place) ? place : path.resolve(place);
+  const address = /^[a-z0-9]+:\/\//i.test(target) ? target : path.resolve(target);
   const location = locationForNodes(terminal, address, options);
   const addressing = options.s3Addressing ?? (await styleOfProfile(terminal, options, location.addressing));
   const wanted = { address, keep, baseEvery, ...location, addressing, accessKeyId, secretAccessKey };
@@ -103,10 +107,10 @@ async function show(terminal: Terminal, { output }: ManagementOptions, status: S
 
 function describe({ address, endpoint, node, state, restorableUntil, copiedKeys, trouble }: Status): string {
   if (address === null) return 'there is no backup; `cairn backup start` begins one';
-  // The node that keeps the backup may have just begun to look at what is there.
+  // The job owner may have just begun to read the target.
   const nothing = state === 'copying' ? 'nothing can be restored yet' : 'it is not known yet what can be restored';
   const reach = restorableUntil === null ? nothing : `everything up to ${restorableUntil} can be restored`;
-  const work = state === 'copying' ? `; ${copiedKeys} keys of a new base are copied` : '';
+  const work = state === 'copying' ? `; ${copiedKeys} keys of a new full backup are copied` : '';
   const where = typeof node === 'string' ? ` on node ${node}` : '';
   const store = endpoint === undefined ? '' : `\nendpoint: ${endpoint}`;
   return `${address}: ${reach}${work}${store}${trouble === null ? '' : `\ntrouble${where}: ${trouble}`}`;

@@ -5,14 +5,13 @@ import { keyAfter, successorOfPrefix } from '../../../reads/user-keys.js';
 
 const KEYS_AT_ONCE = 10_000;
 
-/** For calls of the client. */
-export function rangeOf({ start, end }: KeySpan): Pick<CountOptions, 'startKey' | 'endKey'> {
+function rangeOf({ start, end }: KeySpan): Pick<CountOptions, 'startKey' | 'endKey'> {
   return { ...(start.length === 0 ? {} : { startKey: start }), ...(end === null ? {} : { endKey: end }) };
 }
 
 /**
- * The keys of a cluster in their order. Each part shows another instant, as a restore may take longer
- * than nodes keep the history of one.
+ * The keys of a cluster in their order. Each page has its own read timestamp, as a restore may take longer
+ * than nodes keep old versions.
  */
 export async function* presentKeys(
   client: Pick<CairnClient, 'rangeKeys'>,

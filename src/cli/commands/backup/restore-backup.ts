@@ -1,6 +1,11 @@
+// Point-in-time recovery writes a past state of a backup into a cluster that may be serving
+// clients. It needs nothing but the client protocol: the command reads the files itself, compares
+// them with the keys that are there now, and writes each difference as a compare-and-swap, so that
+// it never overwrites what a client has written meanwhile. Running it again continues it.
 import { PastState, type KeySpan } from '../../../backup/restore/past-state.js';
 import { settingsAt, type PastSettings } from '../../../backup/restore/past-settings.js';
-import { clusterOf, planRestore, type RestoreTarget } from '../../../backup/restore/restore-plan.js';
+import { clusterOf } from '../../../backup/ownership.js';
+import { planRestore, type RestoreTarget } from '../../../backup/restore/restore-plan.js';
 import type { CairnClient } from '../../../client/index.js';
 import { NodeClock } from '../../../platform/node-clock.js';
 import { commandName } from '../../command-name.js';
@@ -33,10 +38,10 @@ export type RestoreBackupOptions = BackupTargetOptions &
     readonly prefix?: string;
     readonly all?: true;
     readonly dryRun?: true;
-    /** False with --no-schemas. */
+    /** This is false with --no-schemas. */
     readonly schemas: boolean;
     readonly withUsers?: true;
-    /** The clients' ports are named, and these are not. They could belong to another cluster. */
+    /** The ports left at their default beside --endpoints. They could belong to another cluster. */
     readonly unnamed: readonly ('http' | 'management')[];
   };
 
@@ -46,6 +51,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
   if (prefix !== undefined && options.all === true) throw new UsageError('expected --prefix or --all, found both');
   if (prefix === '') throw new UsageError('expected a prefix, found an empty one; --all restores everything');
   if (prefix !== undefined && withUsers) throw new UsageError('expected no --with-users with --prefix');
+  const tell = (text: string): void => say(terminal, text);
   const source = openBackup(terminal, name, options);
   const backupCluster = await clusterOf(source.place);
   const plan = await planRestore(source.place, options.to);
@@ -64,13 +70,10 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     }
     if (hasSchemas && !isDry) await checkSchemaPort(options);
     if (withUsers && !isDry) await checkUsersPort(options);
-    say(
-      terminal,
-      `restoring ${targetText(source.place)} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`,
-    );
+    tell(`restoring ${targetText(source.place)} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`);
     const span = spanOf(prefix);
     const beganAt = isNew ? null : await revisionNow(client, span.start);
-    const place = retryingTarget(source.place, new NodeClock({ keepsAlive: true }), (text) => say(terminal, text));
+    const place = retryingTarget(source.place, new NodeClock({ keepsAlive: true }), tell);
     const open = (keys: KeySpan): Promise<PastState> => PastState.open(plan, { ...source, place }, keys);
     const isSameCluster = (await client.connect()).clusterId === backupCluster;
     if (!isDry) await checkRestoreRights(client, { span, beganAt, isSameCluster, setsSchemas: hasSchemas, open });
@@ -83,24 +86,17 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     const gate = gateOf(terminal, settings, options);
     const forgetSignals = beforeEndBySignal(async () => {
       progress.stop();
-      if (!isDry) say(terminal, `stopped before the end. ${again}`);
+      if (!isDry) tell(`stopped before the end. ${again}`);
       await gate.interrupt().catch(() => sayRelaxed(terminal, gate));
     });
     // Today's schemas may refuse values of the past, after other keys were deleted.
-    if (hasSchemas && !isDry && !isNew) await relaxOtherSchemas(settings, options, (text) => say(terminal, text));
+    if (hasSchemas && !isDry && !isNew) await relaxOtherSchemas(settings, options, tell);
     let result: Written;
     try {
-      result = await writePast(client, past, {
-        beganAt,
-        isSameCluster,
-        isDry,
-        gate,
-        progress,
-        say: (text) => say(terminal, text),
-      });
+      result = await writePast(client, past, { beganAt, isSameCluster, isDry, gate, progress, say: tell });
       await gate.close();
       if (hasSchemas && !isDry) await setSchemas(settings, options);
-      if (hasSchemas && !isDry && !isNew) await removeLaterSchemas(settings, options, (text) => say(terminal, text));
+      if (hasSchemas && !isDry && !isNew) await removeLaterSchemas(settings, options, tell);
       if (withUsers && !isDry) await setUsers(settings, options);
     } catch (error) {
       // Clients go on, and must not write what fits no schema.
@@ -115,18 +111,17 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     if (prefix !== undefined) await gate.sayWhichWarn(prefix);
     if (withUsers && !isDry && !(await isAuthenticationOn(options))) {
       const remedy = `\`${commandName(terminal.environment)} auth enable\` turns it on`;
-      say(terminal, `the users are restored, but authentication is off, so their rights protect nothing; ${remedy}`);
+      tell(`the users are restored, but authentication is off, so their rights protect nothing; ${remedy}`);
     }
     if (isDry) {
       const prefixes = settings.schemas.map(({ prefix }) => prefix).join(', ');
       const change = removesAll ? 'remove all schemas' : `set the schemas of that time, and remove others: ${prefixes}`;
-      if (hasSchemas) say(terminal, `would ${change}`);
-      if (withUsers)
-        say(terminal, 'would make the users and roles that are missing, and leave authentication as it is');
+      if (hasSchemas) tell(`would ${change}`);
+      if (withUsers) tell('would make the users and roles that are missing, and leave authentication as it is');
     }
     const { written, deleted, same, changed, failed } = result;
     if (prefix !== undefined && written.count + deleted.count + same.count + changed.count + failed === 0) {
-      say(terminal, `no key begins with ${JSON.stringify(prefix)}, at that time or now`);
+      tell(`no key begins with ${JSON.stringify(prefix)}, at that time or now`);
     }
     await report(terminal, result, isDry, plan.revision);
   });

@@ -19,7 +19,7 @@ type Options = Omit<RestoreKeyOptions, 'at'> &
     readonly yes?: true;
   };
 
-/** With one of them the other kind of restore makes no sense. */
+/** Each of these options belongs to one kind of restore, and the other kind refuses it. */
 const FOR_KEYS = ['ttl', 'delete', 'keyBase64'] as const;
 const FOR_BACKUPS = ['all', 'withUsers', 's3Endpoint', 's3Region', 's3Addressing'] as const;
 
@@ -72,7 +72,7 @@ Examples:
   addPrintedKeyOptions(addTargetOptions(restore));
 }
 
-/** A moment of a backup. */
+/** The option that chooses the point in time to recover. */
 export function toOption(): Option {
   const parse = (text: string): RestoreTarget => {
     if (text === 'newest') return text;
@@ -102,7 +102,7 @@ async function runForPrefix(terminal: Terminal, { at, to, ...options }: Options)
 }
 
 async function runRestore(terminal: Terminal, name: string, { at, to, ...options }: Options): Promise<void> {
-  const isPlace = targetNamed(name);
+  const isTarget = targetNamed(name);
   if (at !== undefined) {
     if (options.prefix !== undefined) {
       throw new UsageError(
@@ -115,10 +115,10 @@ async function runRestore(terminal: Terminal, name: string, { at, to, ...options
     return;
   }
   if (to === undefined) {
-    const expected = isPlace ? '--to with the moment to restore, or newest' : '--at with the moment of the value';
+    const expected = isTarget ? '--to with the moment to restore, or newest' : '--at with the moment of the value';
     throw new UsageError(`expected ${expected}, found neither --to nor --at`);
   }
-  if (!isPlace) {
+  if (!isTarget) {
     const expected = 's3://bucket/prefix, file:///folder, or a folder with a cairn-backup.json';
     throw new UsageError(`expected a backup with --to: ${expected}; found ${JSON.stringify(name)}`);
   }

@@ -1,9 +1,9 @@
-import { compareBytes } from '../../../base/bytes.js';
 import type { CairnClient, PutRawOptions, RawEntry } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
 import { keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { say, timeOf, writeRevision, type Terminal } from '../../terminal/output.js';
+import { isSameValue } from './careful-writes.js';
 
 export type RestoreKeyOptions = PrintedKeyOptions & {
   readonly at: number;
@@ -25,7 +25,7 @@ export async function restoreKey(terminal: Terminal, text: string, options: Rest
 
 interface Restored {
   readonly revision: number;
-  /** What was done, behind the name of the key. */
+  /** Says what was done. It is printed after the name of the key. */
   readonly message: string;
 }
 
@@ -37,7 +37,7 @@ async function putAgain(
   { ttl }: RestoreKeyOptions,
 ): Promise<Restored> {
   const then = `the value of ${timeOf(old.revision)}`;
-  if (current !== null && ttl === undefined && isSame(old, current)) {
+  if (current !== null && ttl === undefined && isSameValue(old, current)) {
     return { revision: current.revision, message: `has ${then} already; nothing was written` };
   }
   const put: PutRawOptions = {
@@ -66,13 +66,7 @@ async function remove(
   return { revision, message: `is deleted, as ${then}; it had revision ${current.revision}` };
 }
 
-/** Also if the value was written again since. */
-function isSame(a: RawEntry, b: RawEntry): boolean {
-  const [x, y] = [a, b].map(({ expiresAt }) => expiresAt?.getTime());
-  return a.contentType === b.contentType && x === y && compareBytes(a.bytes, b.bytes) === 0;
-}
-
-/** Without `ttl` the value has the end that it had. */
+/** Without `ttl` the value keeps the expiry that it had. */
 function expiryOf({ expiresAt }: RawEntry, ttl: number | undefined): Pick<PutRawOptions, 'ttlSeconds' | 'expiresAt'> {
   if (ttl !== undefined) return ttl === 0 ? {} : { ttlSeconds: ttl };
   if (expiresAt === undefined) return {};

@@ -7,8 +7,7 @@
  */
 import { differences, type Difference } from '../../../backup/restore/differences.js';
 import type { PastItem } from '../../../backup/restore/past-state.js';
-import { compareBytes } from '../../../base/bytes.js';
-import { without } from '../../../base/key-ranges.js';
+import { covers, without } from '../../../base/key-ranges.js';
 import { HistoryGoneError, type CairnClient } from '../../../client/index.js';
 import { KeyCount } from './careful-writes.js';
 import { presentKeys, revisionNow, spanOf } from './present-keys.js';
@@ -94,11 +93,7 @@ class PrefixRestore {
           this.#untouched++;
           continue;
         }
-        const isForbidden = forbidden.some(
-          ({ startKey, endKey }) =>
-            compareBytes(startKey, key) <= 0 && (endKey === null || compareBytes(key, endKey) < 0),
-        );
-        if (isForbidden) throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))}`);
+        if (covers(forbidden, key)) throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))}`);
         this.#differing++;
         await this.#differences.add(difference, bytesOf(difference));
       }

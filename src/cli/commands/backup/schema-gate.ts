@@ -6,9 +6,9 @@ import type { BatchOperation, BatchResult, CairnClient } from '../../../client/i
 import { schemaJobs } from '../../../json/schema/jobs.js';
 import { violationError } from '../../../schemas/prefix-rule.js';
 import { messageOf } from '../../exit-code.js';
+import type { Put } from './careful-writes.js';
 import { schemasOfToday, schemaText, setSchema, type SettingsOptions } from './restore-settings.js';
 
-type Put = Extract<BatchOperation, { readonly bytes: Uint8Array }>;
 type PastSchema = PastSettings['schemas'][number];
 type Writer = Pick<CairnClient, 'batch'>;
 
@@ -33,7 +33,7 @@ export interface SchemaGateOptions {
  */
 export class SchemaGate {
   readonly #options: SchemaGateOptions;
-  /** By prefix: whether the schema lets all values pass. */
+  /** Maps a prefix to whether its schema lets all values pass. */
   readonly #decisions = new Map<string, Promise<boolean>>();
   /** The texts of the schemas that enforced and now warn, by prefix. */
   readonly #relaxed = new Map<string, string>();
@@ -72,7 +72,7 @@ export class SchemaGate {
     };
   }
 
-  /** For a dry run: the error that the write would end with. */
+  /** Tells a dry run the error that the write would end with. */
   async foresee(put: Put): Promise<ClientError | null> {
     const key = Buffer.from(put.put);
     const covers = ({ prefix }: PastSchema): boolean => key.indexOf(prefix) === 0;
@@ -99,14 +99,14 @@ export class SchemaGate {
     }
   }
 
-  /** For a process that is about to end: the schemas enforce again. Its writes pause meanwhile, as they would fail. */
+  /** Makes the schemas enforce again before the process ends. Writes pause, as they would fail. */
   interrupt(): Promise<void> {
     const closed = this.close();
     this.#interruption = closed.catch(() => undefined);
     return closed;
   }
 
-  /** The schemas enforce again. */
+  /** Makes the schemas enforce again. */
   async close(): Promise<void> {
     const { http, say } = this.#options;
     // A request that relaxes a schema must not overtake the one that sets it again.

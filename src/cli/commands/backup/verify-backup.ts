@@ -1,5 +1,6 @@
 import { PastState, type PastItem } from '../../../backup/restore/past-state.js';
-import { clusterOf, planRestore, type RestoreTarget } from '../../../backup/restore/restore-plan.js';
+import { clusterOf } from '../../../backup/ownership.js';
+import { planRestore, type RestoreTarget } from '../../../backup/restore/restore-plan.js';
 import { Tally } from '../../../backup/restore/tally.js';
 import type { CairnClient } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
@@ -9,18 +10,17 @@ import { openHome } from '../dev/playground/home.js';
 import { Playground } from '../dev/playground/playground.js';
 import { startProgress } from '../../terminal/progress.js';
 import { openBackup, type BackupTargetOptions } from './backup-target.js';
+import { spanOf } from './present-keys.js';
 import { writePast, type Past } from './write-past.js';
 
 export type VerifyOptions = BackupTargetOptions & { readonly to: RestoreTarget; readonly timeoutMs: number };
-
-const EVERYTHING = { start: new Uint8Array(0), end: null };
 
 /** Restores a backup into a node of its own, and compares what the node has with the backup. */
 export async function verifyBackup(terminal: Terminal, name: string, options: VerifyOptions): Promise<void> {
   const source = openBackup(terminal, name, options);
   await clusterOf(source.place);
   const plan = await planRestore(source.place, options.to);
-  const past = await PastState.open(plan, source, EVERYTHING);
+  const past = await PastState.open(plan, source, spanOf());
   const when = `as it was at ${timeOf(plan.revision)}`;
   await withTemporaryNode(terminal, async (endpoints) => {
     say(terminal, `restoring ${source.place.address}, ${when}, into a temporary node`);
@@ -75,9 +75,8 @@ async function restoreAndCompare(
 
 /** Runs a node with any free ports in a temporary directory. Both are gone at the end, whatever happens. */
 async function withTemporaryNode(terminal: Terminal, work: (endpoints: string) => Promise<void>): Promise<void> {
-  const wishes = { directory: null, keep: false, nodes: 1, defaultNodes: 1, firstPort: 0 };
-  const home = await openHome(wishes);
-  // Those are for the nodes that run here.
+  const home = await openHome({ directory: null, keep: false, nodes: 1, defaultNodes: 1, firstPort: 0 });
+  // Variables with this prefix are meant for the real nodes on this machine.
   const environment = Object.entries(terminal.environment).filter(([name]) => !name.startsWith('CAIRN_'));
   const playground = new Playground({
     home,

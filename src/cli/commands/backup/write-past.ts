@@ -10,7 +10,7 @@ import { presentKeys } from './present-keys.js';
 import type { SchemaGate } from './schema-gate.js';
 
 const LIMITS = { batchSize: 500, parallel: 8, hasEachKeyOnce: true };
-/** Of the memory that a key takes in a request beside its value. */
+/** About this much memory is needed for each key of a request, beside its bytes. */
 const KEY_BYTES = 100;
 
 export interface WriteOptions {
@@ -22,7 +22,7 @@ export interface WriteOptions {
   /** The revisions of the backup are those of this cluster. */
   readonly isSameCluster: boolean;
   readonly isDry: boolean;
-  /** Absent if the cluster has no schemas. */
+  /** The gate is absent if the cluster has no schemas. */
   readonly gate?: Pick<SchemaGate, 'before' | 'foresee'>;
   readonly progress: Progress;
   readonly say: (text: string) => void;
@@ -45,7 +45,7 @@ export function writePast(client: CairnClient, first: Past, options: WriteOption
   return writeDifferences(client, allDifferences(client, first, options.beganAt), options);
 }
 
-/** As `writePast`, for keys that are compared already. Each key comes once. */
+/** Writes keys that are compared already. Each key must come only once. */
 export async function writeDifferences(
   client: CairnClient,
   found: AsyncIterable<Difference>,

@@ -50,7 +50,7 @@ function recordParser(template: string): ParseItem {
   return ({ text }) => ({ operation: jsonPut(keyOf(text), text), revision: 0 });
 }
 
-export function jsonPut(key: string, bytes: Uint8Array): BatchOperation {
+export function jsonPut(key: string, bytes: Uint8Array): OperationLine['operation'] {
   if (key.isWellFormed()) return { put: key, bytes, contentType: 'application/json' };
   throw new UsageError(`expected a key of Unicode characters, found ${JSON.stringify(key.slice(0, 100))}`);
 }
