@@ -33,6 +33,16 @@ export interface Change {
   readonly previous?: StoredVersion | null;
 }
 
+/** The key is `bytes[start .. start + length)`. */
+export type ChangedKey = (bytes: Uint8Array, start: number, length: number, revision: Revision) => void;
+
+export interface ChangeListener {
+  /** A key has changed. The change can be read when its revision is resolved. */
+  readonly onChange: ChangedKey;
+  /** Any key may have changed up to this revision. */
+  readonly onUnknown: (revision: Revision) => void;
+}
+
 /** Changes in the order of their revisions. */
 export interface ChangeList {
   readonly changes: readonly Change[];

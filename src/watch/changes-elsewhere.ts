@@ -8,10 +8,11 @@ import type { Clock } from '../ports/clock.js';
 import { allReached, TIMEOUT_MS } from '../reads/timestamps/all-reached.js';
 import { presentGroups } from '../reads/parts/part-server.js';
 import type { Failures, PartReads } from '../reads/parts/part-reads.js';
-import { mergeLists, type ChangeList } from './change.js';
-import type { ChangeFeed, ChangedKey, PolledPart } from './change-feed.js';
+import { mergeLists, type ChangedKey, type ChangeList } from './change.js';
+import type { ChangeFeed } from './change-feed.js';
 import type { ChangeReader, ChangesRequest, IndexOf } from './change-reader.js';
 import { CHANGES, type ChangesAnswer, type ChangesPoll } from './changes-rpc.js';
+import type { OnPolled, PolledPart } from './resolved-revision.js';
 
 export interface ChangesElsewhereOptions {
   readonly nodeId: string;
@@ -60,15 +61,15 @@ export class ChangesElsewhere {
     return mergeLists(parts.map(({ answer }) => answer));
   }
 
-  /** As in PollElsewhere. */
+  /** Reports the keys that changed above the resolved revision of each part, up to `upTo`. */
   async poll(
     parts: readonly PolledPart[],
     upTo: number,
     changed: ChangedKey,
-    risen: (part: PolledPart, isUnknown: boolean, newest: number) => void,
+    onPolled: OnPolled,
   ): Promise<void> {
-    const begins = parts.filter((part) => part.upTo === 0);
-    const goesOn = parts.filter((part) => part.upTo > 0);
+    const begins = parts.filter((part) => part.resolved === 0);
+    const goesOn = parts.filter((part) => part.resolved > 0);
     await Promise.all(
       [begins, goesOn].map(async (some) => {
         if (some.length === 0) return;
@@ -76,7 +77,7 @@ export class ChangesElsewhere {
         const question = {
           partitions: some.map(({ partition }) => partition),
           ranges: EVERYTHING,
-          after: Math.min(...some.map((part) => part.upTo)),
+          after: Math.min(...some.map((part) => part.resolved)),
           within: null,
           upTo,
           withPrevious: false,
@@ -85,10 +86,10 @@ export class ChangesElsewhere {
         };
         const answers = await this.#ask(question, (partition) => indexes.get(partition)!, new Map());
         for (const { partitions, answer } of answers) {
-          const { changes, to: risenTo, within, applied, newest } = answer;
+          const { changes, to: resolved, within, applied, newest } = answer;
           for (const { bytes, keyStart, keyLength, revision } of changes) changed(bytes, keyStart, keyLength, revision);
           partitions.forEach((partition, i) =>
-            risen({ partition, upTo: risenTo, index: applied[i]! }, within !== null, newest),
+            onPolled({ partition, resolved, index: applied[i]! }, within !== null, newest),
           );
         }
       }),
@@ -136,7 +137,8 @@ export class ChangesElsewhere {
       newest: Math.max(...groups.map(({ appliedRevision }) => appliedRevision)),
     };
     if (!keysOnly) return { ...(await this.#reader!.readHere(request)), ...replicas };
-    const upTo = Math.min(request.upTo, ...partitions.map((partition) => this.#feed!.belowLocks(partition)));
+    const { resolver } = this.#feed!;
+    const upTo = Math.min(request.upTo, ...partitions.map((partition) => resolver.belowIntents(partition)));
     if (after === 0 || upTo <= after) return { changes: [], to: upTo, within: null, ...replicas };
     const list = await this.#reader!.readHere({ ...request, upTo });
     return { ...list, changes: list.changes.map((change) => ({ ...change, recordLength: 0 })), ...replicas };

@@ -237,7 +237,7 @@ export class Watches implements WatchHost {
   // --- For the watches.
 
   upTo(topic: Topic): Revision {
-    return topic.isMarked ? topic.after : this.feed.upTo(topic.partitions);
+    return topic.isMarked ? topic.after : this.feed.resolvedRevision(topic.partitions);
   }
 
   whenUpTo(topic: Topic, revision: Revision): Promise<void> {
@@ -291,7 +291,7 @@ export class Watches implements WatchHost {
 
   #mark(topic: Topic, revision: Revision): void {
     if (!topic.isMarked) {
-      const upTo = this.feed.upTo(topic.partitions);
+      const upTo = this.feed.resolvedRevision(topic.partitions);
       if (revision <= upTo) return;
       topic.isMarked = true;
       topic.after = upTo;
@@ -325,7 +325,7 @@ export class Watches implements WatchHost {
     if (topic.isReading) return;
     topic.isReading = true;
     while (this.#marked.has(topic)) {
-      const upTo = this.feed.upTo(topic.partitions);
+      const upTo = this.feed.resolvedRevision(topic.partitions);
       if (upTo <= topic.after) break;
       await this.#readFor(topic, upTo);
       if (topic.after >= topic.newest) {

@@ -7,7 +7,8 @@ import { Prng } from '../../src/base/prng.js';
 import type { Group } from '../../src/groups/group.js';
 import { REVISIONS_PER_MS } from '../../src/groups/revision-clock.js';
 import { LATEST } from '../../src/lsm/row-key.js';
-import { ChangeFeed, type PolledPart } from '../../src/watch/change-feed.js';
+import { ChangeFeed } from '../../src/watch/change-feed.js';
+import type { PolledPart } from '../../src/watch/resolved-revision.js';
 import { RecentChanges } from '../../src/watch/recent-changes.js';
 import type { StoredChanges } from '../../src/watch/stored-changes.js';
 import { Scheduler } from '../sim/ports/scheduler.js';
@@ -48,7 +49,7 @@ class World {
         poll: async (parts, upTo, _changed, risen) => {
           const answered = this.poll(parts, upTo);
           await this.scheduler.sleep(1);
-          for (const part of parts) risen({ ...part, upTo: answered }, false, this.newest);
+          for (const part of parts) risen({ ...part, resolved: answered }, false, this.newest);
         },
       },
       clock: new SimClock(this.scheduler),
@@ -65,7 +66,7 @@ class World {
 
   /** How far the feed is behind the clock. */
   lagMs(partition: number): number {
-    return (this.now - this.feed.upTo([partition])) / REVISIONS_PER_MS;
+    return (this.now - this.feed.resolvedRevision([partition])) / REVISIONS_PER_MS;
   }
 }
 
@@ -73,11 +74,11 @@ test('Rule watches-miss-nothing: a node that was cut off for longer than the his
   const world = new World(false);
   world.feed.follow([0]);
   await world.scheduler.runFor(500);
-  const before = world.feed.upTo([0]);
+  const before = world.feed.resolvedRevision([0]);
   assert.ok(before > 0);
   world.unknown.length = 0;
   world.poll = (parts, upTo) => {
-    if (parts.some((part) => part.upTo === before)) throw new CairnError('history_gone', 'too old');
+    if (parts.some((part) => part.resolved === before)) throw new CairnError('history_gone', 'too old');
     return upTo;
   };
   await world.scheduler.runFor(500);
@@ -107,7 +108,7 @@ test('a node without a replica follows a leader whose clock is ahead', async () 
   await world.scheduler.runFor(500);
   world.newest = world.now + 10_000 * REVISIONS_PER_MS;
   await world.scheduler.runFor(500);
-  assert.equal(world.feed.upTo([0]), world.newest);
+  assert.equal(world.feed.resolvedRevision([0]), world.newest);
   world.feed.close();
 });
 
@@ -119,7 +120,7 @@ test('a partition that a transaction holds up delays no other on the same node',
   const lock = world.now;
   world.poll = (parts, upTo) => (parts.some(({ partition }) => partition === 0) ? lock : upTo);
   await world.scheduler.runFor(5_000);
-  assert.equal(world.feed.upTo([0]), lock);
+  assert.equal(world.feed.resolvedRevision([0]), lock);
   assert.ok(world.lagMs(1) < 1_500, `${world.lagMs(1)} ms behind`);
   world.feed.close();
 });
@@ -128,7 +129,7 @@ test('a node without a replica keeps up with more changes than fit in one answer
   const world = new World(false);
   world.feed.follow([0]);
   await world.scheduler.runFor(500);
-  world.poll = ([part], upTo) => Math.min(upTo, part!.upTo + 20 * REVISIONS_PER_MS);
+  world.poll = ([part], upTo) => Math.min(upTo, part!.resolved + 20 * REVISIONS_PER_MS);
   await world.scheduler.runFor(3_000);
   assert.ok(world.lagMs(0) < 250, `${world.lagMs(0)} ms behind`);
   world.feed.close();
@@ -145,7 +146,7 @@ test('Rule watches-miss-nothing: while keys that expire are looked for, other no
   };
   world.feed.follow([0]);
   assert.ok(await world.scheduler.runUntil(() => isSearching, 1_000));
-  assert.ok(world.feed.mayHaveExpired(0, world.feed.upTo([0]), expiry));
+  assert.ok(world.feed.mayHaveExpired(0, world.feed.resolvedRevision([0]), expiry));
   world.feed.close();
 });
 
@@ -161,7 +162,7 @@ test('Rule watches-miss-nothing: no later round passes an expiry for which an ea
   world.feed.follow([0]);
   await world.scheduler.runFor(3_000);
   assert.ok(searches > 1);
-  assert.ok(world.feed.upTo([0]) < expiry);
+  assert.ok(world.feed.resolvedRevision([0]) < expiry);
   world.feed.close();
 });
 
