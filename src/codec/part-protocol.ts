@@ -75,10 +75,7 @@ export function decodePartRequest(bytes: Uint8Array): PartRequest {
     bytes,
   );
   const reader = user ? { user: principalOf(user, roles) } : {};
-  if (partitions.length === 0 || indexes.length !== partitions.length) {
-    const found = `${partitions.length} and ${indexes.length}`;
-    throw new CairnError('protocol_error', `expected partitions and an index for each, found ${found}`);
-  }
+  checkIndexes(partitions, indexes);
   if (!range) return { revision, partitions, indexes, read: { keys, ...reader }, maxBytes };
   const { startKey, endKey, reverse, keysOnly, limit, later, countOnly, delimiter, groupFrom } = range;
   return {
@@ -120,4 +117,11 @@ export function decodePartAnswer(bytes: Uint8Array): PartAnswer {
     })),
     done,
   };
+}
+
+/** Every read from the replicas of another node names partitions, and the log index that each needs. */
+export function checkIndexes(partitions: readonly number[], indexes: readonly number[]): void {
+  if (partitions.length > 0 && indexes.length === partitions.length) return;
+  const found = `${partitions.length} and ${indexes.length}`;
+  throw new CairnError('protocol_error', `expected partitions and an index for each, found ${found}`);
 }

@@ -1,13 +1,11 @@
 import type { EntryKind } from '../raft/entry.js';
 
-/** The log stores the kind of an entry as one of these numbers. */
-export const ENTRY_NO_OP = 0;
-/** Rows to store (rows.ts). */
-export const ENTRY_WRITE = 1;
-/** A Raft configuration (raft/configuration-codec.ts). */
-export const ENTRY_CONFIG = 2;
-
+/**
+ * The log stores the kind of an entry as its index here. A normal entry has rows (rows.ts), a
+ * config entry a Raft configuration (raft/configuration-codec.ts).
+ */
 const KINDS: readonly EntryKind[] = ['noop', 'normal', 'config'];
+export const ENTRY_WRITE = 1;
 
 /** The kind's number in the log. */
 export function entryKindOf(kind: EntryKind): number {

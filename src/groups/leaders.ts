@@ -6,9 +6,3 @@ export interface Leaders {
    */
   latestLeaderOf(partition: number, term: number, heard: string | null): string | null;
 }
-
-/** For a node alone, which has all partitions. */
-export const NO_DIRECTORY: Leaders & { hurry(): void } = {
-  latestLeaderOf: (_partition, _term, leader) => leader,
-  hurry: () => {},
-};

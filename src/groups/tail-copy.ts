@@ -1,6 +1,7 @@
 import type { Log } from '../log/log.js';
 import type { Clock } from '../ports/clock.js';
 import type { Raft } from '../raft/raft.js';
+import { sleep } from '../ports/backoff.js';
 import { COPIED, COPY_ENDS, entryKindOf } from './entry-kinds.js';
 import type { Group } from './group.js';
 
@@ -42,7 +43,7 @@ export async function copyTail(log: Log, clock: Clock, group: Group, from: numbe
       log.forgetBefore(firstSegment, group.replicaId);
       return true;
     }
-    await new Promise<void>((resolve) => void clock.setTimer(PAUSE_MS, resolve));
+    await sleep(clock, PAUSE_MS);
   }
   return false;
 }

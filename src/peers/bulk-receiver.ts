@@ -148,8 +148,6 @@ export class BulkReceiver implements SocketOwner, BulkStream {
     if (this.#socket.isOpen) this.#socket.resume();
   }
 
-  drained(): void {}
-
   closed(reason: string): void {
     this.#fail(new CairnError('unavailable', `the bulk stream of ${this.#peer.nodeId} broke: ${reason}`));
     this.#host.unlinked(this.#peer);

@@ -1,4 +1,3 @@
-import { CairnError } from '../base/errors.js';
 import { decodePeerFrame } from '../codec/peer-protocol.js';
 import type { PeerFrameSplitter } from '../codec/peer-frame.js';
 import type { Timer } from '../ports/clock.js';
@@ -81,7 +80,7 @@ export class Dial implements SocketOwner {
         if (isRefusalOfFormat1(refusal)) this.#host.complaints.format1Peer(this.#nodeId, this.#socket!.address);
         else this.#complain(refusal.code ?? '', `the peer refused: ${refusal.text ?? ''}`);
         this.#finish({ failure: refusal.text ?? 'refused' });
-        if (refusal.code === 'removed') this.#host.removed();
+        if (refusal.code === 'removed') this.#host.listeners.onRemoved?.();
         return;
       }
       const checked = checkHello(hello, self, this.#socket!.certifiedNodes, this.#nodeId);
@@ -92,7 +91,6 @@ export class Dial implements SocketOwner {
         fault = this.#host.admit(peer);
       }
     } catch (error) {
-      if (!(error instanceof CairnError)) throw error;
       fault = refusalOf(error);
     }
     if (fault !== null) {
@@ -104,8 +102,6 @@ export class Dial implements SocketOwner {
     frames.maxBodyBytes = limits.maxFrameBytes;
     this.#finish({ socket: this.#socket!, peer: peer! });
   }
-
-  drained(): void {}
 
   closed(reason: string): void {
     this.#finish({ failure: reason });

@@ -1,4 +1,3 @@
-import { CairnError } from '../base/errors.js';
 import type { PeerFrameSplitter } from '../codec/peer-frame.js';
 import { TAG, decodePeerFrame, peerWire } from '../codec/peer-protocol.js';
 import { varintBytes, writeVarint } from '../codec/varint.js';
@@ -117,14 +116,13 @@ export class IncomingLink implements SocketOwner, Flushable {
         if (refusal) this.#socket.destroy(refusal.text ?? 'refused');
       }
     } catch (error) {
-      if (!(error instanceof CairnError)) throw error;
       fault = refusalOf(error);
     }
     // What arrived whole before a fault counts.
     const messages = reader.takeMessages();
     if (messages.length > 0) {
       counters.receivedMessages += messages.length;
-      this.#host.messages(this.#peer, messages);
+      this.#host.listeners.onMessages(this.#peer, messages);
     }
     const requests = reader.takeRequests();
     for (const request of requests) this.#request(nodeId, request);
@@ -147,7 +145,6 @@ export class IncomingLink implements SocketOwner, Flushable {
         this.#socket.certifiedNodes,
       );
     } catch (error) {
-      if (!(error instanceof CairnError)) throw error;
       checked = refusalOf(error);
     }
     if ('purpose' in checked && checked.purpose === 'join') {
@@ -225,6 +222,4 @@ export class IncomingLink implements SocketOwner, Flushable {
     this.#host.counters.sentFrames++;
     this.#host.counters.sentBytes += frame.length;
   }
-
-  drained(): void {}
 }

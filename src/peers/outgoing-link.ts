@@ -147,7 +147,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     failpoint('peers-connected');
     this.#host.linked(peer);
     this.#ping();
-    this.#host.up(this.nodeId);
+    this.#host.listeners.onPeerUp(this.nodeId);
     if (socket.isOpen) this.received(socket.frames);
   }
 
@@ -187,7 +187,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     this.#connectLater();
     this.#host.unlinked(peer);
     this.#requests.fail(reason);
-    this.#host.down(this.nodeId, reason);
+    this.#host.listeners.onPeerDown(this.nodeId, reason);
   }
 
   /** Gives up the requests whose deadline has passed at `expiredMs`. */
@@ -248,22 +248,9 @@ export class OutgoingLink implements SocketOwner, Flushable {
 
   /** As `Ask`. */
   ask<Question, Answer>(rpc: Rpc<Question, Answer>, question: Question, timeoutMs: number): Promise<Answer> {
-    const { clock, counters, limits } = this.#host;
+    const { clock, counters } = this.#host;
     const body = rpc.question.encode(question);
-    const size = body.length + MAX_REQUEST_FIELDS_BYTES;
-    const problem =
-      this.#socket === null
-        ? notDelivered(this.nodeId, 'there is no connection')
-        : size > limits.maxFrameBytes / 2
-          ? new CairnError(
-              'too_large',
-              `expected a request of at most ${limits.maxFrameBytes / 2} bytes, found ${size}`,
-            )
-          : this.#requests.size >= limits.maxRequests ||
-              size > this.#room(this.#bulkyLimit) ||
-              detour('peers-queue-full')
-            ? notDelivered(this.nodeId, 'too much waits to be sent there')
-            : null;
+    const problem = this.#problemOf(body.length + MAX_REQUEST_FIELDS_BYTES);
     if (problem !== null) {
       counters.refusedRequests++;
       return Promise.reject(problem);
@@ -282,6 +269,17 @@ export class OutgoingLink implements SocketOwner, Flushable {
       counters.sentRequests++;
       this.#wakeOrFlush();
     });
+  }
+
+  /** Why a request of this size cannot be sent now; null if it can. */
+  #problemOf(size: number): CairnError | null {
+    const { maxFrameBytes, maxRequests } = this.#host.limits;
+    if (this.#socket === null) return notDelivered(this.nodeId, 'there is no connection');
+    if (size > maxFrameBytes / 2) {
+      return new CairnError('too_large', `expected a request of at most ${maxFrameBytes / 2} bytes, found ${size}`);
+    }
+    const isFull = this.#requests.size >= maxRequests || size > this.#room(this.#bulkyLimit);
+    return isFull || detour('peers-queue-full') ? notDelivered(this.nodeId, 'too much waits to be sent there') : null;
   }
 
   #writeRequest(id: number, rpc: number, body: Uint8Array, timeoutMs: number): void {
@@ -393,7 +391,6 @@ export class OutgoingLink implements SocketOwner, Flushable {
         refusal = reader.rare?.refusal ?? null;
       }
     } catch (error) {
-      if (!(error instanceof CairnError)) throw error;
       fault = refusalOf(error);
     }
     // Messages and requests never come on a connection that this end made.
@@ -417,7 +414,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
 
   #ponged(): void {
     this.#isPingUnderWay = false;
-    if (this.#reader.pongClock > 0) this.#host.clockHeard(this.nodeId, this.#reader.pongClock);
+    if (this.#reader.pongClock > 0) this.#host.listeners.onClock?.(this.nodeId, this.#reader.pongClock);
     const tookMs = this.#host.clock.monotonicMs() - this.#pingSentMs;
     const smoothedMs = this.#roundTripMs;
     this.#roundTripMs = smoothedMs === null ? tookMs : smoothedMs + (tookMs - smoothedMs) * NEWEST_WEIGHT;

@@ -16,7 +16,7 @@ export interface SocketOwner {
   /** A chunk came; complete frames can be taken. */
   received(frames: PeerFrameSplitter): void;
   /** All output was taken by the system. */
-  drained(): void;
+  drained?(): void;
   /** Called once, as the last event. */
   closed(reason: string): void;
 }
@@ -58,7 +58,7 @@ export class PeerSocket {
     };
     stream.onDrain = () => {
       this.#wasBuffered = false;
-      if (this.#isOpen) this.owner.drained();
+      if (this.#isOpen) this.owner.drained?.();
     };
     stream.onEnd = () => this.destroy('the peer ended the connection');
     stream.onClose = (error) => {

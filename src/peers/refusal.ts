@@ -1,4 +1,4 @@
-import type { CairnError } from '../base/errors.js';
+import { CairnError } from '../base/errors.js';
 
 /**
  * Why a node refuses a connection. The codes are on the wire, and a later version may send others.
@@ -41,7 +41,9 @@ export interface Refusal {
   readonly format1Node?: string;
 }
 
-/** The refusal that answers a fault in received bytes. */
-export function refusalOf({ code, message }: CairnError): Refusal {
+/** The refusal for a fault in received bytes. Rethrows an error that is no CairnError. */
+export function refusalOf(error: unknown): Refusal {
+  if (!(error instanceof CairnError)) throw error;
+  const { code, message } = error;
   return { code: code === 'corruption' || code === 'too_large' ? code : 'protocol', text: message };
 }

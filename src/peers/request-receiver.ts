@@ -1,4 +1,3 @@
-import { CairnError } from '../base/errors.js';
 import type { PeerFrameSplitter } from '../codec/peer-frame.js';
 import { decodePeerFrame } from '../codec/peer-protocol.js';
 import type { PeerSocket, SocketOwner } from './peer-socket.js';
@@ -36,7 +35,6 @@ export class RequestReceiver implements SocketOwner {
         );
       }
     } catch (error) {
-      if (!(error instanceof CairnError)) throw error;
       this.#socket.refuse(refusalOf(error));
     }
   }
@@ -49,8 +47,6 @@ export class RequestReceiver implements SocketOwner {
   destroy(reason: string): void {
     this.#socket.destroy(reason);
   }
-
-  drained(): void {}
 
   closed(): void {
     this.#onClosed();

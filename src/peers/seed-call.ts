@@ -63,7 +63,6 @@ export async function callSeed<Question, Answer>(
           socket.destroy((error as Error).message);
         }
       },
-      drained() {},
       closed(reason) {
         timer.cancel();
         // No effect after an answer.

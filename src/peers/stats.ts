@@ -1,54 +1,37 @@
-/** Counts since the transport was created. */
-export interface PeerCounters {
-  sentMessages: number;
-  sentFrames: number;
-  sentBytes: number;
-  receivedMessages: number;
-  receivedFrames: number;
-  receivedBytes: number;
+/** The counters of a transport, which count from its creation. */
+const NO_COUNTS = {
+  sentMessages: 0,
+  sentFrames: 0,
+  sentBytes: 0,
+  receivedMessages: 0,
+  receivedFrames: 0,
+  receivedBytes: 0,
   /** Messages that were not sent: no connection, or too much output waits. */
-  droppedMessages: number;
+  droppedMessages: 0,
   /** Dropped messages for which there was a connection. */
-  overflowedMessages: number;
-  sentRequests: number;
+  overflowedMessages: 0,
+  sentRequests: 0,
   /** Requests of this node that were not sent, or that the peer refused unread. */
-  refusedRequests: number;
+  refusedRequests: 0,
   /** Requests of this node that failed although the peer may have executed them. */
-  unknownRequests: number;
-  receivedRequests: number;
+  unknownRequests: 0,
+  receivedRequests: 0,
   /** Answers to peers that were not sent because too much output waits. */
-  lostAnswers: number;
+  lostAnswers: 0,
   /** Connections, of either direction, that this node ended for a fault of the other end. */
-  refusedConnections: number;
+  refusedConnections: 0,
   /** Outgoing connections that were up and ended. */
-  lostConnections: number;
-  bulkSentBytes: number;
-  bulkReceivedBytes: number;
+  lostConnections: 0,
+  bulkSentBytes: 0,
+  bulkReceivedBytes: 0,
   /** Bulk streams, sent or received, that ended before their receiver's answer. */
-  brokenBulkStreams: number;
-}
+  brokenBulkStreams: 0,
+};
+
+export type PeerCounters = typeof NO_COUNTS;
 
 export function newCounters(): PeerCounters {
-  return {
-    sentMessages: 0,
-    sentFrames: 0,
-    sentBytes: 0,
-    receivedMessages: 0,
-    receivedFrames: 0,
-    receivedBytes: 0,
-    droppedMessages: 0,
-    overflowedMessages: 0,
-    sentRequests: 0,
-    refusedRequests: 0,
-    unknownRequests: 0,
-    receivedRequests: 0,
-    lostAnswers: 0,
-    refusedConnections: 0,
-    lostConnections: 0,
-    bulkSentBytes: 0,
-    bulkReceivedBytes: 0,
-    brokenBulkStreams: 0,
-  };
+  return { ...NO_COUNTS };
 }
 
 export interface PeerState {

@@ -14,7 +14,7 @@ import { BulkSender } from './bulk-sender.js';
 import { Complaints } from './complaints.js';
 import { Dial } from './dial.js';
 import type { PeerIdentity, PeerSelf } from './handshake.js';
-import type { Flushable, PeerAddress } from './host.js';
+import type { Flushable, LinkListeners, PeerAddress } from './host.js';
 import { IncomingLink, type IncomingHost } from './incoming-link.js';
 import { DEFAULT_PEER_LIMITS, type PeerLimits } from './limits.js';
 import { OutgoingLink } from './outgoing-link.js';
@@ -61,23 +61,11 @@ export interface PeerTransportOptions {
 }
 
 /** Who hears of what comes from other nodes, from the moment when the transport listens. */
-export interface PeerListeners {
-  /** A node refused this one because it was removed from the cluster. */
-  readonly onRemoved?: () => void;
-  /**
-   * All messages of one received chunk. The data of entries are views of the chunk. Nobody writes
-   * to it, so they may be kept.
-   */
-  readonly onMessages: (from: DataDirectory, messages: Message[]) => void;
+export interface PeerListeners extends LinkListeners {
   /** Called at the end of a loop turn, before its frames leave. What is sent now shares them. */
   readonly beforeSending?: () => void;
   /** The answer to a question failed with what must end the process. */
   readonly onFatal: (error: Error) => void;
-  /** Messages to this node are sent from now on. The other direction may still be down. */
-  readonly onPeerUp: (nodeId: string) => void;
-  readonly onPeerDown: (nodeId: string, reason: string) => void;
-  /** What the wall clock of a connected node shows, twice a second. */
-  readonly onClock?: (nodeId: string, clock: Revision) => void;
   /** Without it bulk streams are refused. */
   readonly onBulk?: BulkHandler;
   /** What this node's wall clock shows, to be told to others; nothing unless told. */
@@ -339,6 +327,10 @@ export class PeerTransport implements IncomingHost {
 
   // --- For the connections ---
 
+  get listeners(): PeerListeners {
+    return this.#listeners!;
+  }
+
   addressOf(nodeId: string): PeerAddress | undefined {
     return this.#outgoing.get(nodeId)?.place;
   }
@@ -362,7 +354,7 @@ export class PeerTransport implements IncomingHost {
   admitIncoming(peer: PeerIdentity): Refusal | null {
     if (peer.purpose === 'bulk') {
       const { maxBulkStreams } = this.limits;
-      if (this.#listeners!.onBulk === undefined) return { code: 'purpose', text: 'this node takes no bulk streams' };
+      if (this.listeners.onBulk === undefined) return { code: 'purpose', text: 'this node takes no bulk streams' };
       if (this.#bulkReceivers.size >= maxBulkStreams) {
         return { code: 'busy', text: `expected at most ${maxBulkStreams} bulk streams` };
       }
@@ -375,10 +367,6 @@ export class PeerTransport implements IncomingHost {
     if (admit !== undefined) return admit(peer);
     if (addresses().has(peer.nodeId)) return null;
     return { code: 'not_admitted', text: `expected a node of this cluster, found ${peer.nodeId}` };
-  }
-
-  removed(): void {
-    this.#listeners!.onRemoved?.();
   }
 
   linked({ nodeId, incarnation }: PeerIdentity): void {
@@ -403,7 +391,7 @@ export class PeerTransport implements IncomingHost {
   becameBulk(link: IncomingLink, peer: PeerIdentity, socket: PeerSocket): void {
     this.#incoming.delete(link);
     const gone = (ended: BulkReceiver): void => void this.#bulkReceivers.delete(ended);
-    const receiver = new BulkReceiver(this, peer, socket, this.#listeners!.onBulk!, gone);
+    const receiver = new BulkReceiver(this, peer, socket, this.listeners.onBulk!, gone);
     this.#bulkReceivers.add(receiver);
   }
 
@@ -430,23 +418,7 @@ export class PeerTransport implements IncomingHost {
     this.flush();
   };
 
-  messages(from: PeerIdentity, messages: Message[]): void {
-    this.#listeners!.onMessages(from, messages);
-  }
-
   asked(nodeId: string, question: ReceivedCall, answer: (answer: WireAnswer) => void): void {
-    this.#answers.answer(question, nodeId).then(answer, this.#listeners!.onFatal);
-  }
-
-  clockHeard(nodeId: string, clock: Revision): void {
-    this.#listeners!.onClock?.(nodeId, clock);
-  }
-
-  up(nodeId: string): void {
-    this.#listeners!.onPeerUp(nodeId);
-  }
-
-  down(nodeId: string, reason: string): void {
-    this.#listeners!.onPeerDown(nodeId, reason);
+    this.#answers.answer(question, nodeId).then(answer, this.listeners.onFatal);
   }
 }

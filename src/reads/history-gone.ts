@@ -1,11 +1,18 @@
 import { CairnError } from '../base/errors.js';
 import type { Engine } from '../engine/engine.js';
+import type { RevisionPin } from '../engine/tree/history.js';
 import type { Revision } from '../lsm/row-key.js';
 
 export function historyGone(revision: Revision, floor: Revision): CairnError {
   return new CairnError('history_gone', `revision ${revision} is below the history floor ${floor}`, {
     extra: { minRevision: floor },
   });
+}
+
+/** Keeps the versions at `revision` from compaction. Throws `history_gone` if it is too late. */
+export function pinHistory(engine: Pick<Engine, 'historyFloor' | 'pinRevision'>, revision: Revision): RevisionPin {
+  if (revision < engine.historyFloor) throw historyGone(revision, engine.historyFloor);
+  return engine.pinRevision(revision);
 }
 
 /**

@@ -11,14 +11,9 @@ import { mustBeKept } from './history-gone.js';
 import { CursorItem } from './cursor-item.js';
 import type { Scan, TakeItem } from './scan.js';
 import type { Gate } from '../transactions/lock-gate.js';
+import { Slice } from '../ports/slice.js';
 import { keyAfter, rangeBehind, successorOfPrefix } from './user-keys.js';
 
-/**
- * After this time a scan lets the event loop go on. So large pages, and versions that no reader may
- * see, are read in slices.
- */
-const SLICE_MS = 4;
-const ITEMS_PER_CLOCK_READ = 64;
 /** A reader that asks for nothing for this long is slow. */
 const IDLE_MS = 1_000;
 const OLDEST_CURSOR_MS = 5_000;
@@ -35,9 +30,9 @@ export interface NodeScanOptions {
   readonly scan: PartRange;
   /** The instant that the scan sees; pinned by the caller until `onClose`. */
   readonly revision: Revision;
-  readonly onClose: () => void;
+  readonly onClose?: () => void;
   /** Without it no key is ever locked. */
-  readonly gate?: Gate;
+  readonly gate?: Gate | undefined;
 }
 
 /**
@@ -61,8 +56,8 @@ export class NodeScan implements Scan {
   /** The group of that item, if it has one. */
   #group: Uint8Array | null = null;
   #openedMs = 0;
-  /** Pages that follow each other at once share slices. -1 before the first. */
-  #sliceStartMs = -1;
+  /** Pages that follow each other at once share slices. Null before the first. */
+  #slice: Slice | null = null;
   #idle: Timer | null = null;
   #closed = false;
 
@@ -85,9 +80,9 @@ export class NodeScan implements Scan {
 
   async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
     this.#idle?.cancel();
-    if (this.#sliceStartMs === -1) this.#sliceStartMs = this.#clock.monotonicMs();
-    else if (this.#isSliceOver()) await this.#turn();
-    if (this.#sliceStartMs - this.#openedMs > OLDEST_CURSOR_MS) this.#giveUpCursor();
+    if (this.#slice?.isOver === true) await this.#slice.turn();
+    const slice = (this.#slice ??= new Slice(this.#clock));
+    if (slice.startedMs - this.#openedMs > OLDEST_CURSOR_MS) this.#giveUpCursor();
     const item = this.#item;
     let count = 0;
     let bytes = 0;
@@ -97,6 +92,7 @@ export class NodeScan implements Scan {
         if (passing !== null) await passing;
         if (this.#closed) return;
         this.#cursor = this.#openCursor();
+        this.#openedMs = slice.startedMs;
       } else {
         this.#group = this.#groupAt(this.#cursor);
         item.show(this.#cursor, this.#range.keysOnly || this.#group !== null);
@@ -109,12 +105,12 @@ export class NodeScan implements Scan {
       // False: the cursor needs a block, or has passed many invisible entries.
       while (!this.#step(cursor)) {
         await cursor.load();
-        if (this.#isSliceOver()) await this.#turn();
+        if (slice.isOver) await slice.turn();
         if (this.#closed) return;
       }
       this.#isGiven = false;
       this.done = !cursor.valid;
-      if (count % ITEMS_PER_CLOCK_READ === 0 && this.#isSliceOver()) await this.#turn();
+      if (slice.step()) await slice.turn();
     }
     if (this.done) this.#giveUpCursor();
     else if (!this.#closed) this.#idle = this.#clock.setTimer(IDLE_MS, () => this.#giveUpCursor());
@@ -125,7 +121,7 @@ export class NodeScan implements Scan {
     this.#closed = true;
     this.#idle?.cancel();
     this.#giveUpCursor();
-    this.#options.onClose();
+    this.#options.onClose?.();
   }
 
   /** Each replica has to show what transactions have decided, also one that has come since. */
@@ -145,7 +141,6 @@ export class NodeScan implements Scan {
       throw new CairnError('not_leader', 'a replica left this node while it was read');
     }
     mustBeKept(engine, revision);
-    this.#openedMs = this.#sliceStartMs;
     const { startKey, endKey } = this.#range;
     const spaces = groups.map(({ replicaId }) => spaceOf(replicaId, USER_DATA));
     return engine.scan({ spaces, startKey, endKey, at: revision });
@@ -165,16 +160,6 @@ export class NodeScan implements Scan {
     const behind = group === null ? null : successorOfPrefix(group);
     if (behind !== null) return cursor.seek(behind, LATEST);
     return reverse ? cursor.previous() : cursor.next();
-  }
-
-  #isSliceOver(): boolean {
-    return this.#clock.monotonicMs() - this.#sliceStartMs > SLICE_MS;
-  }
-
-  /** Lets the event loop go on for a turn. */
-  async #turn(): Promise<void> {
-    await new Promise<void>((resolve) => this.#clock.defer(resolve));
-    this.#sliceStartMs = this.#clock.monotonicMs();
   }
 
   #giveUpCursor(): void {

@@ -140,7 +140,7 @@ export class SnapshotReads {
       scan,
       revision: instant.revision,
       onClose: () => instant.release(),
-      ...(gate && { gate }),
+      gate,
     });
   }
 

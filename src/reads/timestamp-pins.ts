@@ -9,7 +9,7 @@ import { sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import type { Key } from '../commands/key.js';
 import type { HistoryBegin } from './history-begin.js';
-import { historyGone } from './history-gone.js';
+import { pinHistory } from './history-gone.js';
 
 export interface TimestampPinsOptions {
   readonly host: GroupHost;
@@ -53,9 +53,7 @@ export class TimestampPins {
     const now = this.#host.now();
     if (at > now) await this.untilPast('at', at, partitions);
     const revision = at === 0 ? now : at;
-    const floor = this.#engine.historyFloor;
-    if (revision < floor) throw historyGone(revision, floor);
-    const pin = this.#engine.pinRevision(revision);
+    const pin = pinHistory(this.#engine, revision);
     try {
       const indexes = await (instants?.reach(revision, partitions) ?? this.#reachAlone(revision));
       return { revision, release: () => pin.release(), indexes };

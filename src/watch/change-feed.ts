@@ -282,5 +282,4 @@ export class ChangeFeed {
     this.#options.onAdvanced();
     if (this.#wanted > upTo || isBehind) this.#soon();
   }
-
 }

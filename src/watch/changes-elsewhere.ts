@@ -1,5 +1,5 @@
 import type { CairnError } from '../base/errors.js';
-import type { KeyRange } from '../base/key-ranges.js';
+import { ALL_KEYS } from '../base/key-ranges.js';
 import type { Engine } from '../engine/engine.js';
 import type { GroupHost } from '../groups/group-host.js';
 import { LATEST } from '../lsm/row-key.js';
@@ -30,7 +30,6 @@ interface AnsweredPart {
 }
 
 const ANSWER_MS = 2000;
-const EVERYTHING: readonly KeyRange[] = [{ startKey: new Uint8Array(0), endKey: null }];
 
 /**
  * Gets changes of partitions that have no replica here from nodes that have one, and gives other
@@ -62,12 +61,7 @@ export class ChangesElsewhere {
   }
 
   /** Reports the keys that changed above the resolved revision of each part, up to `upTo`. */
-  async poll(
-    parts: readonly PolledPart[],
-    upTo: number,
-    changed: ChangedKey,
-    onPolled: OnPolled,
-  ): Promise<void> {
+  async poll(parts: readonly PolledPart[], upTo: number, changed: ChangedKey, onPolled: OnPolled): Promise<void> {
     const begins = parts.filter((part) => part.resolved === 0);
     const goesOn = parts.filter((part) => part.resolved > 0);
     await Promise.all(
@@ -76,7 +70,7 @@ export class ChangesElsewhere {
         const indexes = new Map(some.map(({ partition, index }) => [partition, index]));
         const question = {
           partitions: some.map(({ partition }) => partition),
-          ranges: EVERYTHING,
+          ranges: [ALL_KEYS],
           after: Math.min(...some.map((part) => part.resolved)),
           within: null,
           upTo,
@@ -84,7 +78,7 @@ export class ChangesElsewhere {
           keysOnly: true,
           maxBytes: this.#options.parts.pageBytes,
         };
-        const answers = await this.#ask(question, (partition) => indexes.get(partition)!, new Map());
+        const answers = await this.#ask(question, (partition) => indexes.get(partition)!);
         for (const { partitions, answer } of answers) {
           const { changes, to: resolved, within, applied, newest } = answer;
           for (const { bytes, keyStart, keyLength, revision } of changes) changed(bytes, keyStart, keyLength, revision);
@@ -96,28 +90,14 @@ export class ChangesElsewhere {
     );
   }
 
-  /** Asks other nodes when some fail. */
-  async #ask(
-    question: Omit<ChangesPoll, 'indexes'>,
-    indexOf: IndexOf,
-    failures: Failures,
-    deadlineMs = this.#options.parts.deadlineMs(),
-  ): Promise<readonly AnsweredPart[]> {
+  #ask(request: Omit<ChangesPoll, 'indexes'>, indexOf: IndexOf, failures?: Failures): Promise<AnsweredPart[]> {
     const { nodeId: self, parts, ask } = this.#options;
-    const instant = { revision: question.upTo, indexes: { get: indexOf } };
-    const places = await parts.places(instant, question.partitions, failures, deadlineMs);
-    const answers = Array.from(places, async ([nodeId, partitions]): Promise<readonly AnsweredPart[]> => {
-      const own = { ...question, partitions };
-      const asked = { ...own, indexes: partitions.map(indexOf) };
-      try {
-        const answer = await (nodeId === self ? this.answer(asked) : ask(CHANGES, nodeId, asked, ANSWER_MS));
-        return [{ partitions, answer }];
-      } catch (error) {
-        parts.failed(nodeId, error, failures);
-        return this.#ask(own, indexOf, failures, deadlineMs);
-      }
-    });
-    return (await Promise.all(answers)).flat();
+    const read = async (nodeId: string, partitions: readonly number[]): Promise<AnsweredPart> => {
+      const own = { ...request, partitions, indexes: partitions.map(indexOf) };
+      return { partitions, answer: await (nodeId === self ? this.answer(own) : ask(CHANGES, nodeId, own, ANSWER_MS)) };
+    };
+    const instant = { revision: request.upTo, indexes: { get: indexOf } };
+    return parts.fromReplicas(instant, request.partitions, read, parts.deadlineMs(), failures);
   }
 
   // --- Answers.

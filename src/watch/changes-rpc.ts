@@ -1,9 +1,9 @@
-import { CairnError } from '../base/errors.js';
 import type { KeyRange } from '../base/key-ranges.js';
 import { decodePeerMessage, peerWire } from '../codec/peer-protocol.js';
 import type { StoredVersion } from '../codec/versions.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { Rpc } from '../peers/rpc.js';
+import { checkIndexes } from '../codec/part-protocol.js';
 import { kindOfRecord, type Change, type ChangeList } from './change.js';
 import type { ChangesRequest } from './change-reader.js';
 
@@ -45,10 +45,7 @@ function encodeQuestion({ withPrevious: previous, needsAllPrevious, within, ...q
 function decodeQuestion(bytes: Uint8Array): ChangesPoll {
   const fields = decodePeerMessage(peerWire.ChangesRequest, bytes);
   const { partitions, indexes, after, upTo, keysOnly, maxBytes, previous: withPrevious } = fields;
-  if (partitions.length === 0 || partitions.length !== indexes.length) {
-    const found = `${partitions.length} and ${indexes.length}`;
-    throw new CairnError('protocol_error', `expected partitions and an index for each, found ${found}`);
-  }
+  checkIndexes(partitions, indexes);
   const ranges = fields.ranges.map(({ startKey, endKey }): KeyRange => {
     return { startKey: startKey ?? NO_BYTES, endKey: endKey ?? null };
   });

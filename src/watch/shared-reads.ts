@@ -2,6 +2,7 @@ import { CairnError } from '../base/errors.js';
 import { Fifo } from '../base/fifo.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
+import { nextTurn, SLICE_MS } from '../ports/slice.js';
 import { bytesOf, LIST_BYTES, type Change, type ChangeList } from './change.js';
 import type { ChangesRequest, IndexOf } from './change-reader.js';
 import { RangeIndex } from './range-index.js';
@@ -22,8 +23,7 @@ const MAX_RANGE_BYTES = 256 << 10;
 const PASS_BYTES = 8 << 20;
 /** About what a change takes in the list of a topic, besides its bytes. */
 const LISTED_BYTES = 16;
-/** A loop turn has so much time, and so much work. An answer with changes counts 1, as it goes to a connection. */
-const TURN_MS = 4;
+/** A loop turn does at most so much work. A list with changes counts 1, as it goes to a connection. */
 const TURN_WORK = 256;
 const EMPTY_ANSWER_WORK = 1 / 8;
 const LIST_WORK = 8;
@@ -113,7 +113,7 @@ export class SharedReads {
   }
 
   get #isTurnOver(): boolean {
-    return this.#work >= TURN_WORK || (this.#work > 0 && this.#options.clock.monotonicMs() - this.#beganMs > TURN_MS);
+    return this.#work >= TURN_WORK || (this.#work > 0 && this.#options.clock.monotonicMs() - this.#beganMs > SLICE_MS);
   }
 
   #spend(work: number): void {
@@ -164,7 +164,7 @@ export class SharedReads {
       if (found.isFull || (list.to >= upTo && list.within === null)) return found.lists(list);
       shared.after = list.to;
       shared.within = list.within;
-      if (this.#isTurnOver) await new Promise<void>((resolve) => clock.defer(resolve));
+      if (this.#isTurnOver) await nextTurn(clock);
       this.#spend(LIST_WORK);
     }
   }

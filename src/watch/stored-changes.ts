@@ -15,14 +15,12 @@ import { firstExpiryKey, readExpiryKey } from '../commands/expiry-rows.js';
 import { historyGone } from '../reads/history-gone.js';
 import { storedVersion } from '../reads/record-view.js';
 import { keyAfter } from '../reads/user-keys.js';
+import { Slice } from '../ports/slice.js';
 import { bytesOf, keyOf, kindOfRecord, type Change, type ChangeList } from './change.js';
 import { firstRangeFrom, isInRanges } from './range-index.js';
 import type { IndexedVersion, VersionIndex } from './version-index.js';
 import { VersionIndexes } from './version-indexes.js';
 
-/** After this time, which all readers share, the event loop goes on for a turn. */
-const SLICE_MS = 4;
-const STEPS_PER_CLOCK_READ = 64;
 /** A list has at most one change for each of so many bytes that it may have. */
 const BYTES_OF_CHANGE = 256;
 /** So many records are read at the same time, as each may need a block from the disk. */
@@ -113,7 +111,7 @@ export class StoredChanges {
           if (revision > after && revision <= index.to && index.add(cursor)) endRun();
           while (!cursor.next()) await cursor.load();
         }
-        if (slice.isOver()) {
+        if (slice.step()) {
           await slice.turn();
           this.#mustKeep(pin);
         }
@@ -141,7 +139,7 @@ export class StoredChanges {
       const record = version.record ?? this.#recordInMemory(version);
       if (record !== null) changes[i] = changeOfVersion(version, record, memory);
       else if (missing.set(i, version).size >= READ_AT_ONCE) await readMissing();
-      if (slice.isOver()) await slice.turn();
+      if (slice.step()) await slice.turn();
     }
     await readMissing();
     return changes;
@@ -193,7 +191,7 @@ export class StoredChanges {
             bytes += key.length;
           }
           while (!cursor.next()) await cursor.load();
-          if (slice.isOver()) {
+          if (slice.step()) {
             await slice.turn();
             this.#mustKeep(pin);
           }
@@ -225,7 +223,7 @@ export class StoredChanges {
         if (expiry > upTo || count === most) return expiry;
         expire(partition, expiringKey(cursor), expiry);
         while (!cursor.next()) await cursor.load();
-        if (slice.isOver()) await slice.turn();
+        if (slice.step()) await slice.turn();
       }
       return LATEST;
     } finally {
@@ -250,7 +248,7 @@ export class StoredChanges {
         const isLeftOut = inParts && bytes >= maxBytes && change.place === null;
         changes.push(isLeftOut ? change : await this.#addPrevious(change));
         bytes += bytesOf(changes.at(-1)!);
-        if (slice.isOver()) await slice.turn();
+        if (slice.step()) await slice.turn();
       }
     });
     const next = list.changes[changes.length];
@@ -287,9 +285,8 @@ export class StoredChanges {
 
   /** Keeps all changes above `after` from compaction while `read` runs. */
   async #keeping<T>(after: Revision, read: (pin: RevisionPin) => Promise<T>): Promise<T> {
-    const floor = this.#engine.historyFloor;
-    if (after < floor && !bugPlanted('watch-lost-history-ignored')) throw historyGone(after, floor);
-    const pin = this.#engine.pinRevision(Math.max(after, floor));
+    this.#mustKeep({ revision: after });
+    const pin = this.#engine.pinRevision(Math.max(after, this.#engine.historyFloor));
     this.#readers++;
     try {
       const result = await read(pin);
@@ -302,11 +299,11 @@ export class StoredChanges {
   }
 
   #slice(): Slice {
-    return new Slice(this.#clock, () => SLICE_MS / Math.max(1, this.#readers));
+    return new Slice(this.#clock, () => this.#readers);
   }
 
   /** A snapshot from another node has no history, and waits only some seconds for readers. */
-  #mustKeep({ revision }: RevisionPin): void {
+  #mustKeep({ revision }: Pick<RevisionPin, 'revision'>): void {
     const floor = this.#engine.historyFloor;
     if (revision < floor && !bugPlanted('watch-lost-history-ignored')) throw historyGone(revision, floor);
   }
@@ -314,30 +311,6 @@ export class StoredChanges {
 
 export function replicaLeft(): CairnError {
   return new CairnError('not_ready', 'a replica left this node while its changes were read');
-}
-
-/** Long work in slices, so that other requests are served in between. */
-class Slice {
-  readonly #clock: Clock;
-  readonly #lengthMs: () => number;
-  #startedMs: number;
-  #steps = 0;
-
-  constructor(clock: Clock, lengthMs: () => number) {
-    this.#clock = clock;
-    this.#lengthMs = lengthMs;
-    this.#startedMs = clock.monotonicMs();
-  }
-
-  isOver(): boolean {
-    const isTimeToLook = ++this.#steps % STEPS_PER_CLOCK_READ === 0;
-    return isTimeToLook && this.#clock.monotonicMs() - this.#startedMs > this.#lengthMs();
-  }
-
-  async turn(): Promise<void> {
-    await new Promise<void>((resolve) => this.#clock.defer(resolve));
-    this.#startedMs = this.#clock.monotonicMs();
-  }
 }
 
 function changeOfVersion(

@@ -16,6 +16,7 @@ import { keyAfter } from '../reads/user-keys.js';
 import type { PartReads } from '../reads/parts/part-reads.js';
 import type { Scan, ScanOptions } from '../reads/scan.js';
 import type { OpenRecords } from '../transactions/open-records.js';
+import { nextTurn } from '../ports/slice.js';
 import type { Change, ChangeList } from './change.js';
 import { ChangeFeed } from './change-feed.js';
 import { ChangeReader, type ChangesRequest, type IndexOf } from './change-reader.js';
@@ -244,8 +245,7 @@ export class Watches implements WatchHost {
     this.feed.want(revision);
     return new Promise((resolve) => {
       const isReached = (): void => {
-        if (this.upTo(topic) < revision && !this.#isClosed) return;
-        end();
+        if (this.upTo(topic) >= revision || this.#isClosed) end();
       };
       const end = (): void => {
         timer.cancel();
@@ -275,7 +275,7 @@ export class Watches implements WatchHost {
 
   async previous(changes: readonly Change[], from: number): Promise<readonly Change[]> {
     // Otherwise a fast client would get all parts of a revision in one loop turn.
-    await new Promise<void>((resolve) => this.clock.defer(resolve));
+    await nextTurn(this.clock);
     return this.reader.previous(changes, from, this.#indexOf);
   }
 

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../src/base/prng.js';
-import { NO_TRANSPORT } from '../../src/groups/host/raft-transport.js';
 import type { Message } from '../../src/raft/message.js';
 import { SimMachine } from '../sim/sim-machine.js';
 import { SimNode } from '../node/sim-node.js';
@@ -79,7 +78,11 @@ test('a node whose log can not write closes with an error instead of waiting for
 
 test('the only voter of a group speaks to a learner until it hears of it', async () => {
   const sent: Message[] = [];
-  const transport = { ...NO_TRANSPORT, send: (_: unknown, message: Message) => void sent.push(message) };
+  const transport = {
+    send: (_: unknown, message: Message) => void sent.push(message),
+    flush: () => {},
+    openBulk: () => assert.fail('no snapshot is needed'),
+  };
   const node = await SimNode.start(SimMachine.first(new Prng(1)), { tuning: { carry: () => transport } });
   const [group] = node.node.host.groups;
   assert.equal(typeof group!.raft.proposeConfig({ addLearners: [{ nodeId: 'n2', incarnation: '' }] }, 0), 'object');

@@ -8,6 +8,7 @@ import { EngineCursor } from '../engine-cursor.js';
 import type { MemtableSet } from '../memtables/memtable-set.js';
 import type { History, RevisionPin } from '../tree/history.js';
 import type { VersionSet } from '../tree/version-set.js';
+import { nextTurn, SLICE_MS } from '../../ports/slice.js';
 import { ChunkWriter } from './chunk-format.js';
 
 export interface ReplicaSnapshotRequest {
@@ -28,8 +29,6 @@ export interface ReplicaSnapshotContext {
 }
 
 const DEFAULT_CHUNK_BYTES = 256 * 1024;
-/** How long the snapshot reads before it lets the event loop turn. */
-const SLICE_MS = 4;
 const ENTRIES_PER_CLOCK_READ = 64;
 /** How long the cursor is kept while nobody asks for the next chunk. */
 const IDLE_MS = 1_000;
@@ -212,7 +211,7 @@ export class ReplicaSnapshot {
   }
 
   async #rest(): Promise<void> {
-    await new Promise<void>((resolve) => this.#context.clock.defer(resolve));
+    await nextTurn(this.#context.clock);
     this.#sliceStartMs = this.#context.clock.monotonicMs();
     this.#checkOpen();
   }

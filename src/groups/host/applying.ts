@@ -7,9 +7,8 @@ import type { Entry } from '../../raft/entry.js';
 import { applyWrite } from '../apply.js';
 import type { Group } from '../group.js';
 import { settling, Waiters, type Done } from '../waiters.js';
+import { SLICE_MS } from '../../ports/slice.js';
 
-/** A slice of applying ends after this, so that the sockets are read in between. */
-const APPLY_SLICE_MS = 4;
 const ENTRIES_PER_CLOCK_READ = 32;
 
 /**
@@ -55,7 +54,7 @@ export class Applying {
     for (let range = this.#committed.peek(); range !== undefined; range = this.#committed.peek()) {
       const { group, to } = range;
       while (range.next <= to) {
-        const isOver = ++count % ENTRIES_PER_CLOCK_READ === 0 && this.#clock.monotonicMs() - startedMs > APPLY_SLICE_MS;
+        const isOver = ++count % ENTRIES_PER_CLOCK_READ === 0 && this.#clock.monotonicMs() - startedMs > SLICE_MS;
         if (isOver || detour('cluster-applying-paused')) {
           group.raft.applied(range.next - 1);
           this.#draining = true;

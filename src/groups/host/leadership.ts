@@ -4,6 +4,7 @@ import type { Clock } from '../../ports/clock.js';
 import { NO_MEMBER, type MemberId } from '../../raft/entry.js';
 import type { MemberProgress, Raft } from '../../raft/raft.js';
 import type { Group } from '../group.js';
+import { sleep } from '../../ports/backoff.js';
 import type { TurnSchedule } from './turn-schedule.js';
 import type { WriteOrigins } from './write-origins.js';
 
@@ -103,7 +104,9 @@ export class Leadership {
       const names = voters.map((member) => member.nodeId).join(', ');
       throw refusal(`expected a voter of partition ${partition} (${names}), found "${nodeId}"`);
     }
-    if (raft.transferee !== NO_MEMBER) throw underWay(partition);
+    if (raft.transferee !== NO_MEMBER) {
+      throw new CairnError('not_ready', `partition ${partition} is being handed over; retry`);
+    }
     const heir = raft.progress.find(({ id }) => id === voter.id);
     if (heir === undefined || !isHeir(heir) || raft.transferLeadership(voter.id) !== null) {
       throw refusal(`node "${nodeId}" is away or has not caught up with partition ${partition}: try again when it has`);
@@ -195,20 +198,12 @@ export class Leadership {
   async handOver(timeoutMs: number): Promise<void> {
     this.isLeaving = true;
     const until = this.#clock.monotonicMs() + timeoutMs;
-    for (;;) {
-      const led = this.offerAll();
-      if (led === 0 || this.#clock.monotonicMs() >= until) return;
-      await new Promise<void>((resolve) => void this.#clock.setTimer(HAND_OVER_CHECK_MS, resolve));
-    }
+    while (this.offerAll() > 0 && this.#clock.monotonicMs() < until) await sleep(this.#clock, HAND_OVER_CHECK_MS);
   }
 }
 
 function refusal(message: string): CairnError {
   return new CairnError('leadership_refused', message);
-}
-
-function underWay(partition: number): CairnError {
-  return new CairnError('not_ready', `partition ${partition} is being handed over; retry`);
 }
 
 /** Whether the member can lead soon. One that repairs its log does not stand for election. */

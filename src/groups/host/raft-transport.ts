@@ -1,4 +1,3 @@
-import { CairnError } from '../../base/errors.js';
 import type { DataDirectory } from '../../raft/configuration.js';
 import type { Message } from '../../raft/message.js';
 import type { BulkSink } from '../snapshot-streams.js';
@@ -17,10 +16,3 @@ export interface RaftTransport {
    */
   openBulk(to: DataDirectory, header: Uint8Array): Promise<BulkSink>;
 }
-
-/** The transport of a node that is alone. */
-export const NO_TRANSPORT: RaftTransport = {
-  send: () => {},
-  flush: () => {},
-  openBulk: ({ nodeId }) => Promise.reject(new CairnError('unavailable', `no connection to node ${nodeId}`)),
-};

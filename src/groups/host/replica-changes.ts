@@ -58,36 +58,16 @@ export class ReplicaChanges {
   }
 
   #join(group: Group, id: MemberId): Promise<void> {
-    const { engine, loop, newCore } = this.#options;
-    const { term, vote } = group.raft.hardState;
-    let newReplicaId = 0;
+    const { loop, newCore } = this.#options;
+    const { hardState } = group.raft;
     // From here on nothing of the old replica may reach the disk.
     this.leave(group);
     group.isInstalling = true;
-    return engine.replaceReplica(
-      (replicaId) => {
-        newReplicaId = replicaId;
-        return {
-          groupId: group.groupId,
-          replicaId,
-          appliedIndex: 0,
-          appliedTerm: 0,
-          revision: 0,
-          term,
-          vote,
-          memberId: id,
-          hasLeft: false,
-          configIndex: 0,
-          configuration: encodeConfiguration(NO_CONFIGURATION),
-          hasOpenTransactions: false,
-        };
-      },
-      () => {
-        group.joined(newCore(group, id), newReplicaId);
-        group.isInstalling = false;
-        loop.turns.schedule(group);
-      },
-    );
+    return this.#empty(group, hardState, { memberId: id, hasLeft: false }, (replicaId) => {
+      group.joined(newCore(group, id), replicaId);
+      group.isInstalling = false;
+      loop.turns.schedule(group);
+    });
   }
 
   /**
@@ -111,32 +91,28 @@ export class ReplicaChanges {
   /** Drops the data of a replica that has left, durably. */
   async forget(group: Group): Promise<void> {
     if (group.isPresent || this.#coming.has(group) || group.isInstalling) return;
-    const { term, vote } = group.raft.hardState;
-    let emptyReplicaId = 0;
+    const member = { memberId: group.lastMemberId, hasLeft: true };
     this.#coming.add(group);
     try {
-      await this.#options.engine.replaceReplica(
-        (replicaId) => {
-          emptyReplicaId = replicaId;
-          return {
-            groupId: group.groupId,
-            replicaId,
-            appliedIndex: 0,
-            appliedTerm: 0,
-            revision: 0,
-            term,
-            vote,
-            memberId: group.lastMemberId,
-            hasLeft: true,
-            configIndex: 0,
-            configuration: encodeConfiguration(NO_CONFIGURATION),
-            hasOpenTransactions: false,
-          };
-        },
-        () => group.forgotten(emptyReplicaId),
-      );
+      await this.#empty(group, group.raft.hardState, member, (replicaId) => group.forgotten(replicaId));
     } finally {
       this.#coming.delete(group);
     }
+  }
+
+  /** Replaces the replica by an empty one in the manifest, which keeps the term and the vote. */
+  #empty(
+    { groupId }: Group,
+    { term, vote }: Raft['hardState'],
+    member: { readonly memberId: MemberId; readonly hasLeft: boolean },
+    onReplaced: (replicaId: number) => void,
+  ): Promise<void> {
+    const nothing = { appliedIndex: 0, appliedTerm: 0, revision: 0, configIndex: 0, hasOpenTransactions: false };
+    const state = { ...nothing, ...member, groupId, term, vote, configuration: encodeConfiguration(NO_CONFIGURATION) };
+    let newReplicaId = 0;
+    return this.#options.engine.replaceReplica(
+      (replicaId) => ({ ...state, replicaId: (newReplicaId = replicaId) }),
+      () => onReplaced(newReplicaId),
+    );
   }
 }

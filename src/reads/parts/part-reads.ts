@@ -167,40 +167,45 @@ export class PartReads {
     failures.set(nodeId, error);
   }
 
-  /** Fills in what these keys show at the instant. */
-  async get(instant: PartTimestamp, wanted: readonly WantedKey[], user?: string): Promise<void> {
-    await this.#get(instant, wanted, new Map(), this.deadlineMs(), user === undefined ? {} : { user });
+  /**
+   * Calls `read` for each node that `places` chooses, and returns the results. The partitions of a
+   * node that fails go to other nodes.
+   */
+  async fromReplicas<T>(
+    instant: PartTimestamp,
+    partitions: readonly number[],
+    read: (nodeId: string, own: readonly number[]) => Promise<T>,
+    deadlineMs = this.deadlineMs(),
+    failures: Failures = new Map(),
+  ): Promise<T[]> {
+    const places = await this.places(instant, partitions, failures, deadlineMs);
+    const results = Array.from(places, async ([nodeId, own]): Promise<T[]> => {
+      try {
+        return [await read(nodeId, own)];
+      } catch (error) {
+        this.failed(nodeId, error, failures);
+        return this.fromReplicas(instant, own, read, deadlineMs, failures);
+      }
+    });
+    return (await Promise.all(results)).flat();
   }
 
-  async #get(
-    instant: PartTimestamp,
-    wanted: readonly WantedKey[],
-    failures: Failures,
-    deadlineMs: number,
-    reader: { readonly user?: string },
-  ): Promise<void> {
-    const places = await this.places(
-      instant,
-      [...new Set(wanted.map(({ partition }) => partition))],
-      failures,
-      deadlineMs,
-    );
-    await Promise.all(
-      Array.from(places, async ([nodeId, partitions]) => {
-        let left = wanted.filter(({ partition }) => partitions.includes(partition));
-        try {
-          while (left.length > 0) {
-            const keys = left.map(({ key }) => key);
-            const { items } = await this.ask(nodeId, instant, partitions, { keys, ...reader }, this.pageBytes);
-            for (const [i, item] of items.entries()) left[i]!.found = item.revision === 0 ? null : item;
-            left = left.slice(items.length);
-          }
-        } catch (error) {
-          this.failed(nodeId, error, failures);
-          await this.#get(instant, left, failures, deadlineMs, reader);
+  /** Fills in what these keys show at the instant. */
+  async get(instant: PartTimestamp, wanted: readonly WantedKey[], user?: string): Promise<void> {
+    const reader = user === undefined ? {} : { user };
+    const unread = new Set(wanted);
+    await this.fromReplicas(instant, [...new Set(wanted.map(({ partition }) => partition))], async (nodeId, own) => {
+      let left = wanted.filter((each) => own.includes(each.partition) && unread.has(each));
+      while (left.length > 0) {
+        const keys = left.map(({ key }) => key);
+        const { items } = await this.ask(nodeId, instant, own, { keys, ...reader }, this.pageBytes);
+        for (const [i, item] of items.entries()) {
+          left[i]!.found = item.revision === 0 ? null : item;
+          unread.delete(left[i]!);
         }
-      }),
-    );
+        left = left.slice(items.length);
+      }
+    });
   }
 }
 

@@ -11,7 +11,7 @@ import type { StoredItem } from '../../codec/versions.js';
 import type { Engine } from '../../engine/engine.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Group } from '../../groups/group.js';
-import { historyGone } from '../history-gone.js';
+import { pinHistory } from '../history-gone.js';
 import { NodeScan } from '../node-scan.js';
 import { readVersion } from '../read-version.js';
 import { collectItems, countItems } from '../scan-items.js';
@@ -57,30 +57,16 @@ export class PartServer {
     if (this.#underWay >= MAX_UNDER_WAY) {
       throw new CairnError('overloaded', `${this.#underWay} reads of other nodes are under way here; retry`);
     }
+    const { read, partitions } = request;
+    const own = bugPlanted('server-part-before-applied') ? { ...request, indexes: partitions.map(() => 0) } : request;
     this.#underWay++;
     try {
-      return await this.#pinned(request);
+      return await readReplicas(this.#options, own, () => {
+        failpoint('server-part-read');
+        return 'range' in read ? this.#page(own, read) : this.#keys(own, read.keys);
+      });
     } finally {
       this.#underWay--;
-    }
-  }
-
-  async #pinned(request: PartRequest): Promise<PartAnswer> {
-    const { engine } = this.#options;
-    const { revision, partitions } = request;
-    const indexes = bugPlanted('server-part-before-applied') ? partitions.map(() => 0) : request.indexes;
-    const groups = presentGroups(this.#options.host.groups, partitions);
-    if (revision < engine.historyFloor) throw historyGone(revision, engine.historyFloor);
-    const pin = engine.pinRevision(revision);
-    try {
-      await allReached(this.#options, groups, indexes, revision, TIMEOUT_MS);
-      failpoint('server-part-read');
-      const { read } = request;
-      return await ('range' in read
-        ? this.#page({ ...request, indexes }, read)
-        : this.#keys({ ...request, indexes }, read.keys));
-    } finally {
-      pin.release();
     }
   }
 
@@ -90,16 +76,7 @@ export class PartServer {
   ): Promise<PartAnswer> {
     const { engine, clock, gate } = this.#options;
     const groups = presentGroups(this.#options.host.groups, partitions);
-    const scan = new NodeScan({
-      engine,
-      clock,
-      groups,
-      indexes,
-      scan: range,
-      revision,
-      onClose: () => undefined,
-      ...(gate && { gate }),
-    });
+    const scan = new NodeScan({ engine, clock, gate, groups, indexes, scan: range, revision });
     try {
       const items = await (range.countOnly ? countItems(scan) : collectItems(scan, Math.max(1, limit), maxBytes));
       if (isLater && !scan.done) this.#kept.keep(revision);
@@ -142,6 +119,22 @@ export class PartServer {
       }
     }
     return { items, done: true };
+  }
+}
+
+/** Pins the revision while `read` runs, and first waits until the replicas have applied the indexes. */
+export async function readReplicas<T>(
+  options: PartServerOptions,
+  { revision, partitions, indexes }: Pick<PartRequest, 'revision' | 'partitions' | 'indexes'>,
+  read: (groups: readonly Group[]) => Promise<T>,
+): Promise<T> {
+  const groups = presentGroups(options.host.groups, partitions);
+  const pin = pinHistory(options.engine, revision);
+  try {
+    await allReached(options, groups, indexes, revision, TIMEOUT_MS);
+    return await read(groups);
+  } finally {
+    pin.release();
   }
 }
 

@@ -94,16 +94,8 @@ export class PartSource implements ItemSource {
     const { nodeId: self, engine, clock, host, gate } = this.#reads.options;
     if (nodeId !== self) return new RemotePages(this.#reads, nodeId, this.#instant, this.#partitions, this.#range);
     const groups = this.#partitions.map((partition) => host.groups[partition]!);
-    return new NodeScan({
-      engine,
-      clock,
-      groups,
-      indexes: indexesOf(this.#instant, this.#partitions),
-      scan: this.#range,
-      revision: this.#instant.revision,
-      onClose: () => undefined,
-      ...(gate && { gate }),
-    });
+    const indexes = indexesOf(this.#instant, this.#partitions);
+    return new NodeScan({ engine, clock, gate, groups, indexes, scan: this.#range, revision: this.#instant.revision });
   }
 }
 

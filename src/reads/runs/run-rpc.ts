@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { checkIndexes } from '../../codec/part-protocol.js';
 import { decodePeerMessage, peerWire } from '../../codec/peer-protocol.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { Rpc } from '../../peers/rpc.js';
@@ -35,11 +35,7 @@ export const RUN: Rpc<RunRequest, SortedRun> = {
       }).finish(),
     decode(bytes) {
       const { startKey, ...fields } = decodePeerMessage(peerWire.RunRequest, bytes);
-      const { partitions, indexes } = fields;
-      if (partitions.length === 0 || partitions.length !== indexes.length) {
-        const found = `${partitions.length} and ${indexes.length}`;
-        throw new CairnError('protocol_error', `expected partitions and an index for each, found ${found}`);
-      }
+      checkIndexes(fields.partitions, fields.indexes);
       return { ...fields, startKey: startKey ?? NO_BYTES };
     },
   },

@@ -1,16 +1,10 @@
 import { CairnError } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
-import type { Engine } from '../../engine/engine.js';
 import type { SharedScan } from '../../engine/shared-scan.js';
 import type { Group } from '../../groups/group.js';
-import type { GroupHost } from '../../groups/group-host.js';
-import type { Clock } from '../../ports/clock.js';
 import type { Executor } from '../../ports/executor.js';
-import { allReached, TIMEOUT_MS } from '../timestamps/all-reached.js';
-import type { Gate } from '../../transactions/lock-gate.js';
-import { historyGone } from '../history-gone.js';
 import { PinCache } from '../parts/pin-cache.js';
-import { presentGroups } from '../parts/part-server.js';
+import { readReplicas, type PartServerOptions } from '../parts/part-server.js';
 import { TableReads } from '../table-reads.js';
 import type { RunRequest, SortedRun } from './run-rpc.js';
 
@@ -22,13 +16,8 @@ export interface ReadRunInput {
 /** What a worker does for a run. */
 export type RunJobs = { readRun: { input: ReadRunInput; output: SortedRun } };
 
-export interface RunServerOptions {
-  readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
-  readonly engine: Engine;
+export interface RunServerOptions extends PartServerOptions {
   readonly executor: Executor<RunJobs>;
-  readonly clock: Clock;
-  /** As in NodeScanOptions. */
-  readonly gate?: Gate;
 }
 
 /** Has a worker read the keys of replicas here from their tables, at an instant that another node has found. */
@@ -44,18 +33,14 @@ export class RunServer {
   }
 
   /** Rejects as `PartServer.handle` does, and with `corruption`. */
-  async handle({ revision, partitions, indexes, startKey, maxBytes }: RunRequest): Promise<SortedRun> {
-    const { host, engine, executor } = this.#options;
-    const groups = presentGroups(host.groups, partitions);
-    if (revision < engine.historyFloor) throw historyGone(revision, engine.historyFloor);
-    const pin = engine.pinRevision(revision);
-    try {
-      await allReached(this.#options, groups, indexes, revision, TIMEOUT_MS);
+  handle(request: RunRequest): Promise<SortedRun> {
+    const { revision, indexes, startKey, maxBytes } = request;
+    return readReplicas(this.#options, request, async (groups) => {
       failpoint('server-run-read');
       const shared = await this.#tablesOf(groups, revision, indexes).from(startKey);
       if (shared === null) throw new CairnError('not_leader', 'a replica has just left this node');
       try {
-        const run = await executor.run('readRun', { scan: shared.scan, maxBytes }, 'background');
+        const run = await this.#options.executor.run('readRun', { scan: shared.scan, maxBytes }, 'background');
         this.#kept.keep(revision);
         return run;
       } catch (error) {
@@ -65,9 +50,7 @@ export class RunServer {
       } finally {
         shared.release();
       }
-    } finally {
-      pin.release();
-    }
+    });
   }
 
   #tablesOf(groups: readonly Group[], revision: number, indexes: readonly number[]): TableReads {

@@ -47,16 +47,9 @@ export function allReached(
       else timer = clock.setTimer(FLOOR_CHECK_MS, check);
     };
     timer = clock.setTimer(FLOOR_CHECK_MS, check);
-    Promise.all(behind).then(
-      () => {
-        timer.cancel();
-        resolve();
-      },
-      (error: Error) => {
-        timer.cancel();
-        reject(error);
-      },
-    );
+    Promise.all(behind)
+      .finally(() => timer.cancel())
+      .then(() => resolve(), reject);
   });
 }
 

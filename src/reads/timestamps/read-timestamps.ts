@@ -9,6 +9,8 @@ import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
 import type { LeaderCache } from '../../cluster/members/leader-cache.js';
 import type { GroupHost } from '../../groups/group-host.js';
+import { sleep } from '../../ports/backoff.js';
+import { groupBy } from '../../base/group-by.js';
 import { allReached, IS_BEHIND, overtaken } from './all-reached.js';
 import type { CommitFences } from './commit-fences.js';
 import { addIndexes, HOLD_ENDED, TimestampRound, NO_FIELDS, type AskNode, type Confirmed } from './timestamp-round.js';
@@ -216,7 +218,7 @@ export class ReadTimestamps {
       await this.#askLeaders(partitions, { ...NO_FIELDS, step: 'reach', revision: host.now() }, SETTLE_MS, () => {});
     }
     const restMs = this.#restUntilMs - this.#clock.monotonicMs();
-    if (restMs > 0) await this.#sleep(restMs);
+    if (restMs > 0) await sleep(this.#clock, restMs);
     const from = Math.max(host.now(), engine.historyFloor);
     const holdMs = this.#holdMs;
     const pin = engine.pinRevision(from);
@@ -314,16 +316,12 @@ export class ReadTimestamps {
 
   #leaders(partitions: readonly number[]): ReadonlyMap<string, readonly number[]> {
     const { host } = this.#options;
-    const leaders = new Map<string, number[]>();
-    for (const partition of partitions) {
+    return groupBy(partitions, (partition) => {
       const group = host.groups[partition]!;
       const nodeId = host.leaderOf(group);
       if (nodeId === null) throw host.notServing(group);
-      const led = leaders.get(nodeId);
-      if (led === undefined) leaders.set(nodeId, [partition]);
-      else led.push(partition);
-    }
-    return leaders;
+      return nodeId;
+    });
   }
 
   async #askLeaders(
@@ -369,13 +367,9 @@ export class ReadTimestamps {
           const text = `could not read several partitions at one instant within ${requestTimeoutMs} ms: ${error.message}`;
           throw new CairnError('unavailable', text, { cause: error });
         }
-        await this.#sleep(pauseMs);
+        await sleep(this.#clock, pauseMs);
       }
     }
-  }
-
-  #sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.#clock.setTimer(ms, resolve));
   }
 }
 

@@ -58,15 +58,8 @@ export class SharedRounds<T> {
       this.#gathering = null;
       this.#begin();
     };
-    this.#run([...round.partitions], gathered).then(
-      (result) => {
-        gathered();
-        round.resolve(result);
-      },
-      (error: unknown) => {
-        gathered();
-        round.reject(error);
-      },
-    );
+    this.#run([...round.partitions], gathered)
+      .finally(gathered)
+      .then(round.resolve, round.reject);
   }
 }

@@ -7,7 +7,7 @@ import { encodeConfiguration } from '../../../src/raft/configuration-codec.js';
 import { initialConfiguration } from '../../../src/raft/configuration.js';
 import type { RaftEnvironment } from '../../../src/raft/options.js';
 import { Raft } from '../../../src/raft/raft.js';
-import { COPIED, COPY_ENDS, ENTRY_NO_OP, entryKindOf } from '../../../src/groups/entry-kinds.js';
+import { COPIED, COPY_ENDS, entryKindOf } from '../../../src/groups/entry-kinds.js';
 
 const NOTHING = new Uint8Array(0);
 const MEMBERS = ['n1', 'n2', 'n3'];
@@ -29,7 +29,7 @@ class Log {
 
   entries(term: number, from: number, to: number): this {
     for (let index = from; index <= to; index++) {
-      this.#recovery.entry(1, 7, term, index, this.#revision++, ENTRY_NO_OP, NOTHING, 0, 0);
+      this.#recovery.entry(1, 7, term, index, this.#revision++, entryKindOf('noop'), NOTHING, 0, 0);
     }
     return this;
   }
@@ -37,7 +37,7 @@ class Log {
   /** A copy of entries at the end of the log. It is whole if it ends with `last`. */
   copy(term: number, from: number, to: number, last: number): this {
     for (let index = from; index <= to; index++) {
-      const kind = ENTRY_NO_OP | COPIED | (index === last ? COPY_ENDS : 0);
+      const kind = entryKindOf('noop') | COPIED | (index === last ? COPY_ENDS : 0);
       this.#recovery.entry(1, 7, term, index, this.#revision++, kind, NOTHING, 0, 0);
     }
     return this;
@@ -63,7 +63,7 @@ class Log {
 
   /** Some entries can't be read. This was the last of them. */
   lost(term: number, index: number, copy = 0): this {
-    this.#recovery.lost(7, term, index, ENTRY_NO_OP | copy);
+    this.#recovery.lost(7, term, index, entryKindOf('noop') | copy);
     return this;
   }
 

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import { NO_DIRECTORY } from '../../../src/groups/leaders.js';
 import { HOLD_ENDED } from '../../../src/reads/timestamps/timestamp-round.js';
 import { ReadTimestamps } from '../../../src/reads/timestamps/read-timestamps.js';
 import {
@@ -50,7 +49,7 @@ class World {
       clock,
       random: { uint32: () => 2 ** 31, fill: () => undefined },
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
-      directory: NO_DIRECTORY,
+      directory: { hurry: () => {} },
       holds: { handle: (request) => ask('n1', request) },
       ask,
       engine: {

@@ -1,0 +1,40 @@
+import type { Clock } from './clock.js';
+
+/** Long work on the main thread yields to the event loop after this time, so that sockets are read. */
+export const SLICE_MS = 4;
+const STEPS_PER_CLOCK_READ = 64;
+
+/** Resolves when the event loop has had a turn. */
+export function nextTurn(clock: Pick<Clock, 'defer'>): Promise<void> {
+  return new Promise((resolve) => clock.defer(resolve));
+}
+
+/** The time slice of a long loop: `if (slice.step()) await slice.turn()`. */
+export class Slice {
+  startedMs: number;
+  readonly #clock: Clock;
+  readonly #sharers: (() => number) | undefined;
+  #steps = 0;
+
+  /** `sharers` returns how many loops share SLICE_MS at the moment. */
+  constructor(clock: Clock, sharers?: () => number) {
+    this.#clock = clock;
+    this.#sharers = sharers;
+    this.startedMs = clock.monotonicMs();
+  }
+
+  get isOver(): boolean {
+    return this.#clock.monotonicMs() - this.startedMs > SLICE_MS / (this.#sharers?.() || 1);
+  }
+
+  /** Counts a step that is too short for a clock read of its own. True if the slice is over. */
+  step(): boolean {
+    return ++this.#steps % STEPS_PER_CLOCK_READ === 0 && this.isOver;
+  }
+
+  /** Yields to the event loop, and begins the next slice. */
+  async turn(): Promise<void> {
+    await nextTurn(this.#clock);
+    this.startedMs = this.#clock.monotonicMs();
+  }
+}
