@@ -1,4 +1,5 @@
 import { CairnError, type ErrorCode, type ErrorExtra } from '../base/errors.js';
+import { OK, type RequestOutcome } from '../observability/request-metrics.js';
 
 interface ProblemKind {
   readonly status: number;
@@ -86,7 +87,12 @@ export function statusOf(code: ErrorCode): number {
   return KINDS[knownCode(code)].status;
 }
 
-/** "404 Not Found". */
+/** The status that the outcome of a request of the binary protocol stands for. */
+export function statusOfOutcome(outcome: RequestOutcome): number {
+  return outcome === OK ? 200 : statusOf(outcome as ErrorCode);
+}
+
+/** Returns for example "404 Not Found". */
 export function statusLine(status: number): string {
   return `${status} ${REASONS[status] ?? 'Unknown'}`;
 }
@@ -110,4 +116,8 @@ export function problemObject(error: CairnError): ErrorExtra {
 export function asCairnError(error: unknown): CairnError {
   if (error instanceof CairnError) return error;
   return new CairnError('internal', 'an unexpected error; the log of the node has the details', { cause: error });
+}
+
+export function throwIf(problem: CairnError | null): void {
+  if (problem !== null) throw problem;
 }

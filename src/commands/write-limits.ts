@@ -8,14 +8,35 @@ export interface WriteLimits {
   readonly maxEntryBytes: number;
 }
 
+/** Bounds how long one request can hold the event loop. */
+export const MAX_BATCH_KEYS = 10_000;
+
 export function sizeProblem(what: string, { length }: Uint8Array, { maxValueBytes }: WriteLimits): CairnError | null {
-  if (length <= maxValueBytes) return null;
-  return new CairnError('too_large', `expected a ${what} of at most ${maxValueBytes} bytes, found ${length}`);
+  return valueProblem(length, maxValueBytes, what);
 }
 
-export function keyProblem({ bytes: { length } }: Key): CairnError | null {
+/** HTTP clients know the limit as `limitBytes`, and clients of the binary protocol as `maxValueBytes`. */
+export function valueProblem(length: number, maxValueBytes: number, what = 'value'): CairnError | null {
+  if (length <= maxValueBytes) return null;
+  return new CairnError('too_large', `expected a ${what} of at most ${maxValueBytes} bytes, found ${length}`, {
+    extra: { limitBytes: maxValueBytes, maxValueBytes },
+  });
+}
+
+export function keyProblem({ bytes }: Key): CairnError | null {
+  return keyLengthProblem(bytes.length);
+}
+
+export function keyLengthProblem(length: number): CairnError | null {
   if (length > 0 && length <= MAX_USER_KEY_BYTES) return null;
   return new CairnError('invalid_key', `expected a key of 1 to ${MAX_USER_KEY_BYTES} bytes, found ${length}`);
+}
+
+/** As with values, each protocol has its own name for the limit. */
+export function tooManyKeys(found: number | 'more', maxKeys = MAX_BATCH_KEYS): CairnError {
+  return new CairnError('too_large', `expected at most ${maxKeys} keys in a batch, found ${found}`, {
+    extra: { limitKeys: maxKeys, maxKeys },
+  });
 }
 
 export function pathProblem(path: string): CairnError | null {

@@ -1,7 +1,7 @@
 import { Logins } from '../access/logins.js';
 import { RateLimits, type RateLimit } from '../access/rate-limits.js';
 import type { AuditLog } from '../observability/audit-log.js';
-import type { DirectoryToken, RecordedChange } from '../api/operations/management/auth.js';
+import type { DirectoryToken, RecordedChange } from '../api/operations/management/access-changes.js';
 import { startHttpServer } from '../api/http/http-server.js';
 import type { PortName } from '../api/operations/ports.js';
 import type { ConsoleFile } from '../api/operations/management/console.js';
@@ -9,12 +9,9 @@ import { MetricsHistory, HISTORY } from '../observability/metrics-history.js';
 import { startManagementServer } from '../api/management/management-server.js';
 import { delaySeconds, type LoopDelay, type Metrics } from '../observability/metrics.js';
 import { RecentSlowRequests } from '../observability/recent-slow-requests.js';
-import type { BackupCalls } from '../api/operations/management/backup.js';
 import { SlowRequests } from '../observability/slow-requests.js';
 import { clusterMapFields } from '../api/binary/cluster-map-answer.js';
 import { TcpServer } from '../api/binary/tcp-server.js';
-import type { Backups } from '../backup/backups.js';
-import { parseKeep } from '../backup/write/retention.js';
 import type { Logger } from '../base/logger.js';
 import { jsonProblem } from '../codec/json-scan.js';
 import { STATUS } from '../api/management/cluster-status.js';
@@ -160,12 +157,11 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
       http: options.managementHttp,
       allowedHosts: [options.managementHost, ...allowedHosts],
       members: membership,
-      ...(node.backups !== null && { backups: backupCalls(node.backups) }),
+      backups: node.backups,
       accessCalls: {
         access,
         logins,
         directoryToken: options.directoryToken,
-
         onChanged: (change) => recordChange(change, options),
       },
       askStatus: (nodeId, timeoutMs) => node.peers.ask(STATUS, nodeId, null, timeoutMs),
@@ -201,14 +197,6 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
     close();
     throw error;
   }
-}
-
-function backupCalls(backups: Backups): BackupCalls {
-  return {
-    set: (plan) => backups.set(plan),
-    status: () => backups.status(),
-    isKeep: (text) => parseKeep(text) !== null,
-  };
 }
 
 /** Changes of rights are recorded even if requests are not. */

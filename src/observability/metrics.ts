@@ -1,54 +1,10 @@
 import { Counter, Gauge, Registry, type Metric } from 'prom-client';
-import type { GroupHost } from '../groups/group-host.js';
 import type { Engine } from '../engine/engine.js';
+import type { GroupHost } from '../groups/group-host.js';
 import type { Log } from '../log/log.js';
 import { Durations, type FinishedSample, type Sample } from './durations.js';
+import { RequestMetrics } from './request-metrics.js';
 import { Traffic } from './traffic.js';
-
-/** The routes of the HTTP API, as the label `route` of the metrics names them. */
-export const ROUTES = [
-  'get',
-  'put',
-  'delete',
-  'batch',
-  'batch_get',
-  'batch_delete',
-  'range',
-  'other',
-  'management',
-  'patch',
-  'txn',
-  'watch',
-  'versions',
-  'range_delete',
-  'schemas',
-  'login',
-] as const;
-export type Route = (typeof ROUTES)[number];
-
-/** The numbers under which `answered` counts them. */
-export const ROUTE_GET: number = numberOf('get');
-export const ROUTE_PUT: number = numberOf('put');
-export const ROUTE_DELETE: number = numberOf('delete');
-export const ROUTE_BATCH: number = numberOf('batch');
-export const ROUTE_BATCH_GET: number = numberOf('batch_get');
-export const ROUTE_BATCH_DELETE: number = numberOf('batch_delete');
-export const ROUTE_RANGE: number = numberOf('range');
-export const ROUTE_OTHER: number = numberOf('other');
-export const ROUTE_MANAGEMENT: number = numberOf('management');
-export const ROUTE_PATCH: number = numberOf('patch');
-export const ROUTE_TXN: number = numberOf('txn');
-export const ROUTE_WATCH: number = numberOf('watch');
-export const ROUTE_VERSIONS: number = numberOf('versions');
-export const ROUTE_RANGE_DELETE: number = numberOf('range_delete');
-export const ROUTE_SCHEMAS: number = numberOf('schemas');
-export const ROUTE_LOGIN: number = numberOf('login');
-
-const STATUSES = 600;
-
-/** What `Traffic` takes for reads and writes of data. Watches last for hours and are neither. */
-const READS: readonly Route[] = ['get', 'batch_get', 'range', 'versions'];
-const WRITES: readonly Route[] = ['put', 'delete', 'batch', 'batch_delete', 'patch', 'txn', 'range_delete'];
 
 /** How often the event loop's delay is sampled. */
 export const LOOP_DELAY_RESOLUTION_MS = 20;
@@ -76,26 +32,12 @@ export interface LoopDelay {
 export class Metrics {
   readonly registry = new Registry();
   readonly traffic = new Traffic();
-  readonly #requests = new Float64Array(ROUTES.length * STATUSES);
-  readonly #durations: readonly Durations[] = ROUTES.map(() => new Durations());
+  readonly http: RequestMetrics = new RequestMetrics(this, 'http', Number);
   readonly #logWrites = new Durations();
-  #aborts = 0;
   #logBytes = 0;
   #logRecords = 0;
 
   constructor() {
-    const durationsOf = (routes: readonly Route[]): Durations[] =>
-      routes.map((route) => this.#durations[numberOf(route)]!);
-    this.traffic.add(durationsOf(READS), durationsOf(WRITES), () => this.#failures());
-    this.counter('cairn_http_requests_total', 'HTTP requests answered, by route and status', ['route', 'status'], () =>
-      this.#requestSamples(),
-    );
-    this.counter('cairn_http_aborted_total', 'HTTP requests whose client left before the answer', [], () =>
-      single(this.#aborts),
-    );
-    this.histogram('cairn_http_request_duration_seconds', 'Time from the request head to the answer, by route', () =>
-      ROUTES.map((route, index): [Record<string, string>, Durations] => [{ route }, this.#durations[index]!]),
-    );
     this.histogram('cairn_log_write_duration_seconds', 'Time that a synced write of the write-ahead log takes', () => [
       [{}, this.#logWrites],
     ]);
@@ -108,16 +50,6 @@ export class Metrics {
       [],
       () => single(this.#logRecords),
     );
-  }
-
-  /** Counts an answered request. `route` is one of the ROUTE_ constants. */
-  answered(route: number, status: number, milliseconds: number): void {
-    this.#requests[route * STATUSES + status]!++;
-    this.#durations[route]!.observe(milliseconds);
-  }
-
-  aborted(): void {
-    this.#aborts++;
   }
 
   /** Counts one synced write of the log. */
@@ -262,25 +194,6 @@ export class Metrics {
     return this.registry.metrics();
   }
 
-  /** Without those of the management port: `readyz` says 503 when all is well. */
-  #failures(): number {
-    let failures = 0;
-    for (let route = 0; route < ROUTES.length; route++) {
-      if (route === ROUTE_MANAGEMENT) continue;
-      for (let status = 500; status < STATUSES; status++) failures += this.#requests[route * STATUSES + status]!;
-    }
-    return failures;
-  }
-
-  *#requestSamples(): Iterable<Sample> {
-    for (const [route, name] of ROUTES.entries()) {
-      for (let status = 0; status < STATUSES; status++) {
-        const value = this.#requests[route * STATUSES + status]!;
-        if (value > 0) yield { labels: { route: name, status }, value };
-      }
-    }
-  }
-
   /**
    * Registers a metric whose samples are already summed up. The classes Histogram and Summary of
    * prom-client only take single observations.
@@ -289,10 +202,6 @@ export class Metrics {
     const get = (): object => ({ name, help, type, values: read(), aggregator: 'sum' });
     this.registry.registerMetric({ name, help, get, reset() {} } as unknown as Metric);
   }
-}
-
-function numberOf(route: Route): number {
-  return ROUTES.indexOf(route);
 }
 
 function single(value: number): Sample[] {

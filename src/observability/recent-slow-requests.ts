@@ -15,14 +15,14 @@ export interface RecentSlowRequest {
   readonly requestId: string;
 }
 
-const MOST = 100;
+const MAX_REQUESTS = 100;
 
 /** Remembers the last slow requests, also those that are not logged, and passes them on to the log. */
 export class RecentSlowRequests implements SlowRequestLog {
   readonly thresholdMs: number;
   readonly #log: SlowRequestLog;
   readonly #clock: Pick<Clock, 'wallMs'>;
-  /** The place of the next one is `#count % MOST`. */
+  /** The next request goes to the index `#count % MAX_REQUESTS`. */
   readonly #ring: { readonly endedAtMs: number; readonly request: SlowRequest }[] = [];
   #count = 0;
 
@@ -33,21 +33,21 @@ export class RecentSlowRequests implements SlowRequestLog {
   }
 
   report(request: SlowRequest): void {
-    this.#ring[this.#count++ % MOST] = { endedAtMs: this.#clock.wallMs(), request };
+    this.#ring[this.#count++ % MAX_REQUESTS] = { endedAtMs: this.#clock.wallMs(), request };
     this.#log.report(request);
   }
 
   /** The newest comes first. */
   get items(): RecentSlowRequest[] {
-    const next = this.#count % MOST;
+    const next = this.#count % MAX_REQUESTS;
     return [...this.#ring.slice(next), ...this.#ring.slice(0, next)].reverse().map(({ endedAtMs, request }) => {
-      const { protocol, partition, durationMs, requestId } = request;
+      const { protocol, kind, outcome, partition, durationMs, requestId } = request;
       return {
         at: new Date(endedAtMs).toISOString(),
         protocol,
-        kind: request.protocol === 'http' ? request.route : request.kind,
+        kind,
         durationMs: Math.round(durationMs),
-        status: request.protocol === 'http' ? request.status : request.code,
+        status: outcome,
         partition: partition === -1 ? null : partition,
         requestId,
       };

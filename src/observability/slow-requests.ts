@@ -1,16 +1,18 @@
 import type { Logger } from '../base/logger.js';
 import type { Clock, Timer } from '../ports/clock.js';
+import { FIELD_NAMES, type Protocol, type RequestOutcome } from './request-metrics.js';
 
-/** Without key and value: both may be personal data, and many people read logs. */
-export type SlowRequest = {
+/** It has neither key nor value: both may be personal data, and many people read logs. */
+export interface SlowRequest {
+  readonly protocol: Protocol;
+  /** The label of its operation. */
+  readonly kind: string;
+  readonly outcome: RequestOutcome;
   /** The partition of the key; -1 when the request has no key or several. */
   readonly partition: number;
   readonly durationMs: number;
   readonly requestId: string;
-} & (
-  | { readonly protocol: 'http'; readonly route: string; readonly status: number | 'aborted' }
-  | { readonly protocol: 'tcp'; readonly kind: string; readonly code: string }
-);
+}
 
 export interface SlowRequestLog {
   /** The caller reports requests that take at least this long. Infinity: none. */
@@ -48,9 +50,13 @@ export class SlowRequests implements SlowRequestLog {
   report(request: SlowRequest): void {
     this.#periodEnd ??= this.#clock.setTimer(PERIOD_MS, () => this.#endPeriod());
     if (++this.#count > MAX_LINES) return;
-    const { partition, durationMs, ...rest } = request;
-    const place = partition === -1 ? {} : { partition };
-    this.#logger.warn({ ...rest, ...place, durationMs: Math.round(durationMs) }, 'slow request');
+    const { protocol, kind, outcome, requestId, partition, durationMs } = request;
+    const names = FIELD_NAMES[protocol];
+    const fields = { protocol, [names.kind]: kind, [names.outcome]: outcome, requestId };
+    this.#logger.warn(
+      { ...fields, ...(partition !== -1 && { partition }), durationMs: Math.round(durationMs) },
+      'slow request',
+    );
   }
 
   close(): void {

@@ -1,4 +1,5 @@
-import { noCounts, type Durations } from './durations.js';
+import { noCounts } from './durations.js';
+import type { RequestOutcome, RequestSeries } from './request-metrics.js';
 
 /** Since the start of the node. */
 export interface TrafficTotals {
@@ -9,30 +10,25 @@ export interface TrafficTotals {
   readonly errors: number;
 }
 
-/** Reads and writes of all protocols together. The protocols count them already, and this only adds them up. */
+/** Adds up the reads, writes and errors of all protocols. */
 export class Traffic {
-  readonly #reads: Durations[] = [];
-  readonly #writes: Durations[] = [];
-  readonly #errors: (() => number)[] = [];
+  readonly #protocols: (readonly [() => RequestSeries[], (outcome: RequestOutcome) => number])[] = [];
 
   /** Must be called once for each protocol. */
-  add(reads: readonly Durations[], writes: readonly Durations[], errors: () => number): void {
-    this.#reads.push(...reads);
-    this.#writes.push(...writes);
-    this.#errors.push(errors);
+  add(series: () => RequestSeries[], statusOf: (outcome: RequestOutcome) => number): void {
+    this.#protocols.push([series, statusOf]);
   }
 
   totals(): TrafficTotals {
-    return {
-      reads: sum(this.#reads),
-      writes: sum(this.#writes),
-      errors: this.#errors.reduce((total, errors) => total + errors(), 0),
-    };
+    const [reads, writes] = [noCounts(), noCounts()];
+    let errors = 0;
+    for (const [series, statusOf] of this.#protocols) {
+      for (const { traffic, durations, outcomes } of series()) {
+        if (traffic === 'management') continue;
+        if (traffic !== 'other') durations.addTo(traffic === 'read' ? reads : writes);
+        for (const [outcome, count] of outcomes) if (statusOf(outcome) >= 500) errors += count;
+      }
+    }
+    return { reads, writes, errors };
   }
-}
-
-function sum(all: readonly Durations[]): Float64Array {
-  const totals = noCounts();
-  for (const durations of all) durations.addTo(totals);
-  return totals;
 }

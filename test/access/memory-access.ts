@@ -3,7 +3,7 @@ import type { Access } from '../../src/access/access.js';
 import { changed, type AccessChange, type AuthConfig } from '../../src/access/auth-config.js';
 import { Authenticator, type AuthenticatorOptions } from '../../src/access/authenticator.js';
 import { Logins } from '../../src/access/logins.js';
-import type { AccessCalls, RecordedChange } from '../../src/api/operations/management/auth.js';
+import type { AccessCalls, RecordedChange } from '../../src/api/operations/management/access-changes.js';
 import type { Clock } from '../../src/ports/clock.js';
 import type { Passwords } from '../../src/ports/passwords.js';
 

@@ -2,17 +2,18 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
 import { parseJsonString } from '../../src/base/chosen-names.js';
-import { commandOf } from '../../src/api/binary/requests.js';
+import { encodeRequestFrame } from '../../src/codec/client-protocol.js';
 import { problemOf } from '../../src/commands/command-table.js';
 import { merged } from '../json/text.js';
 import { deletionOf } from '../sim/writing.js';
+import { decodedCommand } from './binary/decoded-command.js';
 import { startFixture } from './http/http-fixture.js';
 
 // V8 may hash a string of digits to its number (src/base/chosen-names.ts). No test measures time,
 // so these look at what is hashed.
 
 const NAMES = ['65536', '131072', '196608'];
-const LIMITS = { maxValueBytes: 100, maxEntryBytes: 1000, maxBatchKeys: 100 };
+const LIMITS = { maxValueBytes: 100, maxEntryBytes: 1000 };
 
 /** Those of NAMES that V8 has to hash while `run` runs: keys of maps and sets, and parsed strings. */
 async function hashedDuring(run: () => unknown): Promise<string[]> {
@@ -66,8 +67,8 @@ test('names of digits are not hashed as they are: keys of a batch', async (t) =>
   const operations = NAMES.map((name) => deletionOf(1, name));
   assert.deepEqual(await hashedDuring(() => problemOf({ kind: 'batch', operations }, LIMITS)), []);
   const fields = NAMES.map((name) => ({ delete: { key: Buffer.from(name) } }));
-  const checks = { partitionCount: 1, limits: LIMITS, checkJson: () => null };
-  assert.deepEqual(await hashedDuring(() => commandOf({ batch: { operations: fields } }, checks)), []);
+  const frame = encodeRequestFrame({ id: 1, batch: { operations: fields } });
+  assert.deepEqual(await hashedDuring(() => decodedCommand(frame)), []);
   const { fetch, service } = await startFixture(t);
   // What the service of the test does with keys does not count.
   service.write = (_command, done) => done({ revision: 1, results: NAMES.map(() => ({ revision: 1 })) });

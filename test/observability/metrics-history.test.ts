@@ -5,8 +5,12 @@ import {
   type MetricsHistoryOptions,
   type NodeGauges,
 } from '../../src/observability/metrics-history.js';
-import { Metrics, ROUTE_GET, ROUTE_MANAGEMENT, ROUTE_PUT } from '../../src/observability/metrics.js';
-import { RequestKinds } from '../../src/api/binary/request-kinds.js';
+import { Metrics } from '../../src/observability/metrics.js';
+import { RequestMetrics } from '../../src/observability/request-metrics.js';
+import { GET } from '../../src/api/operations/get.js';
+import { HEALTH } from '../../src/api/operations/management/health.js';
+import { PUT } from '../../src/api/operations/put.js';
+import { statusOfOutcome } from '../../src/api/problem.js';
 import { ManualClock } from '../api/binary/harness.js';
 
 const GAUGES: NodeGauges = { logBytes: 1, tableBytes: 2, compactedBytes: 0, memoryBytes: 3, loopDelayP99Ms: 1.234 };
@@ -26,15 +30,15 @@ function start(options: Partial<MetricsHistoryOptions> = {}): {
 
 test('a sample has the requests of both protocols in its ten seconds, and not earlier ones', async () => {
   const { clock, metrics, history } = start();
-  const { get, put } = new RequestKinds(metrics);
+  const tcp = new RequestMetrics(metrics, 'tcp', statusOfOutcome);
   const send = (count: number): void => {
     for (let i = 0; i < count; i++) {
-      metrics.answered(ROUTE_GET, 200, 0.1);
-      metrics.answered(ROUTE_PUT, i === 0 ? 503 : 200, 3);
-      get.answered('ok', 0.1, 2);
-      put.answered(i === 0 ? 'disk_full' : 'precondition_failed', 3);
+      metrics.http.series(GET).count(200, 0.1);
+      metrics.http.series(PUT).count(i === 0 ? 503 : 200, 3);
+      tcp.series(GET).count('ok', 0.1, 2);
+      tcp.series(PUT).count(i === 0 ? 'disk_full' : 'precondition_failed', 3);
     }
-    metrics.answered(ROUTE_MANAGEMENT, 503, 1000);
+    metrics.http.series(HEALTH).count(503, 1000);
   };
   send(100);
   await Promise.resolve();

@@ -11,14 +11,14 @@ test('the last hundred slow requests are kept, the newest first, and all reach t
     { wallMs: () => nowMs },
   );
   assert.deepEqual([recent.thresholdMs, recent.items], [1000, []]);
-  const http = { protocol: 'http', route: 'put', partition: 7, durationMs: 1234.5, status: 200 } as const;
+  const http = { protocol: 'http', kind: 'put', partition: 7, durationMs: 1234.5, outcome: 200 } as const;
   for (; nowMs < 250; nowMs++) recent.report({ ...http, requestId: String(nowMs) });
   recent.report({
     protocol: 'tcp',
     kind: 'batch',
     partition: -1,
     durationMs: 2000,
-    code: 'overloaded',
+    outcome: 'overloaded',
     requestId: 'x',
   });
   assert.equal(logged.length, 251);

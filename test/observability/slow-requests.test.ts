@@ -6,10 +6,10 @@ import { ManualClock } from '../api/binary/harness.js';
 
 const REQUEST: SlowRequest = {
   protocol: 'http',
-  route: 'put',
+  kind: 'put',
   partition: 7,
   durationMs: 1234.56,
-  status: 200,
+  outcome: 200,
   requestId: 'a-1',
 };
 

@@ -1,46 +1,47 @@
 import type { Identity } from '../../access/identity.js';
-import type { RateLimits } from '../../access/rate-limits.js';
-import { AssertionFailure, unreachable } from '../../base/assert.js';
-import { CairnError } from '../../base/errors.js';
+import { AssertionFailure } from '../../base/assert.js';
+import { CairnError, errorOrThrow } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import {
   MAX_PUT_ANSWER_FRAME_BYTES,
-  type HotRequestReader,
   maxGetAnswerFrameBytes,
   maxPageFrameBytes,
   writeAbsentAnswerFrame,
   writeGetAnswerFrame,
   writePageFrame,
+  type HotRequestReader,
 } from '../../codec/client-hot-codec.js';
 import {
   CONNECTION_ID,
-  MAX_HELLO_BYTES,
-  type Request,
-  type ResponseFields,
   decodeRequest,
   errorToWire,
+  MAX_HELLO_BYTES,
   maxWatchFrameBytes,
+  type Request,
+  type ResponseFields,
 } from '../../codec/client-protocol.js';
 import { FrameSplitter } from '../../codec/frame.js';
+import { keyLengthProblem } from '../../commands/write-limits.js';
+import { OK, type RequestSeries } from '../../observability/request-metrics.js';
 import type { Connection } from '../../ports/network.js';
-import type { WriterPool } from '../writer-pool.js';
-import type { Service } from '../../service/service.js';
 import type { ReadOptions } from '../../reads/scan.js';
+import type { Service } from '../../service/service.js';
+import { FOR_KEYS, type AuditedCall } from '../admission.js';
 import type { BodyBudget } from '../body-budget.js';
 import { networkOf } from '../client-address.js';
+import { keyText, type Body, type Session } from '../operations/binary-request.js';
+import { operationOf } from '../operations/table.js';
+import type { WriterPool } from '../writer-pool.js';
 import type { ClusterMapFields } from './cluster-map-answer.js';
 import { ConnectionOutput, type OutputHost } from './connection-output.js';
 import { ConnectionTimeouts } from './connection-timeouts.js';
 import { authenticate, helloOf, helloResponse, type HandshakeHost } from './handshake.js';
-import { rightsAnswer } from './rights-answer.js';
-import { auditedNames, countedKeys, textOf } from './counted-requests.js';
+import type { TcpLimits } from './limits.js';
 import type { PageStream } from './page-stream.js';
-import { RangeStream, type RangeOwner, type RangePage } from './range-stream.js';
-import { OK, type RequestKind } from './request-kinds.js';
+import type { RangePage } from './range-stream.js';
 import { RequestsUnderWay, type RequestObservers } from './requests-under-way.js';
-import { LATEST_READ, keyProblem, readOptionsOf } from './requests.js';
-import { WatchStream, type WatchOwner } from './watch-stream.js';
-import { type AnswerSink, type CallKind, type UnaryRequests, answerTooLarge } from './unary-requests.js';
+import { LATEST_READ } from './requests.js';
+import { answerTooLarge, type CallKind, type UnaryRequests } from './unary-requests.js';
 
 /** What the connections of one server share. */
 export interface ConnectionHost extends HandshakeHost, OutputHost, RequestObservers {
@@ -48,7 +49,8 @@ export interface ConnectionHost extends HandshakeHost, OutputHost, RequestObserv
   /** Executes the requests of anonymous clients. */
   readonly requests: UnaryRequests;
   requestsOf(service: Service, user: string): UnaryRequests;
-  readonly rateLimits: RateLimits;
+  readonly putSeries: RequestSeries;
+  seriesOf(body: Body | undefined): RequestSeries;
   clusterMap(): ClusterMapFields;
   readonly writers: WriterPool;
   readonly reader: HotRequestReader;
@@ -73,7 +75,7 @@ type State =
  * when the service calls back. All answers of one loop turn leave in one write. An error here costs
  * only this connection (rule bad-input-costs-one-connection).
  */
-export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
+export class ClientConnection implements Session {
   readonly #host: ConnectionHost;
   readonly #stream: Connection;
   readonly #underWay: RequestsUnderWay;
@@ -85,11 +87,9 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
   #partition = -1;
   readonly #splitter: FrameSplitter;
   #state: State = 'hello';
-  /** Null while authentication is off. */
-  #identity: Identity | null = null;
-  /** What this client may do. */
-  #service: Service;
-  #requests: UnaryRequests;
+  identity: Identity | null = null;
+  service: Service;
+  requests: UnaryRequests;
   #inFlight = 0;
   #waitingReads = 0;
   /** Ranges and watches. */
@@ -106,8 +106,8 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     this.#stream = stream;
     this.#host = host;
     this.#splitter = new FrameSplitter(MAX_HELLO_BYTES, host.bodies);
-    this.#service = host.service;
-    this.#requests = host.requests;
+    this.service = host.service;
+    this.requests = host.requests;
     this.#underWay = new RequestsUnderWay(host, stream.peer);
     this.#network = networkOf(this.#underWay.address);
     this.#output = new ConnectionOutput(stream, host, this.#underWay);
@@ -123,6 +123,14 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
 
   get isOpen(): boolean {
     return this.#state !== 'closed';
+  }
+
+  get limits(): TcpLimits {
+    return this.#host.limits;
+  }
+
+  clusterMap(): ClusterMapFields {
+    return this.#host.clusterMap();
   }
 
   get acceptsPages(): boolean {
@@ -172,16 +180,16 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     try {
       if (!this.#splitter.next()) return false;
     } catch (error) {
-      this.refuse(expected(error));
+      this.refuse(errorOrThrow(error));
       return false;
     }
     this.#framesRead++;
     const { bytes, start, end } = this.#splitter;
-    const { reader, kinds } = this.#host;
+    const { reader, getSeries, putSeries } = this.#host;
     if (this.#state === 'open') {
       const plain = reader.read(bytes, start, end);
       if (plain !== 'other') {
-        this.#admit(reader.id, kinds[plain], null);
+        this.#admit(reader.id, plain === 'get' ? getSeries : putSeries, null);
         return true;
       }
     }
@@ -189,10 +197,10 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     try {
       request = decodeRequest(bytes, start, end);
     } catch (error) {
-      this.refuse(expected(error));
+      this.refuse(errorOrThrow(error));
       return false;
     }
-    this.#admit(request.id, kinds.of(request), request);
+    this.#admit(request.id, this.#host.seriesOf(request.body), request);
     return true;
   }
 
@@ -200,10 +208,9 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
    * Every request of the binary protocol passes here first, so this checks what must hold for all.
    * `request` is null for a plain Get or Put: the host's reader then has its fields.
    */
-  #admit(id: number, kind: RequestKind, request: Request | null): void {
+  #admit(id: number, series: RequestSeries, request: Request | null): void {
     const underWay = this.#underWay;
-    if (this.#host.audit === null) underWay.begin(id, kind);
-    else underWay.begin(id, kind, request === null ? { key: this.#plainKey() } : auditedNames(request));
+    underWay.begin(id, series, this.#host.admission.isAudited ? this.#auditedNames(request) : null);
     this.#partition = -1;
     if (request !== null && this.#state === 'hello') this.#hello(request);
     else if (id === CONNECTION_ID) {
@@ -212,32 +219,34 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     } else if (this.#host.draining) this.answerError(id, shuttingDown());
     else if (this.#mayCall(id) && this.#isWithinLimit(id, request)) {
       if (request !== null) this.#dispatch(request);
-      else this.#plain(kind);
+      else this.#plain(series);
     }
     if (underWay.waits) underWay.wait(this.#partition);
   }
 
   /** False if the connection ends, because its token does not count any more, or it needs one now. */
   #mayCall(id: number): boolean {
-    const { access } = this.#host;
-    if (access === null) return true;
-    if (!access.isRequired) {
-      if (this.#identity !== null) this.#serve(null);
+    const { admission } = this.#host;
+    if (!admission.needsUser(FOR_KEYS)) {
+      if (this.identity !== null) this.#serve(null);
       return true;
     }
-    const refusal = this.#identity === null ? access.strangerRefusal() : this.#identity.refusal();
+    const refusal = admission.refusal(this.identity, FOR_KEYS);
     if (refusal === null) return true;
-    this.#fail(id, refusal);
+    this.fail(id, refusal);
     return false;
   }
 
   /** False if it has answered the request, as the client sends too many. */
   #isWithinLimit(id: number, request: Request | null): boolean {
-    const { rateLimits } = this.#host;
-    const identity = this.#identity;
-    const allowance = identity === null ? rateLimits.ofNetwork(this.#network) : rateLimits.ofUser(identity);
+    const allowance = this.#host.admission.allowance(this.identity, this.#network);
     if (allowance === null) return true;
-    const keys = request === null ? 1 : countedKeys(request);
+    const keys =
+      request === null
+        ? 1
+        : request.body === undefined
+          ? 0
+          : operationOf(request.body).request.cost(request[request.body]!);
     if (keys === 0) return true;
     const refusal = allowance.take(this.#underWay.readMs);
     if (refusal === null) allowance.charge(keys);
@@ -245,17 +254,18 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     return refusal === null;
   }
 
-  /** The key of the Get or Put that the host's reader has just read. */
-  #plainKey(): string {
+  #auditedNames(request: Request | null): AuditedCall['names'] {
+    if (request !== null)
+      return request.body === undefined ? {} : operationOf(request.body).request.audited(request[request.body]!);
     const { keyStart, keyLength } = this.#host.reader;
-    return textOf(this.#splitter.bytes.subarray(keyStart, keyStart + keyLength));
+    return { key: keyText(this.#splitter.bytes.subarray(keyStart, keyStart + keyLength)) };
   }
 
   /** Executes the Get or Put that the host's reader has just read. */
-  #plain(kind: RequestKind): void {
-    const { reader, kinds } = this.#host;
+  #plain(series: RequestSeries): void {
+    const { reader, putSeries } = this.#host;
     const { bytes } = this.#splitter;
-    if (kind === kinds.put) this.#requests.plainPut(this, bytes, reader);
+    if (series === putSeries) this.requests.plainPut(this, bytes, reader);
     else this.#get(reader.id, bytes, reader.keyStart, reader.keyLength, LATEST_READ);
   }
 
@@ -264,103 +274,55 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     try {
       const hello = helloOf(request);
       this.#serve(authenticate(host, this.#stream, hello));
-      const response = helloResponse(host, hello, this.#identity !== null);
+      const response = helloResponse(host, hello, this.identity !== null);
       if (host.draining) throw shuttingDown();
       this.#state = 'open';
       this.#splitter.maxFrameBytes = host.limits.maxFrameBytes;
       this.answer({ id: request.id, hello: response });
     } catch (error) {
-      this.#fail(request.id, expected(error));
+      this.fail(request.id, errorOrThrow(error));
     }
   }
 
   #serve(identity: Identity | null): void {
     const { service, requests } = this.#host;
-    this.#identity = identity;
+    this.identity = identity;
     this.#underWay.user = identity?.user ?? null;
-    this.#service = identity === null ? service : identity.over(service);
-    this.#requests = identity === null ? requests : this.#host.requestsOf(this.#service, identity.user);
+    this.service = identity === null ? service : identity.over(service);
+    this.requests = identity === null ? requests : this.#host.requestsOf(this.service, identity.user);
   }
 
   #dispatch(request: Request): void {
     const { id, body } = request;
-    const requests = this.#requests;
-    switch (body) {
-      case 'get': {
-        const key = request.get!.key ?? new Uint8Array(0);
-        const options = readOptionsOf(request.get!);
-        if (options instanceof CairnError) this.answerError(id, options);
-        else if (options.at !== 0) requests.get(this, id, key, options);
-        else this.#get(id, key, 0, key.length, options);
-        return;
+    try {
+      if (body === undefined) {
+        throw new CairnError('not_implemented', 'expected a request kind that this version knows, found another');
       }
-      case 'put':
-      case 'delete':
-      case 'patch':
-      case 'batch':
-      case 'txn':
-        return requests.write(this, id, request);
-      case 'versions':
-        return requests.versions(this, id, request.versions!);
-      case 'multiGet':
-        return requests.multiGet(this, id, request.multiGet!);
-      case 'range': {
-        const range = new RangeStream(id, request.range!, this, this.#host.limits);
-        if (this.#mayStream(range)) range.start(this.#service, request.range!);
-        return;
-      }
-      case 'watch': {
-        const watch = new WatchStream(id, request.watch!, this);
-        if (this.#mayStream(watch)) watch.start(this.#service, request.watch!);
-        return;
-      }
-      case 'rangeMore':
-        this.#underWay.forget();
-        this.#streams.get(request.rangeMore!.rangeId ?? 0)?.more(request.rangeMore!.credits ?? 0);
-        return;
-      case 'rangeStop': {
-        this.#underWay.forget();
-        const rangeId = request.rangeStop!.rangeId ?? 0;
-        if (this.#streams.has(rangeId)) this.#underWay.answered(rangeId, OK);
-        return this.#stopStream(rangeId);
-      }
-      case 'ping':
-        this.answer({ id, ping: {} });
-        return;
-      case 'clusterMap':
-        this.answer({ id, clusterMap: this.#host.clusterMap() });
-        return;
-      case 'rights':
-        this.answer({ id, rights: rightsAnswer(this.#identity) });
-        return;
-      case 'hello':
-        this.#fail(id, new CairnError('protocol_error', 'expected one hello, found a second'));
-        return;
-      case undefined:
-        this.answerError(
-          id,
-          new CairnError('not_implemented', 'expected a request kind that this version knows, found another'),
-        );
-        return;
-      default:
-        unreachable(body);
+      operationOf(body).request.handle(this, request, request[body]!);
+    } catch (error) {
+      this.answerError(id, errorOrThrow(error));
     }
   }
 
   // --- Requests ---
 
+  get(id: number, key: Uint8Array, options: ReadOptions): void {
+    if (options.at === 0) this.#get(id, key, 0, key.length, options);
+    else this.requests.get(this, id, key, options);
+  }
+
   /** Answers at once when the key is in memory. */
   #get(id: number, bytes: Uint8Array, keyStart: number, keyLength: number, options: ReadOptions): void {
-    const problem = keyProblem(keyLength);
+    const problem = keyLengthProblem(keyLength);
     if (problem !== null) {
       this.answerError(id, problem);
       return;
     }
     const { writer } = this.#host;
-    const service = this.#service;
+    const service = this.service;
     const outcome = service.tryGet(bytes, keyStart, keyLength);
     if (outcome === 'blocked') {
-      this.#requests.get(this, id, bytes.subarray(keyStart, keyStart + keyLength), options);
+      this.requests.get(this, id, bytes.subarray(keyStart, keyStart + keyLength), options);
       return;
     }
     this.#underWay.instantGet();
@@ -384,13 +346,12 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     );
   }
 
-  /** Adds a range or watch to those under way, or refuses it. */
-  #mayStream(stream: PageStream): boolean {
+  addStream(stream: PageStream): boolean {
     const { limits } = this.#host;
     const { id } = stream;
     if (this.#streams.has(id)) {
       const problem = `expected a new request id, found ${id}, which a range or watch under way has`;
-      this.#fail(id, new CairnError('protocol_error', problem));
+      this.fail(id, new CairnError('protocol_error', problem));
       return false;
     }
     if (this.#streams.size >= limits.maxRanges) {
@@ -400,6 +361,17 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
     }
     this.#streams.set(id, stream);
     return true;
+  }
+
+  continueStream(id: number, credits: number): void {
+    this.#underWay.forget();
+    this.#streams.get(id)?.more(credits);
+  }
+
+  endStream(id: number): void {
+    this.#underWay.forget();
+    if (this.#streams.has(id)) this.#underWay.answered(id, OK);
+    this.#stopStream(id);
   }
 
   #stopStream(id: number): void {
@@ -512,7 +484,7 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
   // --- The end ---
 
   /** Answers with the error, then closes. Input that is still to come is dropped. */
-  #fail(id: number, error: CairnError): void {
+  fail(id: number, error: CairnError): void {
     this.#host.logger.debug(
       { peer: this.#stream.peer, code: error.code, reason: error.message },
       'closing a client connection',
@@ -531,7 +503,7 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
 
   /** Ends the connection with an error that belongs to no request. */
   refuse(error: CairnError): void {
-    this.#fail(CONNECTION_ID, error);
+    this.fail(CONNECTION_ID, error);
   }
 
   get #isIdle(): boolean {
@@ -614,10 +586,4 @@ export class ClientConnection implements AnswerSink, RangeOwner, WatchOwner {
 
 function shuttingDown(): CairnError {
   return new CairnError('shutting_down', 'the node is shutting down; nothing was executed');
-}
-
-/** Returns a CairnError. Throws anything else, which is a bug. */
-function expected(error: unknown): CairnError {
-  if (error instanceof CairnError) return error;
-  throw error;
 }

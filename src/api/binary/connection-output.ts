@@ -9,12 +9,12 @@ import {
   writeProgressFrame,
   writePutAnswerFrame,
 } from '../../codec/client-hot-codec.js';
-import { CONNECTION_ID, type ResponseFields, encodeResponse, errorToWire, frame } from '../../codec/client-protocol.js';
+import { CONNECTION_ID, encodeResponse, errorToWire, frame, type ResponseFields } from '../../codec/client-protocol.js';
+import { OK } from '../../observability/request-metrics.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Connection } from '../../ports/network.js';
 import type { AnswerWriter } from './answer-writer.js';
 import type { TcpLimits } from './limits.js';
-import { OK } from './request-kinds.js';
 import type { RequestsUnderWay } from './requests-under-way.js';
 import { answerTooLarge } from './unary-requests.js';
 

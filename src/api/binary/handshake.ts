@@ -1,7 +1,6 @@
 // The first request on a connection is a hello. It names the protocol version, the cluster that the
 // client expects and its token. The response tells the client the limits of this node.
 
-import type { Authenticator } from '../../access/authenticator.js';
 import type { Identity } from '../../access/identity.js';
 import { CairnError } from '../../base/errors.js';
 import {
@@ -13,13 +12,13 @@ import {
 } from '../../codec/client-protocol.js';
 import type { Connection } from '../../ports/network.js';
 import type { Service } from '../../service/service.js';
+import { FOR_KEYS, type Admission } from '../admission.js';
 import type { TcpLimits } from './limits.js';
 
 export interface HandshakeHost {
   readonly service: Service;
   readonly limits: TcpLimits;
-  /** Null: the port has no authentication. */
-  readonly access: Authenticator | null;
+  readonly admission: Admission;
 }
 
 type Hello = NonNullable<Request['hello']>;
@@ -37,10 +36,10 @@ export function helloOf({ hello, body }: Request): Hello {
 }
 
 /** Returns null while authentication is off. Throws `unauthenticated`. */
-export function authenticate({ access, service }: HandshakeHost, stream: Connection, hello: Hello): Identity | null {
-  if (access === null || !access.isRequired) return null;
+export function authenticate({ admission, service }: HandshakeHost, stream: Connection, hello: Hello): Identity | null {
+  if (!admission.needsUser(FOR_KEYS)) return null;
   try {
-    return identify(access, stream, hello.token ?? '');
+    return identify(admission, stream, hello.token ?? '');
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
     // The cluster id lets a client find out whose port this is before it sends a token.
@@ -50,21 +49,15 @@ export function authenticate({ access, service }: HandshakeHost, stream: Connect
   }
 }
 
-function identify(access: Authenticator, stream: Connection, token: string): Identity {
-  const { certifiedUser, certifiedUntilMs = Infinity, certificateProblem } = stream;
+function identify(admission: Admission, stream: Connection, token: string): Identity {
+  const { certifiedUser: user, certifiedUntilMs: untilMs = Infinity, certificateProblem } = stream;
   if (token === '' && certificateProblem !== undefined) {
     throw new CairnError(
       'unauthenticated',
       `expected a token, or a certificate for one user, found ${certificateProblem}`,
     );
   }
-  const identity =
-    token === '' && certifiedUser !== undefined
-      ? access.ofCertificate(certifiedUser, certifiedUntilMs)
-      : access.identify(token);
-  const refusal = identity.refusal();
-  if (refusal !== null) throw refusal;
-  return identity;
+  return admission.identify(token === '' && user !== undefined ? { user, untilMs } : token, FOR_KEYS);
 }
 
 /** Throws `protocol_error` if the client expects another cluster. */

@@ -1,4 +1,5 @@
 import { DEFAULT_MAX_FRAME_BYTES } from '../../codec/client-protocol.js';
+import { MAX_BATCH_KEYS } from '../../commands/write-limits.js';
 
 /** Limits of the binary protocol. The defaults suit a node with a few thousand clients. */
 export interface TcpLimits {
@@ -43,7 +44,7 @@ export const DEFAULT_TCP_LIMITS: TcpLimits = {
   maxInFlight: 1024,
   maxWaitingReads: 64,
   maxRanges: 64,
-  maxBatchKeys: 10_000,
+  maxBatchKeys: MAX_BATCH_KEYS,
   maxBufferedBytes: 1 << 20,
   maxUnreadBytes: 256 << 20,
   rangePageItems: 1000,

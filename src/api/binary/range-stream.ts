@@ -1,11 +1,10 @@
-import { CairnError } from '../../base/errors.js';
 import { maxPageItemBytes, writePageItem } from '../../codec/client-hot-codec.js';
 import type { Request } from '../../codec/client-protocol.js';
 import type { ItemView } from '../../codec/versions.js';
 import { countItems, giveItem } from '../../reads/scan-items.js';
+import type { Scan } from '../../reads/scan.js';
 import { shortBound } from '../../reads/user-keys.js';
 import type { Service } from '../../service/service.js';
-import type { Scan } from '../../reads/scan.js';
 import type { TcpLimits } from './limits.js';
 import { PageStream, type StreamOwner } from './page-stream.js';
 import { checkBounds, readOptionsOf } from './requests.js';
@@ -45,7 +44,6 @@ export class RangeStream extends PageStream {
   start(service: Service, fields: RangeFields): void {
     this.begin(async () => {
       const options = readOptionsOf(fields);
-      if (options instanceof CairnError) throw options;
       checkBounds(fields.delimiter);
       this.#scan = await service.openScan({
         startKey: shortBound(fields.startKey ?? new Uint8Array(0)),

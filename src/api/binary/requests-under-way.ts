@@ -1,27 +1,47 @@
+import { OK, type RequestSeries } from '../../observability/request-metrics.js';
 import type { Clock } from '../../ports/clock.js';
-import type { AuditLog } from '../../observability/audit-log.js';
+import type { Admission, AdmittedRequest, AuditedCall } from '../admission.js';
 import { addressOfPeer } from '../client-address.js';
-import type { SlowRequestLog } from '../../observability/slow-requests.js';
-import { OK, type RequestKind, type RequestKinds } from './request-kinds.js';
 
 /** What the connections of one server share. */
 export interface RequestObservers {
-  readonly kinds: RequestKinds;
+  readonly admission: Admission;
+  readonly getSeries: RequestSeries;
   readonly clock: Pick<Clock, 'monotonicMs'>;
-  readonly slowRequests: SlowRequestLog;
-  /** Null: no request is recorded. */
-  readonly audit: Pick<AuditLog, 'record'> | null;
 }
 
-/** The key or range of a request. */
-type Names = Readonly<Record<string, string>>;
-const NO_NAMES: Names = {};
+/** The key or range of a request; null without an audit log. */
+type Names = AuditedCall['names'] | null;
 
-interface WaitingRequest {
-  readonly kind: RequestKind;
+/** Its getters keep a request that is neither audited nor slow from making strings. */
+class BinaryCall implements AdmittedRequest {
+  readonly series: RequestSeries;
   readonly partition: number;
   readonly startedMs: number;
-  readonly names: Names;
+  readonly #connection: RequestsUnderWay;
+  readonly #id: number;
+  readonly #names: Names;
+
+  constructor(connection: RequestsUnderWay, id: number, series: RequestSeries, partition: number, names: Names) {
+    this.series = series;
+    this.partition = partition;
+    this.startedMs = connection.readMs;
+    this.#connection = connection;
+    this.#id = id;
+    this.#names = names;
+  }
+
+  get requestId(): string {
+    return this.#connection.nameOf(this.#id);
+  }
+
+  get address(): string {
+    return this.#connection.address;
+  }
+
+  get audited(): AuditedCall | null {
+    return this.#names && { what: this.series.label, names: this.#names, user: this.#connection.user };
+  }
 }
 
 /**
@@ -32,15 +52,14 @@ interface WaitingRequest {
 export class RequestsUnderWay {
   readonly #observers: RequestObservers;
   readonly #peer: string;
-  readonly #waiting = new Map<number, WaitingRequest>();
+  readonly #waiting = new Map<number, BinaryCall>();
   #readMs = 0;
-  /** The kind of the request that is being read; null when it has been answered. */
-  #kind: RequestKind | null = null;
+  /** The series of the request that is being read; null when it has been answered. */
+  #series: RequestSeries | null = null;
   #id = 0;
-  /** For the audit log. */
-  #names = NO_NAMES;
+  #names: Names = null;
   #instantGets = 0;
-  /** Who sends the requests; null while nobody has to say it. */
+  /** Who sends the requests; null while authentication is off. */
   user: string | null = null;
   /** The client's address without its port. */
   readonly address: string;
@@ -62,68 +81,56 @@ export class RequestsUnderWay {
     return this.#readMs;
   }
 
-  /** `names`: only needed with an audit log. */
-  begin(id: number, kind: RequestKind, names = NO_NAMES): void {
+  begin(id: number, series: RequestSeries, names: Names): void {
     this.#id = id;
-    this.#kind = kind;
+    this.#series = series;
     this.#names = names;
   }
 
   /** Whether the request that began last waits for its answer. */
   get waits(): boolean {
-    return this.#kind !== null;
+    return this.#series !== null;
   }
 
   /** The request that began last is answered later. `partition` is -1 without a key. */
   wait(partition: number): void {
-    this.#waiting.set(this.#id, { kind: this.#kind!, partition, startedMs: this.#readMs, names: this.#names });
-    this.#kind = null;
+    this.#waiting.set(this.#id, this.#take(partition));
   }
 
   /** The request that began last has no answer of its own. */
   forget(): void {
-    this.#kind = null;
+    this.#series = null;
   }
 
   /** The request that began last is a Get that memory has answered. It is counted by `written`. */
   instantGet(): void {
     this.#instantGets++;
-    if (this.#observers.audit !== null) {
-      const durationMs = this.#observers.clock.monotonicMs() - this.#readMs;
-      this.#record(this.#id, this.#kind!, this.#names, durationMs, OK);
-    }
-    this.#kind = null;
+    const { admission, clock } = this.#observers;
+    if (admission.isAudited) admission.record(this.#take(-1), OK, clock.monotonicMs() - this.#readMs);
+    this.#series = null;
   }
 
   /** `code` is `OK` or that of the error. */
   answered(id: number, code: string, nowMs = this.#observers.clock.monotonicMs()): void {
-    if (this.#kind !== null && id === this.#id) {
-      const kind = this.#kind;
-      this.#kind = null;
-      this.#end(id, { kind, partition: -1, startedMs: this.#readMs, names: this.#names }, code, nowMs);
-      return;
-    }
-    const request = this.#waiting.get(id);
-    if (request === undefined) return;
-    this.#waiting.delete(id);
-    this.#end(id, request, code, nowMs);
+    const isBeingRead = this.#series !== null && id === this.#id;
+    const call = isBeingRead ? this.#take(-1) : this.#waiting.get(id);
+    if (call === undefined) return;
+    if (!isBeingRead) this.#waiting.delete(id);
+    this.#observers.admission.ended(call, code, nowMs - call.startedMs);
   }
 
   /** Must be called when answers are written to the connection. */
   written(): void {
     if (this.#instantGets === 0) return;
-    const { kinds, clock } = this.#observers;
-    kinds.get.answered(OK, clock.monotonicMs() - this.#readMs, this.#instantGets);
+    const { getSeries, clock } = this.#observers;
+    getSeries.count(OK, clock.monotonicMs() - this.#readMs, this.#instantGets);
     this.#instantGets = 0;
   }
 
   /** The client has gone. */
   abort(): void {
     const nowMs = this.#observers.clock.monotonicMs();
-    for (const [id, request] of this.#waiting) {
-      this.#observers.kinds.aborted();
-      this.#report(id, request, nowMs - request.startedMs, 'aborted');
-    }
+    for (const call of this.#waiting.values()) this.#observers.admission.ended(call, 'aborted', nowMs - call.startedMs);
     this.#waiting.clear();
   }
 
@@ -132,24 +139,10 @@ export class RequestsUnderWay {
     return `${this.#peer}#${id}`;
   }
 
-  #end(id: number, request: WaitingRequest, code: string, nowMs: number): void {
-    const durationMs = nowMs - request.startedMs;
-    request.kind.answered(code, durationMs);
-    this.#report(id, request, durationMs, code);
-  }
-
-  #report(id: number, { kind, partition, names }: WaitingRequest, durationMs: number, code: string): void {
-    const { slowRequests, audit } = this.#observers;
-    if (audit !== null) this.#record(id, kind, names, durationMs, code);
-    if (durationMs < slowRequests.thresholdMs) return;
-    const requestId = this.nameOf(id);
-    slowRequests.report({ protocol: 'tcp', kind: kind.name, partition, durationMs, code, requestId });
-  }
-
-  #record(id: number, kind: RequestKind, names: Names, durationMs: number, code: string): void {
-    const { user, address } = this;
-    const requestId = this.nameOf(id);
-    const rounded = Math.round(durationMs * 100) / 100;
-    this.#observers.audit!.record({ user, address, requestId, what: kind.name, ...names, code, durationMs: rounded });
+  /** Takes the request that began last. */
+  #take(partition: number): BinaryCall {
+    const call = new BinaryCall(this, this.#id, this.#series!, partition, this.#names);
+    this.#series = null;
+    return call;
   }
 }

@@ -1,28 +1,26 @@
-import type { Authenticator } from '../../access/authenticator.js';
-import { NO_RATE_LIMITS, type RateLimits } from '../../access/rate-limits.js';
 import { CairnError } from '../../base/errors.js';
 import { SILENT_LOGGER, type Logger } from '../../base/logger.js';
 import { HotRequestReader } from '../../codec/client-hot-codec.js';
+import type { Metrics } from '../../observability/metrics.js';
+import { RequestMetrics, UNKNOWN_KIND, type RequestSeries } from '../../observability/request-metrics.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Listener, Network } from '../../ports/network.js';
-import { BodyBudget } from '../body-budget.js';
-import { WriterPool } from '../writer-pool.js';
-import type { Metrics } from '../../observability/metrics.js';
 import type { Service } from '../../service/service.js';
-import type { AuditLog } from '../../observability/audit-log.js';
-import { NO_SLOW_REQUEST_LOG, type SlowRequestLog } from '../../observability/slow-requests.js';
+import { Admission, type AdmissionOptions } from '../admission.js';
+import { BodyBudget } from '../body-budget.js';
+import type { Body } from '../operations/binary-request.js';
+import { operationOf } from '../operations/table.js';
+import { statusOfOutcome } from '../problem.js';
+import { WriterPool } from '../writer-pool.js';
 import { AnswerWriter } from './answer-writer.js';
 import { ClientConnection, type ConnectionHost } from './client-connection.js';
-import { DEFAULT_TCP_LIMITS, type TcpLimits } from './limits.js';
 import type { ClusterMapFields } from './cluster-map-answer.js';
+import { DEFAULT_TCP_LIMITS, type TcpLimits } from './limits.js';
 import type { JsonCheck } from './requests.js';
-import { RequestKinds } from './request-kinds.js';
 import { UnaryRequests } from './unary-requests.js';
 
-export interface TcpServerOptions {
+export interface TcpServerOptions extends AdmissionOptions {
   readonly service: Service;
-  /** Default: nobody has to say who he is. */
-  readonly access?: Authenticator | null;
   readonly network: Network;
   readonly clock: Clock;
   readonly host: string;
@@ -32,12 +30,6 @@ export interface TcpServerOptions {
   /** The leaders of all partitions, as this node knows them. Default: an empty map. */
   readonly clusterMap?: () => ClusterMapFields;
   readonly metrics: Metrics;
-  /** Default: slow requests are not logged. */
-  readonly slowRequests?: SlowRequestLog;
-  /** Default: none. */
-  readonly audit?: Pick<AuditLog, 'record'> | null;
-  /** Default: none. */
-  readonly rateLimits?: RateLimits;
   readonly limits?: Partial<TcpLimits>;
   readonly logger?: Logger;
 }
@@ -49,15 +41,13 @@ const DRAIN_POLL_MS = 20;
 /** The server of the binary client protocol (proto/README.md). */
 export class TcpServer implements ConnectionHost {
   readonly service: Service;
-  readonly access: Authenticator | null;
+  readonly admission: Admission;
   readonly limits: TcpLimits;
   readonly logger: Logger;
   readonly requests: UnaryRequests;
-  readonly kinds: RequestKinds;
+  readonly getSeries: RequestSeries;
+  readonly putSeries: RequestSeries;
   readonly clock: Clock;
-  readonly slowRequests: SlowRequestLog;
-  readonly audit: Pick<AuditLog, 'record'> | null;
-  readonly rateLimits: RateLimits;
   readonly clusterMap: () => ClusterMapFields;
   readonly writer = new AnswerWriter();
   readonly writers = new WriterPool();
@@ -65,6 +55,7 @@ export class TcpServer implements ConnectionHost {
   readonly bodies: BodyBudget;
   draining = false;
   unreadBytes = 0;
+  readonly #metrics: RequestMetrics;
   readonly #checkJson: JsonCheck;
   readonly #network: Network;
   readonly #connections = new Set<ClientConnection>();
@@ -75,7 +66,7 @@ export class TcpServer implements ConnectionHost {
 
   private constructor(options: TcpServerOptions) {
     this.service = options.service;
-    this.access = options.access ?? null;
+    this.admission = new Admission(options);
     this.limits = { ...DEFAULT_TCP_LIMITS, ...options.limits };
     this.bodies = new BodyBudget(this.limits.maxBodiesBytes);
     this.logger = options.logger ?? SILENT_LOGGER;
@@ -84,10 +75,9 @@ export class TcpServer implements ConnectionHost {
     this.requests = this.requestsOf(this.service, '');
     this.#network = options.network;
     this.clock = options.clock;
-    this.kinds = new RequestKinds(options.metrics);
-    this.slowRequests = options.slowRequests ?? NO_SLOW_REQUEST_LOG;
-    this.audit = options.audit ?? null;
-    this.rateLimits = options.rateLimits ?? NO_RATE_LIMITS;
+    this.#metrics = new RequestMetrics(options.metrics, 'tcp', statusOfOutcome);
+    this.getSeries = this.seriesOf('get');
+    this.putSeries = this.seriesOf('put');
   }
 
   /** Rejects with a NetworkError when the port is taken. */
@@ -107,6 +97,12 @@ export class TcpServer implements ConnectionHost {
 
   requestsOf(service: Service, user: string): UnaryRequests {
     return new UnaryRequests({ service, user, limits: this.limits, checkJson: this.#checkJson });
+  }
+
+  seriesOf(body: Body | undefined): RequestSeries {
+    if (body === undefined) return this.#metrics.series(UNKNOWN_KIND);
+    const operation = operationOf(body);
+    return this.#metrics.series(operation, operation.request.label);
   }
 
   get port(): number {

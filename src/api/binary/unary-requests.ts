@@ -3,32 +3,29 @@ import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import type { HotRequestReader } from '../../codec/client-hot-codec.js';
 import type { Request, ResponseFields } from '../../codec/client-protocol.js';
-import type { Command, Done } from '../../commands/command.js';
+import { answerFields } from '../../commands/command-codec.js';
 import { primaryPartitionOf } from '../../commands/command-table.js';
-import { isGet } from '../../commands/txn.js';
-import { plainPut } from '../../commands/put.js';
-import type { CommandFields } from '../../commands/command-codec.js';
+import type { Answer, Done, Outcome } from '../../commands/command.js';
 import { hashKey } from '../../commands/key.js';
-import type { StoredVersion } from '../../codec/versions.js';
-import type { Caller, MultiGetResult, ReadOptions } from '../../reads/scan.js';
+import { plainPut } from '../../commands/put.js';
+import { keyLengthProblem, valueProblem } from '../../commands/write-limits.js';
+import type { Caller, ReadOptions } from '../../reads/scan.js';
 import type { TcpLimits } from './limits.js';
 import {
+  clientName,
+  idempotent,
+  slotProblem,
+  versionFields,
   type CheckedCommand,
   type CommandChecks,
   type JsonCheck,
-  checkedAnswer,
-  clientName,
-  commandOf,
-  keyProblem,
-  readOptionsOf,
-  slotProblem,
-  tooManyKeys,
-  valueProblem,
-  versionFields,
 } from './requests.js';
 
 /** Gets the answers: a client's connection, or the envelope of forwarded requests. */
 export interface AnswerSink extends Caller {
+  readonly requests: UnaryRequests;
+  /** Reads one key. A connection answers from memory if it can. */
+  get(id: number, key: Uint8Array, options: ReadOptions): void;
   /** Called before the service gets a request. `partition` is -1 without a key and with several. */
   began(kind: CallKind, partition: number): void;
   ended(kind: CallKind): void;
@@ -46,33 +43,30 @@ export interface UnaryRequestsOptions {
   readonly service: KeyCalls;
   /** Who sends them; '' without authentication. Idempotency keys belong to their user. */
   readonly user?: string;
-  readonly limits: Pick<TcpLimits, 'maxValueBytes' | 'maxBatchKeys' | 'maxFrameBytes'>;
+  readonly limits: Pick<TcpLimits, 'maxValueBytes' | 'maxBatchKeys'>;
   readonly checkJson: JsonCheck;
 }
 
-/** A multi-get reads this many keys at a time, so that a too large answer is found early. */
-const MULTI_GET_PART_KEYS = 64;
-
 /** Executes requests that have one answer: checks them, calls the service and answers. */
 export class UnaryRequests {
-  readonly #service: KeyCalls;
-  readonly #limits: UnaryRequestsOptions['limits'];
-  readonly #checks: CommandChecks;
+  readonly service: KeyCalls;
+  readonly checks: CommandChecks;
+  readonly #user: string;
   readonly #idlePuts: PutCall[] = [];
 
   constructor({ service, user = '', limits, checkJson }: UnaryRequestsOptions) {
-    this.#service = service;
-    this.#limits = limits;
-    this.#checks = { partitionCount: service.partitionCount, limits, checkJson, user };
+    this.service = service;
+    this.#user = user;
+    this.checks = { partitionCount: service.partitionCount, limits, checkJson };
   }
 
   /** Executes the put that the reader has just found in `bytes`. */
   plainPut(sink: AnswerSink, bytes: Uint8Array, reader: HotRequestReader): void {
     const { id, keyStart, keyLength, valueStart, valueLength } = reader;
     const problem =
-      keyProblem(keyLength) ??
-      valueProblem(valueLength, this.#limits.maxValueBytes) ??
-      this.#checks.checkJson(bytes, valueStart, valueLength) ??
+      keyLengthProblem(keyLength) ??
+      valueProblem(valueLength, this.checks.limits.maxValueBytes) ??
+      this.checks.checkJson(bytes, valueStart, valueLength) ??
       (reader.clientStart < 0 ? null : slotProblem(reader.slot));
     if (problem !== null) {
       sink.answerError(id, problem);
@@ -82,28 +76,21 @@ export class UnaryRequests {
     const client = clientStart < 0 ? '' : clientName(bytes, clientStart);
     const retry = clientStart < 0 ? null : ({ by: 'session', client, slot, sequence, isRepeated: repeated } as const);
     const value = bytes.subarray(valueStart, valueStart + valueLength);
-    const key = hashKey(bytes.subarray(keyStart, keyStart + keyLength), this.#checks.partitionCount);
-    this.#service.write(plainPut(key, value, retry), this.#putCall(sink, id, key.partition).done);
+    const key = hashKey(bytes.subarray(keyStart, keyStart + keyLength), this.checks.partitionCount);
+    this.service.write(plainPut(key, value, retry), this.#putCall(sink, id, key.partition).done);
   }
 
-  write(sink: AnswerSink, id: number, fields: CommandFields): void {
-    let checked: CheckedCommand;
-    try {
-      checked = commandOf(fields, this.#checks);
-    } catch (error) {
-      if (!(error instanceof CairnError)) throw error;
-      sink.answerError(id, error);
-      return;
-    }
-    // The callback uses only these two, so it does not keep the bytes of the command.
-    const { refused } = checked;
-    const { kind } = checked.command;
-    const call = findsValues(checked.command) ? 'read' : 'write';
-    sink.began(call, checked.command.kind === 'batch' ? -1 : primaryPartitionOf(checked.command));
-    this.#service.write(checked.command, (outcome) => {
+  write(sink: AnswerSink, request: Request, { command: plain, refused, returnsValues }: CheckedCommand): void {
+    const command = idempotent(plain, request, this.#user);
+    // The callback keeps neither the request nor the command, so their bytes can be freed.
+    const { id } = request;
+    const { kind } = command;
+    const call = returnsValues === true ? 'read' : 'write';
+    sink.began(call, kind === 'batch' ? -1 : primaryPartitionOf(command));
+    this.service.write(command, (outcome) => {
       sink.ended(call);
       if (outcome instanceof CairnError) sink.answerError(id, outcome);
-      else sink.answer(checkedAnswer(id, kind, refused, outcome));
+      else sink.answer(answerFields(kind, withRefused(outcome, refused), id));
     });
   }
 
@@ -117,102 +104,48 @@ export class UnaryRequests {
 
   /** Executes a get that may wait. Copies the key. */
   get(sink: AnswerSink, id: number, bytes: Uint8Array, options: ReadOptions): void {
-    const problem = keyProblem(bytes.length);
+    const problem = keyLengthProblem(bytes.length);
     if (problem !== null) {
       sink.answerError(id, problem);
       return;
     }
-    const key = hashKey(copyBytes(bytes), this.#checks.partitionCount);
-    if (options.consistency === 'stale') {
-      let stalenessMs = 0;
-      const onStaleness = (ms: number): void => void (stalenessMs = ms);
-      this.#waitFor(
-        sink,
-        id,
-        key.partition,
-        this.#service.get(key, { caller: sink, onStaleness, ...options }),
-        (version) => sink.answer({ id, get: { stalenessMs, ...versionFields(version) } }),
-      );
-      return;
+    const key = hashKey(copyBytes(bytes), this.checks.partitionCount);
+    if (options.consistency !== 'stale') {
+      const read = this.service.get(key, { caller: sink, ...options });
+      return answerRead(sink, id, key.partition, read, (version) => ({ id, get: versionFields(version) }));
     }
-    this.#waitFor(sink, id, key.partition, this.#service.get(key, { caller: sink, ...options }), (version) =>
-      sink.answer({ id, get: versionFields(version) }),
-    );
-  }
-
-  versions(sink: AnswerSink, id: number, { key: given, before, limit }: NonNullable<Request['versions']>): void {
-    const problem = keyProblem(given?.length ?? 0);
-    if (problem !== null) {
-      sink.answerError(id, problem);
-      return;
-    }
-    const key = hashKey(copyBytes(given!), this.#checks.partitionCount);
-    const options = { before: before ?? 0, limit: limit ?? 0, caller: sink };
-    this.#waitFor(sink, id, key.partition, this.#service.versions(key, options), ({ versions, ...page }) =>
-      sink.answer({ id, versions: { versions: [...versions], ...page } }),
-    );
-  }
-
-  multiGet(sink: AnswerSink, id: number, fields: NonNullable<Request['multiGet']>): void {
-    const keys = fields.keys ?? [];
-    const bad = keys.find((key) => keyProblem(key.length) !== null);
-    const { maxBatchKeys } = this.#limits;
-    const options = readOptionsOf(fields);
-    if (options instanceof CairnError || keys.length > maxBatchKeys || bad !== undefined) {
-      const badKey = bad === undefined ? null : keyProblem(bad.length);
-      sink.answerError(
-        id,
-        options instanceof CairnError ? options : (badKey ?? tooManyKeys(keys.length, maxBatchKeys)),
-      );
-      return;
-    }
-    this.#waitFor(sink, id, -1, this.#readMany(keys, options), ({ revision, versions, stalenessMs }) =>
-      sink.answer({
-        id,
-        multiGet: { revision, versions: versions.map(versionFields), stalenessMs: stalenessMs ?? 0 },
-      }),
-    );
-  }
-
-  async #readMany(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
-    const { maxFrameBytes } = this.#limits;
-    let revision = options.at;
     let stalenessMs = 0;
-    let valueBytes = 0;
-    const versions: (StoredVersion | null)[] = [];
-    do {
-      const part = keys.slice(versions.length, versions.length + MULTI_GET_PART_KEYS);
-      // The first part chooses the instant, also for the partitions of the others.
-      const everywhere = options.everywhere === true || part.length < keys.length;
-      const result = await this.#service.multiGet(part, { ...options, at: revision, everywhere });
-      // The first part fixes the instant, so only its staleness counts.
-      if (versions.length === 0) stalenessMs = result.stalenessMs ?? 0;
-      revision = result.revision;
-      for (const version of result.versions) valueBytes += version?.value.length ?? 0;
-      if (valueBytes > maxFrameBytes) throw answerTooLarge(maxFrameBytes);
-      versions.push(...result.versions);
-    } while (versions.length < keys.length);
-    return { revision, versions, stalenessMs };
-  }
-
-  /** Answers when the read settles. */
-  #waitFor<T>(sink: AnswerSink, id: number, partition: number, read: Promise<T>, answer: (result: T) => void): void {
-    sink.began('read', partition);
-    void read.then(
-      (result) => {
-        sink.ended('read');
-        answer(result);
-      },
-      (error: unknown) => {
-        sink.ended('read');
-        sink.answerError(id, error instanceof CairnError ? error : sink.unexpected(error, id));
-      },
-    );
+    const read = this.service.get(key, { caller: sink, onStaleness: (ms) => (stalenessMs = ms), ...options });
+    answerRead(sink, id, key.partition, read, (version) => ({ id, get: { stalenessMs, ...versionFields(version) } }));
   }
 }
 
-function findsValues(command: Command): boolean {
-  return command.kind === 'txn' && (command.success.some(isGet) || command.failure.some(isGet));
+/** Answers when a read settles. `partition` is -1 if it has several keys. */
+export function answerRead<T>(
+  sink: AnswerSink,
+  id: number,
+  partition: number,
+  read: Promise<T>,
+  responseOf: (result: T) => ResponseFields,
+): void {
+  sink.began('read', partition);
+  void read.then(
+    (result) => {
+      sink.ended('read');
+      sink.answer(responseOf(result));
+    },
+    (error: unknown) => {
+      sink.ended('read');
+      sink.answerError(id, error instanceof CairnError ? error : sink.unexpected(error, id));
+    },
+  );
+}
+
+function withRefused(answer: Answer, refused: CheckedCommand['refused']): Answer {
+  if (refused === undefined || refused.size === 0) return answer;
+  const results: Outcome[] = [...answer.results!];
+  for (const [position, error] of refused) results.splice(position, 0, error);
+  return { ...answer, results };
 }
 
 /** One put under way. Instances are reused, so that a put makes no closure. */

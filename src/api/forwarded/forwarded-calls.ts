@@ -1,10 +1,10 @@
-import { GuardedCalls } from '../../access/guarded-service.js';
 import type { Authenticator } from '../../access/authenticator.js';
+import { GuardedCalls } from '../../access/guarded-service.js';
 import { AssertionFailure } from '../../base/assert.js';
-import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
+import { CairnError, errorOrThrow } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { principalOf, userField, type Principal } from '../../base/principal.js';
+import type { PartitionMap } from '../../cluster/partition-map.js';
 import { HotRequestReader, MAX_PUT_ANSWER_FRAME_BYTES, writePutAnswerFrame } from '../../codec/client-hot-codec.js';
 import {
   decodeRequest,
@@ -15,12 +15,14 @@ import {
 } from '../../codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../codec/frame.js';
 import type { Clock } from '../../ports/clock.js';
-import type { Command } from '../../commands/command.js';
-import type { PartitionMap } from '../../cluster/partition-map.js';
+import type { ReadOptions } from '../../reads/scan.js';
 import type { LocalService } from '../../service/service.js';
-import { DEFAULT_TCP_LIMITS, type TcpLimits } from '../binary/limits.js';
-import { readOptionsOf } from '../binary/requests.js';
+import { admitForwarded } from '../admission.js';
+import { DEFAULT_TCP_LIMITS } from '../binary/limits.js';
+import type { CommandChecks } from '../binary/requests.js';
 import { UnaryRequests, type AnswerSink } from '../binary/unary-requests.js';
+import type { BinaryRequest, Body } from '../operations/binary-request.js';
+import { operationOf } from '../operations/table.js';
 import { NeverForwards } from './never-forwards.js';
 
 export interface ForwardedCallsOptions {
@@ -34,19 +36,9 @@ export interface ForwardedCallsOptions {
   readonly onWrite?: (partition: number, nodeId: string) => void;
   readonly maxCalls?: number;
   readonly maxBytes?: number;
-  readonly limits?: Partial<Pick<TcpLimits, 'maxValueBytes' | 'maxBatchKeys' | 'maxFrameBytes'>>;
+  readonly limits?: Partial<CommandChecks['limits']>;
 }
 
-/** What nodes forward: reads of one key, and every kind of command. */
-const FORWARDABLE: Readonly<Record<'get' | 'versions' | Command['kind'], true>> = {
-  get: true,
-  versions: true,
-  put: true,
-  delete: true,
-  patch: true,
-  batch: true,
-  txn: true,
-};
 /** Calls that are being executed, and their bytes, of all nodes together. */
 const DEFAULT_MAX_CALLS = 16_384;
 const MAX_SENDERS = 10_000;
@@ -57,7 +49,7 @@ const checkedBefore = (): null => null;
 /** Answers what other nodes send on because this node leads the partitions, or holds their data. */
 export class ForwardedCalls {
   readonly #requestsFrom: (nodeId: string, user: Principal, isChecked: boolean) => UnaryRequests;
-  readonly #access: Authenticator | null;
+  readonly #access: Authenticator | undefined;
   /** By the node that sends them, their user, and whether its rights are checked here too. */
   readonly #requests = new Map<string, UnaryRequests>();
   readonly #clock: Clock;
@@ -71,7 +63,7 @@ export class ForwardedCalls {
   constructor({ local, map, access, clock, logger, onWrite, limits, ...bounds }: ForwardedCallsOptions) {
     this.#maxCalls = bounds.maxCalls ?? DEFAULT_MAX_CALLS;
     this.#maxBytes = bounds.maxBytes ?? DEFAULT_MAX_BYTES;
-    this.#access = access ?? null;
+    this.#access = access;
     this.#requestsFrom = (nodeId, user, isChecked) => {
       const service = new NeverForwards(local, map, (partition) => onWrite?.(partition, nodeId));
       return new UnaryRequests({
@@ -102,37 +94,25 @@ export class ForwardedCalls {
     }
     const isPlainPut = this.#reader.read(body, 0, length) === 'put';
     const request = isPlainPut ? null : decodeRequest(body, 0, length);
-    // A node of a later version may forward a kind that this one can't read.
-    if (request !== null && !Object.hasOwn(FORWARDABLE, request.body ?? '')) {
-      const known = Object.keys(FORWARDABLE).join(', ');
-      throw new CairnError('not_implemented', `expected one of ${known}; found ${request.body ?? 'an unknown kind'}`);
-    }
+    const handler = request && forwardedHandler(request);
     const requests = this.#of(from, principalOf(request?.user ?? '', request?.roles));
     this.#calls++;
     this.#bytes += length;
-    const call = new ForwardedCall(this.#clock, timeoutMs, this.#logger, (response) => {
+    const call = new ForwardedCall(requests, this.#clock, timeoutMs, this.#logger, (response) => {
       this.#calls--;
       this.#bytes -= length;
       answer(response);
     });
-    if (request === null) requests.plainPut(call, body, this.#reader);
-    else dispatch(requests, request, call);
+    if (request === null) return requests.plainPut(call, body, this.#reader);
+    try {
+      handler!.handle(call, request, request[request.body!]!);
+    } catch (error) {
+      call.answerError(request.id, errorOrThrow(error));
+    }
   }
 
-  /**
-   * The other node has checked the rights. This one does so again, as the other may not have heard that
-   * they have changed. If this one may not know the newest rights, it takes the other's word: otherwise the
-   * partitions that it leads would take no writes while it can't hear of a change.
-   */
   #of(nodeId: string, user: Principal): UnaryRequests {
-    const isEnabled = this.#access?.isEnabled === true;
-    const problem = this.#access?.problem ?? null;
-    if (isEnabled && user === '' && !bugPlanted('access-forwarded-unchecked')) {
-      const text = 'authentication was turned on; send the request again with a token';
-      // After a restart, this node may not know yet that it was turned off again.
-      throw problem ?? new CairnError('unauthenticated', text);
-    }
-    const isChecked = isEnabled && user !== '' && problem === null;
+    const isChecked = admitForwarded(this.#access, user);
     const name = user === '' ? nodeId : `${nodeId} ${isChecked} ${user}`;
     let requests = this.#requests.get(name);
     if (requests === undefined) {
@@ -143,25 +123,29 @@ export class ForwardedCalls {
   }
 }
 
-function dispatch(requests: UnaryRequests, request: Request, call: ForwardedCall): void {
-  const { id } = request;
-  if (request.versions) requests.versions(call, id, request.versions);
-  else if (!request.get) requests.write(call, id, request);
-  else {
-    const options = readOptionsOf(request.get);
-    if (options instanceof CairnError) call.answerError(id, options);
-    else requests.get(call, id, request.get.key ?? new Uint8Array(0), options);
-  }
+function forwardedHandler({ body }: Request): BinaryRequest<Body> & { isForwarded: true } {
+  const handler = body && operationOf(body).request;
+  if (handler?.isForwarded === true) return handler;
+  // A node of a later version may forward a kind that this one does not know.
+  throw new CairnError('not_implemented', `expected a write or a read of one key, found ${body ?? 'an unknown kind'}`);
 }
 
 /** One call of another node, until its answer. */
 class ForwardedCall implements AnswerSink {
+  readonly requests: UnaryRequests;
   readonly #clock: Clock;
   readonly #deadlineMs: number;
   readonly #logger: Logger;
   readonly #resolve: (response: Uint8Array) => void;
 
-  constructor(clock: Clock, timeoutMs: number, logger: Logger, resolve: (response: Uint8Array) => void) {
+  constructor(
+    requests: UnaryRequests,
+    clock: Clock,
+    timeoutMs: number,
+    logger: Logger,
+    resolve: (response: Uint8Array) => void,
+  ) {
+    this.requests = requests;
     this.#clock = clock;
     this.#deadlineMs = clock.monotonicMs() + timeoutMs;
     this.#logger = logger;
@@ -171,6 +155,10 @@ class ForwardedCall implements AnswerSink {
   /** The other node waits for the answer. */
   get isOpen(): boolean {
     return this.#clock.monotonicMs() < this.#deadlineMs;
+  }
+
+  get(id: number, key: Uint8Array, options: ReadOptions): void {
+    this.requests.get(this, id, key, options);
   }
 
   // The connections between nodes count what is under way.

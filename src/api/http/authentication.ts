@@ -1,10 +1,6 @@
 import { CairnError } from '../../base/errors.js';
-import type { Identity } from '../../access/identity.js';
-import type { Authenticator } from '../../access/authenticator.js';
-import type { AnswerTarget } from './response/answer.js';
-import { isSameHost, type BrowserGuard } from './browser-guard.js';
-import type { Route } from './routes.js';
 import type { HttpRequest } from '../../ports/http.js';
+import { isSameHost, type BrowserGuard } from './browser-guard.js';
 
 /** Header names as bytes: uWebSockets looks them up faster than strings. */
 const [AUTHORIZATION, COOKIE, ORIGIN, HOST, FETCH_SITE] = [
@@ -24,37 +20,6 @@ const BEARER = 'Bearer ';
 /** Browsers send it back only over HTTPS or to their own machine, and only to the host that has set it. */
 const COOKIE_NAME = '__Host-cairn';
 const COOKIE_VALUE = new RegExp(`(?:^|; )${COOKIE_NAME}=([^;]*)`);
-
-/**
- * Who sends the request; null if the route needs nobody now. Throws `unauthenticated`, or `forbidden` if the
- * user lacks the right that the route names.
- */
-export function identify(
-  access: Authenticator,
-  { right, isAboutAccess }: Pick<Route, 'right' | 'isAboutAccess'>,
-  request: HttpRequest,
-  guard: BrowserGuard,
-): Identity | null {
-  if (right === 'anybody') return null;
-  if (!access.needsUser(isAboutAccess === true)) return null;
-  const identity = access.identify(tokenOf(request, guard));
-  const refusal = refusalOf(identity, right);
-  if (refusal !== null) throw refusal;
-  return identity;
-}
-
-function refusalOf(identity: Identity, right: Exclude<Route['right'], 'anybody'>): CairnError | null {
-  return right === 'keys' || right === 'user' ? identity.refusal() : identity.clusterRefusal(right);
-}
-
-/**
- * Why the request is not allowed any more, or null. A client can hold back the body for days, and its token
- * may be revoked meanwhile.
- */
-export function lateRefusal({ context, identity, right, isAboutAccess }: AnswerTarget): CairnError | null {
-  if (right === 'anybody' || context.access === null) return null;
-  return identity === null ? context.access.strangerRefusal(isAboutAccess) : refusalOf(identity, right);
-}
 
 /** '' without a token. */
 export function tokenOf(request: HttpRequest, guard: BrowserGuard): string {

@@ -1,47 +1,37 @@
+import type { Identity } from '../../access/identity.js';
 import type { Logger } from '../../base/logger.js';
+import { ByteWriter } from '../../codec/items/byte-writer.js';
+import { JsonScanner } from '../../codec/json-scan.js';
+import type { Metrics } from '../../observability/metrics.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
-import type { Metrics } from '../../observability/metrics.js';
-import type { Identity } from '../../access/identity.js';
-import type { Authenticator } from '../../access/authenticator.js';
 import type { Service } from '../../service/service.js';
-import { NO_RATE_LIMITS, type RateLimits } from '../../access/rate-limits.js';
-import type { AuditLog } from '../../observability/audit-log.js';
-import type { SlowRequestLog } from '../../observability/slow-requests.js';
-import { ByteWriter } from '../../codec/items/byte-writer.js';
-import { WriterPool } from '../writer-pool.js';
+import { Admission, type AdmissionOptions } from '../admission.js';
 import { BodyBudget } from '../body-budget.js';
-import type { BrowserGuard } from './browser-guard.js';
+import { WriterPool } from '../writer-pool.js';
+import { BrowserGuard, type BrowserGuardOptions } from './browser-guard.js';
 import { KeyDecoder } from './request/key.js';
 import { Mistakes } from './request/mistakes.js';
 import { RequestHeaders } from './request/request-headers.js';
 import { RequestIds } from './request/request-id.js';
-import { JsonScanner } from '../../codec/json-scan.js';
 
 export interface HttpLimits {
   readonly maxValueBytes: number;
+  /** The largest body of a batch request, and of its answer. */
   readonly maxBodyBytes: number;
   /** Of all bodies together that are being received, and of all answers that wait for slow clients. */
   readonly maxBodiesBytes: number;
 }
 
-export interface HttpContextOptions {
+/** The defaults of the limits are 1 MiB for a value, 16 MiB for a body and 256 MiB for all bodies. */
+export interface HttpContextOptions extends AdmissionOptions, BrowserGuardOptions, Partial<HttpLimits> {
   readonly service: Service;
-  /** As `HistoryBegin.revision`. Default: 0. */
-  readonly storeBegin?: (() => number) | undefined;
-  /** Null: the port has no authentication. */
-  readonly access?: Authenticator | null;
+  /** The first revision of this store (`HistoryBegin.revision`). Default: 0. */
+  readonly storeBegin?: () => number;
   readonly metrics: Metrics;
   readonly clock: Pick<Clock, 'monotonicMs' | 'defer'>;
   readonly random: Pick<Random, 'uint32'>;
   readonly logger: Logger;
-  readonly slowRequests: SlowRequestLog;
-  /** Default: none. */
-  readonly audit?: Pick<AuditLog, 'record'> | null;
-  /** Default: none. */
-  readonly rateLimits?: RateLimits;
-  readonly limits: HttpLimits;
-  readonly guard: BrowserGuard;
 }
 
 const SCRATCH_BYTES = 64 << 10;
@@ -54,14 +44,11 @@ export class HttpContext {
   readonly nodeId: string;
   readonly partitionCount: number;
   readonly storeBegin: () => number;
-  readonly access: Authenticator | null;
+  readonly admission: Admission;
   readonly metrics: Metrics;
   readonly clock: Pick<Clock, 'monotonicMs' | 'defer'>;
   readonly logger: Logger;
   readonly mistakes: Mistakes;
-  readonly slowRequests: SlowRequestLog;
-  readonly audit: Pick<AuditLog, 'record'> | null;
-  readonly rateLimits: RateLimits;
   readonly requestIds: RequestIds;
   readonly limits: HttpLimits;
   readonly guard: BrowserGuard;
@@ -86,18 +73,16 @@ export class HttpContext {
     this.nodeId = options.service.nodeId;
     this.partitionCount = options.service.partitionCount;
     this.storeBegin = options.storeBegin ?? (() => 0);
-    this.access = options.access ?? null;
+    this.admission = new Admission(options);
     this.metrics = options.metrics;
     this.clock = options.clock;
     this.logger = options.logger;
     this.mistakes = new Mistakes(options.logger);
-    this.slowRequests = options.slowRequests;
-    this.audit = options.audit ?? null;
-    this.rateLimits = options.rateLimits ?? NO_RATE_LIMITS;
     this.requestIds = new RequestIds(options.random);
-    this.limits = options.limits;
-    this.bodies = new BodyBudget(options.limits.maxBodiesBytes);
-    this.guard = options.guard;
+    const { maxValueBytes = 1 << 20, maxBodyBytes = 16 << 20, maxBodiesBytes = 256 << 20 } = options;
+    this.limits = { maxValueBytes, maxBodyBytes, maxBodiesBytes };
+    this.bodies = new BodyBudget(maxBodiesBytes);
+    this.guard = new BrowserGuard(options);
   }
 
   /** What the client may do. Handlers get no other service. */

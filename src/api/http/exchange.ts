@@ -1,13 +1,14 @@
-import { CairnError } from '../../base/errors.js';
-import type { Command, Done } from '../../commands/command.js';
-import { withRetry } from '../../writes/idempotency/idempotency-keys.js';
-import { requestEnded, writeAnswer, writeProblem, type AnswerTarget } from './response/answer.js';
 import type { Identity } from '../../access/identity.js';
 import type { Allowance } from '../../access/rate-limits.js';
-import type { AuditedCall } from './audited-call.js';
-import type { Service } from '../../service/service.js';
-import type { HttpContext } from './context.js';
+import { CairnError } from '../../base/errors.js';
+import type { Command, Done } from '../../commands/command.js';
+import type { RequestSeries } from '../../observability/request-metrics.js';
 import type { HttpResponse } from '../../ports/http.js';
+import type { Service } from '../../service/service.js';
+import { withRetry } from '../../writes/idempotency/idempotency-keys.js';
+import type { AuditedCall, Right } from '../admission.js';
+import type { HttpContext } from './context.js';
+import { requestEnded, writeAnswer, writeProblem, type AnswerTarget } from './response/answer.js';
 
 const LARGE_ANSWER_BYTES = 64 << 10;
 
@@ -19,13 +20,13 @@ export class Exchange implements AnswerTarget {
   readonly context: HttpContext;
   readonly response: HttpResponse;
   readonly identity: Identity | null;
-  readonly right: AnswerTarget['right'];
+  readonly right: Right;
   readonly isAboutAccess: boolean;
   readonly service: Service;
   readonly allowance: Allowance | null;
   readonly address: string;
   readonly audited: AuditedCall | null;
-  readonly route: number;
+  readonly series: RequestSeries;
   readonly startedMs: number;
   readonly requestId: string;
   partition: number;
@@ -51,7 +52,7 @@ export class Exchange implements AnswerTarget {
     this.allowance = target.allowance;
     this.address = target.address;
     this.audited = target.audited;
-    this.route = target.route;
+    this.series = target.series;
     this.startedMs = target.startedMs;
     this.requestId = target.requestId;
     this.partition = target.partition;
@@ -113,6 +114,11 @@ export class Exchange implements AnswerTarget {
     this.#send(() => writeProblem(this, error));
   }
 
+  /** Answers with the error if `work` rejects. */
+  failOn(work: Promise<unknown>): void {
+    work.catch((error: unknown) => this.fail(error));
+  }
+
   /** An answer has begun that may go on for days. So the request counts as answered now. */
   streamBegins(status: number): void {
     this.#isCounted = true;
@@ -151,4 +157,10 @@ export class Exchange implements AnswerTarget {
     if (!this.#isCounted) requestEnded(this, 'aborted');
     callback?.();
   }
+}
+
+/** Runs a handler that answers later. It can read the request only until its first `await`. */
+export function answerLater(target: AnswerTarget, answer: (exchange: Exchange) => Promise<void>): void {
+  const exchange = new Exchange(target);
+  exchange.failOn(answer(exchange));
 }

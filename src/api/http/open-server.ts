@@ -1,8 +1,7 @@
 import { sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
-import type { Http } from '../../ports/http.js';
+import type { Http, HttpRoute } from '../../ports/http.js';
 import type { HttpContext } from './context.js';
-import { Routes } from './routes.js';
 
 export interface OpenServerOptions {
   readonly host: string;
@@ -33,15 +32,13 @@ export interface HttpServer {
 /** How long `drain` waits for the first request of a connection that was just accepted. */
 const FIRST_REQUEST_MS = 100;
 
-/** Opens a port with the routes that `addRoutes` adds. Rejects with `configuration` when it is taken. */
+/** Opens a port. Rejects with `configuration` when it is taken. */
 export async function openServer(
   { host, port, http, clock }: OpenServerOptions,
   context: HttpContext,
-  addRoutes: (routes: Routes) => void,
+  routes: readonly HttpRoute[],
 ): Promise<HttpServer> {
-  const routes = new Routes(context);
-  addRoutes(routes);
-  const served = await http.listen(host, port, routes.all);
+  const served = await http.listen(host, port, routes);
   return {
     port: served.port,
     renew: () => served.renew(),

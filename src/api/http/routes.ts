@@ -1,96 +1,62 @@
+// A check that each handler has to remember is forgotten by one of them. So every HTTP request
+// passes `Routes`, which checks its framing, its origin, its token and its rate, and then holds its
+// query and headers to the OpenAPI description of its route. A handler gets only what it describes.
+
 import type { Identity } from '../../access/identity.js';
-import type { ClusterRight } from '../../access/roles.js';
 import type { Allowance } from '../../access/rate-limits.js';
 import { CairnError } from '../../base/errors.js';
+import { UNKNOWN_KIND, type RequestKind, type RequestSeries } from '../../observability/request-metrics.js';
+import type { HttpRequest, HttpResponse, HttpRoute, RouteHandler } from '../../ports/http.js';
+import { FOR_KEYS, type Demand } from '../admission.js';
 import { addressText, networkOf } from '../client-address.js';
-import { ROUTE_OTHER } from '../../observability/metrics.js';
-import { identify } from './authentication.js';
-import { commonHeaders, requestEnded, writeLastAnswer, writeProblem, type AnswerTarget } from './response/answer.js';
-import { auditedCall, pathTemplate } from './audited-call.js';
+import type { Parameter } from '../operations/openapi-parts.js';
+import type { DataCalls, Route } from '../operations/operation.js';
+import { auditedCall } from './audited-call.js';
+import { tokenOf } from './authentication.js';
 import type { HttpContext } from './context.js';
 import { EMPTY_QUERY, parseQuery, type Query } from './request/query.js';
 import { headerName } from './request/request-headers.js';
-import type { HttpRequest, HttpResponse, HttpRoute, RouteHandler } from '../../ports/http.js';
-
-/**
- * One call and what it accepts. `Routes` refuses other parameters, and other conditions of a write, before
- * the handler runs: ignoring them would change what the client asked for. A read ignores the conditions
- * that it does not know, as caches and SDKs add them.
- */
-export interface Route {
-  /** A ROUTE_ constant of the metrics. */
-  readonly metric: number;
-  /**
-   * Who may call it when the node has authentication. `keys`: whoever has the right to each key, which
-   * the service of the target checks. `user`: any user. Else a right to the cluster.
-   */
-  readonly right: 'anybody' | 'keys' | 'user' | ClusterRight;
-  /**
-   * It changes users and rights. So it needs a user as soon as there is one, even while the others need
-   * none.
-   */
-  readonly isAboutAccess?: true;
-  /** Rate limits don't count it: the node must also answer it when a client sends too much else. */
-  readonly isUnlimited?: true;
-  /** Names of query parameters. Default: none. */
-  readonly parameters?: ReadonlySet<string>;
-  /** Any query is accepted and has no effect. */
-  readonly ignoresQuery?: true;
-  /** The parameter that may come several times, if there is one. */
-  readonly repeatable?: string;
-  /** It changes nothing, although its method is not GET. */
-  readonly isRead?: true;
-  /** Lower-case names of the `If-*` headers that a write honours, and `idempotency-key`. */
-  readonly honouredHeaders?: ReadonlySet<string>;
-  /** Default: a body is ignored. */
-  readonly takesBody?: true;
-  /**
-   * Runs after the checks. The context has the request's headers. An error that it throws becomes
-   * the answer, but a handler that has made an `Exchange` must answer errors through that.
-   */
-  handle(target: AnswerTarget, request: HttpRequest, query: Query): void;
-}
+import { commonHeaders, requestEnded, writeLastAnswer, writeProblem, type AnswerTarget } from './response/answer.js';
 
 /** GET and HEAD take a faster path through the headers. HEAD is answered without a body. */
 type Kind = 'get' | 'head' | 'other';
-type Method = 'get' | 'head' | 'put' | 'post' | 'patch' | 'delete';
 
-const NOTHING: ReadonlySet<string> = new Set();
-/** For requests without a route. */
-const NO_ROUTE: Pick<Route, 'metric' | 'right' | 'isAboutAccess' | 'isUnlimited' | 'takesBody'> = {
-  metric: ROUTE_OTHER,
-  right: 'anybody',
-};
+/** What a route demands of its requests. It is worked out once, so that no request pays for that. */
+interface Checks extends Required<Demand> {
+  readonly series: RequestSeries;
+  /** The path as the audit log names it. */
+  readonly template: string;
+  readonly isUnlimited: boolean;
+  readonly takesBody: boolean;
+  readonly parameters: ReadonlySet<string>;
+  /** The `If-*` headers that a write honours, and `idempotency-key`, in lower case. */
+  readonly honouredHeaders: ReadonlySet<string>;
+}
 
-/**
- * The routes of one port. Every request first passes `#admit`, and then `#receive` when it has a
- * route, so no route can forget a check.
- */
-export class Routes {
-  /** For the server. */
+const NO_ROUTE = { right: 'anybody' } as const;
+
+/** The routes of one port. */
+export class Routes<Calls extends DataCalls> {
   readonly all: HttpRoute[] = [];
   readonly #context: HttpContext;
+  readonly #calls: Calls;
   readonly #known: { readonly method: string; readonly path: RegExp }[] = [];
 
-  constructor(context: HttpContext) {
+  constructor(context: HttpContext, calls: Calls) {
     this.#context = context;
+    this.#calls = calls;
   }
 
-  /** Adds a route for GET and HEAD. `route` may depend on the query, '' without one. */
-  read(pattern: string, route: Route | ((query: string) => Route)): void {
-    const choose = typeof route === 'function' ? route : null;
-    const template = pathTemplate(pattern);
-    for (const kind of ['get', 'head'] as const) {
-      this.#add(kind, pattern, (response, request) => {
-        const chosen = choose === null ? (route as Route) : choose(request.getQuery() ?? '');
-        this.#receive(chosen, response, request, kind, template);
-      });
+  add(operation: RequestKind, routes: readonly Route<Calls>[]): void {
+    for (const route of routes) {
+      const pattern = route.path.replace(/\{(?:key|prefix|file)\}/, '*').replace(/\{(\w+)\}/g, ':$1');
+      const path = new RegExp(`^${pattern.replace(/:\w+/g, '[^/]+').replace('*', '.*')}$`);
+      for (const method of route.method === 'get' ? (['get', 'head'] as const) : [route.method]) {
+        const kind = method === 'get' || method === 'head' ? method : 'other';
+        this.all.push({ method, pattern, handler: this.#handler(operation, route, route.path, kind) });
+        this.#known.push({ method: method.toUpperCase(), path });
+      }
     }
-  }
-
-  write(method: 'put' | 'post' | 'patch' | 'delete', pattern: string, route: Route): void {
-    const template = pathTemplate(pattern);
-    this.#add(method, pattern, (response, request) => this.#receive(route, response, request, 'other', template));
   }
 
   /**
@@ -98,10 +64,11 @@ export class Routes {
    * is the end of the message of a 404.
    */
   others(hint: string): void {
+    const checks = this.#checksOf(UNKNOWN_KIND, NO_ROUTE, '');
     const handler: RouteHandler = (response, request) => {
       const method = request.getMethod().toUpperCase();
       const path = request.getUrl();
-      const target = this.#admit(response, request, NO_ROUTE, method === 'HEAD' ? 'head' : 'other', '');
+      const target = this.#admit(response, request, checks, method === 'HEAD' ? 'head' : 'other');
       if (target === null) return;
       const allow = this.#allowed(path);
       if (method === 'OPTIONS') answerOptions(target, request, allow === '' ? method : allow);
@@ -110,10 +77,31 @@ export class Routes {
     this.all.push({ method: 'any', pattern: '/*', handler });
   }
 
-  #add(method: Method, pattern: string, handler: RouteHandler): void {
-    this.all.push({ method, pattern, handler });
-    const path = pattern.replace(/:\w+/g, '[^/]+').replace('*', '.*');
-    this.#known.push({ method: method.toUpperCase(), path: new RegExp(`^${path}$`) });
+  #handler(operation: RequestKind, route: Route<Calls>, template: string, kind: Kind): RouteHandler {
+    const checks = this.#checksOf(operation, route, template);
+    const own: RouteHandler = (response, request) => this.#receive(route, checks, response, request, kind);
+    if (route.fallback === undefined) return own;
+    const { operation: other, applies } = route.fallback;
+    const fallback = this.#handler(other, other.routes[0]!, template, kind);
+    return (response, request) => (applies(request.getQuery() ?? '') ? fallback : own)(response, request);
+  }
+
+  #checksOf(operation: RequestKind, route: Demand & Partial<Route<Calls>>, template: string): Checks {
+    const namesIn = (part: Parameter['in']): string[] =>
+      (route.parameters ?? []).filter((each) => each.in === part).map(({ name }) => name);
+    const headers = route.ignoresIdempotencyKey
+      ? ['idempotency-key']
+      : namesIn('header').map((name) => name.toLowerCase());
+    return {
+      series: this.#context.metrics.http.series(operation),
+      template,
+      right: route.right,
+      isAboutAccess: route.isAboutAccess === true,
+      isUnlimited: route.isUnlimited === true,
+      takesBody: route.requestBody !== undefined,
+      parameters: new Set(namesIn('query')),
+      honouredHeaders: new Set(headers.filter((name) => name.startsWith('if-') || name === 'idempotency-key')),
+    };
   }
 
   /** The methods that a path has, for the header `Allow`; '' when it has none. */
@@ -123,72 +111,62 @@ export class Routes {
   }
 
   /** Checks what must hold for all calls, then runs the handler. */
-  #receive(route: Route, response: HttpResponse, request: HttpRequest, kind: Kind, template: string): void {
-    const target = this.#admit(response, request, route, kind, template);
+  #receive(route: Route<Calls>, checks: Checks, response: HttpResponse, request: HttpRequest, kind: Kind): void {
+    const target = this.#admit(response, request, checks, kind);
     if (target === null) return;
     const { headers, mistakes } = this.#context;
     try {
-      if (kind === 'other' && route.isRead !== true) checkWrite(route, target);
-      if (route.takesBody !== true && headers.hasBody) mistakes.warnOnce('body', target.requestId);
-      route.handle(target, request, queryOf(route, target, request.getQuery()));
+      if (kind === 'other' && route.isRead !== true) checkWrite(checks, target);
+      if (!checks.takesBody && headers.hasBody) mistakes.warnOnce('body', target.requestId);
+      route.handle(target, request, queryOf(route, checks, target, request.getQuery()), this.#calls);
     } catch (error) {
       writeProblem(target, error);
     }
   }
 
   /**
-   * Gives a request its id and its start time, and checks its length, `Host`, `Origin`, token and rate.
-   * Returns null when it has refused the request. `requestEnded` is the counterpart. `template`: the path
-   * as the audit log names it.
+   * Gives a request its id and its start time, and checks its length, `Host`, `Origin`, token and
+   * rate. Returns null when it has refused the request. `requestEnded` is the counterpart.
    */
-  #admit(
-    response: HttpResponse,
-    request: HttpRequest,
-    route: typeof NO_ROUTE,
-    kind: Kind,
-    template: string,
-  ): AnswerTarget | null {
+  #admit(response: HttpResponse, request: HttpRequest, checks: Checks, kind: Kind): AnswerTarget | null {
     const context = this.#context;
-    const { headers } = context;
+    const { headers, admission, guard } = context;
     const framingProblem = kind === 'other' ? headers.read(request) : headers.readFew(request);
     // uWebSockets hides all headers after one without a name, perhaps also the length.
-    const isUnsized = route.takesBody === true && headers.contentLength === -1;
-    let refusal: unknown =
-      framingProblem ?? context.guard.refusal(request, response, context.access?.isRequired === true);
+    const isUnsized = checks.takesBody && headers.contentLength === -1;
+    let refusal: unknown = framingProblem ?? guard.refusal(request, response, admission.needsUser(FOR_KEYS));
     let identity: Identity | null = null;
-    if (refusal === null && context.access !== null) {
+    if (refusal === null && admission.needsUser(checks)) {
       try {
-        identity = identify(context.access, route, request, context.guard);
+        identity = admission.identify(tokenOf(request, guard), checks);
       } catch (error) {
         refusal = error;
       }
     }
     const startedMs = context.clock.monotonicMs();
-    const { audit, rateLimits } = context;
-    const isCountedByAddress = identity === null && rateLimits.countsAddresses;
-    const needsAddress = audit !== null || isCountedByAddress || route.isAboutAccess === true;
+    const needsAddress = checks.isAboutAccess || admission.needsAddress(identity);
     const address = needsAddress ? addressText(response.getRemoteAddress()) : '';
     let allowance: Allowance | null = null;
-    if (refusal === null && route.isUnlimited !== true) {
-      allowance = identity === null ? rateLimits.ofNetwork(networkOf(address)) : rateLimits.ofUser(identity);
+    if (refusal === null && !checks.isUnlimited) {
+      allowance = admission.allowance(identity, identity === null ? networkOf(address) : '');
       if (allowance !== null) refusal = allowance.take(startedMs);
     }
     const target: AnswerTarget = {
       context,
       response,
       identity,
-      right: route.right,
-      isAboutAccess: route.isAboutAccess === true,
+      right: checks.right,
+      isAboutAccess: checks.isAboutAccess,
       service: context.serviceFor(identity),
       allowance,
       address,
-      audited: audit === null ? null : auditedCall(template, request, identity),
-      route: route.metric,
+      audited: admission.isAudited ? auditedCall(checks.template, request, identity) : null,
+      series: checks.series,
       startedMs,
       requestId: context.requestIds.idOf(request),
       partition: -1,
       headOnly: kind === 'head',
-      cors: context.guard.corsHeaders(request),
+      cors: guard.corsHeaders(request),
       isLast: framingProblem !== null || headers.isChunked || isUnsized,
     };
     if (refusal === null) return target;
@@ -197,15 +175,15 @@ export class Routes {
   }
 }
 
-function checkWrite(route: Route, { context, requestId }: AnswerTarget): void {
+function checkWrite(checks: Checks, { context, requestId }: AnswerTarget): void {
   const { headers, mistakes } = context;
-  headers.checkWrite(route.takesBody === true);
-  if (headers.toHonour.length > 0) checkHonoured(headers.toHonour, route.honouredHeaders ?? NOTHING);
+  headers.checkWrite(checks.takesBody);
+  if (headers.toHonour.length > 0) checkHonoured(headers.toHonour, checks.honouredHeaders);
   if (headers.mistake !== null) mistakes.warnOnce(headers.mistake, requestId);
 }
 
-function queryOf(route: Route, { context, requestId }: AnswerTarget, text = ''): Query {
-  if (route.ignoresQuery !== true) return parseQuery(text, route.parameters ?? NOTHING, route.repeatable);
+function queryOf(route: Route<never>, { parameters }: Checks, { context, requestId }: AnswerTarget, text = ''): Query {
+  if (route.ignoresQuery !== true) return parseQuery(text, parameters, route.repeatable);
   if (text !== '') context.mistakes.warnOnce('query', requestId);
   return EMPTY_QUERY;
 }

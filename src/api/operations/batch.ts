@@ -1,135 +1,153 @@
-import { asCairnError, problemObject } from '../problem.js';
 import { nameKey } from '../../base/chosen-names.js';
 import { CairnError } from '../../base/errors.js';
-import { ROUTE_BATCH, ROUTE_BATCH_DELETE, ROUTE_BATCH_GET } from '../../observability/metrics.js';
-import type { Answer, Command, Outcome } from '../../commands/command.js';
 import type { BatchOperation } from '../../commands/batch.js';
-import { plainPut } from '../../commands/put.js';
+import type { Answer, Command, Outcome } from '../../commands/command.js';
 import { hashKey } from '../../commands/key.js';
-import type { StoredVersion } from '../../codec/versions.js';
-import { reportUnexpected, type AnswerTarget } from '../http/response/answer.js';
-import { readBody } from '../http/request/body.js';
-import { requireJson } from '../http/request/content-type.js';
-import type { HttpContext } from '../http/context.js';
-import { Exchange } from '../http/exchange.js';
-import { ByteWriter } from '../../codec/items/byte-writer.js';
+import { plainPut, putOf } from '../../commands/put.js';
+import { MAX_BATCH_KEYS, tooManyKeys, valueProblem } from '../../commands/write-limits.js';
+import type { HttpRequest } from '../../ports/http.js';
+import type { CheckedCommand, CommandChecks } from '../binary/requests.js';
+import type { Exchange } from '../http/exchange.js';
+import { receiveJson } from '../http/request/body.js';
+import { errorText, failureOf, readKeys, type RequestedKey } from '../http/request/key-list.js';
 import { checkedKeyLength, keyBytes } from '../http/request/key.js';
-import { writeVersionMembers } from '../../codec/items/list-item.js';
-import { checkValueSize } from './put.js';
-import { booleanParameter, instantParameter, isStaleRead, stalenessHeader } from '../http/request/query.js';
-import type { Route } from '../http/routes.js';
-import { viewOf } from '../../codec/versions.js';
+import { booleanParameter, type Query } from '../http/request/query.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { throwIf } from '../problem.js';
+import { commandRequest, NO_NAMES, type FieldsOf } from './binary-request.js';
+import { deleteProblem } from './delete.js';
+import {
+  boolean,
+  IDEMPOTENCY_KEY,
+  jsonBody,
+  KEY_REUSED,
+  keyList,
+  LIST_HEADERS,
+  object,
+  ok,
+  parameter,
+  results,
+  revision,
+  WRITE_PROBLEMS,
+} from './openapi-parts.js';
+import type { HttpOperation, Operation } from './operation.js';
+import { putProblem } from './put.js';
 
-/** Bounds how long one request can hold the event loop. */
-export const MAX_BATCH_KEYS = 10_000;
-/** Keys that are read at once. This bounds the memory for a batch of large values. */
-const READ_CHUNK_KEYS = 64;
+const ATOMIC = parameter('atomic', 'all keys in one transaction: one revision, and one wrong key refuses them all', {
+  ...boolean,
+  default: false,
+});
 
-/** One key of a batch. A key with an `error` is not sent to the service. */
-interface RequestedKey {
-  readonly key: string;
-  readonly error: CairnError | null;
+/** Writes many keys, each with an outcome of its own. */
+export const BATCH: Operation<'batch'> = {
+  label: 'batch',
+  traffic: 'write',
+  routes: [
+    {
+      method: 'post',
+      path: '/api/v1/kv/batch',
+      right: 'keys',
+      operationId: 'batchPut',
+      parameters: [ATOMIC, IDEMPOTENCY_KEY],
+      requestBody: jsonBody({ type: 'object', maxProperties: 10_000 }),
+      responses: {
+        200: ok('all stored', results(object({ revision })), LIST_HEADERS),
+        207: ok(
+          'some keys failed',
+          results(object({ revision, error: { $ref: '#/components/schemas/Problem' } }, [])),
+          LIST_HEADERS,
+        ),
+        422: KEY_REUSED,
+        ...WRITE_PROBLEMS,
+      },
+      handle: handleBatchPut,
+    },
+  ],
+  request: commandRequest({
+    cost: ({ operations }) => Math.max(1, operations?.length ?? 0),
+    audited: NO_NAMES,
+    decode: decodeBatch,
+  }),
+};
+
+/** Only HTTP needs this: a batch of the binary protocol can mix puts and deletes. */
+export const BATCH_DELETE: HttpOperation = {
+  label: 'batch_delete',
+  traffic: 'write',
+  routes: [
+    {
+      method: 'post',
+      path: '/api/v1/kv/batch/delete',
+      right: 'keys',
+      operationId: 'batchDelete',
+      parameters: [ATOMIC, IDEMPOTENCY_KEY],
+      requestBody: keyList,
+      responses: {
+        200: ok('keys absent', results(object({ deleted: boolean, revision })), LIST_HEADERS),
+        207: ok(
+          'some keys failed',
+          results(object({ deleted: boolean, revision, error: { $ref: '#/components/schemas/Problem' } }, [])),
+          LIST_HEADERS,
+        ),
+        422: KEY_REUSED,
+        ...WRITE_PROBLEMS,
+      },
+      handle: handleBatchDelete,
+    },
+  ],
+};
+
+/** The body is `{"key1": value1, "key2": value2}`. */
+function handleBatchPut(target: AnswerTarget, _request: HttpRequest, query: Query): void {
+  const isAtomic = booleanParameter(query, 'atomic');
+  receiveJson(target, (exchange, body) => {
+    const { context } = exchange;
+    const { scanner, limits } = context;
+    const requested: RequestedKey[] = [];
+    const operations: BatchOperation[] = [];
+    const seen = new Set<string>();
+    scanner.reset(body, 0, body.length);
+    scanner.enterObject();
+    while (scanner.nextMember()) {
+      const key = scanner.name();
+      const id = nameKey(key);
+      if (seen.has(id)) {
+        throw new CairnError('invalid_request', `expected each key once, found ${JSON.stringify(key)} twice`);
+      }
+      seen.add(id);
+      if (seen.size > MAX_BATCH_KEYS) throw tooManyKeys('more');
+      scanner.value();
+      const { valueStart, valueEnd } = scanner;
+      const error = failureOf(() => {
+        checkedKeyLength(key, 'the key');
+        throwIf(valueProblem(valueEnd - valueStart, limits.maxValueBytes));
+      });
+      requested.push({ key, error });
+      if (error === null) {
+        const placed = hashKey(keyBytes(key), context.partitionCount);
+        operations.push(plainPut(placed, body.subarray(valueStart, valueEnd)));
+      }
+    }
+    scanner.finish();
+    scanner.release();
+    const command = commandOf(requested, operations, isAtomic);
+    write(exchange, requested, command, (result) => `{"revision":${result.revision}}`);
+  });
 }
 
-const HONOURED_ON_WRITES: ReadonlySet<string> = new Set(['idempotency-key']);
-const WRITE_PARAMETERS: ReadonlySet<string> = new Set(['atomic']);
-
-/** `{"key1": value1, "key2": value2}`. */
-export const BATCH_PUT: Route = {
-  metric: ROUTE_BATCH,
-  right: 'keys',
-  parameters: WRITE_PARAMETERS,
-  honouredHeaders: HONOURED_ON_WRITES,
-  takesBody: true,
-  handle(target, _request, query) {
-    const isAtomic = booleanParameter(query, 'atomic');
-    receiveJson(target, (exchange, body) => {
-      const { context } = exchange;
-      const { scanner, limits } = context;
-      const requested: RequestedKey[] = [];
-      const operations: BatchOperation[] = [];
-      const seen = new Set<string>();
-      scanner.reset(body, 0, body.length);
-      scanner.enterObject();
-      while (scanner.nextMember()) {
-        const key = scanner.name();
-        const id = nameKey(key);
-        if (seen.has(id)) {
-          throw new CairnError('invalid_request', `expected each key once, found ${JSON.stringify(key)} twice`);
-        }
-        seen.add(id);
-        checkCount(seen.size);
-        scanner.value();
-        const { valueStart, valueEnd } = scanner;
-        const error = failureOf(() => {
-          checkedKeyLength(key, 'the key');
-          checkValueSize(valueEnd - valueStart, limits.maxValueBytes);
-        });
-        requested.push({ key, error });
-        if (error === null) {
-          const placed = hashKey(keyBytes(key), context.partitionCount);
-          operations.push(plainPut(placed, body.subarray(valueStart, valueEnd)));
-        }
-      }
-      scanner.finish();
-      scanner.release();
-      const command = commandOf(requested, operations, isAtomic);
-      write(exchange, requested, command, (result) => `{"revision":${result.revision}}`);
-    });
-  },
-};
-
-export const BATCH_DELETE: Route = {
-  metric: ROUTE_BATCH_DELETE,
-  right: 'keys',
-  parameters: WRITE_PARAMETERS,
-  honouredHeaders: HONOURED_ON_WRITES,
-  takesBody: true,
-  handle(target, _request, query) {
-    const isAtomic = booleanParameter(query, 'atomic');
-    receiveJson(target, (exchange, body) => {
-      const requested = readKeys(exchange.context, body);
-      const operations: BatchOperation[] = [];
-      const { partitionCount } = exchange.context;
-      for (const { key, error } of requested) {
-        if (error !== null) continue;
-        operations.push({ kind: 'delete', key: hashKey(keyBytes(key), partitionCount), condition: null });
-      }
-      const command = commandOf(requested, operations, isAtomic);
-      write(exchange, requested, command, ({ deleted, revision }) => `{"deleted":${deleted},"revision":${revision}}`);
-    });
-  },
-};
-
-export const BATCH_GET: Route = {
-  metric: ROUTE_BATCH_GET,
-  right: 'keys',
-  parameters: new Set(['at', 'consistency']),
-  isRead: true,
-  takesBody: true,
-  handle(target, _request, query) {
-    const at = instantParameter(query, target.context.storeBegin());
-    const isStale = isStaleRead(query);
-    receiveJson(target, (exchange, body) => {
-      read(exchange, readKeys(exchange.context, body), at, isStale).catch((error: unknown) => exchange.fail(error));
-    });
-  },
-};
-
-/** Passes the body of a request to `use`. An error that `use` throws becomes the answer. */
-export function receiveJson(
-  target: AnswerTarget,
-  use: (exchange: Exchange, body: Uint8Array) => void,
-  limitBytes = target.context.limits.maxBodyBytes,
-): void {
-  const exchange = new Exchange(target);
-  const { headers } = target.context;
-  try {
-    requireJson(headers.contentType);
-    readBody(exchange, limitBytes, (body) => use(exchange, body));
-  } catch (error) {
-    exchange.fail(error);
-  }
+function handleBatchDelete(target: AnswerTarget, _request: HttpRequest, query: Query): void {
+  const isAtomic = booleanParameter(query, 'atomic');
+  receiveJson(target, (exchange, body) => {
+    const requested = readKeys(exchange.context, body);
+    const operations: BatchOperation[] = [];
+    const { partitionCount } = exchange.context;
+    for (const { key, error } of requested) {
+      if (error !== null) continue;
+      operations.push({ kind: 'delete', key: hashKey(keyBytes(key), partitionCount), condition: null });
+    }
+    const command = commandOf(requested, operations, isAtomic);
+    write(exchange, requested, command, ({ deleted, revision }) => `{"deleted":${deleted},"revision":${revision}}`);
+  });
 }
 
 /** An atomic batch is a transaction. Throws if it has a key that can't be written. */
@@ -178,127 +196,39 @@ function write(
   });
 }
 
-/** Reads all keys at one instant. They are read in chunks; the first chunk fixes the instant. */
-async function read(
-  exchange: Exchange,
-  requested: readonly RequestedKey[],
-  at: number,
-  isStale: boolean,
-): Promise<void> {
-  const { context } = exchange;
-  exchange.allowance?.charge(requested.length);
-  const keys = requested.filter(({ error }) => error === null).map(({ key }) => keyBytes(key));
-  const writer = new ByteWriter(4096);
-  writer.ascii('{"results":{');
-  const options = isStale ? ({ consistency: 'stale' } as const) : {};
-  let stalenessMs: number | undefined;
-  let instant = at;
-  let versions: readonly (StoredVersion | null)[] = [];
-  let asked = 0;
-  let next = 0;
-  let failed = false;
-  for (const [index, { key, error }] of requested.entries()) {
-    if (index > 0) writer.ascii(',');
-    writer.utf8(JSON.stringify(key));
-    writer.ascii(':');
-    if (error !== null) {
-      failed = true;
-      writer.utf8(errorText(exchange, error));
+type OperationFields = NonNullable<FieldsOf<'batch'>['operations']>[number];
+
+function decodeBatch(batch: FieldsOf<'batch'>, checks: CommandChecks): CheckedCommand {
+  const fields = batch.operations ?? [];
+  if (fields.length > checks.limits.maxBatchKeys) throw tooManyKeys(fields.length, checks.limits.maxBatchKeys);
+  const operations: BatchOperation[] = [];
+  const refused = new Map<number, CairnError>();
+  const seen = new Set<string>();
+  for (const [i, each] of fields.entries()) {
+    const problem = operationProblem(each, checks) ?? batchProblem(each, seen);
+    if (problem !== null) {
+      refused.set(i, problem);
       continue;
     }
-    if (next === versions.length) {
-      const result = await exchange.service.multiGet(keys.slice(asked, asked + READ_CHUNK_KEYS), {
-        ...options,
-        at: instant,
-        // The first chunk chooses the instant, also for the partitions of the others.
-        everywhere: keys.length > READ_CHUNK_KEYS,
-      });
-      if (!exchange.isOpen) return;
-      if (asked === 0) stalenessMs = result.stalenessMs;
-      asked += READ_CHUNK_KEYS;
-      next = 0;
-      versions = result.versions;
-      instant = result.revision;
-    }
-    const version = versions[next++]!;
-    if (version === null) {
-      writer.ascii('null');
-    } else {
-      writer.ascii('{');
-      writeVersionMembers(writer, viewOf(version));
-      writer.ascii('}');
-    }
-    if (writer.length > context.limits.maxBodyBytes) {
-      throw new CairnError('too_large', `the answer exceeds ${context.limits.maxBodyBytes} bytes; ask for fewer keys`, {
-        extra: { limitBytes: context.limits.maxBodyBytes },
-      });
-    }
+    const key = hashKey((each.put ?? each.delete)!.key!, checks.partitionCount);
+    operations.push(each.put ? { ...putOf(key, each.put), condition: null } : { kind: 'delete', key, condition: null });
   }
-  writer.ascii('}}');
-  const staleness = stalenessHeader(isStale, stalenessMs);
-  const headers = `application/json${context.dataHeaders(-1)}${staleness}`;
-  exchange.answerValues(headers, writer.view(), 'overloaded', failed ? 207 : 200);
+  return { command: { kind: 'batch', operations }, refused };
 }
 
-/**
- * Reads the body `{"keys":[...]}`. A key that is listed twice counts once, because the answer
- * has one member for each key.
- */
-function readKeys(context: HttpContext, body: Uint8Array): RequestedKey[] {
-  const { scanner } = context;
-  const requested: RequestedKey[] = [];
-  const seen = new Set<string>();
-  let count = 0;
-  let found = false;
-  scanner.reset(body, 0, body.length);
-  scanner.enterObject();
-  while (scanner.nextMember()) {
-    const name = scanner.name();
-    if (found && name === 'keys') {
-      throw new CairnError('invalid_request', 'the body: expected "keys" once, found it twice');
-    }
-    if (name !== 'keys') {
-      throw new CairnError('invalid_request', `the body: expected {"keys": [...]}, found ${JSON.stringify(name)}`);
-    }
-    found = true;
-    scanner.enterArray();
-    while (scanner.nextElement()) {
-      scanner.value();
-      if (body[scanner.valueStart] !== 0x22) {
-        throw new CairnError('invalid_request', `keys[${count}]: expected a string, found another value`);
-      }
-      checkCount(++count);
-      const key = scanner.stringAt(scanner.valueStart, scanner.valueEnd);
-      const id = nameKey(key);
-      if (seen.has(id)) continue;
-      seen.add(id);
-      requested.push({ key, error: failureOf(() => checkedKeyLength(key, 'the key')) });
-    }
-  }
-  scanner.finish();
-  scanner.release();
-  if (!found) throw new CairnError('invalid_request', 'the body: expected {"keys": [...]}, found no "keys"');
-  return requested;
+function operationProblem({ put, delete: deletion }: OperationFields, checks: CommandChecks): CairnError | null {
+  if (put) return putProblem(put, checks);
+  if (deletion) return deleteProblem(deletion);
+  return new CairnError('invalid_request', 'expected put or delete in a batch operation, found neither');
 }
 
-function checkCount(keys: number): void {
-  if (keys > MAX_BATCH_KEYS) {
-    throw new CairnError('too_large', `expected at most ${MAX_BATCH_KEYS} keys in a batch, found more`, {
-      extra: { limitKeys: MAX_BATCH_KEYS },
-    });
+function batchProblem({ put, delete: deletion }: OperationFields, seen: Set<string>): CairnError | null {
+  const { key, condition } = (put ?? deletion)!;
+  if (condition) {
+    return new CairnError('invalid_request', 'expected no condition in a batch, found one: use single requests');
   }
-}
-
-function failureOf(check: () => void): CairnError | null {
-  try {
-    check();
-    return null;
-  } catch (error) {
-    return asCairnError(error);
-  }
-}
-
-function errorText(exchange: Exchange, error: CairnError): string {
-  reportUnexpected(exchange, error);
-  return `{"error":${JSON.stringify(problemObject(error))}}`;
+  const name = nameKey(Buffer.from(key!.buffer, key!.byteOffset, key!.length).toString('latin1'));
+  if (seen.has(name)) return new CairnError('invalid_request', 'expected this key once, found it twice');
+  seen.add(name);
+  return null;
 }

@@ -1,17 +1,55 @@
 import { CairnError } from '../../base/errors.js';
-import { ROUTE_DELETE } from '../../observability/metrics.js';
-import type { AnswerTarget } from '../http/response/answer.js';
-import { writeCondition } from '../http/request/conditions.js';
-import { Exchange } from '../http/exchange.js';
-import { KEY_OFFSET } from './get.js';
-import type { Route } from '../http/routes.js';
+import { conditionOf } from '../../commands/condition.js';
+import { hashKey } from '../../commands/key.js';
+import { keyLengthProblem } from '../../commands/write-limits.js';
 import type { HttpRequest } from '../../ports/http.js';
+import { conditionProblem } from '../binary/requests.js';
+import { Exchange } from '../http/exchange.js';
+import { writeCondition } from '../http/request/conditions.js';
+import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { throwIf } from '../problem.js';
+import { commandRequest, ONE_KEY_REQUEST, type FieldsOf } from './binary-request.js';
+import {
+  boolean,
+  IDEMPOTENCY_KEY,
+  IF_MATCH,
+  IF_NONE_MATCH,
+  KEY_REUSED,
+  object,
+  ok,
+  revision,
+  string,
+  WRITE_PROBLEMS,
+} from './openapi-parts.js';
+import type { Operation } from './operation.js';
 
-export const DELETE: Route = {
-  metric: ROUTE_DELETE,
-  right: 'keys',
-  honouredHeaders: new Set(['if-match', 'if-none-match', 'idempotency-key']),
-  handle: handleDelete,
+export const DELETE: Operation<'delete'> = {
+  label: 'delete',
+  traffic: 'write',
+  routes: [
+    {
+      method: 'delete',
+      path: KEY_PATH,
+      right: 'keys',
+      operationId: 'delete',
+      parameters: [IF_MATCH, IF_NONE_MATCH, IDEMPOTENCY_KEY],
+      responses: {
+        200: ok('key absent', object({ key: string, deleted: boolean, revision })),
+        422: KEY_REUSED,
+        ...WRITE_PROBLEMS,
+      },
+      handle: handleDelete,
+    },
+  ],
+  request: commandRequest({
+    ...ONE_KEY_REQUEST,
+    decode(fields, checks) {
+      throwIf(deleteProblem(fields));
+      const key = hashKey(fields.key!, checks.partitionCount);
+      return { command: { kind: 'delete', key, condition: conditionOf(fields.condition) } };
+    },
+  }),
 };
 
 function handleDelete(target: AnswerTarget, request: HttpRequest): void {
@@ -35,4 +73,8 @@ function handleDelete(target: AnswerTarget, request: HttpRequest): void {
   } catch (error) {
     exchange.fail(error);
   }
+}
+
+export function deleteProblem({ key, condition }: FieldsOf<'delete'>): CairnError | null {
+  return keyLengthProblem(key?.length ?? 0) ?? conditionProblem(condition);
 }

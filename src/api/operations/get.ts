@@ -1,24 +1,114 @@
 import { CairnError } from '../../base/errors.js';
-import { ROUTE_GET } from '../../observability/metrics.js';
-import type { StoredVersion } from '../../codec/versions.js';
-import type { ReadOptions } from '../../reads/scan.js';
-import { writeProblem, type AnswerTarget } from '../http/response/answer.js';
-import { Exchange } from '../http/exchange.js';
-import { booleanParameter, instantParameter, isStaleRead, stalenessHeader, type Query } from '../http/request/query.js';
-import type { Route } from '../http/routes.js';
-import { answerVersions, isVersionsQuery } from './versions.js';
-import { writeVersion } from '../http/response/version-answer.js';
-import { viewOf } from '../../codec/versions.js';
+import { viewOf, type StoredVersion } from '../../codec/versions.js';
 import type { HttpRequest } from '../../ports/http.js';
+import type { ReadOptions } from '../../reads/scan.js';
+import { NO_BYTES, readOptionsOf } from '../binary/requests.js';
+import { Exchange } from '../http/exchange.js';
+import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
+import { booleanParameter, instantParameter, isStaleRead, stalenessHeader, type Query } from '../http/request/query.js';
+import { writeProblem, type AnswerTarget } from '../http/response/answer.js';
+import { writeVersion } from '../http/response/version-answer.js';
+import { ONE_KEY_REQUEST } from './binary-request.js';
+import {
+  array,
+  AT,
+  boolean,
+  CONSISTENCY,
+  CURSOR,
+  DATA_HEADERS,
+  IF_NONE_MATCH,
+  inPath,
+  json,
+  LIMIT,
+  object,
+  parameter,
+  READ_PROBLEMS,
+  revision,
+  string,
+} from './openapi-parts.js';
+import type { Operation } from './operation.js';
+import { answerVersions, isVersionsQuery } from './versions.js';
 
-export const KEY_OFFSET = '/api/v1/kv/'.length;
+const WITH_VERSIONS = parameter('versions', 'list the versions of the key, newest first, with limit and cursor', {
+  ...boolean,
+  default: false,
+});
+const RAW = parameter('raw', 'the value alone, without key and revision; not with versions', {
+  ...boolean,
+  default: false,
+});
 
-/** GET and HEAD of one key. */
-export const GET: Route = {
-  metric: ROUTE_GET,
-  right: 'keys',
-  parameters: new Set(['at', 'consistency', 'versions', 'limit', 'cursor', 'raw']),
-  handle: handleGet,
+const pastVersion = object(
+  {
+    value: {},
+    valueBase64: string,
+    contentType: string,
+    revision,
+    expiresAt: string,
+    expired: { ...boolean, description: 'the value expired before the next version was written, or has expired' },
+    deleted: { ...boolean, description: 'the key was deleted; there is no value' },
+  },
+  ['revision'],
+);
+const versionsPage = object(
+  {
+    key: string,
+    versions: { ...array(pastVersion), description: 'newest first' },
+    minRevision: { ...revision, description: 'the history begins here: the least revision that "at" takes' },
+    cursor: string,
+  },
+  ['key', 'versions', 'minRevision'],
+);
+
+/** Reads one key. */
+export const GET: Operation<'get'> = {
+  label: 'get',
+  traffic: 'read',
+  routes: [
+    {
+      method: 'get',
+      path: KEY_PATH,
+      right: 'keys',
+      operationId: 'get',
+      parameters: [AT, CONSISTENCY, WITH_VERSIONS, LIMIT, CURSOR, RAW, IF_NONE_MATCH],
+      responses: {
+        200: {
+          description:
+            'the value; a raw value comes back raw with its content type. With versions=true a page of at most 4 MiB with the versions that the history still has',
+          headers: { ...DATA_HEADERS, Link: { schema: string, description: 'with versions: rel="next"' } },
+          content: {
+            ...json({
+              oneOf: [
+                object({ key: string, value: {}, revision, expiresAt: string }, ['key', 'value', 'revision']),
+                versionsPage,
+              ],
+            }),
+            '*/*': {},
+          },
+        },
+        304: { description: 'unchanged', headers: DATA_HEADERS },
+        ...READ_PROBLEMS,
+      },
+      pathParameter: inPath(
+        'key',
+        { ...string, minLength: 1 },
+        '1 to 4,096 bytes of percent-encoded UTF-8; slashes may stand as they are',
+      ),
+      head: {
+        operationId: 'head',
+        responses: {
+          200: { description: 'as GET, without the body', headers: DATA_HEADERS },
+          404: { description: 'absent' },
+        },
+      },
+      handle: handleGet,
+    },
+  ],
+  request: {
+    ...ONE_KEY_REQUEST,
+    isForwarded: true,
+    handle: (sink, { id }, fields) => sink.get(id, fields.key ?? NO_BYTES, readOptionsOf(fields)),
+  },
 };
 
 /**

@@ -1,6 +1,9 @@
-/** Building blocks of the OpenAPI description. */
+// The JSON schemas, parameters and responses that several operations share in /openapi.json.
 
 export type Schema = Readonly<Record<string, unknown>>;
+
+export type ObjectSchema = Schema & { readonly properties: Schema; readonly required: readonly string[] };
+export type Parameter = Schema & { readonly name: string; readonly in: 'query' | 'header' | 'path' };
 
 export const string: Schema = { type: 'string' };
 export const boolean: Schema = { type: 'boolean' };
@@ -10,7 +13,7 @@ export const revision: Schema = { $ref: '#/components/schemas/Revision' };
 /** A number of seconds, or a string with a unit. */
 export const duration: Schema = { type: ['number', 'string'], pattern: '^\\d+(\\.\\d+)?(ms|s|m|h|d)?$' };
 
-export function object(properties: Record<string, Schema>, required: string[] = Object.keys(properties)): Schema {
+export function object(properties: Record<string, Schema>, required = Object.keys(properties)): ObjectSchema {
   return { type: 'object', properties, required };
 }
 
@@ -27,10 +30,103 @@ export const problem = (description: string): Schema => ({
   content: { 'application/problem+json': { schema: { $ref: '#/components/schemas/Problem' } } },
 });
 
-export function parameter(name: string, description: string, schema: Schema): Schema {
+export function parameter(name: string, description: string, schema: Schema): Parameter {
   return { name, in: 'query', required: false, description, schema };
 }
 
-export function header(name: string, description: string): Schema {
+export function header(name: string, description: string): Parameter {
   return { name, in: 'header', required: false, description, schema: string };
 }
+
+export function inPath(name: string, schema = string, description?: string): Parameter {
+  return { name, in: 'path', required: true, description, schema };
+}
+
+export function jsonBody(schema: Schema): Schema {
+  return { required: true, content: json(schema) };
+}
+
+/** A JSON response of the management API. */
+export function described(description: string, schema: Schema): Schema {
+  return { description, content: json(schema) };
+}
+
+/** A JSON response of the data API. */
+export function ok(description: string, schema: Schema, headers: Schema = DATA_HEADERS): Schema {
+  return { description, headers, content: json(schema) };
+}
+
+export const LIST_HEADERS: Schema = {
+  'X-Cairn-Node': { schema: string, description: 'the node that answered' },
+  'X-Request-Id': { schema: string, description: 'the id that the client has sent, else a new one' },
+};
+export const DATA_HEADERS: Schema = {
+  ...LIST_HEADERS,
+  'X-Cairn-Partition': { schema: { type: 'integer' }, description: 'the partition of the key' },
+  ETag: { schema: string, description: 'the revision in double quotes' },
+};
+
+export const AT = parameter('at', 'read the past: a revision (digits) or an RFC 3339 time', string);
+export const CONSISTENCY = parameter('consistency', 'a stale answer has the header X-Cairn-Staleness-Ms', {
+  enum: ['linearizable', 'stale'],
+  default: 'linearizable',
+});
+export const LIMIT = parameter('limit', 'items of a page', {
+  type: 'integer',
+  minimum: 1,
+  maximum: 10_000,
+  default: 100,
+});
+export const CURSOR = parameter('cursor', 'cursor of the page before; the other parameters must be the same', string);
+export const PREFER = header('Prefer', 'with return=representation the answer has the new value too');
+export const IDEMPOTENCY_KEY = header('Idempotency-Key', 'makes repetitions of the request safe for 24 hours');
+export const IF_MATCH = header('If-Match', 'a list of revisions in double quotes, or * for "exists"; "0" never holds');
+export const IF_NONE_MATCH = header(
+  'If-None-Match',
+  'on a write *: only when the key is absent; on a read of a key a revision: 304 when unchanged',
+);
+
+export const WRITE_PROBLEMS: Schema = {
+  400: problem('invalid_request, invalid_key, invalid_json'),
+  412: problem('precondition_failed, with currentRevision (0: absent)'),
+  413: problem('too_large'),
+  429: problem('rate_limited; see Retry-After'),
+  503: problem('overloaded, unavailable, shutting_down; see Retry-After'),
+  504: problem('deadline_exceeded: the outcome is unknown'),
+  507: problem('disk_full'),
+};
+export const REUSED = 'idempotency_key_reused: the Idempotency-Key was used for another request';
+export const KEY_REUSED = problem(REUSED);
+export const READ_PROBLEMS: Schema = {
+  400: problem('invalid_request, invalid_key'),
+  404: problem('key_not_found'),
+  410: problem('history_gone, with minRevision'),
+};
+
+export const time: Schema = { ...string, format: 'date-time' };
+export const ttl: Schema = {
+  ...duration,
+  minimum: 0.001,
+  maximum: 1e9,
+  description: 'seconds, or a duration such as "10m"',
+};
+export const item = object(
+  { key: string, keyBase64: string, value: {}, valueBase64: string, contentType: string, revision, expiresAt: string },
+  ['revision'],
+);
+export const written = object(
+  {
+    key: string,
+    revision,
+    value: {},
+    valueBase64: string,
+    contentType: string,
+    expiresAt: string,
+    hint: { ...string, description: 'of a PUT: a body like {"value": ...} came as text, and was stored as bytes' },
+  },
+  ['key', 'revision'],
+);
+
+export const keyList: Schema = jsonBody(object({ keys: array(string) }));
+export const results = (member: Schema): Schema =>
+  object({ results: { type: 'object', additionalProperties: member } });

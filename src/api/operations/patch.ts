@@ -1,29 +1,91 @@
 import { CairnError } from '../../base/errors.js';
 import { parseDuration } from '../../base/times.js';
+import { wire } from '../../codec/client-protocol.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, type Expiry } from '../../commands/command.js';
-import type { Patch } from '../../commands/patch.js';
-import { ROUTE_PATCH } from '../../observability/metrics.js';
-import type { AnswerTarget } from '../http/response/answer.js';
+import { hashKey } from '../../commands/key.js';
+import { patchOf, type Patch } from '../../commands/patch.js';
+import { keyLengthProblem, valueProblem } from '../../commands/write-limits.js';
+import type { HttpRequest } from '../../ports/http.js';
+import { conditionProblem, ttlProblem, type CommandChecks } from '../binary/requests.js';
+import { Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
 import { writeCondition } from '../http/request/conditions.js';
 import { mediaTypeOf } from '../http/request/content-type.js';
-import { Exchange } from '../http/exchange.js';
-import { KEY_OFFSET } from './get.js';
+import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
 import type { Query } from '../http/request/query.js';
-import type { Route } from '../http/routes.js';
-import type { HttpRequest } from '../../ports/http.js';
+import type { AnswerTarget } from '../http/response/answer.js';
 import { answerWritten } from '../http/response/written-answer.js';
+import { throwIf } from '../problem.js';
+import { commandRequest, ONE_KEY_REQUEST, type FieldsOf } from './binary-request.js';
+import {
+  duration,
+  IDEMPOTENCY_KEY,
+  IF_MATCH,
+  IF_NONE_MATCH,
+  ok,
+  parameter,
+  PREFER,
+  problem,
+  REUSED,
+  WRITE_PROBLEMS,
+  written,
+} from './openapi-parts.js';
+import type { Operation } from './operation.js';
 
 const MERGE_PATCH = 'application/merge-patch+json';
 const JSON_PATCH = 'application/json-patch+json';
 
-export const PATCH: Route = {
-  metric: ROUTE_PATCH,
-  right: 'keys',
-  parameters: new Set(['ttl']),
-  honouredHeaders: new Set(['if-match', 'if-none-match', 'idempotency-key']),
-  takesBody: true,
-  handle: handlePatch,
+/** Changes a JSON value by a merge patch (RFC 7396) or a JSON patch (RFC 6902). */
+export const PATCH: Operation<'patch'> = {
+  label: 'patch',
+  traffic: 'write',
+  routes: [
+    {
+      method: 'patch',
+      path: KEY_PATH,
+      right: 'keys',
+      operationId: 'patch',
+      parameters: [
+        parameter(
+          'ttl',
+          'seconds until the key expires, or a duration such as 10m; 0: never; missing: its expiry stays',
+          {
+            ...duration,
+            minimum: 0,
+            maximum: 1e9,
+          },
+        ),
+        IF_MATCH,
+        IF_NONE_MATCH,
+        IDEMPOTENCY_KEY,
+        PREFER,
+      ],
+      requestBody: {
+        required: true,
+        content: {
+          'application/merge-patch+json': {
+            schema: { description: 'RFC 7396, at most 10,000 members; creates the key when it is absent' },
+          },
+          'application/json-patch+json': { schema: { type: 'array', description: 'RFC 6902', maxItems: 1000 } },
+        },
+      },
+      responses: {
+        200: ok('changed', written),
+        404: problem('key_not_found: a JSON patch needs a value, as does an empty patch with a ttl'),
+        415: problem('unsupported_media_type'),
+        422: problem(`patch_failed, with the path; schema_violation; ${REUSED}`),
+        ...WRITE_PROBLEMS,
+      },
+      handle: handlePatch,
+    },
+  ],
+  request: commandRequest({
+    ...ONE_KEY_REQUEST,
+    decode(fields, checks) {
+      throwIf(patchProblem(fields, checks));
+      return { command: patchOf(hashKey(fields.key!, checks.partitionCount), fields) };
+    },
+  }),
 };
 
 function handlePatch(target: AnswerTarget, request: HttpRequest, query: Query): void {
@@ -65,4 +127,17 @@ function expiryParameter(query: Query): Expiry | null {
   }
   const expected = `0 for never, or seconds from ${MIN_TTL_SECONDS} to ${MAX_TTL_SECONDS}, or a duration such as 10m`;
   throw new CairnError('invalid_request', `ttl: expected ${expected}, found "${text.slice(0, 40)}"`);
+}
+
+export function patchProblem(fields: FieldsOf<'patch'>, { limits }: CommandChecks): CairnError | null {
+  const { key, patch, format, condition, ttlSeconds } = fields;
+  if ((format ?? 0) > wire.PatchFormat.JSON) {
+    return new CairnError('invalid_request', `expected a patch of the format 0 or 1, found ${format}`);
+  }
+  return (
+    keyLengthProblem(key?.length ?? 0) ??
+    ttlProblem(ttlSeconds ?? 0, 'ttl_seconds') ??
+    conditionProblem(condition) ??
+    valueProblem(patch?.length ?? 0, limits.maxValueBytes)
+  );
 }

@@ -1,6 +1,6 @@
-import { ROUTE_MANAGEMENT } from '../../observability/metrics.js';
-import { writeAnswer } from '../http/response/answer.js';
-import type { Route } from '../http/routes.js';
+import { writeJson } from '../http/response/answer.js';
+import { boolean, integer, json, object, string } from './openapi-parts.js';
+import type { HttpOperation } from './operation.js';
 
 export type HttpPortName = 'http' | 'management';
 export type PortName = HttpPortName | 'client';
@@ -22,18 +22,37 @@ export interface PortsAnswer extends OpenPorts {
   readonly port: HttpPortName;
 }
 
-const NONE: OpenPorts = { clusterId: '', ports: {} };
-
-/** It needs no token, as a caller has to know where it is before it sends one. */
-export function portsRoute(port: HttpPortName, open = NONE): Route {
-  return {
-    metric: ROUTE_MANAGEMENT,
-    right: 'anybody',
-    isUnlimited: true,
-    handle(target) {
-      const { service } = target;
-      const answer: PortsAnswer = { nodeId: service.nodeId, ready: service.readiness().ready, port, ...open };
-      writeAnswer(target, 200, 'application/json', JSON.stringify(answer));
+/** It needs no token, because a client must know whose port this is before it sends one. */
+export const PORTS: HttpOperation = {
+  label: 'management',
+  traffic: 'management',
+  routes: [
+    {
+      method: 'get',
+      path: '/api/v1/ports',
+      right: 'anybody',
+      operationId: 'ports',
+      summary: 'the ports on which this node listens; needs no token',
+      responses: {
+        200: {
+          description: '`port` is the one that answers. A starting node lists those that are open',
+          content: json(
+            object({
+              nodeId: string,
+              ready: boolean,
+              port: { enum: ['http', 'management'] },
+              clusterId: string,
+              ports: object({ http: integer, management: integer, client: integer }, []),
+            }),
+          ),
+        },
+      },
+      isUnlimited: true,
+      handle(target, _request, _query, { portName: port, openPorts = { clusterId: '', ports: {} } }) {
+        const { service } = target;
+        const answer: PortsAnswer = { nodeId: service.nodeId, ready: service.readiness().ready, port, ...openPorts };
+        writeJson(target, answer);
+      },
     },
-  };
-}
+  ],
+};

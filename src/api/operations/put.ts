@@ -1,31 +1,82 @@
 import { CairnError } from '../../base/errors.js';
 import type { JsonScanner } from '../../codec/json-scan.js';
-import { MAX_USER_KEY_BYTES } from '../../lsm/row-key.js';
-import { ROUTE_PUT } from '../../observability/metrics.js';
 import { NEVER } from '../../commands/command.js';
 import type { Condition } from '../../commands/condition.js';
-import type { Put } from '../../commands/put.js';
-import type { AnswerTarget } from '../http/response/answer.js';
+import { hashKey } from '../../commands/key.js';
+import { putOf, storedType, type Put } from '../../commands/put.js';
+import { keyLengthProblem, valueProblem } from '../../commands/write-limits.js';
+import { MAX_CONTENT_TYPE_BYTES } from '../../lsm/record.js';
+import { MAX_USER_KEY_BYTES } from '../../lsm/row-key.js';
+import type { HttpRequest } from '../../ports/http.js';
+import { conditionProblem, NO_BYTES, ttlProblem, type CommandChecks } from '../binary/requests.js';
+import { Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
 import { writeCondition } from '../http/request/conditions.js';
 import { checkRawContentType, isJsonContentType } from '../http/request/content-type.js';
 import { envelopeHint } from '../http/request/envelope-hint.js';
-import { Exchange } from '../http/exchange.js';
-import { KEY_OFFSET } from './get.js';
-import type { Route } from '../http/routes.js';
+import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
 import { parseTtl } from '../http/request/ttl.js';
-import type { HttpRequest } from '../../ports/http.js';
+import type { AnswerTarget } from '../http/response/answer.js';
 import { answerWritten, type WrittenKey } from '../http/response/written-answer.js';
+import { throwIf } from '../problem.js';
+import { commandRequest, ONE_KEY_REQUEST, type FieldsOf } from './binary-request.js';
+import {
+  IDEMPOTENCY_KEY,
+  IF_MATCH,
+  IF_NONE_MATCH,
+  json,
+  object,
+  ok,
+  PREFER,
+  problem,
+  REUSED,
+  ttl,
+  WRITE_PROBLEMS,
+  written,
+} from './openapi-parts.js';
+import type { Operation } from './operation.js';
 
 /** What a body may have beyond its value: names, braces, the ttl and white space. */
 const ENVELOPE_BYTES = MAX_USER_KEY_BYTES + 1024;
 
-export const PUT: Route = {
-  metric: ROUTE_PUT,
-  right: 'keys',
-  honouredHeaders: new Set(['if-match', 'if-none-match', 'idempotency-key']),
-  takesBody: true,
-  handle: handlePut,
+const VIOLATION = problem(
+  `schema_violation: violations lists where the value does not fit the schema of its prefix; ${REUSED}`,
+);
+
+/** Stores the value of one key. */
+export const PUT: Operation<'put'> = {
+  label: 'put',
+  traffic: 'write',
+  routes: [
+    {
+      method: 'put',
+      path: KEY_PATH,
+      right: 'keys',
+      operationId: 'put',
+      parameters: [IF_MATCH, IF_NONE_MATCH, IDEMPOTENCY_KEY, PREFER],
+      requestBody: {
+        required: true,
+        content: {
+          ...json(object({ value: {}, ttl }, ['value'])),
+          '*/*': { schema: { description: 'any other content type: raw bytes' } },
+        },
+      },
+      responses: {
+        200: ok('stored', written),
+        415: problem('unsupported_media_type'),
+        422: VIOLATION,
+        ...WRITE_PROBLEMS,
+      },
+      handle: handlePut,
+    },
+  ],
+  request: commandRequest({
+    ...ONE_KEY_REQUEST,
+    decode(fields, checks) {
+      throwIf(putProblem(fields, checks));
+      return { command: putOf(hashKey(fields.key!, checks.partitionCount), fields) };
+    },
+  }),
 };
 
 function handlePut(target: AnswerTarget, request: HttpRequest): void {
@@ -92,7 +143,7 @@ function putJson(exchange: Exchange, put: WrittenKey, body: Uint8Array, conditio
   if (valueStart === -1) {
     throw new CairnError('invalid_request', `${EXPECTED}, found no "value"`);
   }
-  checkValueSize(valueEnd - valueStart, limits.maxValueBytes);
+  throwIf(valueProblem(valueEnd - valueStart, limits.maxValueBytes));
   const expiry = ttlSeconds === 0 ? NEVER : { ttlSeconds, expiresAtMs: 0 };
   write(exchange, put, { value: body.subarray(valueStart, valueEnd), contentType: '', expiry, condition });
 }
@@ -139,11 +190,25 @@ function repeated(name: string): CairnError {
   return new CairnError('invalid_request', `the body: expected "${name}" once, found it twice`);
 }
 
-/** Throws `too_large`. */
-export function checkValueSize(bytes: number, maxBytes: number): void {
-  if (bytes > maxBytes) {
-    throw new CairnError('too_large', `the value: expected at most ${maxBytes} bytes, found ${bytes}`, {
-      extra: { limitBytes: maxBytes },
-    });
+const PRINTABLE_ASCII = /^[\x20-\x7e]*$/;
+
+export function putProblem(
+  put: FieldsOf<'put'>,
+  { limits: { maxValueBytes }, checkJson }: CommandChecks,
+): CairnError | null {
+  const value = put.value ?? NO_BYTES;
+  const contentType = storedType(put.contentType);
+  if (contentType !== '' && (contentType.length > MAX_CONTENT_TYPE_BYTES || !PRINTABLE_ASCII.test(contentType))) {
+    return new CairnError(
+      'invalid_request',
+      `expected a content type of at most ${MAX_CONTENT_TYPE_BYTES} printable ASCII characters, found ${contentType.length}`,
+    );
   }
+  return (
+    keyLengthProblem(put.key?.length ?? 0) ??
+    ttlProblem(put.fractionalTtlSeconds ?? 0, 'fractional_ttl_seconds') ??
+    conditionProblem(put.condition) ??
+    valueProblem(value.length, maxValueBytes) ??
+    (contentType === '' ? checkJson(value, 0, value.length) : null)
+  );
 }

@@ -1,19 +1,50 @@
 import { compareBytes } from '../../base/bytes.js';
 import { ALL_KEYS } from '../../base/key-ranges.js';
-import type { JsonScanner } from '../../codec/json-scan.js';
-import { deleteStep, type RangeDeletion } from '../../service/range-deletion.js';
 import { keyAfter, successorOfPrefix } from '../../reads/user-keys.js';
-import { ROUTE_RANGE_DELETE } from '../../observability/metrics.js';
-import { receiveJson } from './batch.js';
-import { decodeCursor, encodeCursor } from '../http/request/cursor-token.js';
+import { deleteStep, type RangeDeletion } from '../../service/range-deletion.js';
 import type { Exchange } from '../http/exchange.js';
-import { JsonMembers, refusal } from '../http/request/json-members.js';
+import { receiveJson } from '../http/request/body.js';
+import { decodeCursor, encodeCursor } from '../http/request/cursor-token.js';
+import { readMembers, refusal, type JsonMembers } from '../http/request/json-members.js';
 import { boundaryBytes } from '../http/request/range-query.js';
-import type { Route } from '../http/routes.js';
+import {
+  boolean,
+  integer,
+  jsonBody,
+  LIST_HEADERS,
+  object,
+  ok,
+  problem,
+  revision,
+  string,
+  type ObjectSchema,
+} from './openapi-parts.js';
+import type { HttpOperation } from './operation.js';
 
 const RANGE_MEMBERS = ['prefix', 'startKey', 'endKey'];
-const MEMBERS = [...RANGE_MEMBERS, 'revision', 'dryRun', 'cursor'];
-const KNOWN: ReadonlySet<string> = new Set(MEMBERS);
+
+const rangeDeletion: ObjectSchema = {
+  ...object(
+    {
+      prefix: { ...string, description: 'or startKey and endKey; "" for all keys' },
+      startKey: string,
+      endKey: { ...string, description: 'first key after the range; "" for the end' },
+      revision: { ...revision, description: 'delete what has not changed since; without it: now' },
+      dryRun: { ...boolean, description: 'only count', default: false },
+      cursor: { ...string, description: 'of the answer before; the other members must be the same' },
+    },
+    [],
+  ),
+  examples: [{ prefix: 'tmp:', dryRun: true }],
+};
+const rangeDeleted = object(
+  {
+    deleted: { ...integer, description: 'keys that this call has deleted' },
+    revision: { ...revision, description: 'keys that have changed since are still there' },
+    cursor: string,
+  },
+  ['deleted', 'revision'],
+);
 
 interface DeletionRequest {
   readonly deletion: RangeDeletion;
@@ -21,16 +52,33 @@ interface DeletionRequest {
   readonly parameters: string;
 }
 
-/** Deletes a range in steps. No Idempotency-Key: `revision` makes it safe to repeat a step. */
-export const RANGE_DELETE: Route = {
-  metric: ROUTE_RANGE_DELETE,
-  right: 'keys',
-  takesBody: true,
-  handle: (target) =>
-    receiveJson(target, (exchange, body) => {
-      const request = parseDeletion(exchange.context.scanner, body);
-      run(exchange, request).catch((error: unknown) => exchange.fail(error));
-    }),
+/** Deletes a range in steps. It takes no Idempotency-Key: `revision` makes a step safe to repeat. */
+export const RANGE_DELETE: HttpOperation = {
+  label: 'range_delete',
+  traffic: 'write',
+  routes: [
+    {
+      method: 'post',
+      path: '/api/v1/kv/range/delete',
+      right: 'keys',
+      operationId: 'rangeDelete',
+      description:
+        'Deletes the keys with a prefix, or in [startKey, endKey), that have not changed since an instant. At most some 10,000 in a call: go on with the cursor.',
+      requestBody: jsonBody(rangeDeletion),
+      responses: {
+        200: ok('deleted; with a cursor there are more', rangeDeleted, LIST_HEADERS),
+        400: problem('invalid_request, invalid_json, invalid_cursor'),
+        503: problem('overloaded, unavailable, shutting_down; see Retry-After'),
+        504: problem('deadline_exceeded: some keys may be deleted'),
+        507: problem('disk_full'),
+      },
+      handle: (target) =>
+        receiveJson(target, (exchange, body) => {
+          const members = readMembers(exchange.context.scanner, body, rangeDeletion);
+          exchange.failOn(run(exchange, parseDeletion(members)));
+        }),
+    },
+  ],
 };
 
 async function run(exchange: Exchange, { deletion, parameters }: DeletionRequest): Promise<void> {
@@ -42,12 +90,7 @@ async function run(exchange: Exchange, { deletion, parameters }: DeletionRequest
   exchange.answer(200, headers, `{"deleted":${deleted},"revision":${upTo}${cursor}}`);
 }
 
-function parseDeletion(scanner: JsonScanner, body: Uint8Array): DeletionRequest {
-  scanner.reset(body, 0, body.length);
-  const members = new JsonMembers(scanner, body, KNOWN);
-  scanner.finish();
-  scanner.release();
-  members.check('an object', [], MEMBERS);
+function parseDeletion(members: JsonMembers): DeletionRequest {
   const [startKey, endKey] = boundsOf(members);
   const revision = members.has('revision') ? members.wholeNumber('revision', 1) : 0;
   const isDry = members.has('dryRun') && members.flag('dryRun');

@@ -1,30 +1,123 @@
-import { ROUTE_RANGE } from '../../observability/metrics.js';
 import type { ByteWriter } from '../../codec/items/byte-writer.js';
+import type { HttpRequest } from '../../ports/http.js';
 import { countItems } from '../../reads/scan-items.js';
 import type { Scan } from '../../reads/scan.js';
-import type { AnswerTarget } from '../http/response/answer.js';
-import { encodeCursor } from '../http/request/cursor-token.js';
+import { RangeStream } from '../binary/range-stream.js';
 import { Exchange } from '../http/exchange.js';
-import { GET } from './get.js';
+import { encodeCursor } from '../http/request/cursor-token.js';
 import { nextPageHeader } from '../http/request/pages.js';
 import { stalenessHeader, type Query } from '../http/request/query.js';
-import { RangePage } from '../http/response/range-page.js';
-import { RANGE_PARAMETERS, readRangeQuery, type RangeRequest } from '../http/request/range-query.js';
+import { readRangeQuery, type RangeRequest } from '../http/request/range-query.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { acceptsNdjson } from '../http/response/line-stream.js';
 import { streamRange } from '../http/response/range-lines.js';
-import type { Route } from '../http/routes.js';
-import type { HttpRequest } from '../../ports/http.js';
+import { RangePage } from '../http/response/range-page.js';
+import { connectionOperation, rangeNames } from './binary-request.js';
+import { GET } from './get.js';
+import {
+  array,
+  AT,
+  boolean,
+  CONSISTENCY,
+  CURSOR,
+  integer,
+  item,
+  json,
+  LIMIT,
+  LIST_HEADERS,
+  object,
+  parameter,
+  problem,
+  revision,
+  string,
+  type Schema,
+} from './openapi-parts.js';
+import type { Operation } from './operation.js';
 
-export const RANGE_PATH = '/api/v1/kv/range';
+const RANGE_PATH = '/api/v1/kv/range';
 
-const RANGE: Route = { metric: ROUTE_RANGE, right: 'keys', parameters: RANGE_PARAMETERS, handle: handleRange };
+const groupPrefixes: Schema = {
+  ...array({ oneOf: [string, object({ prefixBase64: string })] }),
+  description: 'with delimiter: what the keys of each group begin with; an object if it is not UTF-8',
+};
 
-/**
- * GET and HEAD of /api/v1/kv/range. Without a parameter of a range, and with `versions`, this reads
- * the key "range".
- */
-export function rangeOrKey(queryText: string): Route {
-  return queryText !== '' && namesRangeParameter(queryText) ? RANGE : GET;
-}
+/** Reads keys in order at one read timestamp: as pages, as a stream, or as a count. */
+export const RANGE: Operation<'range'> = {
+  label: 'range',
+  traffic: 'read',
+  routes: [
+    {
+      method: 'get',
+      path: RANGE_PATH,
+      right: 'keys',
+      operationId: 'range',
+      description:
+        '[startKey, endKey) in byte order at one instant. Without a parameter, or with "at" and "consistency" alone, this is the key "range".',
+      parameters: [
+        parameter('startKey', 'first key', string),
+        parameter('endKey', 'first key after the range', string),
+        parameter('prefix', 'only keys that begin with this', string),
+        LIMIT,
+        CURSOR,
+        parameter('reverse', 'from the last key to the first', boolean),
+        parameter('keysOnly', 'without values', boolean),
+        AT,
+        CONSISTENCY,
+        parameter('download', 'as Accept: application/x-ndjson, and a browser saves it as a file', boolean),
+        parameter('count', 'only count the keys; not with limit, cursor, reverse, keysOnly, delimiter and download', {
+          ...boolean,
+          default: false,
+        }),
+        parameter('delimiter', 'list keys that are the same up to the first delimiter behind the prefix as one', {
+          ...string,
+          minLength: 1,
+        }),
+      ],
+      responses: {
+        200: {
+          description:
+            'a page of at most 4 MiB; with Accept: application/x-ndjson a stream of all items, the last line {"done":true,"count","revision"}',
+          headers: { ...LIST_HEADERS, Link: { schema: string, description: 'rel="next"' } },
+          content: {
+            ...json({
+              oneOf: [
+                object({ items: array(item), prefixes: groupPrefixes, revision, cursor: string }, [
+                  'items',
+                  'revision',
+                ]),
+                { ...object({ count: integer, revision }), description: 'with count=true' },
+              ],
+            }),
+            'application/x-ndjson': {},
+          },
+        },
+        400: problem('invalid_request, invalid_cursor'),
+        410: problem('history_gone, with minRevision'),
+      },
+      fallback: { operation: GET, applies: readsKey },
+      handle: handleRange,
+    },
+  ],
+
+  request: {
+    cost: () => 1,
+    audited: rangeNames,
+    isForwarded: false,
+    handle(session, { id }, fields) {
+      const stream = new RangeStream(id, fields, session, session.limits);
+      if (session.addStream(stream)) stream.start(session.service, fields);
+    },
+  },
+};
+
+/** Gives a range or a watch credits for more pages. */
+export const RANGE_MORE = connectionOperation<'rangeMore'>(RANGE, (session, _, { rangeId, credits }) =>
+  session.continueStream(rangeId ?? 0, credits ?? 0),
+);
+
+export const RANGE_STOP = connectionOperation<'rangeStop'>(RANGE, (session, _, { rangeId }) =>
+  session.endStream(rangeId ?? 0),
+);
 
 function handleRange(target: AnswerTarget, request: HttpRequest, query: Query): void {
   const exchange = new Exchange(target);
@@ -39,16 +132,13 @@ function handleRange(target: AnswerTarget, request: HttpRequest, query: Query): 
 }
 
 /**
- * Reads of a single key have `at`, `consistency` and `raw` too, so these do not make it a range.
+ * The key "range" has the same path as ranges. The query reads that key if it has `versions`, or
+ * only parameters that a read of one key has too.
  */
-function namesRangeParameter(queryText: string): boolean {
+function readsKey(queryText: string): boolean {
   const parts = queryText.split('&');
-  if (parts.some((part) => /^versions(?:=|$)/.test(part))) return false;
-  return parts.some((part) => part !== '' && !/^(?:at|consistency|raw)(?:=|$)/.test(part));
-}
-
-export function acceptsNdjson(accept: string): boolean {
-  return accept.split(',').some((type) => type.split(';')[0]!.trim().toLowerCase() === 'application/x-ndjson');
+  if (parts.some((part) => /^versions(?:=|$)/.test(part))) return true;
+  return parts.every((part) => part === '' || /^(?:at|consistency|raw)(?:=|$)/.test(part));
 }
 
 async function run(

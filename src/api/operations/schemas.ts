@@ -1,98 +1,163 @@
 import { CairnError } from '../../base/errors.js';
 import { JsonText } from '../../json/json-text.js';
+import type { HttpRequest } from '../../ports/http.js';
 import { successorOfPrefix } from '../../reads/user-keys.js';
 import { MAX_PREFIX_BYTES, SCHEMA_MODES, type PrefixSchema, type SchemaMode } from '../../schemas/schema-set.js';
 import type { Schemas } from '../../schemas/schemas.js';
 import type { Misfit } from '../../schemas/trial.js';
-import { ROUTE_SCHEMAS } from '../../observability/metrics.js';
-import type { AnswerTarget } from '../http/response/answer.js';
+import { answerLater, Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
 import { mediaTypeOf, requireJson } from '../http/request/content-type.js';
-import { Exchange } from '../http/exchange.js';
 import { checkedKeyLength, decodePercent, keyBytes } from '../http/request/key.js';
-import { streamLines } from '../http/response/line-stream.js';
 import { booleanParameter, type Query } from '../http/request/query.js';
-import { acceptsNdjson } from './range.js';
-import type { Route, Routes } from '../http/routes.js';
-import type { HttpRequest } from '../../ports/http.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { acceptsNdjson, streamLines } from '../http/response/line-stream.js';
+import {
+  array,
+  inPath,
+  json,
+  LIST_HEADERS,
+  object,
+  ok,
+  parameter,
+  problem,
+  revision,
+  string,
+} from './openapi-parts.js';
+import type { DataCalls, HttpOperation } from './operation.js';
 
 export type SchemaCalls = Pick<Schemas, 'list' | 'set' | 'remove' | 'trial'>;
 
 const PATH = '/api/v1/schemas';
-const metric = ROUTE_SCHEMAS;
 /** A schema has at most 64 KiB, and there may be white space around it. */
 const MAX_BODY_BYTES = 1 << 20;
 /** An answer that is no stream names only the first keys. */
 const MAX_LISTED = 100;
 
-export function addSchemaRoutes(routes: Routes, schemas: SchemaCalls): void {
-  const later = (target: AnswerTarget, answer: (exchange: Exchange) => Promise<void>): void => {
-    const exchange = new Exchange(target);
-    answer(exchange).catch((error: unknown) => exchange.fail(error));
-  };
-  routes.read(PATH, {
-    metric,
-    right: 'user',
-    handle: (target) =>
-      later(target, async (exchange) => {
-        const items = (await schemas.list()).map(schemaText);
-        answerJson(exchange, 200, `{"items":[${items.join()}]}`);
-      }),
-  });
-  const path = `${PATH}/*`;
-  routes.read(path, {
-    metric,
-    right: 'user',
-    handle: (target, request) => {
-      const prefix = prefixOf(request);
-      later(target, async (exchange) => {
-        const found = (await schemas.list()).filter((each) => prefix.startsWith(each.prefix)).at(-1);
-        if (found?.prefix !== prefix) throw noSchema(prefix, found);
-        answerJson(exchange, 200, schemaText(found));
-      });
-    },
-  });
-  routes.write('put', path, putRoute(schemas));
-  routes.write('delete', path, {
-    metric,
-    right: 'admin',
-    handle: (target, request) => {
-      const prefix = prefixOf(request);
-      later(target, async (exchange) => {
-        const change = await schemas.remove(prefix);
-        answerChange(exchange, { prefix, deleted: change.removed, version: change.version }, change);
-      });
-    },
-  });
-}
+const violation = object({ path: string, message: string });
+const prefixSchema = object({ prefix: string, version: revision, mode: string, schema: {} });
+const schemaChange = object(
+  {
+    prefix: string,
+    version: revision,
+    mode: string,
+    deleted: { type: 'boolean' },
+    revision,
+    unchecked: array(string),
+    pending: array({ type: 'integer' }),
+  },
+  ['prefix'],
+);
+const dryRun = object({
+  items: array(
+    object({ key: string, keyBase64: string, revision, violations: array(violation) }, ['revision', 'violations']),
+  ),
+  checked: { type: 'integer' },
+  count: { type: 'integer' },
+  revision,
+});
 
-function putRoute(schemas: SchemaCalls): Route {
-  return {
-    metric,
-    right: 'admin',
-    parameters: new Set(['mode', 'dryRun']),
-    takesBody: true,
-    handle(target, request, query) {
-      const prefix = prefixOf(request);
-      const mode = modeOf(query);
-      const isDry = booleanParameter(query, 'dryRun');
-      const isStream = acceptsNdjson(request.getHeader('accept'));
-      const { headers, scanner } = target.context;
-      if (mediaTypeOf(headers.contentType) !== 'application/schema+json') requireJson(headers.contentType);
-      const exchange = new Exchange(target);
-      readBody(exchange, MAX_BODY_BYTES, (body) => {
-        scanner.reset(body, 0, body.length);
-        scanner.value();
-        const [start, end] = [scanner.valueStart, scanner.valueEnd];
-        scanner.finish();
-        scanner.release();
-        refuseWrapped(body.subarray(start, end));
-        const wanted = { prefix, mode, schema: Buffer.from(body.subarray(start, end)).toString('utf8') };
-        const run = isDry ? tryOut(exchange, schemas, wanted, isStream) : set(exchange, schemas, wanted);
-        run.catch((error: unknown) => exchange.fail(error));
-      });
+/** Lists, sets and removes the JSON Schemas that the values under a prefix must fit. */
+export const SCHEMAS: HttpOperation = {
+  label: 'schemas',
+  traffic: 'other',
+  routes: [
+    {
+      method: 'get',
+      path: PATH,
+      right: 'user',
+      operationId: 'listSchemas',
+      description: 'All schemas for the values under a prefix.',
+      responses: { 200: ok('by prefix', object({ items: array(prefixSchema) }), LIST_HEADERS) },
+      handle: (target, _request, _query, { schemas }) =>
+        answerLater(target, async (exchange) => {
+          const items = (await schemas.list()).map(schemaText);
+          answerJson(exchange, 200, `{"items":[${items.join()}]}`);
+        }),
     },
-  };
+    {
+      method: 'get',
+      path: `${PATH}/{prefix}`,
+      right: 'user',
+      operationId: 'getSchema',
+      responses: { 200: ok('found', prefixSchema, LIST_HEADERS), 404: problem('key_not_found') },
+      pathParameter: inPath(
+        'prefix',
+        { ...string, minLength: 1 },
+        'the schema counts for all keys that begin with this and with no longer prefix that has one',
+      ),
+      handle: (target, request, _query, { schemas }) =>
+        answerLater(target, async (exchange) => {
+          const prefix = prefixOf(request);
+          const found = (await schemas.list()).filter((each) => prefix.startsWith(each.prefix)).at(-1);
+          if (found?.prefix !== prefix) throw noSchema(prefix, found);
+          answerJson(exchange, 200, schemaText(found));
+        }),
+    },
+    {
+      method: 'put',
+      path: `${PATH}/{prefix}`,
+      right: 'admin',
+      operationId: 'setSchema',
+      description: 'Answers when all partitions check their writes with it.',
+      parameters: [
+        parameter('mode', 'enforce refuses values that do not fit, warn only counts them', {
+          enum: ['enforce', 'warn'],
+          default: 'enforce',
+        }),
+        parameter('dryRun', 'changes nothing, and lists the stored values that do not fit', { type: 'boolean' }),
+      ],
+      requestBody: {
+        required: true,
+        content: json({ type: ['object', 'boolean'], description: 'JSON Schema 2020-12' }),
+      },
+      responses: {
+        200: ok('in force; or the result of the dry run', { anyOf: [schemaChange, dryRun] }, LIST_HEADERS),
+        202: ok('stored, and some partitions do not answer: pending lists them', schemaChange, LIST_HEADERS),
+        400: problem('invalid_schema, with violations; invalid_request, invalid_json'),
+        413: problem('too_large'),
+        503: problem('unavailable, overloaded; see Retry-After'),
+      },
+      handle: handlePut,
+    },
+    {
+      method: 'delete',
+      path: `${PATH}/{prefix}`,
+      right: 'admin',
+      operationId: 'deleteSchema',
+      responses: {
+        200: ok('deleted says whether there was one', schemaChange, LIST_HEADERS),
+        202: ok('deleted, and some partitions do not answer', schemaChange, LIST_HEADERS),
+        503: problem('unavailable, overloaded; see Retry-After'),
+      },
+      handle: (target, request, _query, { schemas }) =>
+        answerLater(target, async (exchange) => {
+          const prefix = prefixOf(request);
+          const change = await schemas.remove(prefix);
+          answerChange(exchange, { prefix, deleted: change.removed, version: change.version }, change);
+        }),
+    },
+  ],
+};
+
+function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, { schemas }: DataCalls): void {
+  const prefix = prefixOf(request);
+  const mode = modeOf(query);
+  const isDry = booleanParameter(query, 'dryRun');
+  const isStream = acceptsNdjson(request.getHeader('accept'));
+  const { headers, scanner } = target.context;
+  if (mediaTypeOf(headers.contentType) !== 'application/schema+json') requireJson(headers.contentType);
+  const exchange = new Exchange(target);
+  readBody(exchange, MAX_BODY_BYTES, (body) => {
+    scanner.reset(body, 0, body.length);
+    scanner.value();
+    const [start, end] = [scanner.valueStart, scanner.valueEnd];
+    scanner.finish();
+    scanner.release();
+    refuseWrapped(body.subarray(start, end));
+    const wanted = { prefix, mode, schema: Buffer.from(body.subarray(start, end)).toString('utf8') };
+    exchange.failOn(isDry ? tryOut(exchange, schemas, wanted, isStream) : set(exchange, schemas, wanted));
+  });
 }
 
 /** Values are written as {"value": ...}, and a schema in there would check nothing. */

@@ -1,15 +1,40 @@
-import { compareBytes } from '../../base/bytes.js';
+import { compareBytes, copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import type { Key } from '../../commands/key.js';
-import type { VersionsPage } from '../../reads/scan.js';
 import type { ByteWriter } from '../../codec/items/byte-writer.js';
-import { ROUTE_VERSIONS } from '../../observability/metrics.js';
-import type { AnswerTarget } from '../http/response/answer.js';
-import { decodeCursor, encodeCursor } from '../http/request/cursor-token.js';
-import { Exchange } from '../http/exchange.js';
 import { writePastVersion } from '../../codec/items/list-item.js';
+import { hashKey, type Key } from '../../commands/key.js';
+import { keyLengthProblem } from '../../commands/write-limits.js';
+import type { VersionsPage } from '../../reads/scan.js';
+import { answerRead } from '../binary/unary-requests.js';
+import { Exchange } from '../http/exchange.js';
+import { decodeCursor, encodeCursor } from '../http/request/cursor-token.js';
 import { cursorParameters, limitParameter, MAX_PAGE_BYTES, nextPageHeader } from '../http/request/pages.js';
 import { booleanParameter, isStaleRead, type Query } from '../http/request/query.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { throwIf } from '../problem.js';
+import { ONE_KEY_REQUEST } from './binary-request.js';
+import type { Operation } from './operation.js';
+
+/** Lists the versions of a key. Over HTTP, the route of GET calls `answerVersions`. */
+export const VERSIONS: Operation<'versions'> = {
+  label: 'versions',
+  traffic: 'read',
+  routes: [],
+  request: {
+    ...ONE_KEY_REQUEST,
+    isForwarded: true,
+    handle(sink, { id }, { key: given, before, limit }) {
+      const { service } = sink.requests;
+      throwIf(keyLengthProblem(given?.length ?? 0));
+      const key = hashKey(copyBytes(given!), service.partitionCount);
+      const read = service.versions(key, { before: before ?? 0, limit: limit ?? 0, caller: sink });
+      answerRead(sink, id, key.partition, read, ({ versions, ...page }) => ({
+        id,
+        versions: { versions: [...versions], ...page },
+      }));
+    },
+  },
+};
 
 /** `GET /kv/{key}?versions=true`, checked. */
 interface VersionsRequest {
@@ -34,7 +59,7 @@ export function isVersionsQuery(query: Query): boolean {
 
 /** Lists the versions of the key in the context's decoder. */
 export function answerVersions(target: AnswerTarget, query: Query): void {
-  const exchange = new Exchange({ ...target, route: ROUTE_VERSIONS });
+  const exchange = new Exchange({ ...target, series: target.context.metrics.http.series(VERSIONS) });
   try {
     const request = readVersionsQuery(exchange, query);
     exchange.partition = request.key.partition;

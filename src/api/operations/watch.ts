@@ -1,18 +1,20 @@
-import { CairnError } from '../../base/errors.js';
 import { copyBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import type { ByteWriter } from '../../codec/items/byte-writer.js';
+import type { HttpRequest } from '../../ports/http.js';
 import type { Change } from '../../watch/change.js';
 import type { Watch, WatchEvent } from '../../watch/watch.js';
-import type { ByteWriter } from '../../codec/items/byte-writer.js';
-import { ROUTE_WATCH } from '../../observability/metrics.js';
-import { asCairnError, problemObject } from '../problem.js';
+import { WatchStream } from '../binary/watch-stream.js';
+import { Exchange } from '../http/exchange.js';
+import type { Query } from '../http/request/query.js';
+import { readWatchQuery, type WatchRequest } from '../http/request/watch-query.js';
 import { commonHeaders, reportUnexpected, type AnswerTarget } from '../http/response/answer.js';
 import { BodyStream } from '../http/response/body-stream.js';
 import { writeChangeEvent, writeMark, writeStateEvent } from '../http/response/event-writer.js';
-import { Exchange } from '../http/exchange.js';
-import type { Query } from '../http/request/query.js';
-import type { Route } from '../http/routes.js';
-import type { HttpRequest } from '../../ports/http.js';
-import { readWatchQuery, WATCH_PARAMETERS, type WatchRequest } from '../http/request/watch-query.js';
+import { asCairnError, problemObject } from '../problem.js';
+import { rangeNames } from './binary-request.js';
+import { boolean, header, parameter, problem, string } from './openapi-parts.js';
+import type { Operation } from './operation.js';
 
 const EVENT_STREAM = 'text/event-stream';
 /** A browser reconnects after this time. */
@@ -20,12 +22,52 @@ const RETRY = Buffer.from('retry: 1000\n\n');
 const STATE_BYTES = 128 << 10;
 const STATE_ITEMS = 1000;
 
-export const WATCH: Route = {
-  metric: ROUTE_WATCH,
-  right: 'keys',
-  parameters: WATCH_PARAMETERS,
-  repeatable: 'prefix',
-  handle: handleWatch,
+/** Streams changes. A watch lasts for hours, so it counts as neither a read nor a write. */
+export const WATCH: Operation<'watch'> = {
+  label: 'watch',
+  traffic: 'other',
+  routes: [
+    {
+      method: 'get',
+      path: '/api/v1/watch',
+      right: 'keys',
+      operationId: 'watch',
+      description:
+        'Changes of all partitions in one order, as server-sent events. One of key, prefix, or startKey and endKey is needed.',
+      parameters: [
+        parameter('key', 'this key', string),
+        parameter('prefix', 'keys that begin with this; may come several times, and empty for all keys', string),
+        parameter('startKey', 'keys from this one on', string),
+        parameter('endKey', 'keys before this one', string),
+        parameter('since', 'begin behind a revision (digits) or an RFC 3339 time; without it: now', string),
+        parameter('initial', 'begin with the state of the keys', boolean),
+        parameter('prev', 'with what each key had before', boolean),
+        parameter('keysOnly', 'without values', boolean),
+        header('Last-Event-ID', 'the last id that came; counts more than since and initial'),
+      ],
+      responses: {
+        200: {
+          description:
+            'events put, delete and expire; state and one live with initial; progress once a second; stalled, lagging',
+          content: { 'text/event-stream': {} },
+        },
+        400: problem('invalid_request, also for a revision in the future'),
+        410: problem('history_gone, with minRevision'),
+        503: problem('overloaded, unavailable; see Retry-After'),
+      },
+      repeatable: 'prefix',
+      handle: handleWatch,
+    },
+  ],
+  request: {
+    cost: () => 1,
+    audited: ({ ranges }) => (ranges?.length === 1 ? rangeNames(ranges[0]!) : {}),
+    isForwarded: false,
+    handle(session, { id }, fields) {
+      const stream = new WatchStream(id, fields, session);
+      if (session.addStream(stream)) stream.start(session.service, fields);
+    },
+  },
 };
 
 /** Clients that watch the same get the same bytes, which are made once. */

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { RateLimit, RateLimits } from '../../../src/access/rate-limits.js';
 import { BinaryClient } from '../../../src/client/client.js';
 import { UnavailableError } from '../../../src/client/index.js';
+import type { RequestSeries } from '../../../src/observability/request-metrics.js';
 import { NodeNetwork } from '../../../src/platform/node-network.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
 import { peopledAccess } from '../../access/memory-access.js';
@@ -84,20 +85,20 @@ test('the client waits as long as the node says, and gives up at once if its dea
     assert.deepEqual([error.code, error.outcome], ['rate_limited', 'not_executed']);
     return true;
   });
-  const refusedBefore = refusals(server.kinds.put.samples());
+  const refusedBefore = refusals(server.putSeries);
   const waiting: { revision: number | null } = { revision: null };
   const write = client.put('patient', 1).then(({ revision }) => (waiting.revision = revision));
-  while (refusals(server.kinds.put.samples()) === refusedBefore) await new Promise((resolve) => setImmediate(resolve));
+  while (refusals(server.putSeries) === refusedBefore) await new Promise((resolve) => setImmediate(resolve));
   while (waiting.revision === null) {
     await new Promise((resolve) => setImmediate(resolve));
     clock.advance(10, 10);
   }
   await write;
-  assert.equal(refusals(server.kinds.put.samples()), refusedBefore + 1, 'the second attempt is the last');
+  assert.equal(refusals(server.putSeries), refusedBefore + 1, 'the second attempt is the last');
   assert.equal(service.tryGet(bytes('patient'), 0, 7), 'found');
   assert.equal(service.tryGet(bytes('late'), 0, 4), 'absent');
 });
 
-function refusals(samples: Iterable<{ labels: Partial<Record<string, string | number>>; value: number }>): number {
-  return [...samples].find(({ labels }) => labels['code'] === 'rate_limited')?.value ?? 0;
+function refusals({ outcomes }: RequestSeries): number {
+  return new Map(outcomes).get('rate_limited') ?? 0;
 }

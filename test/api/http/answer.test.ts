@@ -2,12 +2,10 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { writeAnswer } from '../../../src/api/http/response/answer.js';
-import { BrowserGuard } from '../../../src/api/http/browser-guard.js';
 import { HttpContext, type HttpContextOptions } from '../../../src/api/http/context.js';
 import { Exchange } from '../../../src/api/http/exchange.js';
 import type { HttpResponse } from '../../../src/ports/http.js';
-import { Metrics, ROUTE_GET } from '../../../src/observability/metrics.js';
-import { NO_SLOW_REQUEST_LOG } from '../../../src/observability/slow-requests.js';
+import { Metrics } from '../../../src/observability/metrics.js';
 import { MemoryService } from '../../service/memory-service.js';
 
 /** A socket that takes a few bytes of a body at a time. */
@@ -51,9 +49,7 @@ function contextWith(clock: HttpContextOptions['clock']): HttpContext {
     clock,
     random: { uint32: () => 1 },
     logger: SILENT_LOGGER,
-    slowRequests: NO_SLOW_REQUEST_LOG,
-    limits: { maxValueBytes: 1000, maxBodyBytes: 1000, maxBodiesBytes: 1000 },
-    guard: new BrowserGuard({ host: '127.0.0.1' }),
+    host: '127.0.0.1',
   });
 }
 
@@ -71,7 +67,7 @@ test('what a slow reader gets is its own answer, although the buffer has been us
     right: 'keys' as const,
     isAboutAccess: false,
     service: context.serviceFor(null),
-    route: ROUTE_GET,
+    series: context.metrics.http.series({ label: 'get', traffic: 'read' }),
     startedMs: 0,
     requestId: '1',
     partition: -1,
@@ -95,7 +91,14 @@ test('a client that leaves just before the last answer of its connection is coun
   let leave!: () => void;
   // Any other call would end the process: the response must not be touched after an abort.
   const response = { onAborted: (handler: () => void) => (leave = handler) } as unknown as HttpResponse;
-  const target = { context, response, route: ROUTE_GET, startedMs: 0, requestId: '1', partition: -1 };
+  const target = {
+    context,
+    response,
+    series: context.metrics.http.series({ label: 'get', traffic: 'read' }),
+    startedMs: 0,
+    requestId: '1',
+    partition: -1,
+  };
   const exchange = new Exchange({
     ...target,
     identity: null,

@@ -93,7 +93,7 @@ test('one wrong key refuses an atomic batch with its error, and nothing is store
   const long = 'x'.repeat(19);
   for (const [path, body, code, detail] of [
     ['', { a: 1, '': 1 }, 'invalid_key', '"": the key: expected 1 to 4096 bytes, found 0'],
-    ['', { a: 1, long }, 'too_large', '"long": the value: expected at most 20 bytes, found 21'],
+    ['', { a: 1, long }, 'too_large', '"long": expected a value of at most 20 bytes, found 21'],
     ['/delete', { keys: ['a', ''] }, 'invalid_key', '"": the key: expected 1 to 4096 bytes, found 0'],
   ] as const) {
     const init = { method: 'POST', headers: JSON_TYPE, body: JSON.stringify(body) };

@@ -77,7 +77,7 @@ export async function startApi(
     schemas,
     metrics: data.metrics,
     accessCalls,
-    backups: { set: () => change('backup'), status: backupStatus, isKeep: () => true },
+    backups: { set: () => change('backup'), status: backupStatus },
     members: { map: null, moves: null, request: () => change('request'), lead: () => change('lead') },
     compact: () => change('compact'),
   });

@@ -29,6 +29,7 @@ export async function startFixture(t: TestContext, options: Partial<HttpServerOp
     http: chooseServer('auto', false).make({}),
     service,
     schemas: memorySchemas(),
+    logins: { login: () => Promise.reject(new Error('nobody logs in')), knows: () => false },
     metrics,
     clock: new NodeClock(),
     random: new NodeRandom(),

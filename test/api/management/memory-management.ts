@@ -6,6 +6,7 @@ import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { NodeHttp } from '../../../src/platform/http/node-http.js';
 import { NodeClock } from '../../../src/platform/node-clock.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
+import { memoryAccess } from '../../access/memory-access.js';
 import { MemoryService } from '../../service/memory-service.js';
 import { memorySchemas } from '../http/memory-schemas.js';
 
@@ -26,6 +27,8 @@ export async function startMemoryManagement(
     random: new NodeRandom(),
     logger: SILENT_LOGGER,
     members: { map: null, moves: null, request: unexpected, lead: unexpected },
+    accessCalls: memoryAccess(),
+    backups: null,
     upgrade: unexpected,
     askStatus: unexpected,
     askHistory: unexpected,

@@ -41,7 +41,7 @@ async function startApis(t: TestContext): Promise<{ data: Api; management: Api }
   const management = await startMemoryManagement(t, {
     http: noting(registered),
     accessCalls,
-    backups: { set: () => Promise.reject(new Error('nobody asks')), status: async () => null, isKeep: () => true },
+    backups: { set: () => Promise.reject(new Error('nobody asks')), status: async () => null },
   });
   return {
     data: { port: data.port, registered: dataRoutes },

@@ -1,8 +1,9 @@
 import { CairnError } from '../../../base/errors.js';
 import { encodingOf } from '../../../base/text-encoding.js';
-import { lateRefusal } from '../authentication.js';
 import type { BodyBudget } from '../../body-budget.js';
-import type { Exchange } from '../exchange.js';
+import { Exchange } from '../exchange.js';
+import type { AnswerTarget } from '../response/answer.js';
+import { requireJson } from './content-type.js';
 
 /** A body without a declared length is cut off when it exceeds the limit by this much. */
 const MAX_DROPPED_BYTES = 16 << 20;
@@ -52,6 +53,22 @@ export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uin
     else if (isLast) run(exchange, use, collected.bytes, contentEncoding, isRaw);
     if (refusal !== null || isLast) collected.giveBack();
   });
+}
+
+/** Passes the body of a request to `use`. An error that `use` throws becomes the answer. */
+export function receiveJson(
+  target: AnswerTarget,
+  use: (exchange: Exchange, body: Uint8Array) => void,
+  limitBytes = target.context.limits.maxBodyBytes,
+): void {
+  const exchange = new Exchange(target);
+  const { headers } = target.context;
+  try {
+    requireJson(headers.contentType);
+    readBody(exchange, limitBytes, (body) => use(exchange, body));
+  } catch (error) {
+    exchange.fail(error);
+  }
 }
 
 const NO_BYTES = new Uint8Array(0);
@@ -105,7 +122,8 @@ function run(
   isRaw: boolean,
 ): void {
   try {
-    const refusal = lateRefusal(exchange);
+    // A client can hold the body back for days, and its token may be revoked meanwhile.
+    const refusal = exchange.context.admission.refusal(exchange.identity, exchange);
     if (refusal !== null) throw refusal;
     use(isRaw || beginsAsUtf8(body) ? body : withoutMark(body));
   } catch (error) {

@@ -1,51 +1,112 @@
 import { parseJsonString } from '../../../base/chosen-names.js';
 import { CairnError } from '../../../base/errors.js';
-import type { JsonScanner } from '../../../codec/json-scan.js';
+import { jsonProblem, type JsonScanner } from '../../../codec/json-scan.js';
 import { wholeNumber } from '../../../json/decimal.js';
+import type { ObjectSchema } from '../../operations/openapi-parts.js';
 
 const QUOTE = 0x22;
+const OPEN_BRACE = 0x7b;
 
-/** The members of a JSON object, each of which may be there once. */
+interface ReadingRules {
+  /** Errors show no value, because the object may have passwords. */
+  readonly hasSecrets?: boolean;
+  /** A member may come twice, and the last one counts. By default this is refused. */
+  readonly mayRepeat?: boolean;
+}
+
+/** Reads a body that is one object with the members of `schema` and no others. */
+export function readMembers(
+  scanner: JsonScanner,
+  body: Uint8Array,
+  { properties, required }: ObjectSchema,
+  rules?: ReadingRules,
+): JsonMembers {
+  const names = Object.keys(properties);
+  scanner.reset(body, 0, body.length);
+  const members = new JsonMembers(rules).read(scanner, body, new Set(names));
+  scanner.finish();
+  scanner.release();
+  members.check(
+    'an object',
+    required,
+    names.filter((name) => !required.includes(name)),
+  );
+  return members;
+}
+
+/**
+ * Reads the body of a management call. These calls accept what `JSON.parse` accepts: repeated
+ * members, and bytes that are not UTF-8. Errors show nothing of a body but the names of members.
+ */
+export function readManagementMembers(scanner: JsonScanner, bytes: Uint8Array, schema: ObjectSchema): JsonMembers {
+  const body = Buffer.from(
+    Buffer.from(bytes)
+      .toString('utf8')
+      .replace(/^[ \t\r\n]+/, ''),
+  );
+  const expected = `expected an object with ${Object.keys(schema.properties).map(quoted).join(', ')}`;
+  if (jsonProblem(body, 0, body.length) !== null) throw new CairnError('invalid_json', `${expected}, found no JSON`);
+  if (body[0] !== OPEN_BRACE) throw refusal(`${expected}, found another value`);
+  const members = readMembers(scanner, body, schema, { hasSecrets: true, mayRepeat: true });
+  if (members.names.length === 0) throw refusal(`${expected}, found none of them`);
+  return members;
+}
+
+/** The members of a JSON object, as views of its text. */
 export class JsonMembers {
-  readonly #body: Uint8Array;
-  readonly #places = new Map<string, readonly [start: number, end: number]>();
-  /**
-   * The first member that is not known. The others are not kept, as a client may send any number.
-   */
+  readonly #rules: ReadingRules;
+  readonly #values = new Map<string, Uint8Array>();
+  /** The first member that is not known. The others are not kept: a client may send any number. */
   #unknown: string | null = null;
 
-  /** Reads the object at which the scanner is. Its members are views of `body`. */
-  constructor(scanner: JsonScanner, body: Uint8Array, known: ReadonlySet<string>) {
-    this.#body = body;
+  constructor(rules: ReadingRules = {}) {
+    this.#rules = rules;
+  }
+
+  /** Reads the object at which the scanner is. */
+  read(scanner: JsonScanner, body: Uint8Array, known: ReadonlySet<string>): this {
     scanner.enterObject();
     while (scanner.nextMember()) {
       const name = scanner.name();
       scanner.value();
       if (!known.has(name)) this.#unknown ??= name;
-      else if (this.#places.has(name)) throw refusal(`expected "${name}" once, found it twice`);
-      else this.#places.set(name, [scanner.valueStart, scanner.valueEnd]);
+      else if (this.has(name) && !this.#rules.mayRepeat) throw refusal(`expected "${name}" once, found it twice`);
+      else this.#values.set(name, body.subarray(scanner.valueStart, scanner.valueEnd));
     }
+    return this;
+  }
+
+  get names(): string[] {
+    return [...this.#values.keys()];
   }
 
   has(name: string): boolean {
-    return this.#places.has(name);
+    return this.#values.has(name);
+  }
+
+  /** Parses a member. Returns undefined if it is missing. */
+  value(name: string): unknown {
+    return this.has(name) ? JSON.parse(this.source(name)) : undefined;
+  }
+
+  optionalText(name: string): string | undefined {
+    return this.has(name) ? this.text(name) : undefined;
   }
 
   /** Refuses an object that lacks a member or has another one. `what` names it. */
   check(what: string, required: readonly string[], optional: readonly string[] = []): void {
     const missing = required.find((name) => !this.has(name));
     const isOther = (name: string): boolean => !required.includes(name) && !optional.includes(name);
-    const other = this.#unknown ?? [...this.#places.keys()].find(isOther);
+    const other = this.#unknown ?? this.names.find(isOther);
     if (missing === undefined && other === undefined) return;
     const found = other === undefined ? `no ${quoted(missing!)}` : quoted(other);
     const expected = [...required.map(quoted), ...optional.map((name) => `${quoted(name)}?`)].join(', ');
     throw refusal(`expected ${what} with ${expected}; found ${found}`);
   }
 
-  /** A view. The member must be there, here and below. */
+  /** Returns a view of the member's text. This and the next methods need the member to be there. */
   json(name: string): Uint8Array {
-    const [start, end] = this.#places.get(name)!;
-    return this.#body.subarray(start, end);
+    return this.#values.get(name)!;
   }
 
   source(name: string): string {
@@ -85,6 +146,7 @@ export class JsonMembers {
   }
 
   wrong(name: string, expected: string): CairnError {
+    if (this.#rules.hasSecrets) return refusal(`"${name}": expected ${expected}`);
     const source = this.source(name);
     return refusal(
       `"${name}": expected ${expected}, found ${source.length > 40 ? `${source.slice(0, 40)}...` : source}`,

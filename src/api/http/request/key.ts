@@ -1,7 +1,11 @@
 import { copyBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
-import { MAX_USER_KEY_BYTES } from '../../../lsm/row-key.js';
 import { hashKey, type Key } from '../../../commands/key.js';
+import { MAX_USER_KEY_BYTES } from '../../../lsm/row-key.js';
+
+export const KEY_PATH = '/api/v1/kv/{key}';
+/** Where the key begins in a path. */
+export const KEY_OFFSET = KEY_PATH.indexOf('{');
 
 const PERCENT = 0x25;
 const QUOTE = 0x22;

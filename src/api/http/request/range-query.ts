@@ -8,20 +8,6 @@ import { keyBytes } from './key.js';
 import { cursorParameters, limitParameter } from './pages.js';
 import { booleanParameter, instantParameter, isStaleRead, type Query } from './query.js';
 
-export const RANGE_PARAMETERS: ReadonlySet<string> = new Set([
-  'startKey',
-  'endKey',
-  'prefix',
-  'limit',
-  'cursor',
-  'reverse',
-  'keysOnly',
-  'at',
-  'consistency',
-  'download',
-  'count',
-  'delimiter',
-]);
 /** What has no meaning for a number. */
 const NOT_WITH_COUNT = ['limit', 'cursor', 'reverse', 'keysOnly', 'delimiter', 'download'];
 const EMPTY = new Uint8Array(0);

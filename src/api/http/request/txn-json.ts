@@ -2,11 +2,10 @@ import { CairnError } from '../../../base/errors.js';
 import type { JsonScanner } from '../../../codec/json-scan.js';
 import { NEVER, type Expiry } from '../../../commands/command.js';
 import type { Compare, CompareOperator } from '../../../commands/compare.js';
-import type { TxnOperation } from '../../../commands/txn-operation.js';
-import type { Txn } from '../../../commands/txn.js';
-import { hashKey, type Key } from '../../../commands/key.js';
 import { inList } from '../../../commands/evaluate-txn.js';
-import { lengthProblem } from '../../../commands/txn.js';
+import { hashKey, type Key } from '../../../commands/key.js';
+import type { TxnOperation } from '../../../commands/txn-operation.js';
+import { lengthProblem, type Txn } from '../../../commands/txn.js';
 import { JsonMembers, quoted, refusal } from './json-members.js';
 import { checkedKeyLength, keyBytes } from './key.js';
 import { parseTtl, secondsOfJson } from './ttl.js';
@@ -37,7 +36,7 @@ export function parseTxn(scanner: JsonScanner, body: Uint8Array, partitionCount:
     seen.add(name);
     inEnvelope(() => scanner.enterArray());
     eachElement(scanner, name, () => {
-      const members = new Members(scanner, body, partitionCount);
+      const members = new Members(partitionCount).read(scanner, body, NAMES);
       if (name === 'compare') compares.push(compareOf(members));
       else (name === 'success' ? success : failure).push(operationOf(members));
     });
@@ -145,8 +144,8 @@ const NAMES: ReadonlySet<string> = new Set('key target path op value revision ex
 class Members extends JsonMembers {
   readonly #partitionCount: number;
 
-  constructor(scanner: JsonScanner, body: Uint8Array, partitionCount: number) {
-    super(scanner, body, NAMES);
+  constructor(partitionCount: number) {
+    super();
     this.#partitionCount = partitionCount;
   }
 

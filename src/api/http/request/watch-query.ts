@@ -6,17 +6,6 @@ import { checkedKeyLength, keyBytes } from './key.js';
 import { allValues, booleanParameter, instantParameter, type Query } from './query.js';
 import { boundary, boundaryBytes } from './range-query.js';
 
-export const WATCH_PARAMETERS: ReadonlySet<string> = new Set([
-  'key',
-  'prefix',
-  'startKey',
-  'endKey',
-  'since',
-  'initial',
-  'prev',
-  'keysOnly',
-]);
-
 const MAX_PREFIXES = 100;
 
 export interface WatchRequest extends WatchOptions {

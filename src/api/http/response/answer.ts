@@ -1,42 +1,32 @@
+import type { Identity } from '../../../access/identity.js';
+import type { Allowance } from '../../../access/rate-limits.js';
 import { AssertionFailure } from '../../../base/assert.js';
 import { copyBytes } from '../../../base/bytes.js';
 import type { CairnError } from '../../../base/errors.js';
-import type { Identity } from '../../../access/identity.js';
-import type { Allowance } from '../../../access/rate-limits.js';
-import type { Service } from '../../../service/service.js';
-import { ROUTES } from '../../../observability/metrics.js';
-import { asCairnError, problemObject, RETRY_AFTER_SECONDS, statusLine, statusOf } from '../../problem.js';
-import { recordCall, type AuditedCall } from '../audited-call.js';
-import { stalenessHeader } from '../request/query.js';
-import type { HttpContext } from '../context.js';
-import type { Route } from '../routes.js';
 import type { HttpResponse } from '../../../ports/http.js';
+import type { Service } from '../../../service/service.js';
+import type { AdmittedRequest, Right } from '../../admission.js';
+import { asCairnError, problemObject, RETRY_AFTER_SECONDS, statusLine, statusOf } from '../../problem.js';
+import type { HttpContext } from '../context.js';
+import { stalenessHeader } from '../request/query.js';
 
 /**
  * What it takes to answer one request. A handler that answers at once uses this plain object; one
  * that answers later makes an `Exchange` from it.
  */
-export interface AnswerTarget {
+export interface AnswerTarget extends AdmittedRequest {
   readonly context: HttpContext;
   readonly response: HttpResponse;
   /** Who sends the request; null while nobody has to say it. */
   readonly identity: Identity | null;
   /** What the route demands. */
-  readonly right: Route['right'];
+  readonly right: Right;
   readonly isAboutAccess: boolean;
   /** What this client may do. */
   readonly service: Service;
   /** What the client may still send; null: no limit. */
   readonly allowance: Allowance | null;
-  /** Where the client is; '' while nothing needs it. */
-  readonly address: string;
-  /** Null without an audit log. */
-  readonly audited: AuditedCall | null;
-  /** A ROUTE_ constant of the metrics. */
-  readonly route: number;
   readonly startedMs: number;
-  /** In the answer's headers, in a problem's body, and in each log line about the request. */
-  readonly requestId: string;
   /** The partition of the key; -1 without a key and until the handler has decoded it. */
   partition: number;
   /** True for HEAD: the answer has headers and no body. */
@@ -74,6 +64,10 @@ export function writeAnswer(target: AnswerTarget, status: number, headers: strin
   requestEnded(target, status);
 }
 
+export function writeJson(target: AnswerTarget, body: object, status = 200): void {
+  writeAnswer(target, status, 'application/json', JSON.stringify(body));
+}
+
 /**
  * Writes the answer that closes the connection, at the end of the loop turn. After an immediate answer
  * uWebSockets would serve the next request of the same input. `name`: of the first header.
@@ -106,13 +100,8 @@ export function commonHeaders({ requestId, cors, allowance }: AnswerTarget): str
 
 /** Counts and times a request, and reports a slow one. Called exactly once for each request. */
 export function requestEnded(target: AnswerTarget, status: number | 'aborted'): void {
-  const { context, route, partition, requestId } = target;
-  const durationMs = context.clock.monotonicMs() - target.startedMs;
-  if (status === 'aborted') context.metrics.aborted();
-  else context.metrics.answered(route, status, durationMs);
-  if (target.audited !== null) recordCall(target, target.audited, status, durationMs);
-  if (durationMs < context.slowRequests.thresholdMs) return;
-  context.slowRequests.report({ protocol: 'http', route: ROUTES[route]!, partition, durationMs, status, requestId });
+  const { admission, clock } = target.context;
+  admission.ended(target, status, clock.monotonicMs() - target.startedMs);
 }
 
 /**

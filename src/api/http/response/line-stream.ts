@@ -1,8 +1,8 @@
 import type { ByteWriter } from '../../../codec/items/byte-writer.js';
 import { asCairnError, problemObject } from '../../problem.js';
+import type { Exchange } from '../exchange.js';
 import { commonHeaders, reportUnexpected } from './answer.js';
 import { BodyStream } from './body-stream.js';
-import type { Exchange } from '../exchange.js';
 
 /** About how much is collected before it is sent. */
 export const CHUNK_BYTES = 128 << 10;
@@ -43,4 +43,8 @@ export async function streamLines(
     writer.utf8(`${JSON.stringify({ done: false, error: problem })}\n`);
   }
   await stream.end(writer.view());
+}
+
+export function acceptsNdjson(accept: string): boolean {
+  return accept.split(',').some((type) => type.split(';')[0]!.trim().toLowerCase() === 'application/x-ndjson');
 }

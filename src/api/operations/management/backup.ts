@@ -1,128 +1,142 @@
+import type { Backups } from '../../../backup/backups.js';
+import type { BackupOptions } from '../../../backup/plan.js';
+import { parseKeep } from '../../../backup/write/retention.js';
 import { CairnError } from '../../../base/errors.js';
 import { secondsOrDurationToMs } from '../../../base/times.js';
-import { readBody } from '../../http/request/body.js';
-import { Exchange } from '../../http/exchange.js';
-import type { Routes } from '../../http/routes.js';
-import { ROUTE_MANAGEMENT } from '../../../observability/metrics.js';
+import type { Exchange } from '../../http/exchange.js';
+import type { JsonMembers } from '../../http/request/json-members.js';
+import { described, duration, integer, object, problem, string, type Schema } from '../openapi-parts.js';
+import type { ManagementCalls } from './calls.js';
+import { jsonRoute, managementOperation } from './json-route.js';
 
-/** The part of `Backups` that the management port uses. */
-export interface BackupCalls {
-  set(plan: {
-    readonly address: string;
-    readonly settings: Readonly<Record<string, string>>;
-    readonly keep: string;
-    readonly baseEveryMs: number;
-  }): Promise<void>;
-  /** Null without a backup. */
-  status(): Promise<{
-    readonly address: string;
-    readonly keep: string;
-    readonly baseEveryMs: number;
-    readonly node: string | null;
-    readonly endpoint?: string | null;
-    readonly progress: {
-      readonly state: string;
-      readonly restorableUntilMs: number | null;
-      readonly copiedKeys: number;
-      readonly trouble: string | null;
-    } | null;
-  } | null>;
-  /** Whether it can be read as what to keep. */
-  isKeep(text: string): boolean;
+export type BackupCalls = Pick<Backups, 'set' | 'status'>;
+
+const DEFAULT_KEEP = '7d,4w,12m';
+const DEFAULT_FULL_EVERY = '1d';
+const MIN_FULL_EVERY_MS = 60_000;
+
+const statusSchema: Schema = object(
+  {
+    address: { type: ['string', 'null'], description: 'null: there is no backup' },
+    endpoint: { ...string, description: 'for S3: the store that the node writes to' },
+    keep: string,
+    baseEverySeconds: integer,
+    node: { type: ['string', 'null'], description: 'the node that keeps the backup now' },
+    state: { enum: ['starting', 'copying', 'following', 'trouble'] },
+    restorableUntil: { type: ['string', 'null'], format: 'date-time' },
+    copiedKeys: { ...integer, description: 'of the base that is being copied' },
+    trouble: { type: ['string', 'null'] },
+  },
+  ['address'],
+);
+const responses: Schema = {
+  200: described('the backup now', statusSchema),
+  400: problem('invalid_request, invalid_json'),
+  409: problem('backup_refused: the place can not be used, or another cluster has its backup there'),
+  503: problem('unavailable: the cluster map has no leader'),
+};
+
+const plan = object(
+  {
+    address: {
+      ...string,
+      description: 's3://bucket/prefix, or a folder that all nodes mount',
+      examples: ['/mnt/backup'],
+    },
+    keep: {
+      ...string,
+      description: 'every second of 7 days, then a state a week and a month',
+      examples: [DEFAULT_KEEP],
+    },
+    baseEvery: { ...duration, description: 'time between two whole copies', examples: [DEFAULT_FULL_EVERY] },
+    endpoint: {
+      ...string,
+      description: 'this and the next: for S3; without them the environment of the nodes counts',
+    },
+    region: string,
+    addressing: { enum: ['path', 'virtual'], description: 'whether path or host name has the bucket' },
+    accessKeyId: string,
+    secretAccessKey: string,
+    sessionToken: string,
+  },
+  ['address'],
+);
+
+const COMMON = { path: '/api/v1/backup', right: 'backup', responses } as const;
+/** A backup has all keys and password hashes, so a change needs a user as soon as there is one. */
+const CHANGE = { ...COMMON, isAboutAccess: true } as const;
+
+/** Starts and stops the continuous backup, and tells how far it is. */
+export const BACKUP = managementOperation(
+  jsonRoute({
+    ...COMMON,
+    method: 'get',
+    operationId: 'backup',
+    answer: async (_, calls) => statusOf(backupsOf(calls)),
+  }),
+  jsonRoute({
+    ...CHANGE,
+    method: 'put',
+    operationId: 'startBackup',
+    description: 'From now on the cluster copies all that is written to this place.',
+    body: { schema: plan, maxBytes: 16 << 10 },
+    answer: async ({ exchange, members }, calls) => set(backupsOf(calls), exchange, optionsOf(members)),
+  }),
+  jsonRoute({
+    ...CHANGE,
+    method: 'delete',
+    operationId: 'stopBackup',
+    description: 'The files stay.',
+    answer: async ({ exchange }, calls) =>
+      set(backupsOf(calls), exchange, {
+        address: '',
+        settings: {},
+        keep: DEFAULT_KEEP,
+        baseEveryMs: MIN_FULL_EVERY_MS,
+      }),
+  }),
+);
+
+function backupsOf({ backups }: ManagementCalls): BackupCalls {
+  if (backups === null) throw new CairnError('route_not_found', 'this node was opened without backups');
+  return backups;
 }
 
-const PATH = '/api/v1/backup';
-const MAX_BODY_BYTES = 16 << 10;
-const SETTINGS = ['endpoint', 'region', 'addressing', 'accessKeyId', 'secretAccessKey', 'sessionToken'];
-const MEMBERS = ['address', 'keep', 'baseEvery', ...SETTINGS];
-const DEFAULTS = { keep: '7d,4w,12m', baseEvery: '1d' };
-const MIN_BASE_MS = 60_000;
-const common = { metric: ROUTE_MANAGEMENT, right: 'backup' } as const;
-/** A backup has all keys and the hashes of passwords, so only users may begin one as soon as there are some. */
-const change = { ...common, isAboutAccess: true } as const;
+function optionsOf(members: JsonMembers): BackupOptions {
+  const texts = members.names.map((name): [string, string] => {
+    const value = members.value(name);
+    return [name, name === 'baseEvery' && typeof value === 'number' ? String(value) : members.text(name)];
+  });
+  const { address = '', keep = DEFAULT_KEEP, baseEvery = DEFAULT_FULL_EVERY, ...settings } = Object.fromEntries(texts);
+  // Each node would resolve a relative path in its own way.
+  if (!/^(?:\/|s3:\/\/|file:\/\/\/)/.test(address)) throw members.wrong('address', 's3://bucket/prefix or /folder');
+  if (parseKeep(keep) === null) throw members.wrong('keep', `for example ${DEFAULT_KEEP}`);
+  const baseEveryMs = secondsOrDurationToMs(baseEvery);
+  if (!(baseEveryMs >= MIN_FULL_EVERY_MS))
+    throw members.wrong('baseEvery', 'a duration of at least 1m, for example 1d');
+  return { address, settings, keep, baseEveryMs };
+}
 
-export function addBackupRoutes(routes: Routes, backups: BackupCalls): void {
-  const set = async (exchange: Exchange, plan: Parameters<BackupCalls['set']>[0]): Promise<void> => {
-    await backups.set(plan);
-    const { context, identity, address, requestId } = exchange;
-    const by = { user: identity?.user ?? null, address, requestId };
-    const { endpoint } = plan.settings;
-    context.logger.info({ backup: plan.address || null, endpoint, ...by }, 'the backup was changed');
-    await answerStatus(exchange);
+async function set(backups: BackupCalls, exchange: Exchange, options: BackupOptions): Promise<object> {
+  await backups.set(options);
+  const { context, identity, address, requestId } = exchange;
+  const by = { user: identity?.user ?? null, address, requestId };
+  const { endpoint } = options.settings;
+  context.logger.info({ backup: options.address || null, endpoint, ...by }, 'the backup was changed');
+  return statusOf(backups);
+}
+
+async function statusOf(backups: BackupCalls): Promise<object> {
+  const status = await backups.status();
+  if (status === null) return { address: null };
+  const { restorableUntilMs = null, ...progress } = status.progress ?? {};
+  return {
+    address: status.address,
+    endpoint: status.endpoint ?? undefined,
+    keep: status.keep,
+    baseEverySeconds: status.baseEveryMs / 1000,
+    node: status.node,
+    ...progress,
+    restorableUntil: restorableUntilMs === null ? null : new Date(restorableUntilMs).toISOString(),
   };
-  const answerStatus = async (exchange: Exchange): Promise<void> => {
-    const status = await backups.status();
-    const { restorableUntilMs = null, ...progress } = status?.progress ?? {};
-    const restorableUntil = restorableUntilMs === null ? null : new Date(restorableUntilMs).toISOString();
-    const body =
-      status === null
-        ? { address: null }
-        : {
-            address: status.address,
-            endpoint: status.endpoint ?? undefined,
-            keep: status.keep,
-            baseEverySeconds: status.baseEveryMs / 1000,
-            node: status.node,
-            ...progress,
-            restorableUntil,
-          };
-    exchange.answer(200, 'application/json', JSON.stringify(body));
-  };
-  routes.read(PATH, {
-    ...common,
-    handle(target) {
-      const exchange = new Exchange(target);
-      answerStatus(exchange).catch((error: unknown) => exchange.fail(error));
-    },
-  });
-  routes.write('put', PATH, {
-    ...change,
-    takesBody: true,
-    handle(target) {
-      const exchange = new Exchange(target);
-      readBody(exchange, MAX_BODY_BYTES, (body) => {
-        const { address, keep = DEFAULTS.keep, baseEvery = DEFAULTS.baseEvery, ...settings } = membersOf(body);
-        // Each node would understand a relative path in its own way.
-        if (!/^(?:\/|s3:\/\/|file:\/\/\/)/.test(address ?? '')) throw wrong('address', 's3://bucket/prefix or /folder');
-        if (!backups.isKeep(keep)) throw wrong('keep', 'for example 7d,4w,12m');
-        const baseEveryMs = secondsOrDurationToMs(baseEvery);
-        if (!(baseEveryMs >= MIN_BASE_MS)) throw wrong('baseEvery', 'a duration of at least 1m, for example 1d');
-        set(exchange, { address: address!, settings, keep, baseEveryMs }).catch((error: unknown) =>
-          exchange.fail(error),
-        );
-      });
-    },
-  });
-  routes.write('delete', PATH, {
-    ...change,
-    handle(target) {
-      const exchange = new Exchange(target);
-      const none = { address: '', settings: {}, keep: DEFAULTS.keep, baseEveryMs: MIN_BASE_MS };
-      set(exchange, none).catch((error: unknown) => exchange.fail(error));
-    },
-  });
-}
-
-/** All members are strings, but `baseEvery` may be a number. Errors show none of them, as there are credentials. */
-function membersOf(body: Uint8Array): Readonly<Record<string, string>> {
-  let found: unknown;
-  try {
-    found = JSON.parse(Buffer.from(body.buffer, body.byteOffset, body.length).toString('utf8'));
-  } catch {
-    throw new CairnError('invalid_json', `expected an object with ${MEMBERS.join(', ')}, found no JSON`);
-  }
-  const members = Object.entries(typeof found === 'object' && found !== null ? found : {});
-  const strange = members.find(([name]) => !MEMBERS.includes(name));
-  if (strange !== undefined) {
-    throw new CairnError('invalid_request', `expected ${MEMBERS.join(', ')}; found "${strange[0].slice(0, 100)}"`);
-  }
-  const odd = members.find(
-    ([name, value]) => typeof value !== 'string' && (name !== 'baseEvery' || typeof value !== 'number'),
-  );
-  if (odd !== undefined) throw wrong(odd[0], 'a string');
-  return Object.fromEntries(members.map(([name, value]) => [name, String(value)]));
-}
-
-function wrong(name: string, expected: string): CairnError {
-  return new CairnError('invalid_request', `"${name}": expected ${expected}`);
 }

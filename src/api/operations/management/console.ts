@@ -1,8 +1,8 @@
 import { CairnError } from '../../../base/errors.js';
-import { writeAnswer, type AnswerTarget } from '../../http/response/answer.js';
-import type { Route, Routes } from '../../http/routes.js';
 import type { HttpRequest } from '../../../ports/http.js';
-import { ROUTE_MANAGEMENT } from '../../../observability/metrics.js';
+import { writeAnswer, type AnswerTarget } from '../../http/response/answer.js';
+import { inPath, problem } from '../openapi-parts.js';
+import { managementOperation } from './json-route.js';
 
 /** A file of the built console (`src/console/`), compressed when it was built. */
 export interface ConsoleFile {
@@ -38,23 +38,43 @@ const SECURITY_HEADERS = [
   .map((header) => `\r\n${header}`)
   .join('');
 
-/** The page of the console at `/`, and its other files below `/console/`. All are answered from memory. */
-export function addConsoleRoutes(routes: Routes, files: readonly ConsoleFile[]): void {
-  const byName = new Map(files.map((file) => [file.name, file]));
-  const answerFile = (target: AnswerTarget, request: HttpRequest, name: string): void => {
-    const file = byName.get(name);
-    if (file === undefined) throw notFound(name, byName.size > 0);
-    write(target, file, request.getHeader('accept-encoding'));
-  };
-  const common: Pick<Route, 'metric' | 'right'> = { metric: ROUTE_MANAGEMENT, right: 'anybody' };
-  routes.read('/', { ...common, handle: (target, request) => answerFile(target, request, PAGE) });
-  routes.read(`${FOLDER}*`, {
-    ...common,
-    handle(target, request) {
-      const name = request.getUrl().slice(FOLDER.length);
-      answerFile(target, request, name === PAGE ? '' : name);
+/** The page of the console at `/`, and its other files below `/console/`. All come from memory. */
+export const CONSOLE = managementOperation(
+  {
+    method: 'get',
+    path: '/',
+    right: 'anybody',
+    operationId: 'console',
+    description: 'The console, a page for browsers.',
+    responses: { 200: { description: 'the page', content: { 'text/html': {} } } },
+    handle: (target, request, _query, { consoleFiles }) => answerFile(target, request, PAGE, consoleFiles),
+  },
+  {
+    method: 'get',
+    path: `${FOLDER}{file}`,
+    right: 'anybody',
+    operationId: 'consoleFile',
+    parameters: [inPath('file')],
+    responses: {
+      200: { description: 'a script or a style sheet of the page', content: { '*/*': {} } },
+      404: problem('route_not_found'),
     },
-  });
+    handle(target, request, _query, { consoleFiles }) {
+      const name = request.getUrl().slice(FOLDER.length);
+      answerFile(target, request, name === PAGE ? '' : name, consoleFiles);
+    },
+  },
+);
+
+function answerFile(
+  target: AnswerTarget,
+  request: HttpRequest,
+  name: string,
+  files: readonly ConsoleFile[] = [],
+): void {
+  const file = files.find((each) => each.name === name);
+  if (file === undefined) throw notFound(name, files.length > 0);
+  write(target, file, request.getHeader('accept-encoding'));
 }
 
 function write(target: AnswerTarget, { name, bytes, gzip, brotli }: ConsoleFile, accepted: string): void {

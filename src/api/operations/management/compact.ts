@@ -1,0 +1,27 @@
+import { reportUnexpected } from '../../http/response/answer.js';
+import { described, object, problem } from '../openapi-parts.js';
+import { IDEMPOTENT, jsonRoute, managementOperation } from './json-route.js';
+
+/** Merges all tables of this node, and answers when that is done. */
+export const COMPACT = managementOperation(
+  jsonRoute({
+    ...IDEMPOTENT,
+    method: 'post',
+    path: '/api/v1/compact',
+    operationId: 'compact',
+    responses: {
+      200: described('done', object({ compacted: { const: true }, durationMs: { type: 'integer' } })),
+      507: problem('disk_full: too little space to write all tables again'),
+    },
+    async answer({ exchange }, { compact }) {
+      const { clock } = exchange.context;
+      const startedMs = clock.monotonicMs();
+      await compact().catch((error: unknown) => {
+        // The compaction goes on when the client leaves, and its failure must not go unnoticed.
+        if (!exchange.isOpen) reportUnexpected(exchange, error);
+        throw error;
+      });
+      return { compacted: true, durationMs: Math.round(clock.monotonicMs() - startedMs) };
+    },
+  }),
+);

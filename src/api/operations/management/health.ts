@@ -1,0 +1,53 @@
+import { answerLater } from '../../http/exchange.js';
+import { writeJson } from '../../http/response/answer.js';
+import { described, object, parameter, string, type Schema } from '../openapi-parts.js';
+import { managementOperation } from './json-route.js';
+
+const PROMETHEUS_TEXT = 'text/plain; version=0.0.4; charset=utf-8';
+
+const status = (name: string): Schema => object({ status: { const: name } });
+
+/** What orchestrators and Prometheus poll. Rate limits never refuse it. */
+export const HEALTH = managementOperation(
+  {
+    method: 'get',
+    path: '/livez',
+    right: 'anybody',
+    operationId: 'livez',
+    responses: { 200: described('the process is alive', status('live')) },
+    isUnlimited: true,
+    ignoresQuery: true,
+    handle: (target) => writeJson(target, { status: 'live' }),
+  },
+  {
+    method: 'get',
+    path: '/readyz',
+    right: 'anybody',
+    operationId: 'readyz',
+    parameters: [{ ...parameter('verbose', 'list every check', string), allowEmptyValue: true }],
+    responses: {
+      200: described('can serve', status('ready')),
+      503: described('draining or unable to serve', status('not ready')),
+    },
+    isUnlimited: true,
+    handle(target, _request, query, { service }) {
+      const { ready, checks } = service.readiness();
+      const shown = query.has('verbose') ? checks : checks.filter(({ ok }) => !ok);
+      const body = { status: ready ? 'ready' : 'not ready', nodeId: service.nodeId };
+      writeJson(target, shown.length > 0 ? { ...body, checks: shown } : body, ready ? 200 : 503);
+    },
+  },
+  {
+    method: 'get',
+    path: '/metrics',
+    right: 'metrics',
+    operationId: 'metrics',
+    responses: { 200: { description: 'Prometheus text format', content: { 'text/plain': {} } } },
+    isUnlimited: true,
+    ignoresQuery: true,
+    handle: (target) =>
+      answerLater(target, async (exchange) =>
+        exchange.answer(200, PROMETHEUS_TEXT, await target.context.metrics.text()),
+      ),
+  },
+);

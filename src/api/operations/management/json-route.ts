@@ -1,0 +1,69 @@
+// Most management calls take a small JSON object, do something that takes a while, and answer with
+// JSON. `jsonRoute` does the HTTP for them, and reads the body by the schema that describes it.
+
+import type { HttpRequest } from '../../../ports/http.js';
+import { Exchange } from '../../http/exchange.js';
+import { readBody } from '../../http/request/body.js';
+import { JsonMembers, readManagementMembers } from '../../http/request/json-members.js';
+import type { Query } from '../../http/request/query.js';
+import type { AnswerTarget } from '../../http/response/answer.js';
+import { jsonBody, type ObjectSchema } from '../openapi-parts.js';
+import type { HttpOperation, Route } from '../operation.js';
+import type { ManagementCalls } from './calls.js';
+
+export type ManagementRoute = Route<ManagementCalls>;
+
+export interface JsonCall {
+  readonly exchange: Exchange;
+  readonly query: Query;
+  /** What `JsonRoute.argument` has returned. */
+  readonly argument: string;
+  /** The members of the body. A route without a body has none. */
+  readonly members: JsonMembers;
+}
+
+export interface JsonRoute extends Omit<ManagementRoute, 'handle' | 'requestBody'> {
+  readonly body?: { readonly schema: ObjectSchema; readonly maxBytes: number };
+  /** Caches must not keep the answer. */
+  readonly isPrivate?: true;
+  /** Reads and checks the request before its body is taken. The default is the path's variable. */
+  readonly argument?: (request: HttpRequest, target: AnswerTarget, calls: ManagementCalls) => string;
+  readonly answer: (call: JsonCall, calls: ManagementCalls) => Promise<object>;
+}
+
+/** An answer with the status 202: the change is stored, and is not in force everywhere yet. */
+export class Accepted {
+  readonly body: object;
+
+  constructor(body: object) {
+    this.body = body;
+  }
+}
+
+/** For calls that lead to the same state when they are repeated. */
+export const IDEMPOTENT = { right: 'admin', ignoresQuery: true, ignoresIdempotencyKey: true } as const;
+
+export function managementOperation(...managementRoutes: ManagementRoute[]): HttpOperation {
+  return { label: 'management', traffic: 'management', routes: [], managementRoutes };
+}
+
+export function jsonRoute({ body, isPrivate, argument: argumentOf, answer, ...route }: JsonRoute): ManagementRoute {
+  const headers = isPrivate ? 'application/json\r\nCache-Control: no-store' : 'application/json';
+  return {
+    ...route,
+    ...(body && { requestBody: jsonBody(body.schema) }),
+    handle(target, request, query, calls) {
+      const argument = argumentOf?.(request, target, calls) ?? request.getParameter(0) ?? '';
+      const exchange = new Exchange(target);
+      const run = async (members: JsonMembers): Promise<void> => {
+        const result = await answer({ exchange, query, argument, members }, calls);
+        const isAccepted = result instanceof Accepted;
+        exchange.answer(isAccepted ? 202 : 200, headers, JSON.stringify(isAccepted ? result.body : result));
+      };
+      if (body === undefined) return exchange.failOn(run(new JsonMembers()));
+      readBody(exchange, body.maxBytes, (bytes) =>
+        exchange.failOn(run(readManagementMembers(target.context.scanner, bytes, body.schema))),
+      );
+    },
+  };
+}

@@ -1,0 +1,155 @@
+import { CairnError } from '../../base/errors.js';
+import type { ResponseFields } from '../../codec/client-protocol.js';
+import { ByteWriter } from '../../codec/items/byte-writer.js';
+import { writeVersionMembers } from '../../codec/items/list-item.js';
+import { viewOf, type StoredVersion } from '../../codec/versions.js';
+import { keyLengthProblem, tooManyKeys } from '../../commands/write-limits.js';
+import type { HttpRequest } from '../../ports/http.js';
+import type { MultiGetResult, ReadOptions } from '../../reads/scan.js';
+import type { Service } from '../../service/service.js';
+import { readOptionsOf, versionFields } from '../binary/requests.js';
+import { answerRead, answerTooLarge } from '../binary/unary-requests.js';
+import type { Exchange } from '../http/exchange.js';
+import { receiveJson } from '../http/request/body.js';
+import { errorText, readKeys, type RequestedKey } from '../http/request/key-list.js';
+import { keyBytes } from '../http/request/key.js';
+import { instantParameter, isStaleRead, stalenessHeader, type Query } from '../http/request/query.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { throwIf } from '../problem.js';
+import { NO_NAMES, type Session } from './binary-request.js';
+import { AT, CONSISTENCY, item, keyList, LIST_HEADERS, ok, READ_PROBLEMS, results } from './openapi-parts.js';
+import type { Operation } from './operation.js';
+
+/** Keys that are read at once. This bounds the memory for a batch of large values. */
+const READ_CHUNK_KEYS = 64;
+
+/** Reads many keys at one read timestamp. */
+export const MULTI_GET: Operation<'multiGet'> = {
+  label: 'batch_get',
+  traffic: 'read',
+  routes: [
+    {
+      method: 'post',
+      path: '/api/v1/kv/batch/get',
+      right: 'keys',
+      operationId: 'batchGet',
+      parameters: [AT, CONSISTENCY],
+      requestBody: keyList,
+      responses: {
+        200: ok('all read at one instant', results({ oneOf: [item, { type: 'null' }] }), LIST_HEADERS),
+        ...READ_PROBLEMS,
+      },
+      isRead: true,
+      handle: handleBatchGet,
+    },
+  ],
+  request: {
+    label: 'multi_get',
+    cost: ({ keys }) => Math.max(1, keys?.length ?? 0),
+    audited: NO_NAMES,
+    isForwarded: false,
+    handle(session, { id }, fields) {
+      const keys = fields.keys ?? [];
+      const options = readOptionsOf(fields);
+      for (const key of keys) throwIf(keyLengthProblem(key.length));
+      if (keys.length > session.limits.maxBatchKeys) throw tooManyKeys(keys.length, session.limits.maxBatchKeys);
+      answerRead(session, id, -1, readMany(session, keys, options), (multiGet) => ({ id, multiGet }));
+    },
+  },
+};
+
+function handleBatchGet(target: AnswerTarget, _request: HttpRequest, query: Query): void {
+  const at = instantParameter(query, target.context.storeBegin());
+  const isStale = isStaleRead(query);
+  receiveJson(target, (exchange, body) => {
+    exchange.failOn(read(exchange, readKeys(exchange.context, body), at, isStale));
+  });
+}
+
+/** Reads all keys at one instant. They are read in chunks; the first chunk fixes the instant. */
+async function read(
+  exchange: Exchange,
+  requested: readonly RequestedKey[],
+  at: number,
+  isStale: boolean,
+): Promise<void> {
+  const { context } = exchange;
+  exchange.allowance?.charge(requested.length);
+  const keys = requested.filter(({ error }) => error === null).map(({ key }) => keyBytes(key));
+  const writer = new ByteWriter(4096);
+  writer.ascii('{"results":{');
+  const options = isStale ? ({ consistency: 'stale' } as const) : {};
+  let stalenessMs: number | undefined;
+  let instant = at;
+  let versions: readonly (StoredVersion | null)[] = [];
+  let asked = 0;
+  let next = 0;
+  let failed = false;
+  for (const [index, { key, error }] of requested.entries()) {
+    if (index > 0) writer.ascii(',');
+    writer.utf8(JSON.stringify(key));
+    writer.ascii(':');
+    if (error !== null) {
+      failed = true;
+      writer.utf8(errorText(exchange, error));
+      continue;
+    }
+    if (next === versions.length) {
+      const result = await readChunk(exchange.service, keys, asked, { ...options, at: instant });
+      if (!exchange.isOpen) return;
+      if (asked === 0) stalenessMs = result.stalenessMs;
+      asked += READ_CHUNK_KEYS;
+      next = 0;
+      versions = result.versions;
+      instant = result.revision;
+    }
+    const version = versions[next++]!;
+    if (version === null) {
+      writer.ascii('null');
+    } else {
+      writer.ascii('{');
+      writeVersionMembers(writer, viewOf(version));
+      writer.ascii('}');
+    }
+    if (writer.length > context.limits.maxBodyBytes) {
+      throw new CairnError('too_large', `the answer exceeds ${context.limits.maxBodyBytes} bytes; ask for fewer keys`, {
+        extra: { limitBytes: context.limits.maxBodyBytes },
+      });
+    }
+  }
+  writer.ascii('}}');
+  const staleness = stalenessHeader(isStale, stalenessMs);
+  const headers = `application/json${context.dataHeaders(-1)}${staleness}`;
+  exchange.answerValues(headers, writer.view(), 'overloaded', failed ? 207 : 200);
+}
+
+async function readMany(
+  { service, limits }: Session,
+  keys: readonly Uint8Array[],
+  options: ReadOptions,
+): Promise<NonNullable<ResponseFields['multiGet']>> {
+  let revision = options.at;
+  let stalenessMs = 0;
+  let valueBytes = 0;
+  const versions: (StoredVersion | null)[] = [];
+  do {
+    const result = await readChunk(service, keys, versions.length, { ...options, at: revision });
+    if (versions.length === 0) stalenessMs = result.stalenessMs ?? 0;
+    revision = result.revision;
+    for (const version of result.versions) valueBytes += version?.value.length ?? 0;
+    if (valueBytes > limits.maxFrameBytes) throw answerTooLarge(limits.maxFrameBytes);
+    versions.push(...result.versions);
+  } while (versions.length < keys.length);
+  return { revision, versions: versions.map(versionFields), stalenessMs };
+}
+
+/** The first chunk chooses the read timestamp, also for the partitions of the other chunks. */
+function readChunk(
+  service: Service,
+  keys: readonly Uint8Array[],
+  start: number,
+  options: ReadOptions,
+): Promise<MultiGetResult> {
+  const everywhere = options.everywhere === true || keys.length > READ_CHUNK_KEYS;
+  return service.multiGet(keys.slice(start, start + READ_CHUNK_KEYS), { ...options, everywhere });
+}

@@ -1,0 +1,80 @@
+// An operation has a route, a description, a metric label, a right, a cost, names for the audit log
+// and a message of the binary protocol. If each of these had a list of its own, a new operation
+// would be missing from some of them, and nothing would say so.
+//
+// So each operation defines all of that in one file, and this table is the only list. The routes of
+// both HTTP ports, /openapi.json, the series of the metrics, the dispatch of the binary protocol
+// and forwarding are derived from it. Its type demands an entry for each message of a Request in
+// proto/client.proto, so a message without an operation does not compile. ../README.md has the
+// steps for adding one.
+
+import { BATCH, BATCH_DELETE } from './batch.js';
+import type { Body } from './binary-request.js';
+import { CLUSTER_MAP, HELLO, PING, RIGHTS } from './connection.js';
+import { DELETE } from './delete.js';
+import { GET } from './get.js';
+import { LOGIN } from './login.js';
+import { AUTH } from './management/auth.js';
+import { BACKUP } from './management/backup.js';
+import { CLUSTER } from './management/cluster.js';
+import { COMPACT } from './management/compact.js';
+import { CONSOLE } from './management/console.js';
+import { DESCRIPTION } from './management/description.js';
+import { HEALTH } from './management/health.js';
+import { RECENT_HISTORY } from './management/history.js';
+import { ROLES } from './management/roles.js';
+import { TOKENS } from './management/tokens.js';
+import { USERS } from './management/users.js';
+import { MULTI_GET } from './multi-get.js';
+import type { HttpOperation, Operation } from './operation.js';
+import { PATCH } from './patch.js';
+import { PORTS } from './ports.js';
+import { PUT } from './put.js';
+import { RANGE_DELETE } from './range-delete.js';
+import { RANGE, RANGE_MORE, RANGE_STOP } from './range.js';
+import { SCHEMAS } from './schemas.js';
+import { TXN } from './txn.js';
+import { VERSIONS } from './versions.js';
+import { WATCH } from './watch.js';
+
+/** The order is that of the paths in /openapi.json, and of the methods in the header `Allow`. */
+const OPERATIONS = {
+  get: GET,
+  put: PUT,
+  patch: PATCH,
+  delete: DELETE,
+  versions: VERSIONS,
+  batch: BATCH,
+  multiGet: MULTI_GET,
+  batchDelete: BATCH_DELETE,
+  txn: TXN,
+  range: RANGE,
+  rangeMore: RANGE_MORE,
+  rangeStop: RANGE_STOP,
+  rangeDelete: RANGE_DELETE,
+  schemas: SCHEMAS,
+  watch: WATCH,
+  hello: HELLO,
+  ping: PING,
+  clusterMap: CLUSTER_MAP,
+  rights: RIGHTS,
+  login: LOGIN,
+  auth: AUTH,
+  users: USERS,
+  roles: ROLES,
+  tokens: TOKENS,
+  console: CONSOLE,
+  backup: BACKUP,
+  ports: PORTS,
+  health: HEALTH,
+  cluster: CLUSTER,
+  compact: COMPACT,
+  history: RECENT_HISTORY,
+  description: DESCRIPTION,
+} satisfies { readonly [B in Body]: Operation<B> } & Readonly<Record<string, HttpOperation>>;
+
+export const ALL_OPERATIONS: readonly HttpOperation[] = Object.values(OPERATIONS);
+
+export function operationOf(body: Body): Operation<Body> {
+  return OPERATIONS[body];
+}
