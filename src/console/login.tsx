@@ -5,6 +5,7 @@ import { Button } from './parts/button.js';
 import { Logo } from './parts/icons.js';
 import { Failure } from './parts/states.js';
 import { loadSession, logIn, session } from './state/session.js';
+import { useSubmit } from './state/use-submit.js';
 
 /** Somebody may have turned authentication on meanwhile. Then the login comes back by itself. */
 async function goBack(): Promise<void> {
@@ -16,26 +17,10 @@ async function goBack(): Promise<void> {
 export function Login(): JSX.Element {
   const [user, setUser] = useState('');
   const [password, setPassword] = useState('');
-  const [error, setError] = useState<unknown>(null);
-  const [isBusy, setBusy] = useState(false);
-  const submit = async (): Promise<void> => {
-    setBusy(true);
-    setError(null);
-    try {
-      await logIn(user, password);
-    } catch (thrown) {
-      setError(thrown);
-      setBusy(false);
-    }
-  };
+  const { isBusy, error, onSubmit } = useSubmit(() => logIn(user, password));
   return (
     <main class="login">
-      <form
-        onSubmit={(event) => {
-          event.preventDefault();
-          void submit();
-        }}
-      >
+      <form onSubmit={onSubmit}>
         <Logo />
         <h1>Log in to Cairn</h1>
         <p class="note">{location.host}</p>

@@ -6,7 +6,9 @@ import { authenticationSnippets, initCommand } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
 import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
-import { Failure, Loading } from '../parts/states.js';
+import { Segments } from '../parts/fields.js';
+import { PageHead } from '../parts/page-head.js';
+import { Pending } from '../parts/states.js';
 import { go, place } from '../state/address.js';
 import { usePolled } from '../state/poll.js';
 import { loadSession, session, useAccessBlocked } from '../state/session.js';
@@ -16,11 +18,8 @@ import { sayChanged } from './say-changed.js';
 import { Tokens } from './tokens.js';
 import { Users } from './users.js';
 
-const TABS = [
-  { tab: 'users', title: 'Users', List: Users },
-  { tab: 'roles', title: 'Roles', List: Roles },
-  { tab: 'tokens', title: 'Tokens', List: Tokens },
-] as const;
+const TITLES = { users: 'Users', roles: 'Roles', tokens: 'Tokens' };
+const LISTS = { users: Users, roles: Roles, tokens: Tokens };
 
 /** The page follows `cairn init` and `cairn auth enable` in a terminal beside it. */
 const EVERY_MS = 5_000;
@@ -33,29 +32,25 @@ export function AccessView(): JSX.Element {
   const close = (): void => setDialog(null);
   if (session.value === null) {
     return (
-      <main class="page">{error === null ? <Loading what="users" /> : <Failure error={error} onRetry={again} />}</main>
+      <main class="page">
+        <Pending what="users" error={error} onRetry={again} />
+      </main>
     );
   }
   const { enabled, required, initialized, user } = session.value;
-  const shown = TABS.find(({ tab }) => tab === place.value.tab) ?? TABS[0];
+  const { tab: named } = place.value;
+  const tab = named === 'roles' || named === 'tokens' ? named : 'users';
+  const List = LISTS[tab];
+  const title = enabled ? 'Authentication is on' : `Authentication is off${required ? ' in the cluster' : ''}`;
+  const whileOff = required
+    ? 'This node wants a user all the same. Other nodes may not.'
+    : 'Whoever reaches a port may read and change all keys.';
+  const text = enabled ? 'Each request needs a user whose roles allow it.' : whileOff;
   return (
     <main class="page admin">
-      <header class="page-head">
-        <div class={`health ${enabled ? 'good' : 'warning'}`}>
-          <span class="health-dot" aria-hidden="true" />
-          <div>
-            <h1>{enabled ? 'Authentication is on' : `Authentication is off${required ? ' in the cluster' : ''}`}</h1>
-            <p>
-              {enabled
-                ? 'Each request needs a user whose roles allow it.'
-                : required
-                  ? 'This node wants a user all the same. Other nodes may not.'
-                  : 'Whoever reaches a port may read and change all keys.'}
-            </p>
-          </div>
-        </div>
+      <PageHead level={enabled ? 'good' : 'warning'} title={title} text={text}>
         {user !== null && (
-          <div class="actions">
+          <>
             <Button blocked={ownBlocked} onClick={() => setDialog('password')}>
               Change my password
             </Button>
@@ -66,26 +61,20 @@ export function AccessView(): JSX.Element {
             >
               {enabled ? 'Turn it off' : 'Turn it on'}
             </Button>
-          </div>
+          </>
         )}
-      </header>
+      </PageHead>
       {user === null ? (
         <Steps isInitialized={initialized} />
       ) : (
         <>
-          <div class="segments" role="group" aria-label="What to show">
-            {TABS.map(({ tab, title }) => (
-              <button
-                key={tab}
-                type="button"
-                aria-pressed={tab === shown.tab}
-                onClick={() => go({ view: 'access', tab })}
-              >
-                {title}
-              </button>
-            ))}
-          </div>
-          <shown.List self={user} />
+          <Segments
+            label="What to show"
+            value={tab}
+            options={TITLES}
+            onChange={(next) => go({ view: 'access', tab: next })}
+          />
+          <List self={user} />
         </>
       )}
       {dialog === 'password' && user !== null && <PasswordDialog name={user} isOwn onClose={close} />}

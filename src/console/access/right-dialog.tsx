@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { askRight, type RightQuestion } from '../api/access.js';
 import { questionSnippets } from '../code/admin-snippets.js';
-import { CodeBlock } from '../code/code-block.js';
+import { SameAsCode } from '../code/code-block.js';
 import { Dialog } from '../parts/dialog.js';
 import { Field, Select } from '../parts/fields.js';
 import { describedError } from '../parts/states.js';
@@ -44,10 +44,7 @@ export function RightDialog({ user, onClose }: { readonly user: string; readonly
       <p class="answer" role="status">
         {answer}
       </p>
-      <details class="same-as-code">
-        <summary>Do this from a terminal or a program</summary>
-        <CodeBlock snippets={questionSnippets(question)} />
-      </details>
+      <SameAsCode snippets={questionSnippets(question)} />
     </Dialog>
   );
 }

@@ -137,7 +137,7 @@ function RuleRow({ row, number, onChange, onRemove }: RuleRowProps): JSX.Element
             {right}
           </Checkbox>
         ))}
-        <Button kind="quiet" icon="close" label={`Remove rule ${number}`} onClick={onRemove} />
+        <Button icon="close" label={`Remove rule ${number}`} onClick={onRemove} />
       </div>
     </div>
   );

@@ -52,7 +52,6 @@ export function Roles(): JSX.Element {
               detail={roleText(role)}
             >
               <Button
-                kind="quiet"
                 icon="trash"
                 label={`Delete the role ${role.name}`}
                 blocked={blocked ?? (owners ? `Take it from its ${count(owners, 'user')} first` : null)}

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { createToken, readUsers, type NewToken } from '../api/access.js';
 import { tokenSnippets } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
@@ -8,6 +8,7 @@ import { Confirm } from '../parts/confirm.js';
 import { Dialog } from '../parts/dialog.js';
 import { Field } from '../parts/fields.js';
 import { clockTime } from '../parts/text.js';
+import { useLoaded } from '../state/poll.js';
 
 interface TokenDialogProps {
   readonly self: string;
@@ -27,20 +28,11 @@ export function TokenDialog({ self, isAdmin, onCreated, onClose }: TokenDialogPr
   const [user, setUser] = useState(self);
   const [note, setNote] = useState('');
   const [days, setDays] = useState(String(DEFAULT_TTL_SECONDS / DAY_SECONDS));
-  const [names, setNames] = useState<readonly string[]>([]);
+  // If this fails, a name can be typed without suggestions.
+  const users = useLoaded(isAdmin ? readUsers : null, [isAdmin]).value ?? [];
   const [created, setCreated] = useState<NewToken | null>(null);
   const isSent = useRef(false);
-  useEffect(() => {
-    if (!isAdmin) return;
-    const stopped = new AbortController();
-    readUsers(stopped.signal).then(
-      (users) => setNames(users.map(({ name }) => name)),
-      () => {
-        // A name can be typed without suggestions.
-      },
-    );
-    return () => stopped.abort();
-  }, [isAdmin]);
+
   if (created !== null) return <ShownOnce created={created} onClose={onClose} />;
   const wish = { user, note, ttl: Math.round(Number(days) * DAY_SECONDS) };
   const blocked =
@@ -76,7 +68,7 @@ export function TokenDialog({ self, isAdmin, onCreated, onClose }: TokenDialogPr
           label="User"
           value={user}
           onInput={setUser}
-          suggestions={names}
+          suggestions={users.map(({ name }) => name)}
           hint="The token has the rights of this user."
         />
       ) : (

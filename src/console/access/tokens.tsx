@@ -57,7 +57,6 @@ export function Tokens({ self }: { readonly self: string }): JSX.Element {
             detail={`${token.user} · ${token.id} · made ${ago(Date.parse(token.createdAt), clusterNow())}`}
           >
             <Button
-              kind="quiet"
               icon="trash"
               label={`Revoke the token ${token.id}`}
               blocked={blocked}

@@ -49,21 +49,14 @@ export function Users({ self }: { readonly self: string }): JSX.Element {
             label={user.name === self && <span class="label moving">you</span>}
             detail={`${user.roles.join(', ') || 'No roles'}${user.hasPassword ? '' : ' · no password'}`}
           >
+            <Button icon="check" label={`Check a right of ${user.name}`} onClick={() => setDialog(['right', user])} />
             <Button
-              kind="quiet"
-              icon="check"
-              label={`Check a right of ${user.name}`}
-              onClick={() => setDialog(['right', user])}
-            />
-            <Button
-              kind="quiet"
               icon="key"
               label={`Set the password of ${user.name}`}
               blocked={blocked ?? (isForeign(user.name) ? 'A user of another issuer has no password here' : null)}
               onClick={() => setDialog(['password', user])}
             />
             <Button
-              kind="quiet"
               icon="trash"
               label={`Delete the user ${user.name}`}
               blocked={blocked}

@@ -1,4 +1,4 @@
-import type { BackupStatus, Histories, NodeViews, Sample, SlowRequest } from './cluster-answers.js';
+import type { Histories, NodeViews, Sample, SlowRequest } from './cluster-answers.js';
 import { request, requestJson } from './request.js';
 
 const CLUSTER = '/api/v1/cluster';
@@ -18,10 +18,6 @@ export function readHistories(signal: AbortSignal): Promise<Histories> {
 
 export async function readSlowRequests(signal: AbortSignal): Promise<readonly SlowRequest[]> {
   return (await requestJson<{ items: SlowRequest[] }>('GET', '/api/v1/slow-requests', { signal })).items;
-}
-
-export function readBackup(signal: AbortSignal): Promise<BackupStatus> {
-  return requestJson('GET', '/api/v1/backup', { signal });
 }
 
 export async function setNodeState(id: string, state: 'active' | 'draining'): Promise<void> {

@@ -199,6 +199,11 @@ export async function countKeys(prefix: string, at: number | undefined, signal: 
   return (await requestJson<{ count: number }>('GET', path, { signal })).count;
 }
 
+/** The dry run of `deletePrefix`. */
+export function countDeletable(prefix: string): Promise<{ readonly deleted: number; readonly revision: number }> {
+  return requestJson('POST', `${KEYS}range/delete`, { body: JSON.stringify({ prefix, dryRun: true }), isRead: true });
+}
+
 /**
  * Deletes the keys that have not changed since `revision`. `onProgress` gets the number of deleted
  * keys.

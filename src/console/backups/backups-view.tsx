@@ -1,15 +1,15 @@
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { readBackupPlan, stopBackup, type Backup } from '../api/backup.js';
 import { clusterNow } from '../api/instants.js';
 import { isLoginNeeded } from '../api/request.js';
 import { sentenceOf } from '../cluster/backup-state.js';
 import { backupStatusSnippets, startBackupSnippets, stopBackupSnippets } from '../code/admin-snippets.js';
-import { CodeDialog } from '../code/code-dialog.js';
+import { CodeButton } from '../code/code-button.js';
 import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
-import { shortcuts } from '../parts/shortcuts.js';
-import { Failure, Loading } from '../parts/states.js';
+import { PageHead } from '../parts/page-head.js';
+import { Failure, Pending } from '../parts/states.js';
 import { say } from '../parts/toasts.js';
 import { duration } from '../parts/text.js';
 import { usePolled } from '../state/poll.js';
@@ -19,6 +19,7 @@ import { planOf, StartDialog } from './start-dialog.js';
 
 const EVERY_MS = 2_000;
 
+const NO_BACKUP = 'A backup copies all keys once a day, and the changes every 5 s. Any second of it can be restored.';
 const HEADLINES = {
   none: ['warning', 'There is no backup'],
   starting: ['moving', 'The backup is starting'],
@@ -30,14 +31,14 @@ const HEADLINES = {
 
 export function BackupsView(): JSX.Element {
   const { value: backup, error, again } = usePolled(readBackupPlan, EVERY_MS);
-  const [dialog, setDialog] = useState<'start' | 'stop' | 'code' | null>(null);
+  const [dialog, setDialog] = useState<'start' | 'stop' | null>(null);
   const blocked = useAccessBlocked('backup');
   const close = (): void => setDialog(null);
-  useEffect(() => shortcuts({ c: () => setDialog('code') }), []);
+
   if (backup === null) {
     return (
       <main class="page">
-        {error === null ? <Loading what="the backup" /> : <Failure error={error} onRetry={again} />}
+        <Pending what="the backup" error={error} onRetry={again} />
       </main>
     );
   }
@@ -45,38 +46,26 @@ export function BackupsView(): JSX.Element {
   const [level, headline] = HEADLINES[error === null ? stateOf(backup) : 'unknown'];
   return (
     <main class="page admin">
-      <header class="page-head">
-        <div class={`health ${level}`}>
-          <span class="health-dot" aria-hidden="true" />
-          <div>
-            <h1 aria-live="polite">{headline}</h1>
-            <p>
-              {address === null
-                ? 'A backup copies all keys once a day, and the changes every 5 s. Any second of it can be restored.'
-                : sentenceOf(backup, clusterNow())}
-            </p>
-          </div>
-        </div>
-        <div class="actions">
-          {session.value?.initialized === true && session.value.user === null && (
-            <Button onClick={() => (isLoginNeeded.value = true)}>Log in</Button>
-          )}
-          <Button kind={address === null ? 'primary' : 'plain'} blocked={blocked} onClick={() => setDialog('start')}>
-            {address === null ? 'Start a backup' : 'Change'}
+      <PageHead level={level} title={headline} text={address === null ? NO_BACKUP : sentenceOf(backup, clusterNow())}>
+        {session.value?.initialized === true && session.value.user === null && (
+          <Button onClick={() => (isLoginNeeded.value = true)}>Log in</Button>
+        )}
+        <Button kind={address === null ? 'primary' : 'plain'} blocked={blocked} onClick={() => setDialog('start')}>
+          {address === null ? 'Start a backup' : 'Change'}
+        </Button>
+        {address !== null && (
+          <Button blocked={blocked} onClick={() => setDialog('stop')}>
+            Stop
           </Button>
-          {address !== null && (
-            <Button blocked={blocked} onClick={() => setDialog('stop')}>
-              Stop
-            </Button>
-          )}
-          <Button
-            kind="quiet"
-            icon="code"
-            label="Copy as curl, TypeScript or command (c)"
-            onClick={() => setDialog('code')}
-          />
-        </div>
-      </header>
+        )}
+        <CodeButton
+          actions={() => [
+            ['Ask for the state', backupStatusSnippets()],
+            ['Start', startBackupSnippets(address === null ? { address: 's3://BUCKET/PREFIX' } : planOf(backup))],
+            ['Stop', stopBackupSnippets()],
+          ]}
+        />
+      </PageHead>
       {error !== null && <Failure error={error} isSmall />}
       {typeof backup.trouble === 'string' && (
         <p class="failure" role="alert">
@@ -105,16 +94,6 @@ export function BackupsView(): JSX.Element {
             them any more.
           </p>
         </Confirm>
-      )}
-      {dialog === 'code' && (
-        <CodeDialog
-          onClose={close}
-          actions={[
-            ['Ask for the state', backupStatusSnippets()],
-            ['Start', startBackupSnippets(address === null ? { address: 's3://BUCKET/PREFIX' } : planOf(backup))],
-            ['Stop', stopBackupSnippets()],
-          ]}
-        />
       )}
     </main>
   );

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { readBackup } from '../api/cluster.js';
+import { readBackupPlan } from '../api/backup.js';
 import type { BackupStatus } from '../api/cluster-answers.js';
 import { ago, clockTime, count } from '../parts/text.js';
 import { usePolled } from '../state/poll.js';
@@ -8,7 +8,7 @@ const EVERY_MS = 5_000;
 
 /** Nothing for users who may not see it. */
 export function BackupState(): JSX.Element | null {
-  const { value } = usePolled(readBackup, EVERY_MS);
+  const { value } = usePolled(readBackupPlan, EVERY_MS);
   if (value === null) return null;
   return (
     <section class="card" aria-labelledby="backup-title">
@@ -22,7 +22,7 @@ export function BackupState(): JSX.Element | null {
 export function sentenceOf({ address, state, restorableUntil, copiedKeys = 0 }: BackupStatus, nowMs: number): string {
   if (address === null)
     return 'None yet. “cairn backup start s3://bucket/prefix” begins one, which follows every change.';
-  const copying = state === 'copying' ? ` ${count(copiedKeys, 'key')} of a new base are copied.` : '';
+  const copying = state === 'copying' ? ` ${count(copiedKeys, 'key')} of a new full backup are copied.` : '';
   if (restorableUntil === null || restorableUntil === undefined) return `Nothing can be restored yet.${copying}`;
   const untilMs = Date.parse(restorableUntil);
   return `Everything up to ${clockTime(untilMs)}, ${ago(untilMs, nowMs)}, can be restored.${copying}`;

@@ -1,10 +1,11 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { compactTables } from '../api/cluster.js';
-import { managementSnippets } from '../code/snippets.js';
+import { managementSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
-import { Failure, Loading } from '../parts/states.js';
+import { PageHead } from '../parts/page-head.js';
+import { Pending } from '../parts/states.js';
 import { say } from '../parts/toasts.js';
 import { duration } from '../parts/text.js';
 import { useBlocked } from '../state/session.js';
@@ -26,29 +27,25 @@ export function ClusterView(): JSX.Element {
   if (state === null || health === null) {
     return (
       <main class="page">
-        {error === null ? <Loading what="the cluster" /> : <Failure error={error} onRetry={readClusterAgain} />}
+        <Pending what="the cluster" error={error} onRetry={readClusterAgain} />
       </main>
     );
   }
   return (
     <main class="page">
-      <header class="page-head">
-        <div class={`health ${error === null ? health.level : 'stale'}`} role="status">
-          <span class="health-dot" aria-hidden="true" />
-          <div>
-            <h1>{error === null ? health.sentence : `${state.asked} does not answer`}</h1>
-            <p>{error === null ? health.advice : 'You see what it said last. The console tries again by itself.'}</p>
-          </div>
-        </div>
-        <div class="actions">
-          <Button icon="plus" onClick={() => setDialog('add')}>
-            Add a node
-          </Button>
-          <Button blocked={blocked} onClick={() => setDialog('compact')}>
-            Compact
-          </Button>
-        </div>
-      </header>
+      <PageHead
+        role="status"
+        level={error === null ? health.level : 'stale'}
+        title={error === null ? health.sentence : `${state.asked} does not answer`}
+        text={error === null ? health.advice : 'You see what it said last. The console tries again by itself.'}
+      >
+        <Button icon="plus" onClick={() => setDialog('add')}>
+          Add a node
+        </Button>
+        <Button blocked={blocked} onClick={() => setDialog('compact')}>
+          Compact
+        </Button>
+      </PageHead>
       <UpgradeReminder state={state} />
       <NodeTable state={state} />
       <LastHour state={state} />
@@ -61,7 +58,7 @@ export function ClusterView(): JSX.Element {
           title={`Compact the tables of ${state.asked}`}
           action="Compact"
           blocked={blocked}
-          snippets={managementSnippets('POST', '/api/v1/compact', null, '')}
+          snippets={managementSnippets('POST', '/api/v1/compact', null, '', [])}
           onClose={() => setDialog(null)}
           onConfirm={async () => {
             const { durationMs } = await compactTables();

@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { useCallback, useState } from 'preact/hooks';
 import { readHistories, readSamples } from '../api/cluster.js';
 import type { Histories, Sample } from '../api/cluster-answers.js';
-import { Failure, Loading } from '../parts/states.js';
+import { Pending } from '../parts/states.js';
 import { clockTime } from '../parts/text.js';
 import { usePolled } from '../state/poll.js';
 import { combinedSamples } from './combined-samples.js';
@@ -63,7 +63,7 @@ function PolledPlots({ node, asked }: { readonly node: string | null; readonly a
   if (value === null) {
     return (
       <div class="card">
-        {error === null ? <Loading what="the last hour" /> : <Failure error={error} onRetry={again} />}
+        <Pending what="the last hour" error={error} onRetry={again} />
       </div>
     );
   }

@@ -1,9 +1,10 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { removeNode, setNodeState } from '../api/cluster.js';
-import { managementSnippets } from '../code/snippets.js';
+import { managementSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
+import { TableHead } from '../parts/table-head.js';
 import { bytes, count, roughly } from '../parts/text.js';
 import { useBlocked } from '../state/session.js';
 import { useNow } from '../state/use-now.js';
@@ -12,6 +13,18 @@ import { colorOf } from './node-colors.js';
 import type { ClusterState, NodeState } from './health.js';
 
 type Planned = { readonly what: 'drain' | 'undrain' | 'remove'; readonly node: NodeState };
+
+const COLUMNS = {
+  Node: 'text',
+  State: 'text',
+  Leads: 'number',
+  Replicas: 'number',
+  Behind: 'number',
+  'Round trip': 'number',
+  'On disk': 'number',
+  'Runs for': 'number',
+  Version: 'text',
+} as const;
 
 export function NodeTable({ state }: { readonly state: ClusterState }): JSX.Element {
   const [planned, setPlanned] = useState<Planned | null>(null);
@@ -23,34 +36,11 @@ export function NodeTable({ state }: { readonly state: ClusterState }): JSX.Elem
       <h2 id="nodes-title">Nodes</h2>
       <div class="scroll-x" tabIndex={0} role="group" aria-labelledby="nodes-title">
         <table>
-          <thead>
-            <tr>
-              <th scope="col">Node</th>
-              <th scope="col">State</th>
-              <th scope="col" class="number">
-                Leads
-              </th>
-              <th scope="col" class="number">
-                Replicas
-              </th>
-              <th scope="col" class="number">
-                Behind
-              </th>
-              <th scope="col" class="number">
-                Round trip
-              </th>
-              <th scope="col" class="number">
-                On disk
-              </th>
-              <th scope="col" class="number">
-                Runs for
-              </th>
-              <th scope="col">Version</th>
-              <th scope="col">
-                <span class="hidden">Actions</span>
-              </th>
-            </tr>
-          </thead>
+          <TableHead columns={COLUMNS}>
+            <th scope="col">
+              <span class="hidden">Actions</span>
+            </th>
+          </TableHead>
           <tbody>
             {failedFirst.map((node) => (
               <tr key={node.id}>
@@ -138,19 +128,19 @@ function ChangeDialog({ planned: { what, node }, state, onClose }: ChangeDialogP
     drain: {
       title: `Drain ${id}`,
       text: `${id} gives its ${replicas} to other nodes and stays in the cluster without data. The cluster serves meanwhile. Undrain it to take the data back.`,
-      snippets: managementSnippets('POST', path, { id, state: 'draining' }, `node drain ${id}`),
+      snippets: managementSnippets('POST', path, { id, state: 'draining' }, 'node drain', [id]),
       run: () => setNodeState(id, 'draining'),
     },
     undrain: {
       title: `Undrain ${id}`,
       text: `${id} takes its part of the data again. The cluster serves meanwhile.`,
-      snippets: managementSnippets('POST', path, { id, state: 'active' }, `node undrain ${id}`),
+      snippets: managementSnippets('POST', path, { id, state: 'active' }, 'node undrain', [id]),
       run: () => setNodeState(id, 'active'),
     },
     remove: {
       title: `Remove ${id} from the cluster`,
       text: `${id} gives its ${replicas} to other nodes and then leaves. To come back, it has to join with an empty directory.`,
-      snippets: managementSnippets('DELETE', `${path}/${encodeURIComponent(id)}`, null, `node remove ${id}`),
+      snippets: managementSnippets('DELETE', `${path}/${encodeURIComponent(id)}`, null, 'node remove', [id]),
       run: () => removeNode(id),
     },
   }[what];

@@ -1,8 +1,10 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { lead } from '../api/cluster.js';
-import { managementSnippets } from '../code/snippets.js';
+import { managementSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
+import { Select } from '../parts/fields.js';
+import { TableHead } from '../parts/table-head.js';
 import { count } from '../parts/text.js';
 import { useBlocked } from '../state/session.js';
 import { readClusterAgain } from './current-cluster.js';
@@ -58,6 +60,7 @@ function PartitionDialog({
   onClose,
 }: PartitionDialogProps): JSX.Element {
   const candidates = replicas.filter((id) => id !== leader);
+  const options = Object.fromEntries(candidates.map((id) => [id, id]));
   const [node, setNode] = useState(candidates[0] ?? '');
   const blocked = useBlocked('admin');
   const path = `/api/v1/cluster/partitions/${partition}/leader`;
@@ -66,7 +69,7 @@ function PartitionDialog({
       title={`Partition ${partition}`}
       action={node === '' ? 'Change the leader' : `Make ${node} the leader`}
       blocked={blocked ?? (candidates.length === 0 ? 'No other node has a replica' : null)}
-      snippets={managementSnippets('POST', path, { node }, `node lead ${node} ${partition}`)}
+      snippets={managementSnippets('POST', path, { node }, 'node lead', [node, String(partition)])}
       onClose={onClose}
       onConfirm={async () => {
         await lead(partition, node);
@@ -74,15 +77,7 @@ function PartitionDialog({
       }}
     >
       <table class="plain">
-        <thead>
-          <tr>
-            <th scope="col">Replica</th>
-            <th scope="col">Role</th>
-            <th scope="col" class="number">
-              Behind
-            </th>
-          </tr>
-        </thead>
+        <TableHead columns={{ Replica: 'text', Role: 'text', Behind: 'number' }} />
         <tbody>
           {replicas.map((id) => (
             <tr key={id}>
@@ -98,14 +93,7 @@ function PartitionDialog({
       </table>
       {candidates.length > 0 && (
         <>
-          <label class="field">
-            <span>New leader</span>
-            <select value={node} onChange={(event) => setNode(event.currentTarget.value)}>
-              {candidates.map((id) => (
-                <option key={id}>{id}</option>
-              ))}
-            </select>
-          </label>
+          <Select label="New leader" value={node} options={options} onChange={setNode} />
           <p>
             The leader handles the writes of its partition. {node} keeps it for 10 minutes, unless it ends or can't be
             reached. Requests wait some milliseconds for the change.

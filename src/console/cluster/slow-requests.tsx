@@ -1,10 +1,20 @@
 import type { JSX } from 'preact';
 import { readSlowRequests } from '../api/cluster.js';
+import { TableHead } from '../parts/table-head.js';
 import { clockTime } from '../parts/text.js';
-import { Failure, Loading } from '../parts/states.js';
+import { Pending } from '../parts/states.js';
 import { usePolled } from '../state/poll.js';
 
 const EVERY_MS = 5_000;
+const COLUMNS = {
+  Time: 'text',
+  Took: 'number',
+  Request: 'text',
+  Protocol: 'text',
+  Status: 'text',
+  Partition: 'number',
+  'Request id': 'text',
+} as const;
 
 export function SlowRequests({ node }: { readonly node: string }): JSX.Element {
   const { value, error, again } = usePolled(readSlowRequests, EVERY_MS);
@@ -14,31 +24,13 @@ export function SlowRequests({ node }: { readonly node: string }): JSX.Element {
         Slow requests <small>of {node}</small>
       </h2>
       {value === null ? (
-        error === null ? (
-          <Loading what="slow requests" />
-        ) : (
-          <Failure error={error} onRetry={again} />
-        )
+        <Pending what="slow requests" error={error} onRetry={again} />
       ) : value.length === 0 ? (
         <p class="note">None. A request is slow from 1 second on, or what --slow-request-ms says.</p>
       ) : (
         <div class="scroll-x short-table" tabIndex={0} role="group" aria-labelledby="slow-title">
           <table>
-            <thead>
-              <tr>
-                <th scope="col">Time</th>
-                <th scope="col" class="number">
-                  Took
-                </th>
-                <th scope="col">Request</th>
-                <th scope="col">Protocol</th>
-                <th scope="col">Status</th>
-                <th scope="col" class="number">
-                  Partition
-                </th>
-                <th scope="col">Request id</th>
-              </tr>
-            </thead>
+            <TableHead columns={COLUMNS} />
             <tbody>
               {value.map((request, i) => (
                 <tr key={`${request.requestId} ${request.at} ${i}`}>

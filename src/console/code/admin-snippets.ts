@@ -5,9 +5,8 @@ import { accessPath, AUTH, questionPath, type Kind, type RightQuestion, type Tok
 import { BACKUP, type BackupPlan } from '../api/backup.js';
 import { schemaPath, SCHEMAS, type SchemaMode } from '../api/schemas.js';
 import { compact } from '../json/text.js';
-import { session } from '../state/session.js';
 import { shell } from './shell-argument.js';
-import type { Snippets } from './snippets.js';
+import { curl as curlCall, hasUser, type Snippets } from './snippets.js';
 
 /** Those without a value are left out. */
 type Options = Readonly<Record<string, string | boolean | undefined>>;
@@ -140,6 +139,20 @@ export function stopBackupSnippets(): Snippets {
   return snippets({ method: 'DELETE', path: BACKUP }, manage('backup stop'));
 }
 
+/** A call about nodes or partitions. `words` is '' if the `cairn` command has no such action. */
+export function managementSnippets(
+  method: Call['method'],
+  path: string,
+  body: object | null,
+  words: string,
+  operands: readonly string[],
+): Snippets {
+  return snippets(
+    { method, path, ...(body !== null && { body: JSON.stringify(body) }) },
+    words && manage(words, operands),
+  );
+}
+
 /** A command that reads the files of a backup itself. */
 export function backupFilesCommand(words: string, address: string, endpoint?: string, options: Options = {}): string {
   return command(words, [withoutLogin(address)], { ...options, 's3-endpoint': endpoint && withoutLogin(endpoint) });
@@ -155,8 +168,7 @@ function snippets(call: Call, cli: string): Snippets {
 }
 
 function curl({ method, path, body, secrets = {} }: Call): string {
-  const login = hasUser() ? '-H "Authorization: Bearer $CAIRN_TOKEN" ' : '';
-  const call = `curl ${login}${method === 'GET' ? '' : `-X ${method} `}${shell(location.origin + path)}`;
+  const call = curlCall(method, path);
   if (body === undefined) return call;
   const hidden = Object.entries(secrets).map(([member, variable]) => `${member}: env.${variable}`);
   if (hidden.length === 0) return `${call} \\\n  -d ${shell(body)}`;
@@ -180,10 +192,6 @@ function bodyExpression(body: string, hidden: readonly string[]): string {
   if (JSON.stringify(JSON.parse(body)) !== body) return JSON.stringify(body);
   if (hidden.length === 0) return `JSON.stringify(${body})`;
   return `JSON.stringify({ ${[body.slice(1, -1), ...hidden].filter((part) => part !== '').join(', ')} })`;
-}
-
-function hasUser(): boolean {
-  return (session.peek()?.user ?? null) !== null;
 }
 
 /** With `http://` in front, a command would send a token to another machine unencrypted without objecting. */

@@ -1,40 +1,28 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { Segments } from '../parts/fields.js';
 import { Icon } from '../parts/icons.js';
 import { settings, type Language } from '../state/settings.js';
 import type { Snippets } from './snippets.js';
 
-const LANGUAGES: readonly (readonly [Language, string])[] = [
-  ['curl', 'curl'],
-  ['typescript', 'TypeScript'],
-  ['cli', 'Command line'],
-];
+const LANGUAGES = { curl: 'curl', typescript: 'TypeScript', cli: 'Command line' };
 const COPIED_MS = 1_500;
 
 /** The choice counts for all code on the page, and for the next visit. */
 export function LanguageSwitch(): JSX.Element {
+  const choose = (language: Language): void => void (settings.language.value = language);
   return (
-    <div class="segments" role="group" aria-label="Language of the code">
-      {LANGUAGES.map(([language, name]) => (
-        <button
-          type="button"
-          key={language}
-          aria-pressed={settings.language.value === language}
-          onClick={() => (settings.language.value = language)}
-        >
-          {name}
-        </button>
-      ))}
-    </div>
+    <Segments label="Language of the code" value={settings.language.value} options={LANGUAGES} onChange={choose} />
   );
 }
 
-export function CodeBlock({ snippets }: { readonly snippets: Snippets }): JSX.Element {
+export function SameAsCode({ snippets }: { readonly snippets: Snippets }): JSX.Element {
   return (
-    <div class="code-block">
+    <details class="same-as-code">
+      <summary>Do this from a terminal or a program</summary>
       <LanguageSwitch />
       <Code text={snippets[settings.language.value] || 'The cairn command has no such action.'} />
-    </div>
+    </details>
   );
 }
 

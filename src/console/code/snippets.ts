@@ -171,27 +171,7 @@ export function watchSnippets(target: { readonly key: string } | { readonly pref
   };
 }
 
-/** For calls of the management port, which the TypeScript client does not have. */
-export function managementSnippets(
-  method: 'GET' | 'POST' | 'DELETE',
-  path: string,
-  body: object | null,
-  command: string,
-): Snippets {
-  const data = body === null ? '' : ` -d ${shell(JSON.stringify(body))}`;
-  const options = [
-    `  method: '${method}',`,
-    ...(hasUser() ? ['  headers: { Authorization: `Bearer ${process.env.CAIRN_TOKEN}` },'] : []),
-    ...(body === null ? [] : [`  body: JSON.stringify(${JSON.stringify(body)}),`]),
-  ];
-  return {
-    curl: curl(method, path) + data,
-    typescript: `await fetch('${location.origin}${path}', {\n${options.join('\n')}\n});`,
-    cli: command === '' ? '' : `cairn ${command} --management ${location.host}`,
-  };
-}
-
-function curl(method: string, path: string): string {
+export function curl(method: string, path: string): string {
   return `curl ${authorization()}${method === 'GET' ? '' : `-X ${method} `}${shell(location.origin + path)}`;
 }
 
@@ -200,7 +180,7 @@ function authorization(): string {
   return hasUser() ? '-H "Authorization: Bearer $CAIRN_TOKEN" ' : '';
 }
 
-function hasUser(): boolean {
+export function hasUser(): boolean {
   return (session.peek()?.user ?? null) !== null;
 }
 

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import { Button } from '../parts/button.js';
-import { Icon } from '../parts/icons.js';
+import { Search } from '../parts/search.js';
 import { shortcuts } from '../parts/shortcuts.js';
 import { change, place } from '../state/address.js';
 import { useBlocked } from '../state/session.js';
@@ -37,8 +37,15 @@ export function DataView(): JSX.Element {
       <nav class="side" aria-label="Keys">
         <h1 class="hidden">Keys</h1>
         <div class="side-head">
-          <Search find={find} />
-          <Button icon="plus" label="New key (n)" blocked={blocked} onClick={() => setNew(true)} />
+          <Search
+            label="Find keys by their beginning"
+            placeholder="Find by prefix"
+            value={find}
+            delayMs={TYPING_MS}
+            resultsId="tree"
+            onSearch={(text) => change({ find: text }, 'replace')}
+          />
+          <Button kind="plain" icon="plus" label="New key (n)" blocked={blocked} onClick={() => setNew(true)} />
         </div>
         <TreeView />
       </nav>
@@ -52,44 +59,5 @@ export function DataView(): JSX.Element {
       </div>
       {isNew && <NewKeyDialog prefix={prefix} onClose={() => setNew(false)} />}
     </main>
-  );
-}
-
-function Search({ find }: { readonly find: string }): JSX.Element {
-  const input = useRef<HTMLInputElement>(null);
-  const timer = useRef(0);
-  useEffect(() => shortcuts({ '/': () => input.current?.select() }), []);
-  const search = (text: string): void => change({ find: text === '' ? undefined : text }, 'replace');
-  return (
-    <label class="search">
-      <Icon name="search" />
-      <input
-        ref={input}
-        type="search"
-        placeholder="Find by prefix"
-        aria-label="Find keys by their beginning"
-        aria-keyshortcuts="/"
-        autocomplete="off"
-        autocapitalize="off"
-        spellcheck={false}
-        defaultValue={find}
-        onInput={(event) => {
-          const text = event.currentTarget.value;
-          clearTimeout(timer.current);
-          timer.current = setTimeout(() => search(text), TYPING_MS);
-        }}
-        onKeyDown={(event) => {
-          if (event.key === 'ArrowDown' || event.key === 'Enter') {
-            event.preventDefault();
-            document.getElementById('tree')?.focus();
-          } else if (event.key === 'Escape') {
-            event.currentTarget.value = '';
-            search('');
-            event.currentTarget.blur();
-          }
-        }}
-      />
-      <kbd aria-hidden="true">/</kbd>
-    </label>
   );
 }

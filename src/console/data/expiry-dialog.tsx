@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { setExpiry } from '../api/keys.js';
 import { expirySnippets } from '../code/snippets.js';
 import { Confirm } from '../parts/confirm.js';
+import { Select } from '../parts/fields.js';
 import { clockTime, duration } from '../parts/text.js';
 import { useNow } from '../state/use-now.js';
 
@@ -13,19 +14,15 @@ interface ExpiryDialogProps {
   readonly onClose: () => void;
 }
 
-const UNITS = [
-  ['seconds', 1],
-  ['minutes', 60],
-  ['hours', 3_600],
-  ['days', 86_400],
-] as const;
+/** By their length in seconds. */
+const UNITS = { '1': 'seconds', '60': 'minutes', '3600': 'hours', '86400': 'days' };
 
 export function ExpiryDialog({ name, expiresAtMs, onChanged, onClose }: ExpiryDialogProps): JSX.Element {
   const now = useNow();
   const [isNever, setNever] = useState(false);
   const [amount, setAmount] = useState('1');
-  const [unit, setUnit] = useState(3_600);
-  const seconds = isNever ? 0 : Number(amount) * unit;
+  const [unit, setUnit] = useState<keyof typeof UNITS>('3600');
+  const seconds = isNever ? 0 : Number(amount) * Number(unit);
   const isRight = isNever || (seconds > 0 && Number.isFinite(seconds));
   return (
     <Confirm
@@ -60,13 +57,7 @@ export function ExpiryDialog({ name, expiresAtMs, onChanged, onClose }: ExpiryDi
               setNever(false);
             }}
           />
-          <select aria-label="Unit" value={unit} onChange={(event) => setUnit(Number(event.currentTarget.value))}>
-            {UNITS.map(([label, value]) => (
-              <option key={label} value={value}>
-                {label}
-              </option>
-            ))}
-          </select>
+          <Select label="Unit" isBare value={unit} options={UNITS} onChange={setUnit} />
         </label>
         <label class="choice">
           <input type="radio" name="expiry" checked={isNever} onChange={() => setNever(true)} />

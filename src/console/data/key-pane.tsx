@@ -5,7 +5,7 @@ import { deleteKey, keyPath, type Stored } from '../api/keys.js';
 import { query } from '../api/request.js';
 import { violationsOf } from '../api/schemas.js';
 import { CopyButton } from '../code/code-block.js';
-import { CodeDialog } from '../code/code-dialog.js';
+import { CodeButton, type Action } from '../code/code-button.js';
 import {
   deleteSnippets,
   expirySnippets,
@@ -15,6 +15,7 @@ import {
   restoreSnippets,
   watchSnippets,
 } from '../code/snippets.js';
+import { Conflict } from '../json/conflict.js';
 import { Diff } from '../json/diff.js';
 import { Editor } from '../json/editor.js';
 import { Button } from '../parts/button.js';
@@ -42,7 +43,7 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
   // What was shown before stays until the next moment has come, so that sliding does not flicker.
   const [open, setOpen] = useState(next);
   const { at } = open;
-  const [dialog, setDialog] = useState<'code' | 'expiry' | null>(null);
+  const [isExpiryOpen, setExpiryOpen] = useState(false);
   const [isCompared, setCompared] = useState(false);
   const blocked = useBlocked('write', { key: name });
   useEffect(() => {
@@ -99,7 +100,7 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
     change({ at: undefined });
     sayUndoable(`${name} is as it was at ${clockTime(timeOf(at))}`, restored);
   };
-  useEffect(() => shortcuts({ 'mod+s': () => void save().catch(sayError), c: () => setDialog('code') }), [open]);
+  useEffect(() => shortcuts({ 'mod+s': () => void save().catch(sayError) }), [open]);
 
   const stored = open.stored.value;
   const draft = open.draft.value;
@@ -144,7 +145,6 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
               )}
               {stored !== null && (
                 <Button
-                  kind="quiet"
                   icon="trash"
                   label="Delete this key"
                   blocked={blocked}
@@ -153,12 +153,7 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
               )}
             </>
           )}
-          <Button
-            kind="quiet"
-            icon="code"
-            label="Copy as curl, TypeScript or command (c)"
-            onClick={() => setDialog('code')}
-          />
+          <CodeButton actions={() => actionsOf(name, open, at)} />
         </div>
       </header>
 
@@ -168,10 +163,19 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
           isPast={isPast}
           blocked={blocked}
           updates={open.updates.value}
-          onExpiry={() => setDialog('expiry')}
+          onExpiry={() => setExpiryOpen(true)}
         />
       )}
-      {open.isConflict.value && <Conflict open={open} />}
+      {open.isConflict.value && (
+        <Conflict
+          noun="key"
+          theirs={stored}
+          mine={draft?.text ?? null}
+          isJson={open.isJson.value && open.problem.value === null}
+          onDiscard={() => open.discard()}
+          onKeep={() => open.keepMine()}
+        />
+      )}
       {open.saveError.value !== null && <Failure error={open.saveError.value} isSmall />}
 
       <div class="pane-body">
@@ -208,13 +212,12 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
         )}
       </div>
 
-      {dialog === 'code' && <CodeDialog actions={actionsOf(name, open, at)} onClose={() => setDialog(null)} />}
-      {dialog === 'expiry' && stored !== null && (
+      {isExpiryOpen && stored !== null && (
         <ExpiryDialog
           name={name}
           expiresAtMs={stored.expiresAtMs}
           onChanged={() => void open.load()}
-          onClose={() => setDialog(null)}
+          onClose={() => setExpiryOpen(false)}
         />
       )}
     </section>
@@ -227,7 +230,7 @@ function whyNotSaved(open: OpenKey): string | null {
   return open.isConflict.value ? 'Say first what to do with the change of somebody else' : null;
 }
 
-function actionsOf(name: string, open: OpenKey, at: number | undefined): Parameters<typeof CodeDialog>[0]['actions'] {
+function actionsOf(name: string, open: OpenKey, at: number | undefined): Action[] {
   const { value: stored } = open.stored;
   const base = open.draft.value === undefined ? stored : open.draft.value.base;
   const ttlSeconds = secondsLeft(base);
@@ -302,35 +305,6 @@ function Facts({ stored, isPast, blocked, updates, onExpiry }: FactsProps): JSX.
         </dd>
       </div>
     </dl>
-  );
-}
-
-/** Shown instead of overwriting what somebody else has written. */
-function Conflict({ open }: { readonly open: OpenKey }): JSX.Element {
-  const stored = open.stored.value;
-  const draft = open.draft.value;
-  const isJson = open.isJson.value && open.problem.value === null;
-  return (
-    <div class="conflict" role="alert">
-      <div class="conflict-head">
-        <p>
-          <strong>{stored === null ? 'Somebody has deleted this key' : 'Somebody has changed this key'}</strong> while
-          you edited it. Nothing is overwritten.
-        </p>
-        <div class="actions">
-          <Button onClick={() => open.discard()}>{stored === null ? 'Drop my text' : 'Take theirs'}</Button>
-          <Button kind="primary" onClick={() => open.keepMine()}>
-            Keep mine
-          </Button>
-        </div>
-      </div>
-      <Diff
-        before={stored?.text ?? null}
-        after={draft?.text ?? null}
-        isJson={isJson}
-        label="From their value to yours"
-      />
-    </div>
   );
 }
 

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { Confirm } from '../parts/confirm.js';
+import { Field } from '../parts/fields.js';
 import { change } from '../state/address.js';
 import { beginKey } from './open-key.js';
 
@@ -29,18 +30,7 @@ export function NewKeyDialog({
         change({ key: name, tab: undefined, at: undefined });
       }}
     >
-      <label class="field">
-        <span>Key</span>
-        <input
-          value={name}
-          autofocus
-          autocomplete="off"
-          autocapitalize="off"
-          spellcheck={false}
-          placeholder="user:42"
-          onInput={(event) => setName(event.currentTarget.value)}
-        />
-      </label>
+      <Field label="Key" value={name} onInput={setName} placeholder="user:42" isFirst />
       <p class="note">
         Parts that are separated by <code>/</code> or <code>:</code> become a tree. If the key exists, you see its value
         and nothing is overwritten.

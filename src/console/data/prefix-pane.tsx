@@ -1,17 +1,18 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { timeOf } from '../api/instants.js';
-import { deletePrefix, countKeys } from '../api/keys.js';
-import { requestJson } from '../api/request.js';
-import { CodeDialog } from '../code/code-dialog.js';
+import { countDeletable, countKeys, deletePrefix } from '../api/keys.js';
+import { CodeButton } from '../code/code-button.js';
 import { countSnippets, deletePrefixSnippets, rangeSnippets, watchSnippets } from '../code/snippets.js';
 import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
+import { Field, Segments } from '../parts/fields.js';
 import { shortcuts } from '../parts/shortcuts.js';
 import { Failure } from '../parts/states.js';
 import { say } from '../parts/toasts.js';
 import { clockTime, count } from '../parts/text.js';
 import { change } from '../state/address.js';
+import { useLoaded } from '../state/poll.js';
 import { useBlocked } from '../state/session.js';
 import { ExportDialog } from '../transfer/export-dialog.js';
 import { ImportDialog } from '../transfer/import-dialog.js';
@@ -31,7 +32,7 @@ interface PrefixPaneProps {
 }
 
 export function PrefixPane({ prefix, at, tab, activity }: PrefixPaneProps): JSX.Element {
-  const [dialog, setDialog] = useState<'code' | 'delete' | 'export' | 'import' | 'new' | 'restore' | null>(null);
+  const [dialog, setDialog] = useState<'delete' | 'export' | 'import' | 'new' | 'restore' | null>(null);
   const [number, setNumber] = useState<number | null>(null);
   const [version, setVersion] = useState(0);
   const [recounts, setRecounts] = useState(0);
@@ -52,19 +53,10 @@ export function PrefixPane({ prefix, at, tab, activity }: PrefixPaneProps): JSX.
     });
     return () => stopped.abort();
   }, [prefix, at, version, isLive, recounts]);
-  useEffect(
-    () => shortcuts({ c: () => setDialog('code'), l: () => change({ tab: isLive ? undefined : 'live' }) }),
-    [isLive],
-  );
+  useEffect(() => shortcuts({ l: () => change({ tab: isLive ? undefined : 'live' }) }), [isLive]);
 
   const exportButton = (
-    <Button
-      kind="quiet"
-      icon="save"
-      label="Export these keys to a file"
-      blocked={unreadable}
-      onClick={() => setDialog('export')}
-    />
+    <Button icon="save" label="Export these keys to a file" blocked={unreadable} onClick={() => setDialog('export')} />
   );
   return (
     <section class="pane" aria-label={prefix === '' ? 'All keys' : `Keys with the prefix ${prefix}`}>
@@ -76,16 +68,13 @@ export function PrefixPane({ prefix, at, tab, activity }: PrefixPaneProps): JSX.
         <div class="actions">
           {at === undefined ? (
             <>
-              <div class="segments" role="group" aria-label="What to show">
-                <button type="button" aria-pressed={!isLive} onClick={() => change({ tab: undefined })}>
-                  Keys
-                </button>
-                <button type="button" aria-pressed={isLive} onClick={() => change({ tab: 'live' })}>
-                  Live
-                </button>
-              </div>
+              <Segments
+                label="What to show"
+                value={isLive ? 'live' : 'keys'}
+                options={{ keys: 'Keys', live: 'Live' }}
+                onChange={(next) => change({ tab: next === 'live' ? next : undefined })}
+              />
               <Button
-                kind="quiet"
                 icon="upload"
                 label="Import keys from a file"
                 blocked={blocked}
@@ -93,7 +82,6 @@ export function PrefixPane({ prefix, at, tab, activity }: PrefixPaneProps): JSX.
               />
               {exportButton}
               <Button
-                kind="quiet"
                 icon="trash"
                 label="Delete all these keys"
                 blocked={blocked}
@@ -108,11 +96,13 @@ export function PrefixPane({ prefix, at, tab, activity }: PrefixPaneProps): JSX.
               {exportButton}
             </>
           )}
-          <Button
-            kind="quiet"
-            icon="code"
-            label="Copy as curl, TypeScript or command (c)"
-            onClick={() => setDialog('code')}
+          <CodeButton
+            actions={() => [
+              [at === undefined ? 'Read all keys' : 'Read all keys as they were', rangeSnippets({ prefix, at })],
+              ['Count them', countSnippets(prefix, at)],
+              ['Follow changes', watchSnippets({ prefix })],
+              ['Delete them all', deletePrefixSnippets(prefix)],
+            ]}
           />
         </div>
       </header>
@@ -132,17 +122,7 @@ export function PrefixPane({ prefix, at, tab, activity }: PrefixPaneProps): JSX.
           />
         )}
       </div>
-      {dialog === 'code' && (
-        <CodeDialog
-          onClose={close}
-          actions={[
-            [at === undefined ? 'Read all keys' : 'Read all keys as they were', rangeSnippets({ prefix, at })],
-            ['Count them', countSnippets(prefix, at)],
-            ['Follow changes', watchSnippets({ prefix })],
-            ['Delete them all', deletePrefixSnippets(prefix)],
-          ]}
-        />
-      )}
+
       {dialog === 'export' && <ExportDialog prefix={prefix} at={at} onClose={close} />}
       {dialog === 'import' && <ImportDialog prefix={prefix} onClose={close} onWritten={readAgain} />}
       {dialog === 'new' && <NewKeyDialog prefix={prefix} onClose={close} />}
@@ -160,17 +140,10 @@ interface DeleteDialogProps {
 
 /** Deletes only what was there when it was counted. */
 function DeleteDialog({ prefix, onClose, onDeleted }: DeleteDialogProps): JSX.Element {
-  const [found, setFound] = useState<{ deleted: number; revision: number } | null>(null);
-  const [error, setError] = useState<unknown>(null);
+  const { value: found, error } = useLoaded(() => countDeletable(prefix), [prefix]);
   const [deleted, setDeleted] = useState(0);
   const [typed, setTyped] = useState('');
-  useEffect(() => {
-    const body = JSON.stringify({ prefix, dryRun: true });
-    requestJson<{ deleted: number; revision: number }>('POST', '/api/v1/kv/range/delete', { body, isRead: true }).then(
-      setFound,
-      setError,
-    );
-  }, [prefix]);
+
   const wanted = prefix === '' ? 'all keys' : prefix;
   const blocked =
     error !== null
@@ -209,17 +182,15 @@ function DeleteDialog({ prefix, onClose, onDeleted }: DeleteDialogProps): JSX.El
           slide back in time and restore them.
         </p>
       )}
-      <label class="field">
-        <span>
-          To go on, type <code>{wanted}</code>
-        </span>
-        <input
-          value={typed}
-          autocomplete="off"
-          spellcheck={false}
-          onInput={(event) => setTyped(event.currentTarget.value)}
-        />
-      </label>
+      <Field
+        label={
+          <>
+            To go on, type <code>{wanted}</code>
+          </>
+        }
+        value={typed}
+        onInput={setTyped}
+      />
       {deleted > 0 && <p role="status">{count(deleted, 'key')} deleted</p>}
     </Confirm>
   );

@@ -1,12 +1,12 @@
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
 import { timeOf } from '../api/instants.js';
 import { Confirm } from '../parts/confirm.js';
 import { say } from '../parts/toasts.js';
 import { clockTime, count } from '../parts/text.js';
-import { Failure, Loading } from '../parts/states.js';
+import { Pending } from '../parts/states.js';
 import { change } from '../state/address.js';
-import { differencesSince, MAX_RESTORED, restoreGroup, type Difference } from './group-restore.js';
+import { useLoaded } from '../state/poll.js';
+import { differencesSince, MAX_RESTORED, restoreGroup } from './group-restore.js';
 import { refreshTree } from './tree.js';
 
 interface RestoreDialogProps {
@@ -18,15 +18,7 @@ interface RestoreDialogProps {
 const SHOWN = 100;
 
 export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.Element {
-  const [found, setFound] = useState<readonly Difference[] | null>(null);
-  const [error, setError] = useState<unknown>(null);
-  useEffect(() => {
-    const stopped = new AbortController();
-    differencesSince(prefix, at, stopped.signal).then(setFound, (thrown: unknown) => {
-      if (!stopped.signal.aborted) setError(thrown);
-    });
-    return () => stopped.abort();
-  }, [prefix, at]);
+  const { value: found, error } = useLoaded((signal) => differencesSince(prefix, at, signal), [prefix, at]);
   const number = found?.length ?? 0;
   const blocked =
     found === null
@@ -53,10 +45,8 @@ export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.
         say(`Restored ${count(number - leftOut.length, 'key')}${rest}`);
       }}
     >
-      {error !== null ? (
-        <Failure error={error} isSmall />
-      ) : found === null ? (
-        <Loading what="what has changed" />
+      {found === null ? (
+        <Pending what="what has changed" error={error} isSmall />
       ) : number === 0 ? (
         <p>All these keys are as they were. There is nothing to restore.</p>
       ) : (

@@ -1,15 +1,16 @@
 import type { JSX } from 'preact';
-import { useEffect, useMemo, useState } from 'preact/hooks';
-import { clusterNow, revisionAt, timeOf } from '../api/instants.js';
+import { useMemo } from 'preact/hooks';
+import { revisionAt, timeOf } from '../api/instants.js';
 import { Button } from '../parts/button.js';
 import { ago, clockTime, duration } from '../parts/text.js';
 import { change } from '../state/address.js';
+import { useNow } from '../state/use-now.js';
 import type { Activity } from './activity.js';
 import { momentAfter, momentBefore, type Mark } from './time-steps.js';
 import { WatchLabel } from './watch-label.js';
 
 const BARS = 120;
-const TICK_MS = 1_000;
+
 const EMPTY_MS = 600_000;
 const SHORTEST_MS = 60_000;
 
@@ -21,11 +22,7 @@ export function TimeBar({
   readonly activity: Activity;
   readonly at: number | undefined;
 }): JSX.Element {
-  const [now, setNow] = useState(clusterNow);
-  useEffect(() => {
-    const timer = setInterval(() => setNow(clusterNow()), TICK_MS);
-    return () => clearInterval(timer);
-  }, []);
+  const now = useNow();
   const begin = activity.begin.value;
   const marks = activity.marks.value;
   const from = beginOf(begin, marks, now);
@@ -47,14 +44,12 @@ export function TimeBar({
     <section class={`time-bar${at === undefined ? '' : ' past'}`} aria-label="Time">
       <div class="time-steps">
         <Button
-          kind="quiet"
           icon="previous"
           label="Before the previous change"
           blocked={hasEarlier ? null : 'There is no earlier change in the history'}
           onClick={() => change({ at: momentBefore(marks, at)! }, 'replace')}
         />
         <Button
-          kind="quiet"
           icon="next"
           label="After the next change"
           blocked={at === undefined ? 'You see the present' : null}

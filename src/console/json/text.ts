@@ -5,7 +5,7 @@ const INDENT = '  ';
 const UTF_8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Null if the bytes are not UTF-8. Otherwise encoding the text gives the same bytes again. */
-export function exactText(bytes: ArrayBuffer): string | null {
+export function exactText(bytes: ArrayBuffer | Uint8Array): string | null {
   try {
     return UTF_8.decode(bytes);
   } catch {
@@ -13,32 +13,17 @@ export function exactText(bytes: ArrayBuffer): string | null {
   }
 }
 
-/** Each member of the object that begins at `start`, as text. The text must be valid JSON. */
-export function members(text: string, start = 0): Map<string, string> {
+/** Each member of an object, as text. The text must be valid JSON. */
+export function members(text: string): Map<string, string> {
   const found = new Map<string, string>();
-  let i = skipSpace(text, skipSpace(text, start) + 1);
-  while (text[i] === '"') {
-    const nameEnd = endOfString(text, i);
-    const valueStart = skipSpace(text, skipSpace(text, nameEnd) + 1);
-    const valueEnd = endOfValue(text, valueStart);
-    found.set(JSON.parse(text.slice(i, nameEnd)) as string, text.slice(valueStart, valueEnd));
-    i = skipSpace(text, valueEnd);
-    if (text[i] === ',') i = skipSpace(text, i + 1);
-  }
+  for (const [name, { valueStart, end }] of childrenOf(text, skipSpace(text, 0)))
+    found.set(name, text.slice(valueStart, end));
   return found;
 }
 
-/** Each element of the array that begins at `start`, as text. */
-export function elements(text: string, start = 0): string[] {
-  const found: string[] = [];
-  let i = skipSpace(text, skipSpace(text, start) + 1);
-  while (i < text.length && text[i] !== ']') {
-    const end = endOfValue(text, i);
-    found.push(text.slice(i, end));
-    i = skipSpace(text, end);
-    if (text[i] === ',') i = skipSpace(text, i + 1);
-  }
-  return found;
+/** Each element of an array, as text. */
+export function elements(text: string): string[] {
+  return [...members(text).values()];
 }
 
 /**
@@ -50,7 +35,7 @@ export function pointerFinder(text: string): (pointer: string) => number {
   const known = new Map<number, Map<string, Child>>();
   return (pointer) => {
     const start = skipSpace(text, 0);
-    let found: Child = { start, valueStart: start };
+    let found: Child = { start, valueStart: start, end: text.length };
     for (const part of pointer.split('/').slice(1)) {
       const children = known.get(found.valueStart) ?? childrenOf(text, found.valueStart);
       known.set(found.valueStart, children);
@@ -65,6 +50,7 @@ export function pointerFinder(text: string): (pointer: string) => number {
 interface Child {
   readonly start: number;
   readonly valueStart: number;
+  readonly end: number;
 }
 
 /** The members of an object by name, or the elements of an array by index. */
@@ -77,8 +63,9 @@ function childrenOf(text: string, parent: number): Map<string, Child> {
     const nameEnd = isObject ? endOfString(text, start) : start;
     const valueStart = isObject ? skipSpace(text, skipSpace(text, nameEnd) + 1) : start;
     const name = isObject ? (JSON.parse(text.slice(start, nameEnd)) as string) : String(found.size);
-    found.set(name, { start, valueStart });
-    start = skipSpace(text, endOfValue(text, valueStart));
+    const end = endOfValue(text, valueStart);
+    found.set(name, { start, valueStart, end });
+    start = skipSpace(text, end);
     if (text[start] === ',') start = skipSpace(text, start + 1);
   }
   return found;

@@ -4,6 +4,7 @@ import { Icon, type IconName } from './icons.js';
 interface ButtonProps {
   readonly onClick?: (event: MouseEvent) => void;
   readonly icon?: IconName;
+  /** Default: `quiet` for an icon alone, else `plain`. */
   readonly kind?: 'plain' | 'primary' | 'danger' | 'quiet';
   /** Why nobody can press it now. It stays focusable, so that everybody can learn the reason. */
   readonly blocked?: string | null;
@@ -17,23 +18,14 @@ interface ButtonProps {
 }
 
 export function Button(props: ButtonProps): JSX.Element {
-  const {
-    onClick,
-    icon,
-    kind = 'plain',
-    blocked = null,
-    isBusy = false,
-    title,
-    type = 'button',
-    label,
-    isPressed,
-  } = props;
+  const { onClick, icon, blocked = null, isBusy = false, title, type = 'button', label, isPressed } = props;
+  const { children, kind = children === undefined ? 'quiet' : 'plain' } = props;
   const isOff = blocked !== null || isBusy;
   const hint = blocked ?? title ?? label;
   return (
     <button
       type={type}
-      class={`button ${kind}${props.children === undefined ? ' only-icon' : ''}`}
+      class={`button ${kind}${children === undefined ? ' only-icon' : ''}`}
       aria-disabled={isOff || undefined}
       aria-pressed={isPressed}
       aria-label={label}
@@ -46,7 +38,7 @@ export function Button(props: ButtonProps): JSX.Element {
       }}
     >
       {icon !== undefined && <Icon name={icon} />}
-      {props.children !== undefined && <span>{props.children}</span>}
+      {children !== undefined && <span>{children}</span>}
     </button>
   );
 }

@@ -1,7 +1,7 @@
 import type { ComponentChildren, JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import type { Snippets } from '../code/snippets.js';
-import { CodeBlock } from '../code/code-block.js';
+import { SameAsCode } from '../code/code-block.js';
+import { useSubmit } from '../state/use-submit.js';
 import { Button } from './button.js';
 import { Dialog } from './dialog.js';
 import { Failure } from './states.js';
@@ -22,35 +22,13 @@ interface ConfirmProps {
 /** Says what will happen, and does it only then. Stays open with the reason if it fails. */
 export function Confirm(props: ConfirmProps): JSX.Element {
   const { title, children, action, isDangerous = false, blocked = null, snippets, onConfirm, onClose } = props;
-  const [isBusy, setBusy] = useState(false);
-  const [error, setError] = useState<unknown>(null);
-  const confirm = async (): Promise<void> => {
-    setBusy(true);
-    setError(null);
-    try {
-      await onConfirm();
-      onClose();
-    } catch (thrown) {
-      setError(thrown);
-      setBusy(false);
-    }
-  };
+  const { isBusy, error, onSubmit } = useSubmit(() => onConfirm().then(onClose));
   return (
     <Dialog title={title} onClose={onClose}>
-      <form
-        onSubmit={(event) => {
-          event.preventDefault();
-          void confirm();
-        }}
-      >
+      <form onSubmit={onSubmit}>
         <div class="prose">{children}</div>
         {error !== null && <Failure error={error} isSmall />}
-        {snippets !== undefined && (
-          <details class="same-as-code">
-            <summary>Do this from a terminal or a program</summary>
-            <CodeBlock snippets={snippets} />
-          </details>
-        )}
+        {snippets !== undefined && <SameAsCode snippets={snippets} />}
         <footer class="dialog-actions">
           <Button onClick={onClose}>Cancel</Button>
           <Button type="submit" kind={isDangerous ? 'danger' : 'primary'} isBusy={isBusy} blocked={blocked}>

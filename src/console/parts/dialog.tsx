@@ -34,7 +34,7 @@ export function Dialog({ title, onClose, children, isWide = false }: DialogProps
       <div class="dialog-body">
         <header>
           <h2 id={titleId}>{title}</h2>
-          <Button kind="quiet" icon="close" label="Close" onClick={onClose} />
+          <Button icon="close" label="Close" onClick={onClose} />
         </header>
         {children}
       </div>

@@ -1,10 +1,10 @@
 import type { ComponentChildren, JSX } from 'preact';
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { CodeDialog, type Action } from '../code/code-dialog.js';
+import { useEffect, useMemo } from 'preact/hooks';
+import { CodeButton, type Action } from '../code/code-button.js';
 import { change, place } from '../state/address.js';
 import type { Polled } from '../state/poll.js';
 import { Button } from './button.js';
-import { Icon } from './icons.js';
+import { Search } from './search.js';
 import { shortcuts } from './shortcuts.js';
 import { Empty, Failure, Loading } from './states.js';
 import { count } from './text.js';
@@ -33,42 +33,22 @@ export function EntryList<T>(props: EntryListProps<T>): JSX.Element {
   const { noun, entries, idOf, textOf, render, empty, blocked, onNew, code } = props;
   const { value: all, error, again } = entries;
   const { filter = '' } = place.value;
-  const [isCode, setCode] = useState(false);
-  const input = useRef<HTMLInputElement>(null);
+
   const shown = useMemo(
     () => (all ?? []).filter((entry) => textOf(entry).toLowerCase().includes(filter.toLowerCase())),
     [all, filter],
   );
-  useEffect(
-    () =>
-      shortcuts({ '/': () => input.current?.select(), n: () => blocked === null && onNew(), c: () => setCode(true) }),
-    [blocked],
-  );
-  const setFilter = (text: string): void => change({ filter: text === '' ? undefined : text }, 'replace');
+  useEffect(() => shortcuts({ n: () => blocked === null && onNew() }), [blocked]);
+
   return (
     <section class="card entries" aria-label={`All ${noun}s`}>
       <header class="card-bar">
-        <label class="search">
-          <Icon name="search" />
-          <input
-            ref={input}
-            type="search"
-            placeholder="Filter"
-            aria-label={`Filter the ${noun}s`}
-            aria-keyshortcuts="/"
-            autocomplete="off"
-            autocapitalize="off"
-            spellcheck={false}
-            value={filter}
-            onInput={(event) => setFilter(event.currentTarget.value)}
-            onKeyDown={(event) => {
-              if (event.key !== 'Escape') return;
-              setFilter('');
-              event.currentTarget.blur();
-            }}
-          />
-          <kbd aria-hidden="true">/</kbd>
-        </label>
+        <Search
+          label={`Filter the ${noun}s`}
+          placeholder="Filter"
+          value={filter}
+          onSearch={(text) => change({ filter: text }, 'replace')}
+        />
         <span class="count" role="status">
           {all !== null && `${filter === '' ? '' : `${shown.length} of `}${count(all.length, noun)}`}
         </span>
@@ -76,12 +56,7 @@ export function EntryList<T>(props: EntryListProps<T>): JSX.Element {
           <Button kind="primary" icon="plus" title={`New ${noun} (n)`} blocked={blocked} onClick={onNew}>
             New {noun}
           </Button>
-          <Button
-            kind="quiet"
-            icon="code"
-            label="Copy as curl, TypeScript or command (c)"
-            onClick={() => setCode(true)}
-          />
+          <CodeButton actions={code} />
         </div>
       </header>
       {error !== null && <Failure error={error} onRetry={again} isSmall={all !== null} />}
@@ -104,7 +79,6 @@ export function EntryList<T>(props: EntryListProps<T>): JSX.Element {
           )}
         />
       )}
-      {isCode && <CodeDialog actions={code()} onClose={() => setCode(false)} />}
     </section>
   );
 }

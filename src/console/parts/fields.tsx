@@ -2,7 +2,7 @@ import type { ComponentChildren, JSX } from 'preact';
 import { useId } from 'preact/hooks';
 
 interface FieldProps {
-  readonly label: string;
+  readonly label: ComponentChildren;
   readonly value: string;
   readonly onInput: (value: string) => void;
   readonly type?: 'text' | 'password';
@@ -82,6 +82,19 @@ export function Select<T extends string>(props: SelectProps<T>): JSX.Element {
       <span>{label}</span>
       {select}
     </label>
+  );
+}
+
+/** A choice among a few options, all of which are in sight. */
+export function Segments<T extends string>({ label, value, options, onChange }: SelectProps<T>): JSX.Element {
+  return (
+    <div class="segments" role="group" aria-label={label}>
+      {Object.entries<string>(options).map(([name, text]) => (
+        <button key={name} type="button" aria-pressed={name === value} onClick={() => onChange(name as T)}>
+          {text}
+        </button>
+      ))}
+    </div>
   );
 }
 

@@ -10,7 +10,6 @@ const PATHS = {
   copy: 'M5.5 5.5v-3h8v8h-3M2.5 5.5h8v8h-8z',
   check: 'M3 8.5 6.5 12 13 4.5',
   trash: 'M2.5 4.5h11M6 4.5v-2h4v2M4 4.5l.7 9h6.6l.7-9M6.7 7v4M9.3 7v4',
-  clock: 'M8 14A6 6 0 1 0 8 2a6 6 0 0 0 0 12zM8 4.8V8l2.3 1.6',
   previous: 'M11.5 3.5 6 8l5.5 4.5zM4 3.5v9',
   next: 'M4.5 3.5 10 8l-5.5 4.5zM12 3.5v9',
   restore: 'M2.5 3v3.5H6M2.9 6.3A5.5 5.5 0 1 1 2.6 9.5',
@@ -25,13 +24,11 @@ const PATHS = {
   refresh: 'M13.5 3v3.5H10M13.1 6.3A5.5 5.5 0 1 0 13.4 9.5',
   pause: 'M5.5 3.5v9M10.5 3.5v9',
   play: 'M5 3.2v9.6L12.5 8z',
-  more: 'M3 8h.1M8 8h.1M13 8h.1',
   back: 'M13 8H3M7 4 3 8l4 4',
   key: 'M5.2 11.5a2.7 2.7 0 1 0 0-5.4 2.7 2.7 0 0 0 0 5.4zM7.6 7.8 13.5 4M11 5.7l1.4 2.1',
   save: 'M8 2.5v7.5M4.8 7 8 10.2 11.2 7M2.5 13.5h11',
   upload: 'M8 10.2V2.7M4.8 5.7 8 2.5l3.2 3.2M2.5 13.5h11',
   home: 'M2.5 7.5 8 2.8l5.5 4.7M4 6.5v7h8v-7',
-  server: 'M2.5 3h11v4h-11zM2.5 9h11v4h-11zM5 5h.1M5 11h.1',
 } as const;
 
 export type IconName = keyof typeof PATHS;

@@ -89,6 +89,11 @@ export function Failure({ error, onRetry, isSmall = false }: FailureProps): JSX.
   );
 }
 
+/** Stands in for something that is not loaded: because it is under way, or because of `error`. */
+export function Pending({ what, ...failure }: FailureProps & { readonly what: string }): JSX.Element {
+  return failure.error === null ? <Loading what={what} /> : <Failure {...failure} />;
+}
+
 export function describedError(error: unknown): { code: string; title: string; text: string } {
   if (!(error instanceof ApiError)) {
     return {

@@ -52,7 +52,7 @@ export function Toasts(): JSX.Element {
               {action.label}
             </Button>
           )}
-          <Button kind="quiet" icon="close" label="Dismiss" onClick={() => remove(id)} />
+          <Button icon="close" label="Dismiss" onClick={() => remove(id)} />
         </div>
       ))}
     </div>

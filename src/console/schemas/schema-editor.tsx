@@ -10,8 +10,8 @@ import {
   typesCommand,
 } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
-import { CodeDialog, type Action } from '../code/code-dialog.js';
-import { Diff } from '../json/diff.js';
+import { CodeButton, type Action } from '../code/code-button.js';
+import { Conflict } from '../json/conflict.js';
 import { Editor } from '../json/editor.js';
 import { syntaxProblem } from '../json/syntax.js';
 import { indented } from '../json/text.js';
@@ -64,7 +64,7 @@ function edit(prefix: string, text: string): void {
 }
 
 export function SchemaEditor({ prefix }: { readonly prefix: string }): JSX.Element {
-  const [dialog, setDialog] = useState<'save' | 'delete' | 'code' | SchemaMode | null>(null);
+  const [dialog, setDialog] = useState<'save' | 'delete' | SchemaMode | null>(null);
   const blocked = useBlocked('admin');
   const text = useComputed(() => drafts.value.get(prefix)?.text ?? shownText(storedSchema(prefix)));
   const stored = storedSchema(prefix);
@@ -80,15 +80,7 @@ export function SchemaEditor({ prefix }: { readonly prefix: string }): JSX.Eleme
   const otherMode = stored?.mode === 'warn' ? 'enforce' : 'warn';
   const close = (): void => setDialog(null);
   const discard = (): void => setDraft(prefix, null);
-  useEffect(
-    () =>
-      shortcuts({
-        'mod+s': () => setDialog('save'),
-        c: () => setDialog('code'),
-        Escape: () => go({ view: 'schemas' }),
-      }),
-    [],
-  );
+  useEffect(() => shortcuts({ 'mod+s': () => setDialog('save'), Escape: () => go({ view: 'schemas' }) }), []);
   return (
     <>
       <header class="page-head">
@@ -112,44 +104,21 @@ export function SchemaEditor({ prefix }: { readonly prefix: string }): JSX.Eleme
             Save
           </Button>
           {stored !== undefined && (
-            <Button
-              kind="quiet"
-              icon="trash"
-              label="Delete this schema"
-              blocked={blocked}
-              onClick={() => setDialog('delete')}
-            />
+            <Button icon="trash" label="Delete this schema" blocked={blocked} onClick={() => setDialog('delete')} />
           )}
-          <Button
-            kind="quiet"
-            icon="code"
-            label="Copy as curl, TypeScript or command (c)"
-            onClick={() => setDialog('code')}
-          />
+          <CodeButton actions={() => actionsOf(prefix, problem === null ? text.value : null, stored)} />
         </div>
       </header>
       {schemasError.value !== null && <Failure error={schemasError.value} isSmall />}
       {isConflict && (
-        <div class="conflict card" role="alert">
-          <div class="conflict-head">
-            <p>
-              <strong>Somebody has {stored === undefined ? 'deleted' : 'changed'} this schema</strong> while you edited
-              it. Nothing is overwritten.
-            </p>
-            <div class="actions">
-              <Button onClick={discard}>Take theirs</Button>
-              <Button kind="primary" onClick={() => setDraft(prefix, { ...draft, base: stored })}>
-                Keep mine
-              </Button>
-            </div>
-          </div>
-          <Diff
-            before={stored?.text ?? null}
-            after={draft.text}
-            isJson={problem === null}
-            label="From their schema to yours"
-          />
-        </div>
+        <Conflict
+          noun="schema"
+          theirs={stored ?? null}
+          mine={draft.text}
+          isJson={problem === null}
+          onDiscard={discard}
+          onKeep={() => setDraft(prefix, { ...draft, base: stored })}
+        />
       )}
       <div class="card schema-text">
         <Editor
@@ -192,9 +161,6 @@ export function SchemaEditor({ prefix }: { readonly prefix: string }): JSX.Eleme
       )}
       {dialog === 'delete' && stored !== undefined && (
         <DeleteSchemaDialog schema={stored} blocked={blocked} onDeleted={discard} onClose={close} />
-      )}
-      {dialog === 'code' && (
-        <CodeDialog actions={actionsOf(prefix, problem === null ? text.value : null, stored)} onClose={close} />
       )}
     </>
   );

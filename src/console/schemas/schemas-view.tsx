@@ -5,7 +5,8 @@ import { compact } from '../json/text.js';
 import { Confirm } from '../parts/confirm.js';
 import { Entry, EntryList } from '../parts/entry-list.js';
 import { Field } from '../parts/fields.js';
-import { Empty, Failure, Loading } from '../parts/states.js';
+import { PageHead } from '../parts/page-head.js';
+import { Empty, Pending } from '../parts/states.js';
 import { visible } from '../parts/text.js';
 import { addressOf, go, place } from '../state/address.js';
 import { useBlocked } from '../state/session.js';
@@ -25,10 +26,8 @@ export function SchemasView(): JSX.Element {
         <SchemaList />
       ) : currentSchemas.value !== null ? (
         <SchemaEditor key={name} prefix={name} />
-      ) : error === null ? (
-        <Loading what="the schema" />
       ) : (
-        <Failure error={error} onRetry={() => void readSchemasAgain()} />
+        <Pending what="the schema" error={error} onRetry={() => void readSchemasAgain()} />
       )}
     </main>
   );
@@ -39,14 +38,10 @@ function SchemaList(): JSX.Element {
   const blocked = useBlocked('admin');
   return (
     <>
-      <header class="page-head">
-        <div class="health">
-          <div>
-            <h1>Schemas</h1>
-            <p>A JSON Schema checks each value that is written under its prefix. The longest prefix counts.</p>
-          </div>
-        </div>
-      </header>
+      <PageHead
+        title="Schemas"
+        text="A JSON Schema checks each value that is written under its prefix. The longest prefix counts."
+      />
       <EntryList
         noun="schema"
         entries={{ value: currentSchemas.value, error: schemasError.value, again: () => void readSchemasAgain() }}

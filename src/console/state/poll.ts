@@ -1,39 +1,80 @@
-import { useCallback, useEffect, useState } from 'preact/hooks';
+import { signal } from '@preact/signals';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 
-export interface Polled<T> {
-  /** The last answer; it stays when a later request fails. */
+type Read<T> = (signal: AbortSignal) => Promise<T>;
+
+export interface Loaded<T> {
+  /** The last response, or null before the first one. */
   readonly value: T | null;
   readonly error: unknown;
+}
+
+export interface Polled<T> extends Loaded<T> {
   readonly again: () => void;
 }
 
-/** Asks again and again while the page is visible. */
-export function usePolled<T>(read: (signal: AbortSignal) => Promise<T>, everyMs: number): Polled<T> {
-  const [value, setValue] = useState<T | null>(null);
-  const [error, setError] = useState<unknown>(null);
-  const [attempt, setAttempt] = useState(0);
-  useEffect(() => {
-    const stopped = new AbortController();
-    let timer = 0;
-    const ask = async (): Promise<void> => {
-      if (!document.hidden) {
-        try {
-          const answer = await read(stopped.signal);
-          if (stopped.signal.aborted) return;
-          setValue(answer);
-          setError(null);
-        } catch (thrown) {
-          if (stopped.signal.aborted) return;
-          setError(thrown);
-        }
-      }
-      timer = setTimeout(() => void ask(), everyMs);
-    };
-    void ask();
+/**
+ * Polls while somebody follows and the page is visible. The value stays when a later request fails.
+ * `pauseMs` gets the error of the last request, and returns null to end the polling.
+ */
+export function poller<T>(read: Read<T>, pauseMs: (error: unknown) => number | null) {
+  const value = signal<T | null>(null);
+  const error = signal<unknown>(null);
+  let current = new AbortController();
+  let timer = 0;
+  let isFollowed = false;
+  const cancel = (): void => {
+    current.abort();
+    clearTimeout(timer);
+  };
+  const later = (): void => {
+    const delayMs = isFollowed ? pauseMs(error.peek()) : null;
+    if (delayMs !== null) timer = setTimeout(() => (document.hidden ? later() : void refresh()), delayMs);
+  };
+  const refresh = async (): Promise<void> => {
+    cancel();
+    const { signal: stopped } = (current = new AbortController());
+    const result = await settled(read(stopped));
+    if (stopped.aborted) return;
+    value.value = result.value ?? value.peek();
+    error.value = result.error;
+    later();
+  };
+  const follow = (): (() => void) => {
+    isFollowed = true;
+    void refresh();
     return () => {
-      stopped.abort();
-      clearTimeout(timer);
+      isFollowed = false;
+      cancel();
     };
-  }, [read, everyMs, attempt]);
-  return { value, error, again: useCallback(() => setAttempt((last) => last + 1), []) };
+  };
+  return { value, error, refresh, follow };
+}
+
+export function usePolled<T>(read: Read<T>, everyMs: number): Polled<T> {
+  const { value, error, refresh, follow } = useMemo(() => poller(read, () => everyMs), [read, everyMs]);
+  useEffect(follow, [follow]);
+  return { value: value.value, error: error.value, again: () => void refresh() };
+}
+
+const NOT_LOADED = { value: null, error: null };
+
+/** Reads once, and again when one of `inputs` changes. A null `read` reads nothing. */
+export function useLoaded<T>(read: Read<T> | null, inputs: readonly unknown[]): Loaded<T> {
+  const [loaded, setLoaded] = useState<Loaded<T>>(NOT_LOADED);
+  useEffect(() => {
+    setLoaded(NOT_LOADED);
+    if (read === null) return;
+    const stopped = new AbortController();
+    void settled(read(stopped.signal)).then((result) => stopped.signal.aborted || setLoaded(result));
+    return () => stopped.abort();
+  }, inputs);
+  return loaded;
+}
+
+function settled<T>(request: Promise<T>): Promise<Loaded<T>> {
+  return request.then(
+    (value) => ({ value, error: null }),
+    (error: unknown) => ({ value: null, error }),
+  );
 }

@@ -1,6 +1,6 @@
 import { computed, signal } from '@preact/signals';
-import { useEffect, useState } from 'preact/hooks';
 import { ApiError, isLoginNeeded, query, requestJson } from '../api/request.js';
+import { useLoaded } from './poll.js';
 import { settings } from './settings.js';
 
 interface Session {
@@ -105,20 +105,9 @@ export function useMissingRight(right: Right, target: Target = {}): string | nul
 
 /** Asks the node, if there is a user and a right. */
 function useRefusal(user: string | null, right: Right | null, { key, prefix }: Target): string | null {
-  const [reason, setReason] = useState<string | null>(null);
-  useEffect(() => {
-    setReason(null);
-    if (user === null || right === null) return;
-    const stopped = new AbortController();
-    requestJson<{ allowed: boolean }>('GET', `/api/v1/auth/can-i${query({ right, key, prefix })}`, {
-      signal: stopped.signal,
-    }).then(
-      ({ allowed }) => setReason(allowed ? null : `${user} lacks the right "${right}" here`),
-      () => {
-        // Then the node refuses the action itself, with its reason.
-      },
-    );
-    return () => stopped.abort();
-  }, [user, right, key, prefix]);
-  return reason;
+  const path = `/api/v1/auth/can-i${query({ right, key, prefix })}`;
+  const read = (stopped: AbortSignal): Promise<{ allowed: boolean }> => requestJson('GET', path, { signal: stopped });
+  // If this request fails, the node refuses the action itself, with its reason.
+  const { value } = useLoaded(user === null || right === null ? null : read, [user, path]);
+  return value?.allowed === false ? `${user} lacks the right "${right}" here` : null;
 }

@@ -1,5 +1,4 @@
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
 import { timeOf } from '../api/instants.js';
 import { countKeys } from '../api/keys.js';
 import { query } from '../api/request.js';
@@ -7,6 +6,7 @@ import { exportSnippets } from '../code/snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { Failure } from '../parts/states.js';
 import { clockTime, count } from '../parts/text.js';
+import { useLoaded } from '../state/poll.js';
 
 interface ExportDialogProps {
   readonly prefix: string;
@@ -18,14 +18,8 @@ const LONGEST_NAME = 80;
 
 /** The browser downloads the keys by itself, so none of them passes through the page. */
 export function ExportDialog({ prefix, at, onClose }: ExportDialogProps): JSX.Element {
-  const [number, setNumber] = useState<number | null>(null);
-  const [error, setError] = useState<unknown>(null);
   // A download that is refused does not tell the page why. The count is refused for the same reasons.
-  useEffect(() => {
-    const stopped = new AbortController();
-    countKeys(prefix, at, stopped.signal).then(setNumber, setError);
-    return () => stopped.abort();
-  }, [prefix, at]);
+  const { value: number, error } = useLoaded((signal) => countKeys(prefix, at, signal), [prefix, at]);
   const name = fileName(prefix);
   const download = async (): Promise<void> => {
     const link = document.createElement('a');

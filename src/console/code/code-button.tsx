@@ -1,0 +1,32 @@
+import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { Button } from '../parts/button.js';
+import { Dialog } from '../parts/dialog.js';
+import { shortcuts } from '../parts/shortcuts.js';
+import { settings } from '../state/settings.js';
+import { Code, LanguageSwitch } from './code-block.js';
+import type { Snippets } from './snippets.js';
+
+export type Action = readonly [title: string, snippets: Snippets];
+
+/** The button, and the key `c`, that show every action of a view as code to copy. */
+export function CodeButton({ actions }: { readonly actions: () => readonly Action[] }): JSX.Element {
+  const [isOpen, setOpen] = useState(false);
+  useEffect(() => shortcuts({ c: () => setOpen(true) }), []);
+  return (
+    <>
+      <Button icon="code" label="Copy as curl, TypeScript or command (c)" onClick={() => setOpen(true)} />
+      {isOpen && (
+        <Dialog title="Do it from code" onClose={() => setOpen(false)} isWide>
+          <LanguageSwitch />
+          {actions().map(([title, snippets]) => (
+            <section key={title} class="code-action">
+              <h3>{title}</h3>
+              <Code text={snippets[settings.language.value]} label={`Copy: ${title}`} />
+            </section>
+          ))}
+        </Dialog>
+      )}
+    </>
+  );
+}

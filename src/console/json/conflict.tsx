@@ -1,0 +1,36 @@
+import type { JSX } from 'preact';
+import { Button } from '../parts/button.js';
+import { Diff } from './diff.js';
+
+interface ConflictProps {
+  readonly noun: 'key' | 'schema';
+  /** What is stored now. Null: it was deleted. */
+  readonly theirs: { readonly text: string | null } | null;
+  readonly mine: string | null;
+  readonly isJson: boolean;
+  readonly onDiscard: () => void;
+  readonly onKeep: () => void;
+}
+
+/** The page shows this instead of overwriting what somebody else has written. */
+export function Conflict({ noun, theirs, mine, isJson, onDiscard, onKeep }: ConflictProps): JSX.Element {
+  const isKey = noun === 'key';
+  const label = `From their ${isKey ? 'value' : noun} to yours`;
+  return (
+    <div class={isKey ? 'conflict' : 'conflict card'} role="alert">
+      <div class="conflict-head">
+        <p>
+          <strong>{`Somebody has ${theirs === null ? 'deleted' : 'changed'} this ${noun}`}</strong> while you edited it.
+          Nothing is overwritten.
+        </p>
+        <div class="actions">
+          <Button onClick={onDiscard}>{theirs === null && isKey ? 'Drop my text' : 'Take theirs'}</Button>
+          <Button kind="primary" onClick={onKeep}>
+            Keep mine
+          </Button>
+        </div>
+      </div>
+      <Diff before={theirs?.text ?? null} after={mine} isJson={isJson} label={label} />
+    </div>
+  );
+}
