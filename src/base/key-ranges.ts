@@ -53,3 +53,20 @@ export function covers(ranges: readonly KeyRange[], key: Uint8Array): boolean {
   }
   return false;
 }
+
+/** The least key above `key`. */
+export function keyBehind(key: Uint8Array): Uint8Array {
+  const behind = new Uint8Array(key.length + 1);
+  behind.set(key);
+  return behind;
+}
+
+/** The least key above all keys with the prefix, or null if there is none. */
+export function successorOfPrefix(prefix: Uint8Array): Uint8Array | null {
+  let length = prefix.length;
+  while (length > 0 && prefix[length - 1] === 0xff) length--;
+  if (length === 0) return null;
+  const successor = copyBytes(prefix, 0, length);
+  successor[length - 1]!++;
+  return successor;
+}

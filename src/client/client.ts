@@ -1,15 +1,11 @@
-import { setMaxListeners } from 'node:events';
-import { GroupedKeys } from '../base/key-groups.js';
-import { ALL_KEYS, covers, disjoint } from '../base/key-ranges.js';
-import { nameKey } from '../base/chosen-names.js';
 import { requestFrameBytes, writeGetFrame, writePutFrame, type WriteName } from '../codec/client-hot-codec.js';
-import { encodeRequestFrame, errorFromWire, wire, type ResponseFields } from '../codec/client-protocol.js';
+import { encodeRequestFrame, wire, type ResponseFields } from '../codec/client-protocol.js';
+import { sendBatch } from './batch.js';
+import { Calls, NO_OPTIONS, closedError } from './calls.js';
 import { OPTIONS, checkMembers, type RuleSet } from './check-options.js';
-import { ClientError, UnavailableError, asUncertain, atCaller, clientError, invalid, withNameOf } from './errors.js';
+import { atCaller, withNameOf } from './errors.js';
 import {
   BYTES_TYPE,
-  NO_BYTES,
-  batchFields,
   binaryOf,
   bytesOf,
   conditionFields,
@@ -19,16 +15,13 @@ import {
   namedItem,
   parsed,
   patchFields,
-  rangeItem,
   rawEntry,
   wanted,
   wireType,
-  type BatchFields,
 } from './fields.js';
 import { found } from './found.js';
 import { jsonBytes } from './json-value.js';
 import { pagedVersions, parsedVersion } from './key-versions.js';
-import { Leaders } from './leaders.js';
 import type { LockCalls } from './locks/lock-calls.js';
 import { Locks } from './locks/locks.js';
 import type {
@@ -56,9 +49,8 @@ import type {
   WriteOptions,
 } from './options.js';
 import type { ClientPorts } from './client-ports.js';
-import { type Channels, EndpointPool } from './pool.js';
 import { deleteRange } from './range-deletion.js';
-import { type RangePart, type RangeRequest, rangePages, withinPrefix } from './range.js';
+import { listEntries, pagesOf, rangeItems } from './range-items.js';
 import type {
   BatchResult,
   Entry,
@@ -77,22 +69,15 @@ import type {
   TxnResult,
   WatchEvent,
 } from './results.js';
+import { readRights } from './rights.js';
 import { runTransaction } from './run-transaction.js';
-import { TOLERANCES, tolerated, type Tolerance } from './tolerated-options.js';
+import { TOLERANCES } from './tolerated-options.js';
 import type { ReadEntries, TransactionChanges } from './transaction-attempt.js';
 import { TransactionLines } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
-import { firstKeyOf, isReading, parsedAnswer, txnAnswer, txnFields, type TxnFields } from './txn.js';
-import { type CallLimits, UnaryCall, type UnaryRequest } from './unary-call.js';
-import { warnOnce } from './warnings.js';
+import { parsedAnswer, sendTxn, txnFields } from './txn.js';
 import { parsedEvent, watchEvents } from './watch.js';
 import { watchedRanges } from './watched-ranges.js';
-import { SessionSlots } from './write-names.js';
-
-/** The deadline is longer than a node's --request-timeout (10 s), so that its answer arrives. */
-const DEFAULT_DEADLINE_MS = 15_000;
-const NO_OPTIONS = {};
-const ALL_RIGHTS: Rights = { write: [ALL_KEYS], isAdmin: true };
 
 /**
  * A client of the binary protocol. It pipelines calls over one connection to each node, and
@@ -102,48 +87,14 @@ const ALL_RIGHTS: Rights = { write: [ALL_KEYS], isAdmin: true };
  * arguments do so too.
  */
 export class BinaryClient {
-  readonly #pool: EndpointPool;
-  readonly #leaders: Leaders | null;
-  readonly #ports: ClientPorts;
-  readonly #limits: { readonly deadlineMs: number; readonly maxAttempts: number };
-  readonly #isStrict: boolean;
-  readonly #names: SessionSlots;
+  readonly #calls: Calls;
   readonly #locks: Locks;
   readonly #transactionLines = new TransactionLines();
-  readonly #underWay = new Set<Promise<unknown>>();
-  #closed = false;
   #disconnected: Promise<void> | null = null;
 
   constructor(options: ClientOptions<Token>, ports: ClientPorts) {
-    const {
-      deadlineMs = DEFAULT_DEADLINE_MS,
-      connectTimeoutMs = 5000,
-      silenceMs = 2000,
-      backoffMs = 50,
-      maxBackoffMs = 2000,
-    } = options;
-    this.#isStrict = options.strict === true;
-    this.#limits = { deadlineMs, maxAttempts: options.maxAttempts ?? Number.POSITIVE_INFINITY };
-    this.#ports = ports;
-    this.#names = new SessionSlots(ports.random);
-    // A caller in JavaScript may omit the endpoints.
-    const endpoints = (options.endpoints ?? []).map(parseEndpoint);
-    if (endpoints.length === 0) {
-      throw invalid('invalid_request', 'options.endpoints: expected at least one "host:port", found none');
-    }
-    const pool = {
-      endpoints,
-      token: options.token,
-      clientName: options.clientName ?? 'cairn-kv',
-      connectTimeoutMs,
-      silenceMs,
-      backoffMs,
-      maxBackoffMs,
-      isOnly: false,
-    };
-    this.#pool = new EndpointPool({ ...pool, isOnly: endpoints.length === 1 }, ports);
+    this.#calls = new Calls(options, ports);
     this.#locks = new Locks(this.#lockCalls(), ports);
-    this.#leaders = options.routing === false ? null : new Leaders(pool, ports, this.#pool);
   }
 
   /**
@@ -161,13 +112,13 @@ export class BinaryClient {
   }
 
   #get(key: Key, given: ReadOptions): Promise<RawEntry | null> {
-    const keyBytes = bytesOf(key, 'key', this.#isStrict);
-    const options = this.#tolerated(given, TOLERANCES.read);
+    const keyBytes = bytesOf(key, 'key', this.#calls.isStrict);
+    const options = this.#calls.tolerated(given, TOLERANCES.read);
     const read = readFields(options);
     const isPlain = read.at === 0 && options.consistency !== 'stale';
     // A stale read needs no leader: the connected node answers it.
-    const way = options.consistency === 'stale' ? this.#pool : this.#wayTo(keyBytes);
-    return this.#call(options, way, {
+    const way = options.consistency === 'stale' ? this.#calls.pool : this.#calls.wayTo(keyBytes);
+    return this.#calls.unary(options, way, {
       isRead: true,
       encode: (id) => (isPlain ? encodeGet(id, keyBytes) : encodeRequestFrame({ id, get: { key: keyBytes, ...read } })),
       decode: (response) => rawEntry(wanted(response.get, response)),
@@ -176,8 +127,8 @@ export class BinaryClient {
 
   /** Reads many keys at one instant. The result has their order, and null for an absent key. */
   async getMany<T = unknown>(keys: readonly Key[], options: ReadOptions = NO_OPTIONS): Promise<(Entry<T> | null)[]> {
-    options = this.#tolerated(options, TOLERANCES.read);
-    const keyBytes = listOf(keys, 'keys').map((key, i) => bytesOf(key, `keys[${i}]`, this.#isStrict));
+    options = this.#calls.tolerated(options, TOLERANCES.read);
+    const keyBytes = listOf(keys, 'keys').map((key, i) => bytesOf(key, `keys[${i}]`, this.#calls.isStrict));
     const { entries } = await this.#readMany(keyBytes, options);
     return entries.map((raw) => (raw === null ? null : parsed<T>(raw)));
   }
@@ -187,7 +138,7 @@ export class BinaryClient {
     { everywhere = false, ...options }: ReadOptions & { everywhere?: boolean },
   ): Promise<ReadEntries> {
     const multiGet = { keys: [...keys], ...readFields(options), everywhere };
-    return this.#call(options, this.#pool, {
+    return this.#calls.unary(options, this.#calls.pool, {
       isRead: true,
       encode: (id) => encodeRequestFrame({ id, multiGet }),
       decode: (response) => {
@@ -205,18 +156,18 @@ export class BinaryClient {
    * NaN, a Map, undefined in an array.
    */
   async put(key: Key, value: unknown, options: PutOptions = NO_OPTIONS): Promise<{ revision: number }> {
-    const keyBytes = bytesOf(key, 'key', this.#isStrict);
-    options = this.#tolerated(options, TOLERANCES.put);
+    const keyBytes = bytesOf(key, 'key', this.#calls.isStrict);
+    options = this.#calls.tolerated(options, TOLERANCES.put);
     const bytes = binaryOf(value);
     return bytes === null
-      ? this.#put(keyBytes, jsonBytes(value, 'value', this.#isStrict), '', options)
+      ? this.#put(keyBytes, jsonBytes(value, 'value', this.#calls.isStrict), '', options)
       : this.#put(keyBytes, bytes, BYTES_TYPE, options);
   }
 
   /** Stores bytes with a content type. */
   async putRaw(key: Key, bytes: Uint8Array, options: PutRawOptions = NO_OPTIONS): Promise<{ revision: number }> {
-    const keyBytes = bytesOf(key, 'key', this.#isStrict);
-    options = this.#tolerated(options, TOLERANCES.putRaw);
+    const keyBytes = bytesOf(key, 'key', this.#calls.isStrict);
+    options = this.#calls.tolerated(options, TOLERANCES.putRaw);
     return this.#put(keyBytes, givenBytes(bytes, 'bytes'), wireType(options.contentType ?? BYTES_TYPE), options);
   }
 
@@ -231,7 +182,7 @@ export class BinaryClient {
     checkOptions(options, OPTIONS.patch);
     const change = patchFields(patch, options.ttlSeconds, 'patch');
     const fields = { key: keyBytes, ...change, ...conditionFields(options) };
-    return this.#call(options, this.#wayTo(keyBytes), {
+    return this.#calls.unary(options, this.#calls.wayTo(keyBytes), {
       isRead: false,
       encode: (id, session) => encodeRequestFrame({ id, patch: fields, session }),
       decode: (response) => ({ revision: wanted(response.put, response).revision ?? 0 }),
@@ -253,9 +204,9 @@ export class BinaryClient {
 
   /** `deleted` says whether there was a value. */
   async delete(key: Key, options: WriteOptions = NO_OPTIONS): Promise<{ deleted: boolean; revision: number }> {
-    options = this.#tolerated(options, TOLERANCES.delete);
-    const fields = { key: bytesOf(key, 'key', this.#isStrict), ...conditionFields(options) };
-    return this.#call(options, this.#wayTo(fields.key), {
+    options = this.#calls.tolerated(options, TOLERANCES.delete);
+    const fields = { key: bytesOf(key, 'key', this.#calls.isStrict), ...conditionFields(options) };
+    return this.#calls.unary(options, this.#calls.wayTo(fields.key), {
       isRead: false,
       encode: (id, session) => encodeRequestFrame({ id, delete: fields, session }),
       decode: (response) => {
@@ -272,86 +223,7 @@ export class BinaryClient {
    * user may not write.
    */
   async batch(operations: readonly BatchOperation[], options: BatchOptions = NO_OPTIONS): Promise<BatchResult[]> {
-    options = this.#tolerated(options, TOLERANCES.batch);
-    // An atomic batch is a transaction.
-    const isStrict = this.#isStrict || options.atomic === true;
-    const fields = listOf(operations, 'operations').map((operation, i) =>
-      batchFields(operation, `operations[${i}]`, isStrict),
-    );
-    const keys = fields.map(({ put, delete: deleted }) => (put ?? deleted)?.key ?? NO_BYTES);
-    reportDuplicate(keys, isStrict);
-    if (options.atomic === true && fields.length > 0) return this.#atomicBatch(fields, options);
-    const parts = new Map<Channels, number[]>();
-    for (const [i, key] of keys.entries()) {
-      const way = this.#wayTo(key);
-      const positions = parts.get(way);
-      if (positions === undefined) parts.set(way, [i]);
-      else positions.push(i);
-    }
-    if (parts.size <= 1 || this.#closed)
-      return this.#batchPart(fields, options, parts.keys().next().value ?? this.#pool);
-    return this.#whileUnderWay(this.#splitBatch(fields, keys, parts, options));
-  }
-
-  /** Sends each leader its part. `parts`: the positions of their operations. */
-  async #splitBatch(
-    fields: readonly BatchFields[],
-    keys: readonly Uint8Array[],
-    parts: ReadonlyMap<Channels, readonly number[]>,
-    given: CallOptions,
-  ): Promise<BatchResult[]> {
-    let options = given;
-    const asked = [...parts.keys()].find(({ ready }) => ready !== null) ?? this.#pool;
-    if (mayHaveUser(asked)) {
-      const { clock } = this.#ports;
-      const dueMs = clock.monotonicMs() + this.#limitsOf(given).deadlineMs;
-      const { write } = await this.#rights(given, asked);
-      options = { ...given, deadlineMs: Math.max(1, Math.round(dueMs - clock.monotonicMs())) };
-      // One node refuses the whole batch. Of several, the others would write their parts.
-      if (!keys.every((key) => covers(write, key))) return this.#batchPart(fields, options, asked, true);
-    }
-    const results: BatchResult[] = [];
-    await Promise.all(
-      Array.from(parts, async ([way, positions]) => {
-        const part = positions.map((i) => fields[i]!);
-        // Other parts may have succeeded, so the results tell which part has failed.
-        const answers = await this.#batchPart(part, options, way, true).catch((error: unknown): BatchResult[] => {
-          if (!(error instanceof ClientError)) throw error;
-          return positions.map(() => ({ error }));
-        });
-        positions.forEach((position, i) => (results[position] = answers[i]!));
-      }),
-    );
-    return results;
-  }
-
-  async #atomicBatch(success: BatchFields[], options: CallOptions): Promise<BatchResult[]> {
-    try {
-      const { results } = await this.#txn({ success }, options);
-      return results.map((result) => ({ revision: 0, deleted: false, ...result }));
-    } catch (error) {
-      throw withNameOf(error, (position) => `operations[${position}]`);
-    }
-  }
-
-  #batchPart(
-    operations: readonly BatchFields[],
-    options: CallOptions,
-    way: Channels,
-    goesOn = false,
-  ): Promise<BatchResult[]> {
-    const batch = { operations: [...operations] };
-    const request: UnaryRequest<BatchResult[]> = {
-      isRead: false,
-      encode: (id, session) => encodeRequestFrame({ id, batch, session }),
-      decode: (response, isUncertain) =>
-        (wanted(response.batch, response).results ?? []).map(({ error: fields, revision, deleted }) => {
-          if (!fields) return { revision: revision ?? 0, deleted: deleted ?? false };
-          const error = clientError(errorFromWire(fields));
-          return { error: isUncertain ? asUncertain(error) : error };
-        }),
-    };
-    return this.#call(options, way, request, goesOn);
+    return sendBatch(this.#calls, operations, options);
   }
 
   /**
@@ -368,13 +240,14 @@ export class BinaryClient {
   ): Promise<T> {
     checkOptions(options, OPTIONS.transaction);
     if (typeof work !== 'function') throw new TypeError(`work: expected a function, found ${found(work)}`);
-    const limits = { ...this.#limitsOf(options), maxAttempts: options.maxAttempts };
+    const limits = { ...this.#calls.limitsOf(options), maxAttempts: options.maxAttempts };
     const calls = {
       read: this.#readMany.bind(this),
-      range: (range: RangeOptions, onInstant: (revision: number) => void) => this.#items(range, false, onInstant),
+      range: (range: RangeOptions, onTimestamp: (revision: number) => void) =>
+        rangeItems(this.#calls, range, false, onTimestamp),
       commit: this.#commit.bind(this),
     };
-    return runTransaction(work, limits, calls, this.#transactionLines, this.#ports);
+    return runTransaction(work, limits, calls, this.#transactionLines, this.#calls.ports);
   }
 
   async #commit({ reads, writes }: TransactionChanges, options: CallOptions): Promise<boolean> {
@@ -399,16 +272,7 @@ export class BinaryClient {
   /** As `txn`, with the stored bytes. */
   async txnRaw(request: TxnRequest, options: CallOptions = NO_OPTIONS): Promise<TxnAnswer<RawTxnResult>> {
     checkOptions(options, OPTIONS.call);
-    return this.#txn(txnFields(request), options);
-  }
-
-  #txn(txn: TxnFields, options: CallOptions, isOfLock = false): Promise<TxnAnswer<RawTxnResult>> {
-    const request = {
-      isRead: isReading(txn),
-      encode: (id: number, session: WriteName | null) => encodeRequestFrame({ id, txn, session }),
-      decode: (response: ResponseFields) => txnAnswer(txn, wanted(response.txn, response)),
-    };
-    return this.#call(options, this.#wayTo(firstKeyOf(txn)), request, isOfLock);
+    return sendTxn(this.#calls, txnFields(request), options);
   }
 
   /**
@@ -416,19 +280,19 @@ export class BinaryClient {
    * ends the range.
    */
   async *range<T = unknown>(options: RangeOptions = NO_OPTIONS): AsyncGenerator<RangeItem<T>, void, undefined> {
-    for await (const item of this.#items(options, false)) yield namedItem<T>(item);
+    for await (const item of rangeItems(this.#calls, options, false)) yield namedItem<T>(item);
   }
 
   /** As `range`, with the stored bytes. */
   rangeRaw(options: RangeOptions = NO_OPTIONS): AsyncGenerator<RawRangeItem, void, undefined> {
-    return this.#items(options, false);
+    return rangeItems(this.#calls, options, false);
   }
 
   /** As `range`, without the values. */
   async *rangeKeys(
     options: RangeOptions = NO_OPTIONS,
   ): AsyncGenerator<{ readonly keyBytes: Uint8Array; readonly revision: number }, void, undefined> {
-    for await (const { keyBytes, revision } of this.#items(options, true)) yield { keyBytes, revision };
+    for await (const { keyBytes, revision } of rangeItems(this.#calls, options, true)) yield { keyBytes, revision };
   }
 
   /**
@@ -438,29 +302,14 @@ export class BinaryClient {
    */
   async *list(options: ListOptions = NO_OPTIONS): AsyncGenerator<ListEntry, void, undefined> {
     checkOptions(options, OPTIONS.list);
-    const { delimiter = '/', limit = Number.POSITIVE_INFINITY, ...range } = options;
-    const from = bytesOf(options.prefix ?? '', 'options.prefix').length;
-    const groups = { from, delimiter: bytesOf(delimiter, 'options.delimiter') };
-    const grouped = new GroupedKeys(groups);
-    let left = limit;
-    for await (const { items } of this.#pages(range, { keysOnly: true, groups })) {
-      for (const item of items) {
-        const { keyBytes, revision } = rangeItem(item);
-        const group = grouped.next(keyBytes);
-        if (group === 'again') continue;
-        const bytes = group ?? keyBytes;
-        const key = Buffer.from(bytes).toString('utf8');
-        yield { key, keyBytes: bytes, isGroup: group !== null, ...(group === null && { revision }) };
-        if (--left === 0) return;
-      }
-    }
+    yield* listEntries(this.#calls, options);
   }
 
   /** How many keys there are at one instant. The nodes count them, so no key is sent. */
   async count(options: CountOptions = NO_OPTIONS): Promise<{ count: number; revision: number }> {
     checkOptions(options, OPTIONS.count);
     let [count, revision] = [0, 0];
-    for await (const page of this.#pages(options, { keysOnly: true, countOnly: true })) {
+    for await (const page of pagesOf(this.#calls, options, { keysOnly: true, countOnly: true })) {
       revision = page.revision;
       for (const item of page.items) count += item.count || 1;
     }
@@ -477,37 +326,16 @@ export class BinaryClient {
     return deleteRange(options, {
       // The revision may come from a write to any partition, whose clock may be ahead of the
       // others.
-      keys: (range, onInstant) => this.#items(range, true, onInstant, options.revision !== undefined),
-      delete: (key, wishes) => this.delete(key, wishes),
-      rights: (wishes) => this.#rights(wishes),
+      keys: (range, onTimestamp) => rangeItems(this.#calls, range, true, onTimestamp, options.revision !== undefined),
+      delete: (key, call) => this.delete(key, call),
+      rights: (call) => readRights(this.#calls, call),
     });
   }
 
   /** What the user of this client may do now. Nodes of protocol 1.7 and earlier seem to allow everything. */
   async rights(options: CallOptions = NO_OPTIONS): Promise<Rights> {
     checkOptions(options, OPTIONS.call);
-    return this.#rights(options);
-  }
-
-  async #rights(options: CallOptions, way: Channels = this.#pool): Promise<Rights> {
-    if (!mayHaveUser(way)) return ALL_RIGHTS;
-    try {
-      return await this.#call(options, way, {
-        isRead: true,
-        encode: (id) => encodeRequestFrame({ id, rights: {} }),
-        decode: (response) => {
-          const { write, admin } = wanted(response.rights, response);
-          const ranges = (write ?? []).map(({ startKey, endKey }) => ({
-            startKey: startKey ?? NO_BYTES,
-            endKey: endKey?.length ? endKey : null,
-          }));
-          return { write: disjoint(ranges), isAdmin: admin ?? false };
-        },
-      });
-    } catch (error) {
-      if (error instanceof ClientError && error.code === 'not_implemented') return ALL_RIGHTS;
-      throw error;
-    }
+    return readRights(this.#calls, options);
   }
 
   /**
@@ -529,7 +357,7 @@ export class BinaryClient {
     const keyBytes = bytesOf(key, 'key');
     checkOptions(options, OPTIONS.versions);
     const ask = (before: number, limit: number): Promise<NonNullable<ResponseFields['versions']>> =>
-      this.#call(options, this.#wayTo(keyBytes), {
+      this.#calls.unary(options, this.#calls.wayTo(keyBytes), {
         isRead: true,
         encode: (id) => encodeRequestFrame({ id, versions: { key: keyBytes, before, limit } }),
         decode: (response) => wanted(response.versions, response),
@@ -549,13 +377,13 @@ export class BinaryClient {
   /** As `watch`, with the stored bytes. */
   async *watchRaw(options: WatchOptions): AsyncGenerator<RawWatchEvent, void, undefined> {
     checkMembers(options, OPTIONS.watch, 'options');
-    if (this.#closed) throw closedError();
+    if (this.#calls.isClosed) throw closedError();
     const { since = 0, initial = false, previous = false, keysOnly = false, progress = false } = options;
     if (since > 0 && initial) throw new TypeError('options: expected since or initial, found both');
     if (previous && keysOnly) throw new TypeError('options: expected previous or keysOnly, found both');
     const request = { ranges: watchedRanges(options), since, initial, previous, keysOnly, progress };
     try {
-      yield* watchEvents(request, this.#limitsOf(options), this.#pool, this.#ports);
+      yield* watchEvents(request, this.#calls.limitsOf(options), this.#calls.pool, this.#calls.ports);
     } catch (error) {
       throw atCaller(error);
     }
@@ -606,13 +434,13 @@ export class BinaryClient {
 
   #lockCalls(): LockCalls {
     return {
-      isClosed: () => this.#closed,
-      txn: async (request, options) => parsedAnswer(await this.#txn(txnFields(request), options, true)),
+      isClosed: () => this.#calls.isClosed,
+      txn: async (request, options) => parsedAnswer(await sendTxn(this.#calls, txnFields(request), options, true)),
       lastKey: async (startKey, endKey) => {
         let revision = 0;
         let key: string | null = null;
         const options = { startKey, endKey, reverse: true, limit: 1 };
-        const items = this.#items(options, true, (at) => (revision = at), false);
+        const items = rangeItems(this.#calls, options, true, (at) => (revision = at), false);
         for await (const { keyBytes } of items) key = Buffer.from(keyBytes).toString('utf8');
         return { key, revision };
       },
@@ -625,9 +453,9 @@ export class BinaryClient {
    * go on until its deadline. Resolves with the id of the cluster.
    */
   async connect(): Promise<{ clusterId: string }> {
-    if (this.#closed) throw closedError();
+    if (this.#calls.isClosed) throw closedError();
     try {
-      const { server } = this.#pool.ready ?? (await this.#pool.connect());
+      const { server } = this.#calls.pool.ready ?? (await this.#calls.pool.connect());
       return { clusterId: server.clusterId ?? '' };
     } catch (error) {
       throw atCaller(error);
@@ -636,14 +464,14 @@ export class BinaryClient {
 
   /** Resolves with the milliseconds that a node took to answer. */
   async ping(options: CallOptions = NO_OPTIONS): Promise<number> {
-    options = this.#tolerated(options, TOLERANCES.ping);
-    const startMs = this.#ports.clock.monotonicMs();
-    await this.#call(options, this.#pool, {
+    options = this.#calls.tolerated(options, TOLERANCES.ping);
+    const startMs = this.#calls.ports.clock.monotonicMs();
+    await this.#calls.unary(options, this.#calls.pool, {
       isRead: true,
       encode: (id) => encodeRequestFrame({ id, ping: {} }),
       decode: () => undefined,
     });
-    return this.#ports.clock.monotonicMs() - startMs;
+    return this.#calls.ports.clock.monotonicMs() - startMs;
   }
 
   /**
@@ -652,19 +480,8 @@ export class BinaryClient {
    * for a lock. The signals of held locks abort, and `close` waits up to 2 seconds for their release.
    */
   async close(): Promise<void> {
-    this.#disconnected ??= this.#disconnect();
+    this.#disconnected ??= this.#calls.close(() => this.#locks.close(closedError()));
     return this.#disconnected;
-  }
-
-  async #disconnect(): Promise<void> {
-    this.#closed = true;
-    await Promise.all([this.#locks.close(closedError()), Promise.allSettled(this.#underWay)]);
-    this.#leaders?.close();
-    this.#pool.close();
-  }
-
-  #wayTo(key: Uint8Array): Channels {
-    return this.#leaders?.of(key) ?? this.#pool;
   }
 
   #put(key: Uint8Array, value: Uint8Array, contentType: string, options: PutOptions): Promise<{ revision: number }> {
@@ -675,7 +492,7 @@ export class BinaryClient {
       options.expiresAt === undefined &&
       condition.condition === undefined;
     const expiry = expiryFields(options);
-    return this.#call(options, this.#wayTo(key), {
+    return this.#calls.unary(options, this.#calls.wayTo(key), {
       isRead: false,
       encode: (id, session) =>
         isPlain
@@ -684,120 +501,6 @@ export class BinaryClient {
       decode: (response) => ({ revision: wanted(response.put, response).revision ?? 0 }),
     });
   }
-
-  async *#items(
-    options: RangeOptions,
-    keysOnly: boolean,
-    onInstant: ((revision: number) => void) | null = null,
-    // By default further reads of a transaction follow at this instant.
-    everywhere = onInstant !== null,
-  ): AsyncGenerator<RawRangeItem, void, undefined> {
-    options = this.#tolerated(options, TOLERANCES.range);
-    if (options.limit === 0) return;
-    for await (const { revision, items } of this.#pages(options, { keysOnly, everywhere })) {
-      onInstant?.(revision);
-      for (const item of items) yield rangeItem(item);
-    }
-  }
-
-  async *#pages(
-    options: RangeOptions,
-    wishes: Partial<Pick<RangeRequest, 'keysOnly' | 'countOnly' | 'groups' | 'everywhere'>>,
-  ): AsyncGenerator<RangePart, void, undefined> {
-    if (this.#closed) throw closedError();
-    const given: [Uint8Array, Uint8Array | null] = [
-      options.startKey === undefined ? NO_BYTES : bytesOf(options.startKey, 'options.startKey', this.#isStrict),
-      options.endKey === undefined ? null : bytesOf(options.endKey, 'options.endKey', this.#isStrict),
-    ];
-    const [startKey, endKey] =
-      options.prefix === undefined
-        ? given
-        : withinPrefix(bytesOf(options.prefix, 'options.prefix', this.#isStrict), ...given);
-    const request = {
-      startKey,
-      endKey,
-      reverse: options.reverse ?? false,
-      keysOnly: false,
-      everywhere: false,
-      at: options.at ?? 0,
-      isStale: options.consistency === 'stale',
-      limit: options.limit ?? 0,
-      pageItems: options.pageItems ?? 0,
-      ...wishes,
-    };
-    try {
-      yield* rangePages(request, this.#limitsOf(options), this.#pool, this.#ports);
-    } catch (error) {
-      throw atCaller(error);
-    }
-  }
-
-  /** Costs nothing for a call without options. */
-  #tolerated<T extends object>(options: T, tolerance: Tolerance): T {
-    return options === NO_OPTIONS ? options : tolerated(options, tolerance, 'options', this.#isStrict);
-  }
-
-  #limitsOf(options: CallOptions): CallLimits {
-    const { deadlineMs = this.#limits.deadlineMs, signal } = options;
-    // Node warns of a leak when a signal has more than 10 listeners, and many calls may share one.
-    if (signal instanceof AbortSignal) setMaxListeners(0, signal);
-    return { ...this.#limits, deadlineMs, signal };
-  }
-
-  /** `close` waits for a call that is made of several requests. */
-  async #whileUnderWay<T>(call: Promise<T>): Promise<T> {
-    this.#underWay.add(call);
-    try {
-      return await call;
-    } finally {
-      this.#underWay.delete(call);
-    }
-  }
-
-  /** `goesOn`: while the client closes, it still releases locks, and finishes batches. */
-  async #call<T>(options: CallOptions, way: Channels, request: UnaryRequest<T>, goesOn = false): Promise<T> {
-    if (this.#closed && !(goesOn && !this.#pool.isClosed)) throw closedError();
-    const { promise } = new UnaryCall(request, this.#limitsOf(options), way, this.#ports, this.#names);
-    this.#underWay.add(promise);
-    try {
-      return await promise;
-    } catch (error) {
-      throw atCaller(error);
-    } finally {
-      this.#underWay.delete(promise);
-    }
-  }
-}
-
-function parseEndpoint(endpoint: string): { host: string; port: number } {
-  const match = /^(?:\[([^\]]+)\]|([^:\s]+)):(\d{1,5})$/.exec(endpoint);
-  const port = Number(match?.[3]);
-  if (match === null || port < 1 || port > 65_535) {
-    throw invalid('invalid_request', `options.endpoints: expected "host:port", found ${found(endpoint)}`);
-  }
-  return { host: (match[1] ?? match[2])!, port };
-}
-
-/** A node carries out the first operation on a key, and answers the others with an error. */
-function reportDuplicate(keys: readonly Uint8Array[], isStrict: boolean): void {
-  const seen = new Set<string>();
-  for (const [i, key] of keys.entries()) {
-    seen.add(nameKey(Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')));
-    if (seen.size > i) continue;
-    const problem = `operations[${i}]: expected each key once, found it again`;
-    if (isStrict) throw invalid('invalid_request', problem);
-    warnOnce('CAIRN_DUPLICATE_KEY', () => `${problem}; only its first operation is carried out`);
-    return;
-  }
-}
-
-/** False saves the question for the rights. A connection ends when authentication is turned on. */
-function mayHaveUser({ ready }: Channels): boolean {
-  return ready === null || ready.server.hasUser === true;
-}
-
-function closedError(): UnavailableError {
-  return new UnavailableError('unavailable', 'the client was closed', 'not_executed');
 }
 
 /** Costs nothing for a call without options. */

@@ -1,8 +1,7 @@
-import { without, type KeyRange } from '../base/key-ranges.js';
+import { keyBehind, successorOfPrefix, without, type KeyRange } from '../base/key-ranges.js';
 import { ConflictError, invalid } from './errors.js';
 import { bytesOf } from './fields.js';
 import type { CallOptions, DeleteRangeOptions, RangeOptions, WriteOptions } from './options.js';
-import { endOfPrefix, keyBehind } from './range.js';
 import type { Rights } from './results.js';
 
 /** What the client does for a deletion. */
@@ -90,7 +89,7 @@ function rangeOf({
 }): KeyRange {
   if (prefix !== undefined && startKey === undefined && endKey === undefined) {
     const start = bytesOf(prefix, 'options.prefix');
-    return { startKey: start, endKey: endOfPrefix(start) };
+    return { startKey: start, endKey: successorOfPrefix(start) };
   }
   if (prefix === undefined && startKey !== undefined && endKey !== undefined) {
     return { startKey: bytesOf(startKey, 'options.startKey'), endKey: bytesOf(endKey, 'options.endKey') };

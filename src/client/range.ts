@@ -1,5 +1,6 @@
 import { compareBytes } from '../base/bytes.js';
 import type { KeyGroups } from '../base/key-groups.js';
+import { keyBehind, successorOfPrefix } from '../base/key-ranges.js';
 import { type ResponseFields, encodeRequestFrame, wire } from '../codec/client-protocol.js';
 import type { Channel } from './channel.js';
 import { DeadlineError, UnavailableError, mayHelpToLeave, retryAfterMs } from './errors.js';
@@ -61,11 +62,7 @@ export async function* rangePages(
       stream.start(channel);
       for (;;) {
         limits.signal?.throwIfAborted();
-        let page = stream.take();
-        while (page === null) {
-          await limit.waitFor(stream.arrival());
-          page = stream.take();
-        }
+        const page = await stream.next(limit);
         failures = 0;
         const { items, revision } = { items: page.items ?? [], revision: page.revision ?? 0 };
         rest = remaining(rest, items, revision);
@@ -111,32 +108,13 @@ function remaining(request: RangeRequest, items: readonly WireItem[], revision: 
   return { ...request, at: revision, limit, startKey: keyBehind(last) };
 }
 
-/** The least key above `key`. */
-export function keyBehind(key: Uint8Array): Uint8Array {
-  const behind = new Uint8Array(key.length + 1);
-  behind.set(key);
-  return behind;
-}
-
-/** The smallest key above all keys that begin with `prefix`; null when there is none. */
-export function endOfPrefix(prefix: Uint8Array): Uint8Array | null {
-  for (let length = prefix.length; length > 0; length--) {
-    if (prefix[length - 1] === 0xff) continue;
-    // Not `slice`: that of a Buffer is a view.
-    const end = new Uint8Array(prefix.subarray(0, length));
-    end[length - 1]!++;
-    return end;
-  }
-  return null;
-}
-
 /** The part of a range that lies within a prefix. */
 export function withinPrefix(
   prefix: Uint8Array,
   startKey: Uint8Array,
   endKey: Uint8Array | null,
 ): [Uint8Array, Uint8Array | null] {
-  const prefixEnd = endOfPrefix(prefix);
+  const prefixEnd = successorOfPrefix(prefix);
   const start = compareBytes(startKey, prefix) > 0 ? startKey : prefix;
   if (endKey === null) return [start, prefixEnd];
   return [start, prefixEnd !== null && compareBytes(endKey, prefixEnd) > 0 ? prefixEnd : endKey];

@@ -1,12 +1,11 @@
+import { MAX_TTL_SECONDS } from './check-options.js';
 import type { BinaryClient } from './client.js';
+import { JSON_TYPE } from './fields.js';
 import { ClientError, type PutOptions } from './index.js';
 import type { RawEntry } from './results.js';
 
-const JSON_TYPE = 'application/json';
 const TEXT_TYPE = 'text/plain; charset=utf-8';
 const MIN_TTL_SECONDS = 0.001;
-/** 31 years. */
-const MAX_TTL_SECONDS = 1e9;
 
 /** Libraries take any ttl. What is not above 0, or longer than Cairn allows, never expires. */
 export function expiryOf(seconds: number): Pick<PutOptions, 'ttlSeconds'> {

@@ -111,17 +111,13 @@ export class PageStream<Page> implements Call {
     this.#wake?.();
   }
 
-  /** The next page, or null when it has not come yet. Throws the error that ended the range. */
-  take(): Page | null {
-    const page = this.#pages.shift();
-    if (page !== undefined) return page;
-    if (this.#ended) throw this.#error;
-    return null;
-  }
-
-  /** Resolves when `take` has a page or an error. */
-  arrival(): Promise<void> {
-    return new Promise((resolve) => (this.#wake = resolve));
+  /** Waits for the next page within `limit`. Throws the error that ended the stream. */
+  async next(limit: PageLimit): Promise<Page> {
+    while (this.#pages.length === 0) {
+      if (this.#ended) throw this.#error;
+      await limit.waitFor(new Promise<void>((resolve) => (this.#wake = resolve)));
+    }
+    return this.#pages.shift()!;
   }
 
   /** The reader has taken a page, so the server may send another one. It is told of `atOnce` together. */

@@ -1,11 +1,19 @@
-import { type RequestFields, type ResponseFields, wire } from '../codec/client-protocol.js';
+import { encodeRequestFrame, wire, type RequestFields, type ResponseFields } from '../codec/client-protocol.js';
+import type { Calls } from './calls.js';
 import { COMPARES, OPERATIONS, OPTIONS, checkMembers } from './check-options.js';
 import { ClientError } from './errors.js';
-import { NO_BYTES, batchFields, binaryOf, bytesOf, listOf, parsed, patchFields, rawEntry } from './fields.js';
+import { batchFields, binaryOf, bytesOf, listOf, NO_BYTES, parsed, patchFields, rawEntry, wanted } from './fields.js';
 import { found } from './found.js';
 import { jsonBytes } from './json-value.js';
-import type { CompareOperator, TxnCompare, TxnOperation, TxnRequest } from './options.js';
+import {
+  type CallOptions,
+  type CompareOperator,
+  type TxnCompare,
+  type TxnOperation,
+  type TxnRequest,
+} from './options.js';
 import type { RawTxnResult, TxnAnswer, TxnResult } from './results.js';
+import type { UnaryRequest } from './unary-call.js';
 
 export type TxnFields = NonNullable<RequestFields['txn']>;
 type CompareFields = NonNullable<TxnFields['compare']>[number];
@@ -23,6 +31,20 @@ const OPERATORS = {
 } as const satisfies Readonly<Record<CompareOperator, number>>;
 
 const KINDS = ['put', 'delete', 'get', 'patch', 'increment'] as const;
+
+export function sendTxn(
+  calls: Calls,
+  txn: TxnFields,
+  options: CallOptions,
+  isOfLock = false,
+): Promise<TxnAnswer<RawTxnResult>> {
+  const request: UnaryRequest<TxnAnswer<RawTxnResult>> = {
+    isRead: isReading(txn),
+    encode: (id, session) => encodeRequestFrame({ id, txn, session }),
+    decode: (response) => txnAnswer(txn, wanted(response.txn, response)),
+  };
+  return calls.unary(options, calls.wayTo(firstKeyOf(txn)), request, isOfLock);
+}
 
 export function txnFields(request: TxnRequest): TxnFields {
   checkMembers(request, OPTIONS.txnRequest, 'request');
@@ -77,19 +99,19 @@ function operationFields(operation: TxnOperation, where: string): OperationField
   return batchFields(operation, where);
 }
 
-export function isReading({ success, failure }: TxnFields): boolean {
+function isReading({ success, failure }: TxnFields): boolean {
   return [...(success ?? []), ...(failure ?? [])].every(({ get }) => get);
 }
 
 /** The key whose leader takes the transaction. */
-export function firstKeyOf({ compare, success, failure }: TxnFields): Uint8Array {
+function firstKeyOf({ compare, success, failure }: TxnFields): Uint8Array {
   const operation = success?.[0] ?? failure?.[0] ?? {};
   const body = operation.put ?? operation.delete ?? operation.get ?? operation.patch ?? operation.increment;
   return compare?.[0]?.key ?? body?.key ?? NO_BYTES;
 }
 
 /** The answer to a request with these fields. Throws a ClientError when it answers another one. */
-export function txnAnswer(
+function txnAnswer(
   request: TxnFields,
   { succeeded, revision, results }: NonNullable<ResponseFields['txn']>,
 ): TxnAnswer<RawTxnResult> {

@@ -102,11 +102,7 @@ async function* watchParts(
       stream.start(channel);
       for (;;) {
         limits.signal?.throwIfAborted();
-        let part = stream.take();
-        while (part === null) {
-          await limit.waitFor(stream.arrival());
-          part = stream.take();
-        }
+        const part = await stream.next(limit);
         if (!hasBegun) limit = new PageLimit({ ...limits, deadlineMs: SILENCE_MS }, ports.clock);
         hasBegun = true;
         failures = 0;

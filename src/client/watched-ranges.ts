@@ -1,8 +1,7 @@
-import { disjoint } from '../base/key-ranges.js';
+import { disjoint, keyBehind, successorOfPrefix } from '../base/key-ranges.js';
 import { invalid } from './errors.js';
 import { bytesOf } from './fields.js';
 import type { WatchOptions } from './options.js';
-import { endOfPrefix, keyBehind } from './range.js';
 import type { WatchedRange } from './watch.js';
 
 const MAX_KEY_BYTES = 4096;
@@ -27,7 +26,7 @@ export function watchedRanges({ key, prefix, startKey, endKey }: WatchOptions): 
     const isOne = typeof prefix === 'string' || prefix instanceof Uint8Array;
     const ranges = (isOne ? [prefix] : prefix).map((each) => {
       const bytes = bytesOf(each, 'options.prefix');
-      return { startKey: bytes, endKey: endOfPrefix(bytes) };
+      return { startKey: bytes, endKey: successorOfPrefix(bytes) };
     });
     // One prefix may begin with another one, and `initial` reads range by range.
     return disjoint(ranges);

@@ -1,6 +1,6 @@
 import { groupOf } from '../../../base/key-groups.js';
+import { keyBehind, successorOfPrefix } from '../../../base/key-ranges.js';
 import type { CairnClient, CountOptions, ListEntry, RangeOptions } from '../../../client/index.js';
-import { endOfPrefix, keyBehind } from '../../../client/range.js';
 import { textOf } from '../../terminal/output.js';
 
 export interface ListOptions {
@@ -21,7 +21,7 @@ export async function* listGroups(client: CairnClient, wishes: ListOptions): Asy
   const prefix = Buffer.from(wishes.prefix);
   const delimiters = wishes.delimiters.map((delimiter) => Buffer.from(delimiter));
   let startKey: Uint8Array | null = prefix;
-  let endKey = endOfPrefix(prefix);
+  let endKey = successorOfPrefix(prefix);
   const bounds = (start: Uint8Array, end: Uint8Array | null): CountOptions => ({
     ...(start.length > 0 && { startKey: start }),
     ...(end !== null && { endKey: end }),
@@ -45,6 +45,6 @@ export async function* listGroups(client: CairnClient, wishes: ListOptions): Asy
     }
     if (keys < PAGE_KEYS || last === null) return;
     if (reverse) endKey = last.keyBytes;
-    else startKey = last.isGroup ? endOfPrefix(last.keyBytes) : keyBehind(last.keyBytes);
+    else startKey = last.isGroup ? successorOfPrefix(last.keyBytes) : keyBehind(last.keyBytes);
   }
 }

@@ -1,0 +1,119 @@
+// A batch has keys of many partitions. The client sends each leader its part, which saves a hop, and
+// puts the results back in order. An atomic batch is one transaction instead.
+
+import { covers } from '../base/key-ranges.js';
+import { nameKey } from '../base/chosen-names.js';
+import { encodeRequestFrame, errorFromWire } from '../codec/client-protocol.js';
+import { ClientError, asUncertain, clientError, invalid, withNameOf } from './errors.js';
+import { NO_BYTES, batchFields, listOf, wanted, type BatchFields } from './fields.js';
+import type { BatchOperation, BatchOptions, CallOptions } from './options.js';
+import type { Channels } from './pool.js';
+import type { BatchResult } from './results.js';
+import { TOLERANCES } from './tolerated-options.js';
+import type { UnaryRequest } from './unary-call.js';
+import { warnOnce } from './warnings.js';
+import type { Calls } from './calls.js';
+import { mayHaveUser, readRights } from './rights.js';
+import { sendTxn } from './txn.js';
+
+export function sendBatch(
+  calls: Calls,
+  operations: readonly BatchOperation[],
+  options: BatchOptions,
+): Promise<BatchResult[]> {
+  options = calls.tolerated(options, TOLERANCES.batch);
+  // An atomic batch is a transaction.
+  const isStrict = calls.isStrict || options.atomic === true;
+  const fields = listOf(operations, 'operations').map((operation, i) =>
+    batchFields(operation, `operations[${i}]`, isStrict),
+  );
+  const keys = fields.map(({ put, delete: deleted }) => (put ?? deleted)?.key ?? NO_BYTES);
+  reportDuplicate(keys, isStrict);
+  if (options.atomic === true && fields.length > 0) return sendAtomic(calls, fields, options);
+  const parts = new Map<Channels, number[]>();
+  for (const [i, key] of keys.entries()) {
+    const way = calls.wayTo(key);
+    const positions = parts.get(way);
+    if (positions === undefined) parts.set(way, [i]);
+    else positions.push(i);
+  }
+  if (parts.size <= 1 || calls.isClosed)
+    return sendPart(calls, fields, options, parts.keys().next().value ?? calls.pool);
+  return calls.whileUnderWay(sendParts(calls, fields, keys, parts, options));
+}
+
+/** Sends each leader its part. `parts`: the positions of their operations. */
+async function sendParts(
+  calls: Calls,
+  fields: readonly BatchFields[],
+  keys: readonly Uint8Array[],
+  parts: ReadonlyMap<Channels, readonly number[]>,
+  given: CallOptions,
+): Promise<BatchResult[]> {
+  let options = given;
+  const asked = [...parts.keys()].find(({ ready }) => ready !== null) ?? calls.pool;
+  if (mayHaveUser(asked)) {
+    const { clock } = calls.ports;
+    const dueMs = clock.monotonicMs() + calls.limitsOf(given).deadlineMs;
+    const { write } = await readRights(calls, given, asked);
+    options = { ...given, deadlineMs: Math.max(1, Math.round(dueMs - clock.monotonicMs())) };
+    // One node refuses the whole batch. Of several, the others would write their parts.
+    if (!keys.every((key) => covers(write, key))) return sendPart(calls, fields, options, asked, true);
+  }
+  const results: BatchResult[] = [];
+  await Promise.all(
+    Array.from(parts, async ([way, positions]) => {
+      const part = positions.map((i) => fields[i]!);
+      // Other parts may have succeeded, so the results tell which part has failed.
+      const answers = await sendPart(calls, part, options, way, true).catch((error: unknown): BatchResult[] => {
+        if (!(error instanceof ClientError)) throw error;
+        return positions.map(() => ({ error }));
+      });
+      positions.forEach((position, i) => (results[position] = answers[i]!));
+    }),
+  );
+  return results;
+}
+
+async function sendAtomic(calls: Calls, success: BatchFields[], options: CallOptions): Promise<BatchResult[]> {
+  try {
+    const { results } = await sendTxn(calls, { success }, options);
+    return results.map((result) => ({ revision: 0, deleted: false, ...result }));
+  } catch (error) {
+    throw withNameOf(error, (position) => `operations[${position}]`);
+  }
+}
+
+function sendPart(
+  calls: Calls,
+  operations: readonly BatchFields[],
+  options: CallOptions,
+  way: Channels,
+  goesOn = false,
+): Promise<BatchResult[]> {
+  const batch = { operations: [...operations] };
+  const request: UnaryRequest<BatchResult[]> = {
+    isRead: false,
+    encode: (id, session) => encodeRequestFrame({ id, batch, session }),
+    decode: (response, isUncertain) =>
+      (wanted(response.batch, response).results ?? []).map(({ error: fields, revision, deleted }) => {
+        if (!fields) return { revision: revision ?? 0, deleted: deleted ?? false };
+        const error = clientError(errorFromWire(fields));
+        return { error: isUncertain ? asUncertain(error) : error };
+      }),
+  };
+  return calls.unary(options, way, request, goesOn);
+}
+
+/** A node carries out the first operation on a key, and answers the others with an error. */
+function reportDuplicate(keys: readonly Uint8Array[], isStrict: boolean): void {
+  const seen = new Set<string>();
+  for (const [i, key] of keys.entries()) {
+    seen.add(nameKey(Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')));
+    if (seen.size > i) continue;
+    const problem = `operations[${i}]: expected each key once, found it again`;
+    if (isStrict) throw invalid('invalid_request', problem);
+    warnOnce('CAIRN_DUPLICATE_KEY', () => `${problem}; only its first operation is carried out`);
+    return;
+  }
+}

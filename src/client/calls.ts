@@ -1,0 +1,119 @@
+import { setMaxListeners } from 'node:events';
+import { UnavailableError, atCaller, invalid } from './errors.js';
+import { found } from './found.js';
+import { Leaders } from './leaders.js';
+import type { CallOptions, ClientOptions, Token } from './options.js';
+import type { ClientPorts } from './client-ports.js';
+import { type Channels, EndpointPool } from './pool.js';
+import { tolerated, type Tolerance } from './tolerated-options.js';
+import { type CallLimits, UnaryCall, type UnaryRequest } from './unary-call.js';
+import { SessionSlots } from './write-names.js';
+
+/** The deadline is longer than a node's --request-timeout (10 s), so that its answer arrives. */
+const DEFAULT_DEADLINE_MS = 15_000;
+/** The default of every `options`. A call that has it skips their check. */
+export const NO_OPTIONS = {};
+
+/** What all calls of one client share: the connections, the limits, and the calls that are under way. */
+export class Calls {
+  readonly pool: EndpointPool;
+  readonly #leaders: Leaders | null;
+  readonly ports: ClientPorts;
+  readonly #limits: { readonly deadlineMs: number; readonly maxAttempts: number };
+  readonly isStrict: boolean;
+  readonly #names: SessionSlots;
+  readonly #underWay = new Set<Promise<unknown>>();
+  isClosed = false;
+
+  constructor(options: ClientOptions<Token>, ports: ClientPorts) {
+    const {
+      deadlineMs = DEFAULT_DEADLINE_MS,
+      connectTimeoutMs = 5000,
+      silenceMs = 2000,
+      backoffMs = 50,
+      maxBackoffMs = 2000,
+    } = options;
+    this.isStrict = options.strict === true;
+    this.#limits = { deadlineMs, maxAttempts: options.maxAttempts ?? Number.POSITIVE_INFINITY };
+    this.ports = ports;
+    this.#names = new SessionSlots(ports.random);
+    // A caller in JavaScript may omit the endpoints.
+    const endpoints = (options.endpoints ?? []).map(parseEndpoint);
+    if (endpoints.length === 0) {
+      throw invalid('invalid_request', 'options.endpoints: expected at least one "host:port", found none');
+    }
+    const pool = {
+      endpoints,
+      token: options.token,
+      clientName: options.clientName ?? 'cairn-kv',
+      connectTimeoutMs,
+      silenceMs,
+      backoffMs,
+      maxBackoffMs,
+      isOnly: false,
+    };
+    this.pool = new EndpointPool({ ...pool, isOnly: endpoints.length === 1 }, ports);
+    this.#leaders = options.routing === false ? null : new Leaders(pool, ports, this.pool);
+  }
+
+  wayTo(key: Uint8Array): Channels {
+    return this.#leaders?.of(key) ?? this.pool;
+  }
+
+  /** Costs nothing for a call without options. */
+  tolerated<T extends object>(options: T, tolerance: Tolerance): T {
+    return options === NO_OPTIONS ? options : tolerated(options, tolerance, 'options', this.isStrict);
+  }
+
+  limitsOf(options: CallOptions): CallLimits {
+    const { deadlineMs = this.#limits.deadlineMs, signal } = options;
+    // Node warns of a leak when a signal has more than 10 listeners, and many calls may share one.
+    if (signal instanceof AbortSignal) setMaxListeners(0, signal);
+    return { ...this.#limits, deadlineMs, signal };
+  }
+
+  /** `close` waits for a call that is made of several requests. */
+  async whileUnderWay<T>(call: Promise<T>): Promise<T> {
+    this.#underWay.add(call);
+    try {
+      return await call;
+    } finally {
+      this.#underWay.delete(call);
+    }
+  }
+
+  /** `goesOn`: while the client closes, it still releases locks, and finishes batches. */
+  async unary<T>(options: CallOptions, way: Channels, request: UnaryRequest<T>, goesOn = false): Promise<T> {
+    if (this.isClosed && !(goesOn && !this.pool.isClosed)) throw closedError();
+    const { promise } = new UnaryCall(request, this.limitsOf(options), way, this.ports, this.#names);
+    this.#underWay.add(promise);
+    try {
+      return await promise;
+    } catch (error) {
+      throw atCaller(error);
+    } finally {
+      this.#underWay.delete(promise);
+    }
+  }
+
+  /** Refuses new calls, and disconnects when `release` and the calls under way have ended. */
+  async close(release: () => Promise<void>): Promise<void> {
+    this.isClosed = true;
+    await Promise.all([release(), Promise.allSettled(this.#underWay)]);
+    this.#leaders?.close();
+    this.pool.close();
+  }
+}
+
+function parseEndpoint(endpoint: string): { host: string; port: number } {
+  const match = /^(?:\[([^\]]+)\]|([^:\s]+)):(\d{1,5})$/.exec(endpoint);
+  const port = Number(match?.[3]);
+  if (match === null || port < 1 || port > 65_535) {
+    throw invalid('invalid_request', `options.endpoints: expected "host:port", found ${found(endpoint)}`);
+  }
+  return { host: (match[1] ?? match[2])!, port };
+}
+
+export function closedError(): UnavailableError {
+  return new UnavailableError('unavailable', 'the client was closed', 'not_executed');
+}

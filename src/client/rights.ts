@@ -1,0 +1,36 @@
+import { ALL_KEYS, disjoint } from '../base/key-ranges.js';
+import { encodeRequestFrame } from '../codec/client-protocol.js';
+import { ClientError } from './errors.js';
+import { NO_BYTES, wanted } from './fields.js';
+import type { CallOptions } from './options.js';
+import type { Channels } from './pool.js';
+import type { Rights } from './results.js';
+import type { Calls } from './calls.js';
+
+const ALL_RIGHTS: Rights = { write: [ALL_KEYS], isAdmin: true };
+
+export async function readRights(calls: Calls, options: CallOptions, way: Channels = calls.pool): Promise<Rights> {
+  if (!mayHaveUser(way)) return ALL_RIGHTS;
+  try {
+    return await calls.unary(options, way, {
+      isRead: true,
+      encode: (id) => encodeRequestFrame({ id, rights: {} }),
+      decode: (response) => {
+        const { write, admin } = wanted(response.rights, response);
+        const ranges = (write ?? []).map(({ startKey, endKey }) => ({
+          startKey: startKey ?? NO_BYTES,
+          endKey: endKey?.length ? endKey : null,
+        }));
+        return { write: disjoint(ranges), isAdmin: admin ?? false };
+      },
+    });
+  } catch (error) {
+    if (error instanceof ClientError && error.code === 'not_implemented') return ALL_RIGHTS;
+    throw error;
+  }
+}
+
+/** If this is false, the client need not ask for its rights. A connection ends when authentication is turned on. */
+export function mayHaveUser({ ready }: Channels): boolean {
+  return ready === null || ready.server.hasUser === true;
+}
