@@ -2,6 +2,7 @@
 // keys of a configuration file, `--help` and the type `Config` all follow from this table.
 
 import { RateLimit } from '../access/rate-limits.js';
+import { commaList } from '../base/comma-list.js';
 import { parseAddresses, parseMembers } from '../cluster/members/members.js';
 import type { OptionDefinition } from './option-definition.js';
 import { normalOrigin } from './origins.js';
@@ -10,7 +11,6 @@ import {
   durationMs,
   host,
   integer,
-  listed,
   matching,
   mebibytes,
   oneOf,
@@ -224,7 +224,7 @@ export const OPTIONS = {
     placeholder: '<origins>',
     defaultText: '',
     help: 'sites whose web pages may call the HTTP ports, separated by commas: https://app.example; * for all',
-    parse: (text: string) => listed(text).map(normalOrigin),
+    parse: (text: string) => commaList(text).map(normalOrigin),
     isList: true,
   },
   allowedHosts: {

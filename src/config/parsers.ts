@@ -1,6 +1,7 @@
 // A parser turns the text of an option into its value, or throws an Error that names what was
 // expected and what was found.
 
+import { commaList } from '../base/comma-list.js';
 import { hostName } from '../base/host-name.js';
 import { parseDuration, type DurationUnit } from '../base/times.js';
 
@@ -39,15 +40,8 @@ export function matching(pattern: RegExp, expected: string): Parser<string> {
   };
 }
 
-export function listed(text: string): string[] {
-  return text
-    .split(',')
-    .map((entry) => entry.trim())
-    .filter((entry) => entry !== '');
-}
-
 export function parseHosts(text: string): string[] {
-  return listed(text).map((entry) => {
+  return commaList(text).map((entry) => {
     const hasPort = /^[^:]*:[^:]*$|\]:/.test(entry);
     if (hostName(entry) !== '' && !hasPort) return entry;
     throw new Error(`expected names of hosts without a port, such as db.example, found "${entry}"`);

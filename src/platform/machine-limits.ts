@@ -25,15 +25,15 @@ export function cgroupLimits(root: string): MachineLimits {
     ...groupFolders(root, 'memory').map((folder) => `${folder}/memory.limit_in_bytes`),
   ];
   const quotas = [
-    ...unified.map((folder) => read(`${folder}/cpu.max`).split(' ')),
+    ...unified.map((folder) => readSystemFile(`${folder}/cpu.max`).split(' ')),
     ...groupFolders(root, 'cpu').map((folder) => [
-      read(`${folder}/cpu.cfs_quota_us`),
-      read(`${folder}/cpu.cfs_period_us`),
+      readSystemFile(`${folder}/cpu.cfs_quota_us`),
+      readSystemFile(`${folder}/cpu.cfs_period_us`),
     ]),
   ];
   return {
     cores: lowest(quotas.map(([quota, period]) => Number(quota) / Number(period))),
-    memoryBytes: lowest(memory.map((file) => Number(read(file)))),
+    memoryBytes: lowest(memory.map((file) => Number(readSystemFile(file)))),
   };
 }
 
@@ -44,7 +44,7 @@ function lowest(limits: readonly number[]): number {
 
 /** The folders of this process's group and of its parents, as far as they are mounted. `controller` '': v2. */
 function groupFolders(root: string, controller: string): string[] {
-  const group = read(`${root}/proc/self/cgroup`)
+  const group = readSystemFile(`${root}/proc/self/cgroup`)
     .split('\n')
     .map((line) => /^\d+:([^:]*):(.*)$/.exec(line))
     .find((fields) => fields?.[1]!.split(',').includes(controller))?.[2];
@@ -62,7 +62,7 @@ function groupFolders(root: string, controller: string): string[] {
 
 /** `top`: the group that is at the mount point. proc(5) describes the lines. */
 function mountsOf(root: string, controller: string): { readonly top: string; readonly mountPoint: string }[] {
-  return read(`${root}/proc/self/mountinfo`)
+  return readSystemFile(`${root}/proc/self/mountinfo`)
     .split('\n')
     .flatMap((line) => {
       const [mount = '', system = ''] = line.split(' - ');
@@ -78,8 +78,8 @@ function unescaped(field: string): string {
   return field.replaceAll(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
 }
 
-/** '' if the file can't be read, as on other systems than Linux. */
-function read(path: string): string {
+/** Reads a file of /proc or /sys. Returns '' if it can't be read, as on other systems than Linux. */
+export function readSystemFile(path: string): string {
   try {
     return readFileSync(path, 'utf8').trim();
   } catch {

@@ -52,6 +52,16 @@ export async function callHttp(call: HttpCall, path: string, init: RequestInit, 
   throw await errorOf(response);
 }
 
+/** Sends a request to the port that `--http` names. */
+export function callHttpPort(
+  { http, ...call }: Omit<HttpCall, 'address' | 'port'> & { readonly http: string },
+  path: string,
+  init: RequestInit = {},
+): Promise<Response> {
+  const hint = '; name the HTTP port of a node with --http or CAIRN_HTTP';
+  return callHttp({ ...call, address: http, port: 'an HTTP port' }, path, init, hint);
+}
+
 /** Who forgets --tls-ca must not send a secret that the whole network can read. */
 function isReadable(address: string, { protocol, host }: URL): boolean {
   return protocol !== 'https:' && !isLoopback(hostName(host)) && !address.startsWith('http://');

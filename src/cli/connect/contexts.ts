@@ -1,8 +1,9 @@
-import { mkdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { readTextFile } from '../../platform/user-text.js';
 import { UsageError } from '../exit-code.js';
 import { warn, type Terminal } from '../terminal/output.js';
+import { replaceFile } from './replace-file.js';
 
 /** How to reach one cluster. The members are named as the options of commands, and paths are absolute. */
 export interface Context {
@@ -73,11 +74,7 @@ export function writeContexts(terminal: Terminal, { current, byName }: Contexts)
   if (file === null) throw new UsageError('expected HOME or XDG_CONFIG_HOME for the file of contexts, found neither');
   mkdirSync(path.dirname(file), { recursive: true, mode: 0o700 });
   const text = `${JSON.stringify({ current, contexts: Object.fromEntries(byName) }, null, 2)}\n`;
-  const next = `${file}.${process.pid}.new`;
-  // A file that is there already would keep its mode.
-  rmSync(next, { force: true });
-  writeFileSync(next, text, { mode: 0o600, flag: 'wx', flush: true });
-  renameSync(next, file);
+  replaceFile(file, text);
 }
 
 /** Throws a UsageError. */

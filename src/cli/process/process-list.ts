@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
+import { readSystemFile } from '../../platform/machine-limits.js';
 
 export interface ListedProcess {
   readonly pid: number;
@@ -21,7 +22,7 @@ export function listProcesses(): ListedProcess[] {
 /** The fields are those of proc_pid_stat(5). */
 export function listFromProc(): ListedProcess[] {
   return readdirSync('/proc').flatMap((pid) => {
-    const stat = /^\d+$/.test(pid) ? readIfThere(`/proc/${pid}/stat`) : '';
+    const stat = /^\d+$/.test(pid) ? readSystemFile(`/proc/${pid}/stat`) : '';
     // The name of the program comes before them, and may contain anything.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     const [state, parent, group, session] = fields;
@@ -34,7 +35,7 @@ export function listFromProc(): ListedProcess[] {
       group: Number(group),
       session: Number(session),
       start,
-      hasVariable: (name: string) => readIfThere(`/proc/${pid}/environ`).includes(`${name}=`),
+      hasVariable: (name: string) => readSystemFile(`/proc/${pid}/environ`).includes(`${name}=`),
     };
   });
 }
@@ -56,13 +57,4 @@ export function listFromPs(): ListedProcess[] {
     start: Date.parse(`${start} UTC`),
     hasVariable: (name: string) => command!.includes(`${name}=`),
   }));
-}
-
-/** The process may have ended, or belong to another user. */
-function readIfThere(file: string): string {
-  try {
-    return readFileSync(file, 'latin1');
-  } catch {
-    return '';
-  }
 }

@@ -1,4 +1,4 @@
-import { colour, say, type Terminal } from '../terminal/output.js';
+import { say, warn, type Terminal } from '../terminal/output.js';
 
 /** A node tells its progress every second, and a lost connection is replaced within two. */
 const TIMEOUT_MS = 4000;
@@ -31,7 +31,6 @@ export class Standstill {
   #look(): void {
     if (this.isPrinting || this.#isTold || performance.now() - this.#advancedMs < TIMEOUT_MS) return;
     this.#isTold = true;
-    const warning = colour(this.#terminal, 'yellow', 'warning');
-    say(this.#terminal, `${warning}: the watch stands still: no node answers, or a partition has no leader`);
+    warn(this.#terminal, 'the watch stands still: no node answers, or a partition has no leader');
   }
 }

@@ -103,41 +103,55 @@ export function cell(text: string): string {
 export function table(header: readonly string[], rows: readonly (readonly string[])[]): string {
   const lines = [header, ...rows.map((row) => row.map(cell))];
   const widths = header.map((_, column) => Math.max(...lines.map((line) => line[column]?.length ?? 0)));
-  return (
-    lines
-      .map((line) =>
-        line
-          .map((text, i) => text.padEnd(widths[i]!))
-          .join('  ')
-          .trimEnd(),
-      )
-      .join('\n') + '\n'
-  );
+  const padded = lines.map((line) => line.map((text, i) => text.padEnd(widths[i]!)));
+  return padded.map((line) => `${line.join('  ').trimEnd()}\n`).join('');
 }
 
-/** `answer` as JSON, or rows in a table or between tabs. */
-export async function writeRows(
+/**
+ * Prints a result in the format of `-o`: `answer` as JSON, the rows as a table, or `raw`. By default
+ * that is the rows with tabs between their cells.
+ */
+export function writeRows(
   terminal: Terminal,
   output: OutputFormat,
   answer: unknown,
   header: readonly string[],
   rows: readonly (readonly string[])[],
+  raw = rows.map((row) => `${row.join('\t')}\n`).join(''),
 ): Promise<void> {
-  if (output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
-  else if (output === 'table') await write(terminal, table(header, rows));
-  else await write(terminal, rows.map((row) => `${row.join('\t')}\n`).join(''));
+  if (output === 'json') return write(terminal, `${JSON.stringify(answer)}\n`);
+  return write(terminal, output === 'table' ? table(header, rows) : raw);
+}
+
+/** Prints one result with a column for each member. `-o raw` prints the first member alone. */
+export function writeRecord(
+  terminal: Terminal,
+  output: OutputFormat,
+  record: Readonly<Record<string, number | boolean>>,
+  key?: Uint8Array,
+): Promise<void> {
+  const cells = Object.values(record).map(String);
+  const header = Object.keys(record).map((name) => name.toUpperCase());
+  if (key === undefined) return writeRows(terminal, output, record, header, [cells], `${cells[0]}\n`);
+  const name = isUtf8(key) ? { key: textOf(key) } : { keyBase64: Buffer.from(key).toString('base64') };
+  return writeRows(
+    terminal,
+    output,
+    { ...name, ...record },
+    ['KEY', ...header],
+    [[keyCell(key), ...cells]],
+    `${cells[0]}\n`,
+  );
 }
 
 /** The answer of a command that has written a key. */
-export async function writeRevision(
+export function writeRevision(
   terminal: Terminal,
   key: Uint8Array,
   revision: number,
   output: OutputFormat,
 ): Promise<void> {
-  if (output === 'raw') await write(terminal, `${revision}\n`);
-  else if (output === 'table') await write(terminal, table(['KEY', 'REVISION'], [[keyCell(key), String(revision)]]));
-  else await write(terminal, `${jsonObject({ ...keyMembers(key), revision: String(revision) })}\n`);
+  return writeRecord(terminal, output, { revision }, key);
 }
 
 /** When something with this revision was written. */

@@ -3,7 +3,7 @@ import { Writable } from 'node:stream';
 import { AuthError } from '../../client/errors.js';
 import { decodeText } from '../../platform/user-text.js';
 import { codeOfSignal } from '../process/child-command.js';
-import { SaidError, UsageError } from '../exit-code.js';
+import { EXIT_CODES, SaidError, UsageError } from '../exit-code.js';
 import { readAll, sourceName } from '../input/input.js';
 import { say, warn, type Terminal } from './output.js';
 
@@ -12,6 +12,25 @@ export async function agrees({ stdin, stderr }: Terminal, question: string): Pro
   stderr.write(`${question} [y/N] `);
   for await (const answer of createInterface({ input: stdin })) return /^y(?:es)?$/i.test(answer.trim());
   return false;
+}
+
+/** For a command that asks unless it has `--yes`. Throws a UsageError if nobody can be asked. */
+export function requireYesOrTerminal({ stdin }: Terminal, { yes }: { readonly yes?: true }): void {
+  if (yes === true || stdin.isTTY === true) return;
+  throw new UsageError('expected --yes, because standard input is no terminal, so nobody can be asked');
+}
+
+/** Ends the command with `refusal` unless the user agrees, or has given `--yes`. */
+export async function confirm(
+  terminal: Terminal,
+  options: { readonly yes?: true },
+  question: string,
+  refusal = 'Nothing was changed.',
+): Promise<void> {
+  requireYesOrTerminal(terminal, options);
+  if (options.yes === true || (await agrees(terminal, question))) return;
+  say(terminal, refusal);
+  throw new SaidError(EXIT_CODES.error);
 }
 
 export interface Password {

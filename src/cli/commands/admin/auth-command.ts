@@ -1,18 +1,24 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
-import { Option, type Command } from 'commander';
+import type { Command } from 'commander';
 import { CairnError } from '../../../base/errors.js';
 import { AuthError } from '../../../client/errors.js';
 import type { DataDirectoryLock } from '../../../platform/data-directory-lock.js';
 import { callAccess } from './access-call.js';
-import { callHttp } from '../../connect/call-http.js';
+import { callHttpPort } from '../../connect/call-http.js';
 import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
 import { commandName } from '../../command-name.js';
-import { addOutputOption, httpOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
+import {
+  addOutputOption,
+  dataDirOption,
+  httpOption,
+  timeoutOption,
+  type OutputOptions,
+} from '../../connect/connection-options.js';
 import { CredentialsError, EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
 import { addTlsOption, tlsOptionsOf, type TlsOptions } from '../../connect/fetch-node.js';
 import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
-import { agrees, readCurrentPassword, tryPassword } from '../../terminal/questions.js';
+import { confirm, readCurrentPassword, tryPassword } from '../../terminal/questions.js';
 import { contextNamed, readContexts, writeContexts } from '../../connect/contexts.js';
 
 type LoginOptions = OutputOptions &
@@ -72,9 +78,7 @@ Examples:
   auth
     .command('reset')
     .description('let `cairn init` set a new password of an administrator; needs a stopped node')
-    .addOption(
-      new Option('--data-dir <path>', 'data directory of the stopped node').env('CAIRN_DATA_DIR').default('./data'),
-    )
+    .addOption(dataDirOption('data directory of the stopped node'))
     .action(({ dataDir }: { readonly dataDir: string }) => reset(terminal, dataDir));
 }
 
@@ -116,17 +120,12 @@ async function runLogin(terminal: Terminal, options: LoginOptions): Promise<void
     throw new UsageError('--save: expected a context to keep the token in, found none in use; see `cairn context`');
   }
   const given = await readCurrentPassword(terminal, options.passwordFile, `Password of ${user}`);
-  const logIn = (password: string): ReturnType<typeof callHttp> =>
-    callHttp(
-      { address: http, port: 'an HTTP port', timeoutMs, hasPassword: true, ...tlsOptionsOf(options) },
-      '/api/v1/auth/login',
-      {
-        method: 'POST',
-        headers: { 'Content-Type': 'application/json' },
-        body: JSON.stringify({ user, password }),
-      },
-      '; name the HTTP port of a node with --http or CAIRN_HTTP',
-    );
+  const logIn = (password: string): Promise<Response> =>
+    callHttpPort({ http, timeoutMs, hasPassword: true, ...tlsOptionsOf(options) }, '/api/v1/auth/login', {
+      method: 'POST',
+      headers: { 'Content-Type': 'application/json' },
+      body: JSON.stringify({ user, password }),
+    });
   const response = await tryPassword(terminal, given, logIn).catch((error: unknown) => {
     throw error instanceof AuthError ? new CredentialsError(error.message) : error;
   });
@@ -167,15 +166,7 @@ async function canI(terminal: Terminal, right: string, key: string | undefined, 
 }
 
 async function replaceKeys(terminal: Terminal, options: ManagementOptions & { readonly yes?: true }): Promise<void> {
-  if (options.yes !== true) {
-    if (terminal.stdin.isTTY !== true) {
-      throw new UsageError('expected --yes, because standard input is no terminal, so nobody can be asked');
-    }
-    if (!(await agrees(terminal, 'End the tokens of all users and programs?'))) {
-      say(terminal, 'Nothing was changed.');
-      throw new SaidError(EXIT_CODES.error);
-    }
-  }
+  await confirm(terminal, options, 'End the tokens of all users and programs?');
   const answer = await callAccess<{ key: string }>(terminal, options, 'POST', '/keys');
   await writeRows(terminal, options.output, answer, ['KEY'], [[answer.key]]);
   say(terminal, 'All earlier tokens have ended, also the one of this command.');

@@ -1,8 +1,9 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { Option, type Command } from 'commander';
 import { decodeAsciiFormat } from '../../../platform/user-text.js';
+import { replaceFile } from '../../connect/replace-file.js';
 import type { KeyAndCertificate } from './make-certificate.js';
 import { UsageError } from '../../exit-code.js';
 import { days as parseDays } from '../../input/numbers.js';
@@ -43,9 +44,7 @@ Examples:
       .command(name)
       .description(description)
       .addOption(new Option('--dir <folder>', 'folder of the keys and certificates').default('certs'))
-      .addOption(
-        new Option('--days <duration>', 'how long it is valid; a number is days').default(days).argParser(parseDays),
-      );
+      .option('--days <duration>', 'how long it is valid; a number is days', parseDays, days);
   add('ca', 'make the authority of a cluster', 3650).action((options: Options) => makeCa(terminal, options));
   add('node <node>', 'make the key and the certificate of a node', 365)
     .option('--host <names>', 'names and addresses by which clients call the node, separated by commas')
@@ -141,14 +140,8 @@ function read(dir: string, name: string, hint: string): KeyAndCertificate {
 /** Only the owner may read the key. Each file has the old content or the new one. */
 function save(terminal: Terminal, dir: string, name: string, { key, cert }: KeyAndCertificate): void {
   mkdirSync(dir, { recursive: true, mode: 0o700 });
-  for (const [file, text, mode] of [
-    [join(dir, `${name}.key`), key, 0o600],
-    [join(dir, `${name}.crt`), cert, 0o644],
-  ] as const) {
-    // A file that is there already would keep its mode.
-    rmSync(`${file}.new`, { force: true });
-    writeFileSync(`${file}.new`, text, { mode, flag: 'wx' });
-    renameSync(`${file}.new`, file);
-    say(terminal, `wrote ${file}`);
-  }
+  const [keyFile, certFile] = [join(dir, `${name}.key`), join(dir, `${name}.crt`)];
+  replaceFile(keyFile, key);
+  replaceFile(certFile, cert, 0o644);
+  say(terminal, `wrote ${keyFile}\nwrote ${certFile}`);
 }

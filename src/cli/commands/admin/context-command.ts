@@ -1,5 +1,5 @@
 import path from 'node:path';
-import { Option, type Command } from 'commander';
+import type { Command } from 'commander';
 import { clientTls } from '../../connect/client-tls.js';
 import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
@@ -35,7 +35,7 @@ Examples:
     .option('--endpoints <list>', 'client ports, if they are mapped to numbers that the URL does not lead to')
     .option('--management <address>', 'the same for a management port')
     .option('--tls-ca <file>', 'certificate of the authority that has signed those of the nodes')
-    .addOption(new Option('--tls-server-name <name>', 'the name in these certificates').argParser(serverNameOf))
+    .option('--tls-server-name <name>', 'the name in these certificates', serverNameOf)
     .option('--tls-cert <file>', 'certificate that says which user you are')
     .option('--tls-key <file>', 'its key')
     .option('--token-file <file>', 'file with your token; each command reads it again')

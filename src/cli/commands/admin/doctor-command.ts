@@ -1,8 +1,8 @@
-import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import path from 'node:path';
 import { Option, type Command } from 'commander';
 import { build } from 'hdr-histogram-js';
+import { readSystemFile } from '../../../platform/machine-limits.js';
 import { NodeSyncDisk } from '../../../platform/node-disk.js';
 import { HTTP_SERVERS, type HttpServerName } from '../../../config/options.js';
 import { descriptorLimit } from '../../../platform/descriptor-reserve.js';
@@ -10,12 +10,12 @@ import { chooseServer } from '../../../platform/http/choose-server.js';
 import { glibcVersion } from '../../../platform/http/uws-library.js';
 import { fetchOverview } from './cluster/fetch-status.js';
 import { upgradeState } from './cluster/versions.js';
-import { addOutputOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
+import { addOutputOption, dataDirOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
 import { messageOf, UsageError } from '../../exit-code.js';
 import { addTrustOptions } from '../../connect/fetch-node.js';
 import { format1Warning } from './doctor-format-1.js';
 import { portList, wholeNumber } from '../../input/numbers.js';
-import { colour, table, write, type Terminal } from '../../terminal/output.js';
+import { colour, warn, writeRows, type Terminal } from '../../terminal/output.js';
 import { addAccessOptions, type AccessOptions } from '../../connect/token-option.js';
 
 interface Finding {
@@ -47,14 +47,14 @@ const SECTOR_BYTES = 4096;
 
 export function defineDoctor(doctor: Command, terminal: Terminal): void {
   doctor
-    .addOption(new Option('--data-dir <path>', 'data directory of the node').env('CAIRN_DATA_DIR').default('./data'))
+    .addOption(dataDirOption('data directory of the node'))
     .option('--host <host>', 'address that the node listens on', '127.0.0.1')
     .addOption(
       new Option('--ports <list>', 'ports of the node, separated by commas')
         .default([8080, 8081, 9090, 9091], '8080,8081,9090,9091')
         .argParser(portList),
     )
-    .addOption(new Option('--syncs <count>', 'synced writes to measure').default(200).argParser(wholeNumber(1)))
+    .option('--syncs <count>', 'synced writes to measure', wholeNumber(1), 200)
     .addOption(
       new Option('--http-server <server>', 'as for the node [env: CAIRN_HTTP_SERVER]')
         .choices(HTTP_SERVERS)
@@ -90,17 +90,9 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
     ...(await Promise.all(options.ports.map((port) => portFinding(options.host, port)))),
     ...(options.management === undefined ? [] : [await clusterVersion(options.management, options)]),
   ];
-  if (options.output === 'json') await write(terminal, `${JSON.stringify(findings)}\n`);
-  else if (options.output === 'raw')
-    await write(terminal, findings.map((f) => `${f.status}\t${f.check}\t${f.detail}\n`).join(''));
-  else
-    await write(
-      terminal,
-      table(
-        ['CHECK', 'STATUS', 'DETAIL'],
-        findings.map((f) => [f.check, f.status, f.detail]),
-      ),
-    );
+  const rows = findings.map(({ check, status, detail }) => [check, status, detail]);
+  const raw = findings.map(({ check, status, detail }) => `${status}\t${check}\t${detail}\n`).join('');
+  await writeRows(terminal, options.output, findings, ['CHECK', 'STATUS', 'DETAIL'], rows, raw);
   const failed = findings.filter(({ status }) => status === 'fail');
   if (failed.length > 0)
     // The table cuts long details; this error has them in full.
@@ -108,9 +100,7 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
   const http = findings.find(({ check }) => check === HTTP_CHECK)!;
   if (options.output === 'table') terminal.stderr.write(`The HTTP port gets ${http.detail}.\n`);
   const cluster = findings.find(({ check }) => check === CLUSTER_CHECK);
-  if (options.output === 'table' && cluster?.status === 'warn') {
-    terminal.stderr.write(`${colour(terminal, 'yellow', 'warning')}: ${cluster.detail}\n`);
-  }
+  if (options.output === 'table' && cluster?.status === 'warn') warn(terminal, cluster.detail);
   terminal.stderr.write(`${colour(terminal, 'green', 'A node can run here.')}\n`);
 }
 
@@ -228,21 +218,13 @@ function syncLatency(system: NodeSyncDisk, probe: string, syncs: number): Findin
 /** Revisions hold milliseconds since 2025. */
 function clock(): Finding {
   const now = new Date();
-  const source = linuxFile('/sys/devices/system/clocksource/clocksource0/current_clocksource');
+  const source = readSystemFile('/sys/devices/system/clocksource/clocksource0/current_clocksource');
   const ok = now.getUTCFullYear() >= 2025 && now.getUTCFullYear() < 2094;
   return {
     check: 'clock',
     status: ok ? 'ok' : 'fail',
     detail: `${now.toISOString()}${source === '' ? '' : `, source ${source}`}`,
   };
-}
-
-function linuxFile(name: string): string {
-  try {
-    return readFileSync(name, 'utf8').trim();
-  } catch {
-    return '';
-  }
 }
 
 function portFinding(host: string, port: number): Promise<Finding> {

@@ -1,7 +1,8 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
-import { Option, type Command } from 'commander';
+import type { Command } from 'commander';
 import { AuthError } from '../../../client/errors.js';
+import { dataDirOption } from '../../connect/connection-options.js';
 import { sayPending, type Changed } from './access-call.js';
 import { callHttp } from '../../connect/call-http.js';
 import { addManagementOptions, MANAGEMENT_PORT, type ManagementOptions } from '../../connect/call-management.js';
@@ -22,11 +23,7 @@ type Options = ManagementOptions & {
 export function defineInit(init: Command, terminal: Terminal): void {
   init
     .option('--user <name>', 'name of the administrator', 'admin')
-    .addOption(
-      new Option('--data-dir <path>', 'data directory of the node, which has the file admin-token')
-        .env('CAIRN_DATA_DIR')
-        .default('./data'),
-    )
+    .addOption(dataDirOption('data directory of the node, which has the file admin-token'))
     .option('--admin-token-file <file>', 'the file admin-token, if it is elsewhere')
     .option('--password-file <file>', 'file with the password; - is standard input')
     .addHelpText(

@@ -41,12 +41,7 @@ async function keyText(key: webcrypto.CryptoKey): Promise<string> {
   return `${PemConverter.encode(await webcrypto.subtle.exportKey('pkcs8', key), 'PRIVATE KEY')}\n`;
 }
 
-function common(days: number): {
-  serialNumber: string;
-  notBefore: Date;
-  notAfter: Date;
-  signingAlgorithm: typeof ALGORITHM;
-} {
+function common(days: number) {
   const nowMs = Date.now();
   return {
     // Positive, as it has to be.

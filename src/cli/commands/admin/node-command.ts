@@ -3,7 +3,7 @@ import type { MemberEntry, MembersStatus } from '../../../api/management/members
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { NotServingError } from '../../exit-code.js';
 import { wholeValue } from '../../input/numbers.js';
-import { say, table, write, type Terminal } from '../../terminal/output.js';
+import { say, writeRows, type Terminal } from '../../terminal/output.js';
 
 type Options = ManagementOptions & {
   readonly wait?: boolean;
@@ -67,9 +67,13 @@ async function change(terminal: Terminal, options: Options, fields: Readonly<Rec
 async function lead(terminal: Terminal, options: Options, node: string, partition: string): Promise<void> {
   const path = `/api/v1/cluster/partitions/${encodeURIComponent(partition)}/leader`;
   const answer = await callManagement<{ partition: number; leader: string }>(options, 'POST', path, { node });
-  if (options.output === 'json') return await write(terminal, `${JSON.stringify(answer)}\n`);
-  const row = [String(answer.partition), answer.leader];
-  await write(terminal, options.output === 'raw' ? `${row.join('\t')}\n` : table(['PARTITION', 'LEADER'], [row]));
+  await writeRows(
+    terminal,
+    options.output,
+    answer,
+    ['PARTITION', 'LEADER'],
+    [[String(answer.partition), answer.leader]],
+  );
 }
 
 async function remove(terminal: Terminal, given: Options, id: string): Promise<void> {
@@ -107,13 +111,6 @@ async function othersThan(
 }
 
 async function show(terminal: Terminal, { output }: Options, nodes: readonly MemberEntry[]): Promise<void> {
-  if (output === 'json') await write(terminal, `${JSON.stringify(nodes)}\n`);
-  else {
-    const rows = nodes.map(({ id, state, weight, address }) => [id, state, String(weight), address]);
-    const text =
-      output === 'raw'
-        ? rows.map((row) => `${row.join('\t')}\n`).join('')
-        : table(['NODE', 'STATE', 'WEIGHT', 'ADDRESS'], rows);
-    await write(terminal, text);
-  }
+  const rows = nodes.map(({ id, state, weight, address }) => [id, state, String(weight), address]);
+  await writeRows(terminal, output, nodes, ['NODE', 'STATE', 'WEIGHT', 'ADDRESS'], rows);
 }

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { commaList } from '../../../base/comma-list.js';
 import { AuthError } from '../../../client/errors.js';
 import { callAccess, pathOf } from './access-call.js';
 import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
@@ -37,7 +38,7 @@ Examples:
     addManagementOptions(user.command(name).description(description));
   add('list', 'show all users and their roles').action((options: ManagementOptions) => list(terminal, options));
   add('set <name>', 'make a user, or change the roles of one')
-    .option('--roles <names>', 'all roles of the user, separated by commas', namesOf)
+    .option('--roles <names>', 'all roles of the user, separated by commas', commaList)
     .option('--password-file <file>', 'file with a new password; - is standard input')
     .action((name: string, options: SetOptions) => set(terminal, name, options));
   add('password [name]', 'change a password, by default your own; its user has to log in again')
@@ -47,13 +48,6 @@ Examples:
   add('delete <name>', 'delete a user and its tokens').action((name: string, options: ManagementOptions) =>
     remove(terminal, name, options),
   );
-}
-
-function namesOf(text: string): string[] {
-  return text
-    .split(',')
-    .map((name) => name.trim())
-    .filter((name) => name !== '');
 }
 
 async function show(terminal: Terminal, { output }: ManagementOptions, answer: unknown, users: readonly User[]) {

@@ -55,7 +55,7 @@ export function addSenderOptions(command: Command): Command {
         .default(500)
         .argParser((text) => Math.min(wholeNumber(1)(text), MAX_BATCH_SIZE)),
     )
-    .addOption(new Option('--parallel <count>', 'requests at the same time').default(8).argParser(wholeNumber(1)));
+    .option('--parallel <count>', 'requests at the same time', wholeNumber(1), 8);
 }
 
 async function runBatch(terminal: Terminal, file: string, options: Options): Promise<void> {

@@ -65,18 +65,9 @@ function isBlank(line: Buffer): boolean {
   return line.every((byte) => byte <= SPACE) || (line[0] !== OPENING_BRACE && line.toString().trim() === '');
 }
 
-function parseEitherWay(line: Buffer, onMistake: OnMistake | null): OperationLine | ExportEnd {
-  try {
-    return parseLine(line);
-  } catch (error) {
-    if (onMistake === null || !(error instanceof CairnError) || error.code !== 'invalid_request') throw error;
-    return parseLooseLine(line, onMistake);
-  }
-}
-
 function parse(number: number, line: Buffer, onMistake: OnMistake | null): OperationLine | ExportEnd {
   try {
-    return parseEitherWay(line, onMistake);
+    return onMistake === null ? parseLine(line) : parseLooseLine(line, onMistake);
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
     const hint = line.at(-1) === LINE_FEED ? '' : ' (the input ends within this line: it may have been cut off)';

@@ -1,9 +1,8 @@
 import { AuthError } from '../../../client/errors.js';
-import { agrees } from '../../terminal/questions.js';
+import { confirm, requireYesOrTerminal } from '../../terminal/questions.js';
 import type { ConnectionOptions, OutputOptions } from '../../connect/connection-options.js';
 import { withClient } from '../../connect/connection.js';
-import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
-import { keyCell, say, table, write, type Terminal } from '../../terminal/output.js';
+import { keyCell, say, writeRecord, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 
 /** Deletes the keys with a prefix that are there when it counts them, after a question. */
@@ -12,16 +11,11 @@ export async function deleteRange(
   prefix: Uint8Array,
   options: ConnectionOptions & OutputOptions & { readonly yes?: true },
 ): Promise<void> {
-  if (options.yes !== true && terminal.stdin.isTTY !== true) {
-    throw new UsageError('expected --yes, because standard input is no terminal, so nobody can be asked');
-  }
+  requireYesOrTerminal(terminal, options);
   await withClient({ ...options, isBulk: true }, async (client) => {
     const { count, revision } = await client.count({ prefix });
     const keys = prefix.length === 0 ? 'all keys' : `the keys that begin with ${JSON.stringify(keyCell(prefix))}`;
-    if (count > 0 && options.yes !== true && !(await agrees(terminal, `Delete ${keys}? There are ${count}.`))) {
-      say(terminal, 'Nothing was deleted.');
-      throw new SaidError(EXIT_CODES.error);
-    }
+    if (count > 0) await confirm(terminal, options, `Delete ${keys}? There are ${count}.`, 'Nothing was deleted.');
     const progress = startProgress(terminal, 'deleting', count);
     let deleted = 0;
     try {
@@ -37,8 +31,6 @@ export async function deleteRange(
     if (deleted < count) {
       say(terminal, `${count - deleted} keys were written again, deleted or expired meanwhile, and were left alone.`);
     }
-    if (options.output === 'raw') await write(terminal, `${deleted}\n`);
-    else if (options.output === 'json') await write(terminal, `${JSON.stringify({ deleted, revision })}\n`);
-    else await write(terminal, table(['DELETED', 'REVISION'], [[String(deleted), String(revision)]]));
+    await writeRecord(terminal, options.output, { deleted, revision });
   });
 }

@@ -1,8 +1,9 @@
 import { isUtf8 } from 'node:buffer';
 import { Option, type Command } from 'commander';
 import { encodingOf } from '../../../base/text-encoding.js';
+import { JSON_TYPE } from '../../../client/fields.js';
 import { jsonProblem } from '../../../codec/json-scan.js';
-import type { RawEntry, WriteOptions } from '../../../client/index.js';
+import type { PatchOptions, RawEntry } from '../../../client/index.js';
 import { NotTextError, utf8Bytes } from '../../../platform/user-text.js';
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
@@ -19,6 +20,7 @@ import {
   valueCell,
   warn,
   write,
+  writeRecord,
   writeRevision,
   type OutputFormat,
   type Terminal,
@@ -39,8 +41,6 @@ type PutOptions = ConditionOptions & {
 };
 
 type PatchCommandOptions = ConditionOptions & Pick<PutOptions, 'file' | 'ttl'>;
-
-const JSON_TYPE = 'application/json';
 
 export function defineGet(get: Command, terminal: Terminal): void {
   get
@@ -67,11 +67,7 @@ export function definePut(put: Command, terminal: Terminal): void {
     .option('--string', 'store the value as a JSON string')
     .option('--file <path>', 'read the value from a file; - is standard input')
     .option('--content-type <type>', 'store bytes of this type instead of JSON')
-    .addOption(
-      new Option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d').argParser(
-        positiveSeconds,
-      ),
-    );
+    .option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d', positiveSeconds);
   addConditions(put)
     .addHelpText(
       'after',
@@ -90,11 +86,7 @@ Examples:
 export function definePatch(patch: Command, terminal: Terminal): void {
   patch
     .option('--file <path>', 'read the patch from a file; - is standard input')
-    .addOption(
-      new Option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d; 0: never').argParser(
-        ttlOrNever,
-      ),
-    );
+    .option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d; 0: never', ttlOrNever);
   addConditions(patch)
     .addHelpText(
       'after',
@@ -115,10 +107,10 @@ Examples:
 }
 
 export function defineTouch(touch: Command, terminal: Terminal): void {
-  touch.addOption(
-    new Option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d; 0: never')
-      .argParser(ttlOrNever)
-      .makeOptionMandatory(),
+  touch.requiredOption(
+    '--ttl <duration>',
+    'the key expires after this time: 90 (seconds), 10m, 30d; 0: never',
+    ttlOrNever,
   );
   addConditions(touch)
     .addHelpText(
@@ -142,7 +134,7 @@ async function runTouch(
 ): Promise<void> {
   const key = keyOf(text, options);
   const { revision } = await withClient(options, (client) =>
-    client.touch(key, { ttlSeconds: options.ttl, ...conditions(options) }),
+    client.touch(key, { ...writeOptions(options), ttlSeconds: options.ttl }),
   );
   await writeRevision(terminal, key, revision, options.output);
 }
@@ -183,15 +175,14 @@ Nodes keep old versions for 10 minutes, or as long as their --history-window say
 
 function addConditions(command: Command): Command {
   return command
-    .addOption(
-      new Option('--if-revision <revision>', 'write only if the key has this revision').argParser(wholeNumber(1)),
-    )
+    .option('--if-revision <revision>', 'write only if the key has this revision', wholeNumber(1))
     .option('--if-exists', 'write only if the key exists')
     .addOption(new Option('--if-absent', 'write only if the key does not exist').conflicts(['ifExists', 'ifRevision']));
 }
 
-function conditions(options: ConditionOptions): WriteOptions {
+function writeOptions(options: ConditionOptions & { readonly ttl?: number }): PatchOptions {
   return {
+    ...(options.ttl === undefined ? {} : { ttlSeconds: options.ttl }),
     ...(options.ifRevision === undefined ? {} : { ifRevision: options.ifRevision }),
     ...(options.ifExists ? { ifExists: true } : {}),
     ...(options.ifAbsent ? { ifAbsent: true } : {}),
@@ -210,14 +201,8 @@ async function runGet(terminal: Terminal, text: string, options: GetOptions): Pr
     // JSON is text, which ends with a line break. Other bytes are printed as they are.
     if (entry.contentType === 'application/json') await write(terminal, '\n');
   } else if (options.output === 'table') {
-    const expires = entry.expiresAt?.toISOString() ?? '';
-    await write(
-      terminal,
-      table(
-        ['KEY', 'REVISION', 'EXPIRES', 'VALUE'],
-        [[keyCell(key), String(entry.revision), expires, valueCell(entry)]],
-      ),
-    );
+    const row = [keyCell(key), String(entry.revision), entry.expiresAt?.toISOString() ?? '', valueCell(entry)];
+    await write(terminal, table(['KEY', 'REVISION', 'EXPIRES', 'VALUE'], [row]));
   } else await write(terminal, `${jsonObject({ ...keyMembers(key), ...entryMembers(entry) })}\n`);
 }
 
@@ -255,11 +240,7 @@ async function runPut(terminal: Terminal, text: string, value: string | undefine
     );
   }
   const { revision } = await withClient(options, (client) =>
-    client.putRaw(key, bytes, {
-      contentType,
-      ...(options.ttl === undefined ? {} : { ttlSeconds: options.ttl }),
-      ...conditions(options),
-    }),
+    client.putRaw(key, bytes, { contentType, ...writeOptions(options) }),
   );
   await writeRevision(terminal, key, revision, options.output);
 }
@@ -287,12 +268,7 @@ async function runPatch(
   const bytes = utf8Bytes(await givenBytes(terminal, 'patch', patch, options.file), sourceName(options.file ?? '-'));
   const problem = jsonProblem(bytes, 0, bytes.length);
   if (problem !== null) throw new UsageError(`the patch is not JSON: ${problem.message}`);
-  const { revision } = await withClient(options, (client) =>
-    client.patch(key, bytes, {
-      ...(options.ttl === undefined ? {} : { ttlSeconds: options.ttl }),
-      ...conditions(options),
-    }),
-  );
+  const { revision } = await withClient(options, (client) => client.patch(key, bytes, writeOptions(options)));
   await writeRevision(terminal, key, revision, options.output);
 }
 
@@ -323,12 +299,6 @@ function prefixOf(options: DeleteOptions): Uint8Array {
 
 async function runDelete(terminal: Terminal, text: string, options: ConditionOptions): Promise<void> {
   const key = keyOf(text, options);
-  const { deleted, revision } = await withClient(options, (client) => client.delete(key, conditions(options)));
-  if (options.output === 'raw') await write(terminal, `${deleted}\n`);
-  else if (options.output === 'table')
-    await write(terminal, table(['KEY', 'DELETED', 'REVISION'], [[keyCell(key), String(deleted), String(revision)]]));
-  else {
-    const members = { ...keyMembers(key), deleted: String(deleted), revision: String(revision) };
-    await write(terminal, `${jsonObject(members)}\n`);
-  }
+  const { deleted, revision } = await withClient(options, (client) => client.delete(key, writeOptions(options)));
+  await writeRecord(terminal, options.output, { deleted, revision }, key);
 }

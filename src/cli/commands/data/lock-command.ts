@@ -34,7 +34,7 @@ export function defineLock(lock: Command, terminal: Terminal): void {
         .default(15, '15s')
         .argParser(seconds),
     )
-    .addOption(new Option('--wait <time>', 'give up if the lock is not free within this time').argParser(seconds))
+    .option('--wait <time>', 'give up if the lock is not free within this time', seconds)
     .option('--no-wait', 'give up at once if the lock is not free')
     .option('--stop-leftovers', 'stop what the command leaves running in the background, before the lock is free')
     .addHelpText(

@@ -1,4 +1,4 @@
-import { Option, type Command } from 'commander';
+import type { Command } from 'commander';
 import type { RawKeyVersion } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError } from '../../exit-code.js';
@@ -15,7 +15,7 @@ const HEADER = ['TIME', 'REVISION', 'EXPIRES', 'VALUE'];
 
 export function defineLog(log: Command, terminal: Terminal): void {
   log
-    .addOption(new Option('--limit <count>', 'print at most this many versions').argParser(wholeNumber(1)))
+    .option('--limit <count>', 'print at most this many versions', wholeNumber(1))
     .addHelpText(
       'after',
       `

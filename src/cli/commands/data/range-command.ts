@@ -1,4 +1,4 @@
-import { Option, type Command } from 'commander';
+import type { Command } from 'commander';
 import type { CairnClient, CountOptions, ListEntry, RangeOptions, RawRangeItem } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import {
@@ -17,9 +17,8 @@ import {
   keyCell,
   keyMembers,
   rawKey,
-  table,
   valueCell,
-  write,
+  writeRecord,
   type Terminal,
 } from '../../terminal/output.js';
 import { printLines, printTable } from '../../terminal/streamed-output.js';
@@ -45,7 +44,7 @@ type ListCommandOptions = Pick<Options, 'endpoints' | 'token' | 'timeoutMs' | 'o
 
 export function defineRange(range: Command, terminal: Terminal): void {
   addKeysOptions(range)
-    .addOption(new Option('--limit <count>', 'print at most this many items').argParser(wholeNumber(1)))
+    .option('--limit <count>', 'print at most this many items', wholeNumber(1))
     .option('--reverse', 'print the range backward')
     .option('--keys-only', 'print no values')
     .addHelpText(
@@ -83,7 +82,7 @@ Examples:
 export function defineList(ls: Command, terminal: Terminal): void {
   ls.option('-d, --delimiter <text>', 'ends the name of a group', '/')
     .option('--also <text>', 'a further delimiter; may be repeated', (text, more?: string[]) => [...(more ?? []), text])
-    .addOption(new Option('--limit <count>', 'print at most this many lines').argParser(wholeNumber(1)))
+    .option('--limit <count>', 'print at most this many lines', wholeNumber(1))
     .option('--reverse', 'print the list backward')
     .addOption(momentOption('--at', 'list the keys as they were then'))
     .addHelpText(
@@ -171,9 +170,7 @@ async function runCount(
   const { count, revision } = await withClient(options, async (client) =>
     client.count(await keysOf(terminal, client, prefix, options)),
   );
-  if (options.output === 'raw') await write(terminal, `${count}\n`);
-  else if (options.output === 'json') await write(terminal, `${JSON.stringify({ count, revision })}\n`);
-  else await write(terminal, table(['COUNT', 'REVISION'], [[String(count), String(revision)]]));
+  await writeRecord(terminal, options.output, { count, revision });
 }
 
 async function runRange(terminal: Terminal, prefix: string | undefined, options: Options): Promise<void> {

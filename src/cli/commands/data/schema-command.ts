@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
-import { callHttp } from '../../connect/call-http.js';
+import { callHttpPort } from '../../connect/call-http.js';
 import { addOutputOption, httpOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
 import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
 import { readJson } from '../../input/json-input.js';
-import { cell, say, table, write, type Terminal } from '../../terminal/output.js';
+import { cell, say, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { schemaTypes, typeName } from './schema-types.js';
 import { addAccessOptions, type AccessOptions } from '../../connect/token-option.js';
 
@@ -19,7 +19,6 @@ interface SchemaEntry {
 interface Misfit {
   readonly key?: string;
   readonly keyBase64?: string;
-  readonly revision: number;
   readonly violations: readonly { readonly path: string; readonly message: string }[];
 }
 
@@ -78,11 +77,6 @@ Examples:
   );
 }
 
-function call({ http, ...options }: Options, path: string, init: RequestInit = {}): Promise<Response> {
-  const hint = '; name the HTTP port of a node with --http or CAIRN_HTTP';
-  return callHttp({ ...options, address: http, port: 'an HTTP port' }, path, init, hint);
-}
-
 function pathOf(prefix: string): string {
   if (prefix === '') throw new UsageError('expected a prefix, found none');
   return `${PATH}/${encodeURIComponent(prefix)}`;
@@ -96,23 +90,12 @@ async function set(
 ): Promise<void> {
   const path = `${pathOf(prefix)}?mode=${options.warn === true ? 'warn' : 'enforce'}`;
   const body = await readJson(file, terminal);
-  const answer = await call(options, path, { method: 'PUT', headers: JSON_BODY, body });
-  const text = await answer.text();
-  const { version, mode, unchecked, pending } = JSON.parse(text) as {
-    version: number;
-    mode: string;
-    unchecked?: string[];
-    pending?: number[];
-  };
+  const answer = await callHttpPort(options, path, { method: 'PUT', headers: JSON_BODY, body });
+  const result = (await answer.json()) as { version: number; mode: string; unchecked?: string[]; pending?: number[] };
+  const { version, mode, unchecked, pending } = result;
   sayUnchecked(terminal, unchecked);
   sayPending(terminal, pending);
-  const row = [prefix, String(version), mode];
-  if (options.output === 'json') await write(terminal, `${text}\n`);
-  else
-    await write(
-      terminal,
-      options.output === 'raw' ? `${row.join('\t')}\n` : table(['PREFIX', 'VERSION', 'MODE'], [row]),
-    );
+  await writeRows(terminal, options.output, result, ['PREFIX', 'VERSION', 'MODE'], [[prefix, String(version), mode]]);
 }
 
 function sayUnchecked(terminal: Terminal, places: readonly string[] = []): void {
@@ -126,11 +109,9 @@ function sayPending(terminal: Terminal, pending: readonly number[] | undefined):
 }
 
 async function list(terminal: Terminal, options: Options): Promise<void> {
-  const text = await (await call(options, PATH)).text();
-  if (options.output === 'json') {
-    await write(terminal, `${text}\n`);
-    return;
-  }
+  const text = await (await callHttpPort(options, PATH)).text();
+  // The text keeps every digit of the schemas.
+  if (options.output === 'json') return write(terminal, `${text}\n`);
   const { items } = JSON.parse(text) as { items: readonly SchemaEntry[] };
   const rows = items.map(({ prefix, version, mode, schema }) => [
     prefix,
@@ -138,8 +119,7 @@ async function list(terminal: Terminal, options: Options): Promise<void> {
     mode,
     JSON.stringify(schema),
   ]);
-  const lines = rows.map((row) => `${row.join('\t')}\n`).join('');
-  await write(terminal, options.output === 'raw' ? lines : table(['PREFIX', 'VERSION', 'MODE', 'SCHEMA'], rows));
+  await writeRows(terminal, options.output, items, ['PREFIX', 'VERSION', 'MODE', 'SCHEMA'], rows);
 }
 
 /** Prints the schema alone, so that the output can be edited and set again. */
@@ -149,7 +129,7 @@ async function get(terminal: Terminal, prefix: string, options: Options): Promis
 }
 
 async function entry(prefix: string, options: Options): Promise<SchemaEntry> {
-  return (await (await call(options, pathOf(prefix))).json()) as SchemaEntry;
+  return (await (await callHttpPort(options, pathOf(prefix))).json()) as SchemaEntry;
 }
 
 async function types(terminal: Terminal, prefix: string, options: Options & { readonly name?: string }): Promise<void> {
@@ -158,7 +138,7 @@ async function types(terminal: Terminal, prefix: string, options: Options & { re
 }
 
 async function remove(terminal: Terminal, prefix: string, options: Options): Promise<void> {
-  const answer = await call(options, pathOf(prefix), { method: 'DELETE' });
+  const answer = await callHttpPort(options, pathOf(prefix), { method: 'DELETE' });
   const text = await answer.text();
   const { deleted, pending } = JSON.parse(text) as { deleted: boolean; pending?: number[] };
   sayPending(terminal, pending);
@@ -175,7 +155,7 @@ async function remove(terminal: Terminal, prefix: string, options: Options): Pro
 async function check(terminal: Terminal, prefix: string, file: string | undefined, options: Options): Promise<void> {
   const body =
     file === undefined ? JSON.stringify((await entry(prefix, options)).schema) : await readJson(file, terminal);
-  const response = await call({ ...options, timeoutMs: MAX_CHECK_MS }, `${pathOf(prefix)}?dryRun=true`, {
+  const response = await callHttpPort({ ...options, timeoutMs: MAX_CHECK_MS }, `${pathOf(prefix)}?dryRun=true`, {
     method: 'PUT',
     headers: { ...JSON_BODY, Accept: 'application/x-ndjson' },
     body,

@@ -42,15 +42,11 @@ export function defineWatch(watch: Command, terminal: Terminal): void {
   watch
     .option('--key <key>', 'watch this key only, instead of a prefix')
     .addOption(momentOption('--since', 'begin in the past'))
-    .addOption(
-      new Option('--until <when>', 'end when all changes up to then are printed: now, or as --since').argParser(
-        pastInstant,
-      ),
-    )
+    .option('--until <when>', 'end when all changes up to then are printed: now, or as --since', pastInstant)
     .addOption(new Option('--initial', 'print first what the keys have now').conflicts('since'))
     .addOption(new Option('--previous', 'print also what each key had before').conflicts('keysOnly'))
     .option('--keys-only', 'print no values')
-    .addOption(new Option('--limit <count>', 'end after this many events').argParser(wholeNumber(1)))
+    .option('--limit <count>', 'end after this many events', wholeNumber(1))
     .addHelpText(
       'after',
       `

@@ -8,7 +8,7 @@ import {
 import { binaryTargets, httpTargets, type LoadTarget } from './load-targets.js';
 import { runLoad, type LoadPlan } from './load.js';
 import { positiveNumber, positiveSeconds, wholeNumber } from '../../input/numbers.js';
-import { say, table, write, type Terminal } from '../../terminal/output.js';
+import { say, writeRows, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 
 type Options = ConnectionOptions &
@@ -37,22 +37,12 @@ export function defineBench(bench: Command, terminal: Terminal): void {
         .default('mixed'),
     )
     .option('--http <url>', 'send the load over HTTP, to this address')
-    .addOption(new Option('--connections <count>', 'connections to the node').default(16).argParser(wholeNumber(1)))
-    .addOption(
-      new Option('--pipeline <count>', 'requests at the same time on each connection; 1 with --http')
-        .default(8)
-        .argParser(wholeNumber(1)),
-    )
-    .addOption(new Option('--seconds <duration>', 'how long the load lasts').default(10).argParser(positiveSeconds))
-    .addOption(
-      new Option('--rate <per second>', 'send requests at this rate, without waiting for answers').argParser(
-        positiveNumber,
-      ),
-    )
-    .addOption(new Option('--keys <count>', 'how many keys to use').default(100_000).argParser(wholeNumber(1)))
-    .addOption(
-      new Option('--value-bytes <bytes>', 'size of a value').default(100).argParser(wholeNumber(16, MAX_VALUE_BYTES)),
-    )
+    .option('--connections <count>', 'connections to the node', wholeNumber(1), 16)
+    .option('--pipeline <count>', 'requests at the same time on each connection; 1 with --http', wholeNumber(1), 8)
+    .option('--seconds <duration>', 'how long the load lasts', positiveSeconds, 10)
+    .option('--rate <per second>', 'send requests at this rate, without waiting for answers', positiveNumber)
+    .option('--keys <count>', 'how many keys to use', wholeNumber(1), 100_000)
+    .option('--value-bytes <bytes>', 'size of a value', wholeNumber(16, MAX_VALUE_BYTES), 100)
     .option('--prefix <prefix>', 'what the keys begin with', 'bench:')
     .addHelpText(
       'after',
@@ -84,9 +74,8 @@ async function runBench(terminal: Terminal, options: Options): Promise<void> {
     const progress = startProgress(terminal, 'bench', Math.ceil(options.seconds));
     const result = await runLoad(plan, targets, (seconds) => progress.update(seconds)).finally(() => progress.stop());
     const members = { op: options.op, protocol: options.http === undefined ? 'binary' : 'http', ...result };
-    if (options.output === 'json') await write(terminal, `${JSON.stringify(members)}\n`);
-    else if (options.output === 'raw') await write(terminal, `${result.perSecond}\n`);
-    else await write(terminal, table(Object.keys(members), [Object.values(members).map(String)]));
+    const row = Object.values(members).map(String);
+    await writeRows(terminal, options.output, members, Object.keys(members), [row], `${result.perSecond}\n`);
     if (result.errors > 0)
       throw new Error(`${result.errors} of ${result.requests} requests failed, the first with: ${result.firstError}`);
   } finally {

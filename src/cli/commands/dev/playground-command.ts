@@ -28,11 +28,7 @@ export function definePlayground(playground: Command, terminal: Terminal): void 
     .addOption(
       new Option('--nodes <count>', `number of nodes (default: ${DEFAULT_NODES})`).choices(['1', '2', '3', '4', '5']),
     )
-    .addOption(
-      new Option('--port <first>', 'first of the ports, four for each node; 0: any free ones').argParser(
-        wholeNumber(0),
-      ),
-    )
+    .option('--port <first>', 'first of the ports, four for each node; 0: any free ones', wholeNumber(0))
     .option('--dir <path>', 'keep data and logs here (default: a temporary directory, removed at the end)')
     .option('--keep', 'keep the temporary directory')
     .option('--secure', 'with TLS, authentication and an administrator')

@@ -3,12 +3,12 @@
  * format of a backup allows (backup/FORMAT.md). This file drops what has no effect, and leaves the
  * rest to the strict reader.
  */
-import { parseAnyLine, type ExportEnd, type OperationLine } from '../../../backup/format/line-reader.js';
+import { parseAnyLine, parseLine, type ExportEnd, type OperationLine } from '../../../backup/format/line-reader.js';
 import { isConditionName } from '../../../base/condition-name.js';
 import { CairnError } from '../../../base/errors.js';
 import { parseDuration, timeToMs } from '../../../base/times.js';
 import { fromBase64 } from '../../../codec/base64.js';
-import { JsonScanner } from '../../../codec/json-scan.js';
+import { membersOf } from './import/json-members.js';
 
 /** `kind` is one of a few words, so that a caller can warn once of each. */
 export type OnMistake = (kind: string, text: string) => void;
@@ -16,11 +16,21 @@ export type OnMistake = (kind: string, text: string) => void;
 /** The protocol has 32 bits for a ttl in whole seconds. */
 const MAX_WHOLE_TTL_SECONDS = 0xffff_ffff;
 
-const scanner = new JsonScanner();
-
 /** `line` is one JSON object. Throws a CairnError if it names no operation, or has a condition. */
 export function parseLooseLine(line: Buffer, onMistake: OnMistake): OperationLine | ExportEnd {
-  const members = membersOf(line, onMistake);
+  try {
+    return parseLine(line);
+  } catch (error) {
+    if (!(error instanceof CairnError) || error.code !== 'invalid_request') throw error;
+    return parseMended(line, onMistake);
+  }
+}
+
+function parseMended(line: Buffer, onMistake: OnMistake): OperationLine | ExportEnd {
+  const found = membersOf(line, (name) =>
+    onMistake('twice', `${JSON.stringify(name.slice(0, 100))} comes twice; the last one counts`),
+  );
+  const members = new Map([...found].map(([name, json]) => [name, json.toString()]));
   const used = usedNames(members);
   if (used.length === 0) return parseAnyLine(line);
   refuseConditions(members);
@@ -38,21 +48,6 @@ export function parseLooseLine(line: Buffer, onMistake: OnMistake): OperationLin
   const parsed = parseAnyLine(Buffer.from(`{${[...members].map(([name, json]) => `"${name}":${json}`).join(',')}}`));
   if (ttl === null || ttl === 0 || 'count' in parsed) return parsed;
   return { ...parsed, operation: { ...parsed.operation, ttlSeconds: ttl } };
-}
-
-/** Names, and values as JSON text. */
-function membersOf(line: Buffer, onMistake: OnMistake): Map<string, string> {
-  const members = new Map<string, string>();
-  scanner.reset(line, 0, line.length);
-  scanner.enterObject();
-  while (scanner.nextMember()) {
-    const name = scanner.name();
-    if (members.has(name)) onMistake('twice', `${JSON.stringify(name.slice(0, 100))} comes twice; the last one counts`);
-    scanner.value();
-    members.set(name, line.toString('utf8', scanner.valueStart, scanner.valueEnd));
-  }
-  scanner.finish();
-  return members;
 }
 
 /** A ttl such as "10m" becomes its seconds. */

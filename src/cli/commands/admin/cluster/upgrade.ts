@@ -1,8 +1,7 @@
 import type { Command } from 'commander';
 import { AuthError, ConflictError } from '../../../../client/errors.js';
-import { EXIT_CODES, SaidError, UsageError } from '../../../exit-code.js';
 import { say, writeRows, type Terminal } from '../../../terminal/output.js';
-import { agrees } from '../../../terminal/questions.js';
+import { confirm, requireYesOrTerminal } from '../../../terminal/questions.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../../connect/call-management.js';
 import { fetchOverview } from './fetch-status.js';
 import { upgradeState } from './versions.js';
@@ -34,9 +33,7 @@ Examples:
 }
 
 async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
-  if (options.yes !== true && terminal.stdin.isTTY !== true) {
-    throw new UsageError('expected --yes, because standard input is no terminal, so nobody can be asked');
-  }
+  requireYesOrTerminal(terminal, options);
   const overview = await fetchOverview(options.management, options.timeoutMs, options).catch(askForAdministrator);
   const state = upgradeState(overview);
   if (state === null) throw refusal('the nodes run an earlier release; first restart them one by one with the new one');
@@ -52,10 +49,7 @@ async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
   const question =
     `No node can go back to the earlier release after this.\n` +
     `Raise cluster ${overview.clusterId} from version ${overview.clusterVersion} to ${state.version}?`;
-  if (options.yes !== true && !(await agrees(terminal, question))) {
-    say(terminal, 'Nothing was changed.');
-    throw new SaidError(EXIT_CODES.error);
-  }
+  await confirm(terminal, options, question);
   const { version } = await callManagement<{ version: number }>(options, 'POST', '/api/v1/cluster/upgrade');
   // A node has gone back or joined since the status, or a silent one has started with the old release.
   if (version < state.version) {

@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { callHttp } from '../../../connect/call-http.js';
 import { MANAGEMENT_PORT } from '../../../connect/call-management.js';
+import { replaceFile } from '../../../connect/replace-file.js';
 import { readToken } from '../../../connect/token-option.js';
 import { HOST } from './addresses.js';
 import type { Home } from './home.js';
@@ -41,7 +42,7 @@ export function tlsFlags(home: Home, nodeId: string): string[] {
 export async function makeCertificates(home: Home): Promise<void> {
   const { makeAuthority, makeNodeCertificate } = await import('../../admin/make-certificate.js');
   const save = (name: string, { key, cert }: { key: string; cert: string }): void => {
-    writeSecret(certificateFile(home, `${name}.key`), key);
+    replaceFile(certificateFile(home, `${name}.key`), key);
     writeFileSync(certificateFile(home, `${name}.crt`), cert);
   };
   mkdirSync(path.dirname(caFileOf(home)), { recursive: true, mode: 0o700 });
@@ -66,7 +67,7 @@ export async function admitAdministrator(home: Home): Promise<Administrator> {
     const init = { method, headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) };
     return (await (await callHttp(node, `/api/v1/auth${route}`, init)).json()) as T;
   };
-  if (!existsSync(passwordFile)) writeSecret(passwordFile, `${randomBytes(12).toString('hex')}\n`);
+  if (!existsSync(passwordFile)) replaceFile(passwordFile, `${randomBytes(12).toString('hex')}\n`);
   const login = { user: USER, password: passwordIn(passwordFile) };
   // A node removes this file when the cluster has an administrator.
   const secretFile = path.join(home.dataDirectory('n1'), 'admin-token');
@@ -74,17 +75,11 @@ export async function admitAdministrator(home: Home): Promise<Administrator> {
   const { token } = await call<{ token: string }>('POST', '/login', login).catch((error: Error) => {
     throw new Error(`${USER} can't log in with the password in ${passwordFile}: ${error.message}`, { cause: error });
   });
-  writeSecret(tokenFile, `${token}\n`);
+  replaceFile(tokenFile, `${token}\n`);
   await call('PUT', '', { enabled: true }, token);
   return { caFile, user: USER, passwordFile, tokenFile };
 }
 
 export function passwordIn(file: string): string {
   return readFileSync(file, 'utf8').replace(/\r?\n$/, '');
-}
-
-function writeSecret(file: string, text: string): void {
-  // A file that is there already would keep its mode.
-  rmSync(file, { force: true });
-  writeFileSync(file, text, { mode: 0o600, flag: 'wx', flush: true });
 }

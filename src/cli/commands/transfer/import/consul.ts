@@ -1,9 +1,9 @@
 /** `consul kv export` prints [{"key","flags","value"}], with each key as text and each value in base64. */
 import { UsageError } from '../../../exit-code.js';
-import { base64Member, foreignPut } from './foreign-value.js';
-import { placeOf, type Item, type Source } from './format.js';
-import { excerpt, membersOf, stringOf } from './json-members.js';
-import { END, JsonStream, mistakeIn, type Piece } from './json-stream.js';
+import { base64Member, foreignItems, type ReadEntry } from './foreign-value.js';
+import type { Item, Source } from './format.js';
+import { excerpt, stringOf } from './json-members.js';
+import { END, JsonStream } from './json-stream.js';
 
 /** Consul Enterprise adds these. */
 const SCOPES = ['namespace', 'partition'];
@@ -11,42 +11,28 @@ export const CONSUL_MEMBERS: ReadonlySet<string> = new Set(['key', 'flags', 'val
 
 export async function* readConsul(source: Source): AsyncGenerator<Item> {
   const json = new JsonStream(source.chunks);
-  do {
-    for await (const ordinal of json.elements()) {
-      const item = itemOf(await json.piece(ordinal), source);
-      if (item !== null) yield item;
-    }
-  } while ((await json.peek()) !== END);
+  do yield* foreignItems(json, source, readEntry);
+  while ((await json.peek()) !== END);
 }
 
-function itemOf(piece: Piece, { warn }: Source): Item | null {
-  const warnOnce = (kind: string, text: string): void =>
-    warn(kind, `${placeOf(piece)}: ${text}. Further items like it get no warning`);
-  try {
-    const members = membersOf(piece.text);
-    const key = stringOf(members.get('key'));
-    if (key?.isWellFormed() !== true) {
-      throw new UsageError(`expected a string of Unicode characters in "key", found ${excerpt(members.get('key'))}`);
-    }
-    const value = base64Member(members, 'value');
-    if (key.endsWith('/') && value.length === 0) {
-      warnOnce('folder', `the folder ${JSON.stringify(key)} is left out, as a prefix needs no key of its own`);
-      return null;
-    }
-    if ((members.get('flags')?.toString() ?? '0') !== '0') {
-      warnOnce('flags', `the flags of ${JSON.stringify(key)} are dropped, as Cairn has none`);
-    }
-    for (const scope of SCOPES) {
-      if ((stringOf(members.get(scope)) ?? 'default') === 'default') continue;
-      warnOnce(scope, `the ${scope} ${excerpt(members.get(scope))} does not become a part of the key`);
-    }
-    return {
-      number: piece.number,
-      ordinal: piece.ordinal!,
-      bytes: piece.text.length,
-      operation: foreignPut(key, value),
-    };
-  } catch (error) {
-    throw mistakeIn(piece, error);
+const readEntry: ReadEntry = (members, warn) => {
+  const warnOnce: typeof warn = (kind, text) => warn(kind, `${text}. Further items like it get no warning`);
+
+  const key = stringOf(members.get('key'));
+  if (key?.isWellFormed() !== true) {
+    throw new UsageError(`expected a string of Unicode characters in "key", found ${excerpt(members.get('key'))}`);
   }
-}
+  const value = base64Member(members, 'value');
+  if (key.endsWith('/') && value.length === 0) {
+    warnOnce('folder', `the folder ${JSON.stringify(key)} is left out, as a prefix needs no key of its own`);
+    return null;
+  }
+  if ((members.get('flags')?.toString() ?? '0') !== '0') {
+    warnOnce('flags', `the flags of ${JSON.stringify(key)} are dropped, as Cairn has none`);
+  }
+  for (const scope of SCOPES) {
+    if ((stringOf(members.get(scope)) ?? 'default') === 'default') continue;
+    warnOnce(scope, `the ${scope} ${excerpt(members.get(scope))} does not become a part of the key`);
+  }
+  return [key, value];
+};

@@ -1,14 +1,29 @@
 /** etcd and Consul store bytes without a content type, and print them in base64. */
-import type { BatchOperation } from '../../../../client/index.js';
 import { fromBase64 } from '../../../../codec/base64.js';
 import { jsonProblem } from '../../../../codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
-import { excerpt, stringOf } from './json-members.js';
+import { placeOf, type Item, type Source } from './format.js';
+import { excerpt, membersOf, stringOf } from './json-members.js';
+import { inPiece, type JsonStream } from './json-stream.js';
 
-/** The value is JSON if its bytes are JSON. */
-export function foreignPut(key: string | Uint8Array, bytes: Buffer): BatchOperation {
-  const isJson = bytes.length > 0 && jsonProblem(bytes, 0, bytes.length) === null;
-  return { put: key, bytes, contentType: isJson ? 'application/json' : 'application/octet-stream' };
+/** Returns the key and the value of an entry, or null for one that is left out. */
+export type ReadEntry = (
+  members: ReadonlyMap<string, Buffer>,
+  warn: Source['warn'],
+) => [string | Uint8Array, Buffer] | null;
+
+/** Reads the array of entries that comes next. A value is stored as JSON if its bytes are JSON. */
+export async function* foreignItems(json: JsonStream, source: Source, read: ReadEntry): AsyncGenerator<Item> {
+  for await (const ordinal of json.elements()) {
+    const piece = await json.piece(ordinal);
+    const warn: Source['warn'] = (kind, text) => source.warn(kind, `${placeOf(piece)}: ${text}`);
+    const entry = inPiece(piece, () => read(membersOf(piece.text), warn));
+    if (entry === null) continue;
+    const [put, bytes] = entry;
+    const isJson = bytes.length > 0 && jsonProblem(bytes, 0, bytes.length) === null;
+    const operation = { put, bytes, contentType: isJson ? 'application/json' : 'application/octet-stream' };
+    yield { number: piece.number, ordinal, bytes: piece.text.length, operation };
+  }
 }
 
 export function base64Member(members: ReadonlyMap<string, Buffer>, name: string): Buffer {

@@ -27,8 +27,6 @@ export interface ReadOptions {
 }
 
 export interface Source {
-  /** A path, or "standard input". */
-  readonly name: string;
   /** The text from its first byte on, in UTF-8 without a byte order mark. It can be read once. */
   readonly chunks: AsyncIterable<Buffer>;
   /** Reads the same text once more. Null for a pipe. */

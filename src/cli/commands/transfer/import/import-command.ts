@@ -47,9 +47,7 @@ export function defineImport(command: Command, terminal: Terminal): void {
     .option('--columns <names>', 'of a table without a header: the names of its columns, as in id,name')
     .option('--literal-quotes', 'of a table: a quote is a character like any other')
     .option('--dry-run', 'check the file and show its first keys; write nothing')
-    .addOption(
-      new Option('--from-line <number>', 'leave out the lines before this one').argParser(wholeNumber(1)).default(1),
-    )
+    .option('--from-line <number>', 'leave out the lines before this one', wholeNumber(1), 1)
     .option('--partial', 'accept a part of an export, and ignore unknown members beside "key" and "value"');
   addSenderOptions(command)
     .addHelpText(

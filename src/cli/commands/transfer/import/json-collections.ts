@@ -2,7 +2,7 @@
 import { UsageError } from '../../../exit-code.js';
 import type { Item, ReadOptions, Source } from './format.js';
 import { itemOf, itemParser, jsonPut } from './json-items.js';
-import { checked, END, JsonStream, mistakeIn } from './json-stream.js';
+import { checked, END, inPiece, JsonStream, mistakeIn } from './json-stream.js';
 
 /** Several arrays may follow each other, as the pages of an API do. */
 export async function* readArray(source: Source, options: ReadOptions): AsyncGenerator<Item> {
@@ -36,12 +36,7 @@ export async function* readObject(source: Source, { format }: ReadOptions): Asyn
     for await (const { name, number, ordinal } of json.members()) {
       const piece = await json.piece(ordinal);
       const value = checked(piece);
-      let operation;
-      try {
-        operation = jsonPut(name, value);
-      } catch (error) {
-        throw mistakeIn(piece, error);
-      }
+      const operation = inPiece(piece, () => jsonPut(name, value));
       yield { ...itemOf(piece, operation), number, bytes: name.length + value.length };
     }
     if ((await json.peek()) === END) return;

@@ -221,6 +221,15 @@ export function checked(piece: Piece): Buffer {
   return piece.text;
 }
 
+/** Runs `read`, and gives its error the position of the piece in the file. */
+export function inPiece<T>(piece: Piece, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw mistakeIn(piece, error);
+  }
+}
+
 /** Gives the error of a piece its place in the file. Other errors than those of the input stay as they are. */
 export function mistakeIn(piece: Piece, error: unknown, remedy = ''): unknown {
   if (!(error instanceof CairnError) && !(error instanceof UsageError)) return error;

@@ -45,7 +45,6 @@ export async function* readItems(
     const warned = new Set<string>();
     const isFile = file !== '-' && (await stat(file)).isFile();
     const source: Source = {
-      name,
       // A wrong byte in a line that is left out does not matter. The scanner checks the other lines.
       chunks: formatName === 'lines' && options.fromLine > 1 ? chunks : utf8Chunks(chunks, name),
       again: isFile ? () => utf8Chunks(unpacked(file, terminal), name) : null,
