@@ -50,11 +50,6 @@ export interface EngineOptions {
   /** A thread that reads and decodes blocks. Without it the main thread decodes them. */
   readonly blockReaderThread?: BlockReaderThread;
   /**
-   * How many blocks are read through `disk` at once. Must be below the size of libuv's pool.
-   * Default: 3.
-   */
-  readonly concurrentBlockReads?: number;
-  /**
    * The revision clock's time. Superseded versions may go when they are older than it by the
    * history window.
    */
@@ -82,13 +77,11 @@ export interface Level0Limits {
   readonly stopTables: number;
 }
 
-/** Revisions count units of 1/4096 ms. */
-export const REVISION_UNITS_PER_MS = 4096;
-
 export const DEFAULT_LEVEL0_LIMITS: Level0Limits = { compactionTables: 4, slowTables: 12, stopTables: 20 };
 export const MAX_TARGET_TABLE_SIZE_BYTES = 32 * 1024 * 1024;
 export const DEFAULT_MAX_FROZEN_MEMTABLES = 2;
-export const DEFAULT_CONCURRENT_BLOCK_READS = 3;
+/** Blocks that are read through `disk` at once. It must be below the size of libuv's pool. */
+export const CONCURRENT_BLOCK_READS = 3;
 export const LEVEL_FACTOR = 10;
 /**
  * Measured with random reads of data five times the cache: blocks of 4 KiB cost 23 us of CPU a

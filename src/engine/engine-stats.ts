@@ -1,6 +1,5 @@
 import { totalBytes } from '../lsm/version/table-file.js';
 import type { BlockCache } from './cache/block-cache.js';
-import type { Manifest } from './manifest/manifest.js';
 import type { FlushPipeline } from './memtables/flush-pipeline.js';
 import type { MemtableSet } from './memtables/memtable-set.js';
 import type { Compactor } from './tree/compactor.js';
@@ -15,12 +14,10 @@ export interface EngineStats {
   readonly levels: readonly { readonly files: number; readonly bytes: number }[];
   /** About the size of the indexes and filters of open tables. */
   readonly tableMetaBytes: number;
-  readonly manifestBytes: number;
   readonly flushedTables: number;
   readonly flushedBytes: number;
   readonly compactions: number;
   readonly compactionRunning: boolean;
-  readonly compactionMovedTables: number;
   readonly compactionReadBytes: number;
   readonly compactionWrittenBytes: number;
   readonly blockCacheBytes: number;
@@ -35,7 +32,6 @@ export function collectStats(
   cache: BlockCache,
   flushes: FlushPipeline,
   compactor: Compactor,
-  manifest: Manifest,
 ): EngineStats {
   const { version, levels } = versions.current;
   return {
@@ -44,12 +40,10 @@ export function collectStats(
     memtableArenaBytes: memtables.arenaBytes,
     levels: version.levels.map((tables) => ({ files: tables.length, bytes: totalBytes(tables) })),
     tableMetaBytes: levels.flat().reduce((sum, { reader }) => sum + reader.memoryBytes, 0),
-    manifestBytes: manifest.sizeBytes,
     flushedTables: flushes.flushedTables,
     flushedBytes: flushes.flushedBytes,
     compactions: compactor.compactions,
     compactionRunning: compactor.running,
-    compactionMovedTables: compactor.movedTables,
     compactionReadBytes: compactor.readBytes,
     compactionWrittenBytes: compactor.writtenBytes,
     blockCacheBytes: cache.bytes,

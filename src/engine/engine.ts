@@ -7,7 +7,6 @@ import { isTombstone } from '../lsm/record.js';
 import {
   isShortLived,
   isUserData,
-  LATEST,
   MAX_ROW_KEY_BYTES,
   makeRowKey,
   readSpace,
@@ -23,7 +22,7 @@ import { BlockCache } from './cache/block-cache.js';
 import { ReadLimiter } from './cache/read-limiter.js';
 import { EngineCursor, ScanCursor, SkippingScanCursor } from './engine-cursor.js';
 import {
-  DEFAULT_CONCURRENT_BLOCK_READS,
+  CONCURRENT_BLOCK_READS,
   DEFAULT_ENGINE_TABLE_OPTIONS,
   DEFAULT_LEVEL0_LIMITS,
   DEFAULT_MAX_FROZEN_MEMTABLES,
@@ -92,7 +91,7 @@ export class Engine {
   readonly #maxFrozenMemtables: number;
   readonly #manifest: Manifest;
   readonly #memtables: MemtableSet;
-  readonly #shortLived = new ShortLivedRows();
+  readonly #shortLived: ShortLivedRows;
   readonly #stretches: EmptyStretches;
   readonly #surveys: SurveyContext;
   readonly #cache: BlockCache;
@@ -124,7 +123,7 @@ export class Engine {
     const { manifest, version } = await openManifest(disk, directory, tablesDirectory);
     await collectOrphans(disk, tablesDirectory, version, log);
     const cache = new BlockCache(options.blockCacheSizeBytes);
-    const limiter = new ReadLimiter(options.concurrentBlockReads ?? DEFAULT_CONCURRENT_BLOCK_READS);
+    const limiter = new ReadLimiter(CONCURRENT_BLOCK_READS);
     const { blockReaderThread } = options;
     const reader =
       blockReaderThread === undefined
@@ -144,7 +143,7 @@ export class Engine {
     };
     const versions = new VersionSet(manifest, store, retry, version, tables, onError);
     engine = new Engine(options, tablesDirectory, manifest, cache, store, versions, retry);
-    engine.#wakeCompactor();
+    engine.#compactor.wake();
     return engine;
   }
 
@@ -174,6 +173,7 @@ export class Engine {
     this.#memtables = new MemtableSet(options.memtableSizeBytes, (buffer, recycled) =>
       this.#prepareArena(buffer, recycled),
     );
+    this.#shortLived = new ShortLivedRows(this.#memtables, this);
     this.#stretches = new EmptyStretches(options.clock);
     this.#surveys = {
       stretches: this.#stretches,
@@ -230,7 +230,7 @@ export class Engine {
       table,
       onInstalled: (captured) => {
         options.onFlushed?.(captured.groups);
-        this.#wakeCompactor();
+        this.#compactor.wake();
       },
       onError,
     });
@@ -293,7 +293,7 @@ export class Engine {
       };
     };
     await this.#versions.commit(edit, [], installed);
-    this.#wakeCompactor();
+    this.#compactor.wake();
   }
 
   /**
@@ -305,7 +305,7 @@ export class Engine {
       const removedGroups = [...version.groups.values()].filter((state) => state.replicaId === replicaId);
       return { droppedReplicas: [replicaId], removedGroups: removedGroups.map((state) => state.groupId) };
     });
-    this.#wakeCompactor();
+    this.#compactor.wake();
   }
 
   // --- Snapshots of replicas, on their way to and from other nodes.
@@ -315,7 +315,7 @@ export class Engine {
    * entries. Must be closed.
    */
   openReplicaSnapshot(request: ReplicaSnapshotRequest): ReplicaSnapshot {
-    if (!bugPlanted('engine-snapshot-without-short-lived')) this.#storeShortLived();
+    if (!bugPlanted('engine-snapshot-without-short-lived')) this.#shortLived.moveToMemtable();
     return this.#transfers.open(request);
   }
 
@@ -334,7 +334,7 @@ export class Engine {
   prepare(bytes: number, count: number): void {
     const memtables = this.#memtables;
     if (!memtables.hasRoom(bytes + this.#shortLived.bytes, count + this.#shortLived.count)) {
-      if (!bugPlanted('engine-flush-without-short-lived')) this.#storeShortLived();
+      if (!bugPlanted('engine-flush-without-short-lived')) this.#shortLived.moveToMemtable();
       if (!memtables.hasRoom(bytes, count)) void this.#rotate(bytes, count);
     } else if (memtables.fill > PREPARE_SPARE_FILL) memtables.prepareSpare();
   }
@@ -353,7 +353,7 @@ export class Engine {
   ): void {
     const isTaken =
       isShortLived(space) &&
-      this.#takeShortLived(space, key, keyStart, keyLength, hash, revision, record, recordStart, recordLength);
+      this.#shortLived.take(space, key, keyStart, keyLength, hash, revision, record, recordStart, recordLength);
     this.#blockedAt = -1;
     if (isTaken) return;
     if (this.#stretches.isWatching && isUserData(space) && !isTombstone(record, recordStart)) {
@@ -371,35 +371,6 @@ export class Engine {
       recordLength,
     );
     if (!fits) throw new AssertionFailure(`an insert of ${keyLength} + ${recordLength} bytes that was not prepared`);
-  }
-
-  /** As `insert`. False if the version must go into the memtable. */
-  #takeShortLived(
-    space: number,
-    key: Uint8Array,
-    keyStart: number,
-    keyLength: number,
-    hash: number,
-    revision: Revision,
-    record: Uint8Array,
-    recordStart: number,
-    recordLength: number,
-  ): boolean {
-    const rows = this.#shortLived;
-    const isDelete = isTombstone(record, recordStart);
-    const waiting = rows.find(space, key, keyStart, keyLength, hash);
-    if (waiting !== null) {
-      if (isDelete) rows.remove(waiting);
-      else this.#storeShortLived();
-      return isDelete;
-    }
-    // An older version would come back if this one went without a tombstone.
-    if (isDelete || this.lookup(space, key, keyStart, keyLength, hash, LATEST) !== ABSENT) return false;
-    return rows.add(space, key, keyStart, keyLength, hash, revision, record, recordStart, recordLength);
-  }
-
-  #storeShortLived(): void {
-    this.#shortLived.moveAllTo(this.#memtables.active.memtable);
   }
 
   /** Work in the background brings it back to `none` (rule write-stalls-end). */
@@ -447,7 +418,8 @@ export class Engine {
   lookup(space: number, key: Uint8Array, keyStart: number, keyLength: number, hash: number, at: Revision): FindResult {
     this.#blockedAt = -1;
     if (this.#lookupMemtables(space, key, keyStart, keyLength, hash, at)) return FOUND;
-    if (isShortLived(space) && this.#lookupShortLived(space, key, keyStart, keyLength, hash, at)) return FOUND;
+    if (isShortLived(space) && this.#shortLived.lookup(space, key, keyStart, keyLength, hash, at, this.hit))
+      return FOUND;
     const row = this.#row;
     const rowLength = SPACE_BYTES + keyLength;
     if (rowLength > MAX_ROW_KEY_BYTES) return ABSENT;
@@ -487,7 +459,7 @@ export class Engine {
 
   /** All versions of all rows; must be closed. */
   cursor(bounds: RowBounds = {}): EngineCursor {
-    this.#storeShortLived();
+    this.#shortLived.moveToMemtable();
     return EngineCursor.open(this.#memtables, this.#versions, bounds);
   }
 
@@ -497,7 +469,7 @@ export class Engine {
    * entries (cursor.ts).
    */
   scan(range: ScanRange): Cursor {
-    if (range.spaces.some(isShortLived)) this.#storeShortLived();
+    if (range.spaces.some(isShortLived)) this.#shortLived.moveToMemtable();
     // A stretch has one instant from which its keys are deleted or expired.
     if (range.expiryAt !== undefined || !range.spaces.every(isUserData)) {
       return new ScanCursor(this.#memtables, this.#versions, range, null);
@@ -558,7 +530,7 @@ export class Engine {
 
   /** Resolves when everything applied so far is in tables. Must not be called within an entry. */
   flush(): Promise<void> {
-    if (!bugPlanted('engine-flush-without-short-lived')) this.#storeShortLived();
+    if (!bugPlanted('engine-flush-without-short-lived')) this.#shortLived.moveToMemtable();
     if (this.#memtables.active.memtable.versionCount > 0) return this.#rotate(0, 0);
     return this.#flushes.add(null, this.#options.captureAppliedState());
   }
@@ -607,7 +579,7 @@ export class Engine {
   }
 
   stats(): EngineStats {
-    return collectStats(this.#memtables, this.#versions, this.#cache, this.#flushes, this.#compactor, this.#manifest);
+    return collectStats(this.#memtables, this.#versions, this.#cache, this.#flushes, this.#compactor);
   }
 
   /** Ends background work and closes the files. Entries in memtables are then only in the log. */
@@ -657,24 +629,6 @@ export class Engine {
     return true;
   }
 
-  #lookupShortLived(
-    space: number,
-    key: Uint8Array,
-    keyStart: number,
-    keyLength: number,
-    hash: number,
-    at: Revision,
-  ): boolean {
-    const row = this.#shortLived.find(space, key, keyStart, keyLength, hash);
-    if (row === null || row.revision > at) return false;
-    const { hit } = this;
-    hit.bytes = row.bytes;
-    hit.start = row.keyStart + keyLength;
-    hit.length = row.recordLength;
-    hit.revision = row.revision;
-    return true;
-  }
-
   #rotate(bytes: number, count: number): Promise<void> {
     const captured: CapturedState = this.#options.captureAppliedState();
     return this.#flushes.add(this.#memtables.rotate(bytes, count), captured);
@@ -684,10 +638,6 @@ export class Engine {
     const job = this.#options.executor.run('prepareArena', { buffer, recycled }, 'urgent').then(() => {});
     this.#arenaJobs = job.catch(() => {});
     return job;
-  }
-
-  #wakeCompactor(): void {
-    this.#compactor.wake();
   }
 
   #fail(error: unknown): void {

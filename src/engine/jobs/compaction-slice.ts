@@ -43,8 +43,6 @@ export interface CompactionSliceOutput {
   readonly table: TableFile | null;
   /** The last row of this slice; null when the compaction is complete. */
   readonly resumeAfter: Uint8Array | null;
-  readonly readEntries: number;
-  readonly keptEntries: number;
 }
 
 /**
@@ -69,8 +67,6 @@ export function* compactionSliceSteps(
   let writer: TableWriter | null = null;
   const open = (): TableBuilder =>
     (writer ??= new TableWriter(disk, input.path, input.fileNumber, input.table)).builder;
-  let readEntries = 0;
-  let keptEntries = 0;
   try {
     const cursor = openInputs(source, input);
     if (input.resumeAfter === null) cursor.seekToFirst();
@@ -83,12 +79,10 @@ export function* compactionSliceSteps(
         return isStepOver || isTold();
       };
       const merged = mergeInto(cursor, open, { floor, liveReplicas, olderRows, targetBytes, shouldStop });
-      readEntries += merged.readEntries;
-      keptEntries += merged.keptEntries;
       const { resumeAfter } = merged;
       if (resumeAfter === null || !isStepOver) {
         const table = (writer as TableWriter | null)?.finish() ?? null;
-        return { table, resumeAfter, readEntries, keptEntries };
+        return { table, resumeAfter };
       }
       yield;
     }

@@ -1,3 +1,4 @@
+import { REVISIONS_PER_MS } from '../../base/times.js';
 import type { TableOptions } from '../../lsm/table/table-builder.js';
 import type { Compaction, CompactionLimits } from '../../lsm/compaction/picker.js';
 import { pickGarbage, type GarbageLimits } from '../../lsm/compaction/garbage.js';
@@ -13,7 +14,6 @@ import type { Disk } from '../../ports/disk.js';
 import type { Executor } from '../../ports/executor.js';
 import type { CompactionSliceInput, CompactionSliceOutput, InputTable } from '../jobs/compaction-slice.js';
 import type { EngineJobs } from '../jobs/jobs.js';
-import { REVISION_UNITS_PER_MS } from '../engine-options.js';
 import { EngineClosing, isMoreSpace, isOutOfSpace, type Retry } from '../retry.js';
 import { makeTablesDurable } from './durable-tables.js';
 import type { History } from './history.js';
@@ -25,7 +25,7 @@ import type { TreeView, VersionSet } from './version-set.js';
  * or when something in it has been garbage for a day. The day also bounds the copying: a table is
  * written again at most once a day for this.
  */
-const GARBAGE: GarbageLimits = { share: 0.25, age: 86_400_000 * REVISION_UNITS_PER_MS };
+const GARBAGE: GarbageLimits = { share: 0.25, age: 86_400_000 * REVISIONS_PER_MS };
 /** How often the compactor looks for space when a compaction found too little. */
 const SPACE_CHECK_MS = 1000;
 
@@ -92,7 +92,6 @@ export class Compactor {
   /** Never cleared: there are no compactions after a failure. */
   #failure: Error | null = null;
   compactions = 0;
-  movedTables = 0;
   readBytes = 0;
   writtenBytes = 0;
 
@@ -316,7 +315,6 @@ export class Compactor {
   async #compact(compaction: Compaction): Promise<CompactionWork> {
     this.compactions++;
     if (compaction.trivialMove) {
-      this.movedTables += compaction.inputs.length;
       await this.#install(compaction, compaction.inputs, []);
       return { readBytes: 0, writtenBytes: 0 };
     }

@@ -1,7 +1,8 @@
 import { AssertionFailure } from '../../base/assert.js';
 import { bugPlanted } from '../../base/mutations.js';
+import { REVISIONS_PER_MS } from '../../base/times.js';
 import type { Revision } from '../../lsm/row-key.js';
-import { REVISION_UNITS_PER_MS, type EngineOptions } from '../engine-options.js';
+import type { EngineOptions } from '../engine-options.js';
 import type { Clock } from '../../ports/clock.js';
 import type { VersionSet } from './version-set.js';
 
@@ -40,7 +41,7 @@ export class History {
   constructor(versions: VersionSet, { historyWindowMs, keepFrom = Infinity, nowRevision, clock }: HistoryOptions) {
     this.#clock = clock;
     this.#versions = versions;
-    this.#windowUnits = historyWindowMs * REVISION_UNITS_PER_MS;
+    this.#windowUnits = historyWindowMs * REVISIONS_PER_MS;
     this.keepFrom = () => keepFrom;
     this.#nowRevision = nowRevision;
     this.#announced = versions.current.version.historyFloor;

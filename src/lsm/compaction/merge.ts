@@ -32,8 +32,6 @@ export interface MergeOptions {
 export interface MergeResult {
   /** The last row that was merged; null when there are no rows after it. */
   readonly resumeAfter: Uint8Array | null;
-  readonly readEntries: number;
-  readonly keptEntries: number;
 }
 
 /**
@@ -47,28 +45,24 @@ export function mergeInto(cursor: Cursor, openTarget: () => MergeTarget, options
   let rowLength = -1;
   let lastRevision: Revision = LATEST;
   let target: MergeTarget | null = null;
-  let readEntries = 0;
-  let keptEntries = 0;
   for (; cursor.valid; cursor.next()) {
     const { key, keyStart, keyLength, revision } = cursor;
     const sameRow = rowLength >= 0 && compareRanges(row, 0, rowLength, key, keyStart, keyLength) === 0;
     if (!sameRow) {
       const full = target !== null && target.estimatedBytes >= options.targetBytes;
       if (rowLength >= 0 && (full || options.shouldStop())) {
-        return { resumeAfter: row.slice(0, rowLength), readEntries, keptEntries };
+        return { resumeAfter: row.slice(0, rowLength) };
       }
       for (let i = 0; i < keyLength; i++) row[i] = key[keyStart + i]!;
       rowLength = keyLength;
       const live = keyLength >= SPACE_BYTES && options.liveReplicas.has(readReplicaId(key, keyStart));
       rules.startRow(live, options.olderRows.mayHold(key, keyStart, keyLength), hasHistory(key, keyStart));
     }
-    readEntries++;
     const repeated = sameRow && revision === lastRevision;
     lastRevision = revision;
     if (repeated || !rules.keeps(revision, cursor.value, cursor.valueStart)) continue;
     target ??= openTarget();
     target.add(key, keyStart, keyLength, revision, cursor.value, cursor.valueStart, cursor.valueLength);
-    keptEntries++;
   }
-  return { resumeAfter: null, readEntries, keptEntries };
+  return { resumeAfter: null };
 }
