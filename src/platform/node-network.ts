@@ -11,10 +11,7 @@ export interface NodeNetworkOptions {
   readonly connectTimeoutMs?: number;
   /** True: a pending `connect` does not keep the process alive. */
   readonly connectsInBackground?: boolean;
-  /** How many connections may wait to be accepted. Default: 1,024; the system may allow fewer. */
-  readonly backlog?: number;
-  /** Called when a connection could not be accepted, such as for EMFILE. The listener goes on. */
-  readonly onAcceptError?: (error: NetworkError) => void;
+
   /** Default: every connection is accepted. */
   readonly descriptors?: DescriptorReserve;
   /** Default: connections are not encrypted. */
@@ -27,6 +24,8 @@ export interface NodeNetworkOptions {
  */
 const SLAB_BYTES = 256 * 1024;
 const KEEP_ALIVE_DELAY_MS = 30_000;
+/** How many connections may wait to be accepted. The system may allow fewer. */
+const BACKLOG = 1024;
 
 function ignore(): void {}
 
@@ -55,7 +54,7 @@ export class NodeNetwork implements Network {
   }
 
   listen(host: string, port: number, onConnection: (connection: Connection) => void): Promise<Listener> {
-    const { tls, onAcceptError } = this.#options;
+    const { tls } = this.#options;
     const accept = (socket: net.Socket): void => onConnection(new NodeConnection(socket, this.#writes));
     const begin = tls === undefined ? accept : secureServer(tls, accept);
     const admits = this.#options.descriptors?.gate();
@@ -68,9 +67,10 @@ export class NodeNetwork implements Network {
     return new Promise((resolve, reject) => {
       const refuse = (error: Error): void => reject(networkError(error));
       server.once('error', refuse);
-      server.listen({ host, port, backlog: this.#options.backlog ?? 1024 }, () => {
+      server.listen({ host, port, backlog: BACKLOG }, () => {
         server.off('error', refuse);
-        server.on('error', (error) => onAcceptError?.(networkError(error)));
+        // A later error is about one connection that could not be accepted. The listener goes on.
+        server.on('error', ignore);
         resolve(new NodeListener(server));
       });
     });

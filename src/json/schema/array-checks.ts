@@ -7,23 +7,25 @@ import type { SchemaObject } from './schema-object.js';
 const STEPS_PER_UNIQUE_BYTE = 4;
 
 export function arrayChecks(schema: SchemaObject): Check[] {
-  const checks = [...lengthCheck(schema), ...itemsCheck(schema), ...containsCheck(schema)];
+  const checks = [...sizeCheck(schema, 'Items'), ...itemsCheck(schema), ...containsCheck(schema)];
   if (schema.has('uniqueItems') && schema.text.source(schema.place('uniqueItems')) === 'true') {
     checks.push(checkUnique);
   }
   return checks.map((check) => (run, value, mark) => !run.text.isArray(value) || check(run, value, mark));
 }
 
-function lengthCheck(schema: SchemaObject): Check[] {
-  const [least, most] = [schema.count('minItems', 0), schema.count('maxItems', Infinity)];
-  if (least === 0 && most === Infinity) return [];
+/** Bounds the number of items of an array, or of members of an object. */
+export function sizeCheck(schema: SchemaObject, of: 'Items' | 'Properties'): Check[] {
+  const [min, max] = [schema.count(`min${of}`, 0), schema.count(`max${of}`, Infinity)];
+  if (min === 0 && max === Infinity) return [];
+  const [kind, parts] = of === 'Items' ? ['an array of', 'items'] : ['an object with', 'members'];
   return [
     (run, value) => {
       const { length } = run.text.children(value);
       run.spend(length >> 2);
-      return length < least
-        ? run.fail(`an array of at least ${least} items`, value)
-        : length <= most || run.fail(`an array of at most ${most} items`, value);
+      return length < min
+        ? run.fail(`${kind} at least ${min} ${parts}`, value)
+        : length <= max || run.fail(`${kind} at most ${max} ${parts}`, value);
     },
   ];
 }

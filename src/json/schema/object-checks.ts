@@ -1,6 +1,7 @@
 import { nameKey } from '../../base/chosen-names.js';
 import { JsonText } from '../json-text.js';
 import { MemberFinder } from '../member-finder.js';
+import { sizeCheck } from './array-checks.js';
 import type { Check, CheckRun, Subschema } from './check-run.js';
 import type { Pattern } from './pattern.js';
 import type { SchemaObject } from './schema-object.js';
@@ -10,7 +11,7 @@ const REQUIRED = 'a required member';
 const UNKNOWN = 'no member with this name';
 
 export function objectChecks(schema: SchemaObject): Check[] {
-  const checks = [...countCheck(schema), ...dependencyChecks(schema)];
+  const checks = [...sizeCheck(schema, 'Properties'), ...dependencyChecks(schema)];
   if (['properties', 'patternProperties', 'additionalProperties', 'required'].some((name) => schema.has(name))) {
     const members = new MemberChecks(schema);
     checks.push((run, value) => members.check(run, value));
@@ -108,20 +109,6 @@ class MemberChecks {
     if (this.#others.allowsNothing) return run.failMember(run.text.string(name), UNKNOWN, name + 1);
     return run.childFits(this.#others, name + 1, ~name);
   }
-}
-
-function countCheck(schema: SchemaObject): Check[] {
-  const [least, most] = [schema.count('minProperties', 0), schema.count('maxProperties', Infinity)];
-  if (least === 0 && most === Infinity) return [];
-  return [
-    (run, value) => {
-      const { length } = run.text.children(value);
-      run.spend(length >> 2);
-      return length < least
-        ? run.fail(`an object with at least ${least} members`, value)
-        : length <= most || run.fail(`an object with at most ${most} members`, value);
-    },
-  ];
 }
 
 /** What must hold when a member is there. */
