@@ -11,7 +11,9 @@ export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new AssertionFailure(message);
 }
 
-/** For the default branch of a switch over a closed union. */
+/**
+ * The default branch of a switch over a closed union calls this, so a new member does not compile.
+ */
 export function unreachable(value: never): never {
   throw new AssertionFailure(`unreachable: ${String(value)}`);
 }

@@ -43,7 +43,10 @@ export type ErrorCode =
   | 'membership_refused'
   /** The node that should become the leader of a partition can't do so now. */
   | 'leadership_refused'
-  /** The cluster version can't be raised now (extra `nodes`: the ids of the nodes in the way, with commas). */
+  /**
+   * The cluster version can't be raised now (extra `nodes`: the ids of the nodes in the way, with
+   * commas).
+   */
   | 'upgrade_refused'
   | 'node_not_found'
   /** A transaction keeps the key locked. Nothing was executed. */
@@ -71,7 +74,9 @@ export interface Violation {
   readonly message: string;
 }
 
-/** Further fields of an error's answer, for example the current revision when a condition failed. */
+/**
+ * Further fields of an error's answer, for example the current revision when a condition failed.
+ */
 export type ErrorExtra = Readonly<Record<string, string | number | boolean | readonly Violation[]>>;
 
 export interface ErrorDetails {
@@ -130,8 +135,8 @@ const VERDICTS: ReadonlySet<string> = new Set<ErrorCode>([
 ]);
 
 /**
- * Whether the error is an answer to the request itself. Other errors are about a node or the moment. If
- * the request was sent before, they don't say what became of it then.
+ * Whether the error is an answer to the request itself. Other errors are about a node or the
+ * moment. If the request was sent before, they don't say what became of it then.
  */
 export function isVerdict(code: string): boolean {
   return VERDICTS.has(code);

@@ -17,7 +17,7 @@ export function isPrivate(name: string): boolean {
   return name !== '' && (!name.includes('.') || /^\[|^\d+(?:\.\d+){3}$/.test(name) || PRIVATE_DOMAIN.test(name));
 }
 
-/** For a name as `hostName` writes it. */
+/** `name` must be in the form that `hostName` returns. */
 export function isLoopback(name: string): boolean {
   return name === 'localhost' || name === '[::1]' || /^127(?:\.\d+){3}$|^\[::ffff:7f[\da-f]{2}:/.test(name);
 }

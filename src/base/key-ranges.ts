@@ -6,7 +6,10 @@ export interface KeyRange {
   readonly endKey: Uint8Array | null;
 }
 
-/** The same keys as ranges in order that do not overlap, so that nothing is read twice. Copies the keys. */
+/**
+ * The same keys as ranges in order that do not overlap, so that nothing is read twice. Copies the
+ * keys.
+ */
 export function disjoint(ranges: readonly KeyRange[]): KeyRange[] {
   const merged: KeyRange[] = [];
   const own = ranges.map(({ startKey, endKey }) => ({

@@ -1,4 +1,4 @@
-/** By the name of a key: whether the turn needs it alone. Otherwise it shares the key with others that do not. */
+/** Maps the name of a key to whether the turn needs it exclusively. Otherwise the key is shared. */
 export type WantedKeys = ReadonlyMap<string, boolean>;
 
 export interface Turn {
@@ -20,8 +20,8 @@ interface Line {
 }
 
 /**
- * Lets work on the same keys take turns, as fair readers-writer locks do. A turn joins the lines of all its
- * keys in one step, so all lines have one order and nobody waits in a circle.
+ * Lets work on the same keys take turns, as fair readers-writer locks do. A turn joins the lines of
+ * all its keys in one step, so all lines have one order and nobody waits in a circle.
  */
 export class KeyTurns {
   readonly #lines = new Map<string, Line>();
@@ -35,7 +35,10 @@ export class KeyTurns {
     return this.#lines.has(name);
   }
 
-  /** Unless the turn begins at once, `onBegin` is called from a later `leave`. It must not call this class. */
+  /**
+   * Unless the turn begins at once, `onBegin` is called from a later `leave`. It must not call this
+   * class.
+   */
   enter(keys: WantedKeys, onBegin: () => void): Turn {
     const turn: QueuedTurn = { keys, missingKeys: keys.size, onBegin };
     for (const name of keys.keys()) {

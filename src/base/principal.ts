@@ -1,9 +1,10 @@
 /**
- * For whom a request is carried out: the name of a user, and behind a line break the roles that its token adds,
- * separated by spaces. It is one string, as only `access/` needs the parts and everything else passes it on.
+ * For whom a request is carried out: the name of a user, and behind a line break the roles that its
+ * token adds, separated by spaces. It is one string, as only `access/` needs the parts and
+ * everything else passes it on.
  *
- * Between nodes the two parts are separate fields. A node that does not know `roles` then judges by the stored
- * roles of the user, so it may refuse more but never allows more.
+ * Between nodes the two parts are separate fields. A node that does not know `roles` then judges by
+ * the stored roles of the user, so it may refuse more but never allows more.
  */
 export type Principal = string;
 

@@ -9,9 +9,9 @@ export interface KeyIdentity<K> {
 }
 
 /**
- * A map whose keys are objects that are compared by their contents. It is made for maps that mostly have a
- * few keys: making and hashing a string for a `Map` costs more than comparing them all. With more
- * keys it uses such strings.
+ * A map whose keys are objects that are compared by their contents. It is made for maps that mostly
+ * have a few keys: making and hashing a string for a `Map` costs more than comparing them all. With
+ * more keys it uses such strings.
  *
  * Values are in the order in which their keys were added, until one is deleted.
  */
@@ -19,7 +19,7 @@ export class SmallMap<K, V> {
   readonly #identity: KeyIdentity<K>;
   readonly #keys: K[] = [];
   readonly #values: V[] = [];
-  /** By the names of the keys. Null while there are few. */
+  /** Maps the name of each key to its position. It is null while there are few keys. */
   #places: Map<string, number> | null = null;
 
   constructor(identity: KeyIdentity<K>) {

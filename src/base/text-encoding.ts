@@ -4,8 +4,8 @@ export type TextEncoding = 'UTF-8' | 'UTF-16LE' | 'UTF-16BE' | 'UTF-32';
 export const ENCODING_HEAD_BYTES = 4;
 
 /**
- * The encoding of a text by its first bytes, and the length of its byte order mark. Without a mark, the zero
- * bytes of the first characters give UTF-16 and UTF-32 away (RFC 4627, section 3).
+ * The encoding of a text by its first bytes, and the length of its byte order mark. Without a mark,
+ * the zero bytes of the first characters give UTF-16 and UTF-32 away (RFC 4627, section 3).
  */
 export function encodingOf(head: Uint8Array): { readonly encoding: TextEncoding; readonly markBytes: number } {
   const [a, b, c, d] = head;

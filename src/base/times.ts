@@ -16,8 +16,8 @@ export function revisionAtMs(wallMs: number): number {
 }
 
 /**
- * The instant that a time names, wherever a user gives one: the last revision of its millisecond. So it
- * includes every write that is printed with this time. 0 before the epoch.
+ * The instant that a time names, wherever a user gives one: the last revision of its millisecond.
+ * So it includes every write that is printed with this time. 0 before the epoch.
  */
 export function instantOfTime(wallMs: number): number {
   return Math.max(0, revisionAtMs(Math.floor(wallMs) + 1) - 1);
@@ -27,7 +27,10 @@ export function revisionToMs(revision: number): number {
   return Math.floor(revision / REVISIONS_PER_MS) + REVISION_EPOCH_MS;
 }
 
-/** An RFC 3339 time in milliseconds since the Unix epoch; NaN for anything else. 24:00:00 ends a day. */
+/**
+ * An RFC 3339 time in milliseconds since the Unix epoch; NaN for anything else. 24:00:00 ends a
+ * day.
+ */
 export function timeToMs(text: string): number {
   const day = RFC_3339.exec(text)?.[1];
   return day !== undefined && isDay(day) ? Date.parse(text) : Number.NaN;
@@ -39,8 +42,8 @@ function isDay(day: string): boolean {
 }
 
 /**
- * Reads every duration that a user gives: 90, 500ms, 10m, 1.5h or 30d. The result has `unit`, and so has a bare
- * number. NaN for other text.
+ * Reads every duration that a user gives: 90, 500ms, 10m, 1.5h or 30d. The result has `unit`, and
+ * so has a bare number. NaN for other text.
  */
 export function parseDuration(text: string, unit: DurationUnit): number {
   const match = DURATION.exec(text);
@@ -57,7 +60,9 @@ export function secondsOrDurationToMs(text: string): number {
   return Math.round(parseDuration(text, 's') * 1000);
 }
 
-/** The whole milliseconds of a duration where a bare number would be ambiguous, and so gives NaN. */
+/**
+ * The whole milliseconds of a duration where a bare number would be ambiguous, and so gives NaN.
+ */
 export function durationToMs(text: string): number {
   return /\d$/.test(text) ? Number.NaN : Math.round(parseDuration(text, 'ms'));
 }

@@ -4,47 +4,53 @@ import { CairnError } from './errors.js';
  * The versions of a cluster, in order. A release runs every version from LOWEST_VERSION to its own
  * HIGHEST_VERSION, which is also the minor version of its protocol between nodes.
  *
- * A cluster is upgraded node by node, so two releases work on the same data, and an operator may want the older
- * one back. Therefore a node writes and sends only what the *cluster version* allows (rule
- * nothing-new-before-the-version). Only `cairn cluster upgrade` raises that (cluster/members/upgrade.ts).
+ * A cluster is upgraded node by node, so two releases work on the same data, and an operator may
+ * want the older one back. Therefore a node writes and sends only what the *cluster version* allows
+ * (rule nothing-new-before-the-version). Only `cairn cluster upgrade` raises that
+ * (cluster/members/upgrade.ts).
  *
- * A change of a file format, of a row, of a document of the meta group or of the protocol between nodes takes the
- * next number and a feature here, and asks `has` where it writes. The leader asks when it evaluates. Replicas
- * never ask, as they store rows as they are, and readers never ask (rule old-data-always-opens). A released
- * version never changes.
+ * A change of a file format, of a row, of a document of the meta group or of the protocol between
+ * nodes takes the next number and a feature here, and asks `has` where it writes. The leader asks
+ * when it evaluates. Replicas never ask, as they store rows as they are, and readers never ask
+ * (rule old-data-always-opens). A released version never changes.
  */
 const VERSIONS = {
   /**
-   * Release 21ecdda, data format 2: transactions, sessions, idempotency keys, schemas, users and backups.
+   * Release 21ecdda, data format 2: transactions, sessions, idempotency keys, schemas, users and
+   * backups.
    *
    * Later releases use the following at this version too, as 21ecdda does no harm with them:
-   * - `previous_in_parts` of a ChangesRequest: it skips the field and sends all previous values, which the asker
-   *   accepts.
-   * - `roles` beside a forwarded user: it skips the field and judges by the stored roles. So it may refuse more,
-   *   and never allows more.
-   * - `endpoint` in the progress of a backup, and `highestVersion` in a request to join: it ignores both members.
+   * - `previous_in_parts` of a ChangesRequest: it skips the field and sends all previous values,
+   *   which the asker accepts.
+   * - `roles` beside a forwarded user: it skips the field and judges by the stored roles. So it may
+   *   refuse more, and never allows more.
+   * - `endpoint` in the progress of a backup, and `highestVersion` in a request to join: it ignores
+   *   both members.
    * - The question UPGRADE: it answers `not_implemented`, which means version 5.
    * - `createdAt` in identity.json: it keeps members that it does not know.
    * - Table property 12: it skips ids that it does not know, and its own tables get a default.
    */
   5: [],
-  /** Release 0.2.0. It stores the cluster version: in the map, in identity.json and in the hello. */
+  /**
+   * Release 0.2.0. It stores the cluster version: in the map, in identity.json and in the hello.
+   */
   6: [
     /**
-     * A put, patch or delete claims its idempotency key: the questions WRITE_CLAIM and FIND_RECORD, and the rows
-     * `claims/` that count claims. 21ecdda would count these claims as records, and reach its limit too early.
+     * A put, patch or delete claims its idempotency key: the questions WRITE_CLAIM and FIND_RECORD,
+     * and the rows `claims/` that count claims. 21ecdda would count these claims as records, and
+     * reach its limit too early.
      */
     'write-claims',
     /** `beganAt` in the first cluster map. 21ecdda drops it when it removes a node. */
     'store-begin',
     /**
-     * `version: 2` and `addressing` in the backup plan. 21ecdda ignores both, so it might write the same backup to
-     * another store, or with other keys.
+     * `version: 2` and `addressing` in the backup plan. 21ecdda ignores both, so it might write the
+     * same backup to another store, or with other keys.
      */
     'backup-profiles',
     /**
-     * Stored users of another issuer whose subject has a space or more than 100 characters. 21ecdda could neither
-     * change nor remove them.
+     * Stored users of another issuer whose subject has a space or more than 100 characters. 21ecdda
+     * could neither change nor remove them.
      */
     'long-subjects',
   ],
@@ -62,7 +68,9 @@ export const FEATURE_VERSIONS = Object.fromEntries(
   Object.entries(VERSIONS).flatMap(([version, features]) => features.map((feature) => [feature, Number(version)])),
 ) as Readonly<Record<Feature, number>>;
 
-/** What the cluster version allows. Once a node takes part, a feature that it has never goes away. */
+/**
+ * What the cluster version allows. Once a node takes part, a feature that it has never goes away.
+ */
 export interface Features {
   has(feature: Feature): boolean;
 }
@@ -71,7 +79,10 @@ export function featuresOf(version: number): Features {
   return { has: (feature) => version >= FEATURE_VERSIONS[feature] };
 }
 
-/** Throws `not_implemented` unless the cluster has the feature. `what` names the part of the call that needs it. */
+/**
+ * Throws `not_implemented` unless the cluster has the feature. `what` names the part of the call
+ * that needs it.
+ */
 export function requireFeature(features: Features, feature: Feature, what: string): void {
   if (features.has(feature)) return;
   const remedy = 'start every node with this release, then run `cairn cluster upgrade`';
@@ -86,15 +97,19 @@ export function formatOfVersion(version: number): number {
   return version === LOWEST_VERSION ? LOWEST_FORMAT : version;
 }
 
-/** The version that a release needs to open a directory of this format; null if no version has that format. */
+/**
+ * The version that a release needs to open a directory of this format; null if no version has that
+ * format.
+ */
 export function versionOfFormat(format: number): number | null {
   if (format === LOWEST_FORMAT) return LOWEST_VERSION;
   return Number.isSafeInteger(format) && format > LOWEST_VERSION ? format : null;
 }
 
 /**
- * The formats that each kind of file has had since the lowest version. Its reader accepts all of them (rule
- * old-data-always-opens), so a file only changes when it is written anyway. Formats are added and never removed.
+ * The formats that each kind of file has had since the lowest version. Its reader accepts all of
+ * them (rule old-data-always-opens), so a file only changes when it is written anyway. Formats are
+ * added and never removed.
  */
 const FILE_FORMATS = { log: [2], table: [1], manifest: [1], snapshot: [2] } as const;
 
@@ -104,7 +119,7 @@ export function readsFormat(kind: FileKind, format: number): boolean {
   return (FILE_FORMATS[kind] as readonly number[]).includes(format);
 }
 
-/** For the error of a reader: `1`, or `1 or 2`. */
+/** Lists the readable formats for an error message: `1`, or `1 or 2`. */
 export function formatsText(kind: FileKind): string {
   return FILE_FORMATS[kind].join(' or ');
 }

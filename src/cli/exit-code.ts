@@ -15,7 +15,9 @@ import {
 import { NotTextError } from '../platform/user-text.js';
 import { mayComeBack } from './commands/backup/retrying-target.js';
 
-/** Scripts rely on these. `cairn --help` lists them, but `lockLost`, which only `cairn lock` has. */
+/**
+ * Scripts rely on these. `cairn --help` lists them, but `lockLost`, which only `cairn lock` has.
+ */
 export const EXIT_CODES = {
   ok: 0,
   error: 1,

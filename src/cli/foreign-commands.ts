@@ -1,4 +1,7 @@
-/** What Cairn has for the commands of redis-cli, etcdctl and the shell. They are no aliases, as their arguments differ. */
+/**
+ * What Cairn has for the commands of redis-cli, etcdctl and the shell. They are no aliases, as
+ * their arguments differ.
+ */
 export const INSTEAD: Readonly<Record<string, string>> = {
   'set create update write add': 'put KEY VALUE',
   'setex psetex': 'put KEY VALUE --ttl SECONDS',

@@ -1,3 +1,7 @@
+// The `cairn` command has more than thirty subcommands, and a script may run it thousands of times.
+// Loading all of them would take longer than a `get`. So this file has only their names and
+// summaries, and imports the module of a subcommand when the command line names it.
+
 import { readFileSync } from 'node:fs';
 import { Command } from 'commander';
 import { mayNameOptions } from '../config/option-names.js';
@@ -19,7 +23,7 @@ interface CommandEntry {
   readonly load: () => Promise<(command: Command, terminal: Terminal) => void>;
 }
 
-/** In the order in which `cairn --help` lists them. */
+/** `cairn --help` lists the commands in this order. */
 const COMMANDS: readonly CommandEntry[] = [
   {
     usage: 'serve',

@@ -1,5 +1,5 @@
-// A batch has keys of many partitions. The client sends each leader its part, which saves a hop, and
-// puts the results back in order. An atomic batch is one transaction instead.
+// A batch has keys of many partitions. The client sends each leader its part, which saves a hop,
+// and puts the results back in order. An atomic batch is one transaction instead.
 
 import { covers } from '../base/key-ranges.js';
 import { nameKey } from '../base/chosen-names.js';

@@ -14,7 +14,10 @@ const DEFAULT_DEADLINE_MS = 15_000;
 /** The default of every `options`. A call that has it skips their check. */
 export const NO_OPTIONS = {};
 
-/** What all calls of one client share: the connections, the limits, and the calls that are under way. */
+/**
+ * What all calls of one client share: the connections, the limits, and the calls that are under
+ * way.
+ */
 export class Calls {
   readonly pool: EndpointPool;
   readonly #leaders: Leaders | null;

@@ -41,7 +41,7 @@ export interface ChannelOptions {
   readonly token: string;
   readonly clientName: string;
   readonly connectTimeoutMs: number;
-  /** As in ClientOptions. */
+  /** A node that is silent for this long gets a ping. */
   readonly silenceMs: number;
   /** There is one endpoint only. A silent node is then pinged only after a call's deadline. */
   readonly isOnly: boolean;
@@ -65,7 +65,7 @@ const reader = new HotResponseReader();
 export class Channel {
   readonly endpoint: string;
   readonly server: ServerHello;
-  /** By the monotonic clock. */
+  /** When the connection was opened, by the monotonic clock. */
   readonly openedMs: number;
   /**
    * False once it takes no more calls: it broke, was ended, its token has ended, or the server is
@@ -167,8 +167,9 @@ export class Channel {
   }
 
   /**
-   * Whether a call that began at `sinceMs` may succeed on a new connection. The node has accepted the
-   * token of this one, but by now it has expired or was revoked, or authentication was turned on.
+   * Whether a call that began at `sinceMs` may succeed on a new connection. The node has accepted
+   * the token of this one, but by now it has expired or was revoked, or authentication was turned
+   * on.
    */
   isOutdated(error: unknown, sinceMs: number): boolean {
     return error instanceof AuthError && error.code === 'unauthenticated' && this.openedMs <= sinceMs;

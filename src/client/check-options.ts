@@ -33,7 +33,7 @@ import type { TransactionPutOptions, TransactionRangeOptions } from './transacti
 interface Rule {
   readonly expected: string;
   readonly isType: (value: unknown) => boolean;
-  /** Only asked when the type is right. */
+  /** It is called only when the type is right. */
   readonly isUsable: (value: never) => boolean;
   /** `undefined` is refused and does not count as left out. */
   readonly isRefusedUndefined?: true;

@@ -1,3 +1,8 @@
+// A program wants to call a key/value store, and not to think of leaders, connections and retries.
+// This file has the public methods, which check their arguments and encode a request. `Calls` sends
+// it to the leader of the key's partition, and repeats it until its deadline. A repeated write is
+// idempotent: it has a session slot by which a node recognises it.
+
 import { requestFrameBytes, writeGetFrame, writePutFrame, type WriteName } from '../codec/client-hot-codec.js';
 import { encodeRequestFrame, wire, type ResponseFields } from '../codec/client-protocol.js';
 import { sendBatch } from './batch.js';
@@ -81,7 +86,8 @@ import { watchedRanges } from './watched-ranges.js';
 
 /**
  * A client of the binary protocol. It pipelines calls over one connection to each node, and
- * reconnects by itself. It repeats calls whose answer is lost; a write takes effect once all the same.
+ * reconnects by itself. It repeats calls whose answer is lost; a write takes effect once all the
+ * same.
  *
  * Every error rejects the promise of its own call. The public methods are async, so that errors in
  * arguments do so too.
@@ -125,7 +131,9 @@ export class BinaryClient {
     });
   }
 
-  /** Reads many keys at one instant. The result has their order, and null for an absent key. */
+  /**
+   * Reads many keys at one read timestamp. The result has their order, and null for an absent key.
+   */
   async getMany<T = unknown>(keys: readonly Key[], options: ReadOptions = NO_OPTIONS): Promise<(Entry<T> | null)[]> {
     options = this.#calls.tolerated(options, TOLERANCES.read);
     const keyBytes = listOf(keys, 'keys').map((key, i) => bytesOf(key, `keys[${i}]`, this.#calls.isStrict));
@@ -227,12 +235,13 @@ export class BinaryClient {
   }
 
   /**
-   * Runs `work`, which reads and writes through its argument. All reads show one instant. The writes
-   * take effect together when `work` has ended, if nothing that it has read was changed by others
-   * meanwhile. Otherwise it runs again, so it should do nothing but read, compute and write.
+   * Runs `work`, which reads and writes through its argument. All reads show one snapshot. The
+   * writes take effect together when `work` has ended, if nothing that it has read was changed by
+   * others meanwhile. Otherwise it runs again, so it should do nothing but read, compute and write.
    *
    * Resolves with what `work` returns. An error that it throws ends the transaction, and nothing is
-   * written. Throws a ConflictError after `maxAttempts`, or when conflicts have lasted until the deadline.
+   * written. Throws a ConflictError after `maxAttempts`, or when conflicts have lasted until the
+   * deadline.
    */
   async transaction<T>(
     work: (tx: Transaction) => Promise<T> | T,
@@ -269,26 +278,26 @@ export class BinaryClient {
     return parsedAnswer(await this.txnRaw(request, options));
   }
 
-  /** As `txn`, with the stored bytes. */
+  /** Works like `txn`, but returns the stored bytes. */
   async txnRaw(request: TxnRequest, options: CallOptions = NO_OPTIONS): Promise<TxnAnswer<RawTxnResult>> {
     checkOptions(options, OPTIONS.call);
     return sendTxn(this.#calls, txnFields(request), options);
   }
 
   /**
-   * The entries of a range in the order of their keys' bytes, all at one instant. Leaving the loop
-   * ends the range.
+   * The entries of a range in the order of their keys' bytes, all at one read timestamp. Leaving
+   * the loop ends the range.
    */
   async *range<T = unknown>(options: RangeOptions = NO_OPTIONS): AsyncGenerator<RangeItem<T>, void, undefined> {
     for await (const item of rangeItems(this.#calls, options, false)) yield namedItem<T>(item);
   }
 
-  /** As `range`, with the stored bytes. */
+  /** Works like `range`, but yields the stored bytes. */
   rangeRaw(options: RangeOptions = NO_OPTIONS): AsyncGenerator<RawRangeItem, void, undefined> {
     return rangeItems(this.#calls, options, false);
   }
 
-  /** As `range`, without the values. */
+  /** Works like `range`, but yields no values. */
   async *rangeKeys(
     options: RangeOptions = NO_OPTIONS,
   ): AsyncGenerator<{ readonly keyBytes: Uint8Array; readonly revision: number }, void, undefined> {
@@ -305,7 +314,7 @@ export class BinaryClient {
     yield* listEntries(this.#calls, options);
   }
 
-  /** How many keys there are at one instant. The nodes count them, so no key is sent. */
+  /** How many keys there are at one read timestamp. The nodes count them, so no key is sent. */
   async count(options: CountOptions = NO_OPTIONS): Promise<{ count: number; revision: number }> {
     checkOptions(options, OPTIONS.count);
     let [count, revision] = [0, 0];
@@ -332,7 +341,10 @@ export class BinaryClient {
     });
   }
 
-  /** What the user of this client may do now. Nodes of protocol 1.7 and earlier seem to allow everything. */
+  /**
+   * What the user of this client may do now. Nodes of protocol 1.7 and earlier seem to allow
+   * everything.
+   */
   async rights(options: CallOptions = NO_OPTIONS): Promise<Rights> {
     checkOptions(options, OPTIONS.call);
     return readRights(this.#calls, options);
@@ -349,7 +361,10 @@ export class BinaryClient {
     for await (const version of this.versionsRaw(key, options)) yield parsedVersion<T>(version);
   }
 
-  /** As `versions`, with the stored bytes. Returns the revision at which the history begins. */
+  /**
+   * Works like `versions`, but yields the stored bytes. Returns the revision at which the history
+   * begins.
+   */
   async *versionsRaw(
     key: Key,
     options: VersionsOptions = NO_OPTIONS,
@@ -374,7 +389,7 @@ export class BinaryClient {
     for await (const event of this.watchRaw(options)) yield parsedEvent<T>(event);
   }
 
-  /** As `watch`, with the stored bytes. */
+  /** Works like `watch`, but yields the stored bytes. */
   async *watchRaw(options: WatchOptions): AsyncGenerator<RawWatchEvent, void, undefined> {
     checkMembers(options, OPTIONS.watch, 'options');
     if (this.#calls.isClosed) throw closedError();
@@ -476,8 +491,9 @@ export class BinaryClient {
 
   /**
    * Takes no more calls, lets those under way finish, then disconnects. Ranges that are still being
-   * read, and transactions whose function still runs, end with an UnavailableError. So does the wait
-   * for a lock. The signals of held locks abort, and `close` waits up to 2 seconds for their release.
+   * read, and transactions whose function still runs, end with an UnavailableError. So does the
+   * wait for a lock. The signals of held locks abort, and `close` waits up to 2 seconds for their
+   * release.
    */
   async close(): Promise<void> {
     this.#disconnected ??= this.#calls.close(() => this.#locks.close(closedError()));

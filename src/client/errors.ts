@@ -9,8 +9,8 @@ import { isVerdict, type CairnError, type ErrorExtra, type Violation } from '../
 export type Outcome = 'not_executed' | 'refused' | 'unknown';
 
 /**
- * Programs of release 9a52274 take every member for a scalar, and later ones read the list `violations`.
- * Only `any` allows both. `SchemaError.violations` has the list with its type.
+ * Programs of release 9a52274 take every member for a scalar, and later ones read the list
+ * `violations`. Only `any` allows both. `SchemaError.violations` has the list with its type.
  */
 // oxlint-disable-next-line typescript/no-explicit-any
 type Extra = Readonly<Record<string, string | number | boolean>> & { readonly violations?: any };
@@ -156,7 +156,9 @@ export function outcomeOf(code: string): Outcome {
   return NOT_EXECUTED.has(code) ? 'not_executed' : UNKNOWN.has(code) ? 'unknown' : 'refused';
 }
 
-/** Whether another node may serve the call now. The others are as busy, or limit this client too. */
+/**
+ * Whether another node may serve the call now. The others are as busy, or limit this client too.
+ */
 export function mayHelpToLeave({ code }: ClientError): boolean {
   return code !== 'overloaded' && code !== 'rate_limited';
 }

@@ -1,4 +1,7 @@
-/** The published entry `cairn-kv`, also named `cairn-kv/client`, and the composition root of the client. */
+/**
+ * The published entry `cairn-kv`, also named `cairn-kv/client`, and the composition root of the
+ * client.
+ */
 import { NodeClock } from '../platform/node-clock.js';
 import { NodeNetwork, type NodeNetworkOptions } from '../platform/node-network.js';
 import { NodeRandom } from '../platform/node-random.js';

@@ -6,8 +6,8 @@ import { warnOnce } from './warnings.js';
 /**
  * Encodes a value as JSON.stringify does. Throws a TypeError where that would silently lose data:
  * it writes NaN, Infinity and functions in arrays as null, and Maps, Promises and typed arrays as
- * objects. Members that are undefined are left out. Without `isStrict` a Buffer or typed array inside of
- * the value is only a warning: its numbers are stored, but come back as a plain object.
+ * objects. Members that are undefined are left out. Without `isStrict` a Buffer or typed array
+ * inside of the value is only a warning: its numbers are stored, but come back as a plain object.
  *
  * The search for such losses runs only when the text contains a trace of one. A record of 170 bytes
  * takes 0.85 us to encode, the check of its text 0.09 us, and the search 0.3 us.

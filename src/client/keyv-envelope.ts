@@ -1,10 +1,10 @@
 /**
  * Keyv wraps each value in an envelope: `{"value":...,"expires":...}`.
  *
- * Earlier releases stored the keys of Keyv 6, and of `useKeyPrefix: false`, without their namespace.
- * The adapter still finds them there. It must not take the key of another namespace for one of them,
- * so it marks the envelopes that it stores, with a space before the last brace. To readers of JSON the
- * mark makes no difference.
+ * Earlier releases stored the keys of Keyv 6, and of `useKeyPrefix: false`, without their
+ * namespace. The adapter still finds them there. It must not take the key of another namespace for
+ * one of them, so it marks the envelopes that it stores, with a space before the last brace. To
+ * readers of JSON the mark makes no difference.
  */
 const BEGIN = /^\{"(?:value|expires)":/;
 const MARKED_END = ' }';

@@ -1,5 +1,6 @@
 /**
- * The published entry `cairn-kv/keyv`: lets programs that use Keyv 5 or 6 store their data in Cairn.
+ * The published entry `cairn-kv/keyv`: lets programs that use Keyv 5 or 6 store their data in
+ * Cairn.
  *
  * Who puts the namespace in front of a key depends on Keyv:
  * - Keyv 5 sets `namespace`, and passes `app:key`.
@@ -7,9 +8,9 @@
  * - Keyv 6 passes `app::key`, provided that the store has no property `namespace`. It then clears a
  *   namespace through `iterator`, so several Keyv objects can share a store.
  *
- * Earlier releases stored the last two kinds as `key`: the legacy key. The adapter reads it, but never
- * changes it, as it may be another program's. A write leaves a tombstone in the namespace instead, which
- * hides the legacy value from then on.
+ * Earlier releases stored the last two kinds as `key`: the legacy key. The adapter reads it, but
+ * never changes it, as it may be another program's. A write leaves a tombstone in the namespace
+ * instead, which hides the legacy value from then on.
  */
 import { revisionToMs } from '../base/times.js';
 import { NodeClock } from '../platform/node-clock.js';
@@ -21,7 +22,10 @@ import { expiryOf, putText, textOf } from './stored-text.js';
 
 const SEPARATOR = ':';
 const LONG_SEPARATOR = '::';
-/** Behind `app:`, it begins the tombstones. UTF-8 has no such byte, so they sort behind all keys of Keyv. */
+/**
+ * This byte follows `app:` in the key of a tombstone. UTF-8 has no such byte, so tombstones sort
+ * behind all keys of Keyv.
+ */
 const TOMBSTONE_BYTE = Uint8Array.of(0xff);
 /** A program may make a Keyv object for each request, and none of them removes its listener. */
 const MAX_LISTENERS = 100;
@@ -31,14 +35,14 @@ const MAX_BACKOFF_MS = 250;
 interface KeyvEntry {
   readonly key: string;
   readonly value: unknown;
-  /** In milliseconds. */
+  /** The time to live, in milliseconds. */
   readonly ttl?: number | undefined;
 }
 
 export interface KeyvCairnOptions {
   /**
-   * False: keys that earlier releases stored without their namespace are not looked for, which saves
-   * a read for each miss and each write. Default: true.
+   * False: keys that earlier releases stored without their namespace are not looked for, which
+   * saves a read for each miss and each write. Default: true.
    */
   readonly legacyKeys?: boolean;
 }
@@ -69,7 +73,7 @@ export class KeyvCairn {
   readonly #hasLegacyKeys: boolean;
   readonly #guard: OutageGuard | null;
   readonly #listeners: ((error: unknown) => void)[] = [];
-  /** Of the Keyv 5 objects that took this store before the last one; '' for none. */
+  /** The namespaces of the Keyv 5 objects that took this store before the last one; '' for none. */
   readonly #earlierNamespaces = new Set<string>();
   #hasWarned = false;
 
@@ -93,8 +97,8 @@ export class KeyvCairn {
     return this;
   }
 
-  // The types of Keyv 5 and 6 want other results than the first signatures have. Generic overloads give them
-  // these, and still let a subclass override a method with its first signature alone.
+  // The types of Keyv 5 and 6 want other results than the first signatures have. Generic overloads
+  // give them these, and still let a subclass override a method with its first signature alone.
 
   get(key: string): Promise<string | undefined>;
   get<Value>(key: string): Promise<Value | undefined>;
@@ -111,7 +115,8 @@ export class KeyvCairn {
   getMany(keys: readonly string[]): Promise<(string | undefined)[]>;
   getMany<Value>(keys: readonly string[]): Promise<(Value | undefined)[]>;
   async getMany(keys: readonly string[]): Promise<unknown[]> {
-    // The `get` of a subclass may decode values. The own one would report a failure once for each key.
+    // The `get` of a subclass may decode values. The own one would report a failure once for each
+    // key.
     const isOwn = this.get === KeyvCairn.prototype.get;
     return Promise.all(keys.map((key) => (isOwn ? this.#read(key) : this.get(key))));
   }
@@ -126,7 +131,8 @@ export class KeyvCairn {
       return true;
     }
     const { key, legacy } = this.#locate(name);
-    // By the missing mark, `iterator` tells Keyv 5's own key ":a" from the key "a" of `useKeyPrefix: false`.
+    // By the missing mark, `iterator` tells Keyv 5's own key ":a" from the key "a" of
+    // `useKeyPrefix: false`.
     const isAmbiguous = key === name && !!this.namespace && key.startsWith(this.namespace + LONG_SEPARATOR);
     const text = isAmbiguous ? value : withMark(value);
     await this.#call((call) =>
@@ -263,7 +269,10 @@ export class KeyvCairn {
     }
   }
 
-  /** Resolves with whether there was a value to hide. The tombstone lives at least as long as that value. */
+  /**
+   * Resolves with whether there was a value to hide. The tombstone lives at least as long as that
+   * value.
+   */
   async #hideLegacy(legacy: Legacy | null, call: CallOptions): Promise<boolean> {
     const entry = await this.#readLegacy(legacy, call);
     if (entry === null) return false;

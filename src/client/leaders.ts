@@ -25,7 +25,7 @@ export class Leaders {
   readonly #ports: ClientPorts;
   readonly #others: EndpointPool;
   #nodes = new Map<string, LeaderNode>();
-  /** By partition. */
+  /** The leader of each partition. */
   #leaders: readonly (LeaderNode | null)[] = [];
   #askedMs = -Infinity;
   #isAsking = false;

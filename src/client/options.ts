@@ -5,8 +5,9 @@ export type Key = string | Uint8Array;
 export type Token = string | (() => string | Promise<string>);
 
 /**
- * The constructor takes `ClientOptions<Token>`. Without the argument `token` has no type: programs of
- * release 9a52274 read it as a string, later ones assign a function, and no other type allows both.
+ * The constructor takes `ClientOptions<Token>`. Without the argument `token` has no type: programs
+ * of release 9a52274 read it as a string, later ones assign a function, and no other type allows
+ * both.
  */
 // oxlint-disable-next-line typescript/no-explicit-any
 export interface ClientOptions<GivenToken extends Token = any> {
@@ -15,17 +16,18 @@ export interface ClientOptions<GivenToken extends Token = any> {
    */
   readonly endpoints: readonly string[];
   /**
-   * For nodes with authentication. A function is called for each new connection, so that it can read a
-   * file or ask an identity provider again. The client connects again when a token has ended.
+   * For nodes with authentication. A function is called for each new connection, so that it can
+   * read a file or ask an identity provider again. The client connects again when a token has
+   * ended.
    */
   readonly token?: GivenToken;
   /**
-   * For nodes with TLS. `ca` is the certificate (PEM) of the authority that has signed theirs; `true`
-   * trusts those that Node.js trusts. The certificate must name the host of the endpoint, or
+   * For nodes with TLS. `ca` is the certificate (PEM) of the authority that has signed theirs;
+   * `true` trusts those that Node.js trusts. The certificate must name the host of the endpoint, or
    * `serverName`. `cert` and `key` (PEM) say which user the client is, instead of a token.
    */
   readonly tls?: boolean | TlsFiles;
-  /** For the node's log. */
+  /** The node's log calls the client by this name. */
   readonly clientName?: string;
   /** Limit for one call with all its retries, or for one page of a range. Default: 15,000. */
   readonly deadlineMs?: number;
@@ -57,7 +59,10 @@ export interface TlsFiles {
   readonly ca?: string | Uint8Array;
   readonly cert?: string | Uint8Array;
   readonly key?: string | Uint8Array;
-  /** The name in the certificates of the nodes, if they are called by another one or by their addresses. */
+  /**
+   * The name in the certificates of the nodes, if they are called by another one or by their
+   * addresses.
+   */
   readonly serverName?: string;
 }
 
@@ -83,8 +88,8 @@ export interface WriteOptions extends CallOptions {
   readonly ifExists?: boolean;
   readonly ifAbsent?: boolean;
   /**
-   * Nobody may have written or deleted the key above this revision, else ConflictError. Nodes remember a
-   * deletion for their history window only.
+   * Nobody may have written or deleted the key above this revision, else ConflictError. Nodes
+   * remember a deletion for their history window only.
    */
   readonly ifUnchangedSince?: number;
 }
@@ -193,9 +198,14 @@ export interface ElectionOptions {
 }
 
 export interface LockOptions extends ElectionOptions {
-  /** How long to wait for the lock before a LockHeldError; 0: not at all. Default: as long as it takes. */
+  /**
+   * How long to wait for the lock before a LockHeldError; 0: not at all. Default: as long as it
+   * takes.
+   */
   readonly waitSeconds?: number;
-  /** Called once if the lock is not free, with who has it. Null: it is free, but others are next. */
+  /**
+   * Called once if the lock is not free, with who has it. Null: it is free, but others are next.
+   */
   readonly onWait?: (holder: string | null) => void;
 }
 
@@ -225,15 +235,15 @@ export type TxnCompare =
   | { readonly key: Key; readonly revision: number; readonly op?: CompareOperator }
   | { readonly key: Key; readonly exists: boolean }
   /**
-   * `path` is a JSON pointer to a part of the value. A Uint8Array as the `value` is JSON text, which
-   * keeps every digit.
+   * `path` is a JSON pointer to a part of the value. A Uint8Array as the `value` is JSON text,
+   * which keeps every digit.
    */
   | { readonly key: Key; readonly value: unknown; readonly path?: string; readonly op?: CompareOperator };
 
 export type TxnOperation =
   | BatchOperation
   | { readonly get: Key }
-  /** As `patch` of the client. */
+  /** Changes parts of a value, as `patch` of the client does. */
   | { readonly patch: Key; readonly changes: object; readonly ttlSeconds?: number }
   /** Adds `by`, or 1, to a whole number. What is absent counts as 0. */
   | { readonly increment: Key; readonly path?: string; readonly by?: number };

@@ -12,14 +12,18 @@ interface Calls {
 
 /**
  * Ends calls early when no node can be reached: a cache must miss soon, while the client would try
- * until its deadline. A short deadline would not do, as calls should outlast the election of a leader.
+ * until its deadline. A short deadline would not do, as calls should outlast the election of a
+ * leader.
  */
 export class OutageGuard {
   readonly #client: CairnClient;
   readonly #clock: Clock;
   #newest = newCalls();
   #earlier: readonly Calls[] = [];
-  /** Under way for a whole period. Only these are ended: others may still be served by another connection. */
+  /**
+   * Under way for a whole period. Only these are ended: others may still be served by another
+   * connection.
+   */
   #overdue: readonly Calls[] = [];
   #isWatching = false;
   #isConnecting = false;
@@ -52,7 +56,8 @@ export class OutageGuard {
       if (this.#earlier.length > 0) this.#checkLater();
       if (this.#overdue.length === 0) return;
       if (!this.#isConnecting) void this.#connect();
-      // A host that drops packets makes each attempt take seconds. The last one tells what to expect.
+      // A host that drops packets makes each attempt take seconds. The last one tells what to
+      // expect.
       else if (this.#outage !== null) this.#endCalls(this.#outage);
     });
   }

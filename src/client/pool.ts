@@ -19,9 +19,11 @@ export interface Channels {
   readonly ready: Channel | null;
   /** Rejects with a ClientError. */
   connect(): Promise<Channel>;
-  /** To be called when the channel's node can't serve a call for now. */
+  /** Call it when the channel's node can't serve a call for now. */
   leave(channel: Channel): void;
-  /** Waits before another try, longer after more failures, and at least as long as a node has said. */
+  /**
+   * Waits before another try, longer after more failures, and at least as long as a node has said.
+   */
   pause(failures: number, retryAfterMs?: number): Promise<void>;
 }
 
@@ -51,8 +53,8 @@ export class EndpointPool implements Channels {
 
   /**
    * Tries every endpoint once, after a back-off with jitter when the last round failed. Rejects
-   * with a ClientError that has the reason for each, or at once when a node refuses the token. Callers
-   * share one round.
+   * with a ClientError that has the reason for each, or at once when a node refuses the token.
+   * Callers share one round.
    */
   connect(): Promise<Channel> {
     this.#connecting ??= this.#round().finally(() => {

@@ -51,9 +51,9 @@ export async function deleteRange(
 }
 
 /**
- * The range may be wider than what the user may write. If a key out there is to be deleted, it goes first, so
- * that the node's refusal comes while nothing is deleted. Returns how many such keys the node has deleted all
- * the same, as rights may change.
+ * The range may be wider than what the user may write. If a key out there is to be deleted, it goes
+ * first, so that the node's refusal comes while nothing is deleted. Returns how many such keys the
+ * node has deleted all the same, as rights may change.
  */
 async function deleteForbidden(
   range: KeyRange,

@@ -13,12 +13,12 @@ export interface RangeRequest {
   readonly endKey: Uint8Array | null;
   readonly reverse: boolean;
   readonly keysOnly: boolean;
-  /** As in Range of proto/client.proto. */
+  /** The node counts the keys and sends none (Range in proto/client.proto). */
   readonly countOnly?: boolean;
   readonly groups?: KeyGroups;
   readonly at: number;
   readonly isStale: boolean;
-  /** As in MultiGet of proto/client.proto. */
+  /** The read timestamp must hold for all partitions (MultiGet in proto/client.proto). */
   readonly everywhere: boolean;
   /** 0: all. */
   readonly limit: number;

@@ -4,7 +4,7 @@ export interface Entry<T> {
   readonly value: T;
   readonly revision: number;
   readonly expiresAt?: Date;
-  /** Of a stale read: how old its answer may be, at most. */
+  /** How old the result of a stale read may be, at most. */
   readonly stalenessMs?: number;
 }
 
@@ -14,19 +14,21 @@ export interface RawEntry {
   readonly contentType: string;
   readonly revision: number;
   readonly expiresAt?: Date;
-  /** Of a stale read: how old its answer may be, at most. */
+  /** How old the result of a stale read may be, at most. */
   readonly stalenessMs?: number;
 }
 
 /** One of the versions that a key has had. */
 export type KeyVersion<T> = VersionOf<Entry<T>>;
-/** As KeyVersion, with the stored bytes. */
+/** A KeyVersion with the stored bytes. */
 export type RawKeyVersion = VersionOf<RawEntry>;
 
 type VersionOf<Found> =
   | (Found & {
       readonly deleted: false;
-      /** The value expired before the next version was written; of the newest one: it has expired. */
+      /**
+       * The value expired before the next version was written; of the newest one: it has expired.
+       */
       readonly expired: boolean;
     })
   /** The key was deleted, so there is no value. */
@@ -43,11 +45,11 @@ export interface RawRangeItem extends RawEntry {
 
 /** A key, or a group of keys. */
 export interface ListEntry {
-  /** Of a group: what all its keys begin with, the delimiter included. */
+  /** The key, or the prefix that all keys of the group have, the delimiter included. */
   readonly key: string;
   readonly keyBytes: Uint8Array;
   readonly isGroup: boolean;
-  /** Of a key. */
+  /** The revision of a key. A group has none. */
   readonly revision?: number;
 }
 
@@ -60,7 +62,7 @@ export type BatchResult =
 export interface TxnAnswer<Result> {
   /** All comparisons held, and `success` was carried out. Otherwise it was `failure`. */
   readonly succeeded: boolean;
-  /** Of all changes. Without a change: the revision that was read. */
+  /** The revision of all changes, or the revision that was read if nothing changed. */
   readonly revision: number;
   /** One for each operation that was carried out. Null: a get has found no value. */
   readonly results: readonly (Result | null)[];
@@ -68,9 +70,9 @@ export interface TxnAnswer<Result> {
 
 export interface TxnResult {
   readonly revision: number;
-  /** Of a delete: whether there was a value. */
+  /** Whether a delete found a value. */
   readonly deleted?: boolean;
-  /** Of a get: the value. Of an increment: the new number. */
+  /** The value that a get found, or the new number after an increment. */
   readonly value?: unknown;
   readonly expiresAt?: Date;
 }
@@ -97,14 +99,14 @@ export interface WatchEvent<T = unknown> {
    * `progress` event as `since`: everything up to it was told.
    */
   readonly revision: number;
-  /** Of a put, and of a key in the first state. */
+  /** The value of a `put` or `state` event. */
   readonly value?: T;
   readonly expiresAt?: Date;
-  /** With `previous`: the value before, or null. */
+  /** The value before the change, or null. It needs the option `previous`. */
   readonly previous?: T | null;
 }
 
-/** As WatchEvent, with the stored bytes. */
+/** A WatchEvent with the stored bytes. */
 export interface RawWatchEvent extends Pick<WatchEvent, 'type' | 'keyBytes' | 'revision'> {
   readonly entry?: RawEntry;
   readonly previous?: RawEntry | null;
@@ -131,7 +133,10 @@ export interface Leader<T> {
 
 /** What the user of a client may do. While authentication is off, everything. */
 export interface Rights {
-  /** The keys that it may write, in order: from `startKey` up to `endKey`, which is null for the end. */
+  /**
+   * The keys that it may write, in order: from `startKey` up to `endKey`, which is null for the
+   * end.
+   */
   readonly write: readonly { readonly startKey: Uint8Array; readonly endKey: Uint8Array | null }[];
   readonly isAdmin: boolean;
 }

@@ -30,7 +30,10 @@ export async function readRights(calls: Calls, options: CallOptions, way: Channe
   }
 }
 
-/** If this is false, the client need not ask for its rights. A connection ends when authentication is turned on. */
+/**
+ * If this is false, the client need not ask for its rights. A connection ends when authentication
+ * is turned on.
+ */
 export function mayHaveUser({ ready }: Channels): boolean {
   return ready === null || ready.server.hasUser === true;
 }

@@ -1,3 +1,8 @@
+// A client must not hold locks on nodes while a program's function runs. So a transaction uses
+// optimistic concurrency control: it reads at one read timestamp, buffers its writes, and commits
+// them with a compare-and-swap on the revision of each key that it has read. After a conflict the
+// function runs again.
+
 import type { Timer } from '../ports/clock.js';
 import type { ClientPorts } from './client-ports.js';
 import { ConflictError, DeadlineError } from './errors.js';
@@ -7,23 +12,34 @@ import { TransactionTurn, type TransactionLines } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
 
 export interface TransactionLimits {
-  /** For all attempts together. */
+  /** The limit for all attempts together. */
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
   /** Undefined: the deadline ends the attempts. */
   readonly maxAttempts: number | undefined;
 }
 
-/** The longest pause after the first conflict, unless the attempt took longer. It doubles with each further one. */
+/**
+ * The longest pause after the first conflict, unless the attempt took longer. It doubles with each
+ * further one.
+ */
 const FIRST_PAUSE_MS = 4;
 const LONGEST_PAUSE_MS = 1000;
-/** A pause takes at most this share of the time that is left, so the oldest transactions try most often. */
+/**
+ * A pause takes at most this share of the time that is left, so the oldest transactions try most
+ * often.
+ */
 const PAUSE_SHARE = 1 / 16;
 /** The same for the wait for a turn. */
 const WAIT_SHARE = 1 / 2;
-/** After so many conflicts it is they that have used up the time, and the error is a ConflictError. */
+/**
+ * After so many conflicts it is they that have used up the time, and the error is a ConflictError.
+ */
 const MANY_CONFLICTS = 10;
-/** Then no attempt begins so short before the deadline: the outcome of a late commit would be unknown. */
+/**
+ * Then no attempt begins so short before the deadline: the outcome of a late commit would be
+ * unknown.
+ */
 const LAST_ATTEMPT_MS = 100;
 
 /**
@@ -31,8 +47,8 @@ const LAST_ATTEMPT_MS = 100;
  * again. An error of `work` ends the transaction, and so does every error of the commit: when its
  * outcome is unknown, another attempt could write twice.
  *
- * The transactions of one client take turns on their keys, from the first commit on. Random pauses keep
- * those of different clients apart.
+ * The transactions of one client take turns on their keys, from the first commit on. Random pauses
+ * keep those of different clients apart.
  */
 export async function runTransaction<T>(
   work: (tx: Transaction) => Promise<T> | T,
@@ -136,12 +152,12 @@ class TransactionTime {
     if (wasLast || (this.#isLostToConflicts && this.#leftMs < LAST_ATTEMPT_MS + 2 * attemptMs)) throw this.#conflict();
   }
 
-  /** For the reads. They end with the transaction. */
+  /** The options of the reads, which end with the transaction. */
   get callOptions(): CallOptions {
     return { deadlineMs: this.#limits.deadlineMs, signal: this.#over.signal };
   }
 
-  /** For the commit, whose outcome is unknown when it is late. */
+  /** The options of the commit, whose outcome is unknown when it is late. */
   get commitOptions(): CallOptions {
     const { signal } = this.#limits;
     const deadlineMs = Math.max(1, Math.round(this.#leftMs));
@@ -153,7 +169,10 @@ class TransactionTime {
     return Promise.race([begin(), this.#isOver]);
   }
 
-  /** Random, so that transactions that met do not meet again. On slow nodes they must keep further apart. */
+  /**
+   * Random, so that transactions that met do not meet again. On slow nodes they must keep further
+   * apart.
+   */
   async pause(attemptMs: number): Promise<void> {
     const { clock, random } = this.#ports;
     const longest = Math.min(LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, this.#leftMs * PAUSE_SHARE));

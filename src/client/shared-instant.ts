@@ -1,7 +1,7 @@
 /**
- * The instant that all reads of a transaction show. Its first read chooses one for the partitions of
- * its keys alone, which costs least. If another read follows, that chooses one for all partitions.
- * Reads that begin while an instant is chosen wait for it.
+ * The instant that all reads of a transaction show. Its first read chooses one for the partitions
+ * of its keys alone, which costs least. If another read follows, that chooses one for all
+ * partitions. Reads that begin while an instant is chosen wait for it.
  */
 export class SharedInstant {
   /** 0 until an instant of all partitions is chosen. */
@@ -9,7 +9,9 @@ export class SharedInstant {
   #choosing: Promise<void> | null = null;
   #chosen: () => void = () => undefined;
 
-  /** The revision to read at. 0: the caller chooses the instant, and must call `fix` after its read. */
+  /**
+   * The revision to read at. 0: the caller chooses the instant, and must call `fix` after its read.
+   */
   async take(): Promise<number> {
     while (this.#choosing !== null) await this.#choosing;
     if (this.#revision === 0) this.#choosing = new Promise((resolve) => (this.#chosen = resolve));

@@ -13,8 +13,8 @@ export function expiryOf(seconds: number): Pick<PutOptions, 'ttlSeconds'> {
 }
 
 /**
- * Stores a text that a library has made of a value. JSON becomes JSON, so that other clients see the
- * value itself. Both come back unchanged.
+ * Stores a text that a library has made of a value. JSON becomes JSON, so that other clients see
+ * the value itself. Both come back unchanged.
  */
 export async function putText(client: BinaryClient, key: string, text: string, options: PutOptions): Promise<void> {
   const bytes = Buffer.from(text);

@@ -4,7 +4,7 @@ import type { Call, Channel } from './channel.js';
 import { type ClientError, DeadlineError, UnavailableError, clientError } from './errors.js';
 
 export interface StreamLimits {
-  /** For each page. */
+  /** The limit for each page. */
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
 }
@@ -120,7 +120,10 @@ export class PageStream<Page> implements Call {
     return this.#pages.shift()!;
   }
 
-  /** The reader has taken a page, so the server may send another one. It is told of `atOnce` together. */
+  /**
+   * The reader has taken a page, so the server may send another one. It is told of `atOnce`
+   * together.
+   */
   consumed(atOnce = 1): void {
     if (this.#ended || ++this.#consumed < atOnce) return;
     this.#consumed = 0;

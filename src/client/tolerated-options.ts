@@ -32,7 +32,7 @@ export interface Tolerance {
 const LEFT_OUT: Meaning = { value: undefined };
 /** Stands for an infinite time, and is within the limit of timers in Node.js. */
 const LONGEST_MS = 24 * 86_400_000;
-/** Of `ttl_seconds` and `page_items` in the protocol. */
+/** The limit of `ttl_seconds` and `page_items` in the protocol. */
 const MAX_UINT32 = 0xffff_ffff;
 
 const doubtful = (value: unknown): Meaning => ({ value, warning: 'CAIRN_OPTION_VALUE' });
@@ -126,8 +126,8 @@ export const TOLERANCES = {
 } as const;
 
 /**
- * Returns `given` if it is correct, otherwise a copy with what it stands for. Throws as `checkMembers`
- * does for what has no meaning, and with `isStrict` for all that is not correct.
+ * Returns `given` if it is correct, otherwise a copy with what it stands for. Throws as
+ * `checkMembers` does for what has no meaning, and with `isStrict` for all that is not correct.
  */
 export function tolerated<T extends object>(given: T, tolerance: Tolerance, where: string, isStrict: boolean): T {
   if (isCorrect(given, tolerance.rules, where, isStrict)) return given;

@@ -62,13 +62,13 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
   readonly #writes = new Map<string, Write>();
   #readsUnderWay = 0;
   #hasScanned = false;
-  /** The reads can't show one instant any more. */
+  /** The reads can't show one snapshot any more. */
   #mustRepeat = false;
   #hasEnded = false;
 
   /**
-   * `readsInSteps`: an earlier attempt has read several times. Then the first read chooses an instant of all
-   * partitions, so that a transaction that only reads never has to run a third time.
+   * `readsInSteps`: an earlier attempt has read several times. Then the first read chooses an
+   * instant of all partitions, so that a transaction that only reads never has to run a third time.
    */
   constructor(calls: TransactionCalls, options: CallOptions, clock: Clock, readsInSteps: boolean) {
     this.#readsInSteps = readsInSteps;
@@ -77,7 +77,10 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
     this.#clock = clock;
   }
 
-  /** Null: the reads can't show one instant, so `work` must run again. That counts even if it hides the error. */
+  /**
+   * Null: the reads can't show one snapshot, so `work` must run again. That counts even if it hides
+   * the error.
+   */
   async run<T>(work: (tx: Transaction) => Promise<T> | T): Promise<{ readonly result: T } | null> {
     try {
       const result = await work(this);
@@ -205,8 +208,8 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
   }
 
   /**
-   * Chooses the instant. If it was chosen before for some partitions only, a write that was answered
-   * earlier may lie above it elsewhere. So the keys that were read are read again.
+   * Chooses the instant. If it was chosen before for some partitions only, a write that was
+   * answered earlier may lie above it elsewhere. So the keys that were read are read again.
    */
   async #readFirst(keys: readonly Uint8Array[]): Promise<void> {
     const before = [...this.#reads.values()];

@@ -4,13 +4,18 @@ import type { Clock, Timer } from '../ports/clock.js';
 /** A function may keep its turn for as long as so many attempts took, within these bounds. */
 const ATTEMPTS_OF_TURN = 4;
 const SHORTEST_TURN_MS = 100;
-/** Also for reads and a commit, which may wait for a partition that the others do not need. */
+/**
+ * This also limits reads and a commit, which may wait for a partition that the others do not need.
+ */
 const LONGEST_TURN_MS = 1000;
 
 /** What the transactions of one client know of each other. */
 export class TransactionLines {
   readonly turns = new KeyTurns();
-  /** By the name of a key that has a line: the newest revision that one of them has overwritten. */
+  /**
+   * Maps the name of each key that has a queue to the newest revision that one of them has
+   * overwritten.
+   */
   readonly overwritten = new Map<string, number>();
 }
 
@@ -26,12 +31,13 @@ export interface AttemptKeys {
 }
 
 /**
- * The place of one transaction among those of its client that meet on the same keys. If 200 of them commit
- * at once, one succeeds and 199 run again. In turns, each runs once more, and no commit is sent in vain.
+ * The place of one transaction among those of its client that meet on the same keys. If 200 of them
+ * commit at once, one succeeds and 199 run again. In turns, each runs once more, and no commit is
+ * sent in vain.
  *
- * Turns only save work: the comparisons of the commit keep transactions apart. So a turn can end while its
- * function still runs, which may never return, or may wait for another transaction on the same keys. And a
- * transaction whose line stands still for too long runs out of turn.
+ * Turns only save work: the comparisons of the commit keep transactions apart. So a turn can end
+ * while its function still runs, which may never return, or may wait for another transaction on the
+ * same keys. And a transaction whose line stands still for too long runs out of turn.
  */
 export class TransactionTurn {
   /** The transaction has waited for a turn, or has had one. */
@@ -55,8 +61,9 @@ export class TransactionTurn {
   }
 
   /**
-   * Null if the turn begins at once. Otherwise it resolves when the turn begins, or after `patienceMs` in
-   * which no earlier turn has committed. `attemptMs`: what an attempt took. Call `limit` or `limitCommit` then.
+   * Null if the turn begins at once. Otherwise it resolves when the turn begins, or after
+   * `patienceMs` in which no earlier turn has committed. `attemptMs`: what an attempt took. Call
+   * `limit` or `limitCommit` then.
    */
   take({ readKeys }: AttemptKeys, attemptMs: number, patienceMs: number): Promise<void> | null {
     this.end();

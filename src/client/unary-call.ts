@@ -34,8 +34,9 @@ export interface UnaryRequest<T> {
 const LONGEST_REPEATED_MS = 30 * 60_000;
 
 /**
- * A request with one answer. It is sent again where that is safe, and settles once. A read may always
- * be sent again; a write when it was not executed, or when it has a name by which nodes know it.
+ * A request with one answer. It is sent again where that is safe, and settles once. A read may
+ * always be sent again; a write when it was not executed, or when it has a name by which nodes know
+ * it.
  */
 export class UnaryCall<T> implements Call {
   readonly promise: Promise<T>;
@@ -55,7 +56,7 @@ export class UnaryCall<T> implements Call {
   #channel: Channel | null = null;
   #id = 0;
   #lastError: ClientError | null = null;
-  /** Of a write. */
+  /** The session slot of a write, by which a node recognises a retry. */
   readonly #name: NamedWrite | null;
   /** The last attempt had the name. */
   #wasNamed = false;
@@ -132,7 +133,10 @@ export class UnaryCall<T> implements Call {
     this.#resend(error);
   }
 
-  /** A node can be reached, but something goes wrong there: only the first time is another try at once. */
+  /**
+   * A node can be reached, but something goes wrong there: only the first time is another try at
+   * once.
+   */
   #resend(error: ClientError): void {
     if (this.#isUncertain && this.#clock.monotonicMs() - this.#startedMs > LONGEST_REPEATED_MS) {
       this.#fail(error);

@@ -8,14 +8,14 @@ import { expiryOf, putText, textOf } from './stored-text.js';
 export interface CairnDriverOptions extends ClientOptions<Token> {
   /** All keys of the storage begin with this and a colon. The cluster may have other data. */
   readonly base: string;
-  /** In seconds, for items without a ttl of their own. */
+  /** The time to live in seconds of items that have none of their own. */
   readonly ttl?: number;
   /** Nitro passes the name by which it has found this driver. */
   readonly driver?: string;
 }
 
 interface ItemOptions {
-  /** In seconds. */
+  /** The time to live, in seconds. */
   readonly ttl?: number;
 }
 
@@ -105,7 +105,8 @@ async function watch(
 ): Promise<() => void> {
   const stopped = new AbortController();
   const signal = AbortSignal.any([stopped.signal, disposed]);
-  // The watch begins some time after this function has returned. An empty range has the revision of now.
+  // The watch begins some time after this function has returned. An empty range has the revision of
+  // now.
   const { revision } = await client.count({ startKey: prefix, endKey: `${prefix}\0` });
   const follow = async (since?: number): Promise<void> => {
     try {

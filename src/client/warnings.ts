@@ -1,4 +1,7 @@
-/** What a client that is not `strict` accepts although it is probably a mistake. docs/guides/client.md explains each. */
+/**
+ * What a client that is not `strict` accepts although it is probably a mistake.
+ * docs/guides/client.md explains each.
+ */
 export type WarningCode =
   | 'CAIRN_IGNORED_OPTION'
   | 'CAIRN_OPTION_VALUE'

@@ -34,7 +34,10 @@ const PARTS_AHEAD = 8;
 const SILENCE_MS = 5000;
 const TYPES: readonly RawWatchEvent['type'][] = ['put', 'delete', 'expire'];
 
-/** What happens to some keys, each change once and in order, whatever happens to connections and nodes. */
+/**
+ * What happens to some keys, each change once and in order, whatever happens to connections and
+ * nodes.
+ */
 export async function* watchEvents(
   request: WatchRequest,
   limits: RangeLimits,
@@ -61,7 +64,7 @@ export async function* watchEvents(
   }
 }
 
-/** The entries of all ranges at one instant, which it returns. */
+/** The entries of all ranges at one read timestamp, which it returns. */
 async function* state(
   { ranges, keysOnly }: WatchRequest,
   limits: RangeLimits,

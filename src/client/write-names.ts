@@ -11,8 +11,8 @@ export interface NamedWrite extends WriteName {
 }
 
 /**
- * Gives each write of a client a name, so that a node that gets it again answers as before instead of
- * writing twice: see Session in proto/client.proto.
+ * Gives each write of a client a name, so that a node that gets it again answers as before instead
+ * of writing twice: see Session in proto/client.proto.
  */
 export class SessionSlots {
   readonly #client = new Uint8Array(SESSION_CLIENT_BYTES);
@@ -24,7 +24,9 @@ export class SessionSlots {
     random.fill(this.#client);
   }
 
-  /** A name for a new write. Give it back when the caller has the outcome. Null: there is none left. */
+  /**
+   * A name for a new write. Give it back when the caller has the outcome. Null: there is none left.
+   */
   take(): NamedWrite | null {
     let name = this.#free.pop();
     if (name === undefined) {

@@ -311,8 +311,8 @@ class HotReader {
   }
 
   /**
-   * Reads the id, and the tag and length of the body, which then ends at `this.end`. Returns the tag,
-   * or -1 for a bad length.
+   * Reads the id, and the tag and length of the body, which then ends at `this.end`. Returns the
+   * tag, or -1 for a bad length.
    */
   protected envelope(bytes: Uint8Array, start: number, end: number): number {
     this.bytes = bytes;
@@ -350,7 +350,7 @@ export class HotRequestReader extends HotReader {
   keyLength = 0;
   valueStart = 0;
   valueLength = 0;
-  /** Of a Put: where the name of its client begins; -1 without a session. */
+  /** Where the name of the client begins in a Put; -1 without a session. */
   clientStart = -1;
   slot = 0;
   sequence = 0;

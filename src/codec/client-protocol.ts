@@ -15,8 +15,8 @@ const WATCH_PART_BYTES = 4 << 20;
 const MAX_REQUEST_FIELDS = 100_000;
 
 /**
- * The largest part of a watch. A part may end with an event that has two values of the largest size:
- * the new one and the one before. All other frames keep to the limit in the hello.
+ * The largest part of a watch. A part may end with an event that has two values of the largest
+ * size: the new one and the one before. All other frames keep to the limit in the hello.
  */
 export function maxWatchFrameBytes(maxFrameBytes: number, maxValueBytes: number): number {
   return Math.max(maxFrameBytes, 2 * maxValueBytes + WATCH_PART_BYTES);

@@ -66,8 +66,8 @@ export class FrameSplitter {
   }
 
   /**
-   * False when the next frame is incomplete. Throws `too_large` when it is too long, and the error of
-   * the budget when that has no room.
+   * False when the next frame is incomplete. Throws `too_large` when it is too long, and the error
+   * of the budget when that has no room.
    */
   next(): boolean {
     do {

@@ -46,7 +46,7 @@ export interface PastVersion extends StoredVersion {
 
 export interface StoredItem extends StoredVersion {
   readonly key: Uint8Array;
-  /** As in ItemView. */
+  /** In a range that counts, the item stands for this many keys. */
   readonly count?: number;
 }
 

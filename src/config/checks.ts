@@ -58,8 +58,8 @@ export function isReachable({ host, managementHost }: Pick<Config, 'host' | 'man
 }
 
 /**
- * Whether the node serves the network without TLS and tokens although `--insecure` is not given. The release of
- * data format 1 had neither, so its directories start with their old flags.
+ * Whether the node serves the network without TLS and tokens although `--insecure` is not given.
+ * The release of data format 1 had neither, so its directories start with their old flags.
  */
 export function isOpenSinceFormat1(config: Config): boolean {
   return !config.insecure && config.tlsCert === '' && isReachable(config) && format1State(config.dataDir) !== null;

@@ -1,7 +1,7 @@
 /**
- * The YAML file of `--config`. YAML would make the number 7 of `node-id: 007`, so an option that takes text gets
- * what was written. Earlier releases took what YAML makes, and their directories may depend on that. So the file
- * is read in both ways, and `earlier-reading.ts` chooses.
+ * The YAML file of `--config`. YAML would make the number 7 of `node-id: 007`, so an option that
+ * takes text gets what was written. Earlier releases took what YAML makes, and their directories
+ * may depend on that. So the file is read in both ways, and `earlier-reading.ts` chooses.
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -15,7 +15,7 @@ export type FileValues = Readonly<Record<string, string>>;
 
 export interface ConfigFile {
   readonly written: FileValues;
-  /** As releases up to 21ecdda read the file. Null if they could not. */
+  /** The values as releases up to 21ecdda read them. Null if they could not read the file. */
   readonly earlier: FileValues | null;
   /** Why the file is not UTF-8, or null. Its values have U+FFFD in the place of such bytes. */
   readonly encodingProblem: string | null;

@@ -8,7 +8,9 @@ const MEMTABLES = 3;
 const OTHER_MB = 300;
 /** The rest is for the system, which counts its cache of files against a container's limit. */
 const USABLE_SHARE = 0.85;
-/** One compaction runs at a time. The others are for backups, snapshots and long checks of schemas. */
+/**
+ * One compaction runs at a time. The others are for backups, snapshots and long checks of schemas.
+ */
 const MAX_WORKERS = 4;
 /** A worker takes 15 MB while it idles, and several times that in a job. */
 const MB_FOR_EACH_WORKER = 512;
@@ -28,7 +30,9 @@ export interface DefaultSizes {
 
 export const LARGE_MACHINE: Machine = { cores: Infinity, memoryBytes: Infinity };
 
-/** The sizes for options that are not given. Below 1 GiB of memory all shrink by the same factor. */
+/**
+ * The sizes for options that are not given. Below 1 GiB of memory all shrink by the same factor.
+ */
 export function defaultSizes({ cores, memoryBytes }: Machine): DefaultSizes {
   const memoryMb = memoryBytes / MEBIBYTE;
   const fitting = (USABLE_SHARE * memoryMb - OTHER_MB) / (MEMTABLES * MEMTABLE_MB + BLOCK_CACHE_MB);

@@ -1,7 +1,8 @@
 /**
- * Releases up to 21ecdda read `data-dir: ~/x` as a folder named `~`, `node-id: 007` as 7, and a file with \r
- * between its lines as one comment. A node that has run like that must neither be refused nor start empty. So where
- * the disk shows that the earlier reading was used, it stays, with a warning.
+ * Releases up to 21ecdda read `data-dir: ~/x` as a folder named `~`, `node-id: 007` as 7, and a
+ * file with \r between its lines as one comment. A node that has run like that must neither be
+ * refused nor start empty. So where the disk shows that the earlier reading was used, it stays,
+ * with a warning.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { CairnError } from '../base/errors.js';
@@ -17,7 +18,9 @@ export interface Surroundings {
   readonly warn: (text: string) => void;
 }
 
-/** The values of the file that count. Throws CairnError 'configuration' if one of them is not UTF-8. */
+/**
+ * The values of the file that count. Throws CairnError 'configuration' if one of them is not UTF-8.
+ */
 export function chooseReading(file: ConfigFile, surroundings: Surroundings): FileValues {
   const { written, earlier, encodingProblem } = file;
   const { path, effective, warn } = surroundings;
@@ -82,7 +85,10 @@ function isDataDirectory(path: string): boolean {
   return existsSync(`${path}/${IDENTITY_FILE}`);
 }
 
-/** Null if there is none, or it can't be read. The checksum is left to the node, which refuses a damaged identity. */
+/**
+ * Null if there is none, or it can't be read. The checksum is left to the node, which refuses a
+ * damaged identity.
+ */
 export function storedIdentity(dataDir: string): NodeIdentity | null {
   try {
     const [line = ''] = readFileSync(`${dataDir}/${IDENTITY_FILE}`, 'utf8').split('\n');

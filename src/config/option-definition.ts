@@ -18,6 +18,9 @@ export interface OptionDefinition {
   readonly isList?: true;
   /** In a file, `~` at its start is the home directory, as it is in a shell. */
   readonly isPath?: true;
-  /** Other programs may have a variable of this name, and the default is safe. So a wrong value there only warns. */
+  /**
+   * Other programs may have a variable of this name, and the default is safe. So a wrong value
+   * there only warns.
+   */
   readonly hasCommonName?: true;
 }

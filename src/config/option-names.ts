@@ -47,7 +47,10 @@ export function mayNameOptions(environment: Environment): boolean {
 export interface ReadEnvironment {
   /** The options of a node that it sets, by flag. */
   readonly values: ReadonlyMap<string, string>;
-  /** The CAIRN_ variables that are no options. Other programs may own them, so they never stop a command. */
+  /**
+   * The CAIRN_ variables that are no options. Other programs may own them, so they never stop a
+   * command.
+   */
   readonly ignored: readonly string[];
   /** A sentence for each of those that is nearly an option, of a node or of another command. */
   readonly hints: readonly string[];

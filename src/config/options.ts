@@ -1,5 +1,5 @@
-// Every option of `cairn serve` is one entry of `OPTIONS`. The flags, the environment variables, the
-// keys of a configuration file, `--help` and the type `Config` all follow from this table.
+// Every option of `cairn serve` is one entry of `OPTIONS`. The flags, the environment variables,
+// the keys of a configuration file, `--help` and the type `Config` all follow from this table.
 
 import { RateLimit } from '../access/rate-limits.js';
 import { commaList } from '../base/comma-list.js';

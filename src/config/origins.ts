@@ -1,4 +1,7 @@
-/** An entry of `--cors-origin` as browsers write it in `Origin`. Other schemes than HTTP's stay as they are. */
+/**
+ * An entry of `--cors-origin` as browsers write it in `Origin`. Other schemes than HTTP's stay as
+ * they are.
+ */
 export function normalOrigin(entry: string): string {
   return /^https?:\/\/[^/?#@]+\/?$/i.test(entry) && URL.canParse(entry) ? new URL(entry).origin : entry;
 }

@@ -20,7 +20,7 @@ import { addressOf, go, place, type View } from './state/address.js';
 import { loadSession, logOut, session } from './state/session.js';
 import { nextTheme, settings } from './state/settings.js';
 
-/** In the order of the navigation, and of the keys 1 to 5. */
+/** The navigation and the keys 1 to 5 have this order. */
 const VIEWS: Readonly<Record<View, { readonly title: string; readonly Page: () => JSX.Element }>> = {
   data: { title: 'Data', Page: DataView },
   cluster: { title: 'Cluster', Page: ClusterView },

@@ -1,3 +1,9 @@
+// Random writes to a sorted file are slow, and readers need a stable view while writes go on. The
+// engine is a log-structured merge tree (LSM tree) with multi-version concurrency control (MVCC). A
+// write adds a version to a memtable, a flush turns a full memtable into an immutable sorted table
+// (SSTable), and leveled compaction merges tables. A reader names a revision, and sees the newest
+// version at or below it.
+
 import { assert, AssertionFailure } from '../base/assert.js';
 import { copyBytes, equalRanges } from '../base/bytes.js';
 import { SILENT_LOGGER } from '../base/logger.js';
@@ -64,7 +70,10 @@ export type PressureReason = 'flush_behind' | 'level0' | 'disk_full';
 
 /** What a restart finds. */
 export interface RecoveredState {
-  /** By groupId. The log entries after `appliedIndex` must be applied again. */
+  /**
+   * The state of each group, by groupId. The log entries after `appliedIndex` must be applied
+   * again.
+   */
   readonly groups: ReadonlyMap<number, GroupState>;
   readonly clockBound: Revision;
   readonly nextReplicaId: number;
@@ -389,7 +398,7 @@ export class Engine {
     return this.#compactor.failure !== null;
   }
 
-  /** By how many tables level 0 has more than those with which writes slow down. */
+  /** How far level 0 is beyond the size at which writes slow down, in tables. */
   get level0Excess(): number {
     return Math.max(0, this.#versions.current.version.levels[0]!.length - this.#level0.slowTables + 1);
   }
@@ -478,8 +487,8 @@ export class Engine {
   }
 
   /**
-   * As `scan`, but for another thread and without memtables, so flush first. It may have only the first part
-   * of the range. The tables stay until `release`.
+   * As `scan`, but for another thread and without memtables, so flush first. It may have only the
+   * first part of the range. The tables stay until `release`.
    */
   shareScan(wanted: ScanRange, mostTables = 256): { readonly scan: SharedScan; release(): void } {
     const view = this.#versions.pin();
@@ -508,7 +517,7 @@ export class Engine {
     return this.#history.attainableAt(now);
   }
 
-  /** As `History.keptFrom`. */
+  /** Everything that is visible at this revision or above is still there. */
   get keptFrom(): Revision {
     return this.#history.keptFrom;
   }
@@ -543,7 +552,7 @@ export class Engine {
     if (failure !== null) throw failure;
   }
 
-  /** Of the versions in the active memtable; null when it is empty. */
+  /** The oldest and newest revision in the active memtable; null when it is empty. */
   get unflushedRevisions(): { readonly oldest: Revision; readonly newest: Revision } | null {
     const { versionCount, minRevision, maxRevision } = this.#memtables.active.memtable;
     return versionCount === 0 ? null : { oldest: minRevision, newest: maxRevision };
@@ -561,12 +570,12 @@ export class Engine {
     return this.#compactor.hasGarbage(this.historyFloorAt(now));
   }
 
-  /** As `Compactor.collectGarbage`. */
+  /** Runs one compaction only to remove garbage. Resolves with null if none was run. */
   collectGarbage(): Promise<CompactionWork | null> {
     return this.#compactor.collectGarbage();
   }
 
-  /** As `EmptyStretches.forgetUnused`. */
+  /** Call it now and then, so that writes stop paying for stretches that nobody reads. */
   forgetUnusedStretches(): void {
     this.#stretches.forgetUnused();
   }

@@ -10,7 +10,7 @@ import type { OpenTable, TableStore } from './tree/table-store.js';
 
 const TABLES_OPENED_AT_ONCE = 8;
 
-/** In the engine's directory. */
+/** The folder of the tables, within the engine's directory. */
 export const TABLES_DIRECTORY = 'tables';
 
 /**

@@ -28,8 +28,8 @@ export interface ScanRange {
 const EMPTY = new Uint8Array(0);
 
 /**
- * Adds a cursor for each table that may have rows in the bounds, newest first. The cursors may also show
- * rows outside of them.
+ * Adds a cursor for each table that may have rows in the bounds, newest first. The cursors may also
+ * show rows outside of them.
  */
 export function openTables(levels: readonly (readonly OpenTable[])[], bounds: RowBounds, cursors: Cursor[]): void {
   for (let level = 0; level < levels.length; level++) {

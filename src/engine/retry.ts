@@ -38,7 +38,7 @@ export interface RetryOptions {
   /** A directory on the disk whose free space counts. */
   readonly directory: string;
   readonly log?: Logger;
-  /** As `EngineOptions.giveSpaceBack`. */
+  /** Frees disk space that is only reserved, and resolves with whether there was any. */
   readonly giveSpaceBack?: () => Promise<boolean>;
 }
 

@@ -13,7 +13,7 @@ import type { OpenTable } from './tree/table-store.js';
 export interface SharedScan {
   /** It may end before the range that was asked for. */
   readonly range: ScanRange;
-  /** By level. */
+  /** The tables of each level. */
   readonly tables: readonly (readonly SharedTable[])[];
 }
 
@@ -26,8 +26,8 @@ export interface SharedTable {
 }
 
 /**
- * The part of a range for which about `most` tables are enough, and these tables. Each table that goes to
- * another thread costs the main thread some 10 us.
+ * The part of a range for which about `most` tables are enough, and these tables. Each table that
+ * goes to another thread costs the main thread some 10 us.
  */
 export function nearTables(
   levels: readonly (readonly OpenTable[])[],

@@ -3,8 +3,8 @@ import { MemberFinder } from './member-finder.js';
 import { arrayIndex, type Pointer } from './pointer.js';
 
 /**
- * The value at a pointer that begins at `from`. Null if there is none, or if an object on the way has the name several
- * times: nobody can tell which member is meant.
+ * The value at a pointer that begins at `from`. Null if there is none, or if an object on the way
+ * has the name several times: nobody can tell which member is meant.
  */
 export function findValue(text: JsonText, { steps }: Pointer, from = 0): number | null {
   let value = from;

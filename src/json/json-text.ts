@@ -39,7 +39,8 @@ export class JsonText {
   constructor(text: Uint8Array) {
     const bytes = Buffer.from(text.buffer, text.byteOffset, text.length);
     this.bytes = bytes;
-    // Room for as many values as a text can have. Unused pages are never touched and take no memory.
+    // Room for as many values as a text can have. Unused pages are never touched and take no
+    // memory.
     const outline = new Uint32Array(FIELDS * ((bytes.length >> 1) + 1));
     this.#outline = outline;
     const open: number[] = [];

@@ -22,7 +22,7 @@ export class MemberFinder {
   readonly #names: Uint32Array;
   /** Where in `names` each chain begins, plus 1; 0: empty. */
   readonly #heads: Uint32Array = NO_TABLE;
-  /** For each name the next of its chain, plus 1. */
+  /** Links each name to the next one of its chain, plus 1. */
   readonly #links: Uint32Array = NO_TABLE;
   /** Without a table: the number of names that were taken. */
   #count = 0;
@@ -52,7 +52,7 @@ export class MemberFinder {
     return this.#result(this.#look(bytes, 0, bytes.length));
   }
 
-  /** Like `find`, for a name in some text. */
+  /** Works like `find`, for a name in some text. */
   findNameOf(text: JsonText, name: number): number {
     if (this.#map !== null || text.hasEscapes(name)) return this.find(text.string(name));
     return this.#result(this.#look(text.bytes, text.start(name) + 1, text.end(name) - 1));

@@ -6,7 +6,7 @@ import { patchedValue } from './patched-value.js';
 import { pointerTo, shortened } from './pointer.js';
 import { TextWriter } from './write.js';
 
-/** In all objects of a patch together. */
+/** The limit for all objects of a patch together. */
 export const MAX_PATCH_MEMBERS = 10_000;
 
 /** A merge patch (RFC 7396) that has been checked. */

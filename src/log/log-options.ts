@@ -53,7 +53,7 @@ export interface LogOptions {
   readonly onAdmission?: () => void;
   /** Called each second while the next segment finds no space. A flush may release old ones. */
   readonly onNoSpace?: () => void;
-  /** For the metrics, once for each synced write. */
+  /** The log calls it once for each synced write, for the metrics. */
   readonly onWrite?: (durationMs: number, bytes: number, records: number) => void;
   readonly onWarning?: (message: string) => void;
   /** Called when a segment with these entries is released. No older one is left. */

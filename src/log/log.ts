@@ -1,3 +1,8 @@
+// A write may be acknowledged only when it is on disk, and a sync costs far more than a write. So
+// all Raft groups of a node share one write-ahead log (WAL) with group commit: whatever a loop turn
+// appends becomes one checksummed record, which another thread syncs. A segment is released when
+// all its entries are in the tables of the LSM tree.
+
 import { assert, AssertionFailure } from '../base/assert.js';
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';

@@ -19,12 +19,12 @@ const ROW_BYTES = 28;
 /** One row: the last entry of a replica in a record, or a new term and vote. */
 export interface RecordContent {
   readonly type: typeof ITEM_ENTRY | typeof ITEM_HARD_STATE;
-  /** As in the item's header. */
+  /** The kind that the item's header has. */
   readonly kind: number;
   readonly group: number;
   readonly replicaId: number;
   readonly term: number;
-  /** Of a hard state: the vote. */
+  /** The index of an entry, or the vote of a hard state. */
   readonly index: number;
 }
 

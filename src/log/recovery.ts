@@ -113,8 +113,8 @@ export interface RecoveredLog {
 
 /**
  * Reads all segments. `numbers` are those in the directory, ascending. Changes nothing. Throws a
- * `CorruptionError` for everything that a crash can't explain. `formatVersion` 1 is for the upgrade:
- * its records are the same, but they can't be repaired.
+ * `CorruptionError` for everything that a crash can't explain. `formatVersion` 1 is for the
+ * upgrade: its records are the same, but they can't be repaired.
  */
 export function recoverSegments(
   disk: SyncDisk,
@@ -172,7 +172,7 @@ class Recovery {
   #buffer = new Uint8Array(0);
   /** Changes of a term or vote so far; -1 before the log says how many there were. */
   #voteCount = -1;
-  /** As in `RecoveredLog`, so far. */
+  /** How many records with entries or hard states the log has had so far, modulo 2^32. */
   #recordCount = 0;
   readonly #lastContents: RecordContents;
   /**
@@ -293,8 +293,8 @@ class Recovery {
   }
 
   /**
-   * Returns how many bytes there are. If other nodes may have them, sectors that can't be read count as damaged:
-   * they become zero. `failure` is the last one.
+   * Returns how many bytes there are. If other nodes may have them, sectors that can't be read
+   * count as damaged: they become zero. `failure` is the last one.
    */
   #read(file: SyncFile, bytes: Uint8Array): { readonly length: number; readonly failure: ReadFailure | null } {
     try {

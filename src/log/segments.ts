@@ -167,12 +167,15 @@ export class Segments {
     }
   }
 
-  /** As `Log.forgetBefore`. */
+  /**
+   * The replica's entries in earlier segments were written again, and no longer keep those
+   * segments.
+   */
   forgetBefore(segmentNumber: number, replicaId: number): void {
     for (const segment of this.#all) if (segment.number < segmentNumber) segment.forget(replicaId);
   }
 
-  /** As `Log.pinning`. */
+  /** Returns the replicas that keep the oldest segment; none when only the newest one is left. */
   pinning(flushedIndexOf: FlushedIndexOf): ReplicaRange[] {
     const oldest = this.#all[this.#givenBack]!;
     return oldest === this.current ? [] : pinning(oldest, flushedIndexOf);

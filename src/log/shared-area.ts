@@ -30,7 +30,7 @@ export const SLOTS = 8192;
 const SLOT_WORDS = 4;
 const SLOT_RING_OFFSET = 0;
 const SLOT_BYTES = 1;
-/** For a segment header: the number of the spare file that becomes the segment. */
+/** The number of the spare file that becomes the segment, in the slot of a segment header. */
 const SLOT_SPARE = 2;
 
 /** Instead of a spare's number: the record has items. */

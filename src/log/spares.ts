@@ -48,7 +48,7 @@ export interface SparesOptions {
  */
 export class Spares {
   readonly #options: SparesOptions;
-  /** Those of a segment's size first. */
+  /** The spares that have the size of a segment come first. */
   readonly #ready: Spare[];
   #hasReserve: boolean;
   #nextNumber: number;

@@ -15,15 +15,17 @@ import type { Revision } from './row-key.js';
  */
 export interface Cursor {
   readonly valid: boolean;
-  /** To the first entry at or after (rowKey, revision). LATEST means the row's newest version. */
+  /**
+   * Moves to the first entry at or after (rowKey, revision). LATEST means the row's newest version.
+   */
   seek(rowKey: Uint8Array, revision: Revision): boolean;
   /** Last entry before (rowKey, revision) in the order. */
   seekBefore(rowKey: Uint8Array, revision: Revision): boolean;
   seekToFirst(): boolean;
   seekToLast(): boolean;
-  /** To the following entry; the cursor must be valid. */
+  /** Moves to the following entry; the cursor must be valid. */
   next(): boolean;
-  /** To the entry before; the cursor must be valid. */
+  /** Moves to the entry before; the cursor must be valid. */
   previous(): boolean;
   /**
    * Loads the block that the last call lacked. Rejects with CorruptionError or DiskError; the

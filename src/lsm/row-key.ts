@@ -75,12 +75,15 @@ export function hasHistory(rowKey: Uint8Array, start: number): boolean {
   return rowKey[start + REPLICA_ID_BYTES] !== RETRIES;
 }
 
-/** As `hasHistory`, for the rows of a space. */
+/** Whether old versions of the rows of this space are kept. */
 export function spaceHasHistory(space: number): boolean {
   return space % NAMESPACES !== RETRIES;
 }
 
-/** Whether most rows of the space are deleted soon after they were put. Only their newest state may be read. */
+/**
+ * Whether most rows of the space are deleted soon after they were put. Only their newest state may
+ * be read.
+ */
 export function isShortLived(space: number): boolean {
   return space % NAMESPACES === TRANSACTIONS;
 }

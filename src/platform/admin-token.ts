@@ -6,8 +6,8 @@ import { CairnError } from '../base/errors.js';
 const FILE = 'admin-token';
 
 /**
- * A secret in the data directory: who can read it may make the first administrator of the cluster. After
- * `cairn auth reset` it also gives an administrator a new password. It is never logged.
+ * A secret in the data directory: who can read it may make the first administrator of the cluster.
+ * After `cairn auth reset` it also gives an administrator a new password. It is never logged.
  */
 export class AdminToken {
   readonly #file: string;
@@ -17,7 +17,10 @@ export class AdminToken {
     this.#file = path.join(dataDir, FILE);
   }
 
-  /** For a stopped node. Returns the file. */
+  /**
+   * Writes a token that resets an administrator's password. The node must be stopped. Returns the
+   * file.
+   */
   static reset(dataDir: string): string {
     const token = new AdminToken(dataDir);
     // Root may run this, and the node, which has to read the file, as another user.
@@ -25,7 +28,10 @@ export class AdminToken {
     return token.#file;
   }
 
-  /** Call it when the node knows whether the cluster has users. Throws `configuration` if the disk fails. */
+  /**
+   * Call it when the node knows whether the cluster has users. Throws `configuration` if the disk
+   * fails.
+   */
   open(hasUsers: boolean): void {
     try {
       this.#text = fs.existsSync(this.#file) ? fs.readFileSync(this.#file, 'utf8').trim() : '';

@@ -5,7 +5,10 @@ import type { Passwords } from '../ports/passwords.js';
 export class Argon2Passwords implements Passwords {
   /** One hash at a time: each takes a thread of those that read from the disk, and much memory. */
   #last: Promise<unknown> = Promise.resolve();
-  /** For users that don't exist, so that the time of an answer does not tell who does. */
+  /**
+   * Users that don't exist are checked against this hash, so that the time of a response does not
+   * tell who does.
+   */
   #nobody: Promise<string> | null = null;
 
   hash(password: string): Promise<string> {

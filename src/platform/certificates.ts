@@ -38,8 +38,8 @@ export interface CertificateListeners {
   /** The files have changed, and are right. */
   readonly onChanged: () => void;
   /**
-   * Changed files can't be used. The certificate before them stays, and they are looked at again when
-   * they change once more.
+   * Changed files can't be used. The certificate before them stays, and they are looked at again
+   * when they change once more.
    */
   readonly onProblem: (error: CairnError) => void;
   readonly onExpiring: () => void;

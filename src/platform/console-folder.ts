@@ -11,7 +11,10 @@ interface BuiltFile {
   readonly brotli: Uint8Array | null;
 }
 
-/** The files of the console, each with its compressed twins `.gz` and `.br`. None if it was not built. */
+/**
+ * The files of the console, each with its compressed twins `.gz` and `.br`. None if it was not
+ * built.
+ */
 export function readConsole(folder = FOLDER): BuiltFile[] {
   let names: string[];
   try {

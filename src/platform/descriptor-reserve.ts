@@ -1,11 +1,12 @@
 /**
- * Connections and files share the descriptors of the process. Without a limit, strangers could use up
- * all of them with idle connections, and the store could open no table and no segment of the log.
+ * Connections and files share the descriptors of the process. Without a limit, strangers could use
+ * up all of them with idle connections, and the store could open no table and no segment of the
+ * log.
  *
  * A fixed number of connections does not do: the store needs more descriptors as it grows, and
- * uWebSockets.js 20.30 neither counts nor refuses connections. So the node holds spare descriptors. When
- * no other is left, the ports stop growing, and then the spare ones are closed for the store to use. That
- * is a shortage. It ends when the node can hold them again.
+ * uWebSockets.js 20.30 neither counts nor refuses connections. So the node holds spare descriptors.
+ * When no other is left, the ports stop growing, and then the spare ones are closed for the store
+ * to use. That is a shortage. It ends when the node can hold them again.
  */
 import { closeSync, existsSync, openSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import type { Socket } from 'node:net';
@@ -22,7 +23,10 @@ const PLENTY = 16_384;
 const WARN_EVERY_MS = 60_000;
 const LIMITS_FILE = '/proc/self/limits';
 
-/** Says whether a port may keep a connection that it has just accepted. If not, the socket is closed. */
+/**
+ * Says whether a port may keep a connection that it has just accepted. If not, the socket is
+ * closed.
+ */
 export type ConnectionGate = (socket: Socket) => boolean;
 
 export class DescriptorReserve {
@@ -52,8 +56,8 @@ export class DescriptorReserve {
   }
 
   /**
-   * For a port that can't refuse single connections. `listener` is called before a shortage begins, and
-   * at each look. Returns a function that ends this.
+   * For a port that can't refuse single connections. `listener` is called before a shortage begins,
+   * and at each look. Returns a function that ends this.
    */
   watch(listener: (isShort: boolean) => void): () => void {
     this.#listeners.add(listener);
@@ -61,9 +65,9 @@ export class DescriptorReserve {
   }
 
   /**
-   * For one port. In a shortage the port may grow by an eighth of the spare descriptors, so health checks
-   * and peers get through while another port is flooded. Beyond that a new connection replaces the oldest
-   * one that has sent nothing, or is refused.
+   * For one port. In a shortage the port may grow by an eighth of the spare descriptors, so health
+   * checks and peers get through while another port is flooded. Beyond that a new connection
+   * replaces the oldest one that has sent nothing, or is refused.
    */
   gate(): ConnectionGate {
     const open = new Set<Socket>();
@@ -108,7 +112,10 @@ export class DescriptorReserve {
     this.#tell();
   }
 
-  /** The system gives out the lowest free number, so one `open` tells how many descriptors are in use at least. */
+  /**
+   * The system gives out the lowest free number, so one `open` tells how many descriptors are in
+   * use at least.
+   */
   #probe(): void {
     if (this.#isShort || this.#timer === null) return;
     try {
@@ -132,7 +139,7 @@ export class DescriptorReserve {
     this.#logger.warn({ limit: this.#limit, remedy }, 'few file descriptors are left: new connections are refused');
   }
 
-  /** With a margin, so that the next connection does not begin the next shortage. */
+  /** The check has a margin, so that the next connection does not begin the next shortage. */
   #hasRoomAgain(): boolean {
     try {
       // The operator may have raised it with prlimit.
@@ -156,8 +163,8 @@ export class DescriptorReserve {
 let reportedLimit: number | undefined;
 
 /**
- * How many files and connections the process may have open. Node.js raises it to the hard limit when it starts.
- * Infinity in a chroot without /proc, where the open ones can't be counted either.
+ * How many files and connections the process may have open. Node.js raises it to the hard limit
+ * when it starts. Infinity in a chroot without /proc, where the open ones can't be counted either.
  */
 export function descriptorLimit(): number {
   if (process.platform === 'linux') {

@@ -5,10 +5,10 @@ const kept: object[] = [];
 /**
  * Keeps `process.nextTick` fast, which sockets call for each read and write. Call it early.
  *
- * Node makes a short-lived object for each tick. A full garbage collection at a moment without such an
- * object drops their hidden class, and from then on V8 makes them in its runtime: 1.2 us a tick instead
- * of 0.15. An object with the same members keeps that class alive. If a later Node has other members,
- * this has no effect.
+ * Node makes a short-lived object for each tick. A full garbage collection at a moment without such
+ * an object drops their hidden class, and from then on V8 makes them in its runtime: 1.2 us a tick
+ * instead of 0.15. An object with the same members keeps that class alive. If a later Node has
+ * other members, this has no effect.
  */
 export function keepTicksFast(): void {
   const symbols = Object.getOwnPropertySymbols(new AsyncResource('cairn'));

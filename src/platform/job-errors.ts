@@ -14,7 +14,7 @@ interface JobFailure {
   readonly code: string;
   readonly message: string;
   readonly stack: string;
-  /** Of a disk error: the failed operation and its file. */
+  /** The operation that failed with a disk error, and its file. */
   readonly operation: string;
   readonly path: string;
   readonly extra: ErrorExtra | undefined;

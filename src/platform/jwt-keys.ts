@@ -16,13 +16,14 @@ const ALL_REFUSED = 'no keys of the other issuer: its tokens are refused until t
 type KeysClock = Pick<Clock, 'monotonicMs' | 'setTimer'>;
 
 /**
- * The public keys of another issuer, from a file or a URL. They are read again every minute, and when a token
- * names an unknown one. Each JWKS replaces the one before, also if it has no usable key: so an issuer withdraws a
- * stolen key. Only while there is no JWKS to be had, the last one counts.
+ * The public keys of another issuer, from a file or a URL. They are read again every minute, and
+ * when a token names an unknown one. Each JWKS replaces the one before, also if it has no usable
+ * key: so an issuer withdraws a stolen key. Only while there is no JWKS to be had, the last one
+ * counts.
  */
 export class JwtKeys {
   #keys: readonly VerifyingKey[] = [];
-  /** Of the JWKS that counts. */
+  /** The text of the JWKS that is in use. */
   #text: string | null = null;
   #timer: Timer | null = null;
   #isReading = false;
@@ -59,7 +60,7 @@ export class JwtKeys {
     return this.#keys;
   }
 
-  /** As `ExternalIssuer.refresh`. */
+  /** Reads the keys again unless that was just done. Returns whether a read is under way. */
   refresh(): boolean {
     if (!this.#isReading && this.#clock.monotonicMs() - this.#refreshedMs >= COOLDOWN_MS) void this.#look(true);
     return this.#isReading;

@@ -1,16 +1,20 @@
 /**
- * A node must serve whatever happens to its log: the reader of the pipe stalls or leaves, somebody presses
- * Ctrl-S in the terminal, or the disk of the file is full. Yet the last line before a crash is the most
- * useful one, and a line that waits for the event loop or for a thread would be lost with the process.
+ * A node must serve whatever happens to its log: the reader of the pipe stalls or leaves, somebody
+ * presses Ctrl-S in the terminal, or the disk of the file is full. Yet the last line before a crash
+ * is the most useful one, and a line that waits for the event loop or for a thread would be lost
+ * with the process.
  *
- * So each line is written at once, to a descriptor that never blocks. What a slow reader does not take waits
- * in a bounded queue. When that is full its oldest lines are dropped, and counted.
+ * So each line is written at once, to a descriptor that never blocks. What a slow reader does not
+ * take waits in a bounded queue. When that is full its oldest lines are dropped, and counted.
  */
 import { writeSync } from 'node:fs';
 
 const MAX_WAITING_BYTES = 256 << 10;
 const RETRY_MS = 20;
-/** For a reader that has taken nothing for TIMEOUT_MS, so that an idle node stays asleep. */
+/**
+ * This pause applies when the reader has taken nothing for TIMEOUT_MS, so that an idle node stays
+ * asleep.
+ */
 const SLOW_RETRY_MS = 500;
 /** How long an exit waits for the reader. */
 const TIMEOUT_MS = 1000;
@@ -27,7 +31,10 @@ export class LineOutput {
   readonly #options: LineOutputOptions;
   readonly #waiting: Buffer[] = [];
   #waitingBytes = 0;
-  /** The rest of a line that was written in part. It is never dropped, or the next line would continue it. */
+  /**
+   * The rest of a line that was written in part. It is never dropped, or the next line would
+   * continue it.
+   */
   #begun: Buffer | null = null;
   #reportedLines = 0;
   /** Since when the reader has taken nothing although lines wait; null while none does. */
@@ -50,7 +57,7 @@ export class LineOutput {
     }
   }
 
-  /** For the end of the process: blocks until all lines are written, but at most for TIMEOUT_MS. */
+  /** Blocks at the end of the process until all lines are written, but at most for TIMEOUT_MS. */
   drain(): void {
     const untilMs = performance.now() + TIMEOUT_MS;
     const sleeper = new Int32Array(new SharedArrayBuffer(4));
@@ -129,8 +136,8 @@ export function openLineOutput(stream: StandardStream, onResumed: (lostLines: nu
 }
 
 /**
- * Makes writes to a pipe, socket or terminal return instead of waiting. Node has no public call for this, and
- * makes terminals blocking. The stream of a file has no handle.
+ * Makes writes to a pipe, socket or terminal return instead of waiting. Node has no public call for
+ * this, and makes terminals blocking. The stream of a file has no handle.
  */
 export function neverBlock(stream: NodeJS.WritableStream): void {
   (stream as { _handle?: { setBlocking?(isBlocking: boolean): number } | null })._handle?.setBlocking?.(false);

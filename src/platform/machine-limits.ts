@@ -9,8 +9,9 @@ export interface MachineLimits {
 }
 
 /**
- * What this process may use: the machine, or less where a container or systemd sets a limit. Node.js 20 knows
- * nothing of a CPU quota, nor of a limit on a parent of the process's control group.
+ * What this process may use: the machine, or less where a container or systemd sets a limit.
+ * Node.js 20 knows nothing of a CPU quota, nor of a limit on a parent of the process's control
+ * group.
  */
 export function machineLimits(): MachineLimits {
   const { cores, memoryBytes } = cgroupLimits('');
@@ -42,7 +43,10 @@ function lowest(limits: readonly number[]): number {
   return Math.min(...limits.filter((limit) => limit > 0 && limit < Number.MAX_SAFE_INTEGER));
 }
 
-/** The folders of this process's group and of its parents, as far as they are mounted. `controller` '': v2. */
+/**
+ * The folders of this process's group and of its parents, as far as they are mounted. `controller`
+ * '': v2.
+ */
 function groupFolders(root: string, controller: string): string[] {
   const group = readSystemFile(`${root}/proc/self/cgroup`)
     .split('\n')
@@ -78,7 +82,9 @@ function unescaped(field: string): string {
   return field.replaceAll(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
 }
 
-/** Reads a file of /proc or /sys. Returns '' if it can't be read, as on other systems than Linux. */
+/**
+ * Reads a file of /proc or /sys. Returns '' if it can't be read, as on other systems than Linux.
+ */
 export function readSystemFile(path: string): string {
   try {
     return readFileSync(path, 'utf8').trim();

@@ -4,8 +4,8 @@ import type { AppendFile } from '../ports/append-file.js';
 
 const LINE_END = 0x0a;
 /**
- * The path may name a pipe or a terminal. A write that waited for its reader would take a thread from the
- * pool that reads tables, and the process could not exit.
+ * The path may name a pipe or a terminal. A write that waited for its reader would take a thread
+ * from the pool that reads tables, and the process could not exit.
  */
 const FLAGS = constants.O_RDWR | constants.O_APPEND | constants.O_CREAT | constants.O_NONBLOCK;
 const LONGEST_PAUSE_MS = 100;

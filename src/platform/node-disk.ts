@@ -1,3 +1,7 @@
+// The storage layers reach files only through the disk port, so that the simulator can inject
+// faults. This is the real disk. It turns system errors into `DiskError`, keeps files private to
+// their owner, and waits when the process is out of descriptors.
+
 import fs from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
 import { DiskError, type Disk, type DiskFile, type OpenMode, type SyncDisk, type SyncFile } from '../ports/disk.js';
@@ -41,8 +45,8 @@ function meansAbsent(error: NodeJS.ErrnoException): boolean {
 }
 
 /**
- * Connections can take the last descriptor of the process for a moment, until `DescriptorReserve` frees
- * some. Meanwhile nobody may give up a file, as the node would end.
+ * Connections can take the last descriptor of the process for a moment, until `DescriptorReserve`
+ * frees some. Meanwhile nobody may give up a file, as the node would end.
  */
 const TIMEOUT_MS = 60_000;
 const PAUSE_MS = 50;
@@ -65,7 +69,7 @@ function openWhenPossible(path: string, flags: number): number {
   }
 }
 
-/** As `fs.open`. */
+/** Works like `fs.open`, but tries again while the process has no free descriptor. */
 function openLater(path: string, flags: number, settle: Settle<number>): void {
   const untilMs = performance.now() + TIMEOUT_MS;
   const attempt = (): void =>

@@ -1,3 +1,7 @@
+// The binary protocol and Raft reach sockets only through the network port. This is the real
+// network: TCP, with TLS or mutual TLS (mTLS). A system call costs more than a small response, so
+// all writes of a connection in one callback leave together.
+
 import { X509Certificate } from 'node:crypto';
 import net from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -188,7 +192,10 @@ class WriteCollector {
   };
 }
 
-/** What the certificate of the other end says: nothing if the CA has not signed it, or if it has expired. */
+/**
+ * What the certificate of the other end says: nothing if the CA has not signed it, or if it has
+ * expired.
+ */
 function certified(socket: TLSSocket, certificate: X509Certificate): Partial<Connection> {
   // A session that is resumed is not verified again.
   const certifiedUntilMs = Date.parse(certificate.validTo);

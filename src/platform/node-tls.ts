@@ -5,7 +5,7 @@ import { Certificates } from './certificates.js';
 import type { NodeNetworkOptions } from './node-network.js';
 import type { NetworkTls } from './secure-sockets.js';
 
-/** As in `Config`. */
+/** The members of `Config` that concern TLS. */
 export interface NodeTlsOptions {
   readonly nodeId: string;
   readonly tlsCert: string;
@@ -26,12 +26,13 @@ export interface RareWarnings {
 const RENEW_AGAIN_MS = 1000;
 
 /**
- * Which certificate each port of a node shows. Nodes know each other by certificates that name them, and a public
- * authority signs no such name. So a cluster may have a second certificate for its clients. A node alone needs only
- * that one, and then turns everybody away at its peer port. The same rules hold at the start and for renewed files.
+ * Which certificate each port of a node shows. Nodes know each other by certificates that name
+ * them, and a public authority signs no such name. So a cluster may have a second certificate for
+ * its clients. A node alone needs only that one, and then turns everybody away at its peer port.
+ * The same rules hold at the start and for renewed files.
  */
 export class NodeTls {
-  /** For the HTTP, management and client ports. */
+  /** The HTTP, management and client ports show these certificates. */
   readonly forClients: Certificates;
   readonly #own: Certificates;
   readonly #options: NodeTlsOptions;
@@ -54,13 +55,16 @@ export class NodeTls {
     this.forClients = tlsServerCert === '' ? this.#own : new Certificates(second, { flagStart: 'tls-server' });
   }
 
-  /** The data directory knows of other nodes also when the options name none. Throws as the constructor does. */
+  /**
+   * The data directory knows of other nodes also when the options name none. Throws as the
+   * constructor does.
+   */
   followMembers(hasOthers: () => boolean): void {
     this.#hasOthers = hasOthers;
     this.#mustFit(this.#own.nodes);
   }
 
-  /** Of the certificate that expires first. */
+  /** When the first of the node's certificates expires. */
   get expiresAtMs(): number {
     return Math.min(this.#own.expiresAtMs, this.forClients.expiresAtMs);
   }
@@ -92,7 +96,10 @@ export class NodeTls {
     return { tls: { credentials: () => this.forClients.credentials, isMutual: false, asksForUser } };
   }
 
-  /** Takes renewed files from now on. `renewHttps` gives the HTTPS ports the certificate for clients. */
+  /**
+   * Takes renewed files from now on. `renewHttps` gives the HTTPS ports the certificate for
+   * clients.
+   */
   watch(renewHttps: () => Promise<void>): void {
     this.#watch(this.forClients, renewHttps);
     if (this.#own !== this.forClients) this.#watch(this.#own, () => Promise.resolve());

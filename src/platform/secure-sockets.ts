@@ -3,30 +3,35 @@ import tls from 'node:tls';
 import type { Credentials } from './certificates.js';
 
 const HANDSHAKE_MS = 10_000;
-/** A record of TLS with the fatal alert access_denied (RFC 8446, section 6), which a handshake never ends with here. */
+/**
+ * A record of TLS with the fatal alert access_denied (RFC 8446, section 6), which a handshake never
+ * ends with here.
+ */
 const ACCESS_DENIED = Uint8Array.of(21, 3, 3, 0, 2, 2, 49);
 const NODE_IS_ALONE =
   'that node runs alone, without a certificate for a cluster: it needs --tls-ca and a --tls-cert from `cairn cert node`; see its log';
 
 /** How connections are encrypted. */
 export interface NetworkTls {
-  /** Asked for each connection, as files may be replaced. Without it, this end shows no certificate. */
+  /**
+   * Asked for each connection, as files may be replaced. Without it, this end shows no certificate.
+   */
   readonly credentials: () => Partial<Credentials>;
   /** Both ends show a certificate that the CA has signed. The name of the host does not matter. */
   readonly isMutual: boolean;
   /**
-   * As a server: asks clients for a certificate that names a user, and also takes those without one.
-   * `credentials` must have the CA, as without it Node.js trusts every public one.
+   * As a server: asks clients for a certificate that names a user, and also takes those without
+   * one. `credentials` must have the CA, as without it Node.js trusts every public one.
    */
   readonly asksForUser?: boolean;
-  /** Also takes connections without TLS, and makes one if the other end speaks no TLS. */
+  /** This end also takes connections without TLS, and makes one if the other end speaks no TLS. */
   readonly isOptional?: boolean;
   /** A connection failed because one end did not like the certificate of the other. */
   readonly onRefused?: (address: string, reason: string) => void;
-  /** As a server: nobody may connect at the moment. */
+  /** A server asks this for each connection. True: nobody may connect at the moment. */
   readonly isClosed?: () => boolean;
   readonly onTurnedAway?: (address: string) => void;
-  /** As a client: the name that the certificate of the server must have. Default: the host. */
+  /** The name that a client expects in the certificate of the server. Default: the host. */
   readonly serverName?: string;
 }
 
@@ -107,8 +112,8 @@ export function reasonOf(error: Error): string {
 }
 
 /**
- * TLS begins with a record of type 22 and the version 3.1 or 3.3. A hello without TLS begins with its
- * length, whose third byte is 0.
+ * TLS begins with a record of type 22 and the version 3.1 or 3.3. A hello without TLS begins with
+ * its length, whose third byte is 0.
  */
 function beginsTls(first: Uint8Array): boolean {
   return first[0] === 22 && first[1] === 3 && first[2] !== 0;

@@ -1,7 +1,8 @@
 /**
- * Text as people bring it. Editors and shells on Windows begin a file with a byte order mark, write UTF-16, or
- * use a code page. Every file of a user that holds text passes through here: the mark is skipped and UTF-16 is
- * read. A code page can't be told from another, so its bytes are refused with their line and never guessed.
+ * Text as people bring it. Editors and shells on Windows begin a file with a byte order mark, write
+ * UTF-16, or use a code page. Every file of a user that holds text passes through here: the mark is
+ * skipped and UTF-16 is read. A code page can't be told from another, so its bytes are refused with
+ * their line and never guessed.
  *
  * `name` says in errors where the text comes from: a path, or "standard input".
  */
@@ -14,7 +15,9 @@ const CARRIAGE_RETURN = 0x0d;
 const NOTHING = Buffer.alloc(0);
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
-/** The bytes are no text that Cairn reads. The message names the source, the line and the remedy. */
+/**
+ * The bytes are no text that Cairn reads. The message names the source, the line and the remedy.
+ */
 export class NotTextError extends Error {
   override readonly name = 'NotTextError';
 }
@@ -25,19 +28,24 @@ export function readTextFile(path: string): string {
 }
 
 /**
- * As `decodeText`, for formats in which only ASCII counts, such as PEM. Bytes that are not UTF-8 can stand only
- * in comments there, so they pass, as U+FFFD.
+ * As `decodeText`, for formats in which only ASCII counts, such as PEM. Bytes that are not UTF-8
+ * can stand only in comments there, so they pass, as U+FFFD.
  */
 export function decodeAsciiFormat(bytes: Uint8Array, name: string): string {
   return decodeText(encodingOf(bytes).encoding === 'UTF-8' ? Buffer.from(bufferOf(bytes).toString()) : bytes, name);
 }
 
-/** The text, in which every line ends with \n, also one that ended with \r\n or \r. Throws a NotTextError. */
+/**
+ * The text, in which every line ends with \n, also one that ended with \r\n or \r. Throws a
+ * NotTextError.
+ */
 export function decodeText(bytes: Uint8Array, name: string): string {
   return utf8Bytes(bytes, name).toString('utf8').replace(/\r\n?/g, '\n');
 }
 
-/** The text in UTF-8, with its line ends as they are. UTF-8 is not copied. Throws a NotTextError. */
+/**
+ * The text in UTF-8, with its line ends as they are. UTF-8 is not copied. Throws a NotTextError.
+ */
 export function utf8Bytes(bytes: Uint8Array, name: string): Buffer {
   const { encoding, markBytes } = encodingOf(bytes);
   const decoder = decoderOf(encoding, name, true);
@@ -47,14 +55,17 @@ export function utf8Bytes(bytes: Uint8Array, name: string): Buffer {
 }
 
 /**
- * As `utf8Bytes`, for a stream. No chunk is empty or ends within a character. The text before a wrong byte comes
- * first, then the NotTextError.
+ * As `utf8Bytes`, for a stream. No chunk is empty or ends within a character. The text before a
+ * wrong byte comes first, then the NotTextError.
  */
 export function utf8Chunks(chunks: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<Buffer> {
   return decodedChunks(chunks, name, true);
 }
 
-/** As `utf8Chunks`, but bytes that are not UTF-8 pass. It is for a reader that checks the lines that it uses. */
+/**
+ * Works like `utf8Chunks`, but bytes that are not UTF-8 pass. It is for a reader that checks the
+ * lines that it uses.
+ */
 export function uncheckedUtf8Chunks(chunks: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<Buffer> {
   return decodedChunks(chunks, name, false);
 }

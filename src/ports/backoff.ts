@@ -47,7 +47,9 @@ export class Backoff {
   }
 }
 
-/** Whether the work has succeeded within `limitMs`. Resolves earlier if it has succeeded or failed. */
+/**
+ * Whether the work has succeeded within `limitMs`. Resolves earlier if it has succeeded or failed.
+ */
 export function succeedsWithin(clock: Clock, work: Promise<unknown>, limitMs: number): Promise<boolean> {
   return new Promise((resolve) => {
     const timer = clock.setTimer(limitMs, () => resolve(false));

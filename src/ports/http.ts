@@ -1,8 +1,8 @@
 /**
  * An HTTP/1.1 server: uWebSockets.js or `node:http`. `test/ports/http-conformance.ts` runs on both.
  *
- * `HttpRequest` and `HttpResponse` are a subset of the objects of uWebSockets.js, so that its requests
- * need no wrapper. The rules of that library therefore hold for every user of this port.
+ * `HttpRequest` and `HttpResponse` are a subset of the objects of uWebSockets.js, so that its
+ * requests need no wrapper. The rules of that library therefore hold for every user of this port.
  */
 export interface Http {
   /** Rejects with `configuration` when the port is taken. Port 0 picks a free one. */
@@ -11,13 +11,16 @@ export interface Http {
 
 export interface HttpListener {
   readonly port: number;
-  /** New connections get the current certificate. After a rejection nobody can connect, so call it again. */
+  /**
+   * New connections get the current certificate. After a rejection nobody can connect, so call it
+   * again.
+   */
   renew(): Promise<void>;
   /** Accepts no more connections. The open ones are still served. */
   stopListening(): void;
   /**
-   * Resolves when the answers that have begun are handed to the system, which sends them also after `close`.
-   * uWebSockets.js can't tell, and hands over at once what the system takes.
+   * Resolves when the answers that have begun are handed to the system, which sends them also after
+   * `close`. uWebSockets.js can't tell, and hands over at once what the system takes.
    */
   flushed(): Promise<void>;
   /** Ends all connections at once. */
@@ -28,8 +31,8 @@ export interface HttpRoute {
   /** `any` gets the requests that no other route takes. */
   readonly method: 'get' | 'head' | 'put' | 'post' | 'patch' | 'delete' | 'any';
   /**
-   * A segment `:name` matches one segment, and a last segment `*` the rest of the path. A fixed segment
-   * goes before a parameter, and a parameter before `*`.
+   * A segment `:name` matches one segment, and a last segment `*` the rest of the path. A fixed
+   * segment goes before a parameter, and a parameter before `*`.
    */
   readonly pattern: string;
   /** Must end the response or call `onAborted` before it returns. */
@@ -39,27 +42,36 @@ export interface HttpRoute {
 export type RouteHandler = (response: HttpResponse, request: HttpRequest) => void;
 
 /**
- * A connection is closed when a head takes this long, counted from the last answer, or when the client
- * reads nothing for this long. A request that waits for its answer has no time-out. uWebSockets.js
- * can't change this time, and looks at it every 4 seconds.
+ * A connection is closed when a head takes this long, counted from the last answer, or when the
+ * client reads nothing for this long. A request that waits for its answer has no time-out.
+ * uWebSockets.js can't change this time, and looks at it every 4 seconds.
  */
 export const HTTP_TIMEOUT_MS = 10_000;
 /** So much of a body must arrive within each `HTTP_TIMEOUT_MS`. */
 export const MIN_BODY_PROGRESS_BYTES = 160 << 10;
-/** Of the request line and the headers. A range can name three keys of 12,288 percent-encoded bytes. */
+/**
+ * The limit for the request line and the headers. A range can name three keys of 12,288
+ * percent-encoded bytes.
+ */
 export const MAX_HEAD_BYTES = 64 << 10;
 export const MAX_HEADERS = 98;
-/** Of all that one `cork` of a stream writes. Beyond it, uWebSockets.js loses bytes if the client is slow. */
+/**
+ * The limit for all that one `cork` of a stream writes. Beyond it, uWebSockets.js loses bytes if
+ * the client is slow.
+ */
 export const MAX_CORKED_BYTES = 16 << 10;
 
 /** Valid only until the handler returns. */
 export interface HttpRequest {
   /**
-   * The first one of that name, or ''. A name in bytes is looked up faster than a string. Only `forEach`
-   * reads values as UTF-8 in every server.
+   * The first one of that name, or ''. A name in bytes is looked up faster than a string. Only
+   * `forEach` reads values as UTF-8 in every server.
    */
   getHeader(lowerCaseName: string | ArrayBuffer): string;
-  /** The path without the query, not decoded. Bytes beyond ASCII may be percent-encoded, or read as UTF-8. */
+  /**
+   * The path without the query, not decoded. Bytes beyond ASCII may be percent-encoded, or read as
+   * UTF-8.
+   */
   getUrl(): string;
   /** A parameter of the route's pattern, counted from 0. */
   getParameter(index: number): string | undefined;
@@ -71,20 +83,23 @@ export interface HttpRequest {
 }
 
 /**
- * Must not be used after it has ended or was aborted. Outside of the handler, write only within `cork`.
- * Bytes are read before a call returns, so the caller may use their memory again.
+ * Must not be used after it has ended or was aborted. Outside of the handler, write only within
+ * `cork`. Bytes are read before a call returns, so the caller may use their memory again.
  */
 export interface HttpResponse {
-  /** For example "404 Not Found". Before the headers; default: 200. */
+  /** Takes a text such as "404 Not Found", and must come before the headers. Default: 200. */
   writeStatus(status: string): HttpResponse;
   /** Further header lines may follow in `value`, each after CRLF. */
   writeHeader(name: string, value: string): HttpResponse;
   /**
-   * Writes a chunk of a stream. False when it had to be buffered: wait for `onWritable`. While that has
-   * a handler, buffered bytes may leave only with the next `write` or `end`.
+   * Writes a chunk of a stream. False when it had to be buffered: wait for `onWritable`. While that
+   * has a handler, buffered bytes may leave only with the next `write` or `end`.
    */
   write(chunk: string | Uint8Array): boolean;
-  /** `closeConnection` is not for streams: uWebSockets.js 20.30 would put a header behind the last chunk. */
+  /**
+   * `closeConnection` is not for streams: uWebSockets.js 20.30 would put a header behind the last
+   * chunk.
+   */
   end(body?: string | Uint8Array, closeConnection?: boolean): HttpResponse;
   /**
    * `totalBytes` is the size of the whole body. The second result is true when the response has

@@ -90,7 +90,7 @@ export interface HeartbeatMessage extends Envelope {
 export interface HeartbeatReply extends Envelope {
   readonly type: 'heartbeat_reply';
   readonly token: number;
-  /** As in an append reply. */
+  /** It has the same meaning as `index` of an append reply. */
   readonly index: number;
   readonly clock: number;
 }
@@ -163,7 +163,7 @@ export interface TailMessage extends Envelope {
 export interface SnapshotMeta {
   readonly index: number;
   readonly term: number;
-  /** Of the entry at `index`. */
+  /** The revision of the entry at `index`. */
   readonly revision: number;
   readonly configuration: Configuration;
   /** The index of the entry that `configuration` comes from. */

@@ -30,7 +30,7 @@ export class Progress {
   match = 0;
   /** The next entry to send. */
   next: number;
-  /** In `probe`: an append is in progress. */
+  /** An append is in progress. It applies to the state `probe`. */
   paused = false;
   /** Heard from since the last check of the quorum. */
   active = false;
@@ -39,7 +39,7 @@ export class Progress {
    * stream. 0 before that.
    */
   retryTicks = 0;
-  /** In `snapshot`: the index of the one that is on its way; 0 for none. */
+  /** The index of the snapshot that is on its way in the state `snapshot`; 0 for none. */
   snapshotIndex = 0;
   /** Snapshots in a row that the member did not take although it answers: its disk may be full. */
   refusedSnapshots = 0;
@@ -58,9 +58,9 @@ export class Progress {
   /** The first entry that the host is reading from disk for this member, or 0. */
   loadingFrom = 0;
   /**
-   * So many appends may be in progress in `replicate`. After a rejection it is one, and it doubles with
-   * each that arrives. Otherwise one late message could set off a flood: all behind it are rejected, and
-   * each rejection that comes late begins the same again.
+   * So many appends may be in progress in `replicate`. After a rejection it is one, and it doubles
+   * with each that arrives. Otherwise one late message could set off a flood: all behind it are
+   * rejected, and each rejection that comes late begins the same again.
    */
   mostMessages = MAX_MESSAGES;
   #window = new Fifo<Sent>();

@@ -14,7 +14,7 @@ export interface LogStart {
   readonly baseTerm: number;
   /** The terms of the entries between the base and `entries`: on disk, not in memory. */
   readonly runs: readonly TermRun[];
-  /** Of the last entry before `entries`. */
+  /** The revision of the last entry before `entries`. */
   readonly revision: number;
   /**
    * All entries above the applied index, without a gap. Some applied ones may stand before them.
@@ -35,7 +35,7 @@ export class RaftLog {
   /** `#entries[#head]` is the first entry in memory. */
   #entries: (Entry | undefined)[] = [];
   #head = 0;
-  /** Of the entry before the first one in memory. */
+  /** The revision of the entry before the first one in memory. */
   #boundaryRevision: number;
   #bytesInMemory = 0;
 

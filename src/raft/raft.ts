@@ -1,3 +1,9 @@
+// Replicas of a partition must agree on one order of writes, although nodes crash and messages are
+// lost. This is Raft consensus: leader election with pre-vote, log replication, ReadIndex for
+// linearizable reads, and changes of membership. It is a deterministic state machine that turns
+// messages and ticks into a `Ready` value. The host does all I/O, so the simulator can replay any
+// run.
+
 import { AssertionFailure } from '../base/assert.js';
 import { bugPlanted } from '../base/mutations.js';
 import { failpoint } from '../base/failpoints.js';
@@ -341,7 +347,10 @@ export class Raft implements Transitions {
     return this.#core.membership.currentIndex;
   }
 
-  /** For the metadata of a snapshot at `index`, which is at least the applied index. */
+  /**
+   * Returns the configuration for the metadata of a snapshot at `index`, which is at least the
+   * applied index.
+   */
   configurationAt(index: number): ConfigurationAt | undefined {
     return this.#core.membership.at(index);
   }
@@ -391,7 +400,7 @@ export class Raft implements Transitions {
     return this.#core.repair !== null;
   }
 
-  /** As in RepairBound. */
+  /** The last entry that damage took had at most this index. 0 if the log is whole. */
   get repairIndex(): number {
     return this.#core.repair?.lastIndex ?? 0;
   }

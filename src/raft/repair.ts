@@ -19,7 +19,9 @@ export class Repair {
   /** The last lost entry had at most this index and this term. */
   readonly lastIndex: number;
   readonly lastTerm: number;
-  /** As in RaftStart. */
+  /**
+   * The entries between the damage of the log and its end, without a gap. Perhaps only the newest.
+   */
   readonly tailBehindDamage: readonly Entry[];
   /** The member's term when it started. */
   readonly #term: number;

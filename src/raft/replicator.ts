@@ -90,8 +90,9 @@ export class Replicator {
   }
 
   /**
-   * The members that answer still need the entries above this index, and memory does not have them all. Infinity if
-   * there is no such member. Without them a member that has got a snapshot would need the next one.
+   * The members that answer still need the entries above this index, and memory does not have them
+   * all. Infinity if there is no such member. Without them a member that has got a snapshot would
+   * need the next one.
    */
   get neededAbove(): number {
     const { log, options } = this.#core;

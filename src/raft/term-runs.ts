@@ -14,7 +14,9 @@ export class TermRuns {
   #firsts: number[] = [];
   #terms: number[] = [];
   #lastIndex: number;
-  /** Copies of the last run, which nearly all calls ask about. Without a run it begins at the base. */
+  /**
+   * Copies of the last run, which nearly all calls ask about. Without a run it begins at the base.
+   */
   #lastFirst: number;
   #lastTerm: number;
 

@@ -13,7 +13,9 @@ export interface HttpCall extends AccessOptions {
   readonly timeoutMs: number;
   /** The body has a password. */
   readonly hasPassword?: true;
-  /** The request has no secret but the token. Where others could read that, it is sent without it. */
+  /**
+   * The request has no secret but the token. Where others could read that, it is sent without it.
+   */
   readonly mayOmitToken?: true;
 }
 

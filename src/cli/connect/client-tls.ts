@@ -8,7 +8,7 @@ export interface ClientTlsOptions extends TlsOptions {
   readonly tlsKey?: string;
 }
 
-/** For commands that use the client port. */
+/** Adds the TLS options of commands that use the client port. */
 export function addClientTlsOptions(command: Command): Command {
   return addTrustOptions(command)
     .addOption(

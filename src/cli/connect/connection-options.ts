@@ -35,7 +35,10 @@ export function dataDirOption(description: string): Option {
   return new Option('--data-dir <path>', description).env('CAIRN_DATA_DIR').default('./data');
 }
 
-/** The default is longer than a node's --request-timeout (10 s), so that the node can tell the outcome. */
+/**
+ * The default is longer than a node's --request-timeout (10 s), so that the node can tell the
+ * outcome.
+ */
 export function timeoutOption(defaultMs = 15_000): Option {
   return new Option('--timeout-ms <duration>', 'how long to wait for an answer: 500 (ms), 30s, 2m')
     .default(defaultMs)

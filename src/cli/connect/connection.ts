@@ -7,7 +7,10 @@ import type { ConnectionOptions } from './connection-options.js';
 import { messageOf, NotServingError, UsageError } from '../exit-code.js';
 
 export interface ClientOptions extends ConnectionOptions {
-  /** For many calls: sends each to its leader, and retries while a node restarts. */
+  /**
+   * The command makes many calls. The client sends each to its leader, and retries while a node
+   * restarts.
+   */
   readonly isBulk?: boolean;
 }
 

@@ -5,7 +5,10 @@ import { UsageError } from '../exit-code.js';
 import { warn, type Terminal } from '../terminal/output.js';
 import { replaceFile } from './replace-file.js';
 
-/** How to reach one cluster. The members are named as the options of commands, and paths are absolute. */
+/**
+ * How to reach one cluster. The members are named as the options of commands, and paths are
+ * absolute.
+ */
 export interface Context {
   readonly url: string;
   readonly endpoints?: string;
@@ -15,7 +18,7 @@ export interface Context {
   readonly tlsCert?: string;
   readonly tlsKey?: string;
   readonly tokenFile?: string;
-  /** From `cairn auth login --save`. */
+  /** `cairn auth login --save` stores it. */
   readonly token?: string;
 }
 
@@ -48,7 +51,9 @@ export function readContexts(terminal: Terminal): Contexts {
   return contexts;
 }
 
-/** Null if there is no file, or if the home directory is that of another user, as under `sudo -u`. */
+/**
+ * Null if there is no file, or if the home directory is that of another user, as under `sudo -u`.
+ */
 function modeOf(file: string): number | null {
   try {
     return statSync(file).mode;

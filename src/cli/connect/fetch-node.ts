@@ -12,7 +12,7 @@ export interface TlsOptions {
   readonly tlsServerName?: string;
 }
 
-/** Those that Node.js trusts. PostgreSQL has the same word for them. */
+/** Stands for the authorities that Node.js trusts. PostgreSQL has the same word for them. */
 export const PUBLIC_AUTHORITIES = 'system';
 
 /** HTTP ports don't see it. */
@@ -41,12 +41,12 @@ export function serverNameOf(text: string): string {
   throw new InvalidArgumentError('expected the name of a host without a port, such as db.example');
 }
 
-/** Only these options, for a call that must not get the token or the others. */
+/** Picks the TLS options, for a call that must not get the token or the other options. */
 export function tlsOptionsOf({ tlsCa, tlsServerName }: TlsOptions): TlsOptions {
   return { ...(tlsCa !== undefined && { tlsCa }), ...(tlsServerName !== undefined && { tlsServerName }) };
 }
 
-/** As the client takes them. Throws a UsageError. */
+/** Returns whom to trust, in the form that the client takes. Throws a UsageError. */
 export function trustOf({ tlsCa, tlsServerName }: TlsOptions): { readonly ca?: string; readonly serverName?: string } {
   const isPublic =
     tlsCa === undefined || (tlsCa === PUBLIC_AUTHORITIES && !statSync(tlsCa, { throwIfNoEntry: false })?.isFile());
@@ -56,13 +56,13 @@ export function trustOf({ tlsCa, tlsServerName }: TlsOptions): { readonly ca?: s
   };
 }
 
-/** As `node:https` takes them. Throws a UsageError. */
+/** Returns whom to trust, in the form that `node:https` takes. Throws a UsageError. */
 export function httpsTrust(options: TlsOptions): { readonly ca?: string; readonly servername?: string } {
   const { serverName, ...authority } = trustOf(options);
   return { ...authority, ...(serverName !== undefined && { servername: serverName }) };
 }
 
-/** For commands that use HTTP. The others take `addClientTlsOptions`. */
+/** Adds the TLS options of commands that use HTTP. The others take `addClientTlsOptions`. */
 export function addTlsOption(command: Command): Command {
   const refuse = (): never => {
     throw new InvalidArgumentError(NO_CLIENT_CERTIFICATE);
@@ -83,8 +83,8 @@ export function readPem(flag: string, file: string): string {
 }
 
 /**
- * As `fetch`, which can't be told whom to trust. The token goes to the host of the URL only: a redirect is
- * the answer, and is not followed.
+ * As `fetch`, which can't be told whom to trust. The token goes to the host of the URL only: a
+ * redirect is the answer, and is not followed.
  */
 export async function fetchNode(
   url: URL,

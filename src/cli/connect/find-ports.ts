@@ -1,9 +1,10 @@
 /**
  * Finds the other ports of a node from the URL of one.
  *
- * The node tells the numbers on which it listens. They need not be those that reach it from here: Docker
- * maps ports, and the same number on this host may belong to another cluster. So each port is first asked,
- * without a token, whose it is. The host is always that of the URL. An answer can't send a token elsewhere.
+ * The node tells the numbers on which it listens. They need not be those that reach it from here:
+ * Docker maps ports, and the same number on this host may belong to another cluster. So each port
+ * is first asked, without a token, whose it is. The host is always that of the URL. An answer can't
+ * send a token elsewhere.
  */
 import { setTimeout as after } from 'node:timers/promises';
 import type { PortName, PortsAnswer } from '../../api/operations/ports.js';
@@ -14,9 +15,12 @@ import { fetchNode, tlsOptionsOf, type TlsOptions } from './fetch-node.js';
 import { portOf } from './node-urls.js';
 
 export interface FoundNode {
-  /** Of the wanted ports: a URL, or host:port for the client port. */
+  /** The address of each wanted port: a URL, or host:port for the client port. */
   readonly addresses: Readonly<Partial<Record<PortName, string>>>;
-  /** The node listens on other numbers, so the addresses in its cluster map lead elsewhere from here. */
+  /**
+   * The node listens on other numbers, so the addresses in its cluster map lead elsewhere from
+   * here.
+   */
   readonly isMapped: boolean;
 }
 
@@ -104,7 +108,10 @@ async function ask(url: URL, { tls, timeoutMs, signal }: Search): Promise<Told> 
   }
 }
 
-/** For release 21ecdda: the ports are as far apart as the usual ones. A 404 of its management port lists /readyz. */
+/**
+ * Release 21ecdda does not tell its ports, so they are assumed to be as far apart as the default
+ * ones. A 404 of its management port lists /readyz.
+ */
 function assumed(url: URL, headers: Headers, detail: string): Told {
   const port = detail.includes('/readyz') ? 'management' : 'http';
   const shift = portOf(url) - DEFAULT_PORTS[port];
@@ -112,7 +119,10 @@ function assumed(url: URL, headers: Headers, detail: string): Told {
   return { nodeId: headers.get('x-cairn-node') ?? '', clusterId: null, ready: true, port, ports };
 }
 
-/** Tries the port that is mapped as the URL's is (18080 for 8080, so 19090 for 9090), then the node's own number. */
+/**
+ * Tries the port that is mapped as the URL's is (18080 for 8080, so 19090 for 9090), then the
+ * node's own number.
+ */
 async function findPort(url: URL, name: PortName, told: Told, search: Search): Promise<string> {
   const own = told.ports[name];
   if (own === undefined) throw new NotServingError(`${url.origin}: the node is starting`);
@@ -156,7 +166,8 @@ async function checkClientPort(address: string, told: Told, { tls, timeoutMs }: 
       throw new Error((error as Error).message.replace(`${address} can't be reached: `, ''));
     });
     if (told.clusterId !== null && clusterId !== told.clusterId) throw new Error('this is a node of another cluster');
-    // Without TLS an assumed port is trusted with a token only where a command without --url would send it too.
+    // Without TLS an assumed port is trusted with a token only where a command without --url would
+    // send it too.
     if (clusterId === undefined && tls.tlsCa === undefined && told.ports.client !== DEFAULT_PORTS.client) {
       throw new Error('a node there wants a token, but does not say whose it is');
     }

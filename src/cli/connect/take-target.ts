@@ -1,9 +1,11 @@
 /**
- * Turns --url, CAIRN_URL or a context into the options that commands read: `endpoints`, `http`, `management`,
- * `token` and those of TLS. An address that the user has named stays as it is, but flags go before variables.
+ * Turns --url, CAIRN_URL or a context into the options that commands read: `endpoints`, `http`,
+ * `management`, `token` and those of TLS. An address that the user has named stays as it is, but
+ * flags go before variables.
  *
- * A token goes only where it was meant to go. That of a context goes to the addresses of this context and to
- * no other. That of a variable goes to no context, unless CAIRN_CONTEXT names it in the same environment.
+ * A token goes only where it was meant to go. That of a context goes to the addresses of this
+ * context and to no other. That of a variable goes to no context, unless CAIRN_CONTEXT names it in
+ * the same environment.
  */
 import type { Command } from 'commander';
 import type { PortName } from '../../api/operations/ports.js';
@@ -16,14 +18,14 @@ import { parseUrls } from './node-urls.js';
 
 interface Target {
   readonly source: 'flag' | 'variable' | 'current';
-  /** For messages. */
+  /** Messages name the source of the target with this. */
   readonly where: string;
   /** Missing for a URL. */
   readonly name?: string;
   readonly context: Context;
 }
 
-/** In the order of their importance to a command that has several. */
+/** The options are in the order of their importance to a command that has several. */
 const ADDRESS_OPTIONS = ['endpoints', 'management', 'http'] as const;
 type AddressOption = (typeof ADDRESS_OPTIONS)[number];
 const PORTS: Readonly<Record<AddressOption, PortName>> = {
@@ -33,7 +35,10 @@ const PORTS: Readonly<Record<AddressOption, PortName>> = {
 };
 const TLS_OPTIONS = ['tlsCa', 'tlsServerName', 'tlsCert', 'tlsKey'] as const;
 
-/** Runs before each command. Rejects with a UsageError, or with a NotServingError if no node answers. */
+/**
+ * Runs before each command. Rejects with a UsageError, or with a NotServingError if no node
+ * answers.
+ */
 export async function takeTarget(command: Command, terminal: Terminal): Promise<void> {
   if (!has(command, 'context')) return;
   // `doctor` checks this machine, also before anybody has made the token file.

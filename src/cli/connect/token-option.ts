@@ -6,7 +6,10 @@ import { warn, type Terminal } from '../terminal/output.js';
 
 /** What a command needs to talk to nodes with TLS and authentication. */
 export interface AccessOptions extends TlsOptions {
-  /** `takeTarget` sets it: the addresses in the cluster map lead elsewhere from here, so no call goes to them. */
+  /**
+   * `takeTarget` sets it: the addresses in the cluster map lead elsewhere from here, so no call
+   * goes to them.
+   */
   readonly isMapped?: boolean;
   /** `takeToken` sets it. */
   readonly token?: string;
@@ -27,8 +30,8 @@ export function addAccessOptions(command: Command, addTls = addTlsOption): Comma
 }
 
 /**
- * Sets the option `token` before the command runs: from --token, else --token-file, else CAIRN_TOKEN, else
- * CAIRN_TOKEN_FILE. Throws a UsageError, which never shows the token.
+ * Sets the option `token` before the command runs: from --token, else --token-file, else
+ * CAIRN_TOKEN, else CAIRN_TOKEN_FILE. Throws a UsageError, which never shows the token.
  */
 export function takeToken(command: Command, terminal: Terminal): void {
   if (!command.options.some(({ long }) => long === FILE_FLAG)) return;

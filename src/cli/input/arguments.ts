@@ -6,8 +6,9 @@ import { warn, type Terminal } from '../terminal/output.js';
 const REPLACEMENT_CHARACTER = '\ufffd';
 
 /**
- * Throws a UsageError when an argument is not UTF-8. Node.js has replaced the wrong bytes by U+FFFD, so
- * Cairn would store other ones. Only Linux tells whether the character was given as such.
+ * Throws a UsageError when an argument is not UTF-8. Node.js has replaced the wrong bytes by
+ * U+FFFD, so Cairn would store other ones. Only Linux tells whether the character was given as
+ * such.
  */
 export function checkArguments(commandLine: readonly string[], terminal: Terminal): void {
   const word = commandLine.find((each) => each.includes(REPLACEMENT_CHARACTER));

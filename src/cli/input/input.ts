@@ -49,7 +49,7 @@ export async function readAll(name: string, terminal: Terminal): Promise<Buffer>
   return Buffer.concat(chunks);
 }
 
-/** As `readAll`, for text in any encoding that `utf8Bytes` reads. Returns UTF-8. */
+/** Reads all of a text in any encoding that `utf8Bytes` knows. Returns UTF-8. */
 export async function readText(name: string, terminal: Terminal): Promise<Buffer> {
   return utf8Bytes(await readAll(name, terminal), sourceName(name));
 }
@@ -60,8 +60,8 @@ export function sourceName(file: string): string {
 }
 
 /**
- * The chunks of gzip data, unpacked. Other input comes as it is: no text begins with these two bytes. `onRead` is told
- * how many bytes of the file have been read.
+ * The chunks of gzip data, unpacked. Other input comes as it is: no text begins with these two
+ * bytes. `onRead` is told how many bytes of the file have been read.
  */
 export async function* unpacked(
   name: string,
@@ -97,7 +97,10 @@ export async function* unpacked(
   }
 }
 
-/** Yields lines as bytes, each with its line feed. The last one may have none. Unpacks gzip, and reads UTF-16. */
+/**
+ * Yields lines as bytes, each with its line feed. The last one may have none. Unpacks gzip, and
+ * reads UTF-16.
+ */
 export async function* readLines(name: string, terminal: Terminal): AsyncGenerator<Buffer> {
   let parts: Buffer[] = [];
   let partsBytes = 0;

@@ -16,7 +16,7 @@ export interface Moment {
   readonly isExact: boolean;
 }
 
-/** As `instantOption`, for a Moment. */
+/** An option like `instantOption` whose value is a Moment. */
 export function momentOption(flag: string, description: string): Option {
   return instantOption(flag, description).argParser(pastMoment);
 }
@@ -26,8 +26,9 @@ export function pastMoment(text: string): Moment {
 }
 
 /**
- * The `at` of a read. A time before the store began shows it empty, and the user is told. A revision from then
- * is one of another store, so the read refuses it. `probe` makes a small read that the user has the right to.
+ * The `at` of a read. A time before the store began shows it empty, and the user is told. A
+ * revision from then is one of another store, so the read refuses it. `probe` makes a small read
+ * that the user has the right to.
  */
 export async function readAt(
   terminal: Terminal,

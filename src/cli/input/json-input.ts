@@ -3,7 +3,10 @@ import { UsageError } from '../exit-code.js';
 import { readText, sayIfTyped, sourceName } from './input.js';
 import type { Terminal } from '../terminal/output.js';
 
-/** Reads JSON text from a file, or from stdin for `-`. Throws a UsageError that names the line of a mistake. */
+/**
+ * Reads JSON text from a file, or from stdin for `-`. Throws a UsageError that names the line of a
+ * mistake.
+ */
 export async function readJson(file: string, terminal: Terminal): Promise<Buffer> {
   sayIfTyped(terminal, file, 'JSON');
   const text = await readText(file, terminal);

@@ -13,12 +13,14 @@ export function wholeNumber(least: number, most = Number.MAX_SAFE_INTEGER): (tex
   };
 }
 
-/** A parser for commander: ports, separated by commas. 0 and an empty one stand for any free port. */
+/**
+ * A parser for commander: ports, separated by commas. 0 and an empty one stand for any free port.
+ */
 export function portList(text: string): number[] {
   return text.split(',').map((port) => wholeNumber(0, 65_535)(port.trim() || '0'));
 }
 
-/** As `wholeNumber`, in any notation of a number, such as 2.0. */
+/** A parser like `wholeNumber` that takes any notation of a number, such as 2.0. */
 export function wholeValue(least: number, most: number): (text: string) => number {
   return (text) => wholeNumber(least, most)(Number.isInteger(Number(text)) ? String(Number(text)) : text);
 }
@@ -35,7 +37,7 @@ export const seconds = duration('s', (value) => value >= 0, 'a duration');
 
 export const positiveSeconds = duration('s', (value) => value > 0, 'a duration above 0');
 
-/** As `positiveSeconds`, and 0 for never. */
+/** A parser for a duration in seconds, or 0 for never. */
 export const ttlOrNever = duration('s', (value) => value >= 0, '0 for never, or a duration');
 
 /** Almost 25 days. A timer of Node for a longer time fires at once. */

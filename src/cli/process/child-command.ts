@@ -7,7 +7,7 @@ const ENDING: ReadonlySet<NodeJS.Signals> = new Set(['SIGINT', 'SIGTERM', 'SIGHU
 const POLL_MS = 50;
 /** A process without the mark must be seen while its parent lives. */
 const FOLLOW_MS = 1000;
-/** As shells and `env` do. */
+/** Shells and `env` use the same exit codes. */
 const NOT_FOUND = 127;
 const NOT_EXECUTABLE = 126;
 
@@ -16,7 +16,10 @@ export function codeOfSignal(signal: NodeJS.Signals): number {
   return 128 + constants.signals[signal];
 }
 
-/** A command that runs for this one, with all its processes. It has the same standard input, output and error. */
+/**
+ * A command that runs for this one, with all its processes. It has the same standard input, output
+ * and error.
+ */
 export class ChildCommand {
   /** The exit code of its first process. Rejects if the command can't be run. */
   readonly ended: Promise<number>;
@@ -28,8 +31,8 @@ export class ChildCommand {
   #isInterrupted = false;
 
   /**
-   * `hasTerminal`: the command stays in this process group, so it can read from the terminal and gets
-   * its Ctrl-C. Otherwise it gets a session of its own.
+   * `hasTerminal`: the command stays in this process group, so it can read from the terminal and
+   * gets its Ctrl-C. Otherwise it gets a session of its own.
    */
   constructor(words: readonly string[], environment: NodeJS.ProcessEnv, hasTerminal: boolean) {
     this.#hasTerminal = hasTerminal;
@@ -64,7 +67,10 @@ export class ChildCommand {
     else if (signal !== 'SIGINT') this.#child.kill(signal);
   }
 
-  /** Waits until no process is left, but not longer than `limitMs`. Resolves with the ids of those that are. */
+  /**
+   * Waits until no process is left, but not longer than `limitMs`. Resolves with the ids of those
+   * that are.
+   */
   async remainingAfter(limitMs: number): Promise<readonly number[]> {
     const endMs = performance.now() + limitMs;
     for (;;) {
@@ -76,8 +82,8 @@ export class ChildCommand {
   }
 
   /**
-   * Sends SIGTERM to all processes, and SIGKILL when the time is over. Another call can shorten the time.
-   * Resolves when none is left. Those of other users take no signal, and are waited for.
+   * Sends SIGTERM to all processes, and SIGKILL when the time is over. Another call can shorten the
+   * time. Resolves when none is left. Those of other users take no signal, and are waited for.
    */
   async stop(graceMs: number): Promise<void> {
     const isFirst = this.#killAtMs === Infinity;

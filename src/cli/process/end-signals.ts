@@ -30,8 +30,8 @@ export function onEndSignals(
 
 /**
  * Calls `before` when a signal is about to end this process. The signal still ends it, so the exit
- * code stays the usual one. If `before` returns a promise, the end waits for it, or for another signal.
- * Returns a function that ends this.
+ * code stays the usual one. If `before` returns a promise, the end waits for it, or for another
+ * signal. Returns a function that ends this.
  */
 export function beforeEndBySignal(before: () => Promise<void> | void): () => void {
   let end = (): void => undefined;

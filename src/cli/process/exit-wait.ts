@@ -1,8 +1,8 @@
 const LONGEST_WAIT_MS = 1000;
 
 /**
- * The program waits at its end until its output is read. A server must end even if nobody reads, so it
- * calls this when its work is done.
+ * The program waits at its end until its output is read. A server must end even if nobody reads, so
+ * it calls this when its work is done.
  */
 export function limitExitWait(): void {
   setTimeout(() => process.exit(), LONGEST_WAIT_MS).unref();

@@ -8,7 +8,9 @@ export interface ListedProcess {
   readonly group: number;
   /** 0 if the system does not tell. */
   readonly session: number;
-  /** When it began, in a unit of the system. It tells a process from a later one with the same id. */
+  /**
+   * When it began, in a unit of the system. It tells a process from a later one with the same id.
+   */
   readonly start: number;
   /** Whether the process began with this variable. False for the processes of other users. */
   hasVariable(name: string): boolean;
@@ -40,7 +42,7 @@ export function listFromProc(): ListedProcess[] {
   });
 }
 
-/** For macOS. `e` adds the variables to the command. */
+/** Lists the processes on macOS. `e` adds the variables to the command. */
 export function listFromPs(): ListedProcess[] {
   const columns = ['pid', 'ppid', 'pgid', 'state', 'lstart', 'command'].flatMap((name) => ['-o', `${name}=`]);
   const text = execFileSync('/bin/ps', ['axeww', ...columns], {

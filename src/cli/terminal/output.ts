@@ -21,7 +21,7 @@ export function say(terminal: Terminal, message: string): void {
   terminal.stderr.write(`${message}\n`);
 }
 
-/** For what is probably a mistake, but does not stop the command. */
+/** Reports what is probably a mistake, but does not stop the command. */
 export function warn(terminal: Terminal, message: string): void {
   say(terminal, `${colour(terminal, 'yellow', 'warning')}: ${message}`);
 }
@@ -64,7 +64,9 @@ export function keyCell(key: Uint8Array): string {
   return isUtf8(key) ? textOf(key) : `${Buffer.from(key).toString('base64')} (base64)`;
 }
 
-/** JSON is stored as it came. Its line breaks are only space, but would end a line of the output. */
+/**
+ * JSON is stored as it came. Its line breaks are only space, but would end a line of the output.
+ */
 export function valueMembers(entry: RawEntry): Record<string, string> {
   if (entry.contentType === 'application/json') return { value: textOf(entry.bytes).replaceAll(/[\r\n]/g, ' ') };
   return {
@@ -108,8 +110,8 @@ export function table(header: readonly string[], rows: readonly (readonly string
 }
 
 /**
- * Prints a result in the format of `-o`: `answer` as JSON, the rows as a table, or `raw`. By default
- * that is the rows with tabs between their cells.
+ * Prints a result in the format of `-o`: `answer` as JSON, the rows as a table, or `raw`. By
+ * default that is the rows with tabs between their cells.
  */
 export function writeRows(
   terminal: Terminal,

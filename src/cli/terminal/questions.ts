@@ -14,7 +14,7 @@ export async function agrees({ stdin, stderr }: Terminal, question: string): Pro
   return false;
 }
 
-/** For a command that asks unless it has `--yes`. Throws a UsageError if nobody can be asked. */
+/** Throws a UsageError if a command would have to ask, and nobody can be asked. */
 export function requireYesOrTerminal({ stdin }: Terminal, { yes }: { readonly yes?: true }): void {
   if (yes === true || stdin.isTTY === true) return;
   throw new UsageError('expected --yes, because standard input is no terminal, so nobody can be asked');
@@ -35,7 +35,10 @@ export async function confirm(
 
 export interface Password {
   readonly text: string;
-  /** Releases up to 21ecdda took a byte order mark for a part of the password. Null if the file has none. */
+  /**
+   * Releases up to 21ecdda took a byte order mark for a part of the password. Null if the file has
+   * none.
+   */
   readonly withMark: string | null;
 }
 
@@ -45,14 +48,17 @@ export async function readNewPassword(terminal: Terminal, file: string | undefin
 }
 
 /**
- * A password from a file, or from stdin for `-`. Without a file it is asked for on the terminal. If stdin is no
- * terminal, the password is read from there.
+ * A password from a file, or from stdin for `-`. Without a file it is asked for on the terminal. If
+ * stdin is no terminal, the password is read from there.
  */
 export function readCurrentPassword(terminal: Terminal, file: string | undefined, name: string): Promise<Password> {
   return readPassword(terminal, file, [name]);
 }
 
-/** Makes a call that needs the password. If it is wrong, an earlier release may have set it from the same file. */
+/**
+ * Makes a call that needs the password. If it is wrong, an earlier release may have set it from the
+ * same file.
+ */
 export async function tryPassword<T>(
   terminal: Terminal,
   { text, withMark }: Password,

@@ -1,8 +1,8 @@
 /**
  * Keys, values, names and the errors of a node are written by others. On a terminal, their control
- * characters could change the screen, the title or the clipboard, or reorder the text. So all that a
- * command writes to a terminal passes this guard, which shows such characters as `\u001b`. In JSON that
- * stands for the same text. Pipes and files get the bytes as they are.
+ * characters could change the screen, the title or the clipboard, or reorder the text. So all that
+ * a command writes to a terminal passes this guard, which shows such characters as `\u001b`. In
+ * JSON that stands for the same text. Pipes and files get the bytes as they are.
  *
  * The command's own sequences, such as colours, pass because they have a secret in place of ESC.
  */
@@ -30,12 +30,17 @@ export function ownSequence(stream: Stream, sequence: string): string {
   return UNGUARDED.has(stream) ? sequence.replaceAll(ESC, OWN_ESC) : sequence;
 }
 
-/** What the stream would make of this text, for output that is written to its descriptor directly. */
+/**
+ * What the stream would make of this text, for output that is written to its descriptor directly.
+ */
 export function asWrittenTo(stream: Stream, text: string): string {
   return UNGUARDED.has(stream) ? cleaned(text) : text;
 }
 
-/** For a library that moves the cursor, and prints nothing that others wrote. */
+/**
+ * Returns the real stream, for a library that moves the cursor and prints nothing that others
+ * wrote.
+ */
 export function unguarded(stream: Stream): Stream {
   return UNGUARDED.get(stream) ?? stream;
 }

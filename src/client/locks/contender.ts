@@ -17,7 +17,7 @@ interface Seen extends StoredHolder {
 
 const RENEWALS_PER_TTL = 3;
 const PAUSE_MS = 500;
-/** For the request that takes an abandoned lock, or leaves the queue. */
+/** The time limit of the request that takes an abandoned lock, or leaves the queue. */
 const LAST_REQUEST_MS = 2000;
 
 /**
@@ -62,7 +62,9 @@ export class Contender {
     this.#left = new Promise((resolve) => (this.#leave = resolve));
   }
 
-  /** Resolves when the lock is this contender's. When it rejects, the contender leaves the queue. */
+  /**
+   * Resolves when the lock is this contender's. When it rejects, the contender leaves the queue.
+   */
   async acquire(): Promise<Grant> {
     const { signal } = this.#wish;
     signal?.throwIfAborted();
@@ -231,8 +233,8 @@ export class Contender {
   }
 
   /**
-   * Waits until the one ahead has left, or, if that is the holder, until it has not renewed the lock
-   * for its ttl. Returns after a ttl at the latest: the watch may fail.
+   * Waits until the one ahead has left, or, if that is the holder, until it has not renewed the
+   * lock for its ttl. Returns after a ttl at the latest: the watch may fail.
    */
   async #news(ahead: string | null, since: number): Promise<void> {
     const { clock } = this.#ports;
@@ -291,8 +293,8 @@ export class Contender {
   }
 
   /**
-   * Leaves no key behind, also if the client closes next. If it fails, the others wait until the keys
-   * have expired.
+   * Leaves no key behind, also if the client closes next. If it fails, the others wait until the
+   * keys have expired.
    */
   async #withdraw(): Promise<void> {
     const place = this.#place === null ? [] : [{ delete: this.#place }];

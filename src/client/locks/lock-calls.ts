@@ -17,10 +17,10 @@ export interface LockWish {
   /** Infinity: as long as it takes. */
   readonly waitMs: number;
   readonly signal: AbortSignal | undefined;
-  /** For others: who this is. */
+  /** Tells others who has the lock. */
   readonly holder: string;
   readonly onWait: ((holder: string | null) => void) | undefined;
-  /** Of a candidate in an election. */
+  /** The value of a candidate in an election. */
   readonly value?: unknown;
 }
 

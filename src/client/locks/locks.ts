@@ -1,3 +1,8 @@
+// Programs on several machines need mutual exclusion, and a holder may crash or be paused at any
+// time. A distributed lock is a key that a transaction creates and that its holder renews like a
+// lease. Its revision is a fencing token, so a write that compares it is refused after the lock was
+// lost.
+
 import { setMaxListeners } from 'node:events';
 import { hostname } from 'node:os';
 import type { ClientPorts } from '../client-ports.js';
@@ -33,9 +38,9 @@ export class Locks {
   }
 
   /**
-   * Those who wait for a lock give up, and the signals of holders abort, both with `reason`. A lock is
-   * released when its work has ended: another program must not get it earlier. Resolves when all are
-   * released, or after CLOSE_MS. Then others get the lock after its ttl.
+   * Those who wait for a lock give up, and the signals of holders abort, both with `reason`. A lock
+   * is released when its work has ended: another program must not get it earlier. Resolves when all
+   * are released, or after CLOSE_MS. Then others get the lock after its ttl.
    */
   async close(reason: Error): Promise<void> {
     this.#closing.abort(reason);

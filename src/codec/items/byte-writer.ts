@@ -30,7 +30,9 @@ export class ByteWriter {
     this.length = at;
   }
 
-  /** Encodes in pieces, as one string for a large value would stay until a full garbage collection. */
+  /**
+   * Encodes in pieces, as one string for a large value would stay until a full garbage collection.
+   */
   base64(bytes: Uint8Array, start: number, length: number): void {
     // What follows the value has room too. Otherwise it would double a large buffer.
     this.#reserve(4 * Math.ceil(length / 3) + BASE64_SPARE_BYTES);

@@ -61,7 +61,7 @@ export function groupObject(group: Uint8Array): string {
     : `{"prefixBase64":"${bytes.toString('base64')}"}`;
 }
 
-/** In a list of prefixes: a string, but an object if it is not UTF-8. */
+/** Encodes a group for a list of prefixes: as a string, or as an object if it is not UTF-8. */
 export function groupElement(group: Uint8Array): string {
   const object = groupObject(group);
   return object.startsWith('{"prefix":') ? object.slice('{"prefix":'.length, -1) : object;

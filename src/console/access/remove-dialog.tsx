@@ -6,7 +6,7 @@ import { sayChanged } from './say-changed.js';
 
 interface RemoveDialogProps {
   readonly kind: Kind;
-  /** Of a token: its id. */
+  /** The name of a user or role, or the id of a token. */
   readonly name: string;
   readonly blocked: string | null;
   /** What will happen. */

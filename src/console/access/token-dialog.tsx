@@ -23,7 +23,9 @@ const MAX_DAYS = 366;
 const MAX_NOTE_CHARACTERS = 200;
 export const DEFAULT_TTL_SECONDS = 90 * DAY_SECONDS;
 
-/** Asks for a token and shows it. The token is only in the state of this dialog, and ends with it. */
+/**
+ * Asks for a token and shows it. The token is only in the state of this dialog, and ends with it.
+ */
 export function TokenDialog({ self, isAdmin, onCreated, onClose }: TokenDialogProps): JSX.Element {
   const [user, setUser] = useState(self);
   const [note, setNote] = useState('');

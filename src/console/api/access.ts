@@ -29,7 +29,7 @@ export interface UserChange {
 export interface TokenWish {
   readonly user: string;
   readonly note: string;
-  /** In seconds. */
+  /** How long the token is valid, in seconds. */
   readonly ttl: number;
 }
 
@@ -64,8 +64,9 @@ export const readRoles = (signal: AbortSignal): Promise<readonly Role[]> => list
 export const readTokens = (signal: AbortSignal): Promise<readonly Token[]> => list('tokens', signal);
 
 /**
- * Rejects unless the user or role is as the page has shown it; `shown` null: there was none. The API has no
- * conditions for these writes, so a change in the moment between this read and the write is not noticed.
+ * Rejects unless the user or role is as the page has shown it; `shown` null: there was none. The
+ * API has no conditions for these writes, so a change in the moment between this read and the write
+ * is not noticed.
  */
 export async function mustBeUnchanged(kind: 'users' | 'roles', name: string, shown: User | Role | null): Promise<void> {
   const found = await requestJson<unknown>('GET', accessPath(kind, name)).catch((error: unknown) => {

@@ -1,6 +1,6 @@
 // What the management port answers (docs/reference/http-api.md).
 
-/** As `GET /api/v1/cluster` answers: the cluster as one of its nodes knows it. */
+/** The response of `GET /api/v1/cluster`: the cluster as one of its nodes knows it. */
 export interface NodeView {
   readonly nodeId: string;
   readonly clusterId: string;

@@ -18,7 +18,10 @@ export interface ListedKey {
   readonly key: string;
   readonly revision: number;
   readonly expiresAtMs: number | null;
-  /** The JSON text, or the beginning of another text. Null for other bytes, and for keys without values. */
+  /**
+   * The JSON text, or the beginning of another text. Null for other bytes, and for keys without
+   * values.
+   */
   readonly text: string | null;
   readonly contentType: string;
 }
@@ -136,7 +139,10 @@ export interface HistoryBegin {
   readonly isOfStore: boolean;
 }
 
-/** A read before the begin is refused, and the error names it. Revision 1 is not: it stands for the empty store. */
+/**
+ * A read before the begin is refused, and the error names it. Revision 1 is not: it stands for the
+ * empty store.
+ */
 export async function historyBegin(target: WatchTarget, signal: AbortSignal): Promise<HistoryBegin> {
   const range = 'key' in target ? { startKey: target.key, endKey: `${target.key}\0` } : target;
   try {

@@ -14,11 +14,17 @@ export interface RequestOptions {
   readonly isLoginOptional?: boolean;
 }
 
-/** Why the node, or this page, has refused a request. `code` is one of docs/reference/http-api.md, or: */
+/**
+ * Why the node, or this page, has refused a request. `code` is one of docs/reference/http-api.md,
+ * or:
+ */
 export class ApiError extends Error {
   /** 0: there was no answer. */
   readonly status: number;
-  /** Also `no_answer`, `read_only` and `changed_meanwhile`. */
+  /**
+   * A code of the HTTP API, or the page's own, such as `no_answer`, `read_only` and
+   * `changed_meanwhile`.
+   */
   readonly code: string;
   /** The members of the answer. */
   readonly details: Readonly<Record<string, unknown>>;

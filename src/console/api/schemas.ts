@@ -27,7 +27,7 @@ export interface SchemaChange {
 /** How the stored values fit a schema. */
 export interface Trial {
   readonly checked: number;
-  /** Of the values that do not fit. `items` has the first 100. */
+  /** The number of values that do not fit. `items` has the first 100. */
   readonly count: number;
   readonly items: readonly {
     readonly key?: string;
@@ -65,7 +65,10 @@ export function deleteSchema(prefix: string): Promise<SchemaChange> {
 
 const NONE: readonly Violation[] = [];
 
-/** Why a schema has refused a value. It is the same list for the same error, so effects can depend on it. */
+/**
+ * Why a schema has refused a value. It is the same list for the same error, so effects can depend
+ * on it.
+ */
 export function violationsOf(error: unknown): readonly Violation[] {
   const violations = error instanceof ApiError ? error.details['violations'] : undefined;
   return Array.isArray(violations) ? (violations as Violation[]) : NONE;

@@ -29,10 +29,15 @@ const SILENCE_MS = 5_000;
 const RETRY_MS = 1_500;
 /** An administrator may add the right. */
 const FORBIDDEN_RETRY_MS = 15_000;
-/** A browser has six connections to a node for all its tabs, so hidden ones must give theirs back. */
+/**
+ * A browser has six connections to a node for all its tabs, so hidden ones must give theirs back.
+ */
 const HIDDEN_MS = 10_000;
 
-/** Follows changes until the returned function is called. Goes on behind the last one after a disconnect. */
+/**
+ * Follows changes until the returned function is called. Goes on behind the last one after a
+ * disconnect.
+ */
 export function watchKeys(target: WatchTarget, options: WatchOptions, watcher: Watcher): () => void {
   let source: EventSource | null = null;
   let since = options.since;
@@ -113,7 +118,10 @@ export function watchKeys(target: WatchTarget, options: WatchOptions, watcher: W
   };
 }
 
-/** An EventSource does not tell why it was refused, so this asks again. Null: the node takes the watch this time. */
+/**
+ * An EventSource does not tell why it was refused, so this asks again. Null: the node takes the
+ * watch this time.
+ */
 async function refusalOf(path: string): Promise<number | null> {
   try {
     const response = await request('GET', path, { signal: AbortSignal.timeout(SILENCE_MS) });

@@ -12,7 +12,10 @@ const SCOPES = {
   all: 'Everything, in a running cluster',
 };
 
-/** The `cairn` command reads the files of a backup itself, and no node does. So the page can only write the command. */
+/**
+ * The `cairn` command reads the files of a backup itself, and no node does. So the page can only
+ * write the command.
+ */
 export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.Element {
   const [scope, setScope] = useState<keyof typeof SCOPES>('new');
   const [typedTarget, setTarget] = useState('');

@@ -4,11 +4,13 @@ const STEP_MS = 10_000;
 const MAX_POINTS = 360;
 
 /**
- * The samples of several nodes as those of one. Rates and sizes are added up. Quantiles can be neither
- * added nor averaged, so a latency is that of the slowest node. Free space is that of the fullest disk.
+ * The samples of several nodes as those of one. Rates and sizes are added up. Quantiles can be
+ * neither added nor averaged, so a latency is that of the slowest node. Free space is that of the
+ * fullest disk.
  *
- * Nodes take their samples at different moments. Each point has of each node the sample that covers its
- * time. The last point is the last one that all nodes have measured, so that sums do not drop at the end.
+ * Nodes take their samples at different moments. Each point has of each node the sample that covers
+ * its time. The last point is the last one that all nodes have measured, so that sums do not drop
+ * at the end.
  */
 export function combinedSamples(histories: readonly (readonly Sample[])[]): Sample[] {
   const nodes = histories

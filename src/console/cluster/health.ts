@@ -28,7 +28,7 @@ export interface PartitionState {
   readonly leader: string | null;
   readonly term: number;
   readonly replicas: readonly string[];
-  /** By node: entries of the leader's log that are not on the follower's disk. */
+  /** Maps each follower to the number of entries of the leader's log that are not on its disk. */
   readonly lags: ReadonlyMap<string, number>;
 }
 

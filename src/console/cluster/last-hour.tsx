@@ -22,7 +22,9 @@ interface Shown {
   readonly notes: readonly string[];
 }
 
-/** The plots of one node or of the whole cluster. Other nodes are asked only when they are chosen. */
+/**
+ * The plots of one node or of the whole cluster. Other nodes are asked only when they are chosen.
+ */
 export function LastHour({ state: { asked, nodes } }: { readonly state: ClusterState }): JSX.Element {
   const [choice, setChoice] = useState(asked);
   const chosen = choice === ALL ? null : (nodes.find(({ id }) => id === choice)?.id ?? asked);

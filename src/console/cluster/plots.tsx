@@ -78,11 +78,14 @@ const PLOTS: readonly PlotOptions[] = [
     lines: [{ name: 'Free', color: 'a', of: ({ freeBytes }) => freeBytes }],
   },
 ];
-/** In seconds. */
+/** The steps of the time axis, in seconds. */
 const TIME_STEPS = [60, 120, 300, 600, 900, 1_800, 3_600];
 const HEIGHT_PX = 120;
 
-/** `node`: whose samples these are. Null: those of all nodes, as combined-samples.ts puts them together. */
+/**
+ * `node`: whose samples these are. Null: those of all nodes, as combined-samples.ts puts them
+ * together.
+ */
 export function Plots({
   node,
   samples,

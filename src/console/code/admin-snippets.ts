@@ -1,5 +1,5 @@
-// Code for users, roles, tokens, schemas and backups. No function here takes a secret: the code reads it
-// from a variable or a file.
+// Code for users, roles, tokens, schemas and backups. No function here takes a secret: the code
+// reads it from a variable or a file.
 import type { Role } from '../../access/roles.js';
 import { accessPath, AUTH, questionPath, type Kind, type RightQuestion, type TokenWish } from '../api/access.js';
 import { BACKUP, type BackupPlan } from '../api/backup.js';
@@ -8,7 +8,7 @@ import { compact } from '../json/text.js';
 import { shell } from './shell-argument.js';
 import { curl as curlCall, hasUser, type Snippets } from './snippets.js';
 
-/** Those without a value are left out. */
+/** Options without a value are left out. */
 type Options = Readonly<Record<string, string | boolean | undefined>>;
 
 interface Call {
@@ -194,7 +194,10 @@ function bodyExpression(body: string, hidden: readonly string[]): string {
   return `JSON.stringify({ ${[body.slice(1, -1), ...hidden].filter((part) => part !== '').join(', ')} })`;
 }
 
-/** With `http://` in front, a command would send a token to another machine unencrypted without objecting. */
+/**
+ * With `http://` in front, a command would send a token to another machine unencrypted without
+ * objecting.
+ */
 function portAddress(): string {
   return location.protocol === 'https:' ? location.origin : location.host;
 }
@@ -203,7 +206,10 @@ function manage(words: string, operands: readonly string[] = [], options: Option
   return command(words, operands, { ...options, management: portAddress() });
 }
 
-/** The management port serves the calls about schemas too, and it is the only port that the page knows. */
+/**
+ * The management port serves the calls about schemas too, and it is the only port that the page
+ * knows.
+ */
 function schemaCommand(word: string, operands: readonly string[], options: Options = {}): string {
   return command(`schema ${word}`, operands, { ...options, http: portAddress() });
 }

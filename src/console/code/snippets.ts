@@ -11,7 +11,7 @@ export type Snippets = Readonly<Record<Language, string>>;
 
 /** The code reads a longer value from a file. */
 const LONGEST_VALUE = 2_000;
-/** Of the HTTP API, whose default is 100. */
+/** The largest page of the HTTP API, whose default is 100. */
 const LARGEST_PAGE = 10_000;
 
 export function getSnippets(key: string, at: number | undefined): Snippets {

@@ -14,7 +14,9 @@ export interface Activity {
   readonly marks: ReadonlySignal<readonly Mark[]>;
   /** The first revision that can be shown; null until it is known. */
   readonly begin: ReadonlySignal<number | null>;
-  /** Between these revisions there were more changes than `marks` can hold. Null: none is missing. */
+  /**
+   * Between these revisions there were more changes than `marks` can hold. Null: none is missing.
+   */
   readonly gap: ReadonlySignal<Gap | null>;
   readonly state: ReadonlySignal<WatchState>;
   /** Whether changes come at once now. */

@@ -14,7 +14,7 @@ interface ExpiryDialogProps {
   readonly onClose: () => void;
 }
 
-/** By their length in seconds. */
+/** The name of each unit, by its length in seconds. */
 const UNITS = { '1': 'seconds', '60': 'minutes', '3600': 'hours', '86400': 'days' };
 
 export function ExpiryDialog({ name, expiresAtMs, onChanged, onClose }: ExpiryDialogProps): JSX.Element {

@@ -39,8 +39,8 @@ async function revisions(prefix: string, at: number | undefined, signal: AbortSi
 
 /**
  * Makes all keys what they were, in one transaction. If one of them changes meanwhile, nothing is
- * written. Returns the keys that were left out: a transaction can't write raw bytes, and a value whose
- * expiry has passed would be gone at once.
+ * written. Returns the keys that were left out: a transaction can't write raw bytes, and a value
+ * whose expiry has passed would be gone at once.
  */
 export async function restoreGroup(differences: readonly Difference[], at: number): Promise<string[]> {
   const leftOut: string[] = [];

@@ -31,7 +31,7 @@ interface Loaded {
 
 const PAGE_KEYS = 60;
 const ROW_PX = 34;
-/** In characters. */
+/** The widest column of names, in characters. */
 const WIDEST_NAME = 40;
 const PREVIEW_CHARACTERS = 240;
 /** A table whose keys change all the time is read again once in this time. */

@@ -7,9 +7,9 @@ const PAGE_ENTRIES = 200;
 
 /**
  * One page of the keys and groups directly below `prefix`. A range can group by one separator only,
- * so this asks once for each. Each answer alone tells all entries up to its end: what it has grouped
- * or listed may only have to be cut at the other separator. The one that reaches further is taken,
- * so a million keys `user:1` below `user:` don't hide what comes behind them.
+ * so this asks once for each. Each answer alone tells all entries up to its end: what it has
+ * grouped or listed may only have to be cut at the other separator. The one that reaches further is
+ * taken, so a million keys `user:1` below `user:` don't hide what comes behind them.
  */
 export async function readLevel(
   prefix: string,

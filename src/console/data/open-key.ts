@@ -36,7 +36,9 @@ export interface Replacement {
   readonly revision: number;
 }
 
-/** A key in the editor: what is stored, what the user has made of it, and what others do meanwhile. */
+/**
+ * A key in the editor: what is stored, what the user has made of it, and what others do meanwhile.
+ */
 export class OpenKey {
   readonly key: string;
   readonly at: number | undefined;
@@ -90,7 +92,7 @@ export class OpenKey {
     }
   }
 
-  /** For a change of `revision` by somebody. */
+  /** Reloads the key if the change at `revision` is news to it. */
   heardOf(revision: number): void {
     if (this.at !== undefined || this.isSaving.peek() || this.state.peek() !== 'ready') return;
     if (revision > (this.stored.peek()?.revision ?? 0)) void this.load();
@@ -119,7 +121,9 @@ export class OpenKey {
     });
   }
 
-  /** Goes on with the user's text on top of what others have stored. The next save replaces that. */
+  /**
+   * Goes on with the user's text on top of what others have stored. The next save replaces that.
+   */
   keepMine(): void {
     const draft = this.draft.peek();
     if (draft !== undefined) this.#setDraft({ ...draft, base: this.stored.peek() });
@@ -163,7 +167,10 @@ export class OpenKey {
     }
   }
 
-  /** Drops a new key that nobody has typed in yet, and goes on when others have changed only the expiry. */
+  /**
+   * Drops a new key that nobody has typed in yet, and goes on when others have changed only the
+   * expiry.
+   */
   #rebaseDraft(stored: Stored | null): void {
     const draft = this.draft.peek();
     if (draft === undefined || stored === null) return;
@@ -240,7 +247,9 @@ function shownText(stored: Stored | null): string {
   return shown;
 }
 
-/** Each key press compares with this text, and to make it takes a tenth of a second for a megabyte. */
+/**
+ * Each key press compares with this text, and to make it takes a tenth of a second for a megabyte.
+ */
 const shownTexts = new WeakMap<Stored, string>();
 
 /** A value that was on one line is stored on one line again. */

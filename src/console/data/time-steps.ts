@@ -1,6 +1,7 @@
-// One action of a user is often many changes. Each key of a deleted prefix has a revision of its own, and
-// so has each partition of a batch. The history does not say which changes belong together. So a step of
-// the time line takes changes of one kind that follow each other closely, and each key only once.
+// One action of a user is often many changes. Each key of a deleted prefix has a revision of its
+// own, and so has each partition of a batch. The history does not say which changes belong
+// together. So a step of the time line takes changes of one kind that follow each other closely,
+// and each key only once.
 
 export interface Mark {
   readonly revision: number;
@@ -9,10 +10,14 @@ export interface Mark {
 }
 
 const REVISIONS_PER_MS = 4096;
-/** A longer pause ends a step. A prefix is deleted in rounds, each of which waits for its commit. */
+/**
+ * A longer pause ends a step. A prefix is deleted in rounds, each of which waits for its commit.
+ */
 const PAUSE_MS = { put: 100, delete: 1_000, expire: 1_000 };
 
-/** The moment before the last step that `at` shows. Null: there is none. `marks`: the oldest first. */
+/**
+ * The moment before the last step that `at` shows. Null: there is none. `marks`: the oldest first.
+ */
 export function momentBefore(marks: readonly Mark[], at: number | undefined): number | null {
   const last = marks.findLastIndex(({ revision }) => revision <= (at ?? Infinity));
   return last === -1 ? null : endOfStep(marks, last, -1) - 1;

@@ -63,7 +63,8 @@ effect(() => {
 
 export const rows = computed(() => rowsOf(root.value, 0));
 
-// The tree of another moment takes the place of this one level by level, so that sliding does not flicker.
+// The tree of another moment takes the place of this one level by level, so that sliding does not
+// flicker.
 effect(() => {
   void at.value;
   untracked(() => {

@@ -90,7 +90,10 @@ const COLORS = HighlightStyle.define([
   { tag: [tags.separator, tags.squareBracket, tags.brace], color: 'var(--muted)' },
 ]);
 
-/** To put together the text of a larger value takes longer than people notice, so it waits for a pause. */
+/**
+ * To put together the text of a larger value takes longer than people notice, so it waits for a
+ * pause.
+ */
 const LARGE_CHARACTERS = 200_000;
 const REPORT_MS = 250;
 /** Wrapping a line of a megabyte would take seconds. */

@@ -19,7 +19,7 @@ export function errorMarks(violations: readonly Violation[]): Extension {
   ];
 }
 
-/** In the order of the text. */
+/** Finds the position of each violation, in the order of the text. */
 export function placesOf(state: EditorState, violations: readonly Violation[]): Diagnostic[] {
   if (violations.length === 0) return [];
   const text = state.doc.toString();

@@ -27,8 +27,9 @@ export function elements(text: string): string[] {
 }
 
 /**
- * Makes a function that finds where a JSON Pointer leads in the text: to the name of a member, or to an element.
- * For what is missing it finds the nearest thing around it. The text must be valid JSON.
+ * Makes a function that finds where a JSON Pointer leads in the text: to the name of a member, or
+ * to an element. For what is missing it finds the nearest thing around it. The text must be valid
+ * JSON.
  */
 export function pointerFinder(text: string): (pointer: string) => number {
   // A hundred pointers may lead into one array of a megabyte.

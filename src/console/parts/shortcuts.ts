@@ -4,7 +4,8 @@ const stack: Keys[] = [];
 
 /**
  * Keys that work anywhere on the page, such as `/` or `mod+s` (Ctrl, or Command on a Mac). Keys
- * without `mod` don't count in fields. What was added last counts first. Returns how to remove them.
+ * without `mod` don't count in fields. What was added last counts first. Returns how to remove
+ * them.
  */
 export function shortcuts(keys: Keys): () => void {
   stack.push(keys);

@@ -31,7 +31,7 @@ export function duration(milliseconds: number): string {
   return `${Math.floor(hours / 24)} days`;
 }
 
-/** To the minute, so that it does not change all the time. */
+/** Rounds down to the minute, so that the text does not change all the time. */
 export function roughly(milliseconds: number): string {
   return duration(milliseconds < 60_000 ? milliseconds : Math.floor(milliseconds / 60_000) * 60_000);
 }
@@ -41,7 +41,7 @@ export function ago(timeMs: number, nowMs: number): string {
   return age < 2_000 ? 'just now' : `${roughly(age)} ago`;
 }
 
-/** In the time zone of the reader, to the second; with the date if it is not today. */
+/** Formats a time in the reader's zone, to the second, with the date if it is not today. */
 export function clockTime(timeMs: number): string {
   const time = new Date(timeMs);
   const isToday = time.toDateString() === new Date().toDateString();

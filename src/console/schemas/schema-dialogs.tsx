@@ -102,7 +102,10 @@ export function DeleteSchemaDialog({ schema, blocked, onDeleted, onClose }: Dele
   );
 }
 
-/** The API has no conditions for schemas, so a change in the moment between this read and the write is not noticed. */
+/**
+ * The API has no conditions for schemas, so a change in the moment between this read and the write
+ * is not noticed.
+ */
 async function mustBeUnchanged(prefix: string, shown: PrefixSchema | undefined): Promise<void> {
   const found = (await readSchemas()).find((schema) => schema.prefix === prefix);
   if (found?.text === shown?.text && found?.mode === shown?.mode) return;

@@ -4,7 +4,7 @@ import { visible } from '../parts/text.js';
 import { addressOf } from '../state/address.js';
 import { schemaOf } from './current-schemas.js';
 
-/** In the tree, beside a key or a group that a schema checks. */
+/** The tree shows this mark beside a key or a group that a schema checks. */
 export function SchemaMark({ name }: { readonly name: string }): JSX.Element | null {
   const schema = schemaOf(name);
   if (schema === undefined) return null;

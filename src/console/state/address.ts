@@ -67,7 +67,8 @@ export function change(
   members: { readonly [Name in keyof Place]?: Place[Name] | undefined },
   how?: 'new' | 'replace',
 ): void {
-  // `place` learns of a followed link only with `hashchange`, and the answer to a request can come before that.
+  // `place` learns of a followed link only with `hashchange`, and the answer to a request can come
+  // before that.
   const next = Object.fromEntries(
     Object.entries({ ...placeOf(location.hash), ...members }).filter(([, value]) => value !== undefined),
   );

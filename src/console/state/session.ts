@@ -6,9 +6,15 @@ import { settings } from './settings.js';
 interface Session {
   /** Whether authentication is on in the cluster. */
   readonly enabled: boolean;
-  /** Whether this node wants a user with each request. One that other machines can reach does so from its start. */
+  /**
+   * Whether this node wants a user with each request. One that other machines can reach does so
+   * from its start.
+   */
   readonly required: boolean;
-  /** Whether there are users. Then only they may manage access and backups, also while authentication is off. */
+  /**
+   * Whether there are users. Then only they may manage access and backups, also while
+   * authentication is off.
+   */
   readonly initialized: boolean;
   readonly user: string | null;
   /** What the user may do. Missing: everything. */
@@ -33,7 +39,10 @@ export async function loadSession(): Promise<void> {
   session.value = found.initialized && !found.required ? { ...found, user: await voluntaryUser() } : found;
 }
 
-/** Who has logged in although authentication is off. The node looks at that only in calls about access. */
+/**
+ * Who has logged in although authentication is off. The node looks at that only in calls about
+ * access.
+ */
 async function voluntaryUser(): Promise<string | null> {
   try {
     const path = '/api/v1/auth/can-i?right=admin';
@@ -90,7 +99,10 @@ export function useBlocked(right: Right, target: Target = {}): string | null {
   return isChange && settings.isReadOnly.value ? READ_ONLY : reason;
 }
 
-/** Why the user may not change users, roles, tokens or the backup, or null. `right` null: every user may. */
+/**
+ * Why the user may not change users, roles, tokens or the backup, or null. `right` null: every user
+ * may.
+ */
 export function useAccessBlocked(right: 'admin' | 'backup' | null): string | null {
   const { user = null, initialized = false } = session.value ?? {};
   const reason = useRefusal(user, right, {});
@@ -98,7 +110,9 @@ export function useAccessBlocked(right: 'admin' | 'backup' | null): string | nul
   return initialized && user === null ? 'Log in first' : reason;
 }
 
-/** As `useBlocked`, for what changes nothing and so works in read-only mode too. */
+/**
+ * Works like `useBlocked`, for an action that changes nothing and so is allowed in read-only mode.
+ */
 export function useMissingRight(right: Right, target: Target = {}): string | null {
   return useRefusal(session.value?.required === true ? session.value.user : null, right, target);
 }

@@ -9,7 +9,7 @@ const LANGUAGES: readonly Language[] = ['curl', 'typescript', 'cli'];
 /** What this browser remembers. */
 export const settings = {
   theme: remembered<Theme>('theme', THEMES, 'system'),
-  /** Of the code that is copied. */
+  /** The language of the code that is copied. */
   language: remembered<Language>('language', LANGUAGES, 'curl'),
   isReadOnly: rememberedFlag('read-only'),
 };

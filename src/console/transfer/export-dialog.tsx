@@ -18,7 +18,8 @@ const LONGEST_NAME = 80;
 
 /** The browser downloads the keys by itself, so none of them passes through the page. */
 export function ExportDialog({ prefix, at, onClose }: ExportDialogProps): JSX.Element {
-  // A download that is refused does not tell the page why. The count is refused for the same reasons.
+  // A download that is refused does not tell the page why. The count is refused for the same
+  // reasons.
   const { value: number, error } = useLoaded((signal) => countKeys(prefix, at, signal), [prefix, at]);
   const name = fileName(prefix);
   const download = async (): Promise<void> => {

@@ -23,7 +23,10 @@ interface Item {
 /** No line has more members. */
 const DECIDING_MEMBERS = 8;
 
-/** The keys of a file, one after the other. Throws a FileError, also at the end of an export that was cut off. */
+/**
+ * The keys of a file, one after the other. Throws a FileError, also at the end of an export that
+ * was cut off.
+ */
 export async function* fileEntries(text: AsyncGenerator<string>): AsyncGenerator<Entry> {
   const reader = new JsonReader(text);
   try {

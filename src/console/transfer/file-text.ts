@@ -6,7 +6,10 @@ export class FileError extends Error {
   }
 }
 
-/** The text ends here, because the next part has bytes that are none of its encoding. The reader knows the line. */
+/**
+ * The text ends here, because the next part has bytes that are none of its encoding. The reader
+ * knows the line.
+ */
 export class EncodingError extends Error {
   /** Line ends between the end of the text and these bytes. */
   readonly lineEnds: number;
@@ -22,8 +25,8 @@ export const MAX_FILE_BYTES = 256 << 20;
 const LINE_FEED = 0x0a;
 
 /**
- * The text of a file in parts: unpacked if it is gzip, and without a byte order mark. It is UTF-8, unless
- * the mark says UTF-16. `onRead` gets the share of the file that is read, from 0 to 1.
+ * The text of a file in parts: unpacked if it is gzip, and without a byte order mark. It is UTF-8,
+ * unless the mark says UTF-16. `onRead` gets the share of the file that is read, from 0 to 1.
  */
 export async function* fileText(
   file: Blob,

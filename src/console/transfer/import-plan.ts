@@ -1,5 +1,5 @@
-// An import reads its file twice. The first pass checks all of it and tells what would be written, so a
-// file with a mistake writes nothing. The second one writes. Neither keeps the file in memory.
+// An import reads its file twice. The first pass checks all of it and tells what would be written,
+// so a file with a mistake writes nothing. The second one writes. Neither keeps the file in memory.
 
 import { onlyByCommand, type Entry } from './entry.js';
 import { fileEntries } from './file-entries.js';

@@ -40,7 +40,8 @@ export class ImportWriter {
     for await (const found of fileEntries(fileText(file, () => {}))) {
       const entry = placed(found, destination);
       if (entry === null) continue;
-      // The keys of a chunk are written in any order, but of two lines with one key the later one counts.
+      // The keys of a chunk are written in any order, but of two lines with one key the later one
+      // counts.
       if (chunk.has(entry.key) || chunk.size === CHUNK_KEYS || length + entry.value.length > CHUNK_LENGTH) {
         await this.#writeChunk([...chunk.values()]);
         chunk.clear();

@@ -1,7 +1,7 @@
 import { syntaxProblem } from '../json/syntax.js';
 import { EncodingError, FileError } from './file-text.js';
 
-/** In characters. A node takes no larger body. */
+/** The longest value, in characters. A node takes no larger body. */
 const MAX_VALUE_LENGTH = 16 << 20;
 const NO_SPACE = /[^ \t\r\n]/g;
 const LINE_END = /\r\n?|\n/g;
@@ -10,11 +10,11 @@ const OUTSIDE_STRING = /[{}[\]"]/g;
 const INSIDE_STRING = /["\\\n]/g;
 
 /**
- * Cuts a long JSON text into values and the signs between them, and counts its lines. Values stay text,
- * so they keep every digit. Only the value that is being read is in memory.
+ * Cuts a long JSON text into values and the signs between them, and counts its lines. Values stay
+ * text, so they keep every digit. Only the value that is being read is in memory.
  */
 export class JsonReader {
-  /** Of what comes next. */
+  /** The line in which the next token begins. */
   line = 1;
   readonly #parts: AsyncIterator<string>;
   #text = '';
@@ -79,7 +79,10 @@ export class JsonReader {
     return null;
   }
 
-  /** Of an object, an array or a string. Null: the file ends before it, or it is too long. */
+  /**
+   * Finds the end of an object, an array or a string. Null: the file ends before it, or it is too
+   * long.
+   */
   async #endOfNested(): Promise<number | null> {
     let depth = 0;
     let isInString = false;

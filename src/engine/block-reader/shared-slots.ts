@@ -35,7 +35,7 @@ export const AT_SIZE = 5;
 export const AT_ANSWER = 6;
 /** The length of the row key in the room. */
 export const AT_ROW_LENGTH = 7;
-/** In a request the revision to search for, in an answer the revision of the record. */
+/** A request has the revision to search for here, and a response the revision of the record. */
 export const AT_REVISION_LOW = 8;
 export const AT_REVISION_HIGH = 9;
 

@@ -15,7 +15,10 @@ const SCRATCH_BYTES = 64 * 1024;
 
 const ATTEMPTS = 5;
 
-/** A sector that can't be read is damage like any other: it must not end the process again at each start. */
+/**
+ * A sector that can't be read is damage like any other: it must not end the process again at each
+ * start.
+ */
 function read(file: SyncFile, target: Uint8Array, offset: number): void {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -34,7 +37,7 @@ function read(file: SyncFile, target: Uint8Array, offset: number): void {
 export class SyncBlockSource implements BlockSource {
   readonly #disk: SyncDisk;
   readonly #files = new Map<number, SyncFile>();
-  /** Of tables whose files are opened when they are needed. */
+  /** The paths of tables whose files are opened when they are needed. */
   readonly #paths = new Map<number, string>();
   /** The buffer for stored blocks. A new array for each block left megabytes of garbage. */
   readonly #scratch = new Uint8Array(SCRATCH_BYTES);

@@ -29,13 +29,14 @@ interface Tree {
 }
 
 /**
- * New rows that will probably be deleted within milliseconds, as the intents of transactions are. They wait here in
- * front of the active memtable. If one is deleted in time, the memtable gets neither the row nor its tombstone, and no
- * flush or compaction has work with them. The engine moves all rows into the memtable before it reads that in order:
- * for a flush, a snapshot or a scan.
+ * New rows that will probably be deleted within milliseconds, as the intents of transactions are.
+ * They wait here in front of the active memtable. If one is deleted in time, the memtable gets
+ * neither the row nor its tombstone, and no flush or compaction has work with them. The engine
+ * moves all rows into the memtable before it reads that in order: for a flush, a snapshot or a
+ * scan.
  */
 export class ShortLivedRows {
-  /** Of all keys and records. The memtable must keep room for them. */
+  /** The size of all keys and records. The memtable must keep room for them. */
   bytes = 0;
   readonly #rows = new Map<number, ShortLivedRow>();
   readonly #slabs = new PayloadSlabs(SLAB_BYTES);
@@ -76,7 +77,10 @@ export class ShortLivedRows {
     return equalRanges(row.bytes, row.keyStart, key, keyStart, keyLength) ? row : null;
   }
 
-  /** Copies a new row, or cancels a waiting one with its tombstone. False: the memtable must take it. */
+  /**
+   * Copies a new row, or cancels a waiting one with its tombstone. False: the memtable must take
+   * it.
+   */
   take(
     space: number,
     key: Uint8Array,

@@ -101,10 +101,10 @@ export class ReplicaImporter {
 
   /**
    * Writes the remaining chunks, syncs and opens the tables, and waits for readers of history below
-   * `floor`, which the snapshot does not have. Call it after the last chunk. A full disk or a missing
-   * chunk is found here, while the caller can still give the snapshot up. Votes and acknowledgements
-   * wait for `finish`, so that has only the manifest edit left to do if `pauseCompactions` was called
-   * too.
+   * `floor`, which the snapshot does not have. Call it after the last chunk. A full disk or a
+   * missing chunk is found here, while the caller can still give the snapshot up. Votes and
+   * acknowledgements wait for `finish`, so that has only the manifest edit left to do if
+   * `pauseCompactions` was called too.
    */
   prepare(floor: Revision): Promise<void> {
     return this.#inTurn(async () => {
@@ -120,8 +120,8 @@ export class ReplicaImporter {
 
   /**
    * Installs the replica with the group's `state` and drops the replica that the group had before.
-   * All of it is durable when this resolves. `state.replicaId` must be this import's. Does first what
-   * `prepare` and `pauseCompactions` do, if they were not called.
+   * All of it is durable when this resolves. `state.replicaId` must be this import's. Does first
+   * what `prepare` and `pauseCompactions` do, if they were not called.
    */
   finish(state: GroupState, options: InstallOptions): Promise<void> {
     if (state.replicaId !== this.replicaId)

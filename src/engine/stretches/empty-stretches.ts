@@ -8,8 +8,8 @@
  * That stays true (rule stretches-hide-nothing), because only three things change the tree:
  *
  * - A value is inserted. It cuts each stretch that it falls into, in the same step and whatever its
- *   revision is: a follower that is behind and the end of a lock both insert below instants that were
- *   read already. A tombstone makes nothing visible.
+ *   revision is: a follower that is behind and the end of a lock both insert below instants that
+ *   were read already. A tombstone makes nothing visible.
  * - A flush or compaction rewrites versions. It uncovers none, and a stretch is not used below the
  *   history floor at which it was found.
  * - A snapshot is installed. It comes as a new replica, whose spaces no stretch names.
@@ -25,7 +25,10 @@ import type { Clock } from '../../ports/clock.js';
 const MAX_STRETCHES = 64;
 /** Each running survey costs a write one or two comparisons. */
 const MAX_DRAFTS = 8;
-/** Readers at slightly older instants can't use a stretch that has just grown, so they get its predecessors. */
+/**
+ * Readers at slightly older instants can't use a stretch that has just grown, so they get its
+ * predecessors.
+ */
 const KEPT_PREDECESSORS = 3;
 /** A stretch that is cut so often while no scan uses it is being filled again. */
 const MAX_CUTS = 8;
@@ -68,7 +71,9 @@ export class EmptyStretches {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   #stretches: KeptStretch[] = [];
   #drafts: Draft[] = [];
-  /** The union of all stretches, in order: low, high, low, high. A write needs one binary search. */
+  /**
+   * The union of all stretches, in order: low, high, low, high. A write needs one binary search.
+   */
   #bounds: Uint8Array[] = [];
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
@@ -95,7 +100,10 @@ export class EmptyStretches {
     if (low % 2 === 1 && !bugPlanted('engine-stretch-outlives-write')) this.#cut(space, key, start, length);
   }
 
-  /** The stretch that takes this reader furthest from an absent key; null if none begins at or before it. */
+  /**
+   * The stretch that takes this reader furthest from an absent key; null if none begins at or
+   * before it.
+   */
   find({ spaces, at }: StretchReader, key: Uint8Array, length: number, isForward: boolean): Stretch | null {
     let best: KeptStretch | null = null;
     for (const stretch of this.#stretches) {
@@ -191,7 +199,10 @@ export function farEnd({ low, high }: Stretch, isForward: boolean): Uint8Array {
   return isForward ? high : low;
 }
 
-/** Whether a cursor that goes in this direction comes to `bound` after the first `length` bytes of `key`. */
+/**
+ * Whether a cursor that goes in this direction comes to `bound` after the first `length` bytes of
+ * `key`.
+ */
 export function isBeyond(bound: Uint8Array, key: Uint8Array, length: number, isForward: boolean): boolean {
   const order = compareRanges(bound, 0, bound.length, key, 0, length);
   return isForward ? order > 0 : order < 0;

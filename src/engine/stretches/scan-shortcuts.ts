@@ -6,8 +6,9 @@ import { farEnd, isBeyond } from './empty-stretches.js';
 import { Survey, type SurveyContext } from './survey.js';
 
 /**
- * Takes one scan over runs of absent keys. It seeks over stretches that are known. In a long run that is
- * not known, the scan waits for a survey and seeks to its end, so the run is still read only once.
+ * Takes one scan over runs of absent keys. It seeks over stretches that are known. In a long run
+ * that is not known, the scan waits for a survey and seeks to its end, so the run is still read
+ * only once.
  */
 export class ScanShortcuts implements AbsentRows {
   readonly #context: SurveyContext;
@@ -16,7 +17,10 @@ export class ScanShortcuts implements AbsentRows {
   #origin: Uint8Array | null = null;
   /** The work since then, in absent keys. */
   #work = 0;
-  /** Doubles with each survey that saves nothing, as for a reader of the past whose keys were put again. */
+  /**
+   * Doubles with each survey that saves nothing, as for a reader of the past whose keys were put
+   * again.
+   */
   #surveyRows: number;
   #survey: Survey | null = null;
 

@@ -27,13 +27,16 @@ export interface SurveyContext {
 /**
  * Finds out how far the empty stretch goes into which a scan has run.
  *
- * The scan's own cursor can't tell. It ignores versions above its instant, and it may have missed what
- * was inserted since it was opened. So a survey has a cursor of its own, which looks at the newest version
- * of each key. It is opened in the step in which the draft is begun: each value is either there for the
- * cursor to find, or is noted in the draft.
+ * The scan's own cursor can't tell. It ignores versions above its instant, and it may have missed
+ * what was inserted since it was opened. So a survey has a cursor of its own, which looks at the
+ * newest version of each key. It is opened in the step in which the draft is begun: each value is
+ * either there for the cursor to find, or is noted in the draft.
  */
 export class Survey implements AbsentRows {
-  /** Null while it runs. Then no key between the origin and this one is visible at the scan's instant. */
+  /**
+   * Null while it runs. Then no key between the origin and this one is visible at the scan's
+   * instant.
+   */
   end: Uint8Array | null = null;
   /** The absent keys up to `end`. */
   rows = 0;
@@ -56,7 +59,10 @@ export class Survey implements AbsentRows {
     this.#cursor = context.open({ ...range, at: LATEST, expiryAt: range.at }, this);
   }
 
-  /** Null if the tree may have lost something that the scan's cursor still has, or too many surveys run. */
+  /**
+   * Null if the tree may have lost something that the scan's cursor still has, or too many surveys
+   * run.
+   */
   static begin(context: SurveyContext, range: ScanRange, origin: Uint8Array, isForward: boolean): Survey | null {
     const { historyFloor, liveReplicas } = context.versions.current.version;
     if (range.at < historyFloor || !range.spaces.every((space) => liveReplicas.has(replicaOf(space)))) return null;

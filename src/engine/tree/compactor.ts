@@ -155,7 +155,10 @@ export class Compactor {
     return isMoreSpace(await disk.freeBytes(tablesDirectory).catch(() => 0), this.#tooFewBytesForGarbage);
   }
 
-  /** Runs one compaction only to remove garbage. Null if there is too little of it, or other work, or no space. */
+  /**
+   * Runs one compaction only to remove garbage. Null if there is too little of it, or other work,
+   * or no space.
+   */
   async collectGarbage(): Promise<CompactionWork | null> {
     if (!this.#context.automatic || this.running) return null;
     this.#garbageWanted = true;

@@ -30,9 +30,9 @@ export interface Resource {
   readonly uri: string;
   /** Where it begins in its document. */
   readonly root: number;
-  /** By `nameKey`. */
+  /** The position of each anchor, by its `nameKey`. */
   readonly anchors: Map<string, number>;
-  /** By `nameKey`. */
+  /** The schema of each dynamic anchor, by its `nameKey`. */
   readonly dynamicAnchors: Map<string, Subschema>;
 }
 
@@ -45,7 +45,7 @@ const MAX_LEVELS = 1000;
 /** Thrown when a check needs more steps than it may take. One object, as a stack costs time. */
 export const TOO_MANY_STEPS = new Error('the check takes too many steps');
 
-/** Of what a violation is one. */
+/** The kind of keyword that failed: `type`, `const` or any other. */
 type Kind = 'type' | 'const' | 'other';
 
 interface Noted extends Violation {
@@ -68,9 +68,12 @@ export class CheckRun {
    */
   readonly evaluated: number[] = [];
   readonly #tracks: boolean;
-  /** From the outermost resource to the one of the current schema. */
+  /** The dynamic scope: the resources from the outermost to the one of the current schema. */
   readonly #scope: Resource[] = [];
-  /** From the whole value to the current one: the index of an element, or the name (`~name`). */
+  /**
+   * The steps from the whole value to the current one: the index of an element, or the name
+   * (`~name`).
+   */
   readonly #path: number[] = [];
   #stepsLeft: number;
   #levels = 0;
@@ -119,7 +122,7 @@ export class CheckRun {
     return fits;
   }
 
-  /** As `fits`, but a value that does not fit is no violation. */
+  /** Works like `fits`, but a value that does not fit is no violation. */
   probe(schema: Subschema, value: number): boolean {
     const before = this.#isProbing;
     this.#isProbing = true;
@@ -128,7 +131,7 @@ export class CheckRun {
     return fits;
   }
 
-  /** As `fits`, for an element, or the value of a member, of the current value. */
+  /** Works like `fits`, for an element, or the value of a member, of the current value. */
   childFits(schema: Subschema, child: number, step: number): boolean {
     const { length } = this.evaluated;
     this.#path.push(step);
@@ -139,8 +142,8 @@ export class CheckRun {
   }
 
   /**
-   * Notes why none of the alternatives fits. One that is meant for values of this type says more than a
-   * list of alternatives, and one whose constants fit says most.
+   * Notes why none of the alternatives fits. One that is meant for values of this type says more
+   * than a list of alternatives, and one whose constants fit says most.
    */
   failAlternatives(alternatives: readonly Subschema[], expected: string, value: number): false {
     const { length } = this.violations;
@@ -169,7 +172,10 @@ export class CheckRun {
     return false;
   }
 
-  /** As `probe`, for an element of the current value. One that does not fit is not evaluated. */
+  /**
+   * Works like `probe`, for an element of the current value. One that does not fit is not
+   * evaluated.
+   */
   childProbe(schema: Subschema, child: number): boolean {
     const { length } = this.evaluated;
     const fits = this.probe(schema, child);

@@ -1,3 +1,7 @@
+// Users set JSON Schemas that every write must pass, so neither a schema nor a value may make a
+// node hang. A schema is compiled into closures, not into code. Cycles of references are refused
+// here, and each check counts its steps (check-run.ts).
+
 import { nameKey } from '../../base/chosen-names.js';
 import { CairnError, type Violation } from '../../base/errors.js';
 import { findValue } from '../find.js';
@@ -17,7 +21,10 @@ import { valueChecks } from './value-checks.js';
 export const MAX_SCHEMA_BYTES = 64 << 10;
 const META_STEPS = 10_000_000;
 const MAX_UNCHECKED = 20;
-/** For one value. A check needs room on the stack for each, at every level of the value. */
+/**
+ * The most schemas that may apply to one value. A check needs room on the stack for each, at every
+ * level of the value.
+ */
 const MAX_IN_PLACE = 200;
 /** The address of a schema without `$id`. */
 const NO_ADDRESS = 'cairn://schema/';
@@ -47,7 +54,7 @@ function refuseInvalid(text: JsonText, value: number): void {
 /** A text with schemas: the user's, or a part of the schema of schemas. */
 interface Document {
   readonly text: JsonText;
-  /** By their places in the text. */
+  /** The schemas, by their positions in the text. */
   readonly subschemas: Map<number, Subschema>;
   /** Their places by the pointers from the root of the document (`nameKey`). */
   readonly places: Map<string, number>;
@@ -198,8 +205,8 @@ function resolve(reference: string, base: string, place: readonly string[]): [ur
 }
 
 /**
- * Refuses schemas that lead back to themselves for the same value, as their check would never end, and
- * long chains of them, which no stack can hold.
+ * Refuses schemas that lead back to themselves for the same value, as their check would never end,
+ * and long chains of them, which no stack can hold.
  */
 function refuseEndless(schemas: readonly Subschema[]): void {
   /** How many schemas follow each other from here; 0 while that is being found out. */

@@ -10,7 +10,10 @@ export interface CheckValuesInput {
   readonly values: readonly { readonly schema: number; readonly value: Uint8Array }[];
 }
 
-/** For each value its violations, none if it fits. The last values may be left for another job. */
+/**
+ * Each value has a list of violations, which is empty if it fits. The last values may be left for
+ * another job.
+ */
 export type CheckValuesOutput = readonly (readonly Violation[])[];
 
 /** The jobs that workers do for schemas. */
@@ -27,14 +30,17 @@ export const schemaJobs: {
   compileSchema: ({ schema }) => ({ unchecked: compiledOnce(schema).unchecked }),
 };
 
-/** For one value: up to a second. A job takes no further value after so many. */
+/** The limit for one value, which is up to a second. A job takes no further value after so many. */
 const MAX_STEPS = 10_000_000;
 
 /** The last schemas of this thread, by their text. */
 const compiled = new Map<string, Schema>();
 const MAX_COMPILED = 16;
 
-/** A job of the pool. A check that takes too long is a violation, so that it can't be repeated for ever. */
+/**
+ * A job of the pool. A check that takes too long is a violation, so that it can't be repeated for
+ * ever.
+ */
 function checkValues({ schemas, values }: CheckValuesInput): CheckValuesOutput {
   const used = schemas.map(compiledOnce);
   const found: (readonly Violation[])[] = [];

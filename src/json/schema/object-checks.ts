@@ -60,7 +60,7 @@ class Names {
 /** The keywords that look at each member, in one pass. */
 class MemberChecks {
   readonly #names: Names;
-  /** By the place of the name; null for one that is only required. */
+  /** The schema of each name in `#names`; null for one that is only required. */
   readonly #schemas: readonly (Subschema | null)[];
   /** So many names at the beginning of the list are required. */
   readonly #required: number;

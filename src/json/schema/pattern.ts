@@ -5,10 +5,12 @@ import { CairnError } from '../../base/errors.js';
 import { shortened } from '../pointer.js';
 import { translatePattern } from './translate-pattern.js';
 
-/** Of all patterns of a schema. It takes some 15 ms to compile 1,000 instructions. */
+/** The limit for all patterns of a schema. It takes some 15 ms to compile 1,000 instructions. */
 const MAX_INSTRUCTIONS = 5000;
 
-/** Each thread would compile the library's 260 kB at its start, and most nodes never meet a pattern. */
+/**
+ * Each thread would compile the library's 260 kB at its start, and most nodes never meet a pattern.
+ */
 function loadRe2(): typeof RE2JS {
   return (createRequire(import.meta.url)('re2js') as typeof import('re2js')).RE2JS;
 }
@@ -34,14 +36,14 @@ export class Patterns {
 }
 
 /**
- * A regular expression of a schema. RE2 runs it, so the time grows only with the length of the text.
- * JavaScript's own expressions can take years.
+ * A regular expression of a schema. RE2 runs it, so the time grows only with the length of the
+ * text. JavaScript's own expressions can take years.
  */
 export class Pattern {
   readonly instructions: number;
   readonly #expression: RE2JS;
 
-  /** As `Patterns.get`. */
+  /** Throws `invalid_request` for a pattern that JavaScript or RE2 does not know. */
   constructor(source: string) {
     const fail = (reason: string): CairnError =>
       new CairnError('invalid_request', `pattern ${shortened(source)}: expected ${reason}`);
@@ -65,7 +67,7 @@ export class Pattern {
     this.instructions = this.#expression.programSize();
   }
 
-  /** For `CheckRun.spend`. */
+  /** Estimates what a match costs, for `CheckRun.spend`. */
   stepsFor(bytes: number): number {
     return 20 + bytes * (8 + (this.instructions >> 3));
   }

@@ -10,7 +10,7 @@ export class SchemaObject {
   readonly text: JsonText;
   readonly subschema: Subschema;
   readonly patterns: Patterns;
-  /** By the place of a schema in the text. */
+  /** The schemas, by their positions in the text. */
   readonly #subschemas: ReadonlyMap<number, Subschema>;
   readonly #places: ReadonlyMap<string, number>;
 
@@ -31,7 +31,10 @@ export class SchemaObject {
     return this.#places.get(keyword)!;
   }
 
-  /** The number as it is written. Throws `invalid_request` for a long one, as each check would read it. */
+  /**
+   * The number as it is written. Throws `invalid_request` for a long one, as each check would read
+   * it.
+   */
   number(keyword: string): string {
     const source = this.text.source(this.place(keyword));
     if (source.length <= MAX_DIGITS) return source;
@@ -84,7 +87,9 @@ export function membersOf(text: JsonText, object: number): (readonly [name: stri
   return Array.from(text.children(object), (name) => [text.string(name), name + 1]);
 }
 
-/** Keywords whose argument is a schema, a list of schemas, or an object whose members are schemas. */
+/**
+ * Keywords whose argument is a schema, a list of schemas, or an object whose members are schemas.
+ */
 const WITH_SCHEMA = [
   'additionalProperties',
   'contains',
@@ -127,7 +132,7 @@ export function unknownKeywordsOf(text: JsonText, schema: number): string[] {
 /** A schema within another one. */
 export interface Inner {
   readonly value: number;
-  /** From the outer schema. */
+  /** The steps that lead to it from the outer schema. */
   readonly steps: readonly string[];
 }
 

@@ -9,11 +9,13 @@ export interface Checked {
 }
 
 /**
- * A compiled JSON Schema 2020-12 (`compileSchema`). It checks the text of values, so numbers keep all
- * their digits. A check ends after a number of steps, whatever schema and value are.
+ * A compiled JSON Schema 2020-12 (`compileSchema`). It checks the text of values, so numbers keep
+ * all their digits. A check ends after a number of steps, whatever schema and value are.
  */
 export class Schema {
-  /** Pointers to members that are no keywords of JSON Schema, and to `format`, which only describes. */
+  /**
+   * Pointers to members that are no keywords of JSON Schema, and to `format`, which only describes.
+   */
   readonly unchecked: readonly string[];
   readonly #root: Subschema;
   readonly #tracks: boolean;

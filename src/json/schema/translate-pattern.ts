@@ -56,7 +56,10 @@ const ESCAPE =
   String.raw`\\u\{([0-9a-fA-F]+)\}|\\u([dD][89abAB][0-9a-fA-F]{2})\\u([dD][c-fC-F][0-9a-fA-F]{2})|` +
   String.raw`\\u([0-9a-fA-F]{4})|\\x([0-9a-fA-F]{2})|\\c([A-Za-z])|\\([pP])\{([^}]*)\}|\\(k<|[1-9])|\\([^])|([^])`;
 const IN_CLASS = new RegExp(ESCAPE, 'uy');
-/** Also an empty class, a lookaround, and the beginning of a group with a name. */
+/**
+ * Outside of a class there are three more tokens: an empty class, a lookaround, and the beginning
+ * of a named group.
+ */
 const OUTSIDE = new RegExp(
   String.raw`${ESCAPE.slice(0, -'|([^])'.length)}|(\[\^?\])|\(\?(<?[=!])|\(\?<[^>]*>|([^])`,
   'uy',

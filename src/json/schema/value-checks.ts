@@ -12,7 +12,10 @@ const ZERO = 0x30;
 /** Numbers with so few digits are exact as doubles. */
 const MAX_EXACT_DIGITS = 15;
 
-/** The keywords for values of any type, for numbers and for strings. Patterns throw `invalid_request`. */
+/**
+ * The keywords for values of any type, for numbers and for strings. Patterns throw
+ * `invalid_request`.
+ */
 export function valueChecks(schema: SchemaObject): Check[] {
   return [...typeCheck(schema), ...enumChecks(schema), ...numberChecks(schema), ...stringChecks(schema)];
 }

@@ -12,11 +12,14 @@ type Garbage = Pick<
 export interface GarbageLimits {
   /**
    * A table is written again when this share of its entries is tombstones and superseded versions,
-   * and the floor has passed all of it. It is merged with older tables when it may have replaced this
-   * share of them.
+   * and the floor has passed all of it. It is merged with older tables when it may have replaced
+   * this share of them.
    */
   readonly share: number;
-  /** Also when something in it has been garbage, or may have hidden some, for this long. In revisions. */
+  /**
+   * A table also qualifies when something in it has been garbage, or may have hidden some, for this
+   * many revisions.
+   */
   readonly age: Revision;
 }
 
@@ -62,7 +65,10 @@ function holdsGarbage(table: TableFile, garbage: Garbage, floor: Revision, { sha
   return table.largestRevision <= floor && tombstoneCount + entryCount - rowCount >= share * entryCount;
 }
 
-/** Only a merge can tell whether a table's rows have replaced those of older tables. Each may have replaced one. */
+/**
+ * Only a merge can tell whether a table's rows have replaced those of older tables. Each may have
+ * replaced one.
+ */
 function mayHideGarbage(
   table: TableFile,
   { rowCount, rawBytes }: Garbage,

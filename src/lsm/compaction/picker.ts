@@ -26,8 +26,8 @@ export interface Compaction {
  * The most urgent compaction that writes at most `spaceBytes`, or null when there is none. Without
  * a limit of space that means that no level needs one. A pure function of the version.
  *
- * When level 0 needs one and none fits, it picks one below level 0 that makes the next of level 0 smaller.
- * Otherwise a full level 0 would refuse writes until there is space for all of level 1.
+ * When level 0 needs one and none fits, it picks one below level 0 that makes the next of level 0
+ * smaller. Otherwise a full level 0 would refuse writes until there is space for all of level 1.
  */
 export function pickCompaction(version: Version, limits: CompactionLimits, spaceBytes = Infinity): Compaction | null {
   let picked: Compaction | null = null;
@@ -45,7 +45,10 @@ export function pickCompaction(version: Version, limits: CompactionLimits, space
   return picked;
 }
 
-/** Moves a table down that the oldest one of level 0 would be merged with, or one that is in the way of that. */
+/**
+ * Moves a table down that the oldest one of level 0 would be merged with, or one that is in the way
+ * of that.
+ */
 function makeRoom(version: Version, spaceBytes: number): Compaction | null {
   let inTheWay = plan(version, 0, 1, version.levels[0]!.slice(-1)).outputInputs;
   for (let level = 1; level < MAX_LEVELS - 1; level++) {
@@ -69,14 +72,19 @@ export function levelScore(version: Version, level: number, limits: CompactionLi
   return totalBytes(tables) / (limits.levelBaseBytes * limits.levelFactor ** (level - 1));
 }
 
-/** For a full compaction: the next step that moves a level down; null when it is empty. */
+/**
+ * Picks the next step of a full compaction, which moves a level down; null when the level is empty.
+ */
 export function pickFromLevel(version: Version, level: number): Compaction | null {
   if (version.levels[level]!.length === 0 || level >= MAX_LEVELS - 1) return null;
   const step = level === 0 ? planLevel0(version) : planLevel(version, level, [version.levels[level]![0]!]);
   return { ...step, trivialMove: false };
 }
 
-/** For a full compaction: writes one table of a level again, without what may be dropped by now. */
+/**
+ * Plans a step of a full compaction that writes one table again, without what may be dropped by
+ * now.
+ */
 export function planRewrite(level: number, table: TableFile): Compaction {
   return { level, outputLevel: level, inputs: [table], outputInputs: [], trivialMove: false };
 }

@@ -279,7 +279,7 @@ export abstract class Merge implements Cursor {
     return order !== 0 ? order : revision - child.revision;
   }
 
-  /** In the current direction. */
+  /** Compares two children in the current direction. */
   #isBefore(a: number, b: number): boolean {
     const order = this.#compareEntries(a, b);
     return order === 0 ? a < b : order < 0 === (this.#direction === FORWARD);

@@ -23,14 +23,18 @@ export interface VisibleOptions {
 }
 
 /**
- * How a call goes on behind an absent row. `step`: with the next row. `rest`: the same, but it returns false
- * first. `stop`: it ends as if no row were left. A row key: at that row, as all rows in between are absent.
+ * How a call goes on behind an absent row. `step`: with the next row. `rest`: the same, but it
+ * returns false first. `stop`: it ends as if no row were left. A row key: at that row, as all rows
+ * in between are absent.
  */
 export type Shortcut = 'step' | 'rest' | 'stop' | Uint8Array;
 
 /** Hears of each row that the cursor passes because it is deleted or expired. */
 export interface AbsentRows {
-  /** The row's key is the first `length` bytes of `key`. It is absent from `since` on, and the `count`th of this call. */
+  /**
+   * The row's key is the first `length` bytes of `key`. It is absent from `since` on, and the
+   * `count`th of this call.
+   */
   passed(key: Uint8Array, length: number, since: Revision, count: number, isForward: boolean): Shortcut;
 }
 

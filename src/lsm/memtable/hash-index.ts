@@ -31,8 +31,9 @@ export class HashIndex {
     const words = this.#words;
     const linkMask = this.#linkMask;
     const search = this.#arena.search;
-    // A partition is a range of hashes and a node has few of them, so the hash is mixed again. Many replicas
-    // may have rows with the same key, for example one for each slot of a client's session.
+    // A partition is a range of hashes and a node has few of them, so the hash is mixed again. Many
+    // replicas may have rows with the same key, for example one for each slot of a client's
+    // session.
     const mixed = Math.imul(hash ^ Math.imul(search.words[0]!, 0x85ebca6b), 0x9e3779b1);
     const tag = mixed << this.#linkBits;
     const end = HEADER_WORDS + this.#slots;

@@ -118,8 +118,8 @@ export class Memtable {
   /**
    * Adds a version. False when it does not fit; nothing has changed then. `key` is the user's key
    * and `hash` its xxHash32. A row's revisions must ascend; a version that is already there is a
-   * replay and stays as it is. Rows without a history keep their newest version, and mostly overwrite it
-   * in place.
+   * replay and stays as it is. Rows without a history keep their newest version, and mostly
+   * overwrite it in place.
    */
   insert(
     space: number,

@@ -80,7 +80,10 @@ export class BlockCursor {
     this.#moveInRun(run, run.count - 1);
   }
 
-  /** To the first entry at or after (key, revision); not valid when there is none. */
+  /**
+   * Moves to the first entry at or after (key, revision); the cursor is not valid when there is
+   * none.
+   */
   seek(key: Uint8Array, keyStart: number, keyLength: number, revision: Revision): void {
     this.valid = false;
     if (!search.seek(this.#held, key, keyStart, keyLength, revision)) return;
@@ -93,7 +96,7 @@ export class BlockCursor {
     this.#take(entry);
   }
 
-  /** To the last entry before (key, revision); not valid when there is none. */
+  /** Moves to the last entry before (key, revision); the cursor is not valid when there is none. */
   seekBefore(key: Uint8Array, keyStart: number, keyLength: number, revision: Revision): void {
     const run = this.#decodeRun(lastRestartBefore(this.#held, scratch, key, keyStart, keyLength, revision));
     for (let i = run.count - 1; i >= 0; i--) {

@@ -17,7 +17,7 @@ import {
 } from './format.js';
 
 export interface Footer {
-  /** Of size 0 when the table has no filter. */
+  /** Its size is 0 when the table has no filter. */
   readonly filter: BlockHandle;
   readonly index: BlockHandle;
   readonly properties: BlockHandle;

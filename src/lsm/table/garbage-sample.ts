@@ -2,13 +2,16 @@ import { LATEST, type Revision } from '../row-key.js';
 
 /** With 128 to 256 samples, the share is right to about 4 points. */
 const MAX_SAMPLES = 256;
-/** Spreads the samples within their strides, so that they don't keep step with entries of equal size. */
+/**
+ * Spreads the samples within their strides, so that they don't keep step with entries of equal
+ * size.
+ */
 const GOLDEN_RATIO = 0.618_033_988_75;
 
 /**
- * Estimates from which history floor on a quarter of a table's bytes is garbage. Counts of entries can't
- * tell, as one deleted value may be larger than all others together. It samples bytes at even distances,
- * so its memory does not grow with the table.
+ * Estimates from which history floor on a quarter of a table's bytes is garbage. Counts of entries
+ * can't tell, as one deleted value may be larger than all others together. It samples bytes at even
+ * distances, so its memory does not grow with the table.
  */
 export class GarbageSample {
   #revisions: Revision[] = [];
@@ -30,7 +33,10 @@ export class GarbageSample {
     }
   }
 
-  /** LATEST if that much will never be garbage. Otherwise at least one entry can be dropped at this floor. */
+  /**
+   * LATEST if that much will never be garbage. Otherwise at least one entry can be dropped at this
+   * floor.
+   */
   get quarterRevision(): Revision {
     return this.#revisions.toSorted((a, b) => a - b)[this.#revisions.length >>> 2] ?? LATEST;
   }

@@ -25,7 +25,10 @@ export interface TableProperties {
    * when nothing ever can.
    */
   readonly earliestGarbageRevision: Revision;
-  /** The floor at which about a quarter of `rawBytes` could be dropped. LATEST when never, or not known. */
+  /**
+   * The floor at which about a quarter of `rawBytes` could be dropped. LATEST when never, or not
+   * known.
+   */
   readonly quarterGarbageRevision: Revision;
   /** First and last internal key (row-key.ts). */
   readonly smallest: Uint8Array;

@@ -35,7 +35,7 @@ export function footerRange(fileNumber: number, sizeBytes: number): BlockHandle 
 
 /** What to read after the footer. */
 export interface MetaRanges {
-  /** Of size 0 when the table has no filter. */
+  /** Its size is 0 when the table has no filter. */
   readonly filter: BlockHandle;
   /** Index and properties. */
   readonly index: BlockHandle;

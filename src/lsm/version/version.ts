@@ -14,7 +14,7 @@ export const MAX_LEVELS = 7;
  */
 export interface Version {
   readonly levels: readonly (readonly TableFile[])[];
-  /** By level: the last row of the previous compaction from it. */
+  /** Each level has the last row of the previous compaction from it. */
   readonly pointers: readonly (Uint8Array | undefined)[];
   readonly nextFileNumber: number;
   readonly nextReplicaId: number;

@@ -7,7 +7,7 @@ import { findUws, glibcVersion, MAKERS_PACKAGE, type UwsLibrary, type UwsSearch 
 
 /** The server of the data port. */
 export interface ChosenServer {
-  /** For example "uWebSockets.js 20.57.0" or "node:http of Node.js 22.12.0". */
+  /** Names the server, for example "uWebSockets.js 20.57.0" or "node:http of Node.js 22.12.0". */
   readonly description: string;
   readonly reason: string;
   /** What this server gets wrong, and the remedy; '' if nothing is known. */
@@ -55,7 +55,7 @@ function origin({ packageName }: UwsLibrary): string {
   return packageName === MAKERS_PACKAGE ? "this is the makers' release" : `this build is from ${packageName}`;
 }
 
-/** For example "linux x64, glibc 2.36". */
+/** Names this system, for example "linux x64, glibc 2.36". */
 function system(): string {
   const machine = `${process.platform} ${process.arch}`;
   if (process.platform !== 'linux') return machine;

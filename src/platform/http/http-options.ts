@@ -9,7 +9,10 @@ export interface HttpOptions {
   readonly descriptors?: DescriptorReserve;
 }
 
-/** The certificate in two forms, as uWebSockets.js reads only files. Both may change while the server runs. */
+/**
+ * The certificate in two forms, as uWebSockets.js reads only files. Both may change while the
+ * server runs.
+ */
 export interface ServerCertificate {
   readonly files: Pick<CertificateFiles, 'certFile' | 'keyFile'>;
   readonly credentials: Credentials;

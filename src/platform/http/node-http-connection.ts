@@ -1,9 +1,11 @@
 /**
  * Stands between a socket and the parser of `node:http`, and adds what that lacks:
- * - Pipelined requests are served one after the other, and the socket is not read while one waits. So
- *   answers do not pile up, and nothing is executed behind an answer that closes the connection.
- * - Time-outs count progress, so a slow client may take as long as it needs, and a silent one may not.
- * - Bytes beyond ASCII in a request line are percent-encoded. The parser refuses them, but curl sends them.
+ * - Pipelined requests are served one after the other, and the socket is not read while one waits.
+ *   So answers do not pile up, and nothing is executed behind an answer that closes the connection.
+ * - Time-outs count progress, so a slow client may take as long as it needs, and a silent one may
+ *   not.
+ * - Bytes beyond ASCII in a request line are percent-encoded. The parser refuses them, but curl
+ *   sends them.
  */
 import { STATUS_CODES, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -35,13 +37,15 @@ export class NodeHttpConnection extends Duplex {
   readonly #address: string;
   /** What one read of the socket has brought, at most. */
   readonly #waiting: (Parsed | Refusal)[] = [];
-  /** From the start of its handler until the system has taken its last byte. */
+  /**
+   * The current request, from the start of its handler until the system has taken its last byte.
+   */
   #serving: (Parsed & { readonly response: NodeResponse }) | null = null;
   #lastParsed: IncomingMessage | null = null;
   #isInRequestLine = true;
   #isParserFull = false;
   #hasFailed = false;
-  /** For how long the connection has waited for the client without progress. */
+  /** How long the connection has waited for the client without progress. */
   #stalledMs = 0;
   #bodyBytes = 0;
 
@@ -64,7 +68,10 @@ export class NodeHttpConnection extends Duplex {
     this.#serveNext();
   }
 
-  /** The parser can't go on. Earlier requests are still answered, unless the wrong bytes are in a body. */
+  /**
+   * The parser can't go on. Earlier requests are still answered, unless the wrong bytes are in a
+   * body.
+   */
   fail(error: Error & { readonly code?: string; readonly reason?: string }): void {
     if (this.#hasFailed) return;
     this.#hasFailed = true;
@@ -87,7 +94,10 @@ export class NodeHttpConnection extends Duplex {
     return new Promise((resolve) => answer.once('close', resolve));
   }
 
-  /** Counts calls instead of reading a clock, so a process that was stopped does not blame its clients. */
+  /**
+   * Counts calls instead of reading a clock, so a process that was stopped does not blame its
+   * clients.
+   */
   passTime(ms: number): void {
     const serving = this.#serving;
     const waitsForClient = serving === null || !serving.message.complete || this.writableLength > 0;
@@ -112,7 +122,9 @@ export class NodeHttpConnection extends Duplex {
     this.#stalledMs = 0;
   }
 
-  /** A head ends behind a line feed, so what comes before the first one is never a part of a body. */
+  /**
+   * A head ends behind a line feed, so what comes before the first one is never a part of a body.
+   */
   #withEncodedLine(chunk: Buffer): Buffer {
     let end = 0;
     let bits = 0;
@@ -150,7 +162,8 @@ export class NodeHttpConnection extends Duplex {
     request.parameters = route.parameters;
     const response = new NodeResponse(message, answer, this.#address);
     this.#serving = { message, answer, response };
-    // The server's own listener comes first. It has ended the connection if this answer was the last.
+    // The server's own listener comes first. It has ended the connection if this answer was the
+    // last.
     answer.on('finish', () => {
       this.#serving = null;
       this.#serveNext();

@@ -11,7 +11,10 @@ import { Router } from './router.js';
 const SWEEP_MS = 1000;
 const BACKLOG = 1024;
 
-/** HTTP over `node:http`, and HTTPS with the handshakes of the other ports. It runs wherever Node.js does. */
+/**
+ * HTTP over `node:http`, and HTTPS with the handshakes of the other ports. It runs wherever Node.js
+ * does.
+ */
 export class NodeHttp implements Http {
   readonly #options: HttpOptions;
 
@@ -29,7 +32,7 @@ export class NodeHttp implements Http {
 class NodeHttpListener implements HttpListener {
   port = 0;
   readonly #acceptor: net.Server;
-  /** Also those in their TLS handshake. */
+  /** All sockets, including those in their TLS handshake. */
   readonly #sockets = new Set<net.Socket>();
   readonly #connections = new Set<NodeHttpConnection>();
   #sweeper: NodeJS.Timeout | undefined;
@@ -93,8 +96,8 @@ class NodeHttpListener implements HttpListener {
 }
 
 /**
- * A server that never listens: it only parses requests and formats answers. Whatever it would answer or
- * time by itself is left to the connection, which keeps the answers in order.
+ * A server that never listens: it only parses requests and formats answers. Whatever it would
+ * answer or time by itself is left to the connection, which keeps the answers in order.
  */
 function makeParser(): (connection: NodeHttpConnection) => void {
   const server = createServer({ maxHeaderSize: MAX_HEAD_BYTES, requireHostHeader: false, insecureHTTPParser: false });

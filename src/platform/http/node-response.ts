@@ -2,11 +2,16 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIPv4, isIPv6 } from 'node:net';
 import type { HttpResponse } from '../../ports/http.js';
 
-/** Node.js buffers without a limit. A response takes no more while this much waits for the client. */
+/**
+ * Node.js buffers without a limit. A response takes no more while this much waits for the client.
+ */
 const MAX_BUFFERED_BYTES = 64 << 10;
 const NO_BYTES = new Uint8Array(0);
 
-/** A response of `node:http`. It copies what it is given, as Node.js keeps the memory until it is sent. */
+/**
+ * A response of `node:http`. It copies what it is given, as Node.js keeps the memory until it is
+ * sent.
+ */
 export class NodeResponse implements HttpResponse {
   readonly #message: IncomingMessage;
   readonly #answer: ServerResponse;
@@ -135,7 +140,10 @@ export class NodeResponse implements HttpResponse {
     });
   }
 
-  /** The time-out sees progress only when a whole write is taken, so a large body must not be one write. */
+  /**
+   * The time-out sees progress only when a whole write is taken, so a large body must not be one
+   * write.
+   */
   #endInPieces(bytes: Uint8Array): void {
     this.#isOpen = false;
     if (bytes.length <= MAX_BUFFERED_BYTES) {

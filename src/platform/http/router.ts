@@ -32,7 +32,9 @@ function expressionOf(pattern: string): RegExp {
   return new RegExp(`^${segments.join('/')}$`);
 }
 
-/** One digit for the method and one for each segment. Of two routes that match, the lower text wins. */
+/**
+ * One digit for the method and one for each segment. Of two routes that match, the lower text wins.
+ */
 function rankOf({ method, pattern }: HttpRoute): string {
   const digits = pattern.split('/').map((segment) => (segment === '*' ? 2 : segment.startsWith(':') ? 1 : 0));
   return `${method === 'any' ? 1 : 0}${digits.join('')}`;

@@ -18,7 +18,10 @@ export class UwsHttp implements Http {
   }
 }
 
-/** The fork waits 30 s where the makers' releases wait 10. Only it has these calls, and it works without them. */
+/**
+ * The fork waits 30 s where the makers' releases wait 10. Only it has these calls, and it works
+ * without them.
+ */
 interface ForkTimeouts {
   setIdleTimeout?(seconds: number): void;
   setResponseTimeout?(seconds: number): void;
@@ -54,8 +57,8 @@ class UwsListener implements HttpListener {
 
   /**
    * The library reads the certificate only when an app is made. So a second app takes the new
-   * connections, and the first one keeps those that it has. Who connects at that moment may have to try
-   * again.
+   * connections, and the first one keeps those that it has. Who connects at that moment may have to
+   * try again.
    */
   async renew(): Promise<void> {
     if (this.#isStopped) return;
@@ -91,7 +94,10 @@ class UwsListener implements HttpListener {
     this.#apps.push(app);
   }
 
-  /** The library accepts whatever comes, so the port is closed instead. If opening it fails, the next call tries again. */
+  /**
+   * The library accepts whatever comes, so the port is closed instead. If opening it fails, the
+   * next call tries again.
+   */
   #pause(isPaused: boolean): void {
     this.#isPaused = isPaused;
     if (isPaused) this.#closeSocket();

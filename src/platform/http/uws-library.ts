@@ -1,7 +1,7 @@
 /**
  * Finds a build of uWebSockets.js that runs here. Its makers publish it on GitHub only, so the two
- * copies that Cairn depends on are builds by others (docs/operate/http-servers.md). A release of the makers that
- * the operator has installed goes first.
+ * copies that Cairn depends on are builds by others (docs/operate/http-servers.md). A release of
+ * the makers that the operator has installed goes first.
  */
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -36,7 +36,7 @@ export interface UwsModule {
 
 export interface UwsLibrary {
   readonly uws: UwsModule;
-  /** For logs and the status, for example "uWebSockets.js 20.57.0". */
+  /** Logs and the status show it, for example "uWebSockets.js 20.57.0". */
   readonly description: string;
   /** The name in its package.json. */
   readonly packageName: string;
@@ -58,7 +58,9 @@ const OLDEST_SOUND = 57;
 
 const require = createRequire(import.meta.url);
 
-/** `folders`: where to look for the makers' release. Default: wherever Node.js looks for packages. */
+/**
+ * `folders`: where to look for the makers' release. Default: wherever Node.js looks for packages.
+ */
 export function findUws(folders: readonly string[] = require.resolve.paths(MAKERS_PACKAGE) ?? []): UwsSearch {
   // The library reads this when it is loaded. Version 20.30 does not.
   process.env['UWS_HTTP_MAX_HEADERS_SIZE'] ??= String(MAX_HEAD_BYTES);

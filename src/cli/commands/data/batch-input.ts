@@ -14,8 +14,8 @@ const OPENING_BRACE = 0x7b;
 
 /**
  * Reads the operations of a file and checks that each export in it is complete. Throws a UsageError
- * that names the line. A whole export comes from Cairn, so it must have nothing else. Other input gets one warning for
- * each kind of mistake that leaves its meaning clear.
+ * that names the line. A whole export comes from Cairn, so it must have nothing else. Other input
+ * gets one warning for each kind of mistake that leaves its meaning clear.
  */
 export async function* readOperations(
   file: string,

@@ -12,10 +12,12 @@ export interface ListOptions {
   readonly at: number | undefined;
 }
 
-/** Of one request. The rest of a larger group is not read. */
+/** The number of keys that one request reads. The rest of a larger group is not read. */
 const PAGE_KEYS = 256;
 
-/** As `CairnClient.list`, whose nodes know one delimiter only. All requests read at one instant. */
+/**
+ * Does what `CairnClient.list` does, with several delimiters. All requests have one read timestamp.
+ */
 export async function* listGroups(client: CairnClient, wishes: ListOptions): AsyncGenerator<ListEntry> {
   const { reverse } = wishes;
   const prefix = Buffer.from(wishes.prefix);

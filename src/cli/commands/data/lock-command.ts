@@ -22,7 +22,10 @@ const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR2'] as const
  * others may get the lock: the client gives it up when a fifth of the ttl is left.
  */
 const GRACE_SHARE = 0.15;
-/** Processes that the command leaves behind get this time to end by themselves, as the end of a pipe does. */
+/**
+ * Processes that the command leaves behind get this time to end by themselves, as the end of a pipe
+ * does.
+ */
 const LINGER_MS = 1000;
 /** Between their SIGTERM and SIGKILL. */
 const LEFTOVER_GRACE_MS = 5000;
@@ -79,7 +82,8 @@ async function runLock(terminal: Terminal, name: string, words: readonly string[
     return supervise(terminal, child, signal, options);
   };
   for (const signal of FORWARDED) process.on(signal, onSignal);
-  // Ctrl-Z does not reach a command in another session, which would go on while nothing renews the lock.
+  // Ctrl-Z does not reach a command in another session, which would go on while nothing renews the
+  // lock.
   const suspend = (): void => {
     command?.forward('SIGSTOP');
     process.kill(process.pid, 'SIGSTOP');

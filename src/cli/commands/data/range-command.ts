@@ -130,7 +130,7 @@ async function runList(terminal: Terminal, prefix: string | undefined, options: 
   });
 }
 
-/** As the HTTP API writes it in a stream. */
+/** Formats an entry as the HTTP API does in a stream. */
 function listLine({ keyBytes, isGroup, revision }: ListEntry): Uint8Array {
   const { key, keyBase64 } = keyMembers(keyBytes);
   return Buffer.from(
@@ -199,7 +199,7 @@ function line(item: RawRangeItem, output: 'json' | 'raw', keysOnly: boolean): Ui
   return Buffer.from(jsonObject({ ...keyMembers(item.keyBytes), revision: String(item.revision) }));
 }
 
-/** As `cairn batch` and `cairn import` take it. */
+/** Formats an item as a line that `cairn batch` and `cairn import` take. */
 export function itemLine(item: RawRangeItem): Uint8Array {
   return Buffer.from(jsonObject({ ...keyMembers(item.keyBytes), ...entryMembers(item) }));
 }

@@ -149,8 +149,8 @@ async function remove(terminal: Terminal, prefix: string, options: Options): Pro
 }
 
 /**
- * Prints a line for each value that does not fit a new schema, or without a file the one that is set.
- * Exit code 1 if there is one.
+ * Prints a line for each value that does not fit a new schema, or without a file the one that is
+ * set. Exit code 1 if there is one.
  */
 async function check(terminal: Terminal, prefix: string, file: string | undefined, options: Options): Promise<void> {
   const body =

@@ -119,7 +119,7 @@ function operationOf(operation: Operation): TxnOperation {
   }
 }
 
-/** As the HTTP API answers. */
+/** Formats the result as the HTTP API does. */
 function answerJson({ succeeded, revision, results }: TxnAnswer<RawTxnResult>): string {
   const texts = results.map((result) => {
     if (result === null) return 'null';

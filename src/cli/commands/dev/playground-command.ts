@@ -73,7 +73,8 @@ async function runPlayground(terminal: Terminal, serveFlags: readonly string[], 
       throw error;
     });
   }
-  // A stopped terminal must keep the playground neither from reading the logs of its nodes nor from ending them.
+  // A stopped terminal must keep the playground neither from reading the logs of its nodes nor from
+  // ending them.
   const output = openLineOutput(process.stderr, (lostLines) =>
     say(`${lostLines} lines were dropped; the log files have those of the nodes`),
   );

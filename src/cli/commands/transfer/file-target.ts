@@ -9,8 +9,8 @@ import { UsageError } from '../../exit-code.js';
 const OWNER_ONLY = 0o600;
 
 /**
- * A file that gets its name when it is whole, so that an export that fails leaves the last one. Only
- * the owner may read it, unless it replaces a file that others could read.
+ * A file that gets its name when it is whole, so that an export that fails leaves the last one.
+ * Only the owner may read it, unless it replaces a file that others could read.
  */
 export class FileTarget {
   readonly stream: Writable;
@@ -60,13 +60,18 @@ export class FileTarget {
     if (this.#part !== this.#file) await rm(this.#part, { force: true });
   }
 
-  /** For a process that ends. No later export would replace the part, as each has its own. */
+  /**
+   * Removes the part when the process ends. No later export would replace it, as each has its own.
+   */
   removeAtOnce(): void {
     if (this.#part !== this.#file) rmSync(this.#part, { force: true });
   }
 }
 
-/** The mode means the same only with the same group. If either can't be set, the file stays its owner's. */
+/**
+ * The mode means the same only with the same group. If either can't be set, the file stays its
+ * owner's.
+ */
 async function copyAccess({ uid, gid, mode }: Stats, file: FileHandle): Promise<void> {
   try {
     await file.chown(process.geteuid?.() === 0 ? uid : -1, gid);

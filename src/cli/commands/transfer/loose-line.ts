@@ -80,7 +80,9 @@ function usedNames(members: ReadonlyMap<string, string>): string[] {
   return [...key, ...value, ...(hasTime ? first('ttl', 'expiresAt') : ['ttl'])];
 }
 
-/** Takes base64url, missing padding and white space. Other characters stay, as they would be lost. */
+/**
+ * Takes base64url, missing padding and white space. Other characters stay, as they would be lost.
+ */
 function mendBase64(members: Map<string, string>, name: string, onMistake: OnMistake): void {
   const text = textOf(members.get(name));
   if (text === null || fromBase64(text) !== null || !/^[\w+/\s-]*(?:=\s*){0,2}$/.test(text)) return;

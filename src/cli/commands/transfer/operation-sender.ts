@@ -38,7 +38,10 @@ export class OperationSender {
   failed = 0;
   /** True after a request that no node could serve. Nothing more is sent then. */
   isStopped = false;
-  /** The first line that was refused or not sent because of that. Those before it need not be sent again. */
+  /**
+   * The first line that was refused or not sent because of that. Those before it need not be sent
+   * again.
+   */
   firstLeft = Infinity;
   readonly #client: Pick<CairnClient, 'batch'>;
   readonly #options: SenderOptions;
@@ -49,10 +52,15 @@ export class OperationSender {
   #lines: Line[] = [];
   #keys = new Set<string>();
   #bytes = 0;
-  /** When a node has last taken something, or the first request began after a pause of the input. */
+  /**
+   * When a node has last taken something, or the first request began after a pause of the input.
+   */
   #servedMs = performance.now();
   #hasSaidThatItWaits = false;
-  /** The first line of each request that waits for its turn or its answer. Several may have the same number. */
+  /**
+   * The first line of each request that waits for its turn or its answer. Several may have the same
+   * number.
+   */
   readonly #open = new Set<Line>();
 
   constructor(client: Pick<CairnClient, 'batch'>, options: SenderOptions, say: (text: string) => void) {
@@ -159,7 +167,10 @@ export class OperationSender {
   }
 }
 
-/** Whether the nodes will take the write later. A call that waited until its deadline names the reason as cause. */
+/**
+ * Whether the nodes will take the write later. A call that waited until its deadline names the
+ * reason as cause.
+ */
 function mayPass({ code, outcome, cause }: ClientError): boolean {
   if (outcome !== 'not_executed') return false;
   return RETRYABLE.has(code) || (code === 'unavailable' && cause instanceof ClientError && RETRYABLE.has(cause.code));

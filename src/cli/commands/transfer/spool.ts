@@ -8,13 +8,14 @@ import { messageOf } from '../../exit-code.js';
 const BLOCK_BYTES = 256 << 10;
 
 /**
- * A list of any length in bounded memory, for a command that must see all of its input before it acts on the first
- * item. A short list stays in memory. A long one goes to a temporary file, which has no name from the start: no other
- * user can open it, and it is gone however the process ends. Items are plain data, buffers and dates.
+ * A list of any length in bounded memory, for a command that must see all of its input before it
+ * acts on the first item. A short list stays in memory. A long one goes to a temporary file, which
+ * has no name from the start: no other user can open it, and it is gone however the process ends.
+ * Items are plain data, buffers and dates.
  */
 export class Spool<Item> {
   #file: FileHandle | null = null;
-  /** Of each block in the file. */
+  /** The length of each block in the file. */
   readonly #lengths: number[] = [];
   #last: Item[] = [];
   #lastBytes = 0;

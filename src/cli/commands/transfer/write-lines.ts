@@ -1,4 +1,7 @@
-/** Writes the operations of a file, for `cairn batch` and `cairn import`, and says how far it has come. */
+/**
+ * Writes the operations of a file, for `cairn batch` and `cairn import`, and says how far it has
+ * come.
+ */
 import { stat } from 'node:fs/promises';
 import { ALL_KEYS, covers, without } from '../../../base/key-ranges.js';
 import type { CairnClient } from '../../../client/index.js';
@@ -93,8 +96,8 @@ function nameOf(lines: readonly Line[], placeOf: (line: Line) => string): string
 }
 
 /**
- * Throws if the user may not write a key of the file. Only the file of a user with limited rights is read twice
- * for this. A pipe can't be, so there each request is refused by itself.
+ * Throws if the user may not write a key of the file. Only the file of a user with limited rights
+ * is read twice for this. A pipe can't be, so there each request is refused by itself.
  */
 async function checkRights(client: CairnClient, input: LineInput): Promise<void> {
   const { file } = input;

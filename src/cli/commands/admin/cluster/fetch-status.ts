@@ -10,8 +10,8 @@ import { overviewOf, type Overview } from './overview.js';
 
 /**
  * Asks the nodes at these addresses, each of which asks all others. Several addresses help when the
- * nodes can't reach each other. Rejects with a NotServingError when none answers, and with an AuthError when
- * none lets this user in.
+ * nodes can't reach each other. Rejects with a NotServingError when none answers, and with an
+ * AuthError when none lets this user in.
  */
 export async function fetchOverview(
   management: string,

@@ -22,7 +22,7 @@ export interface GroupView {
   /** Null when no node with a replica has answered. */
   readonly commitIndex: number | null;
   readonly replicas: readonly string[];
-  /** From the leader; null when it has not answered. */
+  /** The leader reports its followers, so this is null when it has not answered. */
   readonly followers: PartitionEntry['followers'] | null;
 }
 
@@ -123,8 +123,8 @@ function nodeOf(
 }
 
 /**
- * A node of release 21ecdda reports no version. What others remember of a silent node does not count: it may
- * come back with another release.
+ * A node of release 21ecdda reports no version. What others remember of a silent node does not
+ * count: it may come back with another release.
  */
 function withHighestVersion({ highestVersion = LOWEST_VERSION, ...node }: NodeView): NodeView {
   return node.answered ? { ...node, highestVersion } : node;

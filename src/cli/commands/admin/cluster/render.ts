@@ -7,7 +7,10 @@ const NODE_COLUMNS = ['NODE', 'STATE', 'LEADS', 'ROUND TRIP', 'VERSION', 'CAN RU
 /** Without --partitions. */
 const MAX_GROUPS = 5;
 
-/** Says what is wrong, then lists the nodes, then the partitions: all of them, or a few of those in trouble. */
+/**
+ * Says what is wrong, then lists the nodes, then the partitions: all of them, or a few of those in
+ * trouble.
+ */
 export function renderOverview(overview: Overview, allGroups: boolean, nowMs: number): string {
   const { clusterId, revision, nodes, groups, waiting, moving } = overview;
   const isMoving = waiting + moving > 0;
@@ -52,7 +55,7 @@ function nodesDown(nodes: readonly NodeView[]): ReadonlySet<string> {
   return new Set(nodes.filter(({ state }) => state === 'not_reached').map(({ id }) => id));
 }
 
-/** For scripts: a line for each partition with its leader, term and largest lag. */
+/** Prints a line for each partition with its leader, term and largest lag, for scripts. */
 export function renderRaw({ groups }: Overview): string {
   return groups
     .map((group) => [group.partition, group.leader ?? '-', group.term, largestLag(group) ?? '-'].join('\t') + '\n')
@@ -70,7 +73,10 @@ function groupsInWords({ groups, withoutLeader }: Overview): string {
   return `${count}: ${led}, terms ${Math.min(...terms)} to ${Math.max(...terms)}${lag}${rest}`;
 }
 
-/** Those without a leader, then those with the most lag. The lag of a node that is down tells nothing new. */
+/**
+ * Returns the partitions without a leader, then those with the most lag. The lag of a node that is
+ * down does not count.
+ */
 function groupsInTrouble({ nodes, groups }: Overview): GroupView[] {
   const down = nodesDown(nodes);
   const weight = ({ leader, followers }: GroupView): number =>

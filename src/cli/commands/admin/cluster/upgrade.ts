@@ -51,7 +51,8 @@ async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
     `Raise cluster ${overview.clusterId} from version ${overview.clusterVersion} to ${state.version}?`;
   await confirm(terminal, options, question);
   const { version } = await callManagement<{ version: number }>(options, 'POST', '/api/v1/cluster/upgrade');
-  // A node has gone back or joined since the status, or a silent one has started with the old release.
+  // A node has gone back or joined since the status, or a silent one has started with the old
+  // release.
   if (version < state.version) {
     const found = `found ${version}, as a node can run no higher one: see \`cairn cluster status\``;
     throw refusal(`expected cluster version ${state.version} after the upgrade, ${found}`);
@@ -59,7 +60,10 @@ async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
   await print(version);
 }
 
-/** The status needs only the right `metrics`, so its refusal alone would have the user ask for too little. */
+/**
+ * The status needs only the right `metrics`, so its refusal alone would have the user ask for too
+ * little.
+ */
 function askForAdministrator(error: unknown): never {
   if (!(error instanceof AuthError) || error.code !== 'forbidden') throw error;
   const reason = 'an upgrade needs the right "admin", which this token lacks: log in as an administrator';

@@ -3,8 +3,8 @@ import type { Overview } from './overview.js';
 /** How far an upgrade of the cluster has come (docs/reference/compatibility.md). */
 export interface UpgradeState {
   /**
-   * `done`: no node that answers can run more than the cluster version. `rolling`: some can, and others
-   * can't. `due`: all that answer can.
+   * `done`: no node that answers can run more than the cluster version. `rolling`: some can, and
+   * others can't. `due`: all that answer can.
    */
   readonly step: 'done' | 'rolling' | 'due';
   /** The highest version that all nodes that answer can run. */

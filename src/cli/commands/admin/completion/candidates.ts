@@ -13,7 +13,10 @@ const FILES = /\bfiles?\b|^(?:place|path)$|backup$|^command$/;
 /** Names of options and arguments, as in `--data-dir`. */
 const FOLDERS = /\b(?:folder|dir)$/;
 
-/** The words of a command line up to the cursor, without quotes. The last one is being typed, and may be ''. */
+/**
+ * The words of a command line up to the cursor, without quotes. The last one is being typed, and
+ * may be ''.
+ */
 export function wordsOf(line: string): string[] {
   const found = [...line.matchAll(/(?:[^\s'"\\]|\\[^]?|'[^']*'?|"(?:[^"\\]|\\[^]?)*"?)+/g)];
   const words = found.map(([word]) => word.replaceAll(/\\([^])|['"]/g, '$1'));
@@ -21,7 +24,10 @@ export function wordsOf(line: string): string[] {
   return last !== undefined && last.index + last[0].length === line.length ? words : [...words, ''];
 }
 
-/** What the last of `words` can become. They stand behind `cairn`, and `program` has the commands that they name. */
+/**
+ * What the last of `words` can become. They stand behind `cairn`, and `program` has the commands
+ * that they name.
+ */
 export function complete(program: Command, words: readonly string[], contexts: () => readonly Candidate[]): Completion {
   const typed = words.at(-1) ?? '';
   const { command, waiting, position, hasOptions } = read(program, words.slice(0, -1));
@@ -58,7 +64,7 @@ interface Place {
   command: Command;
   /** The option whose value comes next. */
   waiting: Option | undefined;
-  /** Of the next argument. */
+  /** The index of the next argument. */
   position: number;
   /** False behind `--`. */
   hasOptions: boolean;

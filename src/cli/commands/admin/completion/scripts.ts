@@ -1,7 +1,7 @@
 /**
- * The scripts know no command. For each Tab they ask the program, so they stay right after an upgrade.
- * The first line of its answer is `words`, `files` or `folders`. Each further line is a word, a tab and
- * a description.
+ * The scripts know no command. For each Tab they ask the program, so they stay right after an
+ * upgrade. The first line of its answer is `words`, `files` or `folders`. Each further line is a
+ * word, a tab and a description.
  */
 export const SCRIPTS = {
   bash: `# Completion of cairn for bash 4 and newer.

@@ -10,7 +10,10 @@ export interface NodeLog {
   readonly output: LineOutput;
 }
 
-/** The log of a node on standard output: JSON, or text on a terminal. Writing to it never holds up the node. */
+/**
+ * The log of a node on standard output: JSON, or text on a terminal. Writing to it never holds up
+ * the node.
+ */
 export async function openNodeLog(level: LogLevel): Promise<NodeLog> {
   const { pino } = await import('pino');
   const format = process.stdout.isTTY ? await textFormat() : (line: string): string => line;

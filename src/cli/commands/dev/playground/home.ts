@@ -17,9 +17,9 @@ export interface HomeOptions {
   /** Undefined: as many as the directory has, or `defaultNodes` for a new one. */
   readonly nodes: number | undefined;
   readonly defaultNodes: number;
-  /** As in `choosePorts`; a directory of an earlier run keeps its ports. */
+  /** `choosePorts` begins here. A directory of an earlier run keeps its ports. */
   readonly firstPort: number | undefined;
-  /** For a new directory; one of an earlier run stays as it is. */
+  /** This applies to a new directory. One of an earlier run stays as it is. */
   readonly secure?: boolean;
 }
 

@@ -12,7 +12,7 @@ const STOP_LIMIT_MS = 20_000;
 
 export interface NodeProcessOptions {
   readonly nodeId: string;
-  /** Behind `cairn serve`. */
+  /** The arguments of `cairn serve`. */
   readonly flags: readonly string[];
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly logFile: string;

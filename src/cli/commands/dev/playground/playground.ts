@@ -21,7 +21,7 @@ const SMALL_NODE: Readonly<Record<string, string>> = {
 
 export interface PlaygroundOptions {
   readonly home: Home;
-  /** For every node, behind `cairn serve`. */
+  /** Every node gets these arguments of `cairn serve`. */
   readonly serveFlags: readonly string[];
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Every line of the logs, not only warnings. */

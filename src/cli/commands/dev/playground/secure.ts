@@ -24,12 +24,14 @@ export function caFileOf(home: Home): string {
   return certificateFile(home, 'ca.crt');
 }
 
-/** The files are named as `cairn cert` names them, so that it can make more with the same authority. */
+/**
+ * The files are named as `cairn cert` names them, so that it can make more with the same authority.
+ */
 function certificateFile({ directory }: Home, name: string): string {
   return path.join(directory, 'certs', name);
 }
 
-/** Behind `cairn serve`. */
+/** Returns the arguments of `cairn serve` that turn TLS on. */
 export function tlsFlags(home: Home, nodeId: string): string[] {
   return [
     ...['--tls-cert', certificateFile(home, `node-${nodeId}.crt`)],
@@ -56,7 +58,10 @@ export async function makeCertificates(home: Home): Promise<void> {
   }
 }
 
-/** Makes the administrator unless an earlier run has, logs in, and turns authentication on. All nodes must be ready. */
+/**
+ * Makes the administrator unless an earlier run has, logs in, and turns authentication on. All
+ * nodes must be ready.
+ */
 export async function admitAdministrator(home: Home): Promise<Administrator> {
   const caFile = caFileOf(home);
   const passwordFile = path.join(home.directory, 'admin.password');

@@ -1,4 +1,7 @@
-/** `consul kv export` prints [{"key","flags","value"}], with each key as text and each value in base64. */
+/**
+ * `consul kv export` prints [{"key","flags","value"}], with each key as text and each value in
+ * base64.
+ */
 import { UsageError } from '../../../exit-code.js';
 import { base64Member, foreignItems, type ReadEntry } from './foreign-value.js';
 import type { Item, Source } from './format.js';

@@ -9,7 +9,9 @@ import { placeOf, type Item } from './format.js';
 const SHOWN_KEYS = 10;
 const MAX_SHOWN_VALUE_BYTES = 2_000;
 
-/** Reads and checks all items, and prints the first ones as lines of an export. It needs no node. */
+/**
+ * Reads and checks all items, and prints the first ones as lines of an export. It needs no node.
+ */
 export async function dryRun(terminal: Terminal, items: AsyncIterable<Item>, progress: Progress): Promise<void> {
   const shown: string[] = [];
   let count = 0;

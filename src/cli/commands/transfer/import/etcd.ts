@@ -1,6 +1,7 @@
 /**
- * `etcdctl get -w json` prints {"header":{...},"kvs":[{"key","value","lease",...}],"more":true,"count":2}, with keys
- * and values in base64. It leaves out each member that is empty, 0 or false.
+ * `etcdctl get -w json` prints
+ * {"header":{...},"kvs":[{"key","value","lease",...}],"more":true,"count":2}, with keys and values
+ * in base64. It leaves out each member that is empty, 0 or false.
  */
 import { UsageError } from '../../../exit-code.js';
 import { base64Member, foreignItems, type ReadEntry } from './foreign-value.js';
@@ -10,7 +11,10 @@ import { checked, END, JsonStream } from './json-stream.js';
 export const ETCD_MEMBERS: ReadonlySet<string> = new Set(['header', 'kvs', 'more', 'count']);
 const NO_BYTES = Buffer.alloc(0);
 
-/** The answers of several calls may follow each other. Only the last one must have reached the end of its range. */
+/**
+ * The answers of several calls may follow each other. Only the last one must have reached the end
+ * of its range.
+ */
 export async function* readEtcd(source: Source, options: ReadOptions): AsyncGenerator<Item> {
   const json = new JsonStream(source.chunks);
   let hasMore;

@@ -36,11 +36,17 @@ export interface Source {
 }
 
 export interface Format {
-  /** For messages: "an export of Consul". */
+  /** Messages call the format this: "an export of Consul". */
   readonly title: string;
-  /** Options that only some formats have, as commander names them. With another format they are refused. */
+  /**
+   * Options that only some formats have, as commander names them. With another format they are
+   * refused.
+   */
   readonly options: readonly (keyof ReadOptions)[];
-  /** Takes bounded memory. Yields the items before a mistake, then throws a UsageError that names its line. */
+  /**
+   * Takes bounded memory. Yields the items before a mistake, then throws a UsageError that names
+   * its line.
+   */
   readonly read: (source: Source, options: ReadOptions) => AsyncIterable<Item>;
 }
 

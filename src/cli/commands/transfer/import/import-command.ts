@@ -98,7 +98,10 @@ async function runImport(terminal: Terminal, command: Command, file: string, opt
   });
 }
 
-/** The options without which the rest of the file would be read in another way, as a shell takes them. */
+/**
+ * The options without which the rest of the file would be read in another way, as a shell takes
+ * them.
+ */
 function readingFlags(command: Command): string[] {
   const names = new Set<string>(['format', 'duplicates', 'partial', ...FORMAT_OPTIONS]);
   return command.options.flatMap((option) => {

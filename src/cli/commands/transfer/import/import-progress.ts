@@ -8,7 +8,10 @@ export interface ImportProgress extends Progress {
   readonly onRead: (bytes: number) => void;
 }
 
-/** Counts the bytes of a file, and the keys of a pipe. Lines would not do: all of an array may be in one. */
+/**
+ * Counts the bytes of a file, and the keys of a pipe. Lines would not do: all of an array may be in
+ * one.
+ */
 export async function importProgress(terminal: Terminal, file: string): Promise<ImportProgress> {
   const stats = file === '-' ? null : await stat(file).catch(() => null);
   const size = stats?.isFile() === true ? stats.size : 0;

@@ -1,4 +1,7 @@
-/** A file that is one JSON array of items, or one object of keys. Neither is ever in memory as a whole. */
+/**
+ * A file that is one JSON array of items, or one object of keys. Neither is ever in memory as a
+ * whole.
+ */
 import { UsageError } from '../../../exit-code.js';
 import type { Item, ReadOptions, Source } from './format.js';
 import { itemOf, itemParser, jsonPut } from './json-items.js';

@@ -1,4 +1,7 @@
-/** The items that JSON lines and arrays share: {"key","value"} as in an export, or plain records with `--key`. */
+/**
+ * The items that JSON lines and arrays share: {"key","value"} as in an export, or plain records
+ * with `--key`.
+ */
 import { parseLine, type ExportEnd, type OperationLine } from '../../../../backup/format/line-reader.js';
 import { CairnError } from '../../../../base/errors.js';
 import type { BatchOperation } from '../../../../client/index.js';
@@ -62,7 +65,10 @@ export function itemOf(piece: Piece, operation: BatchOperation): Item {
   return { number, operation: stored, bytes: text.length, ...(ordinal !== undefined && { ordinal }) };
 }
 
-/** "valueBase64" may claim this content type for any bytes. The node refuses those, so they must stay. */
+/**
+ * "valueBase64" may claim this content type for any bytes. The node refuses those, so they must
+ * stay.
+ */
 function isJson({ bytes, contentType }: { readonly bytes: Uint8Array; readonly contentType?: string }): boolean {
   return contentType === 'application/json' && jsonProblem(bytes, 0, bytes.length) === null;
 }

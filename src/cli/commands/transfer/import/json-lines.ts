@@ -1,4 +1,6 @@
-/** JSON objects one after the other, each in one line or pretty-printed. An export is such a file. */
+/**
+ * JSON objects one after the other, each in one line or pretty-printed. An export is such a file.
+ */
 import { UsageError } from '../../../exit-code.js';
 import type { Item, ReadOptions, Source } from './format.js';
 import { itemOf, itemParser } from './json-items.js';
@@ -33,14 +35,14 @@ export async function* readJsonLines(source: Source, options: ReadOptions): Asyn
   if (options.partial !== true) exports.finish();
 }
 
-/** Also of white space beyond ASCII. */
+/** White space beyond ASCII counts as blank too. */
 function isBlank({ text }: Piece): boolean {
   return text[0] !== OPEN_BRACE && text.toString().trim() === '';
 }
 
 /**
- * Notices an export that was cut off or has lost lines. Its lines have a revision, which those of a hand-made file
- * lack, and its last line counts them. A file may hold several exports.
+ * Notices an export that was cut off or has lost lines. Its lines have a revision, which those of a
+ * hand-made file lack, and its last line counts them. A file may hold several exports.
  */
 class ExportCheck {
   isEmpty = true;

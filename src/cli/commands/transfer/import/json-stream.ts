@@ -1,8 +1,8 @@
 /**
- * A file may be one JSON array of many gigabytes, and `JsonScanner` needs its text in memory. This file cuts
- * a stream into pieces that fit: it walks through the outer arrays and objects, and finds the end of each value
- * in them by brackets and quotes alone. The scanner then checks the piece, and its bytes are stored as they
- * are, so a number keeps every digit.
+ * A file may be one JSON array of many gigabytes, and `JsonScanner` needs its text in memory. This
+ * file cuts a stream into pieces that fit: it walks through the outer arrays and objects, and finds
+ * the end of each value in them by brackets and quotes alone. The scanner then checks the piece,
+ * and its bytes are stored as they are, so a number keeps every digit.
  */
 import { parseJsonString } from '../../../../base/chosen-names.js';
 import { CairnError } from '../../../../base/errors.js';
@@ -135,7 +135,9 @@ export class JsonStream {
     return new UsageError(`line ${this.line}: expected ${expected}, found ${found}`);
   }
 
-  /** The bytes that `pass` passes, which returns false at the end of a chunk. Stops above the limit. */
+  /**
+   * The bytes that `pass` passes, which returns false at the end of a chunk. Stops above the limit.
+   */
   async #take(pass: () => boolean): Promise<{ text: Buffer; isCut: boolean }> {
     const parts: Buffer[] = [];
     for (let bytes = 0; ;) {
@@ -161,7 +163,10 @@ export class JsonStream {
     return this.#at < chunk.length;
   }
 
-  /** A string, an array or an object. Every byte of a file passes this loop, so its state is in locals. */
+  /**
+   * A string, an array or an object. Every byte of a file passes this loop, so its state is in
+   * locals.
+   */
   #passNested(): boolean {
     const chunk = this.#chunk;
     let at = this.#at;
@@ -230,7 +235,10 @@ export function inPiece<T>(piece: Piece, read: () => T): T {
   }
 }
 
-/** Gives the error of a piece its place in the file. Other errors than those of the input stay as they are. */
+/**
+ * Gives the error of a piece its place in the file. Other errors than those of the input stay as
+ * they are.
+ */
 export function mistakeIn(piece: Piece, error: unknown, remedy = ''): unknown {
   if (!(error instanceof CairnError) && !(error instanceof UsageError)) return error;
   const offset = offsetOf(error);
@@ -248,7 +256,10 @@ function offsetOf(error: unknown): number {
   return Number(error.extra?.['offset'] ?? offsetOf(error.cause));
 }
 
-/** Valid JSON from a piece. If that has several lines, its white space is the layout of the file, and is dropped. */
+/**
+ * Valid JSON from a piece. If that has several lines, its white space is the layout of the file,
+ * and is dropped.
+ */
 export function withoutLayout(json: Uint8Array, { hasLineEnds }: Piece): Uint8Array {
   if (!hasLineEnds) return json;
   const compact = Buffer.allocUnsafe(json.length);

@@ -2,7 +2,7 @@ import { UsageError } from '../../../exit-code.js';
 
 /** What stands between braces in a template. */
 export interface KeyMember {
-  /** As it was written: `address.city`. A column of a table is found by this. */
+  /** The name as it was written: `address.city`. A column of a table is found by it. */
   readonly name: string;
   /** The name, split at its dots. */
   readonly path: readonly string[];
@@ -11,7 +11,10 @@ export interface KeyMember {
 /** A doubled brace, a member, a single brace, or plain text. */
 const TOKEN = /\{\{|\}\}|\{([^{}]+)\}|[{}]|[^{}]+/g;
 
-/** The value of `--key`, such as `user:{id}` or `{address.city}/{id}`. `{{` and `}}` stand for braces in the key. */
+/**
+ * The value of `--key`, such as `user:{id}` or `{address.city}/{id}`. `{{` and `}}` stand for
+ * braces in the key.
+ */
 export class KeyTemplate {
   readonly members: readonly KeyMember[];
   /** The text before each member, and that behind the last one. */
@@ -38,8 +41,9 @@ export class KeyTemplate {
   }
 
   /**
-   * The key of one record. `textOf` returns undefined for a member that the record lacks. A missing or empty
-   * member is a UsageError, as all such records would overwrite each other. The caller adds the line.
+   * The key of one record. `textOf` returns undefined for a member that the record lacks. A missing
+   * or empty member is a UsageError, as all such records would overwrite each other. The caller
+   * adds the line.
    */
   keyOf(textOf: (member: KeyMember) => string | undefined): string {
     let key = this.#texts[0]!;

@@ -1,4 +1,7 @@
-/** From a file to its items: unpack, decode, recognise the format, read it, and check what holds for all formats. */
+/**
+ * Turns a file into items: unpacks and decodes it, recognises its format, reads it, and checks what
+ * holds for all formats.
+ */
 import { stat } from 'node:fs/promises';
 import { uncheckedUtf8Chunks, utf8Chunks } from '../../../../platform/user-text.js';
 import { UsageError } from '../../../exit-code.js';
@@ -45,7 +48,8 @@ export async function* readItems(
     const warned = new Set<string>();
     const isFile = file !== '-' && (await stat(file)).isFile();
     const source: Source = {
-      // A wrong byte in a line that is left out does not matter. The scanner checks the other lines.
+      // A wrong byte in a line that is left out does not matter. The scanner checks the other
+      // lines.
       chunks: formatName === 'lines' && options.fromLine > 1 ? chunks : utf8Chunks(chunks, name),
       again: isFile ? () => utf8Chunks(unpacked(file, terminal), name) : null,
       warn(kind, message) {
@@ -67,7 +71,10 @@ export async function* readItems(
   }
 }
 
-/** The beginning of a text, and all of it. An error in the head comes after the bytes before it, as any other. */
+/**
+ * The beginning of a text, and all of it. An error in the head comes after the bytes before it, as
+ * any other.
+ */
 async function withHead(text: AsyncGenerator<Buffer>): Promise<{ head: Buffer; chunks: AsyncIterable<Buffer> }> {
   const parts: Buffer[] = [];
   let failure: Error | null = null;

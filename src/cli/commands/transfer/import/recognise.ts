@@ -1,4 +1,7 @@
-/** Tells the format of a file by its first bytes. A file that could mean two things is refused with both remedies. */
+/**
+ * Tells the format of a file by its first bytes. A file that could mean two things is refused with
+ * both remedies.
+ */
 import { CairnError } from '../../../../base/errors.js';
 import { JsonScanner } from '../../../../codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
@@ -12,7 +15,10 @@ import { severalObjects } from './json-collections.js';
 export const HEAD_BYTES = 2 << 20;
 
 const OPERATION_MEMBERS = ['key', 'keyBase64', 'delete', 'deleteBase64', 'done'];
-/** Also in another case, or one of the two alone: a misspelt item must not pass as an object of keys. */
+/**
+ * Matches any case, and one of the two members alone: a misspelt item must not pass as an object of
+ * keys.
+ */
 const ITEM_MEMBER = new RegExp(`^(?:${OPERATION_MEMBERS.join('|')}|value|valueBase64)$`, 'i');
 const OPERATION = String.raw`\{\s*"(?:${OPERATION_MEMBERS.join('|')})"\s*:`;
 const BEGINS_WITH_OPERATION = new RegExp(String.raw`^\s*${OPERATION}`);
@@ -71,7 +77,10 @@ function formatOfObject(json: Buffer, text: string): FormatName {
   throw severalObjects(text.slice(0, -more.length).split(/\r\n?|\n/).length);
 }
 
-/** The names of its members as far as they can be read. `rest` follows it, and is null if it has no proper end. */
+/**
+ * The names of its members as far as they can be read. `rest` follows it, and is null if it has no
+ * proper end.
+ */
 function firstObject(json: Buffer): { names: string[]; rest: Buffer | null } {
   const scanner = new JsonScanner();
   const names: string[] = [];

@@ -47,12 +47,18 @@ function wordOf(value: Buffer): string | null {
   return word === 'null' ? null : withoutZeroFraction(word);
 }
 
-/** Tools that hold all numbers as doubles write the id 7 as 7.0. Other numbers stay as they are written. */
+/**
+ * Tools that hold all numbers as doubles write the id 7 as 7.0. Other numbers stay as they are
+ * written.
+ */
 function withoutZeroFraction(number: string): string {
   return number.replace(/\.0+$/, '');
 }
 
-/** The relaxed and the canonical form of a value from mongoexport give the same text. Null for another object. */
+/**
+ * The relaxed and the canonical form of a value from mongoexport give the same text. Null for
+ * another object.
+ */
 function unwrapped(members: ReadonlyMap<string, Buffer>): string | null {
   if (members.size !== 1) return null;
   const [type, value] = [...members][0]!;

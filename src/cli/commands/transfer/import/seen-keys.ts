@@ -6,8 +6,8 @@ export const MAX_SEEN_KEYS = 3_000_000;
 const SLOT_WORDS = 3;
 
 /**
- * Finds a key that comes twice in a fixed 48 MiB: an open-addressed table of 64-bit fingerprints. A full table
- * takes no more keys, and still finds those that it has.
+ * Finds a key that comes twice in a fixed 48 MiB: an open-addressed table of 64-bit fingerprints. A
+ * full table takes no more keys, and still finds those that it has.
  */
 export class SeenKeys {
   readonly #slots: Uint32Array;

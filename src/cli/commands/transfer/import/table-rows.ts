@@ -1,4 +1,7 @@
-/** What a row of a table becomes: a record under the key of `--key`, a value under its `key`, or a key of an export. */
+/**
+ * What a row of a table becomes: a record under the key of `--key`, a value under its `key`, or a
+ * key of an export.
+ */
 import { parseDuration, timeToMs } from '../../../../base/times.js';
 import type { BatchOperation } from '../../../../client/index.js';
 import { fromBase64 } from '../../../../codec/base64.js';

@@ -1,6 +1,6 @@
 /**
- * Reads CSV and TSV. The last cell of a column can decide its type, so the table is read twice, and the first key
- * comes only when all rows are checked. A pipe is copied to a spool for that.
+ * Reads CSV and TSV. The last cell of a column can decide its type, so the table is read twice, and
+ * the first key comes only when all rows are checked. A pipe is copied to a spool for that.
  */
 import { UsageError } from '../../../exit-code.js';
 import { Spool } from '../spool.js';
@@ -64,7 +64,9 @@ function layoutOptions(template: KeyTemplate | null, options: ReadOptions): Layo
   };
 }
 
-/** For a text in whose head no row was found. It throws the mistake of its first row. */
+/**
+ * Handles a text in whose head no row was found: it throws the mistake of the first row, if any.
+ */
 async function refuseUnlessEmpty(text: Text, options: ReadOptions): Promise<void> {
   const dialect = { delimiter: ',', hasQuotes: options.literalQuotes !== true, isPadded: false, width: 1 };
   for await (const [row] of readRows(text(), dialect)) {

@@ -1,13 +1,14 @@
 /**
- * The cells of `cairn export --format csv`. Each one tells its own type, so that the table can be read back:
+ * The cells of `cairn export --format csv`. Each one tells its own type, so that the table can be
+ * read back:
  *
  *     42  -1.5  true  null  [1,2]  {"a":1}   JSON, as it is
  *     Ann                                    a string
  *     '=1+1  '01067  'true  '                a string behind an apostrophe
  *     "a\rb"                                 a string in JSON, if it has characters that a table would not keep
  *
- * A spreadsheet runs a cell that begins with = + - or @ as a formula, and keys and values come from strangers. No cell
- * begins so, but for a negative number, which is no formula.
+ * A spreadsheet runs a cell that begins with = + - or @ as a formula, and keys and values come from
+ * strangers. No cell begins so, but for a negative number, which is no formula.
  */
 import { isJson } from './column-type.js';
 
@@ -25,9 +26,15 @@ export type ExportColumn = (typeof EXPORT_COLUMNS)[number];
 /** With it no member can be taken for another column, and no name in the header for a formula. */
 export const MEMBER_PREFIX = 'value.';
 
-/** A formula, also in full-width characters; or what a spreadsheet or `jsonOfCell` would not take as this string. */
+/**
+ * A formula, also in full-width characters; or what a spreadsheet or `jsonOfCell` would not take as
+ * this string.
+ */
 const NEEDS_APOSTROPHE = /^(?:[\s=+\-@＝＋－＠'"[{]|(?:true|false|null)\s*$|[\d.,]+(?:e[+-]?\d+)?\s*$|$)/i;
-/** A spreadsheet that expects another delimiter ignores the quotes, and begins a cell behind these characters. */
+/**
+ * A spreadsheet that expects another delimiter ignores the quotes, and begins a cell behind these
+ * characters.
+ */
 const BEFORE_FORMULA = /[;\t\n](?="*[=+\-@])/g;
 const NOT_KEPT = /[^\P{Cc}\t\n]|\p{Surrogate}/u;
 
@@ -62,7 +69,7 @@ export function jsonOfCell(cell: string): string {
   return /^(?:["[{]|-?\d[\d.eE+-]*$|true$|false$|null$)/.test(cell) && isJson(cell) ? cell : JSON.stringify(cell);
 }
 
-/** For a cell that can only be text, such as a key. */
+/** Decodes a cell that can only be text, such as a key. */
 export function textOfCell(cell: string): string {
   if (cell.startsWith("'")) return cell.slice(1);
   const json = cell.startsWith('"') ? jsonOfCell(cell) : null;

@@ -1,6 +1,7 @@
 /**
- * Decides whether a column holds numbers. A table has no types, and a type for each cell would make the postcode 10115
- * a number and 01067 a string. So a column has one type, and it is number only if no cell loses anything by that.
+ * Decides whether a column holds numbers. A table has no types, and a type for each cell would make
+ * the postcode 10115 a number and 01067 a string. So a column has one type, and it is number only
+ * if no cell loses anything by that.
  */
 import { jsonProblem } from '../../../../codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
@@ -14,7 +15,10 @@ export type ToJson = (cell: string) => string;
 
 export interface TypeOptions {
   readonly decimal?: Decimal | undefined;
-  /** Semicolons are the delimiter where the comma is the decimal sign, and 1.234 is more than a thousand. */
+  /**
+   * Semicolons are the delimiter where the comma is the decimal sign, and 1.234 is more than a
+   * thousand.
+   */
   readonly suspectsComma: boolean;
   /** Objects and arrays are JSON, if the column has nothing else. */
   readonly takesJson: boolean;
@@ -39,7 +43,10 @@ const MAX_SAFE_DIGITS = 15;
 
 export const asText: ToJson = (cell) => JSON.stringify(cell);
 
-/** JSON text with all digits of the cell. Null if it is no number, or one that programs would read rounded. */
+/**
+ * JSON text with all digits of the cell. Null if it is no number, or one that programs would read
+ * rounded.
+ */
 export function numberOf(cell: string, notation: Notation): string | null {
   if (SMALL_INTEGER.test(cell)) return cell;
   const match = cell.length > MAX_NUMBER_LENGTH ? null : NOTATIONS[notation].exec(cell);

@@ -15,12 +15,12 @@ const MAX_MEMBER_COLUMNS = 200;
 const PLAIN_NAME = /^[^\p{Cc}\p{Surrogate};]{1,100}(?<!\s)$/u;
 /** Without it Excel takes the text for that of a code page. */
 const BYTE_ORDER_MARK = '\ufeff';
-/** Of the memory that a cell takes beside its text. */
+/** The memory that a cell takes beside its text. */
 const CELL_BYTES = 50;
 
 /**
- * Prints keys as CSV, with a column for each member of the values that are objects. The header is known only behind
- * the last key, so the rows wait in a spool.
+ * Prints keys as CSV, with a column for each member of the values that are objects. The header is
+ * known only behind the last key, so the rows wait in a spool.
  */
 export async function printCsv(terminal: Terminal, items: AsyncIterable<RawRangeItem>): Promise<void> {
   const rows = new Spool<Cells>();

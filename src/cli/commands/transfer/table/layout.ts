@@ -1,8 +1,9 @@
 /**
  * Finds the delimiter and the header of a table.
  *
- * Counting commas goes wrong with titles, decimal commas and commas in names. But the caller knows which columns it
- * needs, so nothing is guessed: the header is the first row that has these names, under the delimiter that shows them.
+ * Counting commas goes wrong with titles, decimal commas and commas in names. But the caller knows
+ * which columns it needs, so nothing is guessed: the header is the first row that has these names,
+ * under the delimiter that shows them.
  */
 import { UsageError } from '../../../exit-code.js';
 import { readRows, type Dialect, type Row } from './rows.js';
@@ -14,12 +15,12 @@ export interface LayoutOptions {
   readonly columns?: readonly string[] | undefined;
   /** Whether the table has the columns that are needed. */
   readonly fits: (names: readonly string[]) => boolean;
-  /** For a table that lacks them. `found` describes its columns. */
+  /** Makes the message for a table that lacks them. `found` describes its columns. */
   readonly refusal: (found: string) => string;
 }
 
 export interface Layout extends Dialect {
-  /** As they are written. */
+  /** The names of the columns as they are written. */
   readonly header: readonly string[];
   /** One for each column: not empty, and all different. */
   readonly names: readonly string[];
@@ -68,7 +69,8 @@ export async function findLayout(head: Buffer, wishes: LayoutOptions): Promise<L
 function withHeader(readings: readonly Reading[], { fits, refusal }: LayoutOptions): Layout {
   const candidates = readings.flatMap(({ dialect, rows }) =>
     rows.flatMap(({ line, cells }, index): Layout[] => {
-      // Blanks behind every delimiter of the header are no data. The padded reading has this row too.
+      // Blanks behind every delimiter of the header are no data. The padded reading has this row
+      // too.
       if (!dialect.isPadded && cells.length > 1 && cells.slice(1).every((cell) => cell.startsWith(' '))) return [];
       const header = cells.map((cell) => cell.trim());
       const titles = rows.slice(0, index);
@@ -85,7 +87,10 @@ function withHeader(readings: readonly Reading[], { fits, refusal }: LayoutOptio
   throw twoDelimiters(first.headerLine, first, rival);
 }
 
-/** For a table without a header: the reading in which most rows have as many cells as there are names. */
+/**
+ * A table without a header gets the reading in which most rows have as many cells as there are
+ * names.
+ */
 function readingOfWidth(readings: readonly Reading[], width: number): Reading {
   const fitting = ({ rows }: Reading): number => rows.filter(({ cells }) => cells.length === width).length;
   const [best, next] = readings.toSorted((a, b) => fitting(b) - fitting(a)) as [Reading, Reading?];
@@ -117,7 +122,8 @@ async function firstRows(head: Buffer, dialect: Dialect, afterLine: number): Pro
       if (found.length >= MAX_HEADER_ROW) break;
     }
   } catch (error) {
-    // The head may end within a row, and a wrong delimiter misplaces quotes. A real mistake is met again later.
+    // The head may end within a row, and a wrong delimiter misplaces quotes. A real mistake is met
+    // again later.
     if (!(error instanceof UsageError)) throw error;
   }
   return found.slice(0, MAX_HEADER_ROW);
@@ -147,7 +153,7 @@ function filled({ header }: Layout): number {
   return header.filter((name) => name !== '').length;
 }
 
-/** For a message: the first of the widest rows. */
+/** Describes the first of the widest rows, for a message. */
 function describeLikeliest(candidates: readonly Layout[]): string {
   const [widest] = candidates.toSorted((a, b) => filled(b) - filled(a) || a.headerLine - b.headerLine);
   return widest === undefined ? 'none' : `${listOf(widest.header)} in line ${widest.headerLine}`;

@@ -24,7 +24,10 @@ const SLICE_BYTES = 32 << 10;
 const LINE_END = /\r\n?|\n/g;
 const QUOTES_REMEDY = 'Within quotes a quote is written twice. If quotes have no meaning here, use --literal-quotes';
 
-/** The rows of a text in UTF-8, some at a time, without the empty ones. Throws a UsageError that names the line. */
+/**
+ * The rows of a text in UTF-8, some at a time, without the empty ones. Throws a UsageError that
+ * names the line.
+ */
 export async function* readRows(
   chunks: AsyncIterable<Buffer> | Iterable<Buffer>,
   { delimiter, hasQuotes, isPadded, width }: Dialect,
@@ -37,7 +40,8 @@ export async function* readRows(
     let lines = 1;
     for (const cell of raw.includes('"') ? cells : []) {
       const ends = cell.match(LINE_END)?.length ?? 0;
-      // The parser lets `"a" b` pass as it is. Over several lines, that is a quote which has swallowed rows.
+      // The parser lets `"a" b` pass as it is. Over several lines, that is a quote which has
+      // swallowed rows.
       if (ends > 0 && !raw.includes(`"${cell.replaceAll('"', '""')}"`)) throw unclosedQuote(line);
       lines += ends;
     }
@@ -68,7 +72,8 @@ export async function* readRows(
   }
 
   try {
-    // The parser builds an Error for each row that is not as wide as the first, which may be a title. This is line 0.
+    // The parser builds an Error for each row that is not as wide as the first, which may be a
+    // title. This is line 0.
     yield* feed(Buffer.from(`${delimiter.repeat(width - 1)}\r\n`));
     for await (const chunk of chunks) {
       for (let start = 0; start < chunk.length; start += SLICE_BYTES) {
