@@ -31,7 +31,7 @@ export type ErrorCode =
   | 'rate_limited'
   /** Users, roles and tokens can't be changed in this way now. */
   | 'access_refused'
-  /** The place for a backup can't be used. */
+  /** The backup target can't be used. */
   | 'backup_refused'
   /** There is no such user, role or token. */
   | 'name_not_found'

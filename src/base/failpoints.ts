@@ -1,7 +1,7 @@
 /**
- * Named places in the code where the simulator may crash the node, pause it or cut its network, as
+ * Failpoints: named points in the code where the simulator may crash the node, pause it or cut its network, as
  * gofail does for etcd. Random crashes would rarely hit the few milliseconds of one write or vote.
- * In production a place costs one comparison with null. Each sentence says what has just happened.
+ * In production a failpoint costs one comparison with null. Each sentence says what has just happened.
  */
 export const FAILPOINTS = {
   'raft-vote-given': 'a member has voted, and the vote is not on its disk',
@@ -86,7 +86,7 @@ export interface FailpointWatcher {
 
 let watcher: FailpointWatcher | null = null;
 
-/** Tells the simulator that the code has reached this place. */
+/** Tells the simulator that the code has reached this failpoint. */
 export function failpoint(name: Failpoint): void {
   if (watcher !== null) watcher.passed(name);
 }

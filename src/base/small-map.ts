@@ -20,7 +20,7 @@ export class SmallMap<K, V> {
   readonly #keys: K[] = [];
   readonly #values: V[] = [];
   /** Maps the name of each key to its position. It is null while there are few keys. */
-  #places: Map<string, number> | null = null;
+  #positions: Map<string, number> | null = null;
 
   constructor(identity: KeyIdentity<K>) {
     this.#identity = identity;
@@ -40,39 +40,39 @@ export class SmallMap<K, V> {
   }
 
   get(key: K): V | undefined {
-    const place = this.#placeOf(key);
-    return place < 0 ? undefined : this.#values[place];
+    const position = this.#placeOf(key);
+    return position < 0 ? undefined : this.#values[position];
   }
 
   /** The contents of `key` must not change while it is in the map. */
   set(key: K, value: V): void {
-    const place = this.#placeOf(key);
-    if (place >= 0) {
-      this.#values[place] = value;
+    const position = this.#placeOf(key);
+    if (position >= 0) {
+      this.#values[position] = value;
       return;
     }
     const keys = this.#keys;
-    this.#places?.set(this.#identity.nameOf(key), keys.length);
+    this.#positions?.set(this.#identity.nameOf(key), keys.length);
     keys.push(key);
     this.#values.push(value);
-    if (this.#places === null && keys.length > MAX_COMPARED) {
-      this.#places = new Map(keys.map((each, i) => [this.#identity.nameOf(each), i]));
+    if (this.#positions === null && keys.length > MAX_COMPARED) {
+      this.#positions = new Map(keys.map((each, i) => [this.#identity.nameOf(each), i]));
     }
   }
 
   /** Returns the value that the key had. The last value takes its place. */
   delete(key: K): V | undefined {
-    const place = this.#placeOf(key);
-    if (place < 0) return undefined;
-    const value = this.#values[place];
+    const position = this.#placeOf(key);
+    if (position < 0) return undefined;
+    const value = this.#values[position];
     const lastKey = this.#keys.pop()!;
     const lastValue = this.#values.pop()!;
-    if (this.#keys.length <= MAX_COMPARED / 2) this.#places = null;
-    this.#places?.delete(this.#identity.nameOf(key));
-    if (place < this.#keys.length) {
-      this.#keys[place] = lastKey;
-      this.#values[place] = lastValue;
-      this.#places?.set(this.#identity.nameOf(lastKey), place);
+    if (this.#keys.length <= MAX_COMPARED / 2) this.#positions = null;
+    this.#positions?.delete(this.#identity.nameOf(key));
+    if (position < this.#keys.length) {
+      this.#keys[position] = lastKey;
+      this.#values[position] = lastValue;
+      this.#positions?.set(this.#identity.nameOf(lastKey), position);
     }
     return value;
   }
@@ -80,12 +80,12 @@ export class SmallMap<K, V> {
   clear(): void {
     this.#keys.length = 0;
     this.#values.length = 0;
-    this.#places = null;
+    this.#positions = null;
   }
 
   #placeOf(key: K): number {
     const identity = this.#identity;
-    if (this.#places !== null) return this.#places.get(identity.nameOf(key)) ?? -1;
+    if (this.#positions !== null) return this.#positions.get(identity.nameOf(key)) ?? -1;
     const keys = this.#keys;
     for (let i = 0; i < keys.length; i++) if (identity.isSame(keys[i]!, key)) return i;
     return -1;

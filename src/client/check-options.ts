@@ -49,8 +49,8 @@ const isListOfText = (value: unknown): boolean => Array.isArray(value) && value.
 const isFlag = (value: unknown): boolean => typeof value === 'boolean';
 
 function wholeNumber(from: number, to = Number.MAX_SAFE_INTEGER): Rule {
-  const most = to === Number.MAX_SAFE_INTEGER && from >= 0 ? '' : ` to ${to}`;
-  const expected = `a whole number from ${from}${most}`;
+  const max = to === Number.MAX_SAFE_INTEGER && from >= 0 ? '' : ` to ${to}`;
+  const expected = `a whole number from ${from}${max}`;
   return {
     expected,
     isType: isNumber,

@@ -81,7 +81,7 @@ export class Leaders {
   #take({ nodes, leaders }: MapAnswer, clusterId: string): void {
     const before = this.#nodes;
     this.#nodes = new Map();
-    const places = (nodes ?? []).map(({ nodeId, host, port }) => {
+    const listed = (nodes ?? []).map(({ nodeId, host, port }) => {
       if (!nodeId || !host || !port) return null;
       const name = `${nodeId} ${host}:${port}`;
       const node = before.get(name) ?? this.#newNode({ nodeId, clusterId, host, port });
@@ -90,7 +90,7 @@ export class Leaders {
       return node;
     });
     for (const gone of before.values()) gone.close();
-    this.#leaders = (leaders ?? []).map((place) => places[place - 1] ?? null);
+    this.#leaders = (leaders ?? []).map((position) => listed[position - 1] ?? null);
   }
 
   #newNode(node: NodeName): LeaderNode {

@@ -6,10 +6,10 @@ import type { Rights } from './results.js';
 
 /** What the client does for a deletion. */
 export interface DeletionCalls {
-  /** Calls `onInstant` with the revision that was read. */
+  /** Calls `onTimestamp` with the revision that was read. */
   keys(
     range: RangeOptions,
-    onInstant: (revision: number) => void,
+    onTimestamp: (revision: number) => void,
   ): AsyncIterable<{ readonly keyBytes: Uint8Array; readonly revision: number }>;
   delete(key: Uint8Array, options: WriteOptions): Promise<{ deleted: boolean }>;
   rights(options: CallOptions): Promise<Rights>;
@@ -31,11 +31,11 @@ export async function deleteRange(
   let deleted = 0;
   for (let isFirst = true; ; isFirst = false) {
     const found: { readonly keyBytes: Uint8Array; readonly revision: number }[] = [];
-    const onInstant = (at: number): void => {
+    const onTimestamp = (at: number): void => {
       if (upTo > at) throw invalid('invalid_request', `options.revision: expected one of the past, found ${upTo}`);
       if (upTo === 0) upTo = at;
     };
-    for await (const key of calls.keys({ ...call, ...boundsOf(rest), limit: STEP_KEYS }, onInstant)) found.push(key);
+    for await (const key of calls.keys({ ...call, ...boundsOf(rest), limit: STEP_KEYS }, onTimestamp)) found.push(key);
     if (isFirst && found.length > 0) deleted += await deleteForbidden(rest, upTo, call, calls);
     const unchanged = found.filter((key) => key.revision <= upTo);
     const outcomes = await Promise.allSettled(

@@ -36,13 +36,13 @@ export type WireItem = NonNullable<Page['items']>[number];
 const PAGES_AHEAD = 2;
 
 export interface RangePart {
-  /** The instant that the range shows. */
+  /** The read timestamp that the range shows. */
   readonly revision: number;
   readonly items: readonly WireItem[];
 }
 
 /**
- * Yields the pages of a range, all at the instant of the first one. After a lost connection it asks
+ * Yields the pages of a range, all at the read timestamp of the first one. After a lost connection it asks
  * for the rest at that revision, from the last key on.
  */
 export async function* rangePages(

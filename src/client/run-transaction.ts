@@ -73,7 +73,7 @@ export async function runTransaction<T>(
         if (changes === null) return outcome.result;
         // The last attempt does not let others go first.
         if (!turn.wasTaken && !time.isLastAttempt) {
-          const waiting = turn.take(attempt, attemptMs, time.patienceMs);
+          const waiting = turn.take(attempt, attemptMs, time.maxWaitMs);
           if (waiting !== null) await time.waitFor(() => waiting);
           isOutdated = waiting !== null && turn.isOutdated(attempt);
         }
@@ -92,7 +92,7 @@ export async function runTransaction<T>(
       if (isOutdated) continue;
       turn.limit(null);
       await time.pause(attemptMs);
-      const waiting = outcome === null || turn.hasTime ? null : turn.take(attempt, attemptMs, time.patienceMs);
+      const waiting = outcome === null || turn.hasTime ? null : turn.take(attempt, attemptMs, time.maxWaitMs);
       if (waiting !== null) await time.waitFor(() => waiting);
     }
   } finally {
@@ -133,7 +133,7 @@ class TransactionTime {
   }
 
   /** How long it may wait for a turn. */
-  get patienceMs(): number {
+  get maxWaitMs(): number {
     return Math.max(0, this.#leftMs * WAIT_SHARE);
   }
 
@@ -176,9 +176,9 @@ class TransactionTime {
   async pause(attemptMs: number): Promise<void> {
     const { clock, random } = this.#ports;
     const longest = Math.min(LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, this.#leftMs * PAUSE_SHARE));
-    const most = Math.min(longest, Math.max(FIRST_PAUSE_MS, attemptMs) * 2 ** (this.#conflicts - 1));
+    const max = Math.min(longest, Math.max(FIRST_PAUSE_MS, attemptMs) * 2 ** (this.#conflicts - 1));
     await this.waitFor(
-      () => new Promise<void>((resolve) => (this.#pause = clock.setTimer((most * random.uint32()) / 2 ** 32, resolve))),
+      () => new Promise<void>((resolve) => (this.#pause = clock.setTimer((max * random.uint32()) / 2 ** 32, resolve))),
     );
   }
 

@@ -41,12 +41,12 @@ const nullOnly: Reading = (value) => (value === null ? LEFT_OUT : null);
 const flag: Reading = (value) => nullOnly(value) ?? doubtful(Boolean(value));
 const ignored: Reading = (value) => nullOnly(value) ?? doubtful(undefined);
 
-/** A timer takes at least `leastMs`, also for NaN. */
-function milliseconds(leastMs: number): Reading {
+/** A timer takes at least `minMs`, also for NaN. */
+function milliseconds(minMs: number): Reading {
   return (value) => {
     if (!isNumeric(value)) return nullOnly(value);
-    const meant = Math.min(Math.max(Number(value) || 0, leastMs), LONGEST_MS);
-    return typeof value === 'number' && value >= leastMs ? { value: meant } : doubtful(meant);
+    const meant = Math.min(Math.max(Number(value) || 0, minMs), LONGEST_MS);
+    return typeof value === 'number' && value >= minMs ? { value: meant } : doubtful(meant);
   };
 }
 

@@ -8,7 +8,7 @@ import { BYTES_TYPE, JSON_TYPE, binaryOf, bytesOf, listOf, namedItem, parsed } f
 import { jsonBytes } from './json-value.js';
 import type { BatchOperation, CallOptions, Key, RangeOptions, ReadOptions } from './options.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
-import { SharedInstant } from './shared-instant.js';
+import { SharedReadTimestamp } from './shared-instant.js';
 import type { AttemptKeys } from './transaction-turn.js';
 import type { Transaction, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 
@@ -16,8 +16,8 @@ import type { Transaction, TransactionPutOptions, TransactionRangeOptions } from
 export interface TransactionCalls {
   /** `everywhere`: as in MultiGet of proto/client.proto. */
   read(keys: readonly Uint8Array[], options: ReadOptions & { everywhere?: boolean }): Promise<ReadEntries>;
-  /** `onInstant` gets the revision that the range shows, also when it is empty. */
-  range(options: RangeOptions, onInstant: (revision: number) => void): AsyncGenerator<RawRangeItem, void, undefined>;
+  /** `onTimestamp` gets the revision that the range shows, also when it is empty. */
+  range(options: RangeOptions, onTimestamp: (revision: number) => void): AsyncGenerator<RawRangeItem, void, undefined>;
   /** False when one of the reads does not hold any more. Then nothing was written. */
   commit(changes: TransactionChanges, options: CallOptions): Promise<boolean>;
 }
@@ -45,18 +45,18 @@ interface Write {
 }
 
 const NO_OPTIONS = {};
-/** Until a node's clock has passed an instant that another node has chosen. */
+/** Until a node's clock has passed a read timestamp that another node has chosen. */
 const CLOCK_PAUSE_MS = 5;
 
 /** One run of a transaction's function. Keeps what it has read and what it wants to write. */
 export class TransactionAttempt implements Transaction, AttemptKeys {
-  /** A read has followed the first one, so it needed an instant of all partitions. */
+  /** A read has followed the first one, so it needed a read timestamp of all partitions. */
   hasReadInSteps = false;
   readonly #calls: TransactionCalls;
   readonly #options: CallOptions;
   readonly #clock: Clock;
   readonly #readsInSteps: boolean;
-  readonly #instant = new SharedInstant();
+  readonly #timestamp = new SharedReadTimestamp();
   // By the bytes of the key, so that a key is the same as text and as bytes.
   readonly #reads = new Map<string, Read>();
   readonly #writes = new Map<string, Write>();
@@ -68,7 +68,7 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
 
   /**
    * `readsInSteps`: an earlier attempt has read several times. Then the first read chooses an
-   * instant of all partitions, so that a transaction that only reads never has to run a third time.
+   * read timestamp of all partitions, so that a transaction that only reads never has to run a third time.
    */
   constructor(calls: TransactionCalls, options: CallOptions, clock: Clock, readsInSteps: boolean) {
     this.#readsInSteps = readsInSteps;
@@ -197,7 +197,7 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
   async #read(keys: readonly Uint8Array[]): Promise<void> {
     this.#readsUnderWay++;
     try {
-      const at = await this.#instant.take();
+      const at = await this.#timestamp.take();
       if (at === 0) await this.#readFirst(keys);
       else if (keys.length > 0) this.#keep(keys, (await this.#readAt(keys, at)).entries);
     } catch (error) {
@@ -208,7 +208,7 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
   }
 
   /**
-   * Chooses the instant. If it was chosen before for some partitions only, a write that was
+   * Chooses the read timestamp. If it was chosen before for some partitions only, a write that was
    * answered earlier may lie above it elsewhere. So the keys that were read are read again.
    */
   async #readFirst(keys: readonly Uint8Array[]): Promise<void> {
@@ -230,7 +230,7 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
       this.#keep(keys, entries.slice(before.length));
       if (everywhere) chosen = revision;
     } finally {
-      this.#instant.fix(chosen);
+      this.#timestamp.fix(chosen);
     }
   }
 
@@ -243,7 +243,7 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
       try {
         return await this.#calls.read(keys, { ...this.#options, at });
       } catch (error) {
-        // The node that reads now may have a clock a little behind the one that chose the instant.
+        // The node that reads now may have a clock a little behind the one that chose the read timestamp.
         const isFuture = error instanceof InvalidRequestError && error.extra['currentRevision'] !== undefined;
         if (at === 0 || !isFuture) throw error;
         await new Promise<void>((resolve) => this.#clock.setTimer(CLOCK_PAUSE_MS, resolve));
@@ -252,19 +252,19 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
   }
 
   async *#scan<T>(options: TransactionRangeOptions): AsyncGenerator<RangeItem<T>, void, undefined> {
-    // Reads the keys again that were read before, for an instant of all partitions.
+    // Reads the keys again that were read before, for a read timestamp of all partitions.
     if (this.#reads.size > 0) await this.#read([]);
-    const at = await this.#instant.take();
+    const at = await this.#timestamp.take();
     try {
       const range = { ...options, ...this.#options, at };
-      for await (const item of this.#calls.range(range, (revision) => this.#instant.fix(revision))) {
+      for await (const item of this.#calls.range(range, (revision) => this.#timestamp.fix(revision))) {
         this.#checkOpen();
         yield namedItem<T>(item);
       }
     } catch (error) {
       throw this.#noted(error);
     } finally {
-      this.#instant.fix(0);
+      this.#timestamp.fix(0);
     }
   }
 

@@ -62,10 +62,10 @@ export class TransactionTurn {
 
   /**
    * Null if the turn begins at once. Otherwise it resolves when the turn begins, or after
-   * `patienceMs` in which no earlier turn has committed. `attemptMs`: what an attempt took. Call
+   * `maxWaitMs` in which no earlier turn has committed. `attemptMs`: what an attempt took. Call
    * `limit` or `limitCommit` then.
    */
-  take({ readKeys }: AttemptKeys, attemptMs: number, patienceMs: number): Promise<void> | null {
+  take({ readKeys }: AttemptKeys, attemptMs: number, maxWaitMs: number): Promise<void> | null {
     this.end();
     this.wasTaken = true;
     this.#turnMs = Math.min(LONGEST_TURN_MS, Math.max(SHORTEST_TURN_MS, ATTEMPTS_OF_TURN * attemptMs));
@@ -74,7 +74,7 @@ export class TransactionTurn {
       this.#begin();
       return null;
     }
-    this.#waitFor(patienceMs, this.#turn);
+    this.#waitFor(maxWaitMs, this.#turn);
     return new Promise((resolve) => (this.#wake = resolve));
   }
 
@@ -131,13 +131,13 @@ export class TransactionTurn {
   }
 
   /** While the line moves, all who left it would only slow it down. */
-  #waitFor(patienceMs: number, turn: Turn): void {
+  #waitFor(maxWaitMs: number, turn: Turn): void {
     const { overwritten } = this.#lines;
     const progress = (): string => Array.from(turn.keys.keys(), (name) => overwritten.get(name)).join();
     const before = progress();
-    this.#after(patienceMs, () => {
+    this.#after(maxWaitMs, () => {
       if (progress() === before) this.end();
-      else this.#waitFor(Math.max(LONGEST_TURN_MS, patienceMs / 2), turn);
+      else this.#waitFor(Math.max(LONGEST_TURN_MS, maxWaitMs / 2), turn);
     });
   }
 

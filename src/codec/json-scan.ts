@@ -76,7 +76,7 @@ export class JsonScanner {
     this.#bytes = EMPTY;
   }
 
-  /** Enters the object at the current place. */
+  /** Enters the object at the current position. */
   enterObject(): void {
     this.#enter(OPEN_BRACE, 'an object');
   }
@@ -86,7 +86,7 @@ export class JsonScanner {
   }
 
   /**
-   * True: the current place is the value of a member, whose name is in `nameStart`, `nameEnd`.
+   * True: the current position is the value of a member, whose name is in `nameStart`, `nameEnd`.
    * False: the object has ended.
    */
   nextMember(): boolean {
@@ -106,7 +106,7 @@ export class JsonScanner {
     return true;
   }
 
-  /** True: the current place is an element. False: the array has ended. */
+  /** True: the current position is an element. False: the array has ended. */
   nextElement(): boolean {
     const at = this.#skipWhiteSpace(this.#at);
     const byte = this.#byte(at);

@@ -16,7 +16,7 @@ import { followSchemas } from './schemas/current-schemas.js';
 import { hasSchemaDrafts } from './schemas/schema-editor.js';
 import { SchemasView } from './schemas/schemas-view.js';
 import { ShortcutsDialog } from './shortcuts-dialog.js';
-import { addressOf, go, place, type View } from './state/address.js';
+import { addressOf, go, route, type View } from './state/address.js';
 import { loadSession, logOut, session } from './state/session.js';
 import { nextTheme, settings } from './state/settings.js';
 
@@ -37,7 +37,7 @@ addEventListener('beforeunload', (event) => {
 export function App(): JSX.Element {
   const isOut = isLoginNeeded.value;
   const [isHelp, setHelp] = useState(false);
-  const { view, key, prefix, name } = place.value;
+  const { view, key, prefix, name } = route.value;
   const { title, Page } = VIEWS[view];
   const subject = isOut ? 'Log in' : (key ?? (prefix || name || title));
   const needsSchemas = !isOut && (view === 'data' || view === 'schemas');
@@ -73,7 +73,7 @@ export function App(): JSX.Element {
 }
 
 function Header({ onHelp }: { readonly onHelp: () => void }): JSX.Element {
-  const { view } = place.value;
+  const { view } = route.value;
   const theme = settings.theme.value;
   const isReadOnly = settings.isReadOnly.value;
   const user = session.value?.user ?? null;

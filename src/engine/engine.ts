@@ -490,9 +490,9 @@ export class Engine {
    * As `scan`, but for another thread and without memtables, so flush first. It may have only the
    * first part of the range. The tables stay until `release`.
    */
-  shareScan(wanted: ScanRange, mostTables = 256): { readonly scan: SharedScan; release(): void } {
+  shareScan(wanted: ScanRange, maxTables = 256): { readonly scan: SharedScan; release(): void } {
     const view = this.#versions.pin();
-    const { range, levels } = nearTables(view.levels, wanted, mostTables);
+    const { range, levels } = nearTables(view.levels, wanted, maxTables);
     const tables = levels.map((level) =>
       level.map((table) => shareTable(table, this.#store.path(table.file.fileNumber))),
     );

@@ -35,7 +35,7 @@ export class Run {
 
 /** One element or member that was reached into, changed or added. */
 export class Item {
-  /** Its place among the children of the text, or `ABSENT` for a new one. */
+  /** Its position among the children of the text, or `ABSENT` for a new one. */
   readonly child: number;
   /** The name of a new member. */
   readonly name: NewName | null;
@@ -96,25 +96,25 @@ export class Container {
     return new TextValue(this.text, this.isArray ? entry : entry + 1);
   }
 
-  /** Makes an element or member an item. Returns its place in `pieces`, `ABSENT` or `REPEATED`. */
+  /** Makes an element or member an item. Returns its position in `pieces`, `ABSENT` or `REPEATED`. */
   reach(step: string): number {
     if (!this.isArray) return this.#reachMember(step);
     const index = arrayIndex(step);
     return index === null ? ABSENT : this.#reachElement(index);
   }
 
-  /** The item at a place that `reach` gave. */
-  item(place: number): Item {
-    return this.pieces[place] as Item;
+  /** The item at a position that `reach` gave. */
+  item(position: number): Item {
+    return this.pieces[position] as Item;
   }
 
   #reachElement(index: number): number {
     let before = 0;
-    for (let place = 0; place < this.pieces.length; place++) {
-      const piece = this.pieces[place]!;
+    for (let position = 0; position < this.pieces.length; position++) {
+      const piece = this.pieces[position]!;
       const length = piece instanceof Item ? 1 : piece.end - piece.first;
       if (index < before + length) {
-        return piece instanceof Item ? place : this.#cutOut(place, piece, piece.first + index - before);
+        return piece instanceof Item ? position : this.#cutOut(position, piece, piece.first + index - before);
       }
       before += length;
     }
@@ -124,22 +124,22 @@ export class Container {
   #reachMember(name: string): number {
     const child = this.finder.find(name);
     if (child < ABSENT) return child;
-    for (let place = 0; place < this.pieces.length; place++) {
-      const piece = this.pieces[place]!;
+    for (let position = 0; position < this.pieces.length; position++) {
+      const piece = this.pieces[position]!;
       if (piece instanceof Item) {
-        if (piece.child === ABSENT ? piece.name?.name === name : piece.child === child) return place;
+        if (piece.child === ABSENT ? piece.name?.name === name : piece.child === child) return position;
       } else if (piece.first <= child && child < piece.end) {
-        return this.#cutOut(place, piece, child);
+        return this.#cutOut(position, piece, child);
       }
     }
     return ABSENT;
   }
 
-  #cutOut(place: number, { first, end }: Run, child: number): number {
+  #cutOut(position: number, { first, end }: Run, child: number): number {
     const parts: (Run | Item)[] = [new Item(child, null, this.original(child))];
     if (first < child) parts.unshift(new Run(first, child));
     if (child + 1 < end) parts.push(new Run(child + 1, end));
-    this.pieces.splice(place, 1, ...parts);
-    return first < child ? place + 1 : place;
+    this.pieces.splice(position, 1, ...parts);
+    return first < child ? position + 1 : position;
   }
 }

@@ -50,11 +50,11 @@ function equalObjects(a: JsonText, i: number, b: JsonText, j: number): boolean {
   const finder = new MemberFinder(a, names);
   const found = new Uint8Array(names.length);
   for (const other of others.subarray(head)) {
-    const place = finder.findNameOf(b, other);
-    // `place` is negative when the name is absent or repeated.
-    if (place < head || found[place] === 1) return false;
-    found[place] = 1;
-    if (!equal(a, names[place]! + 1, b, other + 1)) return false;
+    const position = finder.findNameOf(b, other);
+    // `position` is negative when the name is absent or repeated.
+    if (position < head || found[position] === 1) return false;
+    found[position] = 1;
+    if (!equal(a, names[position]! + 1, b, other + 1)) return false;
   }
   return true;
 }

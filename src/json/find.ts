@@ -10,10 +10,10 @@ export function findValue(text: JsonText, { steps }: Pointer, from = 0): number 
   let value = from;
   for (const step of steps) {
     const children = text.children(value);
-    const place = text.isArray(value) ? arrayIndex(step) : new MemberFinder(text, children).find(step);
-    // A negative place: the name is absent or repeated.
-    if (place === null || place < 0 || place >= children.length) return null;
-    value = text.isArray(value) ? children[place]! : children[place]! + 1;
+    const position = text.isArray(value) ? arrayIndex(step) : new MemberFinder(text, children).find(step);
+    // A negative position: the name is absent or repeated.
+    if (position === null || position < 0 || position >= children.length) return null;
+    value = text.isArray(value) ? children[position]! : children[position]! + 1;
   }
   return value;
 }

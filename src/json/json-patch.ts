@@ -77,7 +77,7 @@ class PatchedDocument {
         return;
       case 'move': {
         const item = this.#item(operation.from);
-        // A move to the same place changes nothing, not even the order of the members.
+        // A move to the same position changes nothing, not even the order of the members.
         if (operation.from.text === path.text) return;
         const value = this.#asText(item, operation.from);
         this.#remove(operation.from);
@@ -103,14 +103,14 @@ class PatchedDocument {
       const length = parent.length;
       const index = step === '-' ? length : arrayIndex(step);
       if (index === null || index > length) this.#fail(path, `"-" or an index from 0 to ${length}`);
-      const place = index === length ? parent.pieces.length : parent.reach(step);
-      parent.pieces.splice(place, 0, new Item(ABSENT, null, value));
+      const position = index === length ? parent.pieces.length : parent.reach(step);
+      parent.pieces.splice(position, 0, new Item(ABSENT, null, value));
       return;
     }
-    const place = parent.reach(step);
-    if (place === REPEATED) this.#failRepeated(path, step);
-    if (place === ABSENT) parent.pieces.push(new Item(ABSENT, newName(step), value));
-    else parent.item(place).draft = value;
+    const position = parent.reach(step);
+    if (position === REPEATED) this.#failRepeated(path, step);
+    if (position === ABSENT) parent.pieces.push(new Item(ABSENT, newName(step), value));
+    else parent.item(position).draft = value;
   }
 
   #remove(path: Pointer): void {
@@ -156,7 +156,7 @@ class PatchedDocument {
       if (draft instanceof TextValue) {
         const { text, value } = draft;
         if (!text.isArray(value) && !text.isObject(value)) {
-          this.#fail(path, `an array or object at ${placeOf(path, i)}, found ${kindOf(text, value)}`);
+          this.#fail(path, `an array or object at ${positionOf(path, i)}, found ${kindOf(text, value)}`);
         }
         draft = new Container(draft);
         item.draft = draft;
@@ -168,10 +168,10 @@ class PatchedDocument {
 
   #reach(container: Container, path: Pointer, depth: number): number {
     const step = path.steps[depth]!;
-    const place = container.reach(step);
-    if (place === REPEATED) this.#failRepeated(path, step);
-    if (place === ABSENT) this.#fail(path, `a value at ${placeOf(path, depth + 1)}, found none`);
-    return place;
+    const position = container.reach(step);
+    if (position === REPEATED) this.#failRepeated(path, step);
+    if (position === ABSENT) this.#fail(path, `a value at ${positionOf(path, depth + 1)}, found none`);
+    return position;
   }
 
   #failRepeated(path: Pointer, name: string): never {
@@ -192,8 +192,8 @@ class PatchedDocument {
   }
 }
 
-/** Names the place at the first `depth` steps, for errors. */
-function placeOf({ text, steps }: Pointer, depth: number): string {
+/** Names the position at the first `depth` steps, for errors. */
+function positionOf({ text, steps }: Pointer, depth: number): string {
   if (depth === 0) return 'the top';
   if (depth === steps.length) return JSON.stringify(shortened(text));
   return JSON.stringify(shortened(text.split('/', depth + 1).join('/')));

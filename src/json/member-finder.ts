@@ -26,7 +26,7 @@ export class MemberFinder {
   readonly #links: Uint32Array = NO_TABLE;
   /** Without a table: the number of names that were taken. */
   #count = 0;
-  /** The first places of repeated names; null for none. */
+  /** The first positions of repeated names; null for none. */
   #repeated: Set<number> | null = null;
   readonly #map: Map<string, number> | null;
   /** The number of names that the last search has compared without a match. */
@@ -43,39 +43,39 @@ export class MemberFinder {
     this.#map = this.#take() ? null : this.#mapOfNames();
   }
 
-  /** A member's place among the object's children, `ABSENT` or `REPEATED`. */
+  /** A member's position among the object's children, `ABSENT` or `REPEATED`. */
   find(name: string): number {
     if (this.#map !== null) return this.#result(this.#map.get(nameKey(name)) ?? ABSENT);
     // The text is valid UTF-8, which can't hold half of a surrogate pair.
     if (!name.isWellFormed()) return ABSENT;
     const bytes = Buffer.from(name);
-    return this.#result(this.#look(bytes, 0, bytes.length));
+    return this.#result(this.#search(bytes, 0, bytes.length));
   }
 
   /** Works like `find`, for a name in some text. */
   findNameOf(text: JsonText, name: number): number {
     if (this.#map !== null || text.hasEscapes(name)) return this.find(text.string(name));
-    return this.#result(this.#look(text.bytes, text.start(name) + 1, text.end(name) - 1));
+    return this.#result(this.#search(text.bytes, text.start(name) + 1, text.end(name) - 1));
   }
 
-  /** The place of some repeated name, or `ABSENT`. */
+  /** The position of some repeated name, or `ABSENT`. */
   get anyRepeated(): number {
-    for (const place of this.#repeated ?? []) return place;
+    for (const position of this.#repeated ?? []) return position;
     return ABSENT;
   }
 
-  #result(place: number): number {
-    return this.#repeated?.has(place) === true ? REPEATED : place;
+  #result(position: number): number {
+    return this.#repeated?.has(position) === true ? REPEATED : position;
   }
 
   /** Takes all names. False when only a map can find them. */
   #take(): boolean {
     const text = this.#text;
-    for (let place = 0; place < this.#names.length; place++) {
-      const name = this.#names[place]!;
+    for (let position = 0; position < this.#names.length; position++) {
+      const name = this.#names[position]!;
       if (text.hasEscapes(name)) return false;
       const [start, end] = [text.start(name) + 1, text.end(name) - 1];
-      const same = this.#look(text.bytes, start, end);
+      const same = this.#search(text.bytes, start, end);
       this.#count++;
       if (same !== ABSENT) {
         (this.#repeated ??= new Set()).add(same);
@@ -84,15 +84,15 @@ export class MemberFinder {
       if (this.#heads.length === 0) continue;
       if (this.#steps >= MAX_CHAIN) return false;
       const slot = this.#slotOf(text.bytes, start, end);
-      this.#links[place] = this.#heads[slot]!;
-      this.#heads[slot] = place + 1;
+      this.#links[position] = this.#heads[slot]!;
+      this.#heads[slot] = position + 1;
     }
     return true;
   }
 
-  #look(bytes: Uint8Array, start: number, end: number): number {
+  #search(bytes: Uint8Array, start: number, end: number): number {
     if (this.#heads.length === 0) {
-      for (let place = 0; place < this.#count; place++) if (this.#isNamed(place, bytes, start, end)) return place;
+      for (let position = 0; position < this.#count; position++) if (this.#isNamed(position, bytes, start, end)) return position;
       return ABSENT;
     }
     this.#steps = 0;
@@ -103,9 +103,9 @@ export class MemberFinder {
     return ABSENT;
   }
 
-  #isNamed(place: number, bytes: Uint8Array, start: number, end: number): boolean {
+  #isNamed(position: number, bytes: Uint8Array, start: number, end: number): boolean {
     const text = this.#text;
-    const name = this.#names[place]!;
+    const name = this.#names[position]!;
     const from = text.start(name) + 1;
     const length = text.end(name) - 1 - from;
     return length === end - start && equalRanges(text.bytes, from, bytes, start, length);
@@ -121,10 +121,10 @@ export class MemberFinder {
   #mapOfNames(): Map<string, number> {
     const repeated = new Set<number>();
     const map = new Map<string, number>();
-    for (let place = 0; place < this.#names.length; place++) {
-      const name = nameKey(this.#text.string(this.#names[place]!));
+    for (let position = 0; position < this.#names.length; position++) {
+      const name = nameKey(this.#text.string(this.#names[position]!));
       const same = map.get(name);
-      if (same === undefined) map.set(name, place);
+      if (same === undefined) map.set(name, position);
       else repeated.add(same);
     }
     this.#repeated = repeated;

@@ -74,15 +74,15 @@ class Merge {
     const members = new MemberWriter(target, old, result);
     const end = target.next(old);
     for (let name = old + 1; name < end; name = target.next(name + 1)) {
-      const place = finder.findNameOf(target, name);
-      if (place === ABSENT) {
+      const position = finder.findNameOf(target, name);
+      if (position === ABSENT) {
         members.keep(name);
         continue;
       }
-      const named = names[place]!;
+      const named = names[position]!;
       this.#path.push(named);
-      if (isDone[place] === 1) throw this.#repeated();
-      isDone[place] = 1;
+      if (isDone[position] === 1) throw this.#repeated();
+      isDone[position] = 1;
       if (patch.isNull(named + 1)) members.drop();
       else {
         members.startChanged(name);
@@ -90,9 +90,9 @@ class Merge {
       }
       this.#path.pop();
     }
-    for (let place = 0; place < names.length; place++) {
-      const name = names[place]!;
-      if (isDone[place] === 1 || patch.isNull(name + 1)) continue;
+    for (let position = 0; position < names.length; position++) {
+      const name = names[position]!;
+      if (isDone[position] === 1 || patch.isNull(name + 1)) continue;
       members.startNew(patch, name);
       writeWithoutNulls(patch, name + 1, result);
     }

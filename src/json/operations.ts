@@ -38,10 +38,10 @@ function parseOperation(text: JsonText, entry: number): Operation {
   const finder = new MemberFinder(text, names);
   // Unknown members are ignored (RFC 6902 section 4).
   const member = (name: string): number => {
-    const place = finder.find(name);
-    if (place === ABSENT) throw refusal('', `a member "${name}", found none`);
-    if (place === REPEATED) throw refusal('', `one member "${name}", found several`);
-    return names[place]! + 1;
+    const position = finder.find(name);
+    if (position === ABSENT) throw refusal('', `a member "${name}", found none`);
+    if (position === REPEATED) throw refusal('', `one member "${name}", found several`);
+    return names[position]! + 1;
   };
   const string = (name: string): string => {
     const value = member(name);

@@ -1,5 +1,5 @@
 /**
- * Connections and files share the descriptors of the process. Without a limit, strangers could use
+ * Connections and files share the descriptors of the process. Without a limit, anonymous clients could use
  * up all of them with idle connections, and the store could open no table and no segment of the
  * log.
  *

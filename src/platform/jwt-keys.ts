@@ -62,7 +62,7 @@ export class JwtKeys {
 
   /** Reads the keys again unless that was just done. Returns whether a read is under way. */
   refresh(): boolean {
-    if (!this.#isReading && this.#clock.monotonicMs() - this.#refreshedMs >= COOLDOWN_MS) void this.#look(true);
+    if (!this.#isReading && this.#clock.monotonicMs() - this.#refreshedMs >= COOLDOWN_MS) void this.#reload(true);
     return this.#isReading;
   }
 
@@ -72,11 +72,11 @@ export class JwtKeys {
   }
 
   #next(): void {
-    if (!this.#isClosed) this.#timer = this.#clock.setTimer(POLL_INTERVAL_MS, () => void this.#look(false));
+    if (!this.#isClosed) this.#timer = this.#clock.setTimer(POLL_INTERVAL_MS, () => void this.#reload(false));
   }
 
   /** One at a time, so that a late answer can't bring a withdrawn key back. */
-  async #look(isRefresh: boolean): Promise<void> {
+  async #reload(isRefresh: boolean): Promise<void> {
     this.#timer?.cancel();
     this.#isReading = true;
     try {

@@ -6,8 +6,8 @@ import { say, timeOf, type Terminal } from '../terminal/output.js';
 const FORMS = 'a revision, a time such as 2026-11-22T19:45:17Z, or how long ago, such as 10m';
 
 /** An option that takes a moment in the past. */
-export function instantOption(flag: string, description: string): Option {
-  return new Option(`${flag} <when>`, `${description}: ${FORMS}`).argParser(pastInstant);
+export function revisionOption(flag: string, description: string): Option {
+  return new Option(`${flag} <when>`, `${description}: ${FORMS}`).argParser(pastRevision);
 }
 
 /** A moment in the past, and whether it was named by its revision and not by a time. */
@@ -16,13 +16,13 @@ export interface Moment {
   readonly isExact: boolean;
 }
 
-/** An option like `instantOption` whose value is a Moment. */
+/** An option like `revisionOption` whose value is a Moment. */
 export function momentOption(flag: string, description: string): Option {
-  return instantOption(flag, description).argParser(pastMoment);
+  return revisionOption(flag, description).argParser(pastMoment);
 }
 
 export function pastMoment(text: string): Moment {
-  return { revision: pastInstant(text), isExact: /^\d+$/.test(text) };
+  return { revision: pastRevision(text), isExact: /^\d+$/.test(text) };
 }
 
 /**
@@ -47,7 +47,7 @@ export async function readAt(
 }
 
 /** A parser for commander. Returns a revision. */
-export function pastInstant(text: string): number {
+export function pastRevision(text: string): number {
   const revision = /^\d+$/.test(text) ? Number(text) : instantOfTime(momentMs(text));
   // A read takes 0 as "now".
   if (Number.isSafeInteger(revision) && revision > 0) return revision;

@@ -1,12 +1,12 @@
 import { InvalidArgumentError } from 'commander';
 import { parseDuration, type DurationUnit } from '../../base/times.js';
 
-/** A parser for commander: a whole number from `least` to `most`. */
-export function wholeNumber(least: number, most = Number.MAX_SAFE_INTEGER): (text: string) => number {
+/** A parser for commander: a whole number from `min` to `max`. */
+export function wholeNumber(min: number, max = Number.MAX_SAFE_INTEGER): (text: string) => number {
   return (text) => {
     const value = Number(text);
-    if (!/^\d+$/.test(text) || value < least || value > most) {
-      const range = most === Number.MAX_SAFE_INTEGER ? `from ${least}` : `from ${least} to ${most}`;
+    if (!/^\d+$/.test(text) || value < min || value > max) {
+      const range = max === Number.MAX_SAFE_INTEGER ? `from ${min}` : `from ${min} to ${max}`;
       throw new InvalidArgumentError(`expected a whole number ${range}, found "${text}"`);
     }
     return value;
@@ -21,8 +21,8 @@ export function portList(text: string): number[] {
 }
 
 /** A parser like `wholeNumber` that takes any notation of a number, such as 2.0. */
-export function wholeValue(least: number, most: number): (text: string) => number {
-  return (text) => wholeNumber(least, most)(Number.isInteger(Number(text)) ? String(Number(text)) : text);
+export function wholeValue(min: number, max: number): (text: string) => number {
+  return (text) => wholeNumber(min, max)(Number.isInteger(Number(text)) ? String(Number(text)) : text);
 }
 
 /** A parser for commander: a number above 0. */

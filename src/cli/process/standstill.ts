@@ -15,7 +15,7 @@ export class Standstill {
 
   constructor(terminal: Terminal) {
     this.#terminal = terminal;
-    this.#timer = setInterval(() => this.#look(), POLL_INTERVAL_MS);
+    this.#timer = setInterval(() => this.#check(), POLL_INTERVAL_MS);
   }
 
   advanced(): void {
@@ -28,7 +28,7 @@ export class Standstill {
     clearInterval(this.#timer);
   }
 
-  #look(): void {
+  #check(): void {
     if (this.isPrinting || this.#isTold || performance.now() - this.#advancedMs < TIMEOUT_MS) return;
     this.#isTold = true;
     warn(this.#terminal, 'the watch stands still: no node answers, or a partition has no leader');

@@ -3,7 +3,7 @@ import type { Timer } from '../../ports/clock.js';
 import type { ClientPorts } from '../client-ports.js';
 import { DeadlineError, LockHeldError, UnavailableError, lockHeld } from '../errors.js';
 import type { TxnAnswer, TxnResult } from '../results.js';
-import { renewalSeconds, type Grant, type LockCalls, type LockWish, type StoredHolder } from './lock-calls.js';
+import { renewalSeconds, type Grant, type LockCalls, type LockRequest, type StoredHolder } from './lock-calls.js';
 import type { LockKeys } from './lock-keys.js';
 
 /** Who has the lock, as far as this contender knows. */
@@ -29,7 +29,7 @@ const LAST_REQUEST_MS = 2000;
  */
 export class Contender {
   readonly #keys: LockKeys;
-  readonly #wish: LockWish;
+  readonly #request: LockRequest;
   readonly #calls: LockCalls;
   readonly #ports: ClientPorts;
   /** All contenders of this client, also for other locks. */
@@ -39,20 +39,20 @@ export class Contender {
   readonly #left: Promise<void>;
   #leave!: () => void;
   #hasLeft = false;
-  /** The key of its place in the queue. */
-  #place: string | null = null;
+  /** The key of its entry in the queue. */
+  #queueKey: string | null = null;
   #seen: Seen | null = null;
   /** Nobody is ahead in the queue. */
   #isNext = false;
   /** A request may have taken the lock. */
   #mayHaveIt = false;
-  #placeTimer: Timer | null = null;
+  #queueTimer: Timer | null = null;
   #limitTimer: Timer | null = null;
   #lastStep: Promise<unknown> = Promise.resolve();
 
-  constructor(keys: LockKeys, wish: LockWish, calls: LockCalls, ports: ClientPorts, neighbours: Set<Contender>) {
+  constructor(keys: LockKeys, request: LockRequest, calls: LockCalls, ports: ClientPorts, neighbours: Set<Contender>) {
     this.#keys = keys;
-    this.#wish = wish;
+    this.#request = request;
     this.#calls = calls;
     this.#ports = ports;
     this.#neighbours = neighbours;
@@ -66,7 +66,7 @@ export class Contender {
    * Resolves when the lock is this contender's. When it rejects, the contender leaves the queue.
    */
   async acquire(): Promise<Grant> {
-    const { signal } = this.#wish;
+    const { signal } = this.#request;
     signal?.throwIfAborted();
     const onAbort = (): void => this.#over.abort(signal!.reason);
     signal?.addEventListener('abort', onAbort);
@@ -96,7 +96,7 @@ export class Contender {
       } catch (error) {
         const isOutage = error instanceof UnavailableError || error instanceof DeadlineError;
         // Who waits already goes on, as long as it takes.
-        if (this.#place === null || !isOutage || this.#calls.isClosed() || this.#over.signal.aborted) throw error;
+        if (this.#queueKey === null || !isOutage || this.#calls.isClosed() || this.#over.signal.aborted) throw error;
         await sleep(this.#ports.clock, PAUSE_MS);
       }
     }
@@ -107,12 +107,12 @@ export class Contender {
     await this.#passNeighbours();
     this.#over.signal.throwIfAborted();
     const { queueStart, queueEnd } = this.#keys;
-    const { key: ahead, revision } = await this.#calls.lastKey(queueStart, this.#place ?? queueEnd);
+    const { key: ahead, revision } = await this.#calls.lastKey(queueStart, this.#queueKey ?? queueEnd);
     this.#isNext = ahead === null;
     const grant = ahead === null ? await this.#inTurn(() => this.#take()) : null;
     if (grant !== null) return grant;
-    if (this.#place === null) await this.#queueUp(revision);
-    else await this.#news(ahead, revision);
+    if (this.#queueKey === null) await this.#queueUp(revision);
+    else await this.#waitForChange(ahead, revision);
     return null;
   }
 
@@ -122,9 +122,9 @@ export class Contender {
    */
   async #passNeighbours(): Promise<void> {
     for (;;) {
-      const place = this.#place ?? '';
+      const queueKey = this.#queueKey ?? '';
       const ahead = Array.from(this.#neighbours).find(
-        (other) => other.#keys.lock === this.#keys.lock && other.#place !== null && other.#place < place,
+        (other) => other.#keys.lock === this.#keys.lock && other.#queueKey !== null && other.#queueKey < queueKey,
       );
       if (ahead === undefined) return;
       await ahead.#left;
@@ -135,7 +135,7 @@ export class Contender {
   async #take(): Promise<Grant | null> {
     this.#over.signal.throwIfAborted();
     const { lock, renewal } = this.#keys;
-    const { ttlMs, holder, value } = this.#wish;
+    const { ttlMs, holder, value } = this.#request;
     const seen = this.#seen;
     const sentMs = this.#ports.clock.monotonicMs();
     const isGone = seen !== null && sentMs - seen.atMs >= seen.ttlSeconds * 1000;
@@ -155,7 +155,7 @@ export class Contender {
       {},
     );
     if (answer.succeeded) return this.#granted(answer.revision, sentMs);
-    this.#look(answer);
+    this.#observe(answer);
     // An earlier request has taken the lock, and its answer was lost.
     if (this.#seen?.id === this.#id) return this.#granted(this.#seen.lockRevision, -Infinity);
     this.#mayHaveIt = false;
@@ -167,7 +167,7 @@ export class Contender {
     const { clock } = this.#ports;
     const compare = [{ key: this.#keys.lock, revision: token }];
     for (let lastMs = sentMs; ;) {
-      if (clock.monotonicMs() - lastMs <= this.#wish.ttlMs / 2) {
+      if (clock.monotonicMs() - lastMs <= this.#request.ttlMs / 2) {
         this.#end();
         return { token, sentMs: lastMs };
       }
@@ -178,11 +178,11 @@ export class Contender {
   }
 
   #renewed(): ({ put: string; value: string; ttlSeconds: number } | { delete: string })[] {
-    const put = { put: this.#keys.renewal, value: this.#id, ttlSeconds: renewalSeconds(this.#wish.ttlMs) };
-    return this.#place === null ? [put] : [put, { delete: this.#place }];
+    const put = { put: this.#keys.renewal, value: this.#id, ttlSeconds: renewalSeconds(this.#request.ttlMs) };
+    return this.#queueKey === null ? [put] : [put, { delete: this.#queueKey }];
   }
 
-  #look({ results }: TxnAnswer<TxnResult>): void {
+  #observe({ results }: TxnAnswer<TxnResult>): void {
     const [lock, renewal] = results;
     const before = this.#seen;
     if (!lock) {
@@ -192,41 +192,41 @@ export class Contender {
     const [lockRevision, renewalRevision] = [lock.revision, renewal?.revision ?? 0];
     const isSame = before?.lockRevision === lockRevision && before.renewalRevision === renewalRevision;
     const atMs = isSame ? before.atMs : this.#ports.clock.monotonicMs();
-    this.#seen = { ...holderOf(lock.value, this.#wish.ttlMs), lockRevision, renewalRevision, atMs };
+    this.#seen = { ...holderOf(lock.value, this.#request.ttlMs), lockRevision, renewalRevision, atMs };
   }
 
   /** `revision`: all who were in the queue then are ahead. */
   async #queueUp(revision: number): Promise<void> {
-    const { onWait, waitMs } = this.#wish;
+    const { onWait, waitMs } = this.#request;
     if (!this.#isNext) {
       const { lock, renewal } = this.#keys;
-      this.#look(await this.#calls.txn({ success: [{ get: lock }, { get: renewal }] }, {}));
+      this.#observe(await this.#calls.txn({ success: [{ get: lock }, { get: renewal }] }, {}));
     }
     // Otherwise the timer would keep the process alive after the end.
     this.#over.signal.throwIfAborted();
     if (waitMs === 0 && !this.#isAbandoned) throw this.#held();
     onWait?.(this.#seen?.holder ?? null);
     if (waitMs !== Infinity) this.#limitTimer = this.#ports.clock.setTimer(waitMs, () => this.#limitPassed());
-    this.#place = this.#keys.place(revision, this.#id);
-    await this.#keepPlace();
+    this.#queueKey = this.#keys.queueKey(revision, this.#id);
+    await this.#renewQueueKey();
   }
 
   /**
    * Also puts the key again if it has expired, after an outage or because a clock was wrong. So the
    * contender keeps its place.
    */
-  async #keepPlace(): Promise<void> {
-    const { ttlMs, holder } = this.#wish;
+  async #renewQueueKey(): Promise<void> {
+    const { ttlMs, holder } = this.#request;
     try {
       await this.#inTurn(async () => {
         if (this.#hasLeft) return;
-        await this.#calls.txn({ success: [{ put: this.#place!, value: holder, ttlSeconds: ttlMs / 1000 }] }, {});
+        await this.#calls.txn({ success: [{ put: this.#queueKey!, value: holder, ttlSeconds: ttlMs / 1000 }] }, {});
       });
     } finally {
       if (!this.#hasLeft) {
-        this.#placeTimer = this.#ports.clock.setTimer(ttlMs / RENEWALS_PER_TTL, () => {
+        this.#queueTimer = this.#ports.clock.setTimer(ttlMs / RENEWALS_PER_TTL, () => {
           // The next renewal follows in any case.
-          this.#keepPlace().catch(() => undefined);
+          this.#renewQueueKey().catch(() => undefined);
         });
       }
     }
@@ -236,13 +236,13 @@ export class Contender {
    * Waits until the one ahead has left, or, if that is the holder, until it has not renewed the
    * lock for its ttl. Returns after a ttl at the latest: the watch may fail.
    */
-  async #news(ahead: string | null, since: number): Promise<void> {
+  async #waitForChange(ahead: string | null, since: number): Promise<void> {
     const { clock } = this.#ports;
     const seen = this.#seen;
     if (ahead === null && seen === null) return;
     const enough = new AbortController();
     const wait = (delayMs: number): Timer => clock.setTimer(Math.max(0, delayMs), () => enough.abort());
-    const leftMs = ahead === null ? seen!.atMs + seen!.ttlSeconds * 1000 - clock.monotonicMs() : this.#wish.ttlMs;
+    const leftMs = ahead === null ? seen!.atMs + seen!.ttlSeconds * 1000 - clock.monotonicMs() : this.#request.ttlMs;
     let timer = wait(leftMs);
     const signal = AbortSignal.any([enough.signal, this.#over.signal]);
     try {
@@ -287,7 +287,7 @@ export class Contender {
 
   #end(): void {
     this.#hasLeft = true;
-    this.#placeTimer?.cancel();
+    this.#queueTimer?.cancel();
     this.#neighbours.delete(this);
     this.#leave();
   }
@@ -297,15 +297,15 @@ export class Contender {
    * keys have expired.
    */
   async #withdraw(): Promise<void> {
-    const place = this.#place === null ? [] : [{ delete: this.#place }];
-    if (place.length === 0 && !this.#mayHaveIt) return;
+    const queueKey = this.#queueKey === null ? [] : [{ delete: this.#queueKey }];
+    if (queueKey.length === 0 && !this.#mayHaveIt) return;
     const { lock, renewal } = this.#keys;
     const withdrawn = this.#inTurn(() =>
       this.#calls.txn(
         {
           compare: [{ key: lock, path: '/id', value: this.#id }],
-          success: [{ delete: lock }, { delete: renewal }, ...place],
-          failure: place,
+          success: [{ delete: lock }, { delete: renewal }, ...queueKey],
+          failure: queueKey,
         },
         {},
       ),
@@ -320,7 +320,7 @@ export class Contender {
     });
   }
 
-  /** One after the other. Otherwise the renewal of a place could follow its end. */
+  /** One after the other. Otherwise the renewal of a queue entry could follow its end. */
   #inTurn<T>(step: () => Promise<T>): Promise<T> {
     const done = this.#lastStep.then(step);
     this.#lastStep = done.catch(() => undefined);

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../ports/clock.js';
 import { LockLostError } from '../errors.js';
 import type { HeldLock } from '../results.js';
-import { renewalSeconds, type Grant, type LockCalls, type LockWish } from './lock-calls.js';
+import { renewalSeconds, type Grant, type LockCalls, type LockRequest } from './lock-calls.js';
 import type { LockKeys } from './lock-keys.js';
 
 /**
@@ -15,12 +15,12 @@ const ATTEMPTS_PER_TTL = 20;
 const LAST_REQUEST_MS = 1000;
 
 /** A lock that this client holds. Renews it until the release, or until it is lost. */
-export class Hold implements HeldLock {
+export class RenewedLock implements HeldLock {
   readonly key: string;
   readonly token: number;
   readonly signal: AbortSignal;
   readonly #keys: LockKeys;
-  readonly #wish: LockWish;
+  readonly #request: LockRequest;
   readonly #calls: LockCalls;
   readonly #clock: Clock;
   readonly #end = new AbortController();
@@ -32,19 +32,19 @@ export class Hold implements HeldLock {
   #renewal: Timer;
   #limit: Timer;
 
-  constructor(keys: LockKeys, wish: LockWish, { token, sentMs }: Grant, calls: LockCalls, clock: Clock) {
+  constructor(keys: LockKeys, request: LockRequest, { token, sentMs }: Grant, calls: LockCalls, clock: Clock) {
     this.key = keys.lock;
     this.token = token;
     this.signal = this.#end.signal;
     this.#keys = keys;
-    this.#wish = wish;
+    this.#request = request;
     this.#calls = calls;
     this.#clock = clock;
-    this.#safeUntilMs = sentMs + wish.ttlMs * SAFE_SHARE;
-    this.#renewal = this.#renewIn(sentMs + wish.ttlMs / RENEWALS_PER_TTL - clock.monotonicMs());
+    this.#safeUntilMs = sentMs + request.ttlMs * SAFE_SHARE;
+    this.#renewal = this.#renewIn(sentMs + request.ttlMs / RENEWALS_PER_TTL - clock.monotonicMs());
     this.#limit = this.#checkLater();
-    wish.signal?.addEventListener('abort', this.#onAbort);
-    if (wish.signal?.aborted) this.#onAbort();
+    request.signal?.addEventListener('abort', this.#onAbort);
+    if (request.signal?.aborted) this.#onAbort();
   }
 
   /**
@@ -56,7 +56,7 @@ export class Hold implements HeldLock {
     const { lock, renewal } = this.#keys;
     const released = this.#calls.txn(
       { compare: [{ key: lock, revision: this.token }], success: [{ delete: lock }, { delete: renewal }] },
-      { deadlineMs: this.#isLost ? LAST_REQUEST_MS : this.#wish.ttlMs },
+      { deadlineMs: this.#isLost ? LAST_REQUEST_MS : this.#request.ttlMs },
     );
     const settled = released.then(
       () => undefined,
@@ -79,7 +79,7 @@ export class Hold implements HeldLock {
   }
 
   async #renew(): Promise<void> {
-    const { ttlMs } = this.#wish;
+    const { ttlMs } = this.#request;
     const sentMs = this.#clock.monotonicMs();
     // The process was stopped for a while, and this timer fires before the other one.
     if (sentMs >= this.#safeUntilMs) {
@@ -116,9 +116,9 @@ export class Hold implements HeldLock {
     this.#hasEnded = true;
     this.#renewal.cancel();
     this.#limit.cancel();
-    this.#wish.signal?.removeEventListener('abort', this.#onAbort);
+    this.#request.signal?.removeEventListener('abort', this.#onAbort);
   }
 
   /** The caller wants the work to end. The lock is renewed until it has. */
-  readonly #onAbort = (): void => this.#end.abort(this.#wish.signal!.reason);
+  readonly #onAbort = (): void => this.#end.abort(this.#request.signal!.reason);
 }

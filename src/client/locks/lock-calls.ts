@@ -12,7 +12,7 @@ export interface LockCalls {
 }
 
 /** What somebody wants who asks for a lock. */
-export interface LockWish {
+export interface LockRequest {
   readonly ttlMs: number;
   /** Infinity: as long as it takes. */
   readonly waitMs: number;

@@ -36,8 +36,8 @@ export class LockKeys {
     this.queueEnd = `lock-queue:{${text}};`;
   }
 
-  /** Places are in the order of their tickets. `id` tells apart those with the same ticket. */
-  place(ticket: number, id: string): string {
+  /** Queue entries are in the order of their tickets. `id` tells apart those with the same ticket. */
+  queueKey(ticket: number, id: string): string {
     return `${this.queueStart}${String(ticket).padStart(TICKET_DIGITS, '0')}-${id}`;
   }
 }

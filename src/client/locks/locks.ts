@@ -9,8 +9,8 @@ import type { ClientPorts } from '../client-ports.js';
 import type { CallOptions, LockOptions } from '../options.js';
 import type { HeldLock, Leader } from '../results.js';
 import { Contender } from './contender.js';
-import { Hold } from './hold.js';
-import type { LockCalls, LockWish, StoredHolder } from './lock-calls.js';
+import { RenewedLock } from './hold.js';
+import type { LockCalls, LockRequest, StoredHolder } from './lock-calls.js';
 import { LockKeys } from './lock-keys.js';
 
 const TTL_SECONDS = 15;
@@ -55,31 +55,31 @@ export class Locks {
   }
 
   async run<T>(name: string, options: LockOptions, work: (lock: HeldLock) => Promise<T> | T): Promise<T> {
-    const hold = await this.#acquire(new LockKeys(name), options);
+    const held = await this.#acquire(new LockKeys(name), options);
     try {
-      return await work(hold);
+      return await work(held);
     } finally {
-      await this.#release(hold);
+      await this.#release(held);
     }
   }
 
   async *elect(name: string, value: unknown, options: LockOptions): AsyncGenerator<HeldLock, void, undefined> {
     const keys = new LockKeys(name);
     for (;;) {
-      const hold = await this.#acquire(keys, options, value);
+      const held = await this.#acquire(keys, options, value);
       try {
-        yield hold;
+        yield held;
       } finally {
-        await this.#release(hold);
+        await this.#release(held);
       }
     }
   }
 
-  async #acquire(keys: LockKeys, options: LockOptions, value?: unknown): Promise<Hold> {
+  async #acquire(keys: LockKeys, options: LockOptions, value?: unknown): Promise<RenewedLock> {
     const { ttlSeconds = TTL_SECONDS, waitSeconds = Infinity, holder, onWait } = options;
     const closing = this.#closing.signal;
     const signal = options.signal === undefined ? closing : AbortSignal.any([options.signal, closing]);
-    const wish: LockWish = {
+    const request: LockRequest = {
       ttlMs: ttlSeconds * 1000,
       waitMs: waitSeconds * 1000,
       signal,
@@ -89,16 +89,16 @@ export class Locks {
     };
     this.#open++;
     try {
-      const grant = await new Contender(keys, wish, this.#calls, this.#ports, this.#contenders).acquire();
-      return new Hold(keys, wish, grant, this.#calls, this.#ports.clock);
+      const grant = await new Contender(keys, request, this.#calls, this.#ports, this.#contenders).acquire();
+      return new RenewedLock(keys, request, grant, this.#calls, this.#ports.clock);
     } catch (error) {
       this.#ended();
       throw error;
     }
   }
 
-  async #release(hold: Hold): Promise<void> {
-    await hold.release();
+  async #release(held: RenewedLock): Promise<void> {
+    await held.release();
     this.#ended();
   }
 

@@ -9,7 +9,7 @@ import { Confirm } from '../parts/confirm.js';
 import { Segments } from '../parts/fields.js';
 import { PageHead } from '../parts/page-head.js';
 import { Pending } from '../parts/states.js';
-import { go, place } from '../state/address.js';
+import { go, route } from '../state/address.js';
 import { usePolled } from '../state/poll.js';
 import { loadSession, session, useAccessBlocked } from '../state/session.js';
 import { PasswordDialog } from './password-dialog.js';
@@ -38,7 +38,7 @@ export function AccessView(): JSX.Element {
     );
   }
   const { enabled, required, initialized, user } = session.value;
-  const { tab: named } = place.value;
+  const { tab: named } = route.value;
   const tab = named === 'roles' || named === 'tokens' ? named : 'users';
   const List = LISTS[tab];
   const title = enabled ? 'Authentication is on' : `Authentication is off${required ? ' in the cluster' : ''}`;

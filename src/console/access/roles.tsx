@@ -6,7 +6,7 @@ import { Button } from '../parts/button.js';
 import { Entry, EntryList } from '../parts/entry-list.js';
 import { Empty } from '../parts/states.js';
 import { count } from '../parts/text.js';
-import { addressOf, change, place } from '../state/address.js';
+import { addressOf, change, route } from '../state/address.js';
 import { usePolled } from '../state/poll.js';
 import { useAccessBlocked } from '../state/session.js';
 import { RemoveDialog } from './remove-dialog.js';
@@ -21,7 +21,7 @@ export function Roles(): JSX.Element {
   const blocked = useAccessBlocked('admin');
   const [isNew, setNew] = useState(false);
   const [removed, setRemoved] = useState<string | null>(null);
-  const { name } = place.value;
+  const { name } = route.value;
   const open = roles.value?.find((role) => role.name === name);
   return (
     <>
@@ -47,7 +47,7 @@ export function Roles(): JSX.Element {
           return (
             <Entry
               name={role.name}
-              address={addressOf({ ...place.value, name: role.name })}
+              address={addressOf({ ...route.value, name: role.name })}
               label={owners !== undefined && <span class="label">{count(owners, 'user')}</span>}
               detail={roleText(role)}
             >

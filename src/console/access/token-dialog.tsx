@@ -36,13 +36,13 @@ export function TokenDialog({ self, isAdmin, onCreated, onClose }: TokenDialogPr
   const isSent = useRef(false);
 
   if (created !== null) return <ShownOnce created={created} onClose={onClose} />;
-  const wish = { user, note, ttl: Math.round(Number(days) * DAY_SECONDS) };
+  const wanted = { user, note, ttl: Math.round(Number(days) * DAY_SECONDS) };
   const blocked =
     user === ''
       ? 'Type a user first'
       : note.length > MAX_NOTE_CHARACTERS
         ? `A note has at most ${MAX_NOTE_CHARACTERS} characters`
-        : wish.ttl >= 1 && wish.ttl <= MAX_DAYS * DAY_SECONDS
+        : wanted.ttl >= 1 && wanted.ttl <= MAX_DAYS * DAY_SECONDS
           ? null
           : `Expected a number of days above 0, and at most ${MAX_DAYS}`;
   return (
@@ -50,13 +50,13 @@ export function TokenDialog({ self, isAdmin, onCreated, onClose }: TokenDialogPr
       title="New token"
       action="Create"
       blocked={blocked}
-      {...(blocked === null && { snippets: tokenSnippets(wish) })}
+      {...(blocked === null && { snippets: tokenSnippets(wanted) })}
       // Once the request is sent the dialog stays, or there would be a token that nobody has seen.
       onClose={() => isSent.current || onClose()}
       onConfirm={async () => {
         isSent.current = true;
         try {
-          setCreated(await createToken(wish));
+          setCreated(await createToken(wanted));
         } catch (error) {
           isSent.current = false;
           throw error;

@@ -5,7 +5,7 @@ import { listSnippets, userSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
 import { Entry, EntryList } from '../parts/entry-list.js';
 import { Empty } from '../parts/states.js';
-import { addressOf, change, place } from '../state/address.js';
+import { addressOf, change, route } from '../state/address.js';
 import { usePolled } from '../state/poll.js';
 import { useAccessBlocked } from '../state/session.js';
 import { PasswordDialog } from './password-dialog.js';
@@ -20,7 +20,7 @@ export function Users({ self }: { readonly self: string }): JSX.Element {
   const blocked = useAccessBlocked('admin');
   const [dialog, setDialog] = useState<'new' | readonly ['password' | 'right' | 'delete', User] | null>(null);
   const [action, chosen] = dialog === null || dialog === 'new' ? [] : dialog;
-  const { name } = place.value;
+  const { name } = route.value;
   const open = users.value?.find((user) => user.name === name);
   const close = (): void => setDialog(null);
   return (
@@ -45,7 +45,7 @@ export function Users({ self }: { readonly self: string }): JSX.Element {
         render={(user) => (
           <Entry
             name={user.name}
-            address={addressOf({ ...place.value, name: user.name })}
+            address={addressOf({ ...route.value, name: user.name })}
             label={user.name === self && <span class="label moving">you</span>}
             detail={`${user.roles.join(', ') || 'No roles'}${user.hasPassword ? '' : ' · no password'}`}
           >

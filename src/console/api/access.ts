@@ -26,7 +26,7 @@ export interface UserChange {
   readonly currentPassword?: string;
 }
 
-export interface TokenWish {
+export interface TokenRequest {
   readonly user: string;
   readonly note: string;
   /** How long the token is valid, in seconds. */
@@ -86,8 +86,8 @@ export function setRole({ name, ...role }: Role): Promise<AccessChange> {
   return requestJson('PUT', accessPath('roles', name), { body: JSON.stringify(role) });
 }
 
-export function createToken(wish: TokenWish): Promise<NewToken> {
-  return requestJson('POST', accessPath('tokens'), { body: JSON.stringify(wish) });
+export function createToken(wanted: TokenRequest): Promise<NewToken> {
+  return requestJson('POST', accessPath('tokens'), { body: JSON.stringify(wanted) });
 }
 
 /** Deletes a user or a role, or revokes a token. */

@@ -2,7 +2,7 @@ import { computed } from '@preact/signals';
 import { readCluster } from '../api/cluster.js';
 import { notePresent } from '../api/instants.js';
 import { ApiError } from '../api/request.js';
-import { place } from '../state/address.js';
+import { route } from '../state/address.js';
 import { poller } from '../state/poll.js';
 import { clusterState, healthOf, type ClusterState } from './health.js';
 
@@ -18,7 +18,7 @@ async function read(signal: AbortSignal): Promise<ClusterState> {
 
 function pauseMs(error: unknown): number | null {
   if (error instanceof ApiError && error.code === 'forbidden') return null;
-  return place.peek().view === 'cluster' ? EVERY_MS : ELSEWHERE_MS;
+  return route.peek().view === 'cluster' ? EVERY_MS : ELSEWHERE_MS;
 }
 
 const cluster = poller(read, pauseMs);

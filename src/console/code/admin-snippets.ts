@@ -1,7 +1,7 @@
 // Code for users, roles, tokens, schemas and backups. No function here takes a secret: the code
 // reads it from a variable or a file.
 import type { Role } from '../../access/roles.js';
-import { accessPath, AUTH, questionPath, type Kind, type RightQuestion, type TokenWish } from '../api/access.js';
+import { accessPath, AUTH, questionPath, type Kind, type RightQuestion, type TokenRequest } from '../api/access.js';
 import { BACKUP, type BackupPlan } from '../api/backup.js';
 import { schemaPath, SCHEMAS, type SchemaMode } from '../api/schemas.js';
 import { compact } from '../json/text.js';
@@ -54,10 +54,10 @@ export function roleSnippets({ name, ...role }: Role): Snippets {
   );
 }
 
-export function tokenSnippets(wish: TokenWish): Snippets {
+export function tokenSnippets(wanted: TokenRequest): Snippets {
   return snippets(
-    { method: 'POST', path: accessPath('tokens'), body: JSON.stringify(wish) },
-    manage('token create', [], { user: wish.user, note: wish.note || undefined, ttl: `${wish.ttl}s` }),
+    { method: 'POST', path: accessPath('tokens'), body: JSON.stringify(wanted) },
+    manage('token create', [], { user: wanted.user, note: wanted.note || undefined, ttl: `${wanted.ttl}s` }),
   );
 }
 

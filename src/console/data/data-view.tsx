@@ -3,7 +3,7 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { Button } from '../parts/button.js';
 import { Search } from '../parts/search.js';
 import { shortcuts } from '../parts/shortcuts.js';
-import { change, place } from '../state/address.js';
+import { change, route } from '../state/address.js';
 import { useBlocked } from '../state/session.js';
 import { followActivity } from './activity.js';
 import { KeyPane } from './key-pane.js';
@@ -16,8 +16,8 @@ import { TreeView } from './tree-view.js';
 const TYPING_MS = 150;
 
 export function DataView(): JSX.Element {
-  const { key, prefix = '', at, tab, find = '' } = place.value;
-  const isBrowsing = key === undefined && place.value.prefix === undefined;
+  const { key, prefix = '', at, tab, find = '' } = route.value;
+  const isBrowsing = key === undefined && route.value.prefix === undefined;
   const [isNew, setNew] = useState(false);
   const blocked = useBlocked('write', { prefix });
   const activity = useMemo(() => followActivity(key === undefined ? { prefix } : { key }), [key, prefix]);

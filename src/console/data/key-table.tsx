@@ -6,7 +6,7 @@ import { Button } from '../parts/button.js';
 import { Empty, Failure, Loading } from '../parts/states.js';
 import { ago, roughly, visible } from '../parts/text.js';
 import { VirtualList } from '../parts/virtual-list.js';
-import { addressOf, place } from '../state/address.js';
+import { addressOf, route } from '../state/address.js';
 import { readable, useBlocked } from '../state/session.js';
 import { useNow } from '../state/use-now.js';
 import type { Activity } from './activity.js';
@@ -157,8 +157,8 @@ export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }:
   );
 }
 
-function openTarget(): ReturnType<typeof place.peek> {
-  const { tab: _, ...others } = place.peek();
+function openTarget(): ReturnType<typeof route.peek> {
+  const { tab: _, ...others } = route.peek();
   return others;
 }
 

@@ -92,7 +92,7 @@ export class OpenKey {
     }
   }
 
-  /** Reloads the key if the change at `revision` is news to it. */
+  /** Reloads the key if the change at `revision` is newer than what it shows. */
   heardOf(revision: number): void {
     if (this.at !== undefined || this.isSaving.peek() || this.state.peek() !== 'ready') return;
     if (revision > (this.stored.peek()?.revision ?? 0)) void this.load();

@@ -2,12 +2,12 @@ import type { JSX } from 'preact';
 import { Icon } from '../parts/icons.js';
 import { visible } from '../parts/text.js';
 import { SchemaLink } from '../schemas/schema-mark.js';
-import { addressOf, place } from '../state/address.js';
+import { addressOf, route } from '../state/address.js';
 import { groupsOf } from './grouping.js';
 
 /** A key or prefix. Each of its groups is a link, and so is its schema. */
 export function PathLinks({ text }: { readonly text: string }): JSX.Element {
-  const { at } = place.value;
+  const { at } = route.value;
   const groups = groupsOf(text);
   const last = text.slice(groups.at(-1)?.length ?? 0);
   const moment = at === undefined ? {} : { at };

@@ -5,7 +5,7 @@ import { describedError, Empty } from '../parts/states.js';
 import { shortNumber, visible } from '../parts/text.js';
 import { VirtualList } from '../parts/virtual-list.js';
 import { SchemaMark } from '../schemas/schema-mark.js';
-import { change, place } from '../state/address.js';
+import { change, route } from '../state/address.js';
 import { hasDraft } from './open-key.js';
 import { nameOf } from './grouping.js';
 import {
@@ -28,7 +28,7 @@ const PAGE_ROWS = 15;
 
 export function TreeView(): JSX.Element {
   const shown = rows.value;
-  const selected = place.value.key ?? place.value.prefix;
+  const selected = route.value.key ?? route.value.prefix;
   const [active, setActive] = useState(-1);
 
   useEffect(() => {
@@ -38,7 +38,7 @@ export function TreeView(): JSX.Element {
   }, [selected, shown.length]);
   useEffect(() => {
     const timer = setInterval(() => {
-      if (!document.hidden && place.peek().at === undefined) void refreshTree();
+      if (!document.hidden && route.peek().at === undefined) void refreshTree();
     }, REFRESH_MS);
     return () => clearInterval(timer);
   }, []);
@@ -130,7 +130,7 @@ function activate(row: Row | undefined): void {
     change({ key: entry.key, tab: undefined });
     return;
   }
-  const isSelected = place.peek().key === undefined && place.peek().prefix === entry.prefix;
+  const isSelected = route.peek().key === undefined && route.peek().prefix === entry.prefix;
   setOpen(entry.prefix, !row.isOpen || !isSelected);
   change({ key: undefined, prefix: entry.prefix });
 }

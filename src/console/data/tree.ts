@@ -1,6 +1,6 @@
 import { computed, effect, signal, untracked } from '@preact/signals';
 import { countKeys } from '../api/keys.js';
-import { place } from '../state/address.js';
+import { route } from '../state/address.js';
 import { readable, session } from '../state/session.js';
 import { groupsOf, isStillShown, type Entry } from './grouping.js';
 import { readLevel } from './levels.js';
@@ -23,9 +23,9 @@ export type Row =
   | { readonly kind: 'missing'; readonly prefix: string; readonly from: string; readonly depth: number }
   | { readonly kind: 'failed'; readonly prefix: string; readonly error: unknown; readonly depth: number };
 
-const at = computed(() => place.value.at);
+const at = computed(() => route.value.at);
 /** The tree begins here: the text that is searched for. */
-export const root = computed(() => place.value.find ?? '');
+export const root = computed(() => route.value.find ?? '');
 const levels = signal<ReadonlyMap<string, Level>>(new Map());
 const opened = signal<ReadonlySet<string>>(new Set());
 const counts = signal<ReadonlyMap<string, number>>(new Map());
@@ -55,7 +55,7 @@ effect(() => {
 });
 
 /** The groups around what is open are open too. */
-const selection = computed(() => place.value.key ?? place.value.prefix ?? '');
+const selection = computed(() => route.value.key ?? route.value.prefix ?? '');
 effect(() => {
   const around = groupsOf(selection.value);
   if (around.length > 0) opened.value = new Set([...opened.peek(), ...around]);

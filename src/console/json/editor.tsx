@@ -18,7 +18,7 @@ import { effect, type ReadonlySignal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import type { Violation } from '../api/schemas.js';
-import { errorMarks, placesOf } from './error-marks.js';
+import { errorMarks, diagnosticsOf } from './error-marks.js';
 
 interface EditorProps {
   readonly text: ReadonlySignal<string>;
@@ -211,7 +211,7 @@ export function Editor(props: EditorProps): JSX.Element {
 
   useEffect(() => {
     const { current } = view;
-    const first = current === null ? undefined : placesOf(current.state, violations)[0];
+    const first = current === null ? undefined : diagnosticsOf(current.state, violations)[0];
     if (first !== undefined) current?.dispatch({ effects: EditorView.scrollIntoView(first.from) });
   }, [violations]);
 

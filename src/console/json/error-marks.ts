@@ -11,25 +11,25 @@ const VIOLATED_LINE = Decoration.line({ class: 'cm-violation' });
 /** Marks in an editor where its text is no JSON, and the line of each violation of a schema. */
 export function errorMarks(violations: readonly Violation[]): Extension {
   return [
-    linter(({ state }) => [...syntaxErrors(state), ...placesOf(state, violations)], { delay: DELAY_MS }),
+    linter(({ state }) => [...syntaxErrors(state), ...diagnosticsOf(state, violations)], { delay: DELAY_MS }),
     EditorView.decorations.compute(['doc'], (state) => {
-      const starts = new Set(placesOf(state, violations).map(({ from }) => state.doc.lineAt(from).from));
+      const starts = new Set(diagnosticsOf(state, violations).map(({ from }) => state.doc.lineAt(from).from));
       return Decoration.set([...starts].map((start) => VIOLATED_LINE.range(start)));
     }),
   ];
 }
 
 /** Finds the position of each violation, in the order of the text. */
-export function placesOf(state: EditorState, violations: readonly Violation[]): Diagnostic[] {
+export function diagnosticsOf(state: EditorState, violations: readonly Violation[]): Diagnostic[] {
   if (violations.length === 0) return [];
   const text = state.doc.toString();
   if (syntaxProblem(text) !== null) return [];
   const find = pointerFinder(text);
-  const places = violations.map((violation): Diagnostic => {
+  const diagnostics = violations.map((violation): Diagnostic => {
     const from = find(violation.path);
     return { from, to: state.doc.lineAt(from).to, severity: 'error', message: violationText(violation) };
   });
-  return places.sort((a, b) => a.from - b.from);
+  return diagnostics.sort((a, b) => a.from - b.from);
 }
 
 function syntaxErrors(state: EditorState): Diagnostic[] {

@@ -1,7 +1,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo } from 'preact/hooks';
 import { CodeButton, type Action } from '../code/code-button.js';
-import { change, place } from '../state/address.js';
+import { change, route } from '../state/address.js';
 import type { Polled } from '../state/poll.js';
 import { Button } from './button.js';
 import { Search } from './search.js';
@@ -32,7 +32,7 @@ const ROW_PX = 54;
 export function EntryList<T>(props: EntryListProps<T>): JSX.Element {
   const { noun, entries, idOf, textOf, render, empty, blocked, onNew, code } = props;
   const { value: all, error, again } = entries;
-  const { filter = '' } = place.value;
+  const { filter = '' } = route.value;
 
   const shown = useMemo(
     () => (all ?? []).filter((entry) => textOf(entry).toLowerCase().includes(filter.toLowerCase())),

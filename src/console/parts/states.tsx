@@ -57,17 +57,17 @@ const TITLES: Readonly<Record<string, string>> = {
 export function Failure({ error, onRetry, isSmall = false }: FailureProps): JSX.Element {
   const { code, title, text } = describedError(error);
   const icon = code === 'forbidden' || code === 'read_only' ? 'lock' : 'warning';
-  const places = violationsOf(error).map(violationText);
+  const violations = violationsOf(error).map(violationText);
   if (isSmall) {
     return (
       <div class="failure" role="alert">
         <Icon name={icon} />
         <div>
           <strong>{title}</strong> {text}
-          {places.length > 0 && (
+          {violations.length > 0 && (
             <ul class="violations" tabIndex={0}>
-              {places.map((place) => (
-                <li key={place}>{place}</li>
+              {violations.map((violation) => (
+                <li key={violation}>{violation}</li>
               ))}
             </ul>
           )}

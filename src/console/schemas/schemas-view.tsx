@@ -8,7 +8,7 @@ import { Field } from '../parts/fields.js';
 import { PageHead } from '../parts/page-head.js';
 import { Empty, Pending } from '../parts/states.js';
 import { visible } from '../parts/text.js';
-import { addressOf, go, place } from '../state/address.js';
+import { addressOf, go, route } from '../state/address.js';
 import { useBlocked } from '../state/session.js';
 import { currentSchemas, readSchemasAgain, schemasError } from './current-schemas.js';
 import { FIRST_TEXT, SchemaEditor } from './schema-editor.js';
@@ -18,7 +18,7 @@ const MAX_PREFIX_BYTES = 1_024;
 const PREVIEW_CHARACTERS = 240;
 
 export function SchemasView(): JSX.Element {
-  const { name } = place.value;
+  const { name } = route.value;
   const error = schemasError.value;
   return (
     <main class="page admin">

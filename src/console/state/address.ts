@@ -4,7 +4,7 @@ const VIEWS = ['data', 'schemas', 'access', 'backups', 'cluster'] as const;
 export type View = (typeof VIEWS)[number];
 
 /** What the page shows: the part of its address behind `#`. It can be shared and bookmarked. */
-export interface Place {
+export interface Route {
   readonly view: View;
   /** The open key. */
   readonly key?: string;
@@ -24,9 +24,9 @@ export interface Place {
 const hash = signal(location.hash);
 addEventListener('hashchange', () => (hash.value = location.hash));
 
-export const place = computed(() => placeOf(hash.value));
+export const route = computed(() => routeOf(hash.value));
 
-export function placeOf(text: string): Place {
+export function routeOf(text: string): Route {
   const [path = '', search = ''] = text.replace(/^#\/?/, '').split('?', 2);
   const view = VIEWS.find((name) => name === path) ?? 'data';
   if (view === 'cluster' || view === 'backups') return { view };
@@ -47,14 +47,14 @@ export function placeOf(text: string): Place {
   };
 }
 
-export function addressOf({ view, ...parameters }: Place): string {
+export function addressOf({ view, ...parameters }: Route): string {
   const pairs = Object.entries(parameters).flatMap(([name, value]) =>
     value === undefined ? [] : `${name}=${encodeURIComponent(value).replaceAll('%2F', '/').replaceAll('%3A', ':')}`,
   );
   return `#/${view}${pairs.length === 0 ? '' : `?${pairs.join('&')}`}`;
 }
 
-export function go(next: Place, how: 'new' | 'replace' = 'new'): void {
+export function go(next: Route, how: 'new' | 'replace' = 'new'): void {
   const address = addressOf(next);
   if (address === location.hash) return;
   if (how === 'replace') history.replaceState(null, '', address);
@@ -64,13 +64,13 @@ export function go(next: Place, how: 'new' | 'replace' = 'new'): void {
 
 /** Changes some members. `undefined` removes one. */
 export function change(
-  members: { readonly [Name in keyof Place]?: Place[Name] | undefined },
+  members: { readonly [Name in keyof Route]?: Route[Name] | undefined },
   how?: 'new' | 'replace',
 ): void {
-  // `place` learns of a followed link only with `hashchange`, and the answer to a request can come
+  // `route` learns of a followed link only with `hashchange`, and the answer to a request can come
   // before that.
   const next = Object.fromEntries(
-    Object.entries({ ...placeOf(location.hash), ...members }).filter(([, value]) => value !== undefined),
+    Object.entries({ ...routeOf(location.hash), ...members }).filter(([, value]) => value !== undefined),
   );
-  go(next as unknown as Place, how);
+  go(next as unknown as Route, how);
 }

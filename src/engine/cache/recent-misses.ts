@@ -1,10 +1,10 @@
-/** A place takes 4 bytes, so this is 1 MiB. */
+/** A slot takes 4 bytes, so this is 1 MiB. */
 const MAX_PLACES = 1 << 18;
 const FEWEST_PLACES = 64;
 
 /**
  * Remembers blocks that were missed a short time ago, as a table of hashes. A new hash replaces the
- * old one at its place, so old misses are forgotten. The table may forget a miss early, or take one
+ * old one in its slot, so old misses are forgotten. The table may forget a miss early, or take one
  * block for another (1 in 2^32).
  */
 export class RecentMisses {

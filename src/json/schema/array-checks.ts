@@ -8,7 +8,7 @@ const STEPS_PER_UNIQUE_BYTE = 4;
 
 export function arrayChecks(schema: SchemaObject): Check[] {
   const checks = [...sizeCheck(schema, 'Items'), ...itemsCheck(schema), ...containsCheck(schema)];
-  if (schema.has('uniqueItems') && schema.text.source(schema.place('uniqueItems')) === 'true') {
+  if (schema.has('uniqueItems') && schema.text.source(schema.position('uniqueItems')) === 'true') {
     checks.push(checkUnique);
   }
   return checks.map((check) => (run, value, mark) => !run.text.isArray(value) || check(run, value, mark));
@@ -53,7 +53,7 @@ function itemsCheck(schema: SchemaObject): Check[] {
 function containsCheck(schema: SchemaObject): Check[] {
   const wanted = schema.schema('contains');
   if (wanted === null) return [];
-  const [least, most] = [schema.count('minContains', 1), schema.count('maxContains', Infinity)];
+  const [min, most] = [schema.count('minContains', 1), schema.count('maxContains', Infinity)];
   return [
     (run, value) => {
       const { text } = run;
@@ -61,8 +61,8 @@ function containsCheck(schema: SchemaObject): Check[] {
       const end = text.next(value);
       for (let item = value + 1; item < end; item = text.next(item)) if (run.childProbe(wanted, item)) count++;
       return count < least
-        ? run.fail(`an array with at least ${least} items that fit "contains"`, value)
-        : count <= most || run.fail(`an array with at most ${most} items that fit "contains"`, value);
+        ? run.fail(`an array with at least ${min} items that fit "contains"`, value)
+        : count <= max || run.fail(`an array with at most ${max} items that fit "contains"`, value);
     },
   ];
 }

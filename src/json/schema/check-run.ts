@@ -80,9 +80,9 @@ export class CheckRun {
   #isProbing = false;
   #isExplaining = false;
 
-  constructor(text: JsonText, mostSteps: number, tracks: boolean) {
+  constructor(text: JsonText, maxSteps: number, tracks: boolean) {
     this.text = text;
-    this.#stepsLeft = mostSteps;
+    this.#stepsLeft = maxSteps;
     this.#tracks = tracks;
   }
 

@@ -10,20 +10,20 @@ export function combiningChecks(schema: SchemaObject): Check[] {
     inPlace.push(each);
     checks.push((run, value) => run.fits(each, value));
   }
-  for (const [keyword, mostFitting] of [
+  for (const [keyword, maxFitting] of [
     ['anyOf', Infinity],
     ['oneOf', 1],
   ] as const) {
     const alternatives = schema.schemas(keyword);
     if (alternatives.length === 0) continue;
     inPlace.push(...alternatives);
-    const expected = `a value that fits ${mostFitting === 1 ? 'exactly ' : ''}one of ${alternatives.length} alternatives`;
+    const expected = `a value that fits ${maxFitting === 1 ? 'exactly ' : ''}one of ${alternatives.length} alternatives`;
     checks.push((run, value) => {
       let count = 0;
       // All of them are tried, as each says what it has evaluated.
       for (const each of alternatives) if (run.probe(each, value)) count++;
       if (count === 0) return run.failAlternatives(alternatives, expected, value);
-      return count <= mostFitting || run.fail(`${expected}, not ${count}`, value);
+      return count <= maxFitting || run.fail(`${expected}, not ${count}`, value);
     });
   }
   const not = schema.schema('not');

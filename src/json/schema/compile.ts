@@ -56,8 +56,8 @@ interface Document {
   readonly text: JsonText;
   /** The schemas, by their positions in the text. */
   readonly subschemas: Map<number, Subschema>;
-  /** Their places by the pointers from the root of the document (`nameKey`). */
-  readonly places: Map<string, number>;
+  /** Their positions by the pointers from the root of the document (`nameKey`). */
+  readonly positions: Map<string, number>;
   readonly isUsers: boolean;
 }
 
@@ -79,7 +79,7 @@ class Compiler {
   }
 
   #take(text: JsonText, isUsers: boolean): Subschema {
-    return this.#find({ text, subschemas: new Map(), places: new Map(), isUsers }, 0, [], null);
+    return this.#find({ text, subschemas: new Map(), positions: new Map(), isUsers }, 0, [], null);
   }
 
   /**
@@ -92,9 +92,9 @@ class Compiler {
     const resource = this.#resourceOf(document, value, keywords, steps, outer);
     const subschema = new Subschema(resource, text.source(value) === 'false');
     subschemas.set(value, subschema);
-    document.places.set(nameKey(pointerTo(steps)), value);
+    document.positions.set(nameKey(pointerTo(steps)), value);
     if (!text.isObject(value)) {
-      if (subschema.allowsNothing) subschema.checks.push((run, place) => run.fail('no value', place));
+      if (subschema.allowsNothing) subschema.checks.push((run, position) => run.fail('no value', position));
       return subschema;
     }
     const dialect = keywords.get('$schema');
@@ -102,9 +102,9 @@ class Compiler {
       throw invalid([...steps, '$schema'], `${DIALECT}, found ${shortened(text.string(dialect))}`);
     }
     for (const keyword of ['$anchor', '$dynamicAnchor']) {
-      const place = keywords.get(keyword);
-      if (place === undefined) continue;
-      const name = nameKey(text.string(place));
+      const position = keywords.get(keyword);
+      if (position === undefined) continue;
+      const name = nameKey(text.string(position));
       resource.anchors.set(name, value);
       if (keyword === '$dynamicAnchor') resource.dynamicAnchors.set(name, subschema);
     }
@@ -156,16 +156,16 @@ class Compiler {
     const { resource, inPlace } = schema.subschema;
     return ['$ref', '$dynamicRef'].flatMap((keyword): Check[] => {
       if (!schema.has(keyword)) return [];
-      const place = [...steps, keyword];
-      const [uri, fragment] = resolve(schema.string(keyword), resource.uri, place);
-      const [document, target] = this.#resources.get(uri) ?? this.#builtIn(uri, place);
+      const position = [...steps, keyword];
+      const [uri, fragment] = resolve(schema.string(keyword), resource.uri, position);
+      const [document, target] = this.#resources.get(uri) ?? this.#builtIn(uri, position);
       const anchor = nameKey(fragment);
       const value =
         fragment === '' || fragment.startsWith('/')
-          ? ((target.root === 0 ? document.places.get(nameKey(fragment)) : undefined) ??
+          ? ((target.root === 0 ? document.positions.get(nameKey(fragment)) : undefined) ??
             findValue(document.text, parsePointer(fragment), target.root))
           : (target.anchors.get(anchor) ?? null);
-      if (value === null) throw invalid(place, `a reference to a schema, found none at #${shortened(fragment)}`);
+      if (value === null) throw invalid(position, `a reference to a schema, found none at #${shortened(fragment)}`);
       const referred = document.subschemas.get(value) ?? this.#unnamed(document, value, target);
       inPlace.push(referred);
       if (keyword === '$dynamicRef' && target.dynamicAnchors.has(anchor)) {
@@ -175,17 +175,17 @@ class Compiler {
     });
   }
 
-  /** A schema at a place where no keyword expects one. */
+  /** A schema at a position where no keyword expects one. */
   #unnamed(document: Document, value: number, target: Resource): Subschema {
     refuseInvalid(document.text, value);
     return this.#find(document, value, [`#${value}`], target);
   }
 
   /** A part of the schema of schemas. */
-  #builtIn(uri: string, place: readonly string[]): readonly [Document, Resource] {
+  #builtIn(uri: string, position: readonly string[]): readonly [Document, Resource] {
     const source = META_SCHEMAS.get(uri);
     if (source === undefined) {
-      throw invalid(place, `a reference within this schema, as Cairn fetches no others, found ${shortened(uri)}`);
+      throw invalid(position, `a reference within this schema, as Cairn fetches no others, found ${shortened(uri)}`);
     }
     this.#take(new JsonText(Buffer.from(JSON.stringify(source))), false);
     return this.#resources.get(uri)!;
@@ -193,14 +193,14 @@ class Compiler {
 }
 
 /** The address that a reference means, and the part behind its `#`. */
-function resolve(reference: string, base: string, place: readonly string[]): [uri: string, fragment: string] {
+function resolve(reference: string, base: string, position: readonly string[]): [uri: string, fragment: string] {
   try {
     const url = new URL(reference, base);
     const fragment = decodeURIComponent(url.hash.slice(1));
     url.hash = '';
     return [url.href, fragment];
   } catch {
-    throw invalid(place, `a reference, found ${shortened(reference)}`);
+    throw invalid(position, `a reference, found ${shortened(reference)}`);
   }
 }
 

@@ -6,7 +6,7 @@ import type { Schema } from './schema.js';
 /** Values whose check takes too long for the main thread, and their schemas as JSON text. */
 export interface CheckValuesInput {
   readonly schemas: readonly string[];
-  /** `schema` is a place in the list. */
+  /** `schema` is a position in the list. */
   readonly values: readonly { readonly schema: number; readonly value: Uint8Array }[];
 }
 

@@ -36,19 +36,19 @@ export function everyMember(run: CheckRun, object: number, fits: (name: number) 
 /** A fixed list of names, each once, that finds the names of members. */
 class Names {
   readonly list: readonly string[];
-  readonly #places: ReadonlyMap<string, number>;
+  readonly #positions: ReadonlyMap<string, number>;
   readonly #finder: MemberFinder;
 
   constructor(names: readonly string[]) {
     this.list = [...new Map(names.map((name) => [nameKey(name), name])).values()];
-    this.#places = new Map(this.list.map((name, place) => [nameKey(name), place]));
+    this.#positions = new Map(this.list.map((name, position) => [nameKey(name), position]));
     const text = new JsonText(Buffer.from(`{${this.list.map((name) => `${JSON.stringify(name)}:0`).join()}}`));
     this.#finder = new MemberFinder(text, text.children(0));
   }
 
   /** The name must be in the list. */
-  placeOf(name: string): number {
-    return this.#places.get(nameKey(name))!;
+  positionOf(name: string): number {
+    return this.#positions.get(nameKey(name))!;
   }
 
   /** Negative if the name of the member is not in the list. */
@@ -73,7 +73,7 @@ class MemberChecks {
     this.#required = required.length;
     this.#names = new Names([...required, ...properties.map(([name]) => name)]);
     const schemas: (Subschema | null)[] = this.#names.list.map(() => null);
-    for (const [name, each] of properties) schemas[this.#names.placeOf(name)] = each;
+    for (const [name, each] of properties) schemas[this.#names.positionOf(name)] = each;
     this.#schemas = schemas;
     this.#patterns = schema.named('patternProperties').map(([source, each]) => [schema.patterns.get(source), each]);
     this.#others = schema.schema('additionalProperties');
@@ -85,15 +85,15 @@ class MemberChecks {
     run.spend(required >> 2);
     let found = 0;
     const fits = everyMember(run, object, (name) => {
-      const place = this.#names.find(run.text, name);
-      if (place >= 0 && place < required && isThere![place] === 0) {
-        isThere![place] = 1;
+      const position = this.#names.find(run.text, name);
+      if (position >= 0 && position < required && isThere![position] === 0) {
+        isThere![position] = 1;
         found++;
       }
-      return this.#memberFits(run, name, place < 0 ? null : this.#schemas[place]!);
+      return this.#memberFits(run, name, position < 0 ? null : this.#schemas[position]!);
     });
     if (found === required || (!fits && !run.isListing)) return fits;
-    isThere!.forEach((there, place) => there === 0 && run.failMember(this.#names.list[place]!, REQUIRED, null));
+    isThere!.forEach((there, position) => there === 0 && run.failMember(this.#names.list[position]!, REQUIRED, null));
     return false;
   }
 
@@ -126,11 +126,11 @@ function dependencyChecks(schema: SchemaObject): Check[] {
       const isThere = new Uint8Array(names.list.length);
       run.spend(isThere.length);
       everyMember(run, value, (member) => {
-        const place = names.find(run.text, member);
-        if (place >= 0) isThere[place] = 1;
+        const position = names.find(run.text, member);
+        if (position >= 0) isThere[position] = 1;
         return true;
       });
-      const has = (name: string): boolean => isThere[names.placeOf(name)] === 1;
+      const has = (name: string): boolean => isThere[names.positionOf(name)] === 1;
       let fits = true;
       for (const [name, others] of required) {
         if (!has(name)) continue;

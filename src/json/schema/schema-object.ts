@@ -5,30 +5,30 @@ import type { Patterns } from './pattern.js';
 
 const MAX_DIGITS = 100;
 
-/** What a schema document has at a place: a schema that is an object. */
+/** What a schema document has at a position: a schema that is an object. */
 export class SchemaObject {
   readonly text: JsonText;
   readonly subschema: Subschema;
   readonly patterns: Patterns;
   /** The schemas, by their positions in the text. */
   readonly #subschemas: ReadonlyMap<number, Subschema>;
-  readonly #places: ReadonlyMap<string, number>;
+  readonly #positions: ReadonlyMap<string, number>;
 
   constructor(text: JsonText, value: number, subschemas: ReadonlyMap<number, Subschema>, patterns: Patterns) {
     this.text = text;
     this.patterns = patterns;
     this.subschema = subschemas.get(value)!;
     this.#subschemas = subschemas;
-    this.#places = keywordsOf(text, value);
+    this.#positions = keywordsOf(text, value);
   }
 
   has(keyword: string): boolean {
-    return this.#places.has(keyword);
+    return this.#positions.has(keyword);
   }
 
   /** Where the argument of the keyword is. It must be there, here and below. */
-  place(keyword: string): number {
-    return this.#places.get(keyword)!;
+  position(keyword: string): number {
+    return this.#positions.get(keyword)!;
   }
 
   /**
@@ -36,7 +36,7 @@ export class SchemaObject {
    * it.
    */
   number(keyword: string): string {
-    const source = this.text.source(this.place(keyword));
+    const source = this.text.source(this.position(keyword));
     if (source.length <= MAX_DIGITS) return source;
     throw new CairnError(
       'invalid_request',
@@ -50,11 +50,11 @@ export class SchemaObject {
   }
 
   string(keyword: string): string {
-    return this.text.string(this.place(keyword));
+    return this.text.string(this.position(keyword));
   }
 
   strings(keyword: string): string[] {
-    return this.stringsAt(this.place(keyword));
+    return this.stringsAt(this.position(keyword));
   }
 
   stringsAt(list: number): string[] {
@@ -63,13 +63,13 @@ export class SchemaObject {
 
   /** Null without the keyword. */
   schema(keyword: string): Subschema | null {
-    return this.has(keyword) ? this.#subschemas.get(this.place(keyword))! : null;
+    return this.has(keyword) ? this.#subschemas.get(this.position(keyword))! : null;
   }
 
   /** Empty without the keyword. */
   schemas(keyword: string): Subschema[] {
     if (!this.has(keyword)) return [];
-    return Array.from(this.text.children(this.place(keyword)), (item) => this.#subschemas.get(item)!);
+    return Array.from(this.text.children(this.position(keyword)), (item) => this.#subschemas.get(item)!);
   }
 
   /** Empty without the keyword. */
@@ -79,7 +79,7 @@ export class SchemaObject {
 
   /** The members of an argument that is an object; empty without the keyword. */
   members(keyword: string): (readonly [name: string, value: number])[] {
-    return this.has(keyword) ? membersOf(this.text, this.place(keyword)) : [];
+    return this.has(keyword) ? membersOf(this.text, this.position(keyword)) : [];
   }
 }
 
@@ -119,7 +119,7 @@ const KNOWN: ReadonlySet<string> = new Set([
   ...['title', 'writeOnly'],
 ]);
 
-/** The places of the known keywords' arguments. */
+/** The positions of the known keywords' arguments. */
 export function keywordsOf(text: JsonText, schema: number): Map<string, number> {
   return new Map(membersOf(text, schema).filter(([name]) => KNOWN.has(name)));
 }
@@ -139,10 +139,10 @@ export interface Inner {
 /** The schemas that the keywords of a schema have as arguments. */
 export function innerSchemas(text: JsonText, keywords: ReadonlyMap<string, number>): Inner[] {
   const inner: Inner[] = [];
-  const each = (names: readonly string[], take: (name: string, place: number) => void): void => {
+  const each = (names: readonly string[], take: (name: string, position: number) => void): void => {
     for (const name of names) {
-      const place = keywords.get(name);
-      if (place !== undefined) take(name, place);
+      const position = keywords.get(name);
+      if (position !== undefined) take(name, position);
     }
   };
   each(WITH_SCHEMA, (name, value) => inner.push({ value, steps: [name] }));

@@ -28,16 +28,16 @@ export class Schema {
   }
 
   /** Checks a value of the text; by default all of it. */
-  check(text: JsonText, mostSteps: number, value = 0): Checked {
-    const run = new CheckRun(text, mostSteps, this.#tracks);
+  check(text: JsonText, maxSteps: number, value = 0): Checked {
+    const run = new CheckRun(text, maxSteps, this.#tracks);
     try {
       run.fits(this.#root, value);
       const violations = run.violations.map(({ path, message }) => ({ path, message }));
-      return { violations, steps: mostSteps - run.stepsLeft };
+      return { violations, steps: maxSteps - run.stepsLeft };
     } catch (error) {
       // A RangeError: the stack is full.
       if (error !== TOO_MANY_STEPS && !(error instanceof RangeError)) throw error;
-      return { violations: null, steps: mostSteps };
+      return { violations: null, steps: maxSteps };
     }
   }
 }

@@ -32,7 +32,7 @@ const IS_OF_TYPE: Readonly<Record<string, (text: JsonText, value: number) => boo
 
 function typeCheck(schema: SchemaObject): Check[] {
   if (!schema.has('type')) return [];
-  const isList = schema.text.isArray(schema.place('type'));
+  const isList = schema.text.isArray(schema.position('type'));
   const types = isList ? schema.strings('type') : [schema.string('type')];
   const tests = types.map((type) => IS_OF_TYPE[type]!);
   const expected = types.map((type) => (type === 'null' ? type : `${/^[aeio]/.test(type) ? 'an' : 'a'} ${type}`));
@@ -47,8 +47,8 @@ function enumChecks(schema: SchemaObject): Check[] {
   for (const keyword of ['const', 'enum']) {
     if (!schema.has(keyword)) continue;
     const { text } = schema;
-    const place = schema.place(keyword);
-    const values = keyword === 'const' ? [place] : [...text.children(place)];
+    const position = schema.position(keyword);
+    const values = keyword === 'const' ? [position] : [...text.children(position)];
     const allowed = values.map((value) => new TextValue(text, value));
     const steps = allowed.reduce((sum, { byteLength }) => sum + 1 + (byteLength >> 5), 0);
     const list = shortened(values.map((value) => text.source(value)).join(', '));
@@ -122,14 +122,14 @@ function isInteger(text: JsonText, value: number): boolean {
 
 function stringChecks(schema: SchemaObject): Check[] {
   const checks: Check[] = [];
-  const [least, most] = [schema.count('minLength', 0), schema.count('maxLength', Infinity)];
-  if (least > 0 || most < Infinity) {
+  const [min, most] = [schema.count('minLength', 0), schema.count('maxLength', Infinity)];
+  if (min > 0 || max < Infinity) {
     checks.push((run, value) => {
       if (!run.text.isString(value)) return true;
       const length = characters(run, value);
       return length < least
-        ? run.fail(`a string of at least ${least} characters`, value)
-        : length <= most || run.fail(`a string of at most ${most} characters`, value);
+        ? run.fail(`a string of at least ${min} characters`, value)
+        : length <= max || run.fail(`a string of at most ${max} characters`, value);
     });
   }
   if (schema.has('pattern')) {

@@ -69,12 +69,12 @@ Examples:
 }
 
 async function runStatus(terminal: Terminal, options: Options): Promise<void> {
-  if (options.watch !== true) return await look(terminal, options, '');
+  if (options.watch !== true) return await printOverview(terminal, options, '');
   const clear = terminal.stdout.isTTY === true ? ownSequence(terminal.stdout, CLEAR_SCREEN) : '';
   const times = options.times ?? Infinity;
   for (let i = 1; ; i++) {
     try {
-      await look(terminal, options, clear);
+      await printOverview(terminal, options, clear);
       if (i >= times) return;
     } catch (error) {
       if (!(error instanceof NotServingError) || i >= times) throw error;
@@ -85,7 +85,7 @@ async function runStatus(terminal: Terminal, options: Options): Promise<void> {
 }
 
 /** Prints one overview; throws when a partition has no leader. */
-async function look(terminal: Terminal, options: Options, clear: string): Promise<void> {
+async function printOverview(terminal: Terminal, options: Options, clear: string): Promise<void> {
   const overview = await fetchOverview(options.endpoints ?? options.management, options.timeoutMs, options);
   const { groups, withoutLeader } = overview;
   const output = options.json === true ? 'json' : options.output;

@@ -5,7 +5,7 @@ import { addTargetOptions, targetNamed } from './backup-target.js';
 import { restoreBackup, type RestoreBackupOptions } from './restore-backup.js';
 import { httpOption, managementOption } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
-import { instantOption, pastInstant } from '../../input/instant-option.js';
+import { revisionOption, pastRevision } from '../../input/instant-option.js';
 import { addPrintedKeyOptions } from '../../input/key-argument.js';
 import { ttlOrNever } from '../../input/numbers.js';
 import type { Terminal } from '../../terminal/output.js';
@@ -25,7 +25,7 @@ const FOR_BACKUPS = ['all', 'withUsers', 's3Endpoint', 's3Region', 's3Addressing
 
 export function defineRestore(restore: Command, terminal: Terminal): void {
   restore
-    .addOption(instantOption('--at', 'of a key or a prefix: the moment to go back to').conflicts('to'))
+    .addOption(revisionOption('--at', 'of a key or a prefix: the moment to go back to').conflicts('to'))
     .addOption(
       new Option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d; 0: never').argParser(
         ttlOrNever,
@@ -77,7 +77,7 @@ export function toOption(): Option {
   const parse = (text: string): RestoreTarget => {
     if (text === 'newest') return text;
     try {
-      const revision = pastInstant(text);
+      const revision = pastRevision(text);
       return /^\d+$/.test(text) ? revision : { timeMs: revisionToMs(revision) };
     } catch (error) {
       if (error instanceof InvalidArgumentError) throw new InvalidArgumentError(`${error.message}, and not newest`);

@@ -69,7 +69,7 @@ function runPlainBatch(terminal: Terminal, file: string, options: Options): Prom
   return writeLines(terminal, options, {
     file,
     read: (isAhead) => readOperations(file, terminal, isWholeExport && !isAhead, { isQuiet: isAhead }),
-    placeOf: ({ number }) => `line ${number}`,
+    positionOf: ({ number }) => `line ${number}`,
     skipsExpired: false,
     startProgress: () => startProgress(terminal, 'line', 0),
     importCommand: isWholeExport ? 'cairn import' : 'cairn import --partial',

@@ -18,18 +18,18 @@ const PAGE_KEYS = 256;
 /**
  * Does what `CairnClient.list` does, with several delimiters. All requests have one read timestamp.
  */
-export async function* listGroups(client: CairnClient, wishes: ListOptions): AsyncGenerator<ListEntry> {
-  const { reverse } = wishes;
-  const prefix = Buffer.from(wishes.prefix);
-  const delimiters = wishes.delimiters.map((delimiter) => Buffer.from(delimiter));
+export async function* listGroups(client: CairnClient, request: ListOptions): AsyncGenerator<ListEntry> {
+  const { reverse } = request;
+  const prefix = Buffer.from(request.prefix);
+  const delimiters = request.delimiters.map((delimiter) => Buffer.from(delimiter));
   let startKey: Uint8Array | null = prefix;
   let endKey = successorOfPrefix(prefix);
   const bounds = (start: Uint8Array, end: Uint8Array | null): CountOptions => ({
     ...(start.length > 0 && { startKey: start }),
     ...(end !== null && { endKey: end }),
   });
-  const at = wishes.at ?? (await client.count(bounds(prefix, keyBehind(prefix)))).revision;
-  let left = wishes.limit;
+  const at = request.at ?? (await client.count(bounds(prefix, keyBehind(prefix)))).revision;
+  let left = request.limit;
   let last: ListEntry | null = null;
   while (startKey !== null && (endKey === null || Buffer.compare(startKey, endKey) < 0)) {
     let keys = 0;

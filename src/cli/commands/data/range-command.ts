@@ -107,7 +107,7 @@ async function runList(terminal: Terminal, prefix: string | undefined, options: 
   const { delimiter, also = [], limit, reverse, output } = options;
   const delimiters = [delimiter, ...also];
   if (delimiters.includes('')) throw new UsageError('expected a delimiter such as /, found none');
-  const wishes = {
+  const request = {
     delimiter,
     ...(limit === undefined ? {} : { limit }),
     reverse: reverse ?? false,
@@ -116,8 +116,8 @@ async function runList(terminal: Terminal, prefix: string | undefined, options: 
     const keys = await keysOf(terminal, client, prefix, options);
     const entries =
       also.length === 0
-        ? client.list({ ...keys, ...wishes })
-        : listGroups(client, { limit: Infinity, ...wishes, prefix: prefix ?? '', delimiters, at: keys.at });
+        ? client.list({ ...keys, ...request })
+        : listGroups(client, { limit: Infinity, ...request, prefix: prefix ?? '', delimiters, at: keys.at });
     if (output === 'table') {
       await printTable(terminal, ['KEY', 'REVISION'], entries, (entry) => [
         keyCell(entry.keyBytes),

@@ -4,7 +4,7 @@ import { HistoryGoneError, type CairnClient, type RawWatchEvent, type WatchOptio
 import { withClient } from '../../connect/connection.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { EXIT_CODES, UsageError } from '../../exit-code.js';
-import { momentOption, pastInstant, type Moment } from '../../input/instant-option.js';
+import { momentOption, pastRevision, type Moment } from '../../input/instant-option.js';
 import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { wholeNumber } from '../../input/numbers.js';
 import {
@@ -42,7 +42,7 @@ export function defineWatch(watch: Command, terminal: Terminal): void {
   watch
     .option('--key <key>', 'watch this key only, instead of a prefix')
     .addOption(momentOption('--since', 'begin in the past'))
-    .option('--until <when>', 'end when all changes up to then are printed: now, or as --since', pastInstant)
+    .option('--until <when>', 'end when all changes up to then are printed: now, or as --since', pastRevision)
     .addOption(new Option('--initial', 'print first what the keys have now').conflicts('since'))
     .addOption(new Option('--previous', 'print also what each key had before').conflicts('keysOnly'))
     .option('--keys-only', 'print no values')
@@ -86,7 +86,7 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
     () => process.exit(EXIT_CODES.error),
   );
   const standstill = new Standstill(terminal);
-  const wishes: WatchOptions = {
+  const request: WatchOptions = {
     ...(key === undefined ? { prefix } : { key: keyOf(key, options) }),
     initial: options.initial ?? false,
     previous: options.previous ?? false,
@@ -98,7 +98,7 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
     await withClient(options, async (client) => {
       let count = 0;
       let reached = 0;
-      for await (const event of watchSince(client, wishes, options.since, terminal)) {
+      for await (const event of watchSince(client, request, options.since, terminal)) {
         const { type, revision } = event;
         if (revision > until && type !== 'state') return;
         if (type !== 'progress') {
@@ -122,7 +122,7 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
 /** Begins where the history does if that does not reach back to a time. */
 async function* watchSince(
   client: CairnClient,
-  wishes: WatchOptions,
+  request: WatchOptions,
   since: Moment | undefined,
   terminal: Terminal,
 ): AsyncGenerator<RawWatchEvent, void, undefined> {
@@ -130,7 +130,7 @@ async function* watchSince(
   for (;;) {
     let hasBegun = false;
     try {
-      for await (const event of client.watchRaw({ ...wishes, since: from })) {
+      for await (const event of client.watchRaw({ ...request, since: from })) {
         hasBegun = true;
         yield event;
       }

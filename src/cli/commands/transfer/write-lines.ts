@@ -27,7 +27,7 @@ export interface LineInput {
   /** `isAhead`: only to check the rights. The lines are read once more then. */
   read(isAhead: boolean): AsyncIterable<Line>;
   /** What messages call a line. */
-  placeOf(this: void, line: Line): string;
+  positionOf(this: void, line: Line): string;
   /** Otherwise they leave their keys absent. */
   readonly skipsExpired: boolean;
   /** The progress is told the number of each line. */
@@ -37,7 +37,7 @@ export interface LineInput {
 }
 
 export async function writeLines(terminal: Terminal, options: WriteOptions, input: LineInput): Promise<void> {
-  const { placeOf } = input;
+  const { positionOf: placeOf } = input;
   const goOn = (line: number): string => `\`${input.importCommand} --from-line ${line}\``;
   const name = (lines: readonly Line[]): string => nameOf(lines, placeOf);
   await withClient({ ...options, isBulk: true }, async (client) => {
@@ -88,10 +88,10 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
   });
 }
 
-function nameOf(lines: readonly Line[], placeOf: (line: Line) => string): string {
+function nameOf(lines: readonly Line[], positionOf: (line: Line) => string): string {
   const [first, last] = [lines[0]!, lines.at(-1)!];
-  if (lines.length === 1) return placeOf(first);
-  if (first.number === last.number) return `${lines.length} keys from ${placeOf(first)} on`;
+  if (lines.length === 1) return positionOf(first);
+  if (first.number === last.number) return `${lines.length} keys from ${positionOf(first)} on`;
   return `${lines.length} lines from ${first.number} to ${last.number}`;
 }
 
@@ -108,7 +108,7 @@ async function checkRights(client: CairnClient, input: LineInput): Promise<void>
     for await (const line of input.read(true)) {
       const key = keyBytesOf(line.operation);
       if (covers(writable, key) || (input.skipsExpired && hasExpired(line))) continue;
-      throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))} of ${input.placeOf(line)}`);
+      throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))} of ${input.positionOf(line)}`);
     }
   } catch (error) {
     // The lines before a wrong one are written, and it is reported then.

@@ -14,8 +14,8 @@ const MAX_GROUPS = 5;
 export function renderOverview(overview: Overview, allGroups: boolean, nowMs: number): string {
   const { clusterId, revision, nodes, groups, waiting, moving } = overview;
   const isMoving = waiting + moving > 0;
-  const troubled = groupsInTrouble(overview);
-  const shown = allGroups ? groups : troubled.slice(0, MAX_GROUPS);
+  const unhealthy = unhealthyGroups(overview);
+  const shown = allGroups ? groups : unhealthy.slice(0, MAX_GROUPS);
   const upgrade = upgradeState(overview);
   const parts = [
     causes(overview),
@@ -28,7 +28,7 @@ export function renderOverview(overview: Overview, allGroups: boolean, nowMs: nu
     ...(isMoving ? [`partitions that move to other nodes: ${moving} now, ${waiting} waiting\n`] : []),
   ];
   if (shown.length > 0) {
-    const hidden = allGroups ? 0 : troubled.length - shown.length;
+    const hidden = allGroups ? 0 : unhealthy.length - shown.length;
     const more = hidden === 0 ? '' : `and ${hidden} more; --partitions lists all\n`;
     parts.push(table(['PARTITION', 'LEADER', 'TERM', 'COMMITTED', 'LAG'], shown.map(groupRow)) + more);
   }
@@ -77,7 +77,7 @@ function groupsInWords({ groups, withoutLeader }: Overview): string {
  * Returns the partitions without a leader, then those with the most lag. The lag of a node that is
  * down does not count.
  */
-function groupsInTrouble({ nodes, groups }: Overview): GroupView[] {
+function unhealthyGroups({ nodes, groups }: Overview): GroupView[] {
   const down = nodesDown(nodes);
   const weight = ({ leader, followers }: GroupView): number =>
     leader === null

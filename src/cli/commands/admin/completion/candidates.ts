@@ -60,7 +60,7 @@ export function complete(program: Command, words: readonly string[], contexts: (
   return valuesOf(command.registeredArguments[position] ?? (last?.variadic === true ? last : undefined), typed);
 }
 
-interface Place {
+interface Position {
   command: Command;
   /** The option whose value comes next. */
   waiting: Option | undefined;
@@ -70,19 +70,19 @@ interface Place {
   hasOptions: boolean;
 }
 
-function read(program: Command, words: readonly string[]): Place {
-  const place: Place = { command: program, waiting: undefined, position: 0, hasOptions: true };
+function read(program: Command, words: readonly string[]): Position {
+  const at: Position = { command: program, waiting: undefined, position: 0, hasOptions: true };
   for (const word of words) {
-    const child = place.command.commands.find((each) => each.name() === word);
-    if (place.waiting !== undefined) place.waiting = undefined;
-    else if (place.hasOptions && word === '--') place.hasOptions = false;
-    else if (place.hasOptions && /^-./.test(word)) {
-      const option = optionOf(place.command, word);
-      if (option?.required === true) place.waiting = option;
-    } else if (child !== undefined) place.command = child;
-    else if (place.command.commands.length === 0) place.position++;
+    const child = at.command.commands.find((each) => each.name() === word);
+    if (at.waiting !== undefined) at.waiting = undefined;
+    else if (at.hasOptions && word === '--') at.hasOptions = false;
+    else if (at.hasOptions && /^-./.test(word)) {
+      const option = optionOf(at.command, word);
+      if (option?.required === true) at.waiting = option;
+    } else if (child !== undefined) at.command = child;
+    else if (at.command.commands.length === 0) at.position++;
   }
-  return place;
+  return at;
 }
 
 /** An option may stand in front of its command, so those of the commands below count too. */

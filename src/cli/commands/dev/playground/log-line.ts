@@ -10,7 +10,7 @@ const WARN = 40;
 
 export interface LogLine {
   /** True for warnings and errors, and for text that is no line of a log. */
-  readonly isTrouble: boolean;
+  readonly isWarning: boolean;
   readonly text: string;
 }
 
@@ -20,15 +20,15 @@ export function readLogLine(line: string): LogLine {
   try {
     members = JSON.parse(line);
   } catch {
-    return { isTrouble: true, text: line };
+    return { isWarning: true, text: line };
   }
-  if (typeof members !== 'object' || members === null || !('level' in members)) return { isTrouble: true, text: line };
+  if (typeof members !== 'object' || members === null || !('level' in members)) return { isWarning: true, text: line };
   const { level, time, msg, err, ...rest } = members as Record<string, unknown>;
   const cause = typeof err === 'object' && err !== null && 'message' in err ? `: ${String(err.message)}` : '';
   const more = Object.keys(rest).length === 0 ? '' : ` ${JSON.stringify(rest)}`;
   const clock = typeof time === 'string' ? `${time.slice(11, 23)} ` : '';
   return {
-    isTrouble: Number(level) >= WARN,
+    isWarning: Number(level) >= WARN,
     text: `${clock}${LEVELS[Number(level)] ?? String(level)} ${typeof msg === 'string' ? msg : ''}${cause}${more}`,
   };
 }

@@ -139,7 +139,7 @@ export class Playground {
   }
 
   #hear(nodeId: string, line: string): void {
-    const { isTrouble, text } = readLogLine(line);
+    const { isWarning: isTrouble, text } = readLogLine(line);
     // While the nodes stop one by one, the others warn that they have lost a node.
     if (this.#options.verbose || (isTrouble && !this.#isStopping)) this.#options.say(`${nodeId} | ${text}`);
   }

@@ -4,7 +4,7 @@ import { keyBytesOf } from '../operation-sender.js';
 import { jsonObject, keyMembers, say, valueMembers, write, type Terminal } from '../../../terminal/output.js';
 import type { Progress } from '../../../terminal/progress.js';
 import { hasExpired } from '../write-lines.js';
-import { placeOf, type Item } from './format.js';
+import { positionOf, type Item } from './format.js';
 
 const SHOWN_KEYS = 10;
 const MAX_SHOWN_VALUE_BYTES = 2_000;
@@ -34,7 +34,7 @@ export async function dryRun(terminal: Terminal, items: AsyncIterable<Item>, pro
 function checkKey(item: Item): void {
   const { length } = keyBytesOf(item.operation);
   if (length >= 1 && length <= MAX_USER_KEY_BYTES) return;
-  throw new UsageError(`${placeOf(item)}: expected a key of 1 to ${MAX_USER_KEY_BYTES} bytes, found ${length}`);
+  throw new UsageError(`${positionOf(item)}: expected a key of 1 to ${MAX_USER_KEY_BYTES} bytes, found ${length}`);
 }
 
 function lineOf({ operation }: Item): string {

@@ -6,7 +6,7 @@ import { wholeNumber } from '../../../input/numbers.js';
 import type { Terminal } from '../../../terminal/output.js';
 import { writeLines, type WriteOptions } from '../write-lines.js';
 import { dryRun } from './dry-run.js';
-import { placeOf } from './format.js';
+import { positionOf } from './format.js';
 import { FORMATS } from './formats.js';
 import { importProgress } from './import-progress.js';
 import { FORMAT_OPTIONS, readItems, type ItemOptions } from './read-items.js';
@@ -91,7 +91,7 @@ async function runImport(terminal: Terminal, command: Command, file: string, opt
   return writeLines(terminal, options, {
     file,
     read: (isAhead) => readItems(terminal, file, options, isAhead ? { isQuiet: true } : { progress }),
-    placeOf,
+    positionOf: placeOf,
     skipsExpired: true,
     startProgress: () => progress,
     importCommand: ['cairn import', ...readingFlags(command)].join(' '),

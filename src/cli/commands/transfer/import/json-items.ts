@@ -8,7 +8,7 @@ import type { BatchOperation } from '../../../../client/index.js';
 import { jsonProblem } from '../../../../codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
 import { parseLooseLine } from '../loose-line.js';
-import { placeOf, type Item, type ReadOptions, type Source } from './format.js';
+import { positionOf, type Item, type ReadOptions, type Source } from './format.js';
 import { mistakeIn, withoutLayout, type Piece } from './json-stream.js';
 import { recordKeys } from './record-key.js';
 
@@ -42,7 +42,7 @@ function looseParser({ warn }: Source): ParseItem {
     } catch (error) {
       if (!(error instanceof CairnError) || error.code !== 'invalid_request') throw error;
       return parseLooseLine(piece.text, (kind, text) =>
-        warn(kind, `${placeOf(piece)}: ${text}. Further lines like it get no warning`),
+        warn(kind, `${positionOf(piece)}: ${text}. Further lines like it get no warning`),
       );
     }
   };

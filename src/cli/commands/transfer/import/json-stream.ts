@@ -8,7 +8,7 @@ import { parseJsonString } from '../../../../base/chosen-names.js';
 import { CairnError } from '../../../../base/errors.js';
 import { jsonProblem } from '../../../../codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
-import { placeOf } from './format.js';
+import { positionOf } from './format.js';
 
 export const END = -1;
 export const OPEN_BRACKET = 0x5b;
@@ -79,7 +79,7 @@ export class JsonStream {
     // A bracket that is missing makes a value endless.
     const problem = jsonProblem(text, 0, text.length);
     if (problem !== null && offsetOf(problem) < MAX_PIECE_BYTES) throw mistakeIn(piece, problem);
-    throw new UsageError(`${placeOf(piece)}: expected an item of at most ${MAX_PIECE_BYTES} bytes, found a longer one`);
+    throw new UsageError(`${positionOf(piece)}: expected an item of at most ${MAX_PIECE_BYTES} bytes, found a longer one`);
   }
 
   /** The text up to the end of the line, whatever it is. */
@@ -247,7 +247,7 @@ export function mistakeIn(piece: Piece, error: unknown, remedy = ''): unknown {
   const where = lineEnds === 0 || isAtEnd ? '' : ` in line ${piece.number + lineEnds}`;
   const reason = lineEnds === 0 ? error.message : error.message.replace(/offset \d+: /, '');
   const hint = isAtEnd ? ` (the input ends within this item: ${CUT_OFF})` : remedy;
-  return new UsageError(`${placeOf(piece)}: ${reason}${where}${hint}`, { cause: error });
+  return new UsageError(`${positionOf(piece)}: ${reason}${where}${hint}`, { cause: error });
 }
 
 /** Where the scanner has found a mistake. 0 for other errors. */

@@ -8,7 +8,7 @@ import { UsageError } from '../../../exit-code.js';
 import { sourceName, unpacked } from '../../../input/input.js';
 import { keyBytesOf } from '../operation-sender.js';
 import { keyCell, say, warn, type Terminal } from '../../../terminal/output.js';
-import { placeOf, type Format, type Item, type ReadOptions, type Source } from './format.js';
+import { positionOf, type Format, type Item, type ReadOptions, type Source } from './format.js';
 import { FORMATS, type FormatName } from './formats.js';
 import type { ImportProgress } from './import-progress.js';
 import { HEAD_BYTES, isPlainlyLines, recognise } from './recognise.js';
@@ -110,11 +110,11 @@ function refuseDuplicate(seen: SeenKeys, item: Item, source: Source): void {
   const earlier = seen.add(key, item.number);
   if (earlier !== null) {
     throw new UsageError(
-      `${placeOf(item)}: expected each key once, found ${JSON.stringify(keyCell(key))} of line ${earlier} again. ` +
+      `${positionOf(item)}: expected each key once, found ${JSON.stringify(keyCell(key))} of line ${earlier} again. ` +
         'Make the keys differ, as with another member in --key, or let the later one count with --duplicates last',
     );
   }
   if (seen.isFull && !wasFull) {
-    source.warn('seen', `${placeOf(item)}: further keys are compared only with the first ${MAX_SEEN_KEYS}`);
+    source.warn('seen', `${positionOf(item)}: further keys are compared only with the first ${MAX_SEEN_KEYS}`);
   }
 }

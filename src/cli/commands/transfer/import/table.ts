@@ -114,13 +114,13 @@ async function checkRows(
       const why = header[column] === '' ? 'has no name' : 'has the name of an earlier one';
       source.warn(`name ${column}`, `column ${column + 1} ${why}, and is called ${JSON.stringify(names[column])}`);
     }
-    const wishes = {
+    const typeOptions = {
       decimal: options.decimal,
       suspectsComma: layout.delimiter === ';',
       takesJson: options.key === undefined,
       warn: (message: string) => source.warn(`type ${column}`, message),
     };
-    types.set(column, textColumns.has(column) ? asText : type.decide(wishes));
+    types.set(column, textColumns.has(column) ? asText : type.decide(typeOptions));
   }
   return types;
 }

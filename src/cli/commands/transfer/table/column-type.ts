@@ -25,7 +25,7 @@ export interface TypeOptions {
   readonly warn: (text: string) => void;
 }
 
-interface Place {
+interface CellAt {
   readonly line: number;
   readonly cell: string;
 }
@@ -70,9 +70,9 @@ export class ColumnType {
   #numbers = 0;
   #isAllJson = true;
   /** For each notation, the first cell that is no number in it. */
-  readonly #misfits: Partial<Record<Notation, Place>> = {};
+  readonly #misfits: Partial<Record<Notation, CellAt>> = {};
   /** The first cell that is a number with either decimal sign, but not the same. */
-  #twofold: Place | undefined;
+  #twofold: CellAt | undefined;
 
   constructor(name: string) {
     this.#name = JSON.stringify(name);
@@ -109,13 +109,13 @@ export class ColumnType {
     }
     if (decimal === undefined && comma === undefined && this.#twofold !== undefined) {
       if (suspectsComma) throw new UsageError(this.#doubt(this.#twofold));
-      warn(`${this.#placeOf(this.#twofold)} is read with a decimal point. If it marks thousands, use --decimal comma`);
+      warn(`${this.#positionOf(this.#twofold)} is read with a decimal point. If it marks thousands, use --decimal comma`);
     }
     const notation = decimal ?? 'plain';
     const misfit = this.#misfits[notation];
     if (misfit === undefined) return (cell) => (cell.trim() === '' ? 'null' : this.#number(cell.trim(), notation));
     if (this.#numbers * 2 >= this.#cells)
-      warn(`${this.#placeOf(misfit)} can't become a number, so the column stays text`);
+      warn(`${this.#positionOf(misfit)} can't become a number, so the column stays text`);
     return asText;
   }
 
@@ -125,14 +125,14 @@ export class ColumnType {
     throw new UsageError(`expected a number in the column ${this.#name}: the file has changed while it was read`);
   }
 
-  #doubt(place: Place): string {
+  #doubt(found: CellAt): string {
     const readings = (['comma', 'point'] as const)
       .filter((decimal) => this.#misfits[decimal] === undefined)
-      .map((decimal) => `--decimal ${decimal} reads it as ${numberOf(place.cell, decimal)}`);
-    return `${this.#placeOf(place)} is ambiguous: ${readings.join(', ')}, and --text ${this.#name} keeps it as text`;
+      .map((decimal) => `--decimal ${decimal} reads it as ${numberOf(found.cell, decimal)}`);
+    return `${this.#positionOf(found)} is ambiguous: ${readings.join(', ')}, and --text ${this.#name} keeps it as text`;
   }
 
-  #placeOf({ line, cell }: Place): string {
+  #positionOf({ line, cell }: CellAt): string {
     return `line ${line}: ${JSON.stringify(cell.slice(0, 60))} in the column ${this.#name}`;
   }
 }

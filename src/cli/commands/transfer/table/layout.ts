@@ -45,10 +45,10 @@ interface Reading {
 }
 
 /** `head`: the first LAYOUT_BYTES of the text. Null if no row can be read. */
-export async function findLayout(head: Buffer, wishes: LayoutOptions): Promise<Layout | null> {
-  const { hasQuotes, columns } = wishes;
+export async function findLayout(head: Buffer, options: LayoutOptions): Promise<Layout | null> {
+  const { hasQuotes, columns } = options;
   const sep = SEP_LINE.exec(head.toString('utf8', 0, 1000))?.[1];
-  const named = wishes.delimiter ?? sep;
+  const named = options.delimiter ?? sep;
   const sepLine = sep === undefined ? 0 : 1;
   const readings: Reading[] = [];
   for (const delimiter of named === undefined ? DELIMITERS : [named]) {
@@ -59,9 +59,9 @@ export async function findLayout(head: Buffer, wishes: LayoutOptions): Promise<L
     }
   }
   if (readings.length === 0) return null;
-  if (columns === undefined) return withHeader(readings, wishes);
+  if (columns === undefined) return withHeader(readings, options);
   const names = uniqueNames(columns);
-  if (!wishes.fits(names)) throw new UsageError(wishes.refusal(`${listOf(columns)} in --columns`));
+  if (!options.fits(names)) throw new UsageError(options.refusal(`${listOf(columns)} in --columns`));
   const { dialect } = readingOfWidth(readings, names.length);
   return { ...dialect, width: names.length, header: columns, names, headerLine: sepLine, titles: [] };
 }
