@@ -1,5 +1,5 @@
 import { CairnClient } from '../../src/client/index.js';
-import { SessionSlots } from '../../src/client/write-names.js';
+import { SessionSlots } from '../../src/client/session-slots.js';
 import { startCairnCluster } from '../runner/cairn-cluster.js';
 import { startCairn, type CairnNode } from '../runner/cairn-node.js';
 import { KEY_COUNT, valueOf } from '../runner/data-set.js';

@@ -7,7 +7,7 @@ import type { ClientPorts } from './client-ports.js';
 import { type Channels, EndpointPool } from './pool.js';
 import { tolerated, type Tolerance } from './tolerated-options.js';
 import { type CallLimits, UnaryCall, type UnaryRequest } from './unary-call.js';
-import { SessionSlots } from './write-names.js';
+import { SessionSlots } from './session-slots.js';
 
 /** The deadline is longer than a node's --request-timeout (10 s), so that its answer arrives. */
 const DEFAULT_DEADLINE_MS = 15_000;

@@ -8,7 +8,7 @@ import { BYTES_TYPE, JSON_TYPE, binaryOf, bytesOf, listOf, namedItem, parsed } f
 import { jsonBytes } from './json-value.js';
 import type { BatchOperation, CallOptions, Key, RangeOptions, ReadOptions } from './options.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
-import { SharedReadTimestamp } from './shared-instant.js';
+import { SharedReadTimestamp } from './shared-read-timestamp.js';
 import type { AttemptKeys } from './transaction-turn.js';
 import type { Transaction, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 

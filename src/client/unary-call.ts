@@ -13,7 +13,7 @@ import {
 } from './errors.js';
 import type { ClientPorts } from './client-ports.js';
 import type { Channels } from './pool.js';
-import type { NamedWrite, SessionSlots } from './write-names.js';
+import type { NamedWrite, SessionSlots } from './session-slots.js';
 
 export interface CallLimits {
   readonly deadlineMs: number;

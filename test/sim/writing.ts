@@ -54,7 +54,7 @@ export function write(target: WriteTarget, command: Command): Promise<Outcome> {
   return new Promise((resolve) => target.write(command, resolve));
 }
 
-/** Gives everything that is written to the target this name, as the client does (client/write-names.ts). */
+/** Gives everything that is written to the target this name, as the client does (client/session-slots.ts). */
 export function named(target: WriteTarget, { client, slot, sequence, repeated }: WriteName): WriteTarget {
   const retry: Retry = {
     by: 'session',

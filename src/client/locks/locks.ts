@@ -9,7 +9,7 @@ import type { ClientPorts } from '../client-ports.js';
 import type { CallOptions, LockOptions } from '../options.js';
 import type { HeldLock, Leader } from '../results.js';
 import { Contender } from './contender.js';
-import { RenewedLock } from './hold.js';
+import { RenewedLock } from './renewed-lock.js';
 import type { LockCalls, LockRequest, StoredHolder } from './lock-calls.js';
 import { LockKeys } from './lock-keys.js';
 

@@ -3,7 +3,7 @@ import type { Prng } from '../../../src/base/prng.js';
 import type { Service } from '../../../src/service/service.js';
 import type { Condition as StoreCondition } from '../../../src/commands/condition.js';
 import { hashKey, type Key } from '../../../src/commands/key.js';
-import { SessionSlots, type NamedWrite } from '../../../src/client/write-names.js';
+import { SessionSlots, type NamedWrite } from '../../../src/client/session-slots.js';
 import {
   batch,
   keyed,

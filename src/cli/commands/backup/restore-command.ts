@@ -5,7 +5,7 @@ import { addTargetOptions, targetNamed } from './backup-target.js';
 import { restoreBackup, type RestoreBackupOptions } from './restore-backup.js';
 import { httpOption, managementOption } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
-import { revisionOption, pastRevision } from '../../input/instant-option.js';
+import { revisionOption, pastRevision } from '../../input/moment-option.js';
 import { addPrintedKeyOptions } from '../../input/key-argument.js';
 import { ttlOrNever } from '../../input/numbers.js';
 import type { Terminal } from '../../terminal/output.js';

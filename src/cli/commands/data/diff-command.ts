@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import type { CairnClient, RawEntry, RawKeyVersion } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError } from '../../exit-code.js';
-import { pastMoment, readAt, type Moment } from '../../input/instant-option.js';
+import { pastMoment, readAt, type Moment } from '../../input/moment-option.js';
 import { jsonLines } from '../../input/json-lines.js';
 import { addKeyOptions, keyOf, type KeyOptions } from '../../input/key-argument.js';
 import { foldedDiff } from './line-diff.js';

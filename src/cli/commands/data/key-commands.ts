@@ -8,7 +8,7 @@ import { NotTextError, utf8Bytes } from '../../../platform/user-text.js';
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
 import { readAll, sourceName } from '../../input/input.js';
-import { momentOption, readAt, type Moment } from '../../input/instant-option.js';
+import { momentOption, readAt, type Moment } from '../../input/moment-option.js';
 import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { positiveSeconds, ttlOrNever, wholeNumber } from '../../input/numbers.js';
 import {

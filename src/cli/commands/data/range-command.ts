@@ -8,7 +8,7 @@ import {
   type OutputOptions,
 } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
-import { momentOption, readAt, type Moment } from '../../input/instant-option.js';
+import { momentOption, readAt, type Moment } from '../../input/moment-option.js';
 import { listGroups } from './list-groups.js';
 import { wholeNumber } from '../../input/numbers.js';
 import {

@@ -4,7 +4,7 @@ import { HistoryGoneError, type CairnClient, type RawWatchEvent, type WatchOptio
 import { withClient } from '../../connect/connection.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { EXIT_CODES, UsageError } from '../../exit-code.js';
-import { momentOption, pastRevision, type Moment } from '../../input/instant-option.js';
+import { momentOption, pastRevision, type Moment } from '../../input/moment-option.js';
 import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { wholeNumber } from '../../input/numbers.js';
 import {
