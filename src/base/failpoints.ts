@@ -1,7 +1,8 @@
 /**
- * Failpoints: named points in the code where the simulator may crash the node, pause it or cut its network, as
- * gofail does for etcd. Random crashes would rarely hit the few milliseconds of one write or vote.
- * In production a failpoint costs one comparison with null. Each sentence says what has just happened.
+ * Failpoints: named points in the code where the simulator may crash the node, pause it or cut its
+ * network, as gofail does for etcd. Random crashes would rarely hit the few milliseconds of one
+ * write or vote. In production a failpoint costs one comparison with null. Each sentence says what
+ * has just happened.
  */
 export const FAILPOINTS = {
   'raft-vote-given': 'a member has voted, and the vote is not on its disk',

@@ -23,10 +23,11 @@ const STEP_KEYS = 1000;
  * step reads what is there now, so the history at that revision may be gone by then.
  */
 export async function deleteRange(
-  { prefix, startKey, endKey, revision = 0, onProgress, ...call }: DeleteRangeOptions,
+  options: DeleteRangeOptions,
   calls: DeletionCalls,
 ): Promise<{ deleted: number; revision: number }> {
-  let rest = rangeOf({ prefix, startKey, endKey });
+  let rest = rangeOf(options);
+  const { prefix: _p, startKey: _s, endKey: _e, revision = 0, onProgress, ...call } = options;
   let upTo = revision;
   let deleted = 0;
   for (let isFirst = true; ; isFirst = false) {
@@ -80,13 +81,7 @@ function boundsOf({ startKey, endKey }: KeyRange): RangeOptions {
  * Throws a TypeError unless the keys are named in one way, and whole: what was left out must not
  * delete more.
  */
-function rangeOf({
-  prefix,
-  startKey,
-  endKey,
-}: {
-  [Name in 'prefix' | 'startKey' | 'endKey']: DeleteRangeOptions[Name] | undefined;
-}): KeyRange {
+function rangeOf({ prefix, startKey, endKey }: DeleteRangeOptions): KeyRange {
   if (prefix !== undefined && startKey === undefined && endKey === undefined) {
     const start = bytesOf(prefix, 'options.prefix');
     return { startKey: start, endKey: successorOfPrefix(start) };

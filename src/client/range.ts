@@ -6,7 +6,8 @@ import type { Channel } from './channel.js';
 import { DeadlineError, UnavailableError, mayHelpToLeave, retryAfterMs } from './errors.js';
 import type { ClientPorts } from './client-ports.js';
 import type { EndpointPool } from './pool.js';
-import { PageLimit, PageStream, type PagedRequest, type StreamLimits } from './stream.js';
+import { PageLimit, PageStream, type PagedRequest } from './stream.js';
+import type { CallLimits } from './unary-call.js';
 
 export interface RangeRequest {
   readonly startKey: Uint8Array;
@@ -25,10 +26,6 @@ export interface RangeRequest {
   readonly pageItems: number;
 }
 
-export interface RangeLimits extends StreamLimits {
-  readonly maxAttempts: number;
-}
-
 type Page = NonNullable<ResponseFields['rangePage']>;
 export type WireItem = NonNullable<Page['items']>[number];
 
@@ -42,12 +39,12 @@ export interface RangePart {
 }
 
 /**
- * Yields the pages of a range, all at the read timestamp of the first one. After a lost connection it asks
- * for the rest at that revision, from the last key on.
+ * Yields the pages of a range, all at the read timestamp of the first one. After a lost connection
+ * it asks for the rest at that revision, from the last key on.
  */
 export async function* rangePages(
   request: RangeRequest,
-  limits: RangeLimits,
+  limits: CallLimits,
   pool: EndpointPool,
   ports: ClientPorts,
 ): AsyncGenerator<RangePart, void, undefined> {

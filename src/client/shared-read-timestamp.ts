@@ -1,7 +1,7 @@
 /**
- * The read timestamp that all reads of a transaction show. Its first read chooses one for the partitions
- * of its keys alone, which costs least. If another read follows, that chooses one for all
- * partitions. Reads that begin while a read timestamp is chosen wait for it.
+ * The read timestamp that all reads of a transaction show. Its first read chooses one for the
+ * partitions of its keys alone, which costs least. If another read follows, that chooses one for
+ * all partitions. Reads that begin while a read timestamp is chosen wait for it.
  */
 export class SharedReadTimestamp {
   /** 0 until a read timestamp of all partitions is chosen. */
@@ -10,7 +10,8 @@ export class SharedReadTimestamp {
   #chosen: () => void = () => undefined;
 
   /**
-   * The revision to read at. 0: the caller chooses the read timestamp, and must call `fix` after its read.
+   * The revision to read at. 0: the caller chooses the read timestamp, and must call `fix` after
+   * its read.
    */
   async take(): Promise<number> {
     while (this.#choosing !== null) await this.#choosing;

@@ -2,12 +2,7 @@ import { type ResponseFields, encodeRequestFrame, errorFromWire } from '../codec
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Call, Channel } from './channel.js';
 import { type ClientError, DeadlineError, UnavailableError, clientError } from './errors.js';
-
-export interface StreamLimits {
-  /** The limit for each page. */
-  readonly deadlineMs: number;
-  readonly signal: AbortSignal | undefined;
-}
+import type { CallLimits } from './unary-call.js';
 
 /**
  * Limits the time for one page with all its retries, and ends the wait when the signal aborts. The
@@ -17,12 +12,12 @@ export class PageLimit {
   /** Why there is no page yet. */
   lastError: ClientError | null = null;
   hasPassed = false;
-  readonly #limits: StreamLimits;
+  readonly #limits: CallLimits;
   readonly #clock: Clock;
   /** When the wait for this page began. */
   startedMs = 0;
 
-  constructor(limits: StreamLimits, clock: Clock) {
+  constructor(limits: CallLimits, clock: Clock) {
     this.#limits = limits;
     this.#clock = clock;
     this.startAgain();

@@ -67,8 +67,9 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
   #hasEnded = false;
 
   /**
-   * `readsInSteps`: an earlier attempt has read several times. Then the first read chooses an
-   * read timestamp of all partitions, so that a transaction that only reads never has to run a third time.
+   * `readsInSteps`: an earlier attempt has read several times. Then the first read chooses an read
+   * timestamp of all partitions, so that a transaction that only reads never has to run a third
+   * time.
    */
   constructor(calls: TransactionCalls, options: CallOptions, clock: Clock, readsInSteps: boolean) {
     this.#readsInSteps = readsInSteps;
@@ -243,7 +244,8 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
       try {
         return await this.#calls.read(keys, { ...this.#options, at });
       } catch (error) {
-        // The node that reads now may have a clock a little behind the one that chose the read timestamp.
+        // The node that reads now may have a clock a little behind the one that chose the read
+        // timestamp.
         const isFuture = error instanceof InvalidRequestError && error.extra['currentRevision'] !== undefined;
         if (at === 0 || !isFuture) throw error;
         await new Promise<void>((resolve) => this.#clock.setTimer(CLOCK_PAUSE_MS, resolve));

@@ -16,6 +16,7 @@ import type { Channels } from './pool.js';
 import type { NamedWrite, SessionSlots } from './session-slots.js';
 
 export interface CallLimits {
+  /** The limit for the call, or for each page of a range or a watch. */
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
   /** Attempts to connect or to send, the first included. */

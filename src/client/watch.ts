@@ -4,9 +4,10 @@ import type { ClientPorts } from './client-ports.js';
 import { DeadlineError, mayHelpToLeave, retryAfterMs, UnavailableError } from './errors.js';
 import { NO_BYTES, parsed, rangeItem, rawEntry } from './fields.js';
 import type { EndpointPool } from './pool.js';
-import { rangePages, type RangeLimits } from './range.js';
+import { rangePages } from './range.js';
 import type { RawWatchEvent, WatchEvent } from './results.js';
 import { PageLimit, PageStream, type PagedRequest } from './stream.js';
+import type { CallLimits } from './unary-call.js';
 
 type Part = NonNullable<ResponseFields['watch']>;
 type EventFields = NonNullable<Part['events']>[number];
@@ -40,7 +41,7 @@ const TYPES: readonly RawWatchEvent['type'][] = ['put', 'delete', 'expire'];
  */
 export async function* watchEvents(
   request: WatchRequest,
-  limits: RangeLimits,
+  limits: CallLimits,
   pool: EndpointPool,
   ports: ClientPorts,
 ): AsyncGenerator<RawWatchEvent, void, undefined> {
@@ -67,7 +68,7 @@ export async function* watchEvents(
 /** The entries of all ranges at one read timestamp, which it returns. */
 async function* state(
   { ranges, keysOnly }: WatchRequest,
-  limits: RangeLimits,
+  limits: CallLimits,
   pool: EndpointPool,
   ports: ClientPorts,
 ): AsyncGenerator<RawWatchEvent, number, undefined> {
@@ -88,7 +89,7 @@ async function* state(
 /** Yields what nodes tell. Goes on at another one behind the last revision that was told. */
 async function* watchParts(
   request: WatchRequest,
-  limits: RangeLimits,
+  limits: CallLimits,
   pool: EndpointPool,
   ports: ClientPorts,
 ): AsyncGenerator<Part, void, undefined> {

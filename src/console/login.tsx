@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { isLoginNeeded } from './api/request.js';
 import { Button } from './parts/button.js';
+import { Field } from './parts/fields.js';
 import { Logo } from './parts/icons.js';
 import { Failure } from './parts/states.js';
 import { loadSession, logIn, session } from './state/session.js';
@@ -24,29 +25,15 @@ export function Login(): JSX.Element {
         <Logo />
         <h1>Log in to Cairn</h1>
         <p class="note">{location.host}</p>
-        <label class="field">
-          <span>User</span>
-          <input
-            name="username"
-            autocomplete="username"
-            autocapitalize="off"
-            autofocus
-            required
-            value={user}
-            onInput={(event) => setUser(event.currentTarget.value)}
-          />
-        </label>
-        <label class="field">
-          <span>Password</span>
-          <input
-            name="password"
-            type="password"
-            autocomplete="current-password"
-            required
-            value={password}
-            onInput={(event) => setPassword(event.currentTarget.value)}
-          />
-        </label>
+        <Field label="User" autocomplete="username" value={user} onInput={setUser} requiredAs="username" isFirst />
+        <Field
+          label="Password"
+          type="password"
+          autocomplete="current-password"
+          value={password}
+          onInput={setPassword}
+          requiredAs="password"
+        />
         {error !== null && <Failure error={error} isSmall />}
         <Button type="submit" kind="primary" isBusy={isBusy}>
           Log in

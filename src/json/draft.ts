@@ -96,7 +96,9 @@ export class Container {
     return new TextValue(this.text, this.isArray ? entry : entry + 1);
   }
 
-  /** Makes an element or member an item. Returns its position in `pieces`, `ABSENT` or `REPEATED`. */
+  /**
+   * Makes an element or member an item. Returns its position in `pieces`, `ABSENT` or `REPEATED`.
+   */
   reach(step: string): number {
     if (!this.isArray) return this.#reachMember(step);
     const index = arrayIndex(step);

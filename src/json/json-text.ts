@@ -25,8 +25,8 @@ const LINK = 2;
 const FIELDS = 3;
 
 /**
- * Valid JSON text and the position of every value in it, found in one pass. The values are numbered in
- * the order of the text; 0 is the whole document. The name of a member is a value too, and the
+ * Valid JSON text and the position of every value in it, found in one pass. The values are numbered
+ * in the order of the text; 0 is the whole document. The name of a member is a value too, and the
  * member's own value is the next: in `{"a":[5]}` the name is 1, the array 2 and the 5 is 3.
  *
  * The outline takes up to 6 bytes of memory for each byte of text (`[1,1,1...`).

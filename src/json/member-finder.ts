@@ -92,7 +92,8 @@ export class MemberFinder {
 
   #search(bytes: Uint8Array, start: number, end: number): number {
     if (this.#heads.length === 0) {
-      for (let position = 0; position < this.#count; position++) if (this.#isNamed(position, bytes, start, end)) return position;
+      for (let position = 0; position < this.#count; position++)
+        if (this.#isNamed(position, bytes, start, end)) return position;
       return ABSENT;
     }
     this.#steps = 0;

@@ -1,7 +1,7 @@
 /**
- * Connections and files share the descriptors of the process. Without a limit, anonymous clients could use
- * up all of them with idle connections, and the store could open no table and no segment of the
- * log.
+ * Connections and files share the descriptors of the process. Without a limit, anonymous clients
+ * could use up all of them with idle connections, and the store could open no table and no segment
+ * of the log.
  *
  * A fixed number of connections does not do: the store needs more descriptors as it grows, and
  * uWebSockets.js 20.30 neither counts nor refuses connections. So the node holds spare descriptors.

@@ -1,6 +1,8 @@
 import type { Clock } from './clock.js';
 
-/** Long work on the main thread yields to the event loop after this time, so that sockets are read. */
+/**
+ * Long work on the main thread yields to the event loop after this time, so that sockets are read.
+ */
 export const SLICE_MS = 4;
 const STEPS_PER_CLOCK_READ = 64;
 

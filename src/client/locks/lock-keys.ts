@@ -36,7 +36,9 @@ export class LockKeys {
     this.queueEnd = `lock-queue:{${text}};`;
   }
 
-  /** Queue entries are in the order of their tickets. `id` tells apart those with the same ticket. */
+  /**
+   * Queue entries are in the order of their tickets. `id` tells apart those with the same ticket.
+   */
   queueKey(ticket: number, id: string): string {
     return `${this.queueStart}${String(ticket).padStart(TICKET_DIGITS, '0')}-${id}`;
   }

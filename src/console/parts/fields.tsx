@@ -10,7 +10,9 @@ interface FieldProps {
   readonly placeholder?: string;
   readonly isFirst?: boolean;
   /** By default a browser fills in nothing: the administrator's own password is not meant. */
-  readonly autocomplete?: 'current-password';
+  readonly autocomplete?: 'username' | 'current-password';
+  /** The field must be filled in, and has this name for password managers. */
+  readonly requiredAs?: string;
   /** What the browser offers while the user types. */
   readonly suggestions?: readonly string[];
 }
@@ -22,6 +24,7 @@ export function Field(props: FieldProps): JSX.Element {
     id,
     value,
     placeholder,
+    ...(props.requiredAs !== undefined && { name: props.requiredAs, required: true }),
     autofocus: isFirst,
     autocomplete: props.autocomplete ?? (type === 'password' ? 'new-password' : 'off'),
     autocapitalize: 'off',

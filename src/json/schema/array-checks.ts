@@ -53,14 +53,14 @@ function itemsCheck(schema: SchemaObject): Check[] {
 function containsCheck(schema: SchemaObject): Check[] {
   const wanted = schema.schema('contains');
   if (wanted === null) return [];
-  const [min, most] = [schema.count('minContains', 1), schema.count('maxContains', Infinity)];
+  const [min, max] = [schema.count('minContains', 1), schema.count('maxContains', Infinity)];
   return [
     (run, value) => {
       const { text } = run;
       let count = 0;
       const end = text.next(value);
       for (let item = value + 1; item < end; item = text.next(item)) if (run.childProbe(wanted, item)) count++;
-      return count < least
+      return count < min
         ? run.fail(`an array with at least ${min} items that fit "contains"`, value)
         : count <= max || run.fail(`an array with at most ${max} items that fit "contains"`, value);
     },

@@ -122,12 +122,12 @@ function isInteger(text: JsonText, value: number): boolean {
 
 function stringChecks(schema: SchemaObject): Check[] {
   const checks: Check[] = [];
-  const [min, most] = [schema.count('minLength', 0), schema.count('maxLength', Infinity)];
+  const [min, max] = [schema.count('minLength', 0), schema.count('maxLength', Infinity)];
   if (min > 0 || max < Infinity) {
     checks.push((run, value) => {
       if (!run.text.isString(value)) return true;
       const length = characters(run, value);
-      return length < least
+      return length < min
         ? run.fail(`a string of at least ${min} characters`, value)
         : length <= max || run.fail(`a string of at most ${max} characters`, value);
     });

@@ -37,9 +37,9 @@ export interface LineInput {
 }
 
 export async function writeLines(terminal: Terminal, options: WriteOptions, input: LineInput): Promise<void> {
-  const { positionOf: placeOf } = input;
+  const { positionOf } = input;
   const goOn = (line: number): string => `\`${input.importCommand} --from-line ${line}\``;
-  const name = (lines: readonly Line[]): string => nameOf(lines, placeOf);
+  const name = (lines: readonly Line[]): string => nameOf(lines, positionOf);
   await withClient({ ...options, isBulk: true }, async (client) => {
     await checkRights(client, input);
     const progress = input.startProgress();

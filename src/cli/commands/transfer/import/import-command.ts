@@ -91,7 +91,7 @@ async function runImport(terminal: Terminal, command: Command, file: string, opt
   return writeLines(terminal, options, {
     file,
     read: (isAhead) => readItems(terminal, file, options, isAhead ? { isQuiet: true } : { progress }),
-    positionOf: placeOf,
+    positionOf,
     skipsExpired: true,
     startProgress: () => progress,
     importCommand: ['cairn import', ...readingFlags(command)].join(' '),

@@ -36,16 +36,10 @@ function strictParser({ text }: Piece): OperationLine | ExportEnd {
 }
 
 function looseParser({ warn }: Source): ParseItem {
-  return (piece) => {
-    try {
-      return parseLine(piece.text);
-    } catch (error) {
-      if (!(error instanceof CairnError) || error.code !== 'invalid_request') throw error;
-      return parseLooseLine(piece.text, (kind, text) =>
-        warn(kind, `${positionOf(piece)}: ${text}. Further lines like it get no warning`),
-      );
-    }
-  };
+  return (piece) =>
+    parseLooseLine(piece.text, (kind, text) =>
+      warn(kind, `${positionOf(piece)}: ${text}. Further lines like it get no warning`),
+    );
 }
 
 function recordParser(template: string): ParseItem {

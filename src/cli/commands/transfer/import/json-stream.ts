@@ -79,7 +79,9 @@ export class JsonStream {
     // A bracket that is missing makes a value endless.
     const problem = jsonProblem(text, 0, text.length);
     if (problem !== null && offsetOf(problem) < MAX_PIECE_BYTES) throw mistakeIn(piece, problem);
-    throw new UsageError(`${positionOf(piece)}: expected an item of at most ${MAX_PIECE_BYTES} bytes, found a longer one`);
+    throw new UsageError(
+      `${positionOf(piece)}: expected an item of at most ${MAX_PIECE_BYTES} bytes, found a longer one`,
+    );
   }
 
   /** The text up to the end of the line, whatever it is. */

@@ -109,7 +109,9 @@ export class ColumnType {
     }
     if (decimal === undefined && comma === undefined && this.#twofold !== undefined) {
       if (suspectsComma) throw new UsageError(this.#doubt(this.#twofold));
-      warn(`${this.#positionOf(this.#twofold)} is read with a decimal point. If it marks thousands, use --decimal comma`);
+      warn(
+        `${this.#positionOf(this.#twofold)} is read with a decimal point. If it marks thousands, use --decimal comma`,
+      );
     }
     const notation = decimal ?? 'plain';
     const misfit = this.#misfits[notation];
