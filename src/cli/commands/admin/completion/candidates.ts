@@ -9,7 +9,7 @@ export interface Candidate {
 export type Completion = 'files' | 'folders' | readonly Candidate[];
 
 /** Names of values, as in `--tls-ca <file>`. */
-const FILES = /\bfiles?\b|^(?:place|path)$|backup$|^command$/;
+const FILES = /\bfiles?\b|^(?:target|path)$|backup$|^command$/;
 /** Names of options and arguments, as in `--data-dir`. */
 const FOLDERS = /\b(?:folder|dir)$/;
 
