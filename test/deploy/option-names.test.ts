@@ -48,7 +48,7 @@ test('every CAIRN_ variable of the project is an option, or one of others that a
 });
 
 test('every option that pages for operators and deploy/ mention by its flag exists', () => {
-  const pages = ['deploy', 'operate', 'security', 'tune'].map((page) => `docs/operate/${page}.md`);
+  const pages = ['alerts', 'deploy', 'monitor', 'repair', 'security', 'tune'].map((page) => `docs/operate/${page}.md`);
   const files = ['haproxy.cfg', 'haproxy-tls.cfg', 'nginx.conf', 'prometheus/prometheus.yml'];
   for (const file of [...pages, ...files.map((name) => `deploy/${name}`)]) {
     for (const [, flag = ''] of read(file).matchAll(/[`(:]\s?--([a-z-]+)/g)) {
@@ -99,7 +99,7 @@ test('deploy/cairn.service lets a node write the folders that the docs name', ()
   const unit = read('deploy/cairn.service');
   const setting = (name: string): string => new RegExp(`^${name}=-?(.+)$`, 'm').exec(unit)?.[1] ?? 'none';
   const writable = [setting('ReadWritePaths'), `/var/log/${setting('LogsDirectory')}`];
-  const docs = ['backup', 'disasters', 'operate', 'deploy'].map((page) => read(`docs/operate/${page}.md`)).join('\n');
+  const docs = ['backup', 'disasters', 'monitor', 'deploy'].map((page) => read(`docs/operate/${page}.md`)).join('\n');
   const paths = Array.from(docs.matchAll(/(?:backup start|--audit-log) (\/[\w/.-]+)/g), (match) => match[1]!);
   assert.ok(paths.length >= 2);
   for (const path of paths)

@@ -3,26 +3,21 @@
  * later release must keep, so a compatible change only ever adds lines. They come from the built code
  * and from a running node. public-surface.txt has the lines of all releases.
  */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
-import { mock } from 'node:test';
-import { Durations } from '../../src/observability/durations.js';
-import { Metrics } from '../../src/observability/metrics.js';
 import { statusOf } from '../../src/api/problem.js';
 import type { ErrorCode } from '../../src/base/errors.js';
 import { EXIT_CODES } from '../../src/cli/exit-code.js';
 import { buildProgram } from '../../src/cli/program.js';
 import { OPTIONS } from '../../src/config/options.js';
 import { environmentName } from '../../src/config/option-names.js';
-import { startInProcess } from '../integration/node-in-process.js';
 import { projectRoot } from '../tidy/source-tree.js';
 import { commandLines } from './command-lines.js';
 import { entryPoints, exportLines, unionMembers, withDeclarations } from './declarations.js';
 import { httpLines, type OpenApi } from './http-lines.js';
-import { metricLines } from './metric-lines.js';
 import { protobufLines } from './protobuf-lines.js';
+import { describeNode } from './running-node.js';
 
 const root = projectRoot();
 
@@ -63,29 +58,12 @@ async function ofCommand(): Promise<string[]> {
 }
 
 async function ofRunningNode(): Promise<string[]> {
-  const directory = mkdtempSync(join(tmpdir(), 'cairn-surface-'));
-  // The text of a scrape has no labels for a metric without samples, so the spy finds the registry behind it.
-  const scrape = mock.method(Metrics.prototype, 'text');
-  // A histogram has no samples until it has observed something, which depends on timing.
-  const observed = new Durations();
-  observed.observe(1);
-  const samples = mock.method(Durations.prototype, 'samples', observed.samples.bind(observed));
-  try {
-    const node = await startInProcess(directory, ['--partitions', '1']);
-    try {
-      const get = (path: string): Promise<Response> => fetch(`http://127.0.0.1:${node.managementPort}${path}`);
-      await (await get('/metrics')).text();
-      const { registry } = scrape.mock.calls[0]!.this as Metrics;
-      const description = (await (await get('/openapi.json')).json()) as OpenApi;
-      return [...(await metricLines(registry)), ...httpLines(description)];
-    } finally {
-      await node.stop();
-    }
-  } finally {
-    scrape.mock.restore();
-    samples.mock.restore();
-    rmSync(directory, { recursive: true, force: true });
-  }
+  const { metrics, openApi } = await describeNode();
+  const metricLines = metrics.flatMap(({ name, type, labels }) => [
+    `metric ${name} ${type}`,
+    ...labels.map((label) => `metric ${name} label ${label}`),
+  ]);
+  return [...metricLines, ...httpLines(openApi as OpenApi)];
 }
 
 function ofDeclarations(): string[] {

@@ -23,7 +23,7 @@ const JSON_BODY = /^\s*(?:application\/(?:json|x-www-form-urlencoded)\s*)?(?:;|$
 const TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/i;
 const UTF_8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** A line as docs/operate/backup.md describes it. Throws a FileError. */
+/** A line as docs/guides/import.md describes it. Throws a FileError. */
 export function entryOf(line: number, members: Members): Entry {
   try {
     const other = [...members.keys()].find((name) => !MEMBERS.includes(name));

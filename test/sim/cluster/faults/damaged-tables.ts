@@ -53,7 +53,7 @@ export class DamagedTables {
 }
 
 /**
- * Flips bits in one node's tables, while it runs or while it is down. docs/operate/operate.md promises that
+ * Flips bits in one node's tables, while it runs or while it is down. docs/operate/repair.md promises that
  * reads of a damaged block fail and never show wrong data, and that a node refuses to start if it
  * can't open a table. Later the files are copied from a good disk, or the node is replaced.
  */

@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { LOGIN_MS, MAX_TOKEN_MS } from '../../src/access/auth-config.js';
+import { DEFAULT_TCP_LIMITS } from '../../src/api/binary/limits.js';
+import { MAX_NODES, MAX_WEIGHT } from '../../src/cluster/members/cluster-map.js';
+import { MAX_JSON_DEPTH } from '../../src/codec/json-scan.js';
+import { MAX_TTL_SECONDS } from '../../src/commands/command.js';
+import { MAX_BYTES_LOOKED_AT, MAX_PART_BYTES_LOOKED_AT } from '../../src/commands/effort.js';
+import { MAX_TXN_BYTES, MAX_TXN_OPERATIONS } from '../../src/commands/evaluate-txn.js';
+import { MAX_BATCH_OPERATIONS } from '../../src/commands/evaluate.js';
+import { loadConfig } from '../../src/config/load.js';
+import { MAX_PATCH_MEMBERS } from '../../src/json/merge-patch.js';
+import { MAX_PATCH_OPERATIONS } from '../../src/json/operations.js';
+import { MAX_VIOLATIONS } from '../../src/json/schema/check-run.js';
+import { MAX_SCHEMA_BYTES } from '../../src/json/schema/compile.js';
+import { MAX_CONTENT_TYPE_BYTES } from '../../src/lsm/record.js';
+import { MAX_USER_KEY_BYTES } from '../../src/lsm/row-key.js';
+import { MAX_HEAD_BYTES, MAX_HEADERS } from '../../src/ports/http.js';
+import { tableRows } from './pages.js';
+
+const UNITS: Readonly<Record<string, number>> = { KiB: 1 << 10, MiB: 1 << 20, minutes: 60, hours: 3600, days: 86_400 };
+const rows = tableRows('docs/reference/limits.md');
+
+/** The limit in a row of the page. Sizes are bytes, and times are seconds. */
+function documented(what: string): number {
+  const row = rows.find(([name]) => name === what);
+  assert.ok(row !== undefined, `limits.md has no row "${what}"`);
+  const [number, unit = ''] = row[1]!.split(' ');
+  return Number(number!.replaceAll(',', '')) * (UNITS[unit] ?? 1);
+}
+
+test('limits.md has the limits and defaults of the code', () => {
+  const defaults = loadConfig({ flags: {}, environment: {} });
+  const limits = {
+    key: MAX_USER_KEY_BYTES,
+    value: defaults.maxValueBytes,
+    'nesting of JSON': MAX_JSON_DEPTH,
+    'content type': MAX_CONTENT_TYPE_BYTES,
+    ttl: MAX_TTL_SECONDS,
+    history: defaults.historyWindowMs / 1000,
+    'keys of a batch': MAX_BATCH_OPERATIONS,
+    'members of a merge patch': MAX_PATCH_MEMBERS,
+    'operations of a JSON patch': MAX_PATCH_OPERATIONS,
+    'time of a request': defaults.requestTimeoutMs / 1000,
+    'entries of `compare`, `success` or `failure`': MAX_TXN_OPERATIONS,
+    'keys, values and patches of a transaction': MAX_TXN_BYTES,
+    'values that a request gets, compares and patches': MAX_BYTES_LOOKED_AT,
+    'the same in each partition, if the keys are in several': MAX_PART_BYTES_LOOKED_AT,
+    'watches and ranges of a connection': DEFAULT_TCP_LIMITS.maxRanges,
+    'size of a schema': MAX_SCHEMA_BYTES,
+    'violations in an answer': MAX_VIOLATIONS,
+    'lifetime of a token': MAX_TOKEN_MS / 1000,
+    'lifetime of a login': LOGIN_MS / 1000,
+    'request line and headers': MAX_HEAD_BYTES,
+    headers: MAX_HEADERS,
+    'connections of the binary protocol': DEFAULT_TCP_LIMITS.maxConnections,
+    'frame of the binary protocol': DEFAULT_TCP_LIMITS.maxFrameBytes,
+    'requests in progress on a connection': DEFAULT_TCP_LIMITS.maxInFlight,
+    nodes: MAX_NODES,
+    'weight of a node': MAX_WEIGHT,
+  };
+  assert.deepEqual(Object.fromEntries(Object.keys(limits).map((what) => [what, documented(what)])), limits);
+});
+
+test('the options take the most partitions and replicas that limits.md names, and no more', () => {
+  const load = (flag: string, value: number): unknown => loadConfig({ flags: { [flag]: `${value}` }, environment: {} });
+  const [partitions, replicas] = [documented('partitions'), documented('replicas of a partition')];
+  assert.doesNotThrow(() => [load('partitions', partitions), load('replication-factor', replicas)]);
+  assert.throws(() => load('partitions', partitions * 2), { code: 'configuration' });
+  assert.throws(() => load('replication-factor', replicas + 1), { code: 'configuration' });
+});
