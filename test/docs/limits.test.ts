@@ -6,8 +6,8 @@ import { MAX_NODES, MAX_WEIGHT } from '../../src/cluster/members/cluster-map.js'
 import { MAX_JSON_DEPTH } from '../../src/codec/json-scan.js';
 import { MAX_TTL_SECONDS } from '../../src/commands/command.js';
 import { MAX_BYTES_LOOKED_AT, MAX_PART_BYTES_LOOKED_AT } from '../../src/commands/effort.js';
-import { MAX_TXN_BYTES, MAX_TXN_OPERATIONS } from '../../src/commands/evaluate-txn.js';
-import { MAX_BATCH_OPERATIONS } from '../../src/commands/evaluate.js';
+import { MAX_TXN_BYTES, MAX_TXN_OPERATIONS } from '../../';
+import { MAX_BATCH_OPERATIONS } from '../../';
 import { loadConfig } from '../../src/config/load.js';
 import { MAX_PATCH_MEMBERS } from '../../src/json/merge-patch.js';
 import { MAX_PATCH_OPERATIONS } from '../../src/json/operations.js';
