@@ -6,8 +6,7 @@ import { MAX_NODES, MAX_WEIGHT } from '../../src/cluster/members/cluster-map.js'
 import { MAX_JSON_DEPTH } from '../../src/codec/json-scan.js';
 import { MAX_TTL_SECONDS } from '../../src/commands/command.js';
 import { MAX_BYTES_LOOKED_AT, MAX_PART_BYTES_LOOKED_AT } from '../../src/commands/effort.js';
-import { MAX_TXN_BYTES, MAX_TXN_OPERATIONS } from '../../';
-import { MAX_BATCH_OPERATIONS } from '../../';
+import { MAX_BATCH_KEYS } from '../../src/commands/write-limits.js';
 import { loadConfig } from '../../src/config/load.js';
 import { MAX_PATCH_MEMBERS } from '../../src/json/merge-patch.js';
 import { MAX_PATCH_OPERATIONS } from '../../src/json/operations.js';
@@ -38,12 +37,10 @@ test('limits.md has the limits and defaults of the code', () => {
     'content type': MAX_CONTENT_TYPE_BYTES,
     ttl: MAX_TTL_SECONDS,
     history: defaults.historyWindowMs / 1000,
-    'keys of a batch': MAX_BATCH_OPERATIONS,
+    'keys of a batch': MAX_BATCH_KEYS,
     'members of a merge patch': MAX_PATCH_MEMBERS,
     'operations of a JSON patch': MAX_PATCH_OPERATIONS,
     'time of a request': defaults.requestTimeoutMs / 1000,
-    'entries of `compare`, `success` or `failure`': MAX_TXN_OPERATIONS,
-    'keys, values and patches of a transaction': MAX_TXN_BYTES,
     'values that a request gets, compares and patches': MAX_BYTES_LOOKED_AT,
     'the same in each partition, if the keys are in several': MAX_PART_BYTES_LOOKED_AT,
     'watches and ranges of a connection': DEFAULT_TCP_LIMITS.maxRanges,
