@@ -88,8 +88,8 @@ export class Admission {
   }
 
   /**
-   * Finds the user of a token or of a client certificate (mTLS). Call it only if `needsUser`. Throws
-   * `unauthenticated`, or `forbidden` if the user lacks the right.
+   * Finds the user of a token or of a client certificate (mTLS). Call it only if `needsUser`.
+   * Throws `unauthenticated`, or `forbidden` if the user lacks the right.
    */
   identify(proof: string | { readonly user: string; readonly untilMs: number }, demand: Demand): Identity {
     const access = this.#access!;
@@ -100,14 +100,20 @@ export class Admission {
     return identity;
   }
 
-  /** Why a client that was admitted may not make the call now, or null. Tokens end, and rights change. */
+  /**
+   * Why a client that was admitted may not make the call now, or null. Tokens end, and rights
+   * change.
+   */
   refusal(identity: Identity | null, { right, isAboutAccess }: Demand): CairnError | null {
     if (right === 'anybody' || this.#access === null) return null;
     if (identity === null) return this.#access.strangerRefusal(isAboutAccess);
     return right === 'keys' || right === 'user' ? identity.refusal() : identity.clusterRefusal(right);
   }
 
-  /** The token bucket of the user, or of the network of an anonymous client. Null: there is no limit. */
+  /**
+   * The token bucket of the user, or of the network of an anonymous client. Null: there is no
+   * limit.
+   */
   allowance(identity: Identity | null, network: string): Allowance | null {
     return identity === null ? this.#rateLimits.ofNetwork(network) : this.#rateLimits.ofUser(identity);
   }

@@ -18,9 +18,9 @@ export class BodyBudget implements FrameBudget {
   }
 
   grow(fromBytes: number, toBytes: number): CairnError | null {
-    const mostBytes = toBytes <= SMALL_BODY_BYTES ? this.#maxBytes : this.#maxBytes - (this.#maxBytes >> 3);
-    if (this.#usedBytes - fromBytes + toBytes > mostBytes) {
-      const expected = `expected the request bodies that are being received to have at most ${mostBytes} bytes`;
+    const maxBytes = toBytes <= SMALL_BODY_BYTES ? this.#maxBytes : this.#maxBytes - (this.#maxBytes >> 3);
+    if (this.#usedBytes - fromBytes + toBytes > maxBytes) {
+      const expected = `expected the request bodies that are being received to have at most ${maxBytes} bytes`;
       return new CairnError('overloaded', `${expected}, found more; retry`);
     }
     this.#usedBytes += toBytes - fromBytes;

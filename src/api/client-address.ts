@@ -1,4 +1,6 @@
-/** The text of an address of 4 or 16 bytes, as `node:net` writes it, but IPv4 always as `10.0.0.7`. */
+/**
+ * The text of an address of 4 or 16 bytes, as `node:net` writes it, but IPv4 always as `10.0.0.7`.
+ */
 export function addressText(buffer: ArrayBuffer): string {
   const bytes = new Uint8Array(buffer);
   const start = bytes.length === 16 && isMapped(bytes) ? 12 : 0;
@@ -24,7 +26,10 @@ export function addressOfPeer(peer: string): string {
   return /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address)?.[1] ?? address;
 }
 
-/** What counts as one sender: an IPv4 address, or the /64 of an IPv6 address, which one machine has alone. */
+/**
+ * What counts as one sender: an IPv4 address, or the /64 of an IPv6 address, which one machine has
+ * alone.
+ */
 export function networkOf(address: string): string {
   if (!address.includes(':')) return address;
   const [head = '', tail] = address.split('::');

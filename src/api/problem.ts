@@ -121,3 +121,12 @@ export function asCairnError(error: unknown): CairnError {
 export function throwIf(problem: CairnError | null): void {
   if (problem !== null) throw problem;
 }
+
+/** Puts `prefix` before the message of an error, and keeps its code and its members. */
+export function prefixed(prefix: string, error: CairnError): CairnError {
+  return new CairnError(error.code, `${prefix}${error.message}`, { extra: error.extra ?? {}, cause: error });
+}
+
+export function invalidRequest(message: string): CairnError {
+  return new CairnError('invalid_request', message);
+}

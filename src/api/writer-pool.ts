@@ -8,13 +8,14 @@ const MAX_KEPT = 8;
 export class WriterPool {
   readonly #idle: ByteWriter[] = [];
 
-  take(): ByteWriter {
-    return this.#idle.pop() ?? new ByteWriter(FIRST_BYTES, KEPT_BYTES);
-  }
-
-  /** The writer's bytes must not be read after this call. */
-  giveBack(writer: ByteWriter): void {
-    writer.reset();
-    if (this.#idle.length < MAX_KEPT) this.#idle.push(writer);
+  /** Lends a writer. Its bytes must not be read after `work` has settled. */
+  async use<T>(work: (writer: ByteWriter) => T | Promise<T>): Promise<T> {
+    const writer = this.#idle.pop() ?? new ByteWriter(FIRST_BYTES, KEPT_BYTES);
+    try {
+      return await work(writer);
+    } finally {
+      writer.reset();
+      if (this.#idle.length < MAX_KEPT) this.#idle.push(writer);
+    }
   }
 }

@@ -1,12 +1,16 @@
+// An audit log has to name each request, and no request may wait for a disk to write that. So lines
+// are buffered in memory and appended in batches. When the disk is full or slow, the buffer takes
+// up to 16 MiB. Further lines are dropped and counted, and the node goes on serving.
+
 import type { Logger } from '../base/logger.js';
 import { Complaints } from '../peers/complaints.js';
 import type { AppendFile } from '../ports/append-file.js';
 import { succeedsWithin } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 
-/** Names of keys, never values, passwords or tokens. */
+/** A line has names of keys, but never values, passwords or tokens. */
 export type AuditedFields = Readonly<Record<string, unknown>> & {
-  /** Null: nobody had to say who he is. */
+  /** Null for an anonymous request. */
   readonly user: string | null;
   readonly address: string;
   readonly requestId: string;
@@ -22,13 +26,12 @@ export interface AuditLogOptions {
 
 const WRITE_AFTER_MS = 100;
 const WRITE_AT_LENGTH = 64 << 10;
-/** Of the lines that wait for the disk. Later ones are lost. */
+/** The limit for lines that wait for the disk. Further ones are lost. */
 const MAX_LENGTH = 16 << 20;
 const RETRY_MS = 1000;
 const CLOSE_MS = 2000;
 const LINE_END = 0x0a;
 
-/** Writes one line for each request to a file. No request waits for it. */
 export class AuditLog {
   /** Lines that were not written, as the disk was full or too slow. */
   lostLines = 0;
@@ -66,7 +69,7 @@ export class AuditLog {
     return true;
   }
 
-  /** After the file was renamed: goes on in a new one. */
+  /** Continues in a new file, after log rotation has renamed the old one. */
   reopen(): void {
     this.#wantsReopen = true;
     this.#endPause();

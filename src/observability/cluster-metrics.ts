@@ -1,16 +1,16 @@
 import type { Backups } from '../backup/backups.js';
-import type { CommitFences } from '../reads/timestamps/commit-fences.js';
-import type { ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
 import type { ClusterVersion } from '../cluster/members/cluster-version.js';
 import type { Membership } from '../cluster/members/membership.js';
-import type { PeerCounters, PeerState, PeerStats } from '../peers/stats.js';
 import type { Group } from '../groups/group.js';
-import { Durations, type Sample } from './durations.js';
-import type { Metrics } from './metrics.js';
+import type { PeerCounters, PeerState, PeerStats } from '../peers/stats.js';
 import type { PartReads } from '../reads/parts/part-reads.js';
-import type { Watches } from '../watch/watches.js';
+import type { CommitFences } from '../reads/timestamps/commit-fences.js';
+import type { ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
 import type { SchemaCache } from '../schemas/schema-cache.js';
 import type { Transactions } from '../transactions/transactions.js';
+import type { Watches } from '../watch/watches.js';
+import { Durations, type Sample } from './durations.js';
+import type { Metrics } from './metrics.js';
 
 /** Adds a sample for each Raft group with a replica here: role, term, lag, elections. */
 export function observeGroups(metrics: Metrics, groups: readonly Group[]): void {
@@ -47,7 +47,7 @@ export function observeGroups(metrics: Metrics, groups: readonly Group[]): void 
 /** Adds how many values were stored although they do not fit their schema. */
 export function observeSchemas(metrics: Metrics, known: Pick<SchemaCache, 'warnings'>): void {
   const help = 'Values that were stored under a schema that only warns, and do not fit it';
-  metrics.counter('cairn_schema_warnings_total', help, [], () => [{ labels: {}, value: known.warnings }]);
+  metrics.counterOf('cairn_schema_warnings_total', help, () => known.warnings);
 }
 
 /** Adds how many partitions still have to move, each on the node that leads it. */
@@ -66,49 +66,58 @@ export function observeMoves(metrics: Metrics, membership: Pick<Membership, 'led
   );
 }
 
-/** Adds the versions. An upgrade is due while the lowest of all nodes' highest versions is above the cluster's. */
+/**
+ * Adds the versions. An upgrade is due while the lowest of all nodes' highest versions is above the
+ * cluster's.
+ */
 export function observeVersion(metrics: Metrics, version: Pick<ClusterVersion, 'current' | 'highest'>): void {
-  metrics.gauge('cairn_cluster_version', 'The cluster version, which says what nodes may write and send', [], () => [
-    { labels: {}, value: version.current },
-  ]);
-  metrics.gauge('cairn_highest_cluster_version', 'The highest cluster version that this node can run', [], () => [
-    { labels: {}, value: version.highest },
-  ]);
+  metrics.gaugeOf(
+    'cairn_cluster_version',
+    'The cluster version, which says what nodes may write and send',
+    () => version.current,
+  );
+  metrics.gaugeOf(
+    'cairn_highest_cluster_version',
+    'The highest cluster version that this node can run',
+    () => version.highest,
+  );
 }
 
 /**
- * Adds the cost of reads over several partitions: the rounds of this node, and the commits that
- * leaders here held for all nodes.
+ * Adds the cost of reads over several partitions: the rounds of this node, and the commit fences
+ * that leaders here have kept for all nodes.
  */
 export function observeInstants(
   metrics: Metrics,
   instants: Pick<ReadTimestamps, 'rounds' | 'failedRounds' | 'endedHolds'>,
   holds: Pick<CommitFences, 'count' | 'heldMs'>,
 ): void {
-  const count = (name: string, help: string, value: () => number): void =>
-    metrics.counter(name, help, [], () => [{ labels: {}, value: value() }]);
-  count(
+  metrics.counterOf(
     'cairn_instant_rounds_total',
     'Attempts to find an instant for reads of several partitions',
     () => instants.rounds,
   );
-  count('cairn_instant_rounds_failed_total', 'Attempts that failed and were repeated', () => instants.failedRounds);
-  count(
+  metrics.counterOf(
+    'cairn_instant_rounds_failed_total',
+    'Attempts that failed and were repeated',
+    () => instants.failedRounds,
+  );
+  metrics.counterOf(
     'cairn_instant_holds_ended_total',
     'Attempts that failed because commits took longer than leaders held them back',
     () => instants.endedHolds,
   );
-  count(
+  metrics.counterOf(
     'cairn_instant_held_seconds_total',
     'How long leaders here held commits for such reads, in all',
     () => holds.heldMs / 1000,
   );
-  metrics.gauge('cairn_instant_holds', 'Reads for which leaders here hold commits now', [], () => [
-    { labels: {}, value: holds.count },
-  ]);
+  metrics.gaugeOf('cairn_instant_holds', 'Reads for which leaders here hold commits now', () => holds.count);
 }
 
-/** Adds what became of transactions over several partitions that this node led, and the locks here. */
+/**
+ * Adds what became of transactions over several partitions that this node led, and the locks here.
+ */
 export function observeTransactions(
   metrics: Metrics,
   { coordinator, locks, records, outcomes }: Pick<Transactions, 'coordinator' | 'locks' | 'records' | 'outcomes'>,
@@ -116,7 +125,6 @@ export function observeTransactions(
 ): void {
   const byLabel = (name: string, counts: Readonly<Record<string, number>>): Sample[] =>
     Object.entries(counts).map(([label, value]) => ({ labels: { [name]: label }, value }));
-  const only = (value: number): Sample[] => [{ labels: {}, value }];
   const durations = new Durations();
   const waits = new Durations();
   coordinator.onEnded = (durationMs) => durations.observe(durationMs);
@@ -124,17 +132,23 @@ export function observeTransactions(
   metrics.counter('cairn_transactions_total', 'Transactions over several partitions', ['result'], () =>
     byLabel('result', coordinator.results),
   );
-  metrics.counter('cairn_transaction_attempts_total', 'Attempts of these transactions, the first included', [], () =>
-    only(coordinator.attempts),
+  metrics.counterOf(
+    'cairn_transaction_attempts_total',
+    'Attempts of these transactions, the first included',
+    () => coordinator.attempts,
   );
   metrics.histogram('cairn_transaction_duration_seconds', 'Time of a transaction over several partitions', () => [
     [{}, durations],
   ]);
-  metrics.gauge('cairn_locked_keys', 'Keys that transactions have locked in the replicas here', [], () =>
-    only(records.locked().keys),
+  metrics.gaugeOf(
+    'cairn_locked_keys',
+    'Keys that transactions have locked in the replicas here',
+    () => records.locked().keys,
   );
-  metrics.gauge('cairn_lock_age_seconds_max', 'For how long the oldest of these locks has been known here', [], () =>
-    only(records.locked().oldestMs / 1000),
+  metrics.gaugeOf(
+    'cairn_lock_age_seconds_max',
+    'For how long the oldest of these locks has been known here',
+    () => records.locked().oldestMs / 1000,
   );
   metrics.histogram('cairn_lock_wait_seconds', 'Time that writes have waited for a locked key', () => [[{}, waits]]);
   metrics.counter(
@@ -143,51 +157,54 @@ export function observeTransactions(
     ['asker'],
     () => byLabel('asker', outcomes.questions),
   );
-  metrics.gauge('cairn_decisions', 'Committed transactions whose locks elsewhere may still be there', [], () =>
-    only(records.decisionCount),
+  metrics.gaugeOf(
+    'cairn_decisions',
+    'Committed transactions whose locks elsewhere may still be there',
+    () => records.decisionCount,
   );
-  metrics.counter(
+  metrics.counterOf(
     'cairn_instants_repeated_total',
     'Attempts to find an instant that were repeated because of a transaction',
-    [],
-    () => only(instants.repeatedRounds),
+    () => instants.repeatedRounds,
   );
 }
 
-/** Adds the watches of this node's clients, and what they were told. */
+/** Adds the watches of this node's clients, and the events that they have delivered. */
 export function observeWatches(
   metrics: Metrics,
   watches: Pick<Watches, 'count' | 'changesTold'> & { readonly feed: Pick<Watches['feed'], 'rounds'> },
 ): void {
-  const only = (value: number): Sample[] => [{ labels: {}, value }];
-  metrics.gauge('cairn_watches', 'Watches of clients of this node', [], () => only(watches.count));
-  metrics.counter(
+  metrics.gaugeOf('cairn_watches', 'Watches of clients of this node', () => watches.count);
+  metrics.counterOf(
     'cairn_watch_events_total',
     'Changes that clients of this node were told, counted for each watch',
-    [],
-    () => only(watches.changesTold),
+    () => watches.changesTold,
   );
-  metrics.counter(
+  metrics.counterOf(
     'cairn_watch_rounds_total',
     'Rounds in which this node asked leaders which changes are complete',
-    [],
-    () => only(watches.feed.rounds),
+    () => watches.feed.rounds,
   );
 }
 
 /** Adds the cost of reads of partitions that have no replica here. */
 export function observeParts(metrics: Metrics, parts: Pick<PartReads, 'requests' | 'failures'>): void {
-  const count = (name: string, help: string, value: () => number): void =>
-    metrics.counter(name, help, [], () => [{ labels: {}, value: value() }]);
-  count('cairn_part_requests_total', 'Parts of reads that another node was asked for', () => parts.requests);
-  count(
+  metrics.counterOf(
+    'cairn_part_requests_total',
+    'Parts of reads that another node was asked for',
+    () => parts.requests,
+  );
+  metrics.counterOf(
     'cairn_part_failures_total',
     'Parts of reads that failed, so that another node was asked',
     () => parts.failures,
   );
 }
 
-/** Adds how far the backup reaches. Only the node that keeps it knows, so alerts need the cluster of each value. */
+/**
+ * Adds how far the backup reaches. Only the node that keeps it knows, so alerts need the cluster of
+ * each value.
+ */
 export function observeBackup(metrics: Metrics, clusterId: string, backups: Pick<Backups, 'plan' | 'progress'>): void {
   const enabled = 'Whether the cluster has to keep a backup';
   metrics.gauge('cairn_backup_enabled', enabled, ['cluster_id'], () => {
@@ -212,7 +229,7 @@ export function observePeers(metrics: Metrics, stats: () => PeerStats): void {
       }),
     );
   const count = (name: string, help: string, counter: keyof PeerCounters): void =>
-    metrics.counter(name, help, [], () => [{ labels: {}, value: stats()[counter] }]);
+    metrics.counterOf(name, help, () => stats()[counter]);
   read('cairn_peer_up', '1 while messages to this node can be sent', ({ up }) => Number(up));
   read('cairn_peer_round_trip_seconds', 'Smoothed time until this node has answered', ({ roundTripMs }) =>
     roundTripMs === null ? null : roundTripMs / 1000,

@@ -28,7 +28,7 @@ export class Durations {
     this.#sumMs += milliseconds * count;
   }
 
-  /** Adds the counts to `totals`, which has one place for each bucket. */
+  /** Adds the counts to `totals`, which has one element for each bucket. */
   addTo(totals: Float64Array): void {
     for (let bucket = 0; bucket < BUCKETS; bucket++) totals[bucket]! += this.#buckets[bucket]!;
   }
@@ -48,14 +48,14 @@ export class Durations {
   }
 }
 
-/** For `Durations.addTo`. */
+/** Returns empty totals for `Durations.addTo`. */
 export function noCounts(): Float64Array {
   return new Float64Array(BUCKETS);
 }
 
 /**
- * The duration that a part of all requests did not exceed; null without a request. It is exact to the
- * bucket, and estimated within it.
+ * The duration that a part of all requests did not exceed; null without a request. It is exact to
+ * the bucket, and estimated within it.
  */
 export function quantileMs(counts: Float64Array, quantile: number): number | null {
   const total = counts.reduce((sum, count) => sum + count, 0);

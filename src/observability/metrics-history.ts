@@ -8,18 +8,20 @@ import type { Traffic, TrafficTotals } from './traffic.js';
 export interface NodeGauges {
   readonly logBytes: number;
   readonly tableBytes: number;
-  /** Written by compactions since the start. */
+  /** The bytes that compactions have written since the start. */
   readonly compactedBytes: number;
   readonly memoryBytes: number;
-  /** Since the last call; null without a measurement. */
+  /** It covers the time since the last call, and is null without a measurement. */
   readonly loopDelayP99Ms: number | null;
 }
 
-/** Ten seconds of a node, as `GET /api/v1/history` shows them. Null: there was nothing to measure. */
+/**
+ * Ten seconds of a node, as `GET /api/v1/history` shows them. Null: there was nothing to measure.
+ */
 export interface HistorySample {
   /** The end of the ten seconds. */
   readonly at: string;
-  /** In a second. */
+  /** Requests per second. */
   readonly requests: { readonly reads: number; readonly writes: number };
   readonly latencyMs: {
     readonly readP50: number | null;
@@ -27,14 +29,14 @@ export interface HistorySample {
     readonly writeP50: number | null;
     readonly writeP99: number | null;
   };
-  /** In a second: requests that the node could not carry out. */
+  /** Requests per second that the node could not carry out. */
   readonly errors: number;
   readonly logBytes: number;
   readonly tableBytes: number;
   readonly freeBytes: number | null;
   readonly memoryBytes: number;
   readonly loopDelayP99Ms: number | null;
-  /** In a second: what compactions have written. */
+  /** Bytes per second that compactions have written. */
   readonly compactedBytes: number;
 }
 
@@ -65,7 +67,9 @@ interface Totals extends TrafficTotals {
   readonly compactedBytes: number;
 }
 
-/** The last hour of this node, in memory. A sample is the difference of counters that exist anyway. */
+/**
+ * The last hour of this node, in memory. A sample is the difference of counters that exist anyway.
+ */
 export class MetricsHistory {
   /** The oldest comes first. */
   readonly samples: HistorySample[] = [];
@@ -127,7 +131,10 @@ export class MetricsHistory {
     };
   }
 
-  /** For the next sample. A disk that does not answer until then must not stop the history. */
+  /**
+   * Reads the free space for the next sample. A disk that does not answer until then must not stop
+   * the history.
+   */
   #askDisk(): void {
     this.#freeBytes = null;
     this.#options.diskSpace().then(

@@ -27,7 +27,7 @@ export interface LoopDelay {
 
 /**
  * The metrics of a node. A request only changes typed arrays, which prom-client reads at each
- * scrape. Other modules add metrics with `gauge`, `counter` and `histogram`.
+ * scrape. Other modules add metrics through the methods of this class.
  */
 export class Metrics {
   readonly registry = new Registry();
@@ -41,14 +41,11 @@ export class Metrics {
     this.histogram('cairn_log_write_duration_seconds', 'Time that a synced write of the write-ahead log takes', () => [
       [{}, this.#logWrites],
     ]);
-    this.counter('cairn_log_written_bytes_total', 'Bytes written to the write-ahead log', [], () =>
-      single(this.#logBytes),
-    );
-    this.counter(
+    this.counterOf('cairn_log_written_bytes_total', 'Bytes written to the write-ahead log', () => this.#logBytes);
+    this.counterOf(
       'cairn_log_records_total',
       'Records written to the write-ahead log; divided by cairn_log_write_duration_seconds_count: records per sync',
-      [],
-      () => single(this.#logRecords),
+      () => this.#logRecords,
     );
   }
 
@@ -62,40 +59,58 @@ export class Metrics {
   /** Adds the metrics of the engine, the log, the Raft groups and the event loop. */
   observeNode({ node, loopDelay }: { readonly node: ObservedNode; readonly loopDelay: LoopDelay }): void {
     const { engine, host, log } = node;
-    const read = (name: string, help: string, value: () => number): void =>
-      this.gauge(name, help, [], () => single(value()));
-    const count = (name: string, help: string, value: () => number): void =>
-      this.counter(name, help, [], () => single(value()));
-    read('cairn_memtable_bytes', 'Bytes used in the active memtable', () => engine.stats().memtableBytes);
-    read('cairn_memtables_frozen', 'Memtables that wait for their flush', () => engine.stats().frozenMemtables);
-    read('cairn_memtable_arena_bytes', 'Bytes allocated for all memtables', () => engine.stats().memtableArenaBytes);
-    count('cairn_flushes_total', 'Tables written by flushes', () => engine.stats().flushedTables);
-    count('cairn_flushed_bytes_total', 'Bytes written by flushes', () => engine.stats().flushedBytes);
+    this.gaugeOf('cairn_memtable_bytes', 'Bytes used in the active memtable', () => engine.stats().memtableBytes);
+    this.gaugeOf('cairn_memtables_frozen', 'Memtables that wait for their flush', () => engine.stats().frozenMemtables);
+    this.gaugeOf(
+      'cairn_memtable_arena_bytes',
+      'Bytes allocated for all memtables',
+      () => engine.stats().memtableArenaBytes,
+    );
+    this.counterOf('cairn_flushes_total', 'Tables written by flushes', () => engine.stats().flushedTables);
+    this.counterOf('cairn_flushed_bytes_total', 'Bytes written by flushes', () => engine.stats().flushedBytes);
     this.gauge('cairn_level_tables', 'Tables by level', ['level'], () =>
       engine.stats().levels.map(({ files }, level) => ({ labels: { level }, value: files })),
     );
     this.gauge('cairn_level_bytes', 'Bytes of tables by level', ['level'], () =>
       engine.stats().levels.map(({ bytes }, level) => ({ labels: { level }, value: bytes })),
     );
-    count('cairn_compactions_total', 'Compactions finished', () => engine.stats().compactions);
-    read('cairn_compaction_running', '1 while a compaction runs', () => Number(engine.stats().compactionRunning));
-    count('cairn_compaction_read_bytes_total', 'Bytes read by compactions', () => engine.stats().compactionReadBytes);
-    count(
+    this.counterOf('cairn_compactions_total', 'Compactions finished', () => engine.stats().compactions);
+    this.gaugeOf('cairn_compaction_running', '1 while a compaction runs', () =>
+      Number(engine.stats().compactionRunning),
+    );
+    this.counterOf(
+      'cairn_compaction_read_bytes_total',
+      'Bytes read by compactions',
+      () => engine.stats().compactionReadBytes,
+    );
+    this.counterOf(
       'cairn_compaction_written_bytes_total',
       'Bytes written by compactions',
       () => engine.stats().compactionWrittenBytes,
     );
-    read(
+    this.gaugeOf(
       'cairn_table_meta_bytes',
       'Approximate bytes of memory for indexes and filters of open tables',
       () => engine.stats().tableMetaBytes,
     );
-    read('cairn_block_cache_bytes', 'Bytes in the block cache', () => engine.stats().blockCacheBytes);
-    count('cairn_block_cache_hits_total', 'Block reads answered by the cache', () => engine.stats().blockCacheHits);
-    count('cairn_block_cache_misses_total', 'Block reads that went to the disk', () => engine.stats().blockCacheMisses);
-    read('cairn_log_bytes', 'Bytes of the write-ahead log on disk', () => log.sizeBytes);
-    read('cairn_log_segments', 'Files of the write-ahead log', () => log.segmentCount);
-    read('cairn_unapplied_entries', 'Writes of this node that are not applied yet', () => host.unappliedEntries);
+    this.gaugeOf('cairn_block_cache_bytes', 'Bytes in the block cache', () => engine.stats().blockCacheBytes);
+    this.counterOf(
+      'cairn_block_cache_hits_total',
+      'Block reads answered by the cache',
+      () => engine.stats().blockCacheHits,
+    );
+    this.counterOf(
+      'cairn_block_cache_misses_total',
+      'Block reads that went to the disk',
+      () => engine.stats().blockCacheMisses,
+    );
+    this.gaugeOf('cairn_log_bytes', 'Bytes of the write-ahead log on disk', () => log.sizeBytes);
+    this.gaugeOf('cairn_log_segments', 'Files of the write-ahead log', () => log.segmentCount);
+    this.gaugeOf(
+      'cairn_unapplied_entries',
+      'Writes of this node that are not applied yet',
+      () => host.unappliedEntries,
+    );
     this.gauge(
       'cairn_groups',
       'Partitions by the role of this node in their Raft group; none: it has no replica',
@@ -106,21 +121,21 @@ export class Metrics {
         return [...roles].map(([role, value]) => ({ labels: { role }, value }));
       },
     );
-    read(
+    this.gaugeOf(
       'cairn_groups_without_leader',
       'Raft groups whose leader this node does not know',
       () => host.groups.filter((group) => host.leaderOf(group) === null).length,
     );
-    read('cairn_raft_term_max', 'The highest term of any group', () =>
+    this.gaugeOf('cairn_raft_term_max', 'The highest term of any group', () =>
       Math.max(...host.groups.map((g) => g.raft.term)),
     );
-    read(
+    this.gaugeOf(
       'cairn_raft_lag_entries_max',
       'Committed entries that this node has not applied, in the group that has most of them',
       () => Math.max(...host.groups.map(({ raft }) => raft.commitIndex - raft.appliedIndex)),
     );
-    count('cairn_snapshots_sent_total', 'Snapshots of groups sent to other nodes', () => host.snapshots.sent);
-    count('cairn_snapshots_received_total', 'Snapshots of groups received', () => host.snapshots.received);
+    this.counterOf('cairn_snapshots_sent_total', 'Snapshots of groups sent to other nodes', () => host.snapshots.sent);
+    this.counterOf('cairn_snapshots_received_total', 'Snapshots of groups received', () => host.snapshots.received);
     this.gauge('cairn_writes_refused', '1 while new writes are refused, by reason', ['reason'], () => {
       const refusal = host.proposing.trouble();
       return refusal === null ? [] : [{ labels: { reason: refusal.code }, value: 1 }];
@@ -183,6 +198,16 @@ export class Metrics {
     });
   }
 
+  /** Adds a gauge without labels. */
+  gaugeOf(name: string, help: string, read: () => number): void {
+    this.gauge(name, help, [], () => [{ labels: {}, value: read() }]);
+  }
+
+  /** Adds a counter without labels. */
+  counterOf(name: string, help: string, read: () => number): void {
+    this.counter(name, help, [], () => [{ labels: {}, value: read() }]);
+  }
+
   histogram(name: string, help: string, read: () => [labels: Record<string, string>, durations: Durations][]): void {
     this.#finished('histogram', name, help, () =>
       read().flatMap(([labels, durations]) => durations.samples(name, labels)),
@@ -202,10 +227,6 @@ export class Metrics {
     const get = (): object => ({ name, help, type, values: read(), aggregator: 'sum' });
     this.registry.registerMetric({ name, help, get, reset() {} } as unknown as Metric);
   }
-}
-
-function single(value: number): Sample[] {
-  return [{ labels: {}, value }];
 }
 
 /** `perf_hooks` measures the time between ticks of a timer, so each sample includes its period. */

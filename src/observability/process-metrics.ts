@@ -1,7 +1,6 @@
 import type { Clock } from '../ports/clock.js';
-import type { Sample } from './durations.js';
-import type { Metrics } from './metrics.js';
 import type { Service } from '../service/service.js';
+import type { Metrics } from './metrics.js';
 
 export interface ObservedProcess {
   readonly service: Pick<Service, 'readiness'>;
@@ -16,9 +15,8 @@ export interface ObservedProcess {
  * their name.
  */
 export function observeProcess(metrics: Metrics, { service, clock, startedAtMs, diskSpace }: ObservedProcess): void {
-  const single = (value: number): Sample[] => [{ labels: {}, value }];
-  metrics.gauge('cairn_ready', '1 while readyz says 200', [], () => single(Number(service.readiness().ready)));
-  metrics.gauge('cairn_clock_seconds', "The machine's clock", [], () => single(clock.wallMs() / 1000));
+  metrics.gaugeOf('cairn_ready', '1 while readyz says 200', () => Number(service.readiness().ready));
+  metrics.gaugeOf('cairn_clock_seconds', "The machine's clock", () => clock.wallMs() / 1000);
   metrics.gauge('cairn_disk_bytes', 'The file system of the data directory', ['kind'], async () => {
     // A broken disk must not hide the other metrics.
     const space = await diskSpace().catch(() => null);
@@ -29,17 +27,19 @@ export function observeProcess(metrics: Metrics, { service, clock, startedAtMs, 
       { labels: { kind: 'free' }, value: freeBytes },
     ];
   });
-  metrics.gauge('process_start_time_seconds', 'When the process started', [], () => single(startedAtMs / 1000));
-  metrics.gauge('process_resident_memory_bytes', 'Resident memory', [], () => single(residentBytes()));
-  metrics.counter('process_cpu_seconds_total', 'CPU time of all threads', [], () => {
+  metrics.gaugeOf('process_start_time_seconds', 'When the process started', () => startedAtMs / 1000);
+  metrics.gaugeOf('process_resident_memory_bytes', 'Resident memory', () => residentBytes());
+  metrics.counterOf('process_cpu_seconds_total', 'CPU time of all threads', () => {
     const { user, system } = process.cpuUsage();
-    return single((user + system) / 1e6);
+    return (user + system) / 1e6;
   });
 }
 
 let lastResidentBytes = 0;
 
-/** Of this process. Node reads it from a file, which can't be opened while there is no descriptor. */
+/**
+ * Node reads the resident size from a file, which fails while the process has no free descriptor.
+ */
 export function residentBytes(): number {
   try {
     lastResidentBytes = process.memoryUsage.rss();

@@ -5,10 +5,13 @@ import type { SlowRequest, SlowRequestLog } from './slow-requests.js';
 export interface RecentSlowRequest {
   readonly at: string;
   readonly protocol: 'http' | 'tcp';
-  /** As the metrics name it, for example `put`. */
+  /** The label of the operation in the metrics, for example `put`. */
   readonly kind: string;
   readonly durationMs: number;
-  /** Of HTTP the status, of the binary protocol `ok` or the code of the error; `aborted`: the client has left. */
+  /**
+   * An HTTP status; `ok` or an error code of the binary protocol; or `aborted` if the client has
+   * left.
+   */
   readonly status: number | string;
   /** Null: the request has no key, or several. */
   readonly partition: number | null;
@@ -17,7 +20,9 @@ export interface RecentSlowRequest {
 
 const MAX_REQUESTS = 100;
 
-/** Remembers the last slow requests, also those that are not logged, and passes them on to the log. */
+/**
+ * Remembers the last slow requests, also those that are not logged, and passes them on to the log.
+ */
 export class RecentSlowRequests implements SlowRequestLog {
   readonly thresholdMs: number;
   readonly #log: SlowRequestLog;

@@ -6,7 +6,10 @@ import { Durations } from './durations.js';
 import type { Metrics } from './metrics.js';
 
 export type Protocol = 'http' | 'tcp';
-/** An HTTP status; `ok` or an error code of the binary protocol; or `aborted` if the client has left. */
+/**
+ * An HTTP status; `ok` or an error code of the binary protocol; or `aborted` if the client has
+ * left.
+ */
 export type RequestOutcome = number | string;
 
 export interface RequestKind {
@@ -92,9 +95,9 @@ export class RequestMetrics {
         outcomes.map(([name, value]) => ({ labels: { [kind]: label, [outcome]: name }, value })),
       ),
     );
-    metrics.counter(`cairn_${protocol}_aborted_total`, help.aborted, [], () => [
-      { labels: {}, value: all().reduce((sum, { aborted }) => sum + aborted, 0) },
-    ]);
+    metrics.counterOf(`cairn_${protocol}_aborted_total`, help.aborted, () =>
+      all().reduce((sum, { aborted }) => sum + aborted, 0),
+    );
     metrics.histogram(`cairn_${protocol}_request_duration_seconds`, help.duration, () =>
       all().map(({ label, durations }) => [{ [kind]: label }, durations]),
     );

@@ -1,9 +1,9 @@
 import { noCounts } from './durations.js';
 import type { RequestOutcome, RequestSeries } from './request-metrics.js';
 
-/** Since the start of the node. */
+/** The totals since the start of the node. */
 export interface TrafficTotals {
-  /** How many took how long, as `Durations` counts them. */
+  /** The number of requests in each bucket of `Durations`. */
   readonly reads: Float64Array;
   readonly writes: Float64Array;
   /** Requests that the node could not carry out: 5xx, or its code in the binary protocol. */

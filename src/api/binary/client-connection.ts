@@ -224,7 +224,9 @@ export class ClientConnection implements Session {
     if (underWay.waits) underWay.wait(this.#partition);
   }
 
-  /** False if the connection ends, because its token does not count any more, or it needs one now. */
+  /**
+   * False if the connection ends, because its token does not count any more, or it needs one now.
+   */
   #mayCall(id: number): boolean {
     const { admission } = this.#host;
     if (!admission.needsUser(FOR_KEYS)) {
@@ -325,7 +327,7 @@ export class ClientConnection implements Session {
       this.requests.get(this, id, bytes.subarray(keyStart, keyStart + keyLength), options);
       return;
     }
-    this.#underWay.instantGet();
+    this.#underWay.memoryGet();
     const found = service.found;
     if (outcome === 'absent') {
       writer.reserve(MAX_PUT_ANSWER_FRAME_BYTES);

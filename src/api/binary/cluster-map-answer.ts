@@ -1,5 +1,5 @@
-import type { ResponseFields } from '../../codec/client-protocol.js';
 import type { ClusterMap } from '../../cluster/members/cluster-map.js';
+import type { ResponseFields } from '../../codec/client-protocol.js';
 
 export type ClusterMapFields = NonNullable<ResponseFields['clusterMap']>;
 
@@ -9,10 +9,10 @@ export type ClusterMapFields = NonNullable<ResponseFields['clusterMap']>;
  */
 export function clusterMapFields(map: ClusterMap | null, leaders: readonly (string | null)[]): ClusterMapFields {
   const nodes = map?.nodes ?? [];
-  const places = new Map(nodes.map(({ nodeId }, i) => [nodeId, i + 1]));
+  const positions = new Map(nodes.map(({ nodeId }, i) => [nodeId, i + 1]));
   return {
     epoch: map?.epoch ?? 0,
     nodes: nodes.map(({ nodeId, host, clientPort }) => ({ nodeId, host, port: clientPort })),
-    leaders: leaders.map((leader) => places.get(leader ?? '') ?? 0),
+    leaders: leaders.map((leader) => positions.get(leader ?? '') ?? 0),
   };
 }

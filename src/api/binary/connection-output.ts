@@ -59,7 +59,7 @@ export class ConnectionOutput {
     this.#progress.push(id, revision);
   }
 
-  /** Queues the response, or an error in its place if it is too large. */
+  /** Queues the response, or an error instead if it is too large. */
   add(response: ResponseFields, maxFrameBytes: number): void {
     const id = response.id ?? CONNECTION_ID;
     let message = encodeResponse(response);
@@ -80,7 +80,9 @@ export class ConnectionOutput {
     if (message.len > LARGE_ANSWER_BYTES) this.#countUnread(this.#unreadBytes + message.len);
   }
 
-  /** Null if there is room. A watch sends no more than its client reads, and a batch gets no values. */
+  /**
+   * Null if there is room. A watch sends no more than its client reads, and a batch gets no values.
+   */
   #noRoomFor({ watch, batch, txn }: ResponseFields, bytes: number): CairnError | null {
     const { limits, unreadBytes } = this.#host;
     if (watch || batch || unreadBytes + bytes <= limits.maxUnreadBytes) return null;

@@ -56,7 +56,9 @@ export class ConnectionTimeouts {
     return this.#idle.durationMs(nowMs, isIdle, 0) >= this.#limits.idleTimeoutMs;
   }
 
-  /** A closing connection stays while the client still reads its responses, and `lingerMs` longer. */
+  /**
+   * A closing connection stays while the client still reads its responses, and `lingerMs` longer.
+   */
   hasLingered(nowMs: number, isClientReading: boolean): boolean {
     this.#linger ??= new Stall(nowMs);
     return this.#linger.durationMs(nowMs, !isClientReading, 0) >= this.#limits.lingerMs;

@@ -5,7 +5,7 @@ import { MAX_BATCH_KEYS } from '../../commands/write-limits.js';
 export interface TcpLimits {
   readonly maxConnections: number;
   readonly maxFrameBytes: number;
-  /** Of all requests together that are being received. */
+  /** The limit for all requests that are being received. */
   readonly maxBodiesBytes: number;
   readonly maxValueBytes: number;
   /** Requests under way on one connection. Further ones wait unread. */

@@ -12,7 +12,10 @@ export interface StreamOwner {
   unexpected(error: unknown, id: number): CairnError;
 }
 
-/** A request that is answered page by page. It reads one when it has a credit and `acceptsPages` is true. */
+/**
+ * A request that is answered page by page. It reads one when it has a credit and `acceptsPages` is
+ * true.
+ */
 export abstract class PageStream {
   readonly id: number;
   readonly #owner: StreamOwner;
@@ -50,12 +53,16 @@ export abstract class PageStream {
     return this.#stopped;
   }
 
-  /** Whether there may be a message besides the page that is being read, which has a credit already. */
+  /**
+   * Whether there may be a message besides the page that is being read, which has a credit already.
+   */
   protected get mayAdd(): boolean {
     return this.#credits > 1 && this.#owner.acceptsPages && !this.#stopped;
   }
 
-  /** The page goes out in several messages, of which each takes a credit. Call it for each but one. */
+  /**
+   * The page goes out in several messages, of which each takes a credit. Call it for each but one.
+   */
   protected takeCredit(): void {
     this.#credits--;
   }

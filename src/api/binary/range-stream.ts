@@ -1,5 +1,6 @@
 import { maxPageItemBytes, writePageItem } from '../../codec/client-hot-codec.js';
 import type { Request } from '../../codec/client-protocol.js';
+import type { ByteWriter } from '../../codec/items/byte-writer.js';
 import type { ItemView } from '../../codec/versions.js';
 import { countItems, giveItem } from '../../reads/scan-items.js';
 import type { Scan } from '../../reads/scan.js';
@@ -58,26 +59,24 @@ export class RangeStream extends PageStream {
     });
   }
 
-  protected override async sendPage(): Promise<boolean> {
+  protected override sendPage(): Promise<boolean> {
+    return this.#rangeOwner.writers.use((writer) => this.#sendWith(writer));
+  }
+
+  async #sendWith(writer: ByteWriter): Promise<boolean> {
     const scan = this.#scan!;
-    const { writers } = this.#rangeOwner;
-    const writer = writers.take();
     const take = (item: ItemView): void => {
       const target = writer.room(maxPageItemBytes(item.keyLength, item.length, item.contentType.length));
       writer.length = writePageItem(target, writer.length, item);
       this.#remaining--;
     };
-    try {
-      if (this.#countOnly) for (const item of await countItems(scan)) giveItem(item, take);
-      else await scan.read(Math.min(this.#remaining, this.#pageItems), this.#pageBytes, take);
-      if (this.isStopped) return false;
-      const { revision, stalenessMs = 0 } = scan;
-      const done = scan.done || this.#remaining <= 0;
-      this.#rangeOwner.sendPage(this.id, { items: writer.view(), revision, done, stalenessMs });
-      return done;
-    } finally {
-      writers.giveBack(writer);
-    }
+    if (this.#countOnly) for (const item of await countItems(scan)) giveItem(item, take);
+    else await scan.read(Math.min(this.#remaining, this.#pageItems), this.#pageBytes, take);
+    if (this.isStopped) return false;
+    const { revision, stalenessMs = 0 } = scan;
+    const done = scan.done || this.#remaining <= 0;
+    this.#rangeOwner.sendPage(this.id, { items: writer.view(), revision, done, stalenessMs });
+    return done;
   }
 
   protected override close(): void {

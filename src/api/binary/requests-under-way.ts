@@ -58,7 +58,7 @@ export class RequestsUnderWay {
   #series: RequestSeries | null = null;
   #id = 0;
   #names: Names = null;
-  #instantGets = 0;
+  #memoryGets = 0;
   /** Who sends the requests; null while authentication is off. */
   user: string | null = null;
   /** The client's address without its port. */
@@ -103,8 +103,8 @@ export class RequestsUnderWay {
   }
 
   /** The request that began last is a Get that memory has answered. It is counted by `written`. */
-  instantGet(): void {
-    this.#instantGets++;
+  memoryGet(): void {
+    this.#memoryGets++;
     const { admission, clock } = this.#observers;
     if (admission.isAudited) admission.record(this.#take(-1), OK, clock.monotonicMs() - this.#readMs);
     this.#series = null;
@@ -121,10 +121,10 @@ export class RequestsUnderWay {
 
   /** Must be called when answers are written to the connection. */
   written(): void {
-    if (this.#instantGets === 0) return;
+    if (this.#memoryGets === 0) return;
     const { getSeries, clock } = this.#observers;
-    getSeries.count(OK, clock.monotonicMs() - this.#readMs, this.#instantGets);
-    this.#instantGets = 0;
+    getSeries.count(OK, clock.monotonicMs() - this.#readMs, this.#memoryGets);
+    this.#memoryGets = 0;
   }
 
   /** The client has gone. */

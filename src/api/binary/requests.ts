@@ -1,5 +1,5 @@
 import { copyBytes, equalRanges } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
+import type { CairnError } from '../../base/errors.js';
 import { SESSION_CLIENT_BYTES } from '../../codec/client-hot-codec.js';
 import { wire, type ResponseFields } from '../../codec/client-protocol.js';
 import type { StoredVersion } from '../../codec/versions.js';
@@ -9,7 +9,7 @@ import type { ReadOptions } from '../../reads/scan.js';
 import { MAX_BOUND_BYTES } from '../../reads/user-keys.js';
 import { withRetry } from '../../writes/idempotency/idempotency-keys.js';
 import type { FieldsOf } from '../operations/binary-request.js';
-import { throwIf } from '../problem.js';
+import { invalidRequest, throwIf } from '../problem.js';
 import type { TcpLimits } from './limits.js';
 
 /** Returns null for valid JSON. */
@@ -18,16 +18,16 @@ export type JsonCheck = (bytes: Uint8Array, start: number, length: number) => Ca
 type ConditionFields = NonNullable<FieldsOf<'put'>['condition']>;
 
 export const NO_BYTES = new Uint8Array(0);
-/** Of one client's session: two bytes of a row's key. */
+/** The slot of a session takes two bytes of a row's key. */
 const MAX_SLOTS = 0x1_0000;
-/** Of a condition. */
+/** The most revisions that one condition may list. */
 const MAX_REVISIONS = 1000;
 export const LATEST_READ: ReadOptions = { at: 0 };
 
 export function ttlProblem(seconds: number, field: string): CairnError | null {
   if (seconds === 0 || (seconds >= MIN_TTL_SECONDS && seconds <= MAX_TTL_SECONDS)) return null;
   const expected = `expected ${field} to be 0 or from ${MIN_TTL_SECONDS} to ${MAX_TTL_SECONDS}`;
-  return new CairnError('invalid_request', `${expected}, found ${seconds}`);
+  return invalidRequest(`${expected}, found ${seconds}`);
 }
 
 /** Throws `invalid_request` for a consistency that this version does not know. */
@@ -44,15 +44,15 @@ export function readOptionsOf(fields: {
     case wire.Consistency.STALE:
       return { at, consistency: 'stale' };
     default:
-      throw new CairnError('invalid_request', `expected consistency 0 or 1, found ${fields.consistency}`);
+      throw invalidRequest(`expected consistency 0 or 1, found ${fields.consistency}`);
   }
 }
 
-/** For bounds of watches, and delimiters. */
+/** Throws `invalid_request` if a bound of a watch, or a delimiter, is too long. */
 export function checkBounds(...bounds: readonly (Uint8Array | null | undefined)[]): void {
   const length = Math.max(...bounds.map((bound) => bound?.length ?? 0));
   if (length <= MAX_BOUND_BYTES) return;
-  throw new CairnError('invalid_request', `expected at most ${MAX_BOUND_BYTES} bytes in a bound, found ${length}`);
+  throw invalidRequest(`expected at most ${MAX_BOUND_BYTES} bytes in a bound, found ${length}`);
 }
 
 /** An empty condition is refused: it may have a member that only a later version knows. */
@@ -61,11 +61,11 @@ export function conditionProblem(fields: ConditionFields | null | undefined): Ca
   const count = fields.revisions?.length ?? 0;
   if (count > MAX_REVISIONS) {
     const problem = `expected at most ${MAX_REVISIONS} revisions in a condition, found ${count}`;
-    return new CairnError('invalid_request', problem);
+    return invalidRequest(problem);
   }
   if (count > 0 || fields.exists || fields.absent || fields.unchangedSince) return null;
   const members = 'revisions, exists, absent or unchanged_since';
-  return new CairnError('invalid_request', `expected ${members} in a condition, found none of them`);
+  return invalidRequest(`expected ${members} in a condition, found none of them`);
 }
 
 export interface CommandChecks {
@@ -89,7 +89,7 @@ export function idempotent(
   user: string,
 ): Command {
   if (idempotencyKey && session) {
-    throw new CairnError('invalid_request', 'expected an idempotency key or a session, found both');
+    throw invalidRequest('expected an idempotency key or a session, found both');
   }
   if (session) return { retry: sessionCallOf(session), ...command };
   return idempotencyKey ? withRetry(command, idempotencyKey, fingerprint ?? '', user) : command;
@@ -98,9 +98,9 @@ export function idempotent(
 function sessionCallOf({ client, slot, sequence, repeated }: NonNullable<CommandFields['session']>): SessionCall {
   const length = client?.length ?? 0;
   if (length !== SESSION_CLIENT_BYTES) {
-    throw new CairnError('invalid_request', `session.client: expected ${SESSION_CLIENT_BYTES} bytes, found ${length}`);
+    throw invalidRequest(`session.client: expected ${SESSION_CLIENT_BYTES} bytes, found ${length}`);
   }
-  if (!sequence) throw new CairnError('invalid_request', 'session.sequence: expected at least 1, found 0 or none');
+  if (!sequence) throw invalidRequest('session.sequence: expected at least 1, found 0 or none');
   throwIf(slotProblem(slot ?? 0));
   const name = clientName(client!, 0);
   return { by: 'session', client: name, slot: slot ?? 0, sequence, isRepeated: repeated ?? false };
@@ -108,7 +108,7 @@ function sessionCallOf({ client, slot, sequence, repeated }: NonNullable<Command
 
 export function slotProblem(slot: number): CairnError | null {
   if (slot < MAX_SLOTS) return null;
-  return new CairnError('invalid_request', `session.slot: expected less than ${MAX_SLOTS}, found ${slot}`);
+  return invalidRequest(`session.slot: expected less than ${MAX_SLOTS}, found ${slot}`);
 }
 
 interface ClientName {

@@ -41,7 +41,10 @@ export type CallKind = 'write' | 'read';
 
 export interface UnaryRequestsOptions {
   readonly service: KeyCalls;
-  /** Who sends them; '' without authentication. Idempotency keys belong to their user. */
+  /**
+   * The user who sends the requests; '' without authentication. Idempotency keys belong to their
+   * user.
+   */
   readonly user?: string;
   readonly limits: Pick<TcpLimits, 'maxValueBytes' | 'maxBatchKeys'>;
   readonly checkJson: JsonCheck;

@@ -1,12 +1,13 @@
-import { CairnError } from '../../base/errors.js';
 import { copyBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
 import { wire, type Request, type ResponseFields } from '../../codec/client-protocol.js';
 import { RecordView } from '../../reads/record-view.js';
 import type { Service } from '../../service/service.js';
 import type { Change, ChangeKind } from '../../watch/change.js';
 import type { Watch } from '../../watch/watch.js';
-import { checkBounds } from './requests.js';
+import { invalidRequest } from '../problem.js';
 import { PageStream, type StreamOwner } from './page-stream.js';
+import { checkBounds } from './requests.js';
 
 export type WatchFields = NonNullable<Request['watch']>;
 type Part = NonNullable<ResponseFields['watch']>;
@@ -29,7 +30,10 @@ export interface WatchOwner extends StreamOwner {
   /** The watch has begun. It may go on for days, so it counts as answered. */
   watchBegan(id: number): void;
   sendPart(id: number, part: Part): void;
-  /** Everything up to this revision was told. The watches of a connection share one write for this. */
+  /**
+   * Everything up to this revision was delivered. The watches of a connection share one write for
+   * this.
+   */
   sendProgress(id: number, revision: number): void;
 }
 
@@ -49,7 +53,7 @@ export class WatchStream extends PageStream {
     this.begin(async () => {
       const count = given?.length ?? 0;
       if (count === 0 || count > MAX_RANGES) {
-        throw new CairnError('invalid_request', `expected 1 to ${MAX_RANGES} ranges to watch, found ${count}`);
+        throw invalidRequest(`expected 1 to ${MAX_RANGES} ranges to watch, found ${count}`);
       }
       const ranges = given!.map(({ startKey, endKey }) => {
         checkBounds(startKey, endKey);
@@ -72,13 +76,13 @@ export class WatchStream extends PageStream {
   protected override async sendPage(): Promise<boolean> {
     const watch = this.#watch!;
     const before = watch.told;
-    const news = await watch.next();
-    if (news === null || this.isStopped) return false;
+    const event = await watch.next();
+    if (event === null || this.isStopped) return false;
     const owner = this.#watchOwner;
     if (owner.isDraining) throw new CairnError('shutting_down', 'the node is shutting down; watch at another one');
-    if (news.kind === 'stalled') owner.sendPart(this.id, { revision: before, stalled: [...news.partitions] });
-    else if (news.kind === 'progress') owner.sendProgress(this.id, news.revision);
-    else this.#sendChanges(news.changes, watch.told);
+    if (event.kind === 'stalled') owner.sendPart(this.id, { revision: before, stalled: [...event.partitions] });
+    else if (event.kind === 'progress') owner.sendProgress(this.id, event.revision);
+    else this.#sendChanges(event.changes, watch.told);
     return false;
   }
 
@@ -89,12 +93,13 @@ export class WatchStream extends PageStream {
     return true;
   }
 
-  #sendChanges(changes: readonly Change[], told: number): void {
+  #sendChanges(changes: readonly Change[], deliveredRevision: number): void {
     let events: EventFields[] = [];
     let bytes = 0;
     for (const [i, change] of changes.entries()) {
       if (bytes >= PART_BYTES) {
-        // A client that loses the connection now goes on behind the last revision that it has whole.
+        // A client that loses the connection now goes on behind the last revision that it has
+        // whole.
         const last = changes[i - 1]!.revision;
         this.#watchOwner.sendPart(this.id, { events, revision: change.revision > last ? last : last - 1 });
         this.takeCredit();
@@ -104,7 +109,7 @@ export class WatchStream extends PageStream {
       events.push(eventFields(change, this.#keysOnly));
       bytes += change.keyLength + change.recordLength + (change.previous?.value.length ?? 0);
     }
-    this.#watchOwner.sendPart(this.id, { events, revision: told });
+    this.#watchOwner.sendPart(this.id, { events, revision: deliveredRevision });
   }
 
   protected override close(): void {

@@ -1,3 +1,9 @@
+// A client may call any node, but only the leader of a partition can write to it. So a node
+// forwards the request as a message of the binary protocol, and this file executes it with the
+// handlers that clients use. A call is forwarded once: a node that does not lead answers
+// `not_leader`, and the first node tries again. So calls cannot circle, and one node knows whether
+// a write may have taken effect.
+
 import type { Authenticator } from '../../access/authenticator.js';
 import { GuardedCalls } from '../../access/guarded-service.js';
 import { AssertionFailure } from '../../base/assert.js';
@@ -46,11 +52,10 @@ const DEFAULT_MAX_BYTES = 64 << 20;
 /** Values were checked where they came in, and frames between nodes have checksums. */
 const checkedBefore = (): null => null;
 
-/** Answers what other nodes send on because this node leads the partitions, or holds their data. */
 export class ForwardedCalls {
   readonly #requestsFrom: (nodeId: string, user: Principal, isChecked: boolean) => UnaryRequests;
   readonly #access: Authenticator | undefined;
-  /** By the node that sends them, their user, and whether its rights are checked here too. */
+  /** The key is the sending node, the user, and whether the rights are checked here too. */
   readonly #requests = new Map<string, UnaryRequests>();
   readonly #clock: Clock;
   readonly #logger: Logger;

@@ -6,7 +6,9 @@ import { MAX_AUDITED_ID_LENGTH, type AuditedCall } from '../admission.js';
 const NAMED_IN_QUERY: ReadonlySet<string> = new Set(['key', 'prefix', 'startKey', 'endKey']);
 const VARIABLE = /\{(\w+)\}/;
 
-/** `template` is the path of the route. It is '' without a route, as such a path may have secrets. */
+/**
+ * `template` is the path of the route. It is '' without a route, as such a path may have secrets.
+ */
 export function auditedCall(template: string, request: HttpRequest, identity: Identity | null): AuditedCall {
   const names: Record<string, string> = {};
   const variable = VARIABLE.exec(template);

@@ -17,11 +17,14 @@ const [AUTHORIZATION, COOKIE, ORIGIN, HOST, FETCH_SITE] = [
   ArrayBuffer,
 ];
 const BEARER = 'Bearer ';
-/** Browsers send it back only over HTTPS or to their own machine, and only to the host that has set it. */
+/**
+ * Browsers send it back only over HTTPS or to their own machine, and only to the host that has set
+ * it.
+ */
 const COOKIE_NAME = '__Host-cairn';
 const COOKIE_VALUE = new RegExp(`(?:^|; )${COOKIE_NAME}=([^;]*)`);
 
-/** '' without a token. */
+/** Returns the bearer token or the cookie of a request, or '' if it has neither. */
 export function tokenOf(request: HttpRequest, guard: BrowserGuard): string {
   const header = request.getHeader(AUTHORIZATION);
   if (header === '') return cookieOf(request, guard);
@@ -33,8 +36,9 @@ export function tokenOf(request: HttpRequest, guard: BrowserGuard): string {
 }
 
 /**
- * Browsers add the cookie by themselves. So it counts only for pages of this node and of the origins that
- * --cors-origin names, and not for a link or an image on another site, which send no `Origin`.
+ * Browsers add the cookie by themselves. So it counts only for pages of this node and of the
+ * origins that --cors-origin names, and not for a link or an image on another site, which send no
+ * `Origin`.
  */
 function cookieOf(request: HttpRequest, guard: BrowserGuard): string {
   const token = COOKIE_VALUE.exec(request.getHeader(COOKIE))?.[1] ?? '';
@@ -45,15 +49,19 @@ function cookieOf(request: HttpRequest, guard: BrowserGuard): string {
 }
 
 /**
- * Which pages a browser sends the cookie for. A site is a scheme and a domain, with all its subdomains and ports.
- * A trusted page of another site gets a partitioned cookie, which the browser keeps for that site alone.
+ * Which pages a browser sends the cookie for. A site is a scheme and a domain, with all its
+ * subdomains and ports. A trusted page of another site gets a partitioned cookie, which the browser
+ * keeps for that site alone.
  */
 export function cookieScope(request: HttpRequest, guard: BrowserGuard): string {
   const isOtherSite = request.getHeader(FETCH_SITE) === 'cross-site' && guard.trusts(request.getHeader(ORIGIN));
   return isOtherSite ? 'SameSite=None; Partitioned' : 'SameSite=Strict';
 }
 
-/** For browsers. An empty token removes the cookie. `scope` comes from `cookieScope`. */
+/**
+ * Returns the value of `Set-Cookie`. An empty token removes the cookie. `scope` comes from
+ * `cookieScope`.
+ */
 export function tokenCookie(token: string, seconds: number, scope: string): string {
   return `${COOKIE_NAME}=${token}; Path=/; Max-Age=${token === '' ? 0 : seconds}; Secure; HttpOnly; ${scope}`;
 }

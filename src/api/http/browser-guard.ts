@@ -1,5 +1,5 @@
-import { hostName, isLoopback, isPrivate } from '../../base/host-name.js';
 import { CairnError } from '../../base/errors.js';
+import { hostName, isLoopback, isPrivate } from '../../base/host-name.js';
 import type { HttpRequest, HttpResponse } from '../../ports/http.js';
 
 export interface BrowserGuardOptions {
@@ -19,7 +19,7 @@ const EXPOSED_HEADERS =
   'ETag, Link, RateLimit, RateLimit-Policy, Retry-After, X-Cairn-Expires-At, X-Cairn-Node, X-Cairn-Partition, X-Cairn-Staleness-Ms, X-Request-Id';
 /** What is known about hosts is cleared at this size, so that no client can fill the memory. */
 const MAX_KNOWN_HOSTS = 1000;
-/** Of a value of `Host` that is remembered: a name has at most 253 characters. */
+/** Longer values of `Host` are not cached: a name has at most 253 characters. */
 const MAX_HOST_LENGTH = 260;
 
 /**
@@ -27,8 +27,8 @@ const MAX_HOST_LENGTH = 260;
  * node on the machine of its reader, or in the same network, in two ways:
  * - The page calls `http://localhost:8080`. The browser sends the page's origin in `Origin`.
  * - The name of the page's site is changed to resolve to the node's address (DNS rebinding). The
- *   browser takes the node for the same site, but sends the name in `Host`. If requests need a token,
- *   such a page has none, so only those over loopback are refused.
+ *   browser takes the node for the same site, but sends the name in `Host`. If requests need a
+ *   token, such a page has none, so only those over loopback are refused.
  *
  * Programs may call a node in the network by any name.
  */
@@ -39,7 +39,7 @@ export class BrowserGuard {
   readonly #isOnLoopback: boolean;
   /** Values of `Host` that passed the check before, so that most requests cost one look-up. */
   readonly #acceptedHosts = new Set<string>();
-  /** By `Host`: `hostName` takes a microsecond. */
+  /** Caches `hostName`, which takes a microsecond. */
   readonly #names = new Map<string, string>();
 
   constructor({ host, corsOrigins = [], allowedHosts = [] }: BrowserGuardOptions) {
@@ -50,7 +50,10 @@ export class BrowserGuard {
     this.#isOnLoopback = !isOneAddress || isLoopback(name);
   }
 
-  /** Why the request must not be served, or null. `needsToken`: strangers are refused anyway. */
+  /**
+   * Why the request must not be served, or null. With `needsToken`, anonymous clients are refused
+   * anyway.
+   */
   refusal(request: HttpRequest, response: HttpResponse, needsToken: boolean): CairnError | null {
     const host = request.getHeader(HOST);
     if ((this.#isOnLoopback || !needsToken) && !this.#acceptedHosts.has(host)) {
@@ -78,8 +81,8 @@ export class BrowserGuard {
   }
 
   /**
-   * Whether pages of another origin may act with the cookie of their reader. The operator must have named it:
-   * "*" names no origin, and any page can call itself "null".
+   * Whether pages of another origin may act with the cookie of their reader. The operator must have
+   * named it: "*" names no origin, and any page can call itself "null".
    */
   trusts(origin: string): boolean {
     return origin !== 'null' && origin !== '*' && this.#origins.has(origin);
@@ -116,8 +119,9 @@ export class BrowserGuard {
 }
 
 /**
- * Browsers always say which languages they want. A page can change that, but not leave it out. Node's `fetch`
- * says so too, but unlike browsers it sends `Sec-Fetch-Mode` without `Sec-Fetch-Site`.
+ * Browsers always say which languages they want. A page can change that, but not leave it out.
+ * Node's `fetch` says so too, but unlike browsers it sends `Sec-Fetch-Mode` without
+ * `Sec-Fetch-Site`.
  */
 function isFromBrowser(request: HttpRequest): boolean {
   const names = new Set<string>();

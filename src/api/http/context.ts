@@ -19,11 +19,16 @@ export interface HttpLimits {
   readonly maxValueBytes: number;
   /** The largest body of a batch request, and of its answer. */
   readonly maxBodyBytes: number;
-  /** Of all bodies together that are being received, and of all answers that wait for slow clients. */
+  /**
+   * The limit for all bodies that are being received, and for all answers that wait for slow
+   * clients.
+   */
   readonly maxBodiesBytes: number;
 }
 
-/** The defaults of the limits are 1 MiB for a value, 16 MiB for a body and 256 MiB for all bodies. */
+/**
+ * The defaults of the limits are 1 MiB for a value, 16 MiB for a body and 256 MiB for all bodies.
+ */
 export interface HttpContextOptions extends AdmissionOptions, BrowserGuardOptions, Partial<HttpLimits> {
   readonly service: Service;
   /** The first revision of this store (`HistoryBegin.revision`). Default: 0. */
@@ -57,11 +62,11 @@ export class HttpContext {
   readonly headers = new RequestHeaders();
   readonly scanner = new JsonScanner();
   readonly writer = new ByteWriter(SCRATCH_BYTES, SCRATCH_BYTES);
-  /** For answers that take longer than the current call stack. */
+  /** Answers that outlive the current call stack borrow their writer here. */
   readonly writers = new WriterPool();
   /** True once the node shuts down: each answer then closes its connection. */
   draining = false;
-  /** Answers that wait for slow clients. */
+  /** The bytes of answers that wait for slow clients. */
   unreadBytes = 0;
   #inFlight = 0;
   #idleCallbacks: (() => void)[] = [];
@@ -85,7 +90,7 @@ export class HttpContext {
     this.guard = new BrowserGuard(options);
   }
 
-  /** What the client may do. Handlers get no other service. */
+  /** Returns the service with the rights of the user. Handlers get no other one. */
   serviceFor(identity: Identity | null): Service {
     return identity === null ? this.#service : identity.over(this.#service);
   }
@@ -93,7 +98,7 @@ export class HttpContext {
   /**
    * The headers of a JSON answer up to the revision. The caller appends the revision and a double
    * quote. All are one header value with line breaks: one call of uWebSockets instead of four.
-   * `partition` is as for `dataHeaders`.
+   * `partition` is -1 without one.
    */
   jsonHead(partition: number): string {
     return (this.#jsonHeads[partition + 1] ??= `application/json${this.dataHeaders(partition)}\r\nETag: "`);

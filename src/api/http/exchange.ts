@@ -1,3 +1,8 @@
+// In uWebSockets.js a request is valid only while its handler runs, and a response must not be
+// touched after its client has gone. An `Exchange` carries a request across that gap: it copies
+// what the answer needs, notices the abort, and counts the request as in flight, so that a graceful
+// shutdown waits for it.
+
 import type { Identity } from '../../access/identity.js';
 import type { Allowance } from '../../access/rate-limits.js';
 import { CairnError } from '../../base/errors.js';
@@ -33,9 +38,9 @@ export class Exchange implements AnswerTarget {
   readonly headOnly: boolean;
   readonly cors: string;
   readonly isLast: boolean;
-  /** '' without one. The headers are those of another request when the body has come. */
+  /** It is copied, because the context has another request's headers when the body has come. */
   readonly idempotencyKey: string;
-  /** As in RequestHeaders. */
+  /** The request has `Prefer: return=representation`. */
   readonly wantsValue: boolean;
   #isOpen = true;
   /** The request was counted when its answer began. */
@@ -132,7 +137,10 @@ export class Exchange implements AnswerTarget {
     if (!this.#isCounted) requestEnded(this, status);
   }
 
-  /** An answer that can't leave at once counts itself as in flight, so the server is never idle in between. */
+  /**
+   * An answer that can't leave at once counts itself as in flight, so the server is never idle in
+   * between.
+   */
   #send(write: () => void): void {
     this.#isOpen = false;
     try {

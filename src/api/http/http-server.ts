@@ -6,7 +6,9 @@ import { Routes } from './routes.js';
 
 export type HttpServerOptions = OpenServerOptions & HttpContextOptions & Omit<DataCalls, 'portName'>;
 
-/** Opens the data port (docs/reference/http-api.md). Rejects with `configuration` when it is taken. */
+/**
+ * Opens the data port (docs/reference/http-api.md). Rejects with `configuration` when it is taken.
+ */
 export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
   const context = new HttpContext(options);
   const routes = new Routes<DataCalls>(context, { ...options, portName: 'http' });

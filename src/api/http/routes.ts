@@ -11,6 +11,7 @@ import { FOR_KEYS, type Demand } from '../admission.js';
 import { addressText, networkOf } from '../client-address.js';
 import type { Parameter } from '../operations/openapi-parts.js';
 import type { DataCalls, Route } from '../operations/operation.js';
+import { invalidRequest } from '../problem.js';
 import { auditedCall } from './audited-call.js';
 import { tokenOf } from './authentication.js';
 import type { HttpContext } from './context.js';
@@ -21,7 +22,9 @@ import { commonHeaders, requestEnded, writeLastAnswer, writeProblem, type Answer
 /** GET and HEAD take a faster path through the headers. HEAD is answered without a body. */
 type Kind = 'get' | 'head' | 'other';
 
-/** What a route demands of its requests. It is worked out once, so that no request pays for that. */
+/**
+ * What a route demands of its requests. It is worked out once, so that no request pays for that.
+ */
 interface Checks extends Required<Demand> {
   readonly series: RequestSeries;
   /** The path as the audit log names it. */
@@ -195,7 +198,7 @@ function checkHonoured(found: readonly string[], honoured: ReadonlySet<string>):
         honoured.size === 0
           ? 'no If-* header and no Idempotency-Key'
           : `only ${[...honoured].map(headerName).join(', ')}`;
-      throw new CairnError('invalid_request', `expected ${expected} on this call, found ${headerName(name)}`);
+      throw invalidRequest(`expected ${expected} on this call, found ${headerName(name)}`);
     }
   }
 }

@@ -1,5 +1,5 @@
 import { peerWire } from '../../codec/peer-protocol.js';
-import { NOTHING, jsonCodec, type Rpc } from '../../peers/rpc.js';
+import { jsonCodec, NOTHING, type Rpc } from '../../peers/rpc.js';
 import type { NodeStatus } from '../../service/service.js';
 import type { MembersStatus } from './members.js';
 
@@ -8,7 +8,9 @@ export interface ClusterStatus {
   /** The node that answers. */
   readonly nodeId: string;
   readonly clusterId: string;
-  /** What nodes may write and send (base/versions.ts). A node of release 21ecdda does not say it. */
+  /**
+   * What nodes may write and send (base/versions.ts). A node that can only run version 5 omits it.
+   */
   readonly clusterVersion?: number;
   readonly revision: number;
   /** The node that answers comes first. Only its entry has the fields from `version` on. */
@@ -39,9 +41,11 @@ export interface PartitionEntry {
   /** Null: the node that answers knows no leader. */
   readonly leader: string | null;
   readonly replicas: readonly string[];
-  /** As in `NodeStatus`. */
+  /** The replicas that vote. It is empty while the members change. */
   readonly voters: readonly string[];
-  /** From here on: the replica on the node that answers. `none`: it has no replica. */
+  /**
+   * This and the next members describe the replica on the node that answers. `none`: it has none.
+   */
   readonly role: string;
   readonly term: number;
   readonly commitIndex: number;
@@ -49,7 +53,9 @@ export interface PartitionEntry {
   /** Committed entries that the replica has not applied. */
   readonly lag: number;
   readonly elections: { readonly stood: number; readonly won: number };
-  /** Only on the leader. `lag`: entries of its log that are not on the follower's disk. */
+  /**
+   * Only a leader has this. `lag` counts entries of its log that are not on the follower's disk.
+   */
   readonly followers?: readonly { readonly id: string; readonly state: string; readonly lag: number }[];
 }
 

@@ -14,7 +14,8 @@ const MAX_BODIES_BYTES = 64 << 20;
 
 /**
  * Opens the management port (docs/reference/http-api.md). It has the data API too, because the
- * console may only call the port that it comes from. Rejects with `configuration` when the port is taken.
+ * console may only call the port that it comes from. Rejects with `configuration` when the port is
+ * taken.
  */
 export async function startManagementServer(options: ManagementServerOptions): Promise<HttpServer> {
   const { access, logins } = options.accessCalls;

@@ -19,9 +19,9 @@ export interface MemberEntry {
 
 /** `members` in the answer to `GET /api/v1/cluster`. */
 export interface MembersStatus {
-  /** Of the cluster map. */
+  /** The epoch of the cluster map. */
   readonly epoch: number;
-  /** As in `Moves`. */
+  /** The partitions that have to move and have not started. */
   readonly waiting: number;
   readonly moving: number;
   readonly nodes: readonly (MemberEntry & NodeMoves)[];

@@ -1,9 +1,9 @@
 import { CairnError } from '../../base/errors.js';
 import type { ClusterStatus } from './cluster-status.js';
 
-/** What each node of the cluster has answered to one question. */
+/** The responses of all nodes to one request. */
 export interface NodeAnswers<Answer> {
-  /** The node that was asked comes first. */
+  /** The node that the client has called comes first. */
   readonly items: readonly Answer[];
   /** Nodes that did not answer. */
   readonly unreachable: readonly { readonly id: string; readonly reason: string }[];

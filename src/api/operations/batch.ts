@@ -10,10 +10,10 @@ import type { CheckedCommand, CommandChecks } from '../binary/requests.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import { errorText, failureOf, readKeys, type RequestedKey } from '../http/request/key-list.js';
-import { checkedKeyLength, keyBytes } from '../http/request/key.js';
+import { checkedKeyLength, clip, keyBytes } from '../http/request/key.js';
 import { booleanParameter, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
-import { throwIf } from '../problem.js';
+import { invalidRequest, prefixed, throwIf } from '../problem.js';
 import { commandRequest, NO_NAMES, type FieldsOf } from './binary-request.js';
 import { deleteProblem } from './delete.js';
 import {
@@ -112,7 +112,7 @@ function handleBatchPut(target: AnswerTarget, _request: HttpRequest, query: Quer
       const key = scanner.name();
       const id = nameKey(key);
       if (seen.has(id)) {
-        throw new CairnError('invalid_request', `expected each key once, found ${JSON.stringify(key)} twice`);
+        throw invalidRequest(`expected each key once, found ${JSON.stringify(key)} twice`);
       }
       seen.add(id);
       if (seen.size > MAX_BATCH_KEYS) throw tooManyKeys('more');
@@ -124,8 +124,8 @@ function handleBatchPut(target: AnswerTarget, _request: HttpRequest, query: Quer
       });
       requested.push({ key, error });
       if (error === null) {
-        const placed = hashKey(keyBytes(key), context.partitionCount);
-        operations.push(plainPut(placed, body.subarray(valueStart, valueEnd)));
+        const hashed = hashKey(keyBytes(key), context.partitionCount);
+        operations.push(plainPut(hashed, body.subarray(valueStart, valueEnd)));
       }
     }
     scanner.finish();
@@ -160,8 +160,8 @@ function commandOf(
   if (!isAtomic || requested.length === 0) return { kind: 'batch', operations };
   for (const { key, error } of requested) {
     if (error === null) continue;
-    const name = JSON.stringify(key.length > 60 ? `${key.slice(0, 60)}...` : key);
-    throw new CairnError(error.code, `${name}: ${error.message}`, { extra: error.extra ?? {}, cause: error });
+    const name = JSON.stringify(clip(key));
+    throw prefixed(`${name}: `, error);
   }
   return { kind: 'txn', compares: [], success: operations, failure: [] };
 }
@@ -219,16 +219,16 @@ function decodeBatch(batch: FieldsOf<'batch'>, checks: CommandChecks): CheckedCo
 function operationProblem({ put, delete: deletion }: OperationFields, checks: CommandChecks): CairnError | null {
   if (put) return putProblem(put, checks);
   if (deletion) return deleteProblem(deletion);
-  return new CairnError('invalid_request', 'expected put or delete in a batch operation, found neither');
+  return invalidRequest('expected put or delete in a batch operation, found neither');
 }
 
 function batchProblem({ put, delete: deletion }: OperationFields, seen: Set<string>): CairnError | null {
   const { key, condition } = (put ?? deletion)!;
   if (condition) {
-    return new CairnError('invalid_request', 'expected no condition in a batch, found one: use single requests');
+    return invalidRequest('expected no condition in a batch, found one: use single requests');
   }
   const name = nameKey(Buffer.from(key!.buffer, key!.byteOffset, key!.length).toString('latin1'));
-  if (seen.has(name)) return new CairnError('invalid_request', 'expected this key once, found it twice');
+  if (seen.has(name)) return invalidRequest('expected this key once, found it twice');
   seen.add(name);
   return null;
 }

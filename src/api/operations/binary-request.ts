@@ -66,7 +66,10 @@ export function rangeNames({ startKey, endKey }: Pick<FieldsOf<'range'>, 'startK
   return { startKey: keyText(startKey), ...(endKey && { endKey: keyText(endKey) }) };
 }
 
-/** Cuts what is too long for a key: such a request is refused, and its line must not fill the audit log. */
+/**
+ * Cuts what is too long for a key: such a request is refused, and its line must not fill the audit
+ * log.
+ */
 export function keyText(key: Uint8Array | null | undefined): string {
   if (!key) return '';
   return Buffer.from(key.buffer, key.byteOffset, Math.min(key.length, MAX_USER_KEY_BYTES)).toString('utf8');
@@ -83,7 +86,9 @@ export function commandRequest<B extends Command['kind']>(
   };
 }
 
-/** An operation that belongs to a connection or to one of its streams. It has no route and no cost. */
+/**
+ * An operation that belongs to a connection or to one of its streams. It has no route and no cost.
+ */
 export function connectionOperation<B extends Body>(
   { label, traffic }: RequestKind,
   handle: Handler<B, Session, false>['handle'],

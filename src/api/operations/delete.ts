@@ -57,11 +57,11 @@ function handleDelete(target: AnswerTarget, request: HttpRequest): void {
   const { key, partitionCount } = target.context;
   try {
     key.decode(request.getUrl(), KEY_OFFSET);
-    const placed = key.placed(partitionCount);
-    exchange.partition = placed.partition;
+    const hashed = key.hashed(partitionCount);
+    exchange.partition = hashed.partition;
     const condition = writeCondition(target);
     const keyJson = key.jsonText();
-    exchange.write({ kind: 'delete', key: placed, condition }, (outcome) => {
+    exchange.write({ kind: 'delete', key: hashed, condition }, (outcome) => {
       if (outcome instanceof CairnError) {
         exchange.fail(outcome);
         return;

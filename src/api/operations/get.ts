@@ -5,7 +5,13 @@ import type { ReadOptions } from '../../reads/scan.js';
 import { NO_BYTES, readOptionsOf } from '../binary/requests.js';
 import { Exchange } from '../http/exchange.js';
 import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
-import { booleanParameter, instantParameter, isStaleRead, stalenessHeader, type Query } from '../http/request/query.js';
+import {
+  booleanParameter,
+  isStaleRead,
+  stalenessHeader,
+  timestampParameter,
+  type Query,
+} from '../http/request/query.js';
 import { writeProblem, type AnswerTarget } from '../http/response/answer.js';
 import { writeVersion } from '../http/response/version-answer.js';
 import { ONE_KEY_REQUEST } from './binary-request.js';
@@ -130,7 +136,7 @@ function handleGet(target: AnswerTarget, request: HttpRequest, query: Query): vo
       }
       isRaw = booleanParameter(query, 'raw');
       isStale = isStaleRead(query);
-      const at = instantParameter(query, target.context.storeBegin());
+      const at = timestampParameter(query, target.context.storeBegin());
       if (at !== 0) {
         readLater(new Exchange(target), at, ifNoneMatch, isStale, isRaw);
         return;
@@ -158,7 +164,7 @@ function handleGet(target: AnswerTarget, request: HttpRequest, query: Query): vo
 /** Reads the key in the context's decoder. The read may wait for the disk or for another node. */
 function readLater(exchange: Exchange, at: number, ifNoneMatch: string, isStale: boolean, isRaw: boolean): void {
   const { context, service } = exchange;
-  const key = context.key.placed(context.partitionCount);
+  const key = context.key.hashed(context.partitionCount);
   const { partition } = key;
   exchange.partition = partition;
   const keyText = context.key.text();

@@ -13,7 +13,7 @@ import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import { errorText, readKeys, type RequestedKey } from '../http/request/key-list.js';
 import { keyBytes } from '../http/request/key.js';
-import { instantParameter, isStaleRead, stalenessHeader, type Query } from '../http/request/query.js';
+import { isStaleRead, stalenessHeader, timestampParameter, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { throwIf } from '../problem.js';
 import { NO_NAMES, type Session } from './binary-request.js';
@@ -59,14 +59,14 @@ export const MULTI_GET: Operation<'multiGet'> = {
 };
 
 function handleBatchGet(target: AnswerTarget, _request: HttpRequest, query: Query): void {
-  const at = instantParameter(query, target.context.storeBegin());
+  const at = timestampParameter(query, target.context.storeBegin());
   const isStale = isStaleRead(query);
   receiveJson(target, (exchange, body) => {
     exchange.failOn(read(exchange, readKeys(exchange.context, body), at, isStale));
   });
 }
 
-/** Reads all keys at one instant. They are read in chunks; the first chunk fixes the instant. */
+/** Answers an HTTP request. */
 async function read(
   exchange: Exchange,
   requested: readonly RequestedKey[],
@@ -80,9 +80,9 @@ async function read(
   writer.ascii('{"results":{');
   const options = isStale ? ({ consistency: 'stale' } as const) : {};
   let stalenessMs: number | undefined;
-  let instant = at;
+  let timestamp = at;
   let versions: readonly (StoredVersion | null)[] = [];
-  let asked = 0;
+  let start = 0;
   let next = 0;
   let failed = false;
   for (const [index, { key, error }] of requested.entries()) {
@@ -95,13 +95,13 @@ async function read(
       continue;
     }
     if (next === versions.length) {
-      const result = await readChunk(exchange.service, keys, asked, { ...options, at: instant });
+      const result = await readChunk(exchange.service, keys, start, { ...options, at: timestamp });
       if (!exchange.isOpen) return;
-      if (asked === 0) stalenessMs = result.stalenessMs;
-      asked += READ_CHUNK_KEYS;
+      if (start === 0) stalenessMs = result.stalenessMs;
+      start += READ_CHUNK_KEYS;
       next = 0;
       versions = result.versions;
-      instant = result.revision;
+      timestamp = result.revision;
     }
     const version = versions[next++]!;
     if (version === null) {

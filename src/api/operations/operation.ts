@@ -29,7 +29,7 @@ export interface DataCalls {
   readonly logins: LoginCalls;
   /** The port that has received the request. */
   readonly portName: HttpPortName;
-  /** Default: the node tells none. */
+  /** By default the node reports no ports. */
   readonly openPorts?: OpenPorts;
 }
 
@@ -70,8 +70,9 @@ export interface Route<Calls> extends Demand {
   /** The first route of another operation takes the requests whose query `applies`. */
   readonly fallback?: { readonly operation: HttpOperation; readonly applies: (query: string) => boolean };
   /**
-   * Runs after the checks, while the context has the headers of the request. An error that it throws
-   * becomes the answer, but a handler that has made an `Exchange` must answer errors through that.
+   * Runs after the checks, while the context has the headers of the request. An error that it
+   * throws becomes the answer, but a handler that has made an `Exchange` must answer errors through
+   * that.
    */
   readonly handle: (target: AnswerTarget, request: HttpRequest, query: Query, calls: Calls) => void;
 }

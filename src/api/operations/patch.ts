@@ -15,7 +15,7 @@ import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
 import type { Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { answerWritten } from '../http/response/written-answer.js';
-import { throwIf } from '../problem.js';
+import { invalidRequest, throwIf } from '../problem.js';
 import { commandRequest, ONE_KEY_REQUEST, type FieldsOf } from './binary-request.js';
 import {
   duration,
@@ -93,15 +93,15 @@ function handlePatch(target: AnswerTarget, request: HttpRequest, query: Query): 
   const { headers, key, limits, partitionCount } = target.context;
   try {
     key.decode(request.getUrl(), KEY_OFFSET);
-    const placed = key.placed(partitionCount);
+    const hashed = key.hashed(partitionCount);
     const keyJson = key.jsonText();
-    exchange.partition = placed.partition;
+    exchange.partition = hashed.partition;
     const format = formatOf(headers.contentType);
     const condition = writeCondition(target);
     const expiry = expiryParameter(query);
     readBody(exchange, limits.maxValueBytes, (patch) => {
-      exchange.write({ kind: 'patch', key: placed, format, patch, expiry, condition }, (outcome) =>
-        answerWritten(exchange, { key: placed, keyJson }, outcome),
+      exchange.write({ kind: 'patch', key: hashed, format, patch, expiry, condition }, (outcome) =>
+        answerWritten(exchange, { key: hashed, keyJson }, outcome),
       );
     });
   } catch (error) {
@@ -126,13 +126,13 @@ function expiryParameter(query: Query): Expiry | null {
     return { ttlSeconds, expiresAtMs: 0 };
   }
   const expected = `0 for never, or seconds from ${MIN_TTL_SECONDS} to ${MAX_TTL_SECONDS}, or a duration such as 10m`;
-  throw new CairnError('invalid_request', `ttl: expected ${expected}, found "${text.slice(0, 40)}"`);
+  throw invalidRequest(`ttl: expected ${expected}, found "${text.slice(0, 40)}"`);
 }
 
 export function patchProblem(fields: FieldsOf<'patch'>, { limits }: CommandChecks): CairnError | null {
   const { key, patch, format, condition, ttlSeconds } = fields;
   if ((format ?? 0) > wire.PatchFormat.JSON) {
-    return new CairnError('invalid_request', `expected a patch of the format 0 or 1, found ${format}`);
+    return invalidRequest(`expected a patch of the format 0 or 1, found ${format}`);
   }
   return (
     keyLengthProblem(key?.length ?? 0) ??

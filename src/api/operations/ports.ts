@@ -7,7 +7,7 @@ export type PortName = HttpPortName | 'client';
 
 export interface OpenPorts {
   readonly clusterId: string;
-  /** As the node listens on them. A starting node opens one after the other. */
+  /** The ports on which the node listens. A starting node opens one after the other. */
   readonly ports: Readonly<Partial<Record<PortName, number>>>;
 }
 

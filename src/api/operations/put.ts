@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { errorOrThrow, type CairnError } from '../../base/errors.js';
 import type { JsonScanner } from '../../codec/json-scan.js';
 import { NEVER } from '../../commands/command.js';
 import type { Condition } from '../../commands/condition.js';
@@ -18,7 +18,7 @@ import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
 import { parseTtl } from '../http/request/ttl.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { answerWritten, type WrittenKey } from '../http/response/written-answer.js';
-import { throwIf } from '../problem.js';
+import { invalidRequest, prefixed, throwIf } from '../problem.js';
 import { commandRequest, ONE_KEY_REQUEST, type FieldsOf } from './binary-request.js';
 import {
   IDEMPOTENCY_KEY,
@@ -85,7 +85,7 @@ function handlePut(target: AnswerTarget, request: HttpRequest): void {
   try {
     // Copies the key: other requests may use the decoder before the body is complete.
     key.decode(request.getUrl(), KEY_OFFSET);
-    const put: WrittenKey = { key: key.placed(partitionCount), keyJson: key.jsonText() };
+    const put: WrittenKey = { key: key.hashed(partitionCount), keyJson: key.jsonText() };
     exchange.partition = put.key.partition;
     const { contentType } = headers;
     const isJson = isJsonContentType(contentType);
@@ -121,7 +121,8 @@ function putJson(exchange: Exchange, put: WrittenKey, body: Uint8Array, conditio
   try {
     scanner.enterObject();
   } catch (error) {
-    throw noEnvelope(error as CairnError);
+    // The usual mistake is to send the value alone.
+    throw prefixed(`${EXPECTED}; `, errorOrThrow(error));
   }
   while (scanner.nextMember()) {
     switch (envelopeMember(scanner, body)) {
@@ -141,7 +142,7 @@ function putJson(exchange: Exchange, put: WrittenKey, body: Uint8Array, conditio
   scanner.finish();
   scanner.release();
   if (valueStart === -1) {
-    throw new CairnError('invalid_request', `${EXPECTED}, found no "value"`);
+    throw invalidRequest(`${EXPECTED}, found no "value"`);
   }
   throwIf(valueProblem(valueEnd - valueStart, limits.maxValueBytes));
   const expiry = ttlSeconds === 0 ? NEVER : { ttlSeconds, expiresAtMs: 0 };
@@ -162,11 +163,6 @@ function write(
 
 const EXPECTED = 'the body: expected {"value": ..., "ttl"?: seconds}';
 
-/** Adds the expected form of the body. The usual mistake is to send the value alone. */
-function noEnvelope(error: CairnError): CairnError {
-  return new CairnError(error.code, `${EXPECTED}; ${error.message}`, { extra: error.extra ?? {}, cause: error });
-}
-
 const VALUE = Buffer.from('value');
 const TTL = Buffer.from('ttl');
 
@@ -176,7 +172,7 @@ function envelopeMember(scanner: JsonScanner, body: Uint8Array): 'value' | 'ttl'
   const name = scanner.name();
   // The body may write the same names with escapes.
   if (name === 'value' || name === 'ttl') return name;
-  throw new CairnError('invalid_request', `${EXPECTED}, found a member ${JSON.stringify(name)}`);
+  throw invalidRequest(`${EXPECTED}, found a member ${JSON.stringify(name)}`);
 }
 
 function nameIs(scanner: JsonScanner, body: Uint8Array, name: Uint8Array): boolean {
@@ -187,7 +183,7 @@ function nameIs(scanner: JsonScanner, body: Uint8Array, name: Uint8Array): boole
 }
 
 function repeated(name: string): CairnError {
-  return new CairnError('invalid_request', `the body: expected "${name}" once, found it twice`);
+  return invalidRequest(`the body: expected "${name}" once, found it twice`);
 }
 
 const PRINTABLE_ASCII = /^[\x20-\x7e]*$/;
@@ -199,8 +195,7 @@ export function putProblem(
   const value = put.value ?? NO_BYTES;
   const contentType = storedType(put.contentType);
   if (contentType !== '' && (contentType.length > MAX_CONTENT_TYPE_BYTES || !PRINTABLE_ASCII.test(contentType))) {
-    return new CairnError(
-      'invalid_request',
+    return invalidRequest(
       `expected a content type of at most ${MAX_CONTENT_TYPE_BYTES} printable ASCII characters, found ${contentType.length}`,
     );
   }

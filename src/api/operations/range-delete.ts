@@ -5,8 +5,9 @@ import { deleteStep, type RangeDeletion } from '../../service/range-deletion.js'
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import { decodeCursor, encodeCursor } from '../http/request/cursor-token.js';
-import { readMembers, refusal, type JsonMembers } from '../http/request/json-members.js';
+import { readMembers, type JsonMembers } from '../http/request/json-members.js';
 import { boundaryBytes } from '../http/request/range-query.js';
+import { invalidRequest } from '../problem.js';
 import {
   boolean,
   integer,
@@ -48,11 +49,13 @@ const rangeDeleted = object(
 
 interface DeletionRequest {
   readonly deletion: RangeDeletion;
-  /** As for `encodeCursor`. */
+  /** The members that a cursor is bound to. */
   readonly parameters: string;
 }
 
-/** Deletes a range in steps. It takes no Idempotency-Key: `revision` makes a step safe to repeat. */
+/**
+ * Deletes a range in steps. It takes no Idempotency-Key: `revision` makes a step safe to repeat.
+ */
 export const RANGE_DELETE: HttpOperation = {
   label: 'range_delete',
   traffic: 'write',
@@ -112,7 +115,7 @@ function boundsOf(members: JsonMembers): [Uint8Array, Uint8Array | null] {
   const [hasPrefix, hasStart, hasEnd] = RANGE_MEMBERS.map((name) => members.has(name));
   if (hasPrefix ? hasStart || hasEnd : !hasStart || !hasEnd) {
     const found = RANGE_MEMBERS.filter((name) => members.has(name));
-    throw refusal(
+    throw invalidRequest(
       'expected "prefix" ("" for all keys), or "startKey" and "endKey" ("" for the end); ' +
         `found ${found.length === 0 ? 'none of them' : found.join(' and ')}`,
     );

@@ -3,7 +3,7 @@ import type { HttpRequest } from '../../ports/http.js';
 import { countItems } from '../../reads/scan-items.js';
 import type { Scan } from '../../reads/scan.js';
 import { RangeStream } from '../binary/range-stream.js';
-import { Exchange } from '../http/exchange.js';
+import { answerLater, type Exchange } from '../http/exchange.js';
 import { encodeCursor } from '../http/request/cursor-token.js';
 import { nextPageHeader } from '../http/request/pages.js';
 import { stalenessHeader, type Query } from '../http/request/query.js';
@@ -120,15 +120,17 @@ export const RANGE_STOP = connectionOperation<'rangeStop'>(RANGE, (session, _, {
 );
 
 function handleRange(target: AnswerTarget, request: HttpRequest, query: Query): void {
-  const exchange = new Exchange(target);
-  try {
-    const range = readRangeQuery(query, target.context.storeBegin());
-    const isStream = !target.headOnly && (range.isDownload || acceptsNdjson(request.getHeader('accept')));
-    const answer = range.scan.countOnly ? answerCount : isStream ? streamRange : answerPage;
-    void run(exchange, range, answer);
-  } catch (error) {
-    exchange.fail(error);
-  }
+  const range = readRangeQuery(query, target.context.storeBegin());
+  const isStream = !target.headOnly && (range.isDownload || acceptsNdjson(request.getHeader('accept')));
+  const answer = range.scan.countOnly ? answerCount : isStream ? streamRange : answerPage;
+  answerLater(target, async (exchange) => {
+    const scan = await exchange.service.openScan(range.scan);
+    try {
+      if (exchange.isOpen) await exchange.context.writers.use((writer) => answer(exchange, range, scan, writer));
+    } finally {
+      scan.close();
+    }
+  });
 }
 
 /**
@@ -139,25 +141,6 @@ function readsKey(queryText: string): boolean {
   const parts = queryText.split('&');
   if (parts.some((part) => /^versions(?:=|$)/.test(part))) return true;
   return parts.every((part) => part === '' || /^(?:at|consistency|raw)(?:=|$)/.test(part));
-}
-
-async function run(
-  exchange: Exchange,
-  range: RangeRequest,
-  answer: (exchange: Exchange, range: RangeRequest, scan: Scan, writer: ByteWriter) => Promise<void>,
-): Promise<void> {
-  const { writers } = exchange.context;
-  const writer = writers.take();
-  let scan: Scan | null = null;
-  try {
-    scan = await exchange.service.openScan(range.scan);
-    if (exchange.isOpen) await answer(exchange, range, scan, writer);
-  } catch (error) {
-    exchange.fail(error);
-  } finally {
-    scan?.close();
-    writers.giveBack(writer);
-  }
 }
 
 async function answerPage(exchange: Exchange, range: RangeRequest, scan: Scan, writer: ByteWriter): Promise<void> {

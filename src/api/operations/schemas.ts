@@ -12,6 +12,7 @@ import { checkedKeyLength, decodePercent, keyBytes } from '../http/request/key.j
 import { booleanParameter, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { acceptsNdjson, streamLines } from '../http/response/line-stream.js';
+import { invalidRequest } from '../problem.js';
 import {
   array,
   inPath,
@@ -202,21 +203,22 @@ async function tryOut(
     keysOnly: false,
     at: 0,
   });
-  const writer = writers.take();
   let count = 0;
   const unchecked = trial.unchecked.length === 0 ? '' : `,"unchecked":${JSON.stringify(trial.unchecked)}`;
   const summary = (): string => `"checked":${trial.checked},"count":${count},"revision":${scan.revision}${unchecked}}`;
   try {
     if (isStream) {
-      await streamLines(exchange, writer, '', async (flush) => {
-        while (!scan.done) {
-          const found = await trial.next(scan);
-          count += found.length;
-          for (const misfit of found) writer.utf8(`${misfitText(misfit)}\n`);
-          if (!(await flush())) return;
-        }
-        writer.utf8(`{"done":true,${summary()}\n`);
-      });
+      await writers.use((writer) =>
+        streamLines(exchange, writer, '', async (flush) => {
+          while (!scan.done) {
+            const found = await trial.next(scan);
+            count += found.length;
+            for (const misfit of found) writer.utf8(`${misfitText(misfit)}\n`);
+            if (!(await flush())) return;
+          }
+          writer.utf8(`{"done":true,${summary()}\n`);
+        }),
+      );
       return;
     }
     const items: string[] = [];
@@ -228,18 +230,17 @@ async function tryOut(
     answerJson(exchange, 200, `{"items":[${items.join()}],${summary()}`);
   } finally {
     scan.close();
-    writers.giveBack(writer);
   }
 }
 
 function misfitText({ key, revision, violations }: Misfit): string {
   const text = Buffer.from(key).toString('utf8');
-  // As in lists: a key that is not UTF-8 is told in base64.
+  // A key that is not UTF-8 is given in base64, as in a range.
   const name = Buffer.from(text).equals(key) ? { key: text } : { keyBase64: Buffer.from(key).toString('base64') };
   return JSON.stringify({ ...name, revision, violations });
 }
 
-/** `above`: the schema that counts for keys with the prefix. */
+/** `above` is the schema of a shorter prefix, which applies instead. */
 function noSchema(prefix: string, above: PrefixSchema | undefined): CairnError {
   const hint = above === undefined ? '' : `; that of ${JSON.stringify(above.prefix)} counts`;
   return new CairnError('key_not_found', `there is no schema for ${JSON.stringify(prefix)}${hint}`);
@@ -264,5 +265,5 @@ function modeOf(query: Query): SchemaMode {
   const text = query.get('mode') ?? 'enforce';
   const mode = SCHEMA_MODES.find((each) => each === text);
   if (mode !== undefined) return mode;
-  throw new CairnError('invalid_request', `mode: expected ${SCHEMA_MODES.join(' or ')}, found "${text}"`);
+  throw invalidRequest(`mode: expected ${SCHEMA_MODES.join(' or ')}, found "${text}"`);
 }

@@ -6,12 +6,12 @@ import { hashKey, type Key } from '../../commands/key.js';
 import { keyLengthProblem } from '../../commands/write-limits.js';
 import type { VersionsPage } from '../../reads/scan.js';
 import { answerRead } from '../binary/unary-requests.js';
-import { Exchange } from '../http/exchange.js';
+import { answerLater, type Exchange } from '../http/exchange.js';
 import { decodeCursor, encodeCursor } from '../http/request/cursor-token.js';
 import { cursorParameters, limitParameter, MAX_PAGE_BYTES, nextPageHeader } from '../http/request/pages.js';
 import { booleanParameter, isStaleRead, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
-import { throwIf } from '../problem.js';
+import { invalidRequest, throwIf } from '../problem.js';
 import { ONE_KEY_REQUEST } from './binary-request.js';
 import type { Operation } from './operation.js';
 
@@ -43,9 +43,9 @@ interface VersionsRequest {
   readonly keyJson: string;
   readonly path: string;
   readonly limit: number;
-  /** As in VersionsOptions. */
+  /** Only versions below this revision are listed; 0 lists all. */
   readonly before: number;
-  /** As `cursorParameters`. */
+  /** The parameters that a cursor is bound to. */
   readonly parameters: string;
 }
 
@@ -54,32 +54,30 @@ export function isVersionsQuery(query: Query): boolean {
   if (booleanParameter(query, 'versions')) return true;
   const extra = ['limit', 'cursor'].find((name) => query.has(name));
   if (extra === undefined) return false;
-  throw new CairnError('invalid_request', `${extra}: expected versions=true with it, found none`);
+  throw invalidRequest(`${extra}: expected versions=true with it, found none`);
 }
 
 /** Lists the versions of the key in the context's decoder. */
 export function answerVersions(target: AnswerTarget, query: Query): void {
-  const exchange = new Exchange({ ...target, series: target.context.metrics.http.series(VERSIONS) });
-  try {
+  const { metrics, writers } = target.context;
+  answerLater({ ...target, series: metrics.http.series(VERSIONS) }, async (exchange) => {
     const request = readVersionsQuery(exchange, query);
     exchange.partition = request.key.partition;
-    void run(exchange, request);
-  } catch (error) {
-    exchange.fail(error);
-  }
+    await writers.use((writer) => answerPage(exchange, request, writer));
+  });
 }
 
 function readVersionsQuery({ context }: Exchange, query: Query): VersionsRequest {
   if (query.has('at')) {
-    throw new CairnError('invalid_request', 'expected at or versions, found both; each version has its revision');
+    throw invalidRequest('expected at or versions, found both; each version has its revision');
   }
   if (booleanParameter(query, 'raw')) {
-    throw new CairnError('invalid_request', 'expected raw or versions, found both');
+    throw invalidRequest('expected raw or versions, found both');
   }
   if (isStaleRead(query)) {
-    throw new CairnError('invalid_request', 'consistency: expected linearizable with versions, found "stale"');
+    throw invalidRequest('consistency: expected linearizable with versions, found "stale"');
   }
-  const key = context.key.placed(context.partitionCount);
+  const key = context.key.hashed(context.partitionCount);
   const parameters = cursorParameters(query);
   const cursor = query.get('cursor');
   const position = cursor === undefined ? null : decodeCursor(cursor, parameters);
@@ -94,18 +92,6 @@ function readVersionsQuery({ context }: Exchange, query: Query): VersionsRequest
     before: position?.revision ?? 0,
     parameters,
   };
-}
-
-async function run(exchange: Exchange, request: VersionsRequest): Promise<void> {
-  const { writers } = exchange.context;
-  const writer = writers.take();
-  try {
-    await answerPage(exchange, request, writer);
-  } catch (error) {
-    exchange.fail(error);
-  } finally {
-    writers.giveBack(writer);
-  }
 }
 
 /** The service gives smaller pages, so that the event loop can go on between them. */

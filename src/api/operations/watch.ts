@@ -5,9 +5,9 @@ import type { HttpRequest } from '../../ports/http.js';
 import type { Change } from '../../watch/change.js';
 import type { Watch, WatchEvent } from '../../watch/watch.js';
 import { WatchStream } from '../binary/watch-stream.js';
-import { Exchange } from '../http/exchange.js';
+import { answerLater, type Exchange } from '../http/exchange.js';
 import type { Query } from '../http/request/query.js';
-import { readWatchQuery, type WatchRequest } from '../http/request/watch-query.js';
+import { readWatchQuery } from '../http/request/watch-query.js';
 import { commonHeaders, reportUnexpected, type AnswerTarget } from '../http/response/answer.js';
 import { BodyStream } from '../http/response/body-stream.js';
 import { writeChangeEvent, writeMark, writeStateEvent } from '../http/response/event-writer.js';
@@ -92,24 +92,18 @@ function handleWatch(target: AnswerTarget, request: HttpRequest, query: Query): 
     request.getHeader('last-event-id'),
     target.context.storeBegin(),
   );
-  const exchange = new Exchange(target);
-  if (target.headOnly) exchange.answer(200, EVENT_STREAM, '');
-  else void run(exchange, options);
+  answerLater(target, async (exchange) => {
+    if (target.headOnly) return exchange.answer(200, EVENT_STREAM, '');
+    const watch = await exchange.service.openWatch(options);
+    try {
+      if (exchange.isOpen) await new EventStream(exchange, watch, options.keysOnly).run();
+    } finally {
+      watch.close();
+    }
+  });
 }
 
-async function run(exchange: Exchange, options: WatchRequest): Promise<void> {
-  let watch: Watch | null = null;
-  try {
-    watch = await exchange.service.openWatch(options);
-    if (exchange.isOpen) await new EventStream(exchange, watch, options.keysOnly).run();
-  } catch (error) {
-    exchange.fail(error);
-  } finally {
-    watch?.close();
-  }
-}
-
-/** Sends what a watch tells, as fast as the client reads. */
+/** Sends the events of a watch as server-sent events, as fast as the client reads. */
 class EventStream {
   readonly #exchange: Exchange;
   readonly #watch: Watch;
@@ -125,7 +119,7 @@ class EventStream {
       filler: RETRY,
       onAborted: () => watch.close(),
     });
-    watch.onProgress = (revision) => this.#tellProgress(revision);
+    watch.onProgress = (revision) => this.#sendProgress(revision);
   }
 
   /** Rejects if nothing was sent yet. Then the answer can still be an ordinary error. */
@@ -134,9 +128,9 @@ class EventStream {
     try {
       await this.#sendState();
       while (this.#exchange.isOpen && !context.draining) {
-        const news = await this.#watch.next();
-        if (news === null) break;
-        await this.#send(this.#bytesOf(news));
+        const event = await this.#watch.next();
+        if (event === null) break;
+        await this.#send(this.#bytesOf(event));
       }
       // The client reconnects to another node, with the id of the last event.
       await this.#stream.end(this.#framed(new Uint8Array(0)));
@@ -160,21 +154,21 @@ class EventStream {
     await this.#send(await this.#written((writer) => writeMark(writer, 'live', { revision: from }, from)));
   }
 
-  #bytesOf(news: WatchEvent): Uint8Array {
+  #bytesOf(event: WatchEvent): Uint8Array {
     const { writer } = this.#exchange.context;
     const cache = this.#keysOnly ? writtenKeys : written;
-    const known = news.kind === 'changes' ? cache.get(news.changes) : undefined;
+    const known = event.kind === 'changes' ? cache.get(event.changes) : undefined;
     if (known !== undefined) return known;
     writer.reset();
-    switch (news.kind) {
+    switch (event.kind) {
       case 'progress':
-        return progressBytes(news.revision);
+        return progressBytes(event.revision);
       case 'stalled':
-        writeMark(writer, 'stalled', { partitions: news.partitions }, 0);
+        writeMark(writer, 'stalled', { partitions: event.partitions }, 0);
         // It may have to wait until the client can take it.
         return copyBytes(writer.view());
       case 'changes': {
-        const { changes, isWhole } = news;
+        const { changes, isWhole } = event;
         changes.forEach((change, i) => {
           const next = changes[i + 1];
           const hasId = next === undefined ? isWhole : next.revision > change.revision;
@@ -187,15 +181,11 @@ class EventStream {
     }
   }
 
-  async #written(write: (writer: ByteWriter) => void | Promise<void>): Promise<Uint8Array> {
-    const { writers } = this.#exchange.context;
-    const writer = writers.take();
-    try {
+  #written(write: (writer: ByteWriter) => void | Promise<void>): Promise<Uint8Array> {
+    return this.#exchange.context.writers.use(async (writer) => {
       await write(writer);
       return copyBytes(writer.view());
-    } finally {
-      writers.giveBack(writer);
-    }
+    });
   }
 
   /** Resolves when the client can take more. */
@@ -208,8 +198,8 @@ class EventStream {
     return this.#stream.hasBegun ? bytes : Buffer.concat([RETRY, bytes]);
   }
 
-  /** While nothing else happens. A client that does not read needs no marks. */
-  #tellProgress(revision: number): boolean {
+  /** Reports progress while nothing changes. A client that does not read gets no report. */
+  #sendProgress(revision: number): boolean {
     const { isOpen, context } = this.#exchange;
     if (!isOpen || context.draining) return false;
     if (!this.#stream.isBusy) void this.#send(progressBytes(revision));

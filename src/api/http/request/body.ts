@@ -76,14 +76,14 @@ const NO_BYTES = new Uint8Array(0);
 /** A body that arrives in several chunks. */
 class CollectedBody {
   readonly #budget: BodyBudget;
-  readonly #mostBytes: number;
+  readonly #maxBytes: number;
   #buffer = NO_BYTES;
   #length = 0;
 
-  /** `mostBytes` is the declared length of the body, or the limit. */
-  constructor(budget: BodyBudget, mostBytes: number) {
+  /** `maxBytes` is the declared length of the body, or the limit. */
+  constructor(budget: BodyBudget, maxBytes: number) {
     this.#budget = budget;
-    this.#mostBytes = mostBytes;
+    this.#maxBytes = maxBytes;
   }
 
   get bytes(): Uint8Array {
@@ -94,7 +94,7 @@ class CollectedBody {
   add(chunk: Uint8Array): CairnError | null {
     const length = this.#length + chunk.length;
     if (length > this.#buffer.length) {
-      const size = Math.max(length, Math.min(this.#mostBytes, length * 2));
+      const size = Math.max(length, Math.min(this.#maxBytes, length * 2));
       const refusal = this.#budget.grow(this.#buffer.length, size);
       if (refusal !== null) return refusal;
       const grown = new Uint8Array(size);
@@ -137,7 +137,9 @@ function beginsAsUtf8(body: Uint8Array): boolean {
   return body.length < 2 || (body[0]! > 0 && body[0]! < 0x80 && body[1] !== 0);
 }
 
-/** JSON between systems is UTF-8, and a reader may skip a byte order mark (RFC 8259, section 8.1). */
+/**
+ * JSON between systems is UTF-8, and a reader may skip a byte order mark (RFC 8259, section 8.1).
+ */
 function withoutMark(body: Uint8Array): Uint8Array {
   const { encoding, markBytes } = encodingOf(body);
   if (encoding === 'UTF-8') return body.subarray(markBytes);

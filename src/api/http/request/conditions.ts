@@ -1,30 +1,31 @@
-import { CairnError } from '../../../base/errors.js';
-import type { Revision } from '../../../lsm/row-key.js';
 import type { Condition } from '../../../commands/condition.js';
+import type { Revision } from '../../../lsm/row-key.js';
+import { invalidRequest } from '../../problem.js';
 import type { AnswerTarget } from '../response/answer.js';
 
 /** One entity tag and the comma or the end after it (RFC 9110 section 8.8.3). */
 const ENTITY_TAG = /[ \t]*(W\/)?"([\x21\x23-\x7e\x80-\xff]*)"[ \t]*(?:,|$)/y;
 
 /**
- * The condition of the write whose headers the context has, or null. Tags that are no revisions never
- * match, and neither does "0". Throws `invalid_request`.
+ * The condition of the write whose headers the context has, or null. Tags that are no revisions
+ * never match, and neither does "0". Throws `invalid_request`.
  */
 export function writeCondition({ context, requestId }: AnswerTarget): Condition | null {
   const { ifMatch, ifNoneMatch } = context.headers;
   if (ifMatch === '' && ifNoneMatch === '') return null;
   if (ifMatch !== '' && ifNoneMatch !== '') {
-    throw new CairnError('invalid_request', 'expected If-Match or If-None-Match, found both');
+    throw invalidRequest('expected If-Match or If-None-Match, found both');
   }
   if (ifNoneMatch !== '') {
     if (ifNoneMatch.trim() === '*') return { absent: true };
-    throw new CairnError('invalid_request', `If-None-Match: expected * on a write, found ${ifNoneMatch}`);
+    throw invalidRequest(`If-None-Match: expected * on a write, found ${ifNoneMatch}`);
   }
   if (ifMatch.trim() === '*') return { exists: true };
   const revisions: Revision[] = [];
   for (const tag of entityTags(ifMatch, 'If-Match')) {
     const revision = tag.isWeak ? null : tagRevision(tag.opaque);
-    // An error names revision 0 for an absent key, so the sender probably wants the key to be absent.
+    // An error names revision 0 for an absent key, so the sender probably wants the key to be
+    // absent.
     if (revision === 0) context.mistakes.warnOnce('revisionZero', requestId);
     else if (revision !== null) revisions.push(revision);
   }
@@ -47,10 +48,7 @@ function entityTags(header: string, name: string): { isWeak: boolean; opaque: st
   while (ENTITY_TAG.lastIndex < header.length) {
     const match = ENTITY_TAG.exec(header);
     if (match === null) {
-      throw new CairnError(
-        'invalid_request',
-        `${name}: expected * or a list of revisions in double quotes, found ${header}`,
-      );
+      throw invalidRequest(`${name}: expected * or a list of revisions in double quotes, found ${header}`);
     }
     tags.push({ isWeak: match[1] !== undefined, opaque: match[2]! });
   }

@@ -27,7 +27,7 @@ export function checkRawContentType(contentType: string): void {
   }
 }
 
-/** For the calls whose body can only be JSON. */
+/** Throws `unsupported_media_type` unless the body is JSON. */
 export function requireJson(contentType: string): void {
   if (!isJsonContentType(contentType)) {
     throw new CairnError('unsupported_media_type', `Content-Type: expected application/json, found "${contentType}"`);

@@ -1,11 +1,11 @@
-import { CairnError } from '../../../base/errors.js';
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { MAX_USER_KEY_BYTES, type Revision } from '../../../lsm/row-key.js';
 
 /** Where the next page of a range begins. */
 export interface CursorPosition {
-  /** The instant that all pages see. */
+  /** The read timestamp of all pages. */
   readonly revision: Revision;
   /** The last key of the page before. */
   readonly lastKey: Uint8Array;

@@ -3,6 +3,8 @@ import { CairnError } from '../../../base/errors.js';
 import { jsonProblem, type JsonScanner } from '../../../codec/json-scan.js';
 import { wholeNumber } from '../../../json/decimal.js';
 import type { ObjectSchema } from '../../operations/openapi-parts.js';
+import { invalidRequest } from '../../problem.js';
+import { clip } from './key.js';
 
 const QUOTE = 0x22;
 const OPEN_BRACE = 0x7b;
@@ -46,9 +48,9 @@ export function readManagementMembers(scanner: JsonScanner, bytes: Uint8Array, s
   );
   const expected = `expected an object with ${Object.keys(schema.properties).map(quoted).join(', ')}`;
   if (jsonProblem(body, 0, body.length) !== null) throw new CairnError('invalid_json', `${expected}, found no JSON`);
-  if (body[0] !== OPEN_BRACE) throw refusal(`${expected}, found another value`);
+  if (body[0] !== OPEN_BRACE) throw invalidRequest(`${expected}, found another value`);
   const members = readMembers(scanner, body, schema, { hasSecrets: true, mayRepeat: true });
-  if (members.names.length === 0) throw refusal(`${expected}, found none of them`);
+  if (members.names.length === 0) throw invalidRequest(`${expected}, found none of them`);
   return members;
 }
 
@@ -70,7 +72,8 @@ export class JsonMembers {
       const name = scanner.name();
       scanner.value();
       if (!known.has(name)) this.#unknown ??= name;
-      else if (this.has(name) && !this.#rules.mayRepeat) throw refusal(`expected "${name}" once, found it twice`);
+      else if (this.has(name) && !this.#rules.mayRepeat)
+        throw invalidRequest(`expected "${name}" once, found it twice`);
       else this.#values.set(name, body.subarray(scanner.valueStart, scanner.valueEnd));
     }
     return this;
@@ -101,7 +104,7 @@ export class JsonMembers {
     if (missing === undefined && other === undefined) return;
     const found = other === undefined ? `no ${quoted(missing!)}` : quoted(other);
     const expected = [...required.map(quoted), ...optional.map((name) => `${quoted(name)}?`)].join(', ');
-    throw refusal(`expected ${what} with ${expected}; found ${found}`);
+    throw invalidRequest(`expected ${what} with ${expected}; found ${found}`);
   }
 
   /** Returns a view of the member's text. This and the next methods need the member to be there. */
@@ -129,16 +132,16 @@ export class JsonMembers {
     return this.wholeNumber(name, 0);
   }
 
-  wholeNumber(name: string, least: number): number {
+  wholeNumber(name: string, min: number): number {
     const number = /^[-\d]/.test(this.source(name)) ? wholeNumber(this.source(name)) : null;
-    if (number !== null && number >= least) return number;
-    throw this.wrong(name, `a whole number from ${least} to ${Number.MAX_SAFE_INTEGER}`);
+    if (number !== null && number >= min) return number;
+    throw this.wrong(name, `a whole number from ${min} to ${Number.MAX_SAFE_INTEGER}`);
   }
 
   /** Also refuses an object without this member. */
   oneOf<T extends string>(name: string, texts: readonly T[]): T {
     const list = texts.join(', ');
-    if (!this.has(name)) throw refusal(`expected a member "${name}" with one of ${list}; found none`);
+    if (!this.has(name)) throw invalidRequest(`expected a member "${name}" with one of ${list}; found none`);
     const text = this.json(name)[0] === QUOTE ? this.text(name) : null;
     const found = texts.find((each) => each === text);
     if (found === undefined) throw this.wrong(name, `one of ${list}`);
@@ -146,18 +149,11 @@ export class JsonMembers {
   }
 
   wrong(name: string, expected: string): CairnError {
-    if (this.#rules.hasSecrets) return refusal(`"${name}": expected ${expected}`);
-    const source = this.source(name);
-    return refusal(
-      `"${name}": expected ${expected}, found ${source.length > 40 ? `${source.slice(0, 40)}...` : source}`,
-    );
+    if (this.#rules.hasSecrets) return invalidRequest(`"${name}": expected ${expected}`);
+    return invalidRequest(`"${name}": expected ${expected}, found ${clip(this.source(name), 40)}`);
   }
 }
 
 export function quoted(name: string): string {
-  return JSON.stringify(name.length > 40 ? `${name.slice(0, 40)}...` : name);
-}
-
-export function refusal(message: string): CairnError {
-  return new CairnError('invalid_request', message);
+  return JSON.stringify(clip(name, 40));
 }

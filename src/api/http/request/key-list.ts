@@ -1,9 +1,9 @@
 // What the HTTP calls for many keys share: their bodies list keys, and each key has its own result.
 
 import { nameKey } from '../../../base/chosen-names.js';
-import { CairnError } from '../../../base/errors.js';
+import type { CairnError } from '../../../base/errors.js';
 import { MAX_BATCH_KEYS, tooManyKeys } from '../../../commands/write-limits.js';
-import { asCairnError, problemObject } from '../../problem.js';
+import { asCairnError, invalidRequest, problemObject } from '../../problem.js';
 import type { HttpContext } from '../context.js';
 import type { Exchange } from '../exchange.js';
 import { reportUnexpected } from '../response/answer.js';
@@ -30,17 +30,17 @@ export function readKeys(context: HttpContext, body: Uint8Array): RequestedKey[]
   while (scanner.nextMember()) {
     const name = scanner.name();
     if (found && name === 'keys') {
-      throw new CairnError('invalid_request', 'the body: expected "keys" once, found it twice');
+      throw invalidRequest('the body: expected "keys" once, found it twice');
     }
     if (name !== 'keys') {
-      throw new CairnError('invalid_request', `the body: expected {"keys": [...]}, found ${JSON.stringify(name)}`);
+      throw invalidRequest(`the body: expected {"keys": [...]}, found ${JSON.stringify(name)}`);
     }
     found = true;
     scanner.enterArray();
     while (scanner.nextElement()) {
       scanner.value();
       if (body[scanner.valueStart] !== 0x22) {
-        throw new CairnError('invalid_request', `keys[${count}]: expected a string, found another value`);
+        throw invalidRequest(`keys[${count}]: expected a string, found another value`);
       }
       if (++count > MAX_BATCH_KEYS) throw tooManyKeys('more');
       const key = scanner.stringAt(scanner.valueStart, scanner.valueEnd);
@@ -52,7 +52,7 @@ export function readKeys(context: HttpContext, body: Uint8Array): RequestedKey[]
   }
   scanner.finish();
   scanner.release();
-  if (!found) throw new CairnError('invalid_request', 'the body: expected {"keys": [...]}, found no "keys"');
+  if (!found) throw invalidRequest('the body: expected {"keys": [...]}, found no "keys"');
   return requested;
 }
 

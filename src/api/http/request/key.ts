@@ -62,7 +62,7 @@ export class KeyDecoder {
   }
 
   /** The key with its hash and partition, as a copy that the caller may keep. */
-  placed(partitionCount: number): Key {
+  hashed(partitionCount: number): Key {
     return hashKey(copyBytes(this.bytes, 0, this.length), partitionCount);
   }
 
@@ -103,6 +103,7 @@ export function checkedKeyLength(text: string, what: string): number {
   return length;
 }
 
-function clip(text: string): string {
-  return text.length <= 60 ? text : `${text.slice(0, 60)}...`;
+/** Shortens what a client has sent, for a message. */
+export function clip(text: string, maxLength = 60): string {
+  return text.length <= maxLength ? text : `${text.slice(0, maxLength)}...`;
 }

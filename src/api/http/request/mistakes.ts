@@ -12,7 +12,9 @@ const WARNINGS = {
 
 export type Mistake = keyof typeof WARNINGS;
 
-/** Requests that a port serves although they are probably wrong. It logs the first one of each kind. */
+/**
+ * Requests that a port serves although they are probably wrong. It logs the first one of each kind.
+ */
 export class Mistakes {
   readonly #logger: Logger;
   readonly #seen = new Set<Mistake>();

@@ -1,4 +1,4 @@
-import { CairnError } from '../../../base/errors.js';
+import { invalidRequest } from '../../problem.js';
 import type { Query } from './query.js';
 
 // What all lists that come in pages have in common.
@@ -8,13 +8,13 @@ export const MAX_PAGE_BYTES: number = 4 << 20;
 const DEFAULT_LIMIT = 100;
 const MAX_LIMIT = 10_000;
 
-/** `?limit=`: the most items of a page. */
+/** Reads `?limit=`, the maximum number of items in a page. */
 export function limitParameter(query: Query): number {
   const text = query.get('limit');
   if (text === undefined) return DEFAULT_LIMIT;
   const limit = /^\d{1,9}$/.test(text) ? Number(text) : 0;
   if (limit < 1 || limit > MAX_LIMIT) {
-    throw new CairnError('invalid_request', `limit: expected an integer from 1 to ${MAX_LIMIT}, found "${text}"`);
+    throw invalidRequest(`limit: expected an integer from 1 to ${MAX_LIMIT}, found "${text}"`);
   }
   return limit;
 }

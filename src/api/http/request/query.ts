@@ -1,14 +1,14 @@
-import { CairnError } from '../../../base/errors.js';
 import { instantOfTime, timeToMs } from '../../../base/times.js';
 import type { Revision } from '../../../lsm/row-key.js';
+import { invalidRequest } from '../../problem.js';
 import { decodePercent } from './key.js';
 
 export type Query = ReadonlyMap<string, string>;
 export const EMPTY_QUERY: Query = new Map();
 
 /**
- * Parses a query; `+` is a space. Throws `invalid_request` for an unknown name, and for one that comes
- * twice, unless it is `repeatable`: `allValues` has the others.
+ * Parses a query; `+` is a space. Throws `invalid_request` for an unknown name, and for one that
+ * comes twice, unless it is `repeatable`: `allValues` has the others.
  */
 export function parseQuery(text: string | undefined, known: ReadonlySet<string>, repeatable = ''): Query {
   if (text === undefined || text === '') return EMPTY_QUERY;
@@ -19,10 +19,10 @@ export function parseQuery(text: string | undefined, known: ReadonlySet<string>,
     const name = decode(equals === -1 ? part : part.slice(0, equals), 'a parameter name');
     if (!known.has(name)) {
       const expected = known.size === 0 ? 'no parameters' : `parameters ${[...known].join(', ')}`;
-      throw new CairnError('invalid_request', `expected ${expected}; found "${name}"`);
+      throw invalidRequest(`expected ${expected}; found "${name}"`);
     }
     if (query.has(name) && name === repeatable) continue;
-    if (query.has(name)) throw new CairnError('invalid_request', `expected parameter "${name}" once, found it twice`);
+    if (query.has(name)) throw invalidRequest(`expected parameter "${name}" once, found it twice`);
     query.set(name, equals === -1 ? '' : decode(part.slice(equals + 1), `parameter "${name}"`));
   }
   return query;
@@ -43,7 +43,7 @@ export function booleanParameter(query: Query, name: string): boolean {
   const value = query.get(name);
   if (value === undefined || value === 'false' || value === '0') return false;
   if (value === 'true' || value === '1' || value === '') return true;
-  throw new CairnError('invalid_request', `${name}: expected true or false, found "${value}"`);
+  throw invalidRequest(`${name}: expected true or false, found "${value}"`);
 }
 
 /** `?consistency=`: true for `stale`. */
@@ -51,7 +51,7 @@ export function isStaleRead(query: Query): boolean {
   const value = query.get('consistency');
   if (value === undefined || value === 'linearizable') return false;
   if (value === 'stale') return true;
-  throw new CairnError('invalid_request', `consistency: expected linearizable or stale, found "${value}"`);
+  throw invalidRequest(`consistency: expected linearizable or stale, found "${value}"`);
 }
 
 /** The header that a stale read adds to its answer, with its line break; else ''. */
@@ -61,16 +61,16 @@ export function stalenessHeader(isStale: boolean, stalenessMs: number | undefine
 }
 
 /**
- * A revision in digits or an RFC 3339 time; 0 when it is not there. A time before `storeBegin` shows the empty
- * store. A revision from then is one of another store, and the service refuses it.
+ * A revision in digits or an RFC 3339 time; 0 when it is not there. A time before `storeBegin`
+ * shows the empty store. A revision from then is one of another store, and the service refuses it.
  */
-export function instantParameter(query: Query, storeBegin: Revision, name: 'at' | 'since' = 'at'): Revision {
+export function timestampParameter(query: Query, storeBegin: Revision, name: 'at' | 'since' = 'at'): Revision {
   const value = query.get(name);
   if (value === undefined) return 0;
   if (/^\d+$/.test(value)) {
     const revision = Number(value);
     if (!Number.isSafeInteger(revision)) {
-      throw new CairnError('invalid_request', `${name}: revision ${value} is in the future`);
+      throw invalidRequest(`${name}: revision ${value} is in the future`);
     }
     // The service reads 0 as "now". Revision 1 shows the same as 0: the empty store.
     return Math.max(1, revision);
@@ -78,7 +78,7 @@ export function instantParameter(query: Query, storeBegin: Revision, name: 'at' 
   // A plus sign that the client did not encode has become a space.
   const milliseconds = timeToMs(value.replace(' ', '+'));
   if (Number.isNaN(milliseconds)) {
-    throw new CairnError('invalid_request', `${name}: expected a revision or an RFC 3339 time, found "${value}"`);
+    throw invalidRequest(`${name}: expected a revision or an RFC 3339 time, found "${value}"`);
   }
   return Math.max(1, storeBegin, instantOfTime(milliseconds));
 }

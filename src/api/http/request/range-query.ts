@@ -1,14 +1,14 @@
 import { compareBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
 import { MAX_USER_KEY_BYTES } from '../../../lsm/row-key.js';
 import type { ScanOptions } from '../../../reads/scan.js';
 import { rangeBehind, shortBound, successorOfPrefix } from '../../../reads/user-keys.js';
+import { invalidRequest } from '../../problem.js';
 import { decodeCursor } from './cursor-token.js';
 import { keyBytes } from './key.js';
 import { cursorParameters, limitParameter } from './pages.js';
-import { booleanParameter, instantParameter, isStaleRead, type Query } from './query.js';
+import { booleanParameter, isStaleRead, timestampParameter, type Query } from './query.js';
 
-/** What has no meaning for a number. */
+/** These parameters have no meaning for a count. */
 const NOT_WITH_COUNT = ['limit', 'cursor', 'reverse', 'keysOnly', 'delimiter', 'download'];
 const EMPTY = new Uint8Array(0);
 
@@ -20,7 +20,7 @@ export interface RangeRequest {
   readonly hasLimit: boolean;
   /** A stream that a browser saves as a file. A link can't ask for one by `Accept`. */
   readonly isDownload: boolean;
-  /** As `cursorParameters`. */
+  /** The parameters that a cursor is bound to. */
   readonly parameters: string;
 }
 
@@ -43,7 +43,7 @@ export function readRangeQuery(query: Query, storeBegin: number): RangeRequest {
   const groups = query.has('delimiter') ? { from: prefix.length, delimiter: delimiterOf(query) } : undefined;
   const parameters = cursorParameters(query);
   const isStale = isStaleRead(query);
-  let at = instantParameter(query, storeBegin);
+  let at = timestampParameter(query, storeBegin);
   const cursor = query.get('cursor');
   if (cursor !== undefined) {
     const position = decodeCursor(cursor, parameters);
@@ -83,13 +83,13 @@ function boundOf(query: Query, name: string): Uint8Array {
 function delimiterOf(query: Query): Uint8Array {
   const delimiter = boundary(query, 'delimiter');
   if (delimiter.length > 0) return delimiter;
-  throw new CairnError('invalid_request', 'delimiter: expected at least one character such as "/", found none');
+  throw invalidRequest('delimiter: expected at least one character such as "/", found none');
 }
 
 function refuseWithCount(query: Query): void {
   const found = NOT_WITH_COUNT.find((name) => query.has(name));
   if (found === undefined) return;
-  throw new CairnError('invalid_request', `expected no ${NOT_WITH_COUNT.join(', ')} with count=true, found ${found}`);
+  throw invalidRequest(`expected no ${NOT_WITH_COUNT.join(', ')} with count=true, found ${found}`);
 }
 
 export function boundary(query: Query, name: string): Uint8Array {
@@ -97,14 +97,11 @@ export function boundary(query: Query, name: string): Uint8Array {
   return text === undefined ? EMPTY : boundaryBytes(text, name);
 }
 
-/** The bytes of a part of a key. `name`: of the parameter. */
+/** Encodes a bound or a prefix. `name` is its parameter, for the error. */
 export function boundaryBytes(text: string, name: string): Uint8Array {
   const bytes = keyBytes(text);
   if (bytes.length > MAX_USER_KEY_BYTES) {
-    throw new CairnError(
-      'invalid_request',
-      `${name}: expected at most ${MAX_USER_KEY_BYTES} bytes, found ${bytes.length}`,
-    );
+    throw invalidRequest(`${name}: expected at most ${MAX_USER_KEY_BYTES} bytes, found ${bytes.length}`);
   }
   return bytes;
 }

@@ -1,5 +1,6 @@
 import { CairnError } from '../../../base/errors.js';
 import type { HttpRequest } from '../../../ports/http.js';
+import { invalidRequest } from '../../problem.js';
 import type { Mistake } from './mistakes.js';
 
 /**
@@ -10,7 +11,10 @@ const SEEN_ON_READS: readonly ArrayBuffer[] = ['content-length', 'transfer-encod
   (name) => new TextEncoder().encode(name).buffer,
 );
 
-/** HTTP gives these a meaning only on GET and HEAD (RFC 9110 section 13.1), so they are no conditions of a write. */
+/**
+ * HTTP gives these a meaning only on GET and HEAD (RFC 9110 section 13.1), so they are no
+ * conditions of a write.
+ */
 const ONLY_OF_READS: ReadonlySet<string> = new Set(['if-modified-since', 'if-range']);
 
 const RETURN_REPRESENTATION = /(?:^|,)\s*return\s*=\s*"?representation"?\s*(?:[;,]|$)/i;
@@ -32,8 +36,8 @@ export class RequestHeaders {
   /** `Prefer: return=representation` (RFC 7240): a write answers with the new value. */
   wantsValue = false;
   /**
-   * The names of the conditions and of `Idempotency-Key`, in lower case. A write either honours each of
-   * them or refuses the request.
+   * The names of the conditions and of `Idempotency-Key`, in lower case. A write either honours
+   * each of them or refuses the request.
    */
   readonly toHonour: string[] = [];
   /** What is probably wrong if the request is a write. */
@@ -55,7 +59,10 @@ export class RequestHeaders {
     return this.#framingProblem === '' ? null : new CairnError('invalid_request', this.#framingProblem);
   }
 
-  /** As `read`, but faster for a GET or HEAD that has none of the headers that matter there. */
+  /**
+   * Does what `read` does, and is faster for a GET or HEAD that has none of the headers that matter
+   * there.
+   */
   readFew(request: HttpRequest): CairnError | null {
     for (const name of SEEN_ON_READS) if (request.getHeader(name) !== '') return this.read(request);
     this.#reset();
@@ -84,9 +91,12 @@ export class RequestHeaders {
     this.#problem = null;
   }
 
-  /** Throws `invalid_request` when a write has several idempotency keys, or its body is a part of a value. */
+  /**
+   * Throws `invalid_request` when a write has several idempotency keys, or its body is a part of a
+   * value.
+   */
   checkWrite(takesBody: boolean): void {
-    if (this.#isPart && takesBody) throw invalid('Content-Range: expected a whole value, found a part of one');
+    if (this.#isPart && takesBody) throw invalidRequest('Content-Range: expected a whole value, found a part of one');
     if (this.#problem !== null) throw this.#problem;
   }
 
@@ -136,7 +146,7 @@ export class RequestHeaders {
     }
     this.toHonour.push(name);
     if (name === 'idempotency-key') {
-      if (this.idempotencyKey !== '') this.#problem = invalid('expected one Idempotency-Key, found several');
+      if (this.idempotencyKey !== '') this.#problem = invalidRequest('expected one Idempotency-Key, found several');
       this.idempotencyKey = value;
     }
     if (name === 'if-match') this.ifMatch = this.ifMatch === '' ? value : `${this.ifMatch}, ${value}`;
@@ -144,14 +154,12 @@ export class RequestHeaders {
   }
 }
 
-/** True for `bytes 0-99/100`, which upload libraries send with a file that fits into one request. */
+/**
+ * True for `bytes 0-99/100`, which upload libraries send with a file that fits into one request.
+ */
 function isWholeRange(contentRange: string): boolean {
   const match = /^bytes 0-(\d+)\/(\d+)$/i.exec(contentRange);
   return match !== null && Number(match[1]) + 1 === Number(match[2]);
-}
-
-function invalid(message: string): CairnError {
-  return new CairnError('invalid_request', message);
 }
 
 /** Turns "if-match" into "If-Match". */

@@ -1,7 +1,7 @@
-import type { Random } from '../../../ports/random.js';
 import type { HttpRequest } from '../../../ports/http.js';
+import type { Random } from '../../../ports/random.js';
 
-/** As bytes: uWebSockets looks them up faster than a string. */
+/** uWebSockets looks a header up faster by bytes than by a string. */
 const REQUEST_ID = new TextEncoder().encode('x-request-id').buffer;
 /** An id stands in headers, JSON and log lines, so it has no character that is special there. */
 const USABLE_ID = /^[\w.:/+=@-]{1,128}$/;

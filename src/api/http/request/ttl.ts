@@ -1,8 +1,11 @@
-import { CairnError } from '../../../base/errors.js';
 import { parseDuration } from '../../../base/times.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../../commands/command.js';
+import { invalidRequest } from '../../problem.js';
 
-/** The seconds in the JSON text of a duration: a number, or a string such as "10m". NaN for other values. */
+/**
+ * The seconds in the JSON text of a duration: a number, or a string such as "10m". NaN for other
+ * values.
+ */
 export function secondsOfJson(text: string): number {
   if (text.startsWith('"')) return parseDuration(text.slice(1, -1), 's');
   return /^[-\d]/.test(text) ? Number(text) : Number.NaN;
@@ -12,8 +15,7 @@ export function secondsOfJson(text: string): number {
 export function parseTtl(text: string): number {
   const seconds = secondsOfJson(text);
   if (!(seconds >= MIN_TTL_SECONDS && seconds <= MAX_TTL_SECONDS)) {
-    throw new CairnError(
-      'invalid_request',
+    throw invalidRequest(
       `ttl: expected a number of seconds from ${MIN_TTL_SECONDS} to ${MAX_TTL_SECONDS}, or a duration such as "10m", found ${text.slice(0, 40)}`,
     );
   }

@@ -1,4 +1,4 @@
-import { CairnError } from '../../../base/errors.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { JsonScanner } from '../../../codec/json-scan.js';
 import { NEVER, type Expiry } from '../../../commands/command.js';
 import type { Compare, CompareOperator } from '../../../commands/compare.js';
@@ -6,7 +6,8 @@ import { inList } from '../../../commands/evaluate-txn.js';
 import { hashKey, type Key } from '../../../commands/key.js';
 import type { TxnOperation } from '../../../commands/txn-operation.js';
 import { lengthProblem, type Txn } from '../../../commands/txn.js';
-import { JsonMembers, quoted, refusal } from './json-members.js';
+import { invalidRequest, prefixed } from '../../problem.js';
+import { JsonMembers, quoted } from './json-members.js';
 import { checkedKeyLength, keyBytes } from './key.js';
 import { parseTtl, secondsOfJson } from './ttl.js';
 
@@ -18,7 +19,7 @@ const NO_PATCH = Buffer.from('{}');
 
 /**
  * Reads a transaction as POST /api/v1/kv/txn and `cairn txn` take it. Values are views of `body`,
- * with the text that came. Throws errors that name the place, such as `success[2]`.
+ * with the text that came. Throws errors that name the entry, such as `success[2]`.
  */
 export function parseTxn(scanner: JsonScanner, body: Uint8Array, partitionCount: number): Txn {
   const compares: Compare[] = [];
@@ -30,9 +31,9 @@ export function parseTxn(scanner: JsonScanner, body: Uint8Array, partitionCount:
   while (scanner.nextMember()) {
     const name = scanner.name();
     if (name !== 'compare' && name !== 'success' && name !== 'failure') {
-      throw refusal(`${EXPECTED}, found a member ${quoted(name)}`);
+      throw invalidRequest(`${EXPECTED}, found a member ${quoted(name)}`);
     }
-    if (seen.has(name)) throw refusal(`expected "${name}" once, found it twice`);
+    if (seen.has(name)) throw invalidRequest(`expected "${name}" once, found it twice`);
     seen.add(name);
     inEnvelope(() => scanner.enterArray());
     eachElement(scanner, name, () => {
@@ -53,12 +54,11 @@ function inEnvelope(enter: () => void): void {
   try {
     enter();
   } catch (error) {
-    if (!(error instanceof CairnError)) throw error;
-    throw new CairnError(error.code, `${EXPECTED}; ${error.message}`, { extra: error.extra ?? {}, cause: error });
+    throw prefixed(`${EXPECTED}; `, errorOrThrow(error));
   }
 }
 
-/** Adds its place to the error of an element. */
+/** Reads a list, and adds the position of an element to its error. */
 function eachElement(scanner: JsonScanner, name: string, read: () => void): void {
   for (let position = 0; scanner.nextElement(); position++) {
     const problem = lengthProblem(position + 1);
@@ -80,7 +80,7 @@ function compareOf(members: Members): Compare {
     members.check('a compare', ['key', 'exists']);
     return { target: 'exists', key: members.key(), exists: members.flag('exists') };
   }
-  if (!members.has('key')) throw refusal('expected a member "key", found none');
+  if (!members.has('key')) throw invalidRequest('expected a member "key", found none');
   const target = members.oneOf('target', ['revision', 'value', 'exists', 'path']);
   const hasPath = target === 'path';
   members.check(`a compare of the target ${target}`, ['key', 'target', ...(hasPath ? ['path'] : []), 'op', 'value']);
@@ -126,7 +126,7 @@ function operationOf(members: Members): TxnOperation {
     case 'touch': {
       members.check('a touch', ['op', 'key', 'ttl']);
       const ttl = members.source('ttl');
-      // As PATCH with `?ttl=0`: the key never expires.
+      // With a ttl of 0 the key never expires, as with PATCH.
       const expiry = expiryOf(secondsOfJson(ttl) === 0 ? 0 : parseTtl(ttl));
       return { kind: 'patch', key: members.key(), format: 'merge', patch: NO_PATCH, expiry, condition: null };
     }

@@ -1,9 +1,9 @@
-import { CairnError } from '../../../base/errors.js';
 import type { KeyRange } from '../../../base/key-ranges.js';
 import { keyAfter, successorOfPrefix } from '../../../reads/user-keys.js';
 import type { WatchOptions } from '../../../watch/watches.js';
+import { invalidRequest } from '../../problem.js';
 import { checkedKeyLength, keyBytes } from './key.js';
-import { allValues, booleanParameter, instantParameter, type Query } from './query.js';
+import { allValues, booleanParameter, timestampParameter, type Query } from './query.js';
 import { boundary, boundaryBytes } from './range-query.js';
 
 const MAX_PREFIXES = 100;
@@ -28,9 +28,9 @@ export function readWatchQuery(
   const initial = booleanParameter(query, 'initial');
   const withPrevious = booleanParameter(query, 'prev');
   const keysOnly = booleanParameter(query, 'keysOnly');
-  const since = instantParameter(isResumed ? new Map([['since', lastEventId]]) : query, storeBegin, 'since');
-  if (initial && query.has('since')) throw expected('since or initial, found both');
-  if (withPrevious && keysOnly) throw expected('prev or keysOnly, found both');
+  const since = timestampParameter(isResumed ? new Map([['since', lastEventId]]) : query, storeBegin, 'since');
+  if (initial && query.has('since')) throw invalidRequest('expected since or initial, found both');
+  if (withPrevious && keysOnly) throw invalidRequest('expected prev or keysOnly, found both');
   return { ranges, since, withState: initial && !isResumed, withPrevious, keysOnly };
 }
 
@@ -38,7 +38,9 @@ function readRanges(query: Query, prefixes: readonly string[]): readonly KeyRang
   const named = [query.has('key'), query.has('prefix'), query.has('startKey') || query.has('endKey')];
   if (named.filter(Boolean).length !== 1) {
     const found = named.includes(true) ? 'several' : 'none';
-    throw expected(`one of key, prefix, or startKey and endKey; found ${found} (an empty prefix is everything)`);
+    throw invalidRequest(
+      `expected one of key, prefix, or startKey and endKey; found ${found} (an empty prefix is everything)`,
+    );
   }
   const key = query.get('key');
   if (key !== undefined) {
@@ -46,7 +48,8 @@ function readRanges(query: Query, prefixes: readonly string[]): readonly KeyRang
     const startKey = keyBytes(key);
     return [{ startKey, endKey: keyAfter(startKey) }];
   }
-  if (prefixes.length > MAX_PREFIXES) throw expected(`at most ${MAX_PREFIXES} prefixes, found ${prefixes.length}`);
+  if (prefixes.length > MAX_PREFIXES)
+    throw invalidRequest(`expected at most ${MAX_PREFIXES} prefixes, found ${prefixes.length}`);
   if (prefixes.length > 0) {
     return prefixes.map((prefix) => {
       const startKey = boundaryBytes(prefix, 'prefix');
@@ -55,8 +58,4 @@ function readRanges(query: Query, prefixes: readonly string[]): readonly KeyRang
   }
   const endKey = boundary(query, 'endKey');
   return [{ startKey: boundary(query, 'startKey'), endKey: endKey.length === 0 ? null : endKey }];
-}
-
-function expected(what: string): CairnError {
-  return new CairnError('invalid_request', `expected ${what}`);
 }

@@ -17,12 +17,12 @@ import { stalenessHeader } from '../request/query.js';
 export interface AnswerTarget extends AdmittedRequest {
   readonly context: HttpContext;
   readonly response: HttpResponse;
-  /** Who sends the request; null while nobody has to say it. */
+  /** Who sends the request; null while authentication is off. */
   readonly identity: Identity | null;
   /** What the route demands. */
   readonly right: Right;
   readonly isAboutAccess: boolean;
-  /** What this client may do. */
+  /** The service with the rights of this client. */
   readonly service: Service;
   /** What the client may still send; null: no limit. */
   readonly allowance: Allowance | null;
@@ -69,8 +69,9 @@ export function writeJson(target: AnswerTarget, body: object, status = 200): voi
 }
 
 /**
- * Writes the answer that closes the connection, at the end of the loop turn. After an immediate answer
- * uWebSockets would serve the next request of the same input. `name`: of the first header.
+ * Writes the answer that closes the connection, at the end of the loop turn. After an immediate
+ * answer uWebSockets would serve the next request of the same input. `name` is that of the first
+ * header.
  */
 export function writeLastAnswer(
   target: AnswerTarget,

@@ -1,11 +1,11 @@
 import { isoTime } from '../../../base/times.js';
 import type { VersionView } from '../../../codec/versions.js';
-import { writeAnswer, type AnswerTarget } from './answer.js';
 import { namesRevision } from '../request/conditions.js';
+import { writeAnswer, type AnswerTarget } from './answer.js';
 
 /**
- * A stored page comes from the address of the node, so BrowserGuard lets it do everything. It may show
- * what somebody has uploaded. So its scripts and forms must not work.
+ * A stored page comes from the address of the node, so BrowserGuard lets it do everything. It may
+ * show what somebody has uploaded. So its scripts and forms must not work.
  */
 const HARMLESS =
   "\r\nX-Content-Type-Options: nosniff\r\nContent-Security-Policy: script-src 'none'; form-action 'none'";

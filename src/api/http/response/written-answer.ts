@@ -1,12 +1,11 @@
 import { CairnError } from '../../../base/errors.js';
-import type { StoredVersion } from '../../../codec/versions.js';
-import type { Revision } from '../../../lsm/row-key.js';
+import { writeVersionMembers } from '../../../codec/items/list-item.js';
+import { viewOf, type StoredVersion } from '../../../codec/versions.js';
 import type { Outcome } from '../../../commands/command.js';
 import type { Key } from '../../../commands/key.js';
-import { reportUnexpected } from './answer.js';
+import type { Revision } from '../../../lsm/row-key.js';
 import type { Exchange } from '../exchange.js';
-import { writeVersionMembers } from '../../../codec/items/list-item.js';
-import { viewOf } from '../../../codec/versions.js';
+import { reportUnexpected } from './answer.js';
 
 export interface WrittenKey {
   readonly key: Key;
@@ -34,7 +33,7 @@ function endOf(hint: string | undefined): string {
 }
 
 /**
- * The write has taken place. If its value can't be read, the answer has none, as a preference
+ * The write has taken effect. If its value can't be read, the answer has none, as a preference
  * allows.
  */
 async function answerValue(exchange: Exchange, written: WrittenKey, revision: Revision): Promise<void> {

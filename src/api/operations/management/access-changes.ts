@@ -7,10 +7,9 @@ import type { Identity } from '../../../access/identity.js';
 import type { Logins } from '../../../access/logins.js';
 import { CLUSTER_RIGHTS, KEY_RIGHTS } from '../../../access/roles.js';
 import type { HttpRequest } from '../../../ports/http.js';
-import { refusal } from '../../http/request/json-members.js';
 import { decodePercent } from '../../http/request/key.js';
 import type { AnswerTarget } from '../../http/response/answer.js';
-import { asCairnError, statusOf } from '../../problem.js';
+import { asCairnError, invalidRequest, statusOf } from '../../problem.js';
 import { array, described, json, object, problem, string, type Schema } from '../openapi-parts.js';
 import { Accepted, type JsonRoute } from './json-route.js';
 
@@ -114,7 +113,7 @@ export function nameOf(pattern: RegExp, what: string): (request: HttpRequest) =>
   return (request) => {
     const name = decodePercent(request.getParameter(0) ?? '', what, 'invalid_request');
     if (pattern.test(name)) return name;
-    throw refusal(`expected the name of ${what}, found ${JSON.stringify(name.slice(0, 100))}`);
+    throw invalidRequest(`expected the name of ${what}, found ${JSON.stringify(name.slice(0, 100))}`);
   };
 }
 

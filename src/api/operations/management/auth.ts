@@ -4,6 +4,7 @@ import { successorOfPrefix } from '../../../reads/user-keys.js';
 import { tokenOf } from '../../http/authentication.js';
 import { keyBytes } from '../../http/request/key.js';
 import type { AnswerTarget } from '../../http/response/answer.js';
+import { invalidRequest } from '../../problem.js';
 import { array, boolean, integer, object, parameter, string } from '../openapi-parts.js';
 import {
   accessBody,
@@ -184,7 +185,7 @@ async function canI({ exchange, query }: JsonCall, { accessCalls }: ManagementCa
         : identity.keyRefusal(right as KeyRight, start);
   } else {
     const expected = `right=${KEY_RIGHTS.join('|')} with key= or prefix=, or right=${CLUSTER_RIGHTS.join('|')}`;
-    throw new CairnError('invalid_request', `expected ${expected}`);
+    throw invalidRequest(`expected ${expected}`);
   }
   const reason = refusal === null ? {} : { reason: refusal.message };
   return { user: identity.user, allowed: refusal === null, ...reason };

@@ -1,9 +1,9 @@
 import type { ClusterAnswer } from '../../../cluster/members/requests.js';
-import { refusal } from '../../http/request/json-members.js';
 import { writeJson } from '../../http/response/answer.js';
 import { clusterStatus, type ClusterStatus } from '../../management/cluster-status.js';
 import { memberEntries, membersStatus } from '../../management/members.js';
 import { askAllNodes } from '../../management/node-statuses.js';
+import { invalidRequest } from '../../problem.js';
 import {
   array,
   described,
@@ -217,7 +217,7 @@ async function changeNode({ members: body }: JsonCall, { members }: ManagementCa
   let answer: ClusterAnswer | undefined;
   if (weight !== undefined) answer = await members.request({ kind: 'weight', nodeId, weight });
   if (state !== undefined) answer = await members.request({ kind: 'state', nodeId, state });
-  if (answer === undefined) throw refusal('expected "weight" or "state" beside "id", found neither');
+  if (answer === undefined) throw invalidRequest('expected "weight" or "state" beside "id", found neither');
   return memberListOf(answer);
 }
 
@@ -225,7 +225,7 @@ async function changeLeader({ argument, members: body }: JsonCall, { members }: 
   const node = body.text('node');
   if (node === '') throw body.wrong('node', 'the id of a node');
   if (!/^\d{1,9}$/.test(argument))
-    throw refusal(`expected the number of a partition, found "${argument.slice(0, 100)}"`);
+    throw invalidRequest(`expected the number of a partition, found "${argument.slice(0, 100)}"`);
   const partition = Number(argument);
   return { partition, leader: (await members.lead(partition, node)).leader };
 }

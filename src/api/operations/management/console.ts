@@ -6,7 +6,7 @@ import { managementOperation } from './json-route.js';
 
 /** A file of the built console (`src/console/`), compressed when it was built. */
 export interface ConsoleFile {
-  /** Without a folder, for example `main-AB12CD34.js`. */
+  /** The name has no folder, for example `main-AB12CD34.js`. */
   readonly name: string;
   readonly bytes: Uint8Array;
   /** Null: compression saves nothing. */
@@ -28,7 +28,9 @@ const CONTENT_TYPES: Readonly<Record<string, string>> = {
   txt: 'text/plain; charset=utf-8',
 };
 
-/** A value that somebody has stored can't run as a script, and no request leaves for another host. */
+/**
+ * A value that somebody has stored can't run as a script, and no request leaves for another host.
+ */
 const SECURITY_HEADERS = [
   "Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; " +
     "connect-src 'self'; font-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",

@@ -40,7 +40,9 @@ export class Accepted {
   }
 }
 
-/** For calls that lead to the same state when they are repeated. */
+/**
+ * These calls lead to the same state when they are repeated, so they need no idempotency record.
+ */
 export const IDEMPOTENT = { right: 'admin', ignoresQuery: true, ignoresIdempotencyKey: true } as const;
 
 export function managementOperation(...managementRoutes: ManagementRoute[]): HttpOperation {

@@ -18,7 +18,10 @@ import type { ManagementCalls } from './calls.js';
 import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
 
 const PATH = `${AUTH_PATH}/tokens`;
-/** A revoked token is remembered this much longer than it is valid, because other clocks may be behind. */
+/**
+ * A revoked token is remembered this much longer than it is valid, because other clocks may be
+ * behind.
+ */
 const CLOCKS_MS = 3_600_000;
 const DEFAULT_TOKEN_SECONDS = 90 * 24 * 3600;
 

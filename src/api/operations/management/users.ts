@@ -122,8 +122,8 @@ async function setUser(
 }
 
 /**
- * The hash in `{"hash": "$argon2id..."}`, as a backup has it; null for another password. Only an administrator
- * may set one, as nobody has proved to know the password.
+ * The hash in `{"hash": "$argon2id..."}`, as a backup has it; null for another password. Only an
+ * administrator may set one, as nobody has proved to know the password.
  */
 function hashOf(members: JsonMembers, identity: Identity): string | null {
   const password = members.value('password');
