@@ -4,23 +4,20 @@ import { WORD_REQUESTS, WORD_STOP } from '../engine/block-reader/shared-slots.js
 import type { BlockReaderJob, BlockReaderThread } from '../ports/block-reader-thread.js';
 import { SMALL_HEAP } from './worker-heap.js';
 
+const ENTRY = new URL('../../bundle/workers/block-reader.js', import.meta.url);
+
 /** The block reader as a worker thread; see workers/block-reader.ts. */
 export class NodeBlockReaderThread implements BlockReaderThread {
   onProgress: () => void = () => undefined;
   onEnd: () => void = () => undefined;
-  readonly #entry: URL;
   #words = new Int32Array(new SharedArrayBuffer(0));
   #worker: Worker | null = null;
   #exited: Promise<void> = Promise.resolve();
 
-  constructor(entry: URL = new URL('../../bundle/workers/block-reader.js', import.meta.url)) {
-    this.#entry = entry;
-  }
-
   start(job: BlockReaderJob): void {
     assert(this.#worker === null, 'a block reader is started once');
     this.#words = new Int32Array(job.slots);
-    const worker = new Worker(this.#entry, { workerData: job, name: 'cairn-block-reader', resourceLimits: SMALL_HEAP });
+    const worker = new Worker(ENTRY, { workerData: job, name: 'cairn-block-reader', resourceLimits: SMALL_HEAP });
     this.#worker = worker;
     worker.on('message', () => this.onProgress());
     // The `exit` event follows. The main thread then reads blocks through `Disk`.

@@ -5,6 +5,8 @@ import { DiskError } from '../ports/disk.js';
 import type { LogThreadMessage, LogWriter, LogWriterJob } from '../ports/log-writer.js';
 import { SMALL_HEAP } from './worker-heap.js';
 
+const ENTRY = new URL('../../bundle/workers/log-thread.js', import.meta.url);
+
 /**
  * The log's writer on a thread of its own. The thread sleeps in `Atomics.wait`. It reports progress
  * by a message, and sends no second one until the main thread has looked. Measured on Node 20 with
@@ -14,20 +16,15 @@ import { SMALL_HEAP } from './worker-heap.js';
 export class LogThreadWriter implements LogWriter {
   onProgress: () => void = () => undefined;
   onFailure: (error: Error) => void = () => undefined;
-  readonly #entry: URL;
   #worker: Worker | null = null;
   #words = new Int32Array(new SharedArrayBuffer(0));
   #isOver = false;
   #exited: Promise<void> = Promise.resolve();
 
-  constructor(entry: URL = new URL('../../bundle/workers/log-thread.js', import.meta.url)) {
-    this.#entry = entry;
-  }
-
   start(job: LogWriterJob): void {
     assert(this.#worker === null, 'a log writer is started once');
     this.#words = new Int32Array(job.control);
-    const worker = new Worker(this.#entry, { workerData: job, name: 'cairn-log', resourceLimits: SMALL_HEAP });
+    const worker = new Worker(ENTRY, { workerData: job, name: 'cairn-log', resourceLimits: SMALL_HEAP });
     this.#worker = worker;
     worker.on('message', (message: LogThreadMessage) => this.#receive(message));
     worker.on('error', (error: Error) => this.#fail(error));

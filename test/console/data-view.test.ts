@@ -103,14 +103,15 @@ test(
   async (t) => {
     const { page, cluster } = await openSharedConsole(t);
     await put(cluster, 'config', '1');
-    await page.goto(`${page.url()}#/data?key=config`);
-    const editor = page.getByRole('textbox', { name: 'Value of config' });
-    await replaceText(editor, '2');
+    // The route comes first: under load, one that is set right before the save can miss it.
     const held: Route[] = [];
     await page.route('**/kv/config', async (route) => {
       if (route.request().method() === 'PUT') held.push(route);
       else await route.continue();
     });
+    await page.goto(`${page.url()}#/data?key=config`);
+    const editor = page.getByRole('textbox', { name: 'Value of config' });
+    await replaceText(editor, '2');
     await page.keyboard.press('Control+s');
     await until('the node is asked to save', async () => held.length === 1);
     await replaceText(editor, '3');
