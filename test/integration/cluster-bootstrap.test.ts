@@ -14,7 +14,7 @@ async function untilSays(cluster: Cluster, name: string, text: string): Promise<
 }
 
 test('Rule new-directory-new-member: a new directory takes part only when every member has met it, so wiped disks never form a majority', async (t) => {
-  const cluster = await Cluster.start(temporaryDirectory(t), '5s', ['n1', 'n2']);
+  const cluster = await Cluster.start(temporaryDirectory(t), { started: ['n1', 'n2'] });
   afterwards(t, () => cluster.stopAll());
   for (const name of ['n1', 'n2']) await untilSays(cluster, name, 'waits for n3');
   await cluster.startNode('n3');
@@ -29,10 +29,8 @@ test('Rule new-directory-new-member: a new directory takes part only when every 
 
   await t.test('two wiped disks of three wait for the node that knew them, which refuses them', async () => {
     await Promise.all(['n2', 'n3'].map((name) => cluster.stopNode(name, 'SIGKILL')));
-    for (const name of ['n2', 'n3']) {
-      rmSync(cluster.directory(name), { recursive: true });
-      await cluster.startNode(name);
-    }
+    for (const name of ['n2', 'n3']) rmSync(cluster.directory(name), { recursive: true });
+    await Promise.all(['n2', 'n3'].map((name) => cluster.startNode(name)));
     for (const name of ['n2', 'n3']) await untilSays(cluster, name, 'waits for n1');
     await cluster.startNode('n1');
     const { lines } = cluster.servers.get('n1')!;

@@ -22,13 +22,13 @@ test(
       ...compilePreload(directory, 'clock', SHIFTED_CLOCK_SOURCE),
       CAIRN_TEST_CLOCK_OFFSET: `${DAY_SECONDS}`,
     };
-    const cluster = await Cluster.start(directory, '5s', []);
+    const cluster = await Cluster.start(directory, { started: [] });
     afterwards(t, () => cluster.stopAll());
     await Promise.all(NODES.map((name) => cluster.startNode(name, name === 'n1' ? shim : {})));
     const { time } = JSON.parse(cluster.servers.get('n1')!.lines.at(-1)!) as { time: number | string };
     assert.ok(new Date(time).getTime() > Date.now() + (DAY_SECONDS - 600) * 1000, `the clock of n1 says ${time}`);
     const check = async (): Promise<void> => {
-      for (const key of keyOfEachPartition()) {
+      for (const key of keyOfEachPartition('probe:', cluster.partitions)) {
         const answer = await cluster.call('n2', 'PUT', `/api/v1/kv/${key}`, '{"value":1}');
         if (answer.status !== 200) continue;
         const aheadMs = Number(member(answer.body, 'revision')) / REVISIONS_PER_MS + REVISION_EPOCH_MS - Date.now();

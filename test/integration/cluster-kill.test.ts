@@ -11,7 +11,7 @@ const KEYS_PER_WRITER = 10;
 /** Acknowledged before something is killed. */
 const WRITES_PER_ROUND = 100;
 /** Else the writers take the CPU time that the nodes need to recover. */
-const PAUSE_MS = 5;
+const PAUSE_MS = 20;
 
 class KeyHistory {
   /** The last write that was answered with success, and the last that was sent. */
@@ -70,29 +70,33 @@ class Writers {
 }
 
 async function check(cluster: Cluster, histories: Writers['histories'], round: number): Promise<void> {
-  for (const [writer, keys] of histories.entries()) {
-    for (const [key, history] of keys.entries()) {
-      for (const name of cluster.servers.keys()) {
-        const answer = await cluster.read(name, `/api/v1/kv/writer:${writer}:${key}`);
-        const what = `round ${round}, ${name}: writer:${writer}:${key}`;
-        if (answer.status === 404) {
-          assert.equal(history.acknowledged, 0, `${what} is lost; ${history.acknowledged} was acknowledged`);
-          continue;
-        }
-        assert.equal(answer.status, 200, `${what}: ${answer.body}`);
-        const { value, revision } = JSON.parse(answer.body) as { value: number; revision: number };
-        assert.ok(value >= history.acknowledged, `${what} holds ${value}, after ${history.acknowledged}`);
-        assert.ok(value <= history.attempted, `${what} holds ${value}, which nobody wrote`);
-        // A read is as good as an answer to the write: no later one may show less.
-        history.acknowledged = value;
-        history.revision = revision;
-      }
+  const checks = histories.flatMap((keys, writer) =>
+    keys.map((history, key) => checkKey(cluster, `writer:${writer}:${key}`, history, round)),
+  );
+  await Promise.all(checks);
+}
+
+/** Reads the key through one node after the other. */
+async function checkKey(cluster: Cluster, key: string, history: KeyHistory, round: number): Promise<void> {
+  for (const name of cluster.servers.keys()) {
+    const answer = await cluster.read(name, `/api/v1/kv/${key}`);
+    const what = `round ${round}, ${name}: ${key}`;
+    if (answer.status === 404) {
+      assert.equal(history.acknowledged, 0, `${what} is lost; ${history.acknowledged} was acknowledged`);
+      continue;
     }
+    assert.equal(answer.status, 200, `${what}: ${answer.body}`);
+    const { value, revision } = JSON.parse(answer.body) as { value: number; revision: number };
+    assert.ok(value >= history.acknowledged, `${what} holds ${value}, after ${history.acknowledged}`);
+    assert.ok(value <= history.attempted, `${what} holds ${value}, which nobody wrote`);
+    // A read is as good as an answer to the write: no later one may show less.
+    history.acknowledged = value;
+    history.revision = revision;
   }
 }
 
 test(`Rule answered-is-durable: three nodes keep every answered write over ${ROUNDS} rounds of kill -9 of one or all nodes`, async (t) => {
-  const cluster = await Cluster.start(temporaryDirectory(t));
+  const cluster = await Cluster.start(temporaryDirectory(t), { requestTimeout: '5s' });
   afterwards(t, () => cluster.stopAll());
   const writers = new Writers(cluster);
   const { histories } = writers;

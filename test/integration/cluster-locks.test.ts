@@ -5,7 +5,6 @@ import { CairnClient, type HeldLock } from '../../src/client/index.js';
 import { hashKey } from '../../src/commands/key.js';
 import { Cluster, NODES } from './cluster-processes.js';
 import { afterwards, temporaryDirectory, until } from './data-directory.js';
-import { PARTITIONS } from './partition-keys.js';
 
 /** So long that nobody looks at the lock again by itself: only the watch tells that it is free. */
 const HOURS = { ttlSeconds: 36_000 };
@@ -25,9 +24,13 @@ test('a lock outlives the leader of its partition, and the next one gets it when
     afterwards(t, () => client.close());
     return client;
   };
-  const { body } = await cluster.manage('n1', '/api/v1/cluster');
-  const { partition } = hashKey(Buffer.from('lock:{job}'), PARTITIONS);
-  const leader = (JSON.parse(body) as ClusterStatus).partitions[partition]!.leader!;
+  const { partition } = hashKey(Buffer.from('lock:{job}'), cluster.partitions);
+  let leader = '';
+  await until('n1 knows the leader', async () => {
+    const { body } = await cluster.manage('n1', '/api/v1/cluster');
+    leader = (JSON.parse(body) as ClusterStatus).partitions[partition]!.leader ?? '';
+    return leader !== '';
+  });
   const others = NODES.filter((node) => node !== leader);
 
   const first = clientOf(leader, ...others);

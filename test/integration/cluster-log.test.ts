@@ -15,7 +15,7 @@ function said(cluster: Cluster, node: string, message: string): Record<string, u
 }
 
 test('what a node of a cluster logs of its start and of a lost majority', async (t) => {
-  const cluster = await Cluster.start(temporaryDirectory(t), '5s', ['n1']);
+  const cluster = await Cluster.start(temporaryDirectory(t), { started: ['n1'], partitions: 64 });
   afterwards(t, () => cluster.stopAll());
 
   await t.test(

@@ -3,13 +3,14 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Loopback } from '../../bench/runner/loopback.js';
-import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
+import { afterwards, inParallel, SMALL, temporaryDirectory, until } from './data-directory.js';
 import { type Answer, call, keepAliveAgent, member } from './http-call.js';
 import { FailedStartError, startServer, type ServerProcess } from './server-process.js';
 
 const KEYS = 100;
+const AT_ONCE = 10;
 /** Partitions move one after the other: enough that each node has a part of them. */
-const PARTITIONS = ['--partitions', '16'];
+const PARTITIONS = ['--partitions', '8'];
 
 interface Members {
   readonly nodes: readonly { readonly id: string; readonly state: string }[];
@@ -89,18 +90,18 @@ class Nodes {
   }
 
   async write(name: string): Promise<void> {
-    for (let i = 0; i < KEYS; i++) {
+    await inParallel(KEYS, AT_ONCE, async (i) => {
       const { status, body } = await this.call(name, 'PUT', `/api/v1/kv/key:${i}`, `{"value":${i}}`);
       assert.equal(status, 200, body);
-    }
+    });
   }
 
   /** What was acknowledged is there, through this node. */
   async check(name: string): Promise<void> {
-    for (let i = 0; i < KEYS; i++) {
+    await inParallel(KEYS, AT_ONCE, async (i) => {
       const { body } = await this.call(name, 'GET', `/api/v1/kv/key:${i}`);
       assert.equal(member(body, 'value'), i, `key:${i} through ${name}: ${body}`);
-    }
+    });
   }
 }
 

@@ -2,11 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterStatus } from '../../src/api/management/cluster-status.js';
 import { Cluster } from './cluster-processes.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
+import { afterwards, inParallel, temporaryDirectory, until } from './data-directory.js';
 
 const FIVE = ['n1', 'n2', 'n3', 'n4', 'n5'];
-const PARTITIONS = 64;
-/** Keys that fall into nearly all partitions, in their order. */
+/** Keys that fall into all partitions, in their order. */
 const KEYS = Array.from({ length: 200 }, (_, i) => `item:${String(i).padStart(3, '0')}`);
 /** More than one page of another node. */
 const LONG = '.'.repeat(4000);
@@ -43,13 +42,13 @@ async function useAll(cluster: Cluster, node: string, value: string): Promise<vo
   const many = await cluster.call(node, 'POST', '/api/v1/kv/batch/get', JSON.stringify({ keys: [...KEYS, 'none'] }));
   const { results } = JSON.parse(many.body) as { results: Record<string, { value: unknown } | null> };
   assert.ok(KEYS.every((key) => results[key]?.value === value) && results['none'] === null, many.body.slice(0, 500));
-  for (const key of KEYS.slice(0, 12)) {
+  await inParallel(12, 12, async (i) => {
     for (const query of ['', `?at=${revision}`, '?consistency=stale']) {
-      const { status, body: text } = await cluster.read(node, `/api/v1/kv/${key}${query}`);
+      const { status, body: text } = await cluster.read(node, `/api/v1/kv/${KEYS[i]}${query}`);
       assert.equal(status, 200, text);
       if (query !== '?consistency=stale') assert.equal((JSON.parse(text) as Item).value, value);
     }
-  }
+  });
 }
 
 async function statusOf(cluster: Cluster, node: string): Promise<ClusterStatus> {
@@ -58,7 +57,7 @@ async function statusOf(cluster: Cluster, node: string): Promise<ClusterStatus> 
 }
 
 test('five processes with three replicas of each partition', async (t) => {
-  const cluster = await Cluster.start(temporaryDirectory(t), '10s', FIVE, FIVE);
+  const cluster = await Cluster.start(temporaryDirectory(t), { members: FIVE });
   afterwards(t, () => cluster.stopAll());
   await cluster.whole();
 
@@ -72,13 +71,12 @@ test('five processes with three replicas of each partition', async (t) => {
         return partitions.every(({ leader }) => leader !== null);
       });
       const here = partitions.filter(({ role }) => role !== 'none');
-      assert.ok(here.length < PARTITIONS && here.every((partition) => partition.replicas.includes(node)));
+      assert.ok(here.length < cluster.partitions && here.every((partition) => partition.replicas.includes(node)));
       for (const partition of partitions) assert.equal(partition.replicas.length, 3, JSON.stringify(partition));
       replicas += here.length;
-      const ready = await cluster.manage(node, '/readyz');
-      assert.equal(ready.status, 200, ready.body);
+      await until(`${node} is ready`, async () => (await cluster.manage(node, '/readyz')).status === 200);
     }
-    assert.equal(replicas, 3 * PARTITIONS);
+    assert.equal(replicas, 3 * cluster.partitions);
   });
 
   await t.test('everything can be written and read through each', async () => {

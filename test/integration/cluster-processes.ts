@@ -9,6 +9,23 @@ import { startServer, type ServerProcess } from './server-process.js';
 
 export const NODES = ['n1', 'n2', 'n3'];
 
+/**
+ * Enough that each of three nodes leads some. Elections, heartbeats and `whole` cost CPU time for each
+ * partition.
+ */
+export const FEW_PARTITIONS = 16;
+
+export interface ClusterOptions {
+  /** Default: NODES. */
+  readonly members?: readonly string[];
+  /** The members that `start` starts. Default: all. */
+  readonly started?: readonly string[];
+  /** Default: FEW_PARTITIONS. */
+  readonly partitions?: number;
+  /** The default is so long that a busy machine does not reach it. */
+  readonly requestTimeout?: string;
+}
+
 /** Real nodes in directories of their own, three unless told. */
 export class Cluster {
   readonly servers = new Map<string, ServerProcess>();
@@ -16,35 +33,25 @@ export class Cluster {
   /** For nodes with TLS. */
   secureAgent: Agent | null = null;
   readonly names: readonly string[];
+  readonly partitions: number;
   readonly #directory: string;
   readonly #host: string;
   readonly #firstPort: number;
   readonly #requestTimeout: string;
 
-  private constructor(
-    directory: string,
-    names: readonly string[],
-    host: string,
-    firstPort: number,
-    requestTimeout: string,
-  ) {
-    this.names = names;
+  private constructor(directory: string, host: string, firstPort: number, options: ClusterOptions) {
+    this.names = options.members ?? NODES;
+    this.partitions = options.partitions ?? FEW_PARTITIONS;
     this.#directory = directory;
     this.#host = host;
     this.#firstPort = firstPort;
-    this.#requestTimeout = requestTimeout;
+    this.#requestTimeout = options.requestTimeout ?? '30s';
   }
 
-  /** `started`: of the members, those that are started. */
-  static async start(
-    directory: string,
-    requestTimeout = '5s',
-    started: readonly string[] = NODES,
-    members: readonly string[] = NODES,
-  ): Promise<Cluster> {
+  static async start(directory: string, options: ClusterOptions = {}): Promise<Cluster> {
+    const { members = NODES, started = members } = options;
     const loopback = await Loopback.claim();
-    const firstPort = await loopback.port(members.length);
-    const cluster = new Cluster(directory, members, loopback.host, firstPort, requestTimeout);
+    const cluster = new Cluster(directory, loopback.host, await loopback.port(2 * members.length), options);
     await Promise.all(started.map((name) => cluster.startNode(name)));
     return cluster;
   }
@@ -59,8 +66,8 @@ export class Cluster {
 
   flags(name: string): string[] {
     const peerPort = String(this.#peerPort(name));
-    const timeout = ['--request-timeout', this.#requestTimeout];
-    return ['--node-id', name, '--peer-port', peerPort, '--cluster', this.members, ...timeout];
+    const settings = ['--partitions', String(this.partitions), '--request-timeout', this.#requestTimeout];
+    return ['--node-id', name, '--peer-port', peerPort, '--cluster', this.members, ...settings];
   }
 
   directory(name: string): string {
@@ -68,7 +75,10 @@ export class Cluster {
   }
 
   async startNode(name: string, environment: Readonly<Record<string, string>> = {}): Promise<void> {
-    const flags = [...this.flags(name), '--memtable-size-mb', '1'];
+    // A node whose client port has changed tells the cluster before it logs "listening". Without a
+    // majority that takes the whole request timeout.
+    const clientPort = String(this.#peerPort(name) + this.names.length);
+    const flags = [...this.flags(name), '--client-port', clientPort, '--memtable-size-mb', '1'];
     this.servers.set(name, await startServer(this.directory(name), flags, environment, this.#host));
   }
 
@@ -113,9 +123,8 @@ export class Cluster {
   /** How long it took until writes through each running node succeed again, in all partitions. */
   async whole(): Promise<number> {
     const started = performance.now();
-    for (const name of this.servers.keys()) {
-      await Promise.all(keyOfEachPartition().map((key) => this.#probe(name, key, started)));
-    }
+    const keys = keyOfEachPartition('probe:', this.partitions);
+    await Promise.all([...this.servers.keys()].flatMap((name) => keys.map((key) => this.#probe(name, key, started))));
     return performance.now() - started;
   }
 

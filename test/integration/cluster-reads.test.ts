@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnClient } from '../../src/client/index.js';
 import { Cluster } from './cluster-processes.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
+import { afterwards, inParallel, temporaryDirectory, until } from './data-directory.js';
 
 const REQUEST_TIMEOUT_MS = 6_000;
-/** Keys that fall into nearly all of 64 partitions. */
-const KEYS = Array.from({ length: 200 }, (_, i) => `key:${i}`);
+/** Keys that fall into all partitions. */
+const KEYS = Array.from({ length: 100 }, (_, i) => `key:${i}`);
 
 test('reads of a cluster of three processes', async (t) => {
-  const cluster = await Cluster.start(temporaryDirectory(t), `${REQUEST_TIMEOUT_MS}ms`);
+  const cluster = await Cluster.start(temporaryDirectory(t), { requestTimeout: `${REQUEST_TIMEOUT_MS}ms` });
   afterwards(t, () => cluster.stopAll());
   await cluster.whole();
   const body = JSON.stringify(Object.fromEntries(KEYS.map((key) => [key, key])));
@@ -40,7 +40,9 @@ test('reads of a cluster of three processes', async (t) => {
     assert.equal(absent.status, 404);
     assert.match(String(absent.headers['x-cairn-staleness-ms']), /^\d+$/);
     // Of all partitions: what is asked for below was confirmed by then.
-    for (const key of KEYS) await cluster.call('n3', 'GET', `/api/v1/kv/${key}?consistency=stale`);
+    await inParallel(KEYS.length, 16, async (i) => {
+      await cluster.call('n3', 'GET', `/api/v1/kv/${KEYS[i]}?consistency=stale`);
+    });
   });
 
   await t.test('the majority is gone: a read is 503 with Retry-After at its deadline', async () => {

@@ -3,12 +3,9 @@ import { request } from 'node:http';
 import { test } from 'node:test';
 import { CairnClient } from '../../src/client/index.js';
 import { Cluster, NODES } from './cluster-processes.js';
-import { afterwards, temporaryDirectory } from './data-directory.js';
+import { afterwards, temporaryDirectory, until } from './data-directory.js';
 
-/**
- * Keys that fall into nearly all of 64 partitions; three digits, so that they are in the order of
- * their numbers.
- */
+/** Keys that fall into all partitions. With three digits they are in the order of their numbers. */
 const KEYS = Array.from({ length: 200 }, (_, i) => `item:${String(i).padStart(3, '0')}`);
 const RANGE = '/api/v1/kv/range';
 
@@ -24,10 +21,17 @@ async function page(cluster: Cluster, node: string, query: string): Promise<Page
   return JSON.parse(body) as Page;
 }
 
+/** Writes each key once. A partition that changes its leader refuses its keys, and they are sent again. */
 async function write(cluster: Cluster, node: string, value: number): Promise<void> {
-  const body = JSON.stringify(Object.fromEntries(KEYS.map((key) => [key, value])));
-  const { status, body: text } = await cluster.call(node, 'POST', '/api/v1/kv/batch', body);
-  assert.equal(status, 200, text);
+  let keys = KEYS;
+  await until('all keys are written', async () => {
+    const body = JSON.stringify(Object.fromEntries(keys.map((key) => [key, value])));
+    const { status, body: text } = await cluster.call(node, 'POST', '/api/v1/kv/batch', body);
+    assert.ok(status === 200 || (status === 207 && text.includes('the leader changed')), text);
+    const { results } = JSON.parse(text) as { results: Record<string, { revision?: number }> };
+    keys = keys.filter((key) => results[key]!.revision === undefined);
+    return keys.length === 0;
+  });
 }
 
 async function ndjson(cluster: Cluster, node: string, query: string): Promise<Record<string, unknown>[]> {
@@ -51,7 +55,7 @@ async function ndjson(cluster: Cluster, node: string, query: string): Promise<Re
 }
 
 test('scans of a cluster of three processes', async (t) => {
-  const cluster = await Cluster.start(temporaryDirectory(t), '10s');
+  const cluster = await Cluster.start(temporaryDirectory(t));
   afterwards(t, () => cluster.stopAll());
   await cluster.whole();
   await write(cluster, 'n1', 1);
@@ -168,6 +172,7 @@ test('scans of a cluster of three processes', async (t) => {
       assert.deepEqual(values, expected, 'the newest of all writes up to one');
     }
     await restarted;
+    await until('n1 is ready', async () => (await cluster.manage('n1', '/readyz')).status === 200);
     isOver = true;
     await chain;
   });

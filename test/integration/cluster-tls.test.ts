@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { CairnClient } from '../../src/client/index.js';
 import { runCli } from '../cli/run-cli.js';
 import { CertificateFolder } from './certificate-folder.js';
@@ -8,7 +8,9 @@ import { Cluster, NODES } from './cluster-processes.js';
 import { afterwards, temporaryDirectory, until } from './data-directory.js';
 import { failingServer } from './server-process.js';
 
-/** Writes without a pause through all nodes. `failed`: requests that got no answer, or a wrong one. */
+const PAUSE_MS = 20;
+
+/** Writes all the time through all nodes. `failed`: requests that got no answer, or a wrong one. */
 class Load {
   readonly failed: string[] = [];
   written = 0;
@@ -22,7 +24,7 @@ class Load {
         if (typeof answer === 'string') this.failed.push(answer);
         else if (answer.status !== 200) this.failed.push(`${answer.status} ${answer.body}`);
         else this.written++;
-        await new Promise((resolve) => setTimeout(resolve, 2));
+        await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
       }
     });
   }
@@ -65,9 +67,8 @@ test('a cluster changes over to TLS node by node, and takes new certificates whi
 
   await t.test('no request is lost while certificates are replaced', async () => {
     const load = new Load(cluster);
-    for (const name of NODES) {
-      const { lines } = cluster.servers.get(name)!;
-      await certificates.run('renew', `node-${name}`);
+    for (const name of NODES) await certificates.run('renew', `node-${name}`);
+    for (const { lines } of cluster.servers.values()) {
       await until('it is in use', () => lines.some((line) => line.includes('a new certificate is in use')));
     }
     const written = load.written;
@@ -79,16 +80,14 @@ test('a cluster changes over to TLS node by node, and takes new certificates whi
       assert.equal(metrics.status, 200);
     }
   });
+
+  await t.test('a node takes part only with a certificate of its own, signed by the authority of the cluster', (u) =>
+    tryWrongCertificates(u, cluster, certificates),
+  );
 });
 
-test('a node takes part only with a certificate of its own, signed by the authority of the cluster', async (t) => {
-  const cluster = await Cluster.start(temporaryDirectory(t), '2s', []);
-  afterwards(t, () => cluster.stopAll());
-  const certificates = await CertificateFolder.make(t, cluster.host);
-  const foreign = await CertificateFolder.make(t, cluster.host);
-  cluster.secureAgent = certificates.agent();
-  await Promise.all(NODES.map((name) => cluster.startNode(name, certificates.of(name))));
-  await cluster.whole();
+async function tryWrongCertificates(t: TestContext, cluster: Cluster, certificates: CertificateFolder): Promise<void> {
+  const foreign = await CertificateFolder.make(t, cluster.host, ['n3']);
   await cluster.stopNode('n3', 'SIGTERM');
 
   for (const [what, settings] of [
@@ -124,4 +123,4 @@ test('a node takes part only with a certificate of its own, signed by the author
 
   await cluster.startNode('n3', certificates.of('n3'));
   await cluster.whole();
-});
+}

@@ -7,7 +7,7 @@ import { member } from './http-call.js';
 const KEYS = Array.from({ length: 60 }, (_, i) => `key:${i}`);
 
 test('writes of a cluster of three processes', async (t) => {
-  const cluster = await Cluster.start(temporaryDirectory(t), '3s');
+  const cluster = await Cluster.start(temporaryDirectory(t), { requestTimeout: '3s' });
   afterwards(t, () => cluster.stopAll());
   await cluster.whole();
   const put = (node: string, key: string, value: string): ReturnType<Cluster['call']> =>

@@ -4,6 +4,7 @@ import type { Agent } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { crc32c } from '../../src/codec/crc32c.js';
 import { call, type Answer } from './http-call.js';
 
 /**
@@ -14,6 +15,8 @@ export const SMALL = ['--memtable-size-mb', '1', '--log-segment-size-mb', '18'];
 
 /** Long enough for everything that does happen, also on a very busy machine. */
 export const TIMEOUT_MS = 120_000;
+
+const MAX_PAUSE_MS = 250;
 
 const cleanups = new WeakMap<TestContext, (() => unknown)[]>();
 
@@ -52,12 +55,16 @@ export function listing(directory: string): Record<string, string> {
   return found;
 }
 
-/** Waits for something that the node does in the background. */
+/**
+ * Waits for something that the node does in the background. The pauses grow with the wait, so that
+ * polling does not take the CPU time that the node needs.
+ */
 export async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + TIMEOUT_MS;
+  const startedMs = performance.now();
   while (!(await holds())) {
-    assert.ok(performance.now() < deadline, `not within ${TIMEOUT_MS / 1000} s: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    const waitedMs = performance.now() - startedMs;
+    assert.ok(waitedMs < TIMEOUT_MS, `not within ${TIMEOUT_MS / 1000} s: ${what}`);
+    await new Promise((resolve) => setTimeout(resolve, Math.min(20 + waitedMs / 10, MAX_PAUSE_MS)));
   }
 }
 
@@ -70,16 +77,27 @@ export async function inParallel(count: number, atOnce: number, work: (i: number
   await Promise.all(Array.from({ length: Math.min(atOnce, count) }, run));
 }
 
+/** Longer than the 64 KB in which LZ4 finds repetitions. */
+const NOISE_BYTES = 256 << 10;
+let noise: string | null = null;
+
+function makeNoise(): string {
+  const parts: string[] = [];
+  for (let state = 1, length = 0; length < NOISE_BYTES; length += parts.at(-1)!.length) {
+    state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
+    parts.push(state.toString(36));
+  }
+  return parts.join('');
+}
+
 /** A value that can't be compressed away and that names its key and version. */
 export function valueOf(key: string, version: number, bytes = 0): string {
-  let state = (key.length * 31 + version) >>> 0;
-  for (let i = 0; i < key.length; i++) state = (Math.imul(state, 33) + key.charCodeAt(i)) >>> 0;
-  let pad = '';
-  while (pad.length < bytes) {
-    state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
-    pad += state.toString(36);
-  }
-  return `${key}/${version}/${pad.slice(0, bytes)}`;
+  const name = `${key}/${version}/`;
+  const start = crc32c(Buffer.from(name)) % NOISE_BYTES;
+  noise ??= makeNoise();
+  let pad = noise.slice(start, start + bytes);
+  while (pad.length < bytes) pad += noise.slice(0, bytes - pad.length);
+  return name + pad;
 }
 
 /** A 503 is overload, which small memtables on a busy machine meet: a client repeats it. */

@@ -7,7 +7,7 @@ import { afterwards, inParallel, SMALL, temporaryDirectory, until, valueOf } fro
 import { type Answer, call, keepAliveAgent, member } from './http-call.js';
 import { startServer, type ServerProcess } from './server-process.js';
 
-const VALUE_BYTES = 20_000;
+const VALUE_BYTES = 50_000;
 const WRITERS = 8;
 
 /** A small file system in memory, or the reason why there is none. */

@@ -15,10 +15,9 @@ test('tokens of another issuer in a cluster where each partition is on one of tw
   const [first, second] = [new IssuerKey('first'), new IssuerKey('second')];
   const jwks = await startJwksServer(t, first);
   const directory = temporaryDirectory(t);
-  const cluster = await Cluster.start(directory, '5s', [], NAMES);
+  const cluster = await Cluster.start(directory, { members: NAMES, started: [], partitions: 8 });
   afterwards(t, () => cluster.stopAll());
   const settings = (name: string): Record<string, string> => ({
-    CAIRN_PARTITIONS: '8',
     CAIRN_REPLICATION_FACTOR: '1',
     CAIRN_AUDIT_LOG: join(directory, `${name}.audit`),
     CAIRN_JWT_KEYS: jwks.url,

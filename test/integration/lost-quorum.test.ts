@@ -4,8 +4,8 @@ import { Cluster } from './cluster-processes.js';
 import { afterwards, inParallel, temporaryDirectory, until } from './data-directory.js';
 import { member } from './http-call.js';
 
-/** Keys that fall into nearly all of 64 partitions. */
-const KEYS = Array.from({ length: 200 }, (_, i) => `key:${i}`);
+/** Keys that fall into all partitions. */
+const KEYS = Array.from({ length: 100 }, (_, i) => `key:${i}`);
 
 async function assertStaleReads(cluster: Cluster, node: string): Promise<void> {
   await inParallel(KEYS.length, 16, async (i) => {

@@ -3,13 +3,10 @@ import { CairnError } from '../../src/base/errors.js';
 import { SILENT_LOGGER, type Logger } from '../../src/base/logger.js';
 import { loadConfig } from '../../src/config/load.js';
 import { startNode, type RunningNode } from '../../src/main.js';
-import { FREE_PORTS } from './server-process.js';
-
-/** A new node fills two log files with zeros, which is 128 MB by default. */
-const SMALL_LOG = ['--log-segment-size-mb', '18'];
+import { CHEAP_START, FREE_PORTS } from './server-process.js';
 
 /**
- * Starts a node with real files and free ports in the process of the test. It takes half the CPU
+ * Starts a node with real files and free ports in the process of the test. It takes a third of the CPU
  * time of a node in its own process, so it is for tests that start many. Rejects with the error
  * that `cairn serve` would print.
  */
@@ -18,13 +15,13 @@ export function startInProcess(
   flags: readonly string[],
   logger: Logger = SILENT_LOGGER,
 ): Promise<RunningNode> {
-  const words = ['--data-dir', dataDir, ...FREE_PORTS, ...SMALL_LOG, ...flags];
+  const words = ['--data-dir', dataDir, ...FREE_PORTS, ...flags];
   const values: Record<string, string> = {};
   for (let i = 0; i < words.length; i += 2) values[words[i]!.slice(2)] = words[i + 1]!;
   const end = (error: Error): never => {
     throw error;
   };
-  return startNode(loadConfig({ flags: values, environment: {} }), logger, end, () => assert.fail('removed'));
+  return startNode(loadConfig({ flags: values, environment: CHEAP_START }), logger, end, () => assert.fail('removed'));
 }
 
 /** The line in which a node says why it does not start. */

@@ -6,11 +6,15 @@ import { fileURLToPath } from 'node:url';
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 export const FREE_PORTS = ['--http-port', '0', '--management-port', '0', '--client-port', '0', '--peer-port', '0'];
 
-/**
- * The smallest log files. A new node writes two of them full of zeros before it has done anything,
- * which is 128 MB by default, and tests start hundreds of nodes.
- */
-const SMALL_LOG = { CAIRN_LOG_SEGMENT_SIZE_MB: '18' };
+/** Tests start hundreds of nodes. These variables make a start cheaper, and flags override them. */
+export const CHEAP_START = {
+  // A new node fills two log segments with zeros, which is 128 MB by default.
+  CAIRN_LOG_SEGMENT_SIZE_MB: '18',
+  // Each thread loads its own modules.
+  CAIRN_WORKERS: '1',
+  // Node.js 20 parses these certificates and all of its own at the start, which takes 0.1 s.
+  NODE_EXTRA_CA_CERTS: undefined,
+};
 
 /**
  * A start that neither succeeds nor fails is a failure, not a reason to wait until the test's own
@@ -48,7 +52,7 @@ function spawnServer(
 ): ChildProcess {
   const child = spawn(process.execPath, [command, 'serve', ...flags], {
     stdio: ['ignore', 'pipe', 'pipe'],
-    env: { ...process.env, NO_COLOR: '1', ...SMALL_LOG, ...environment },
+    env: { ...process.env, NO_COLOR: '1', ...CHEAP_START, ...environment },
   });
   running.add(child);
   child.once('close', () => running.delete(child));

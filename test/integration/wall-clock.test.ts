@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
+import { afterwards, inParallel, SMALL, temporaryDirectory, until } from './data-directory.js';
 import { call, keepAliveAgent, member } from './http-call.js';
 import { compilePreload, preloadObstacle, SHIFTED_CLOCK_SOURCE } from './preload.js';
 import { startServer } from './server-process.js';
@@ -25,10 +25,10 @@ for (const end of ['SIGTERM', 'SIGKILL'] as const) {
       afterwards(t, () => first.stop('SIGKILL'));
       const putAll = async (port: number): Promise<Map<string, number>> => {
         const revisions = new Map<string, number>();
-        for (let i = 0; i < KEYS; i++) {
+        await inParallel(KEYS, 8, async (i) => {
           const answer = await call(agent, port, 'PUT', path(`key:${i}`), JSON.stringify({ value: i }));
           revisions.set(`key:${i}`, Number(member(answer.body, 'revision')));
-        }
+        });
         return revisions;
       };
       const before = await putAll(first.httpPort);
