@@ -6,29 +6,29 @@ import { NO_BROWSER, openConsole, openSharedConsole, tooWide } from './console-p
 test('a killed node is seen, and so is its return', { skip: NO_BROWSER }, async (t) => {
   const { page, cluster, expected, accessibilityFindings } = await openConsole(t, { nodes: 3, view: '#/cluster' });
   const health = page.getByRole('heading', { level: 1 });
-  await health.filter({ hasText: 'All 64 partitions have 3 replicas' }).waitFor();
+  await health.filter({ hasText: 'All 16 partitions have 3 replicas' }).waitFor();
   assert.deepEqual(await accessibilityFindings(), [], 'a healthy cluster');
   // On a busy machine the next leader may take longer than a request waits.
   expected.push(/ 503 /);
   await cluster.stopNode('n3', 'SIGKILL');
-  await health.filter({ hasText: 'n3 does not answer; all 64 partitions still serve' }).waitFor();
+  await health.filter({ hasText: 'n3 does not answer; all 16 partitions still serve' }).waitFor();
   await page.getByRole('row', { name: /^n3/ }).getByText('no answer').waitFor();
   assert.match(await page.locator('main').innerText(), /n3\s+no answer[^]*n1[^]*The last hour of n1/, 'it comes first');
   await page.getByLabel('Whose plots to show').selectOption('Whole cluster');
   await page.getByText(/^n3 is left out: /).waitFor();
   assert.deepEqual(await accessibilityFindings(), [], 'a cluster without a node');
   await cluster.startNode('n3');
-  await health.filter({ hasText: 'All 64 partitions have 3 replicas' }).waitFor();
+  await health.filter({ hasText: 'All 16 partitions have 3 replicas' }).waitFor();
 });
 
 test('a partition gets another leader', { skip: NO_BROWSER }, async (t) => {
   const { page } = await openSharedConsole(t, { nodes: 3, view: '#/cluster' });
-  const partition = page.getByRole('button', { name: /^Partition 17\b/ });
+  const partition = page.getByRole('button', { name: /^Partition 11\b/ });
   await partition.click();
   const action = page.getByRole('button', { name: /^Make n\d the leader/ });
   const [node] = /n\d/.exec((await action.textContent()) ?? '')!;
   await action.click();
-  await page.getByRole('button', { name: `Partition 17 , leader ${node}` }).waitFor();
+  await page.getByRole('button', { name: `Partition 11 , leader ${node}` }).waitFor();
 });
 
 test('on a phone nothing is too wide, and dark colors have no findings', { skip: NO_BROWSER }, async (t) => {
@@ -50,7 +50,7 @@ test('on a phone nothing is too wide, and dark colors have no findings', { skip:
   await page.getByRole('heading', { name: 'Requests n1' }).waitFor();
   await fits('the cluster');
   assert.deepEqual(await accessibilityFindings(), [], 'the cluster');
-  for (const name of ['Add a node', 'Drain', /^Partition 17\b/]) await dialogFits(name);
+  for (const name of ['Add a node', 'Drain', /^Partition 11\b/]) await dialogFits(name);
 
   const prefix = `tenants/${'0123456789abcdef'.repeat(4)}/orders/`;
   const key = prefix + 'x'.repeat(200);
@@ -105,7 +105,7 @@ test('the plots show this node, another one or the whole cluster, and say which'
 
 test('the page says how far the backup reaches', { skip: NO_BROWSER }, async (t) => {
   const { page, origin } = await openConsole(t, { view: '#/cluster' });
-  await page.getByRole('heading', { name: 'All 64 partitions are on this one node' }).waitFor();
+  await page.getByRole('heading', { name: 'All 16 partitions are on this one node' }).waitFor();
   await page.getByText('None yet. “cairn backup start').waitFor();
   const body = JSON.stringify({ address: temporaryDirectory(t) });
   const headers = { 'Content-Type': 'application/json' };

@@ -4,7 +4,14 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, type TestContext } from 'node:test';
-import { chromium, type Browser, type BrowserContextOptions, type ConsoleMessage, type Page } from 'playwright-core';
+import {
+  chromium,
+  type Browser,
+  type BrowserContext,
+  type BrowserContextOptions,
+  type ConsoleMessage,
+  type Page,
+} from 'playwright-core';
 import { missing, pathOf } from '../deploy/tool.js';
 import { Cluster, NODES } from '../integration/cluster-processes.js';
 import { afterwards, TIMEOUT_MS, temporaryDirectory, until } from '../integration/data-directory.js';
@@ -42,6 +49,7 @@ export interface ConsolePage {
 }
 
 let browser: Promise<Browser> | null = null;
+let sharedContext: Promise<BrowserContext> | null = null;
 after(async () => (await browser)?.close());
 
 const sharedClusters = new Map<number, Promise<Cluster>>();
@@ -52,7 +60,7 @@ after(async () => {
 
 async function startCluster(nodes: number, directory: string, atEnd: (stop: () => unknown) => void): Promise<Cluster> {
   const names = NODES.slice(0, nodes);
-  const cluster = await Cluster.start(directory, '5s', names, names);
+  const cluster = await Cluster.start(directory, { members: names, requestTimeout: '5s' });
   atEnd(() => cluster.stopAll());
   for (const name of names) {
     await until(`${name} is ready`, async () => (await cluster.manage(name, '/readyz')).status === 200);
@@ -95,14 +103,39 @@ export async function openConsole(t: TestContext, options: ConsolePageOptions = 
   return openPage(t, cluster, options);
 }
 
+async function newContext(options?: BrowserContextOptions): Promise<BrowserContext> {
+  browser ??= chromium.launch({ executablePath: pathOf('chromium'), chromiumSandbox: process.getuid?.() !== 0 });
+  const context = await (await browser).newContext(options);
+  context.setDefaultTimeout(TIMEOUT_MS);
+  return context;
+}
+
+/**
+ * A tab without cookies and stored settings. A new window costs Chromium a second of CPU time, so
+ * tests without options of their own share one.
+ */
+async function newPage(t: TestContext, origin: string, options?: BrowserContextOptions): Promise<Page> {
+  if (options !== undefined) {
+    const context = await newContext(options);
+    afterwards(t, () => context.close());
+    return context.newPage();
+  }
+  // The empty tab keeps the window open.
+  sharedContext ??= newContext().then(async (context) => (await context.newPage()).context());
+  const context = await sharedContext;
+  const page = await context.newPage();
+  afterwards(t, () => page.close());
+  await context.clearCookies();
+  const session = await context.newCDPSession(page);
+  await session.send('Storage.clearDataForOrigin', { origin, storageTypes: 'local_storage' });
+  await session.detach();
+  return page;
+}
+
 async function openPage(t: TestContext, cluster: Cluster, options: ConsolePageOptions): Promise<ConsolePage> {
   const origin = `http://${cluster.host}:${cluster.servers.get('n1')!.managementPort}`;
 
-  browser ??= chromium.launch({ executablePath: pathOf('chromium'), chromiumSandbox: process.getuid?.() !== 0 });
-  const context = await (await browser).newContext(options.browser);
-  afterwards(t, () => context.close());
-  context.setDefaultTimeout(TIMEOUT_MS);
-  const page = await context.newPage();
+  const page = await newPage(t, origin, options.browser);
   const problems: string[] = [];
   const expected: RegExp[] = [];
   page.on('console', (message) => {
@@ -150,7 +183,7 @@ interface AxeResults {
 
 async function accessibilityFindings(page: Page): Promise<string[]> {
   // Not by a <script>, which the content security policy forbids.
-  await page.evaluate(fs.readFileSync(AXE, 'utf8'));
+  if (await page.evaluate<boolean>('window.axe === undefined')) await page.evaluate(fs.readFileSync(AXE, 'utf8'));
   const { violations } = await page.evaluate<AxeResults>('axe.run()');
   return violations.flatMap(({ id, help, nodes }) => nodes.map(({ html }) => `${id}: ${help}: ${html}`));
 }
