@@ -14,6 +14,7 @@ import { choosePorts } from '../../src/cli/commands/dev/playground/addresses.js'
 import { readLogLine } from '../../src/cli/commands/dev/playground/log-line.js';
 import type { Overview } from '../../src/cli/commands/admin/cluster/overview.js';
 import type { PlaygroundNode } from '../../src/cli/commands/dev/playground/playground.js';
+import { until } from '../integration/data-directory.js';
 import { isAlive, PlaygroundProcess } from './playground-process.js';
 import { runCli } from './run-cli.js';
 
@@ -114,14 +115,12 @@ test('nodes stop by themselves when the playground is killed', async (t) => {
   playground.child.kill('SIGKILL');
   await playground.exited;
   // Its own parent may leave it a zombie, so its port tells.
-  for (;;) {
-    const gone = await fetch(`${nodes[0]!.management}/livez`).then(
+  await until('the node is gone', () =>
+    fetch(`${nodes[0]!.management}/livez`).then(
       () => false,
       () => true,
-    );
-    if (gone) break;
-    await new Promise((resolve) => setImmediate(resolve));
-  }
+    ),
+  );
 });
 
 test('a later signal kills the nodes; the data is removed all the same', async () => {

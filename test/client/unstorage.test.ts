@@ -105,11 +105,11 @@ test('a storage that is disposed of ends its watches without a warning', async (
 });
 
 test('a driver without a base is refused', () => {
-  assert.throws(() => cairnDriver({ endpoints: ['127.0.0.1:9090'] } as never), TypeError);
+  assert.throws(() => cairnDriver({ endpoints: [`127.0.0.1:${node.clientPort}`] } as never), TypeError);
 });
 
 test('the options that Nitro passes are taken, and misspelt ones are refused', async () => {
-  const mount = { driver: 'cairn-kv/unstorage', endpoints: ['127.0.0.1:9090'], base: 'app' };
+  const mount = { driver: 'cairn-kv/unstorage', endpoints: [`127.0.0.1:${node.clientPort}`], base: 'app' };
   await cairnDriver(mount).dispose();
   assert.throws(() => cairnDriver({ ...mount, tokn: 'a' } as never), /found "tokn"/);
 });

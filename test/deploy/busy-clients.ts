@@ -3,7 +3,7 @@ import { Agent as HttpsAgent } from 'node:https';
 import { call, keepAliveAgent, member, type Answer } from '../integration/http-call.js';
 
 /** Between two rounds of a client, so that CPU time is left for nodes that start. */
-const PAUSE_MS = 20;
+const PAUSE_MS = 50;
 
 /**
  * What a key may hold. A write without an answer adds a value to those before it; undefined stands

@@ -73,43 +73,57 @@ async function startNode(t: TestContext, store: Variables): Promise<Variables> {
   };
 }
 
-test('MinIO does what every place must do', { skip }, async (t) => {
-  const store = await startMinio(t);
-  for (const [behaviour, check] of placeBehaviours()) {
-    const address = `s3://${BUCKET}/${randomUUID()}`;
-    await t.test(behaviour, () => check(openTarget(address, {}, store), openTarget(address, {}, store)));
-  }
-});
+test('backups in MinIO', { skip }, async (suite) => {
+  const store = await startMinio(suite);
 
-test('a backup in MinIO is restored into a new node', { skip }, async (t) => {
-  const store = await startMinio(t);
-  // MinIO would compress a list with such long names.
-  const place = `s3://${BUCKET}/a b+c%20=é/${'long'.repeat(50)}`;
-  const done = async (variables: Variables, ...args: string[]): Promise<string> => {
-    const { code, out, err } = await cairn(variables, ...args);
-    assert.equal(code, 0, err);
-    return out;
-  };
-  const old = await startNode(t, store);
-  await done(old, 'put', 'in-base', '1');
-  const without = await cairn(old, 'backup', 'status');
-  assert.deepEqual([without.code, without.out], [1, 'there is no backup; `cairn backup start` begins one\n']);
-  await done(old, 'backup', 'start', place);
-  await until('the base is whole', async () => (await cairn(store, 'backup', 'verify', place)).code === 0);
-  await done(old, 'put', 'in-changes', '2');
-  await until('the change is copied', async () => (await done(store, 'backup', 'verify', place)).includes('"count":2'));
-  assert.match(await done(old, 'backup', 'status', '-o', 'json'), /"node":"[^"]+","state":"following"/);
-  const fresh = await startNode(t, store);
-  assert.match(await done(fresh, 'restore', place, '--to', 'newest'), /"written":2,/);
-  assert.match(await done(fresh, 'get', 'in-base'), /"value":1,/);
-  assert.match(await done(fresh, 'get', 'in-changes'), /"value":2,/);
-});
+  await suite.test('MinIO does what every place must do', async (t) => {
+    for (const [behaviour, check] of placeBehaviours()) {
+      const address = `s3://${BUCKET}/${randomUUID()}`;
+      await t.test(behaviour, () => check(openTarget(address, {}, store), openTarget(address, {}, store)));
+    }
+  });
 
-test('a wrong secret is an error that does not ask for another try', { skip }, async (t) => {
-  const store = { ...(await startMinio(t)), AWS_SECRET_ACCESS_KEY: 'another secret' };
-  const { code, err } = await cairn(store, 'backup', 'list', `s3://${BUCKET}`);
-  assert.match(err, /expected the secret access key that belongs to the access key id/);
-  assert.equal(code, 1);
+  await suite.test('a backup in MinIO is restored into a new node', async (t) => {
+    // MinIO would compress a list with such long names.
+    const place = `s3://${BUCKET}/a b+c%20=é/${'long'.repeat(50)}`;
+    const done = async (variables: Variables, ...args: string[]): Promise<string> => {
+      const { code, out, err } = await cairn(variables, ...args);
+      assert.equal(code, 0, err);
+      return out;
+    };
+    const old = await startNode(t, store);
+    await done(old, 'put', 'in-base', '1');
+    const without = await cairn(old, 'backup', 'status');
+    assert.deepEqual([without.code, without.out], [1, 'there is no backup; `cairn backup start` begins one\n']);
+    await done(old, 'backup', 'start', place);
+    // `backup verify` starts a node, so it is too costly to poll with.
+    const reaches = async (timeMs: number): Promise<void> => {
+      await until('the backup has copied enough', async () => {
+        const status = await (await fetch(`http://${old['CAIRN_MANAGEMENT']}/api/v1/backup`)).text();
+        return Date.parse(/"restorableUntil":"(.*?)"/.exec(status)?.[1] ?? '') > timeMs;
+      });
+    };
+    await reaches(0);
+    await until('the base is whole', async () => (await cairn(store, 'backup', 'verify', place)).code === 0);
+    const beforePutMs = Date.now();
+    await done(old, 'put', 'in-changes', '2');
+    await reaches(beforePutMs);
+    await until('the change is copied', async () =>
+      (await done(store, 'backup', 'verify', place)).includes('"count":2'),
+    );
+    assert.match(await done(old, 'backup', 'status', '-o', 'json'), /"node":"[^"]+","state":"following"/);
+    const fresh = await startNode(t, store);
+    assert.match(await done(fresh, 'restore', place, '--to', 'newest'), /"written":2,/);
+    assert.match(await done(fresh, 'get', 'in-base'), /"value":1,/);
+    assert.match(await done(fresh, 'get', 'in-changes'), /"value":2,/);
+  });
+
+  await suite.test('a wrong secret is an error that does not ask for another try', async () => {
+    const wrong = { ...store, AWS_SECRET_ACCESS_KEY: 'another secret' };
+    const { code, err } = await cairn(wrong, 'backup', 'list', `s3://${BUCKET}`);
+    assert.match(err, /expected the secret access key that belongs to the access key id/);
+    assert.equal(code, 1);
+  });
 });
 
 test('a command says that the store is away, and ends with the code for that', async () => {

@@ -54,7 +54,7 @@ cairn_wait_ms 1
 
 test('what a cluster under load tells Prometheus', async (t) => {
   const directory = temporaryDirectory(t);
-  const cluster = await DeployedCluster.start(t, directory, { CAIRN_MEMTABLE_SIZE_MB: '1' });
+  const cluster = await DeployedCluster.start(t, directory, { CAIRN_MEMTABLE_SIZE_MB: '1', CAIRN_PARTITIONS: '8' });
   const agent = keepAliveAgent();
   afterwards(t, () => agent.destroy());
   let written = 0;

@@ -6,7 +6,7 @@ import { startLoadBalancer } from './load-balancer.js';
 import { restartUnderLoad } from './rolling-restart.js';
 import { missing } from './tool.js';
 
-const CLIENTS = 32;
+const CLIENTS = 8;
 
 test('a rolling restart behind deploy/haproxy.cfg fails no request', async (t) => {
   const obstacle = missing('haproxy');

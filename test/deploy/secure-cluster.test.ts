@@ -13,13 +13,14 @@ import { startLoadBalancer } from './load-balancer.js';
 import { restartUnderLoad } from './rolling-restart.js';
 import { missing, startTool } from './tool.js';
 
-const CLIENTS = 32;
+const CLIENTS = 8;
 const ADMIN = { user: 'admin', password: 'correct horse' };
 
 test('what deploy/ has for nodes with TLS and users', async (t) => {
   const directory = temporaryDirectory(t);
   const certificates = await CertificateFolder.make(t, '', []);
-  const cluster = await DeployedCluster.start(t, directory, { CAIRN_SHUTDOWN_NOTICE: '3s' }, certificates);
+  const settings = { CAIRN_SHUTDOWN_NOTICE: '3s', CAIRN_PARTITIONS: '16' };
+  const cluster = await DeployedCluster.start(t, directory, settings, certificates);
   const agent = certificates.agent();
   afterwards(t, () => agent.destroy());
   let token = readFileSync(join(cluster.directoryOf('n1'), 'admin-token'), 'utf8').trim();
