@@ -6,7 +6,7 @@ import { revisionToMs } from '../base/times.js';
 import { requireFeature, type Features } from '../base/versions.js';
 import type { GroupHost } from '../groups/group-host.js';
 import { callMetaLeader, latestOf } from '../cluster/ask-leader.js';
-import type { MetaDocument } from '../cluster/meta-document.js';
+import type { MetaDocument } from '../cluster/settings.js';
 import type { PeerCall } from '../peers/rpc.js';
 import { Backoff, succeedsWithin } from '../ports/backoff.js';
 import type { Clock, Timer } from '../ports/clock.js';

@@ -1,5 +1,5 @@
 import { CairnError, CorruptionError } from '../base/errors.js';
-import type { DocumentKind } from '../cluster/meta-document.js';
+import type { DocumentKind } from '../cluster/settings.js';
 import { Grants } from './grants.js';
 import { ADMIN_ROLE, type Role } from './roles.js';
 

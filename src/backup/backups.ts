@@ -3,7 +3,7 @@ import type { Features } from '../base/versions.js';
 import type { GroupHost } from '../groups/group-host.js';
 import { callMetaLeader, latestOf } from '../cluster/ask-leader.js';
 import type { Revision } from '../lsm/row-key.js';
-import type { MetaDocument } from '../cluster/meta-document.js';
+import type { MetaDocument } from '../cluster/settings.js';
 import type { PeerCall } from '../peers/rpc.js';
 import type { BackupTarget, Compressor } from '../ports/backup-target.js';
 import type { Timer } from '../ports/clock.js';

@@ -1,6 +1,6 @@
 import { CorruptionError } from '../base/errors.js';
 import { requireFeature, type Features } from '../base/versions.js';
-import type { DocumentKind } from '../cluster/meta-document.js';
+import type { DocumentKind } from '../cluster/settings.js';
 
 /** How to reach a place. What is missing comes from the environment of the node. */
 export interface TargetSettings {

@@ -3,7 +3,7 @@ import type { GroupHost } from '../groups/group-host.js';
 import type { Group } from '../groups/group.js';
 import { Backoff } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
-import type { MetaDocument } from './meta-document.js';
+import type { MetaDocument } from './settings.js';
 
 export interface MetaLeaderCallOptions {
   readonly host: GroupHost;

@@ -16,7 +16,7 @@ import { CLUSTER_MAP, isOfThisMachine, type ClusterMap, type NodeDescriptor } fr
 import { ClusterVersion } from '../cluster/members/cluster-version.js';
 import { LeaderCache } from '../cluster/members/leader-cache.js';
 import { KnownNodes } from '../cluster/members/known-nodes.js';
-import { isDocumentInTail, MetaDocument } from '../cluster/meta-document.js';
+import { isDocumentInTail, MetaDocument } from '../cluster/settings.js';
 import { Membership } from '../cluster/members/membership.js';
 import type { Contact } from '../cluster/members/node-identity.js';
 import { REPORT } from '../cluster/members/node-report.js';
@@ -46,7 +46,7 @@ import { LongChecks } from '../schemas/long-checks.js';
 import { SCHEMA_SET, type SchemaSet } from '../schemas/schema-set.js';
 import { Schemas } from '../schemas/schemas.js';
 import type { NodeStatus } from '../service/service.js';
-import { LeaderCalls } from '../cluster/leader-calls.js';
+import { LeaderCalls } from '../cluster/leader-rpc.js';
 import { Transactions } from '../transactions/transactions.js';
 import { Consumers } from '../watch/consumer.js';
 import { Watches } from '../watch/watches.js';

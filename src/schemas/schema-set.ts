@@ -1,5 +1,5 @@
 import { CairnError, CorruptionError } from '../base/errors.js';
-import type { DocumentKind } from '../cluster/meta-document.js';
+import type { DocumentKind } from '../cluster/settings.js';
 
 /** `warn`: values that do not fit are stored, and counted. */
 export const SCHEMA_MODES = ['enforce', 'warn'] as const;

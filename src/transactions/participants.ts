@@ -11,7 +11,7 @@ import type { Attempt } from './attempt.js';
 import { ResolveStep, type Committed } from './resolve-step.js';
 import { CleanupStep } from './cleanup-step.js';
 import { CleanupQueue } from './cleanup-queue.js';
-import type { LeaderCalls } from '../cluster/leader-calls.js';
+import type { LeaderCalls } from '../cluster/leader-rpc.js';
 import type { LeaderLocks } from './leader-locks.js';
 import type { LiveAttempt } from './live-attempt.js';
 import { PrepareStep, type LockedPart } from './prepare-step.js';

@@ -13,7 +13,7 @@ import type { PartitionMap } from '../cluster/partition-map.js';
 import type { SchemaCache } from '../schemas/schema-cache.js';
 import { Writer } from '../writes/writer.js';
 import { Coordinator } from './coordinator.js';
-import { LeaderCalls } from '../cluster/leader-calls.js';
+import { LeaderCalls } from '../cluster/leader-rpc.js';
 import { LeaderLocks } from './leader-locks.js';
 import { LockGate } from './lock-gate.js';
 import { OpenRecords } from './open-records.js';

@@ -1,5 +1,5 @@
 import { CorruptionError } from '../../base/errors.js';
-import type { DocumentKind, MetaDocument } from '../../cluster/meta-document.js';
+import type { DocumentKind, MetaDocument } from '../../cluster/settings.js';
 
 /** Who writes to a place. The number rises all the time, and never begins anew for another place. */
 export interface Lease {

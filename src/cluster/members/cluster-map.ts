@@ -2,7 +2,7 @@ import { CairnError, CorruptionError } from '../../base/errors.js';
 import { LOWEST_VERSION } from '../../base/versions.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { PeerAddress } from '../../peers/host.js';
-import type { DocumentKind } from '../meta-document.js';
+import type { DocumentKind } from '../settings.js';
 
 /**
  * The state of a node in the cluster.

@@ -6,7 +6,7 @@ import type { GroupHost } from '../../groups/group-host.js';
 import { storeBegin } from './bootstrap.js';
 import { firstMap, withState, withoutNode, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
-import type { MetaDocument } from '../meta-document.js';
+import type { MetaDocument } from '../settings.js';
 
 export interface MembershipControllerOptions {
   readonly host: GroupHost;

@@ -22,7 +22,7 @@ import {
   type RemovedNode,
 } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
-import type { MetaDocument } from '../meta-document.js';
+import type { MetaDocument } from '../settings.js';
 import { movesOf, type Moves, type Placement } from './moves.js';
 import { Rebalancer } from './rebalancer.js';
 import type {

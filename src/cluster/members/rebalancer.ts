@@ -3,7 +3,7 @@ import type { Group } from '../../groups/group.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import type { ClusterMap } from './cluster-map.js';
 import { desiredPlacementsOf, type DesiredPlacement, type DesiredPlacements } from './desired-placement.js';
-import type { MetaDocument } from '../meta-document.js';
+import type { MetaDocument } from '../settings.js';
 import { nextChange } from './next-change.js';
 
 /**

@@ -7,7 +7,7 @@ import { Backoff } from '../../ports/backoff.js';
 import { callMetaLeader, type MetaLeaderCallOptions } from '../ask-leader.js';
 import { versionOf, withVersion, type ClusterMap } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
-import type { MetaDocument } from '../meta-document.js';
+import type { MetaDocument } from '../settings.js';
 
 export type UpgradeRequest =
   /** To the leader of the meta group. It answers the cluster version afterwards. */

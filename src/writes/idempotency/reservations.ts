@@ -10,7 +10,7 @@ import type { Batch } from '../../commands/batch.js';
 import { problemOf } from '../../commands/command-table.js';
 import { systemKey } from '../../commands/key.js';
 import type { Work } from '../step.js';
-import type { LeaderCalls, LocalAnswer } from '../../cluster/leader-calls.js';
+import type { LeaderCalls, LocalAnswer } from '../../cluster/leader-rpc.js';
 import type { WriteLimits } from '../../commands/write-limits.js';
 import type { Writer } from '../writer.js';
 import { CLAIM, FIND_RECORD, WRITE_CLAIM, type Claim } from './claim-rpcs.js';

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { PayloadSlabs } from '../../src/base/payload-slabs.js';
 import { RowWriter } from '../../src/groups/rows.js';
 import { CLUSTER_DATA, USER_DATA } from '../../src/lsm/row-key.js';
-import { isDocumentInTail } from '../../src/cluster/meta-document.js';
+import { isDocumentInTail } from '../../src/cluster/settings.js';
 import type { Entry, EntryKind } from '../../src/raft/entry.js';
 
 const ACCESS = { name: 'access' };
