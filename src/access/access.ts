@@ -1,33 +1,40 @@
 import { CairnError } from '../base/errors.js';
-import type { Logger } from '../base/logger.js';
 import { bugPlanted } from '../base/mutations.js';
 import { principalOf, rolesField, userField, type Principal } from '../base/principal.js';
 import { revisionToMs } from '../base/times.js';
-import { requireFeature, type Features } from '../base/versions.js';
-import type { GroupHost } from '../groups/group-host.js';
-import { callMetaLeader, latestOf } from '../cluster/ask-leader.js';
-import type { MetaDocument } from '../cluster/settings.js';
-import type { PeerCall } from '../peers/rpc.js';
-import { Backoff, succeedsWithin } from '../ports/backoff.js';
-import type { Clock, Timer } from '../ports/clock.js';
-import type { Random } from '../ports/random.js';
-import { changed, hasLongSubject, isOwn, type AccessChange, type AuthConfig, type SigningKey } from './auth-config.js';
-import type { Authenticator } from './authenticator.js';
+import { requireFeature } from '../base/versions.js';
+import { barrier } from '../cluster/barrier.js';
+import type { ClusterContext } from '../cluster/context.js';
+import { RpcEndpoint } from '../cluster/leader-rpc.js';
+import { isSettingInTail, type Setting, type Settings } from '../cluster/settings.js';
+import type { Timer } from '../ports/clock.js';
+import type { SyncDisk } from '../ports/disk.js';
+import {
+  AUTH_CONFIG,
+  changed,
+  hasLongSubject,
+  isOwn,
+  type AccessChange,
+  type AuthConfig,
+  type SigningKey,
+} from './auth-config.js';
+import { Authenticator, type AuthenticatorOptions } from './authenticator.js';
+import { Freshness } from './freshness.js';
+import { rotateKeys } from './key-rotation.js';
 import { ACCESS, type AccessAnswer, type AccessRequest } from './requests.js';
+import { UsersMark } from './users-mark.js';
 
-export interface AccessOptions {
-  readonly nodeId: string;
-  readonly host: GroupHost;
-  readonly document: MetaDocument<AuthConfig>;
-  readonly known: Authenticator;
-  /** The other nodes of the cluster. */
-  readonly others: () => readonly string[];
-  readonly features: Features;
-  readonly ask: PeerCall;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
-  readonly requestTimeoutMs: number;
+/** By default no client needs a token, until the cluster turns authentication on. */
+export type AccessConfig = Partial<Pick<AuthenticatorOptions, 'isForced' | 'maxAgeMs' | 'foreign'>>;
+
+export interface AccessOptions extends ClusterContext {
+  readonly settings: Settings;
+  readonly clusterId: string;
+  readonly disk: { readonly blocking: SyncDisk };
+  readonly dataDir: string;
+  /** This node has not received the cluster's settings yet. */
+  readonly isJoining: boolean;
+  readonly access?: AccessConfig;
 }
 
 /** A change that was stored. */
@@ -37,51 +44,62 @@ export interface Stored {
   readonly pending: readonly string[];
 }
 
-const TICK_MS = 1000;
-/** While the node refuses requests because it may not know the newest rights. */
-const HURRIED_TICK_MS = 50;
-const LONGEST_PAUSE_MS = 400;
-/** So often each node makes sure that it knows the newest rights, or four times in `--auth-max-age`. */
-const CONFIRM_MS = 5000;
-/** The leader may change, and never answer. */
-const ROUND_MS = 1000;
+const DEFAULTS = { isForced: false, maxAgeMs: 60_000, foreign: null };
 const ASK_MS = 2000;
 /** How long a change waits for the nodes. */
 const KNOWN_MS = 1000;
-const FIRST_PAUSE_MS = 10;
-const LAST_PAUSE_MS = 100;
-const NEW_KEY_MS = 90 * 24 * 3_600_000;
 
 /** Changes of users, roles and tokens. `Authenticator` says what they allow. */
 export class Access {
   readonly known: Authenticator;
   readonly #options: AccessOptions;
-  #timer: Timer | null = null;
-  #askedMs = -Infinity;
-  #isConfirming = false;
-  /** Until the next round, if one fails. */
-  #pauseMs = HURRIED_TICK_MS;
-  /** To other nodes, which are asked in turn. */
-  #questions = 0;
-  #isClosed = false;
+  readonly #endpoint: RpcEndpoint<AccessRequest, AccessAnswer>;
+  readonly #setting: Setting<AuthConfig>;
+  readonly #freshness: Freshness;
+  #keyRotation: Timer | null = null;
 
-  constructor(options: AccessOptions) {
+  private constructor(options: AccessOptions, setting: Setting<AuthConfig>, known: Authenticator) {
+    this.known = known;
     this.#options = options;
-    this.known = options.known;
+    this.#setting = setting;
+    this.#endpoint = new RpcEndpoint(options, ACCESS, ASK_MS, (request) => this.handle(request));
+    this.#freshness = new Freshness({ ...options, setting, known });
+  }
+
+  /** Reads the users and roles that this node has, and follows their changes. */
+  static async open(options: AccessOptions): Promise<Access> {
+    const { host, clock, clusterId, settings, disk, dataDir, logger } = options;
+    const known = new Authenticator({
+      ...DEFAULTS,
+      ...options.access,
+      clusterId,
+      isBehind: isSettingInTail(host.meta, AUTH_CONFIG) || options.isJoining,
+      // Tokens expire by the cluster's time. A node whose clock is ahead would refuse all logins.
+      clock: { wallMs: () => host.clusterClocks.wallMs, monotonicMs: () => clock.monotonicMs() },
+    });
+    const mark = new UsersMark(disk.blocking, dataDir, logger);
+    const setting = await settings.open(AUTH_CONFIG, (config) => {
+      if (config.users.length > 0) mark.set();
+      known.changed(config);
+    });
+    // If a table or the end of the log is lost, the node must not conclude that there are no users.
+    if (mark.isSet && !known.hasUsers) known.forgot(setting.isUnreadable);
+    return new Access(options, setting, known);
   }
 
   start(): void {
-    this.#tick();
+    this.#freshness.start();
+    this.#keyRotation = rotateKeys(this.#options, this);
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#timer?.cancel();
+    this.#freshness.close();
+    this.#keyRotation?.cancel();
   }
 
   /** The newest set, as linearizable reads are. */
   async latest(): Promise<AuthConfig | null> {
-    return latestOf(this.#options, this.#options.document);
+    return this.#setting.read();
   }
 
   /** Resolves when it is stored, and all nodes know it or `KNOWN_MS` have passed. */
@@ -91,12 +109,8 @@ export class Access {
       requireFeature(this.#options.features, 'long-subjects', what);
     }
     if (change.what === 'enabled' && change.isEnabled) await this.#mustAllKnowUsers();
-    const { nodeId, host, ask, document } = this.#options;
-    const sender = { by: userField(by)!, roles: rolesField(by) };
-    const { epoch } = await callMetaLeader(this.#options, host.meta, '', async (leader) => {
-      const request = { kind: 'change', ...sender, change, epoch: (await document.latest())?.epoch ?? 0 } as const;
-      return leader === nodeId ? this.handle(request) : ask(ACCESS, leader, request, ASK_MS);
-    });
+    const request = { kind: 'change', by: userField(by)!, roles: rolesField(by), change } as const;
+    const { epoch } = await this.#setting.submit(this.#endpoint, (epoch) => ({ ...request, epoch }));
     return { epoch, pending: bugPlanted('access-answered-early') ? [] : await this.#pendingNodes(epoch) };
   }
 
@@ -118,37 +132,19 @@ export class Access {
 
   /** The nodes that do not know these rights after `KNOWN_MS`. */
   async #pendingNodes(epoch: number): Promise<readonly string[]> {
-    const nodes = [this.#options.nodeId, ...this.#options.others()];
-    const confirmed = await Promise.all(nodes.map((node) => this.#isKnownAt(node, epoch)));
-    return nodes.filter((_, i) => !confirmed[i]);
-  }
-
-  async #isKnownAt(node: string, epoch: number): Promise<boolean> {
-    const { nodeId, clock, ask } = this.#options;
-    const attempts = new Backoff(clock, KNOWN_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
-    for (;;) {
-      try {
-        const known = node === nodeId ? this.known : await ask(ACCESS, node, { kind: 'known' }, attempts.leftMs);
-        if (known.epoch >= epoch) return true;
-      } catch (error) {
-        if (!(error instanceof CairnError)) throw error;
-      }
-      if (attempts.areOver) return false;
-      await attempts.pause();
-    }
+    const { nodeId, others, clock } = this.#options;
+    const { pending } = await barrier(clock, [nodeId, ...others()], KNOWN_MS, async (node, leftMs) => {
+      const known = await this.#endpoint.call(node, { kind: 'known' }, leftMs);
+      if (known.epoch < epoch) throw new CairnError('not_ready', `node "${node}" has not applied epoch ${epoch} yet`);
+    });
+    return pending;
   }
 
   /** Answers another node, or this one. */
   async handle(request: AccessRequest): Promise<AccessAnswer> {
     if (request.kind === 'known') return { epoch: this.known.epoch, ageMs: this.known.ageMs };
     const { by, roles, change, epoch } = request;
-    const set = await this.#options.document.change((current) => {
-      if ((current?.epoch ?? 0) !== epoch) {
-        throw new CairnError(
-          'not_ready',
-          `expected rights ${epoch}, found ${current?.epoch ?? 0}: they have just changed`,
-        );
-      }
+    const set = await this.#setting.compareAndSwap(epoch, (current) => {
       // The other node may not have heard that this user has lost its rights.
       const identity = by === '' ? null : this.known.ofUser(principalOf(by, roles));
       const refusal = isOwn(by, change, current) ? identity?.refusal() : identity?.clusterRefusal('admin');
@@ -176,75 +172,5 @@ export class Access {
     const bytes = new Uint8Array(length);
     this.#options.random.fill(bytes);
     return Buffer.from(bytes).toString('base64url');
-  }
-
-  // --- What happens by itself.
-
-  #tick(): void {
-    if (this.#isClosed) return;
-    this.known.tick();
-    this.#confirm();
-    if (this.known.isRequired) this.#renewKey();
-    this.#tickIn(this.known.problem === null ? TICK_MS : HURRIED_TICK_MS);
-  }
-
-  #tickIn(delayMs: number): void {
-    if (this.#isClosed) return;
-    this.#timer?.cancel();
-    this.#timer = this.#options.clock.setTimer(delayMs, () => this.#tick());
-  }
-
-  /** A ReadIndex round of the meta group shows that this node has applied all changes. */
-  #confirm(): void {
-    const { clock, known, document } = this.#options;
-    const nowMs = clock.monotonicMs();
-    if (this.#isConfirming || nowMs - this.#askedMs < Math.min(CONFIRM_MS, known.maxAgeMs / 4)) return;
-    this.#isConfirming = true;
-    void succeedsWithin(clock, document.latest(), ROUND_MS).then((isConfirmed) => {
-      this.#isConfirming = false;
-      if (isConfirmed) {
-        this.#askedMs = nowMs;
-        this.#pauseMs = HURRIED_TICK_MS;
-        known.confirmed(nowMs);
-        return;
-      }
-      void this.#askAnother();
-      // The group may just have changed its leader. Half a second later the rights may be too old. But a slow link
-      // must not get ever more to carry.
-      if (known.hasUsers) this.#tickIn(this.#pauseMs);
-      this.#pauseMs = Math.min(2 * this.#pauseMs, LONGEST_PAUSE_MS);
-    });
-  }
-
-  /**
-   * Another node may hear the leader of the group when this one can't. If this one refused all requests then, the
-   * partitions that it leads would take no writes.
-   */
-  async #askAnother(): Promise<void> {
-    const { clock, known, others, ask } = this.#options;
-    const nodes = others();
-    if (!known.hasUsers || nodes.length === 0) return;
-    const askedMs = clock.monotonicMs();
-    try {
-      const node = nodes[this.#questions++ % nodes.length]!;
-      const { epoch, ageMs = null } = await ask(ACCESS, node, { kind: 'known' }, ROUND_MS);
-      if (ageMs !== null && known.epoch >= epoch) known.confirmed(askedMs - ageMs);
-    } catch (error) {
-      if (!(error instanceof CairnError)) throw error;
-    }
-  }
-
-  /** The leader of the meta group makes a new key now and then. */
-  #renewKey(): void {
-    const { host, clock, logger } = this.#options;
-    const key = this.known.set?.keys.at(-1);
-    if (key === undefined || !host.meta.isServing || clock.wallMs() - key.createdAtMs < NEW_KEY_MS) return;
-    const request = { kind: 'change', by: '', epoch: this.known.epoch } as const;
-    this.handle({ ...request, change: { what: 'key', key: this.newKey(), isOnly: false } }).then(
-      () => logger.info({}, 'the cluster signs tokens with a new key'),
-      (error: unknown) => {
-        if (!(error instanceof CairnError)) throw error;
-      },
-    );
   }
 }

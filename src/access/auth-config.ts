@@ -1,5 +1,5 @@
-import { CairnError, CorruptionError } from '../base/errors.js';
-import type { DocumentKind } from '../cluster/settings.js';
+import { CairnError } from '../base/errors.js';
+import { defineSetting, type SettingDefinition } from '../cluster/settings.js';
 import { Grants } from './grants.js';
 import { ADMIN_ROLE, type Role } from './roles.js';
 
@@ -302,19 +302,15 @@ function byName<T extends { readonly name: string }>(all: readonly T[]): T[] {
   return [...all].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** JSON, the value of one row. */
-export const AUTH_CONFIG: DocumentKind<AuthConfig> = {
+export const AUTH_CONFIG: SettingDefinition<AuthConfig> = defineSetting({
   name: 'access',
-  encode: (set) => Buffer.from(JSON.stringify(set)),
-  decode(bytes) {
-    try {
-      const set = JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8')) as AuthConfig;
-      const lists = [set.users, set.roles, set.tokens, set.revoked, set.keys];
-      if (Number.isSafeInteger(set.epoch) && lists.every((list) => Array.isArray(list))) return set;
-    } catch {
-      // Reported below.
-    }
-    // It has hashes and keys, so the error must not show it.
-    throw new CorruptionError('access', 'users, roles, tokens and keys', 'something else');
+  expected: 'users, roles, tokens and keys',
+  isValid: ({ users, roles, tokens, revoked, keys }) => [users, roles, tokens, revoked, keys].every(Array.isArray),
+  // Tokens and signing keys are never in a backup.
+  backup: {
+    members: (config) => ({
+      users: (config?.users ?? []).map(({ name, password, roles }) => ({ name, password, roles })),
+      roles: config?.roles ?? [],
+    }),
   },
-};
+});

@@ -1,5 +1,6 @@
+import { jsonRpc } from '../cluster/leader-rpc.js';
 import { peerWire } from '../codec/peer-protocol.js';
-import { jsonCodec, type Rpc } from '../peers/rpc.js';
+import type { Rpc } from '../peers/rpc.js';
 import type { AccessChange } from './auth-config.js';
 
 /** What nodes ask each other about users and rights. It is JSON, as it is rare. */
@@ -27,21 +28,13 @@ export interface AccessAnswer {
   readonly ageMs?: number | null;
 }
 
-export const ACCESS: Rpc<AccessRequest, AccessAnswer> = {
-  number: peerWire.Rpc.ACCESS,
-  question: jsonCodec('a request about access', isRequest),
-  answer: jsonCodec('an answer about access', ({ epoch, ageMs }) => Number.isSafeInteger(epoch) && (ageMs ?? 0) >= 0),
-};
-
-function isRequest(request: AccessRequest): boolean {
-  if (request.kind === 'known') return true;
-  const { kind, epoch, by, roles, change } = request;
-  const isChange = typeof change === 'object' && change !== null && typeof change.what === 'string';
-  return (
-    kind === 'change' &&
-    Number.isSafeInteger(epoch) &&
-    typeof by === 'string' &&
-    typeof (roles ?? '') === 'string' &&
-    isChange
-  );
-}
+export const ACCESS: Rpc<AccessRequest, AccessAnswer> = jsonRpc(
+  peerWire.Rpc.ACCESS,
+  'access',
+  {
+    change: ({ epoch, by, roles, change }) =>
+      Number.isSafeInteger(epoch) && [by, roles ?? '', change.what].every((text) => typeof text === 'string'),
+    known: () => true,
+  },
+  ({ epoch, ageMs }) => Number.isSafeInteger(epoch) && (ageMs ?? 0) >= 0,
+);

@@ -1,10 +1,8 @@
 import { CairnError } from '../base/errors.js';
-import type { Features } from '../base/versions.js';
-import type { GroupHost } from '../groups/group-host.js';
-import { callMetaLeader, latestOf } from '../cluster/ask-leader.js';
+import type { ClusterContext } from '../cluster/context.js';
+import { RpcEndpoint } from '../cluster/leader-rpc.js';
+import type { Setting } from '../cluster/settings.js';
 import type { Revision } from '../lsm/row-key.js';
-import type { MetaDocument } from '../cluster/settings.js';
-import type { PeerCall } from '../peers/rpc.js';
 import type { BackupTarget, Compressor } from '../ports/backup-target.js';
 import type { Timer } from '../ports/clock.js';
 import type { Executor } from '../ports/executor.js';
@@ -21,24 +19,15 @@ import { planAt, type BackupPlan, type BackupOptions, type TargetSettings } from
 import { BACKUP, type BackupAnswer, type BackupRequest } from './requests.js';
 import { isOurs, nextLease, type BackupWriters } from './write/writers.js';
 
-export interface BackupsOptions extends Pick<
-  BackupRunOptions,
-  'settings' | 'clusterId' | 'tuning' | 'clock' | 'logger'
-> {
+export interface BackupsOptions extends ClusterContext, Pick<BackupRunOptions, 'settings' | 'clusterId' | 'tuning'> {
   readonly consumers: Consumers;
-  readonly nodeId: string;
-  readonly host: GroupHost;
-  readonly document: MetaDocument<BackupPlan>;
-  readonly writers: MetaDocument<BackupWriters>;
+  readonly document: Setting<BackupPlan>;
+  readonly writers: Setting<BackupWriters>;
   readonly service: CopiedService;
   readonly executor: Executor<BackupJobs>;
   /** Throws `configuration`. */
   readonly openTarget: (address: string, settings: TargetSettings) => BackupTarget;
   readonly compressor: Compressor;
-  readonly features: Features;
-  readonly ask: PeerCall;
-  readonly random: Random;
-  readonly requestTimeoutMs: number;
 }
 
 export interface BackupStatus extends Omit<BackupOptions, 'settings' | 'version'> {
@@ -56,6 +45,7 @@ const AGAIN_MS = 30_000;
 /** The backup of the cluster. The leader of the meta group keeps it up to date, so another node takes over. */
 export class Backups {
   readonly #options: BackupsOptions;
+  readonly #rpc: RpcEndpoint<BackupRequest, BackupAnswer>;
   /** Of this process. */
   readonly #id: string;
   #run: { readonly epoch: number; readonly run: BackupRun; readonly place: LeasedTarget } | null = null;
@@ -74,6 +64,7 @@ export class Backups {
 
   constructor(options: BackupsOptions) {
     this.#options = options;
+    this.#rpc = new RpcEndpoint(options, BACKUP, ASK_MS, (request) => this.handle(request));
     this.#id = randomId(options.random);
     this.#reach = new TargetReach(options);
     this.consumer = options.consumers.add({
@@ -113,26 +104,23 @@ export class Backups {
   /** Resolves when the place was reached and the plan is stored. `address` '' ends the backup. */
   async set(wishes: BackupOptions): Promise<void> {
     const plan = planAt(this.#options.features, wishes);
-    await this.#ask(async () => {
-      const epoch = (await this.#options.document.latest())?.epoch ?? 0;
-      return { kind: 'set', epoch, plan };
-    });
+    await this.#options.document.submit(this.#rpc, (epoch): BackupRequest => ({ kind: 'set', epoch, plan }));
   }
 
   async status(): Promise<BackupStatus | null> {
-    const plan = await latestOf(this.#options, this.#options.document);
+    const plan = await this.#options.document.read();
     if (plan === null || plan.address === '') return null;
     const { address, keep, baseEveryMs } = plan;
     const {
       progress,
       node = null,
       endpoint = plan.settings.endpoint ?? null,
-    } = await this.#ask(async () => ({ kind: 'progress' }));
+    } = await this.#rpc.callLeader({ kind: 'progress' });
     return { address, keep, baseEveryMs, progress, node, endpoint };
   }
 
   async #copiedUpTo(): Promise<Revision | null> {
-    const { writer, copiedUpTo } = await this.#ask(async () => ({ kind: 'progress' }));
+    const { writer, copiedUpTo } = await this.#rpc.callLeader({ kind: 'progress' });
     this.#heardWriter = writer ?? this.#heardWriter;
     return copiedUpTo ?? null;
   }
@@ -149,14 +137,6 @@ export class Backups {
       if (!(error instanceof CairnError)) throw error;
     }
     this.#isAskingForWriter = false;
-  }
-
-  #ask(request: () => Promise<BackupRequest>): Promise<BackupAnswer> {
-    const { nodeId, host, ask } = this.#options;
-    return callMetaLeader(this.#options, host.meta, '', async (leader) => {
-      const question = await request();
-      return leader === nodeId ? this.handle(question) : ask(BACKUP, leader, question, ASK_MS);
-    });
   }
 
   /** Answers another node, or this one. */
@@ -190,12 +170,13 @@ export class Backups {
       }
       await this.#reach.mustBeFoundByOthers(plan, id);
     }
-    const next = await this.#change(epoch, () => ({ ...plan, id, address: place?.address ?? '' }));
-    return { epoch: next.epoch, progress: null };
+    const wanted = { ...plan, id, address: place?.address ?? '' };
+    const next = await this.#options.document.compareAndSwap(epoch, () => wanted);
+    return { epoch: next!.epoch, progress: null };
   }
 
   /** The id is stored before it is written to a place, so that the place stays that of this cluster. */
-  #withId(epoch: number): Promise<BackupPlan> {
+  async #withId(epoch: number): Promise<BackupPlan> {
     const first = {
       id: randomId(this.#options.random),
       address: '',
@@ -203,20 +184,7 @@ export class Backups {
       keep: DEFAULT_KEEP,
       baseEveryMs: 1,
     };
-    return this.#change(epoch, (current) => (current === null ? first : null));
-  }
-
-  /** Null changes nothing. */
-  async #change(
-    epoch: number,
-    next: (current: BackupPlan | null) => Omit<BackupPlan, 'epoch'> | null,
-  ): Promise<BackupPlan> {
-    const changed = await this.#options.document.change((current) => {
-      if ((current?.epoch ?? 0) !== epoch) throw new CairnError('not_ready', 'the backup has just been changed; retry');
-      const plan = next(current);
-      return plan === null ? null : { ...plan, epoch: epoch + 1 };
-    });
-    return changed!;
+    return (await this.#options.document.compareAndSwap(epoch, (current) => (current === null ? first : null)))!;
   }
 
   /** Throws `backup_refused`. */

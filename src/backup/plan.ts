@@ -1,6 +1,5 @@
-import { CorruptionError } from '../base/errors.js';
 import { requireFeature, type Features } from '../base/versions.js';
-import type { DocumentKind } from '../cluster/settings.js';
+import { defineSetting, type SettingDefinition } from '../cluster/settings.js';
 
 /** How to reach a place. What is missing comes from the environment of the node. */
 export interface TargetSettings {
@@ -46,21 +45,12 @@ export function planAt(features: Features, wishes: BackupOptions): BackupOptions
   return { ...wishes, settings };
 }
 
-/** JSON, the value of one row. */
-export const BACKUP_PLAN: DocumentKind<BackupPlan> = {
+export const BACKUP_PLAN: SettingDefinition<BackupPlan> = defineSetting<BackupPlan>({
   name: 'backup',
-  encode: (plan) => Buffer.from(JSON.stringify(plan)),
-  decode(bytes) {
-    try {
-      const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8');
-      // Earlier versions stored no id.
-      const plan: BackupPlan = { id: '', ...(JSON.parse(text) as Omit<BackupPlan, 'id'>) };
-      const texts = [plan.id, plan.address, plan.keep].every((text) => typeof text === 'string');
-      if (texts && Number.isSafeInteger(plan.epoch) && plan.baseEveryMs > 0) return plan;
-    } catch {
-      // Reported below.
-    }
-    // It has credentials, so the error must not show it.
-    throw new CorruptionError('backup', 'the plan of a backup', 'something else');
-  },
-};
+  expected: 'the plan of a backup',
+  isValid: ({ id, address, keep, baseEveryMs }) =>
+    [id, address, keep].every((text) => typeof text === 'string') && baseEveryMs > 0,
+  defaults: { id: '' },
+  // It has credentials, and a restored cluster must not write to the backup that it came from.
+  backup: false,
+});

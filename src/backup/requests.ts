@@ -1,5 +1,6 @@
+import { jsonRpc } from '../cluster/leader-rpc.js';
 import { peerWire } from '../codec/peer-protocol.js';
-import { jsonCodec, type Rpc } from '../peers/rpc.js';
+import type { Rpc } from '../peers/rpc.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { BackupProgress } from './write/backup-run.js';
 import type { BackupOptions } from './plan.js';
@@ -29,15 +30,13 @@ export interface BackupAnswer {
   readonly endpoint?: string | null;
 }
 
-export const BACKUP: Rpc<BackupRequest, BackupAnswer> = {
-  number: peerWire.Rpc.BACKUP,
-  question: jsonCodec('a request about the backup', isRequest),
-  answer: jsonCodec('an answer about the backup', ({ epoch }) => Number.isSafeInteger(epoch)),
-};
-
-function isRequest(request: BackupRequest): boolean {
-  if (request.kind === 'progress') return true;
-  if (typeof request.plan?.address !== 'string') return false;
-  if (request.kind === 'find') return typeof request.id === 'string';
-  return request.kind === 'set' && Number.isSafeInteger(request.epoch);
-}
+export const BACKUP: Rpc<BackupRequest, BackupAnswer> = jsonRpc(
+  peerWire.Rpc.BACKUP,
+  'the backup',
+  {
+    set: ({ plan, epoch }) => typeof plan.address === 'string' && Number.isSafeInteger(epoch),
+    progress: () => true,
+    find: ({ plan, id }) => typeof plan.address === 'string' && typeof id === 'string',
+  },
+  ({ epoch }) => Number.isSafeInteger(epoch),
+);

@@ -135,6 +135,7 @@ export const MUTATIONS = {
   'access-enabled-unheard': 'authentication is turned on although a node has not heard that there are users',
   'access-damage-ignored': 'a node that can not read who may do what takes authentication for off',
   'access-open-stream-kept': 'who watches without a token goes on when authentication is turned on',
+  'setting-epoch-unchecked': 'a change of a setting that comes late undoes a later one',
   'schema-answered-early': 'a change of schemas is answered before all partitions have adopted it',
   'watch-unconfirmed': 'a watch takes changes for complete without asking the leaders',
   'watch-passes-lock': 'a watch passes the open lock of a transaction',

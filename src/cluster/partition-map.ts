@@ -1,3 +1,7 @@
+import type { GroupHost } from '../groups/group-host.js';
+import { NO_MEMBER } from '../raft/entry.js';
+import type { LeaderCache } from './members/leader-cache.js';
+
 /** What routing needs to know of the cluster. Answers at once from what this node knows. */
 export interface PartitionMap {
   /** There is no other node, so the local service can serve everything. */
@@ -30,4 +34,28 @@ export interface PartitionMap {
 export interface PartitionLeader {
   readonly nodeId: string;
   readonly isLocal: boolean;
+}
+
+/** Answers from this node's replicas, and from the leader cache for the other partitions. */
+export function partitionMap(nodeId: string, host: GroupHost, directory: LeaderCache): PartitionMap {
+  return {
+    get isAlone() {
+      return host.isAlone;
+    },
+    leaderOf: (partition) => {
+      const group = host.groups[partition]!;
+      const leader = host.leaderOf(group);
+      if (leader === null && !group.isCurrent) directory.hurry();
+      const cannotWrite = !group.isServing || group.raft.transferee !== NO_MEMBER;
+      if (leader === null || (leader === nodeId && cannotWrite)) return null;
+      return { nodeId: leader, isLocal: leader === nodeId };
+    },
+    isLed: (partition) => host.leaderOf(host.groups[partition]!) !== null,
+    hasReplica: (partition) => host.groups[partition]!.isCurrent,
+    hasData: (partition) => host.groups[partition]!.isPresent && host.groups[partition]!.appliedRevision > 0,
+    holdersOf: (partition) => directory.holdersOf(partition),
+    refused: (partition, refusedBy, leader) => {
+      if (!host.groups[partition]!.isCurrent) directory.refused(partition, refusedBy, leader);
+    },
+  };
 }

@@ -1,128 +1,261 @@
-import { xxHash32 } from '../base/hash.js';
-import type { Logger } from '../base/logger.js';
+// Schemas, users, the backup plan and the cluster map must be the same on every node, and be
+// readable there without a round trip. Each is a *setting*: a JSON document in one row of the meta
+// group, which has a replica on every node. A node keeps the newest version that it has applied in
+// memory. Only the leader of the meta group writes, and each write raises the document's *epoch* by
+// one. Other nodes change a setting by compare-and-swap on that epoch, so a request that is
+// delayed or repeated undoes no later change (rule settings-compare-and-swap).
+//
+// A feature declares its setting with `defineSetting` and opens it with `Settings.open`. It is
+// then replicated, can be changed from any node with `update`, and is part of every backup.
+import { CairnError, CorruptionError } from '../base/errors.js';
 import { failpoint } from '../base/failpoints.js';
-import type { Engine } from '../engine/engine.js';
-import { recordPayloadStart } from '../lsm/record.js';
-import { CLUSTER_DATA, LATEST, spaceOf } from '../lsm/row-key.js';
-import type { GroupHost } from '../groups/group-host.js';
+import { xxHash32 } from '../base/hash.js';
+import { bugPlanted } from '../base/mutations.js';
+import { requireFeature, type Feature } from '../base/versions.js';
+import { peerWire } from '../codec/peer-protocol.js';
 import { RowReader, type RowKey } from '../groups/rows.js';
+import { recordPayloadStart } from '../lsm/record.js';
+import { CLUSTER_DATA, LATEST, spaceOf, type Revision } from '../lsm/row-key.js';
+import type { Entry } from '../raft/entry.js';
 import type { Raft } from '../raft/raft.js';
+import type { ClusterContext } from './context.js';
+import { jsonRpc, RpcEndpoint, withLeader } from './leader-rpc.js';
 
-/** How a document is stored. */
-export interface DocumentKind<T> {
+export interface Versioned {
+  /** Rises by one with each change. A setting that was never written has epoch 0. */
+  readonly epoch: number;
+}
+
+/** Computes the next version of a setting, or returns null to keep it. The epoch is added to it. */
+export type SettingChange<T> = (current: T | null) => Omit<T, 'epoch'> | null;
+
+export interface SettingSpec<T> {
   /** The key of its row. */
   readonly name: string;
-  encode(document: T): Uint8Array;
+  /** Describes a valid document, for errors. They never show a document, as it may have secrets. */
+  readonly expected: string;
+  /** Checks parsed JSON. It may throw instead of returning false. */
+  isValid(document: T): boolean;
+  /** Values for members that stored documents may lack. */
+  readonly defaults?: Partial<T>;
+  /** The setting can't be written before the cluster version has this feature. */
+  readonly feature?: Feature;
+  /**
+   * By default a backup has the whole document, and a restore puts it back. `false` leaves it out.
+   * `members` gives its own part of the backup's settings file, and needs its own code to restore.
+   */
+  readonly backup?: false | { members(document: T | null): object };
+}
+
+export interface SettingDefinition<T> extends SettingSpec<T> {
   /** Throws a CorruptionError. */
   decode(bytes: Uint8Array): T;
 }
 
-export interface MetaDocumentOptions<T> {
-  readonly host: GroupHost;
-  readonly engine: Pick<Engine, 'read'>;
-  readonly kind: DocumentKind<T>;
-  /** This node has read a newer version. */
-  readonly onChanged: (document: T) => void;
-  readonly logger: Logger;
+export function defineSetting<T extends Versioned>(spec: SettingSpec<T>): SettingDefinition<T> {
+  return {
+    ...spec,
+    decode(bytes) {
+      try {
+        const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8');
+        const document = { ...spec.defaults, ...(JSON.parse(text) as T) };
+        if (Number.isSafeInteger(document.epoch) && spec.isValid(document)) return document;
+      } catch {
+        // Reported below.
+      }
+      throw new CorruptionError(spec.name, spec.expected, 'something else');
+    },
+  };
 }
 
-/**
- * Whether a node that has just started may have known a newer version before it stopped: the end of its
- * log, which may be committed, has one, or has lost entries.
- */
-export function isDocumentInTail(
-  {
-    raft,
-    appliedIndex,
-  }: { readonly raft: Pick<Raft, 'lastIndex' | 'entry' | 'repairing'>; readonly appliedIndex: number },
-  { name }: { readonly name: string },
-): boolean {
-  const rows = new RowReader();
-  for (let index = appliedIndex + 1; index <= raft.lastIndex; index++) {
-    const { kind, data, revision } = raft.entry(index);
-    if (kind !== 'normal') continue;
-    rows.open(data, 0, data.length, revision);
-    while (rows.next()) {
-      const { bytes, namespace, keyStart, keyLength } = rows;
-      const key = Buffer.from(bytes.buffer, bytes.byteOffset + keyStart, keyLength);
-      if (namespace === CLUSTER_DATA && key.toString() === name) return true;
+/** Asks the leader of the meta group to replace a setting, if that still has this epoch. */
+interface SwapRequest extends Versioned {
+  readonly kind: 'swap';
+  readonly name: string;
+  readonly document: object;
+}
+
+const SETTING = jsonRpc<SwapRequest, Versioned>(peerWire.Rpc.SETTING, 'a setting', {
+  swap: ({ name, epoch, document }) => typeof name === 'string' && Number.isSafeInteger(epoch) && isObject(document),
+});
+const SWAP_TIMEOUT_MS = 2000;
+
+/** All settings that are open on this node. */
+export class Settings {
+  readonly #context: ClusterContext;
+  readonly #byName = new Map<string, Setting<Versioned>>();
+  readonly #endpoint: RpcEndpoint<SwapRequest, Versioned>;
+
+  constructor(context: ClusterContext) {
+    this.#context = context;
+    this.#endpoint = new RpcEndpoint(context, SETTING, SWAP_TIMEOUT_MS, (request) => this.#swap(request));
+    context.host.meta.onApplied({ entry: (entry) => this.#refresh(namesIn(entry)), gap: () => this.#refresh(null) });
+  }
+
+  /** In the order in which they were opened. */
+  get all(): readonly Setting<Versioned>[] {
+    return [...this.#byName.values()];
+  }
+
+  /** Resolves when the version on disk was read. `onChanged` gets that and each newer one. */
+  async open<T extends Versioned>(
+    definition: SettingDefinition<T>,
+    onChanged?: (document: T) => void,
+  ): Promise<Setting<T>> {
+    const setting = new Setting(this.#context, this.#endpoint, definition, onChanged);
+    this.#byName.set(definition.name, setting as unknown as Setting<Versioned>);
+    await setting.refresh();
+    return setting;
+  }
+
+  /** Reads the settings that have changed, or all if that is not known, and retries failed reads. */
+  #refresh(changed: readonly string[] | null): void {
+    for (const [name, setting] of this.#byName) {
+      if (changed === null || changed.includes(name) || setting.isUnreadable) void setting.refresh();
     }
   }
-  return raft.repairing;
+
+  async #swap({ name, epoch, document }: SwapRequest): Promise<Versioned> {
+    const setting = this.#byName.get(name);
+    if (setting === undefined) throw new CairnError('not_implemented', `this node has no setting "${name}"`);
+    return { epoch: (await setting.compareAndSwap(epoch, () => document))!.epoch };
+  }
 }
 
-/**
- * A document that every node has, such as the cluster map: one row of the meta group, as this node's
- * replica has applied it. The leader of the group can also change it.
- */
-export class MetaDocument<T extends { readonly epoch: number }> {
-  readonly #options: MetaDocumentOptions<T>;
+/** One setting, as this node's replica of the meta group has applied it. */
+export class Setting<T extends Versioned> {
+  readonly definition: SettingDefinition<T>;
+  /** The row is damaged on this node, so `current` may be missing or old. */
+  isUnreadable = false;
+  readonly #context: ClusterContext;
+  readonly #endpoint: RpcEndpoint<SwapRequest, Versioned>;
+  readonly #onChanged: ((document: T) => void) | undefined;
   readonly #key: RowKey;
   #current: T | null = null;
-  /** The row is damaged on this node: there may be a document. */
-  isUnreadable = false;
+  /** The revision of the row that was parsed last. */
+  #revision: Revision = -1;
   /** Changes run one after the other. */
   #changes: Promise<unknown> = Promise.resolve();
 
-  private constructor(options: MetaDocumentOptions<T>) {
-    this.#options = options;
-    const bytes = Buffer.from(options.kind.name);
+  constructor(
+    context: ClusterContext,
+    endpoint: RpcEndpoint<SwapRequest, Versioned>,
+    definition: SettingDefinition<T>,
+    onChanged?: (document: T) => void,
+  ) {
+    this.definition = definition;
+    this.#context = context;
+    this.#endpoint = endpoint;
+    this.#onChanged = onChanged;
+    const bytes = Buffer.from(definition.name);
     this.#key = { bytes, hash: xxHash32(bytes, 0, bytes.length) };
   }
 
-  /** Resolves when the version on disk was read. */
-  static async open<T extends { readonly epoch: number }>(options: MetaDocumentOptions<T>): Promise<MetaDocument<T>> {
-    const document = new MetaDocument(options);
-    const look = (): void => void document.#look();
-    options.host.meta.onApplied({ entry: look, gap: look });
-    await document.#look();
-    return document;
-  }
-
-  /** The newest version that this node knows. Null if there is none yet, or it has not heard of it. */
+  /** The newest version that this node knows. Null if there is none, or it has not heard of it. */
   get current(): T | null {
     return this.#current;
   }
 
-  /** The version that is current when this is called, or a later one. Rejects as a read does. */
+  /** A linearizable read. It rejects while the meta group has no leader. */
   async latest(): Promise<T | null> {
-    await this.#options.host.linearize(this.#options.host.meta);
-    await this.#read();
+    await this.#context.host.linearize(this.#context.host.meta);
+    await this.#load();
     return this.#current;
   }
 
+  /** A linearizable read that waits for a leader of the meta group, until the request timeout. */
+  read(): Promise<T | null> {
+    return withLeader(this.#context, this.#context.host.meta, () => this.latest());
+  }
+
   /**
-   * Replaces the document by the result of `next`; null keeps it. Only the leader of the meta group
-   * can do this. Resolves with the version that a quorum has, changed or not. Rejects with the errors
-   * of `next`. After `not_leader`, `not_ready` or `unavailable` nothing was changed. Other errors
-   * mean the same as for a write.
+   * Changes the setting from any node. After a conflict or a lost response `next` runs again on
+   * the newer version, so it must be idempotent. This node has the change when it resolves.
    */
-  change(next: (document: T | null) => T | null): Promise<T | null> {
+  update(next: SettingChange<T>): Promise<void> {
+    return withLeader(this.#context, this.#context.host.meta, async (leader) => {
+      const current = await this.latest();
+      const document = next(current);
+      if (document === null) return;
+      this.#requireFeature();
+      const { name } = this.definition;
+      await this.#endpoint.call(leader, { kind: 'swap', name, epoch: current?.epoch ?? 0, document });
+      await this.latest();
+    });
+  }
+
+  /**
+   * For a setting whose changes the leader must check itself: sends it a request of the setting's
+   * own RPC with the latest epoch. The handler passes that epoch to `compareAndSwap`.
+   */
+  submit<Request, Response>(
+    endpoint: RpcEndpoint<Request, Response>,
+    request: (epoch: number) => NoInfer<Request>,
+  ): Promise<Response> {
+    return withLeader(this.#context, this.#context.host.meta, async (leader) =>
+      endpoint.call(leader, request((await this.latest())?.epoch ?? 0)),
+    );
+  }
+
+  /** A `change` that rejects with `not_ready` unless the setting has this epoch. */
+  compareAndSwap(epoch: number, next: SettingChange<T>): Promise<T | null> {
+    return this.change((current) => {
+      const found = current?.epoch ?? 0;
+      if (found === epoch || bugPlanted('setting-epoch-unchecked')) return next(current);
+      const conflict = `the setting "${this.definition.name}" was changed at the same time`;
+      throw new CairnError('not_ready', `${conflict} (expected epoch ${epoch}, found ${found}); retry`);
+    });
+  }
+
+  /**
+   * Changes the setting on the leader of the meta group. Resolves with the version that a quorum
+   * has, changed or not. Rejects with the errors of `next`. After `not_leader`, `not_ready` or
+   * `unavailable` nothing was changed. Other errors mean the same as for a write.
+   */
+  change(next: SettingChange<T>): Promise<T | null> {
     const change = this.#changes.then(() => this.#change(next));
     this.#changes = change.catch(() => undefined);
     return change;
   }
 
-  async #change(next: (document: T | null) => T | null): Promise<T | null> {
-    const { host, kind } = this.#options;
+  async #change(next: SettingChange<T>): Promise<T | null> {
+    const { host } = this.#context;
     const { meta } = host;
     const refusal = host.refusalFor(meta);
     if (refusal !== null) throw refusal;
     const { term } = meta.raft;
     await host.whenApplied(meta);
-    // Even if nothing changes, the answer must show the latest version (rule state-answers-are-reads).
-    await host.linearize(meta);
-    await this.#read();
+    // Even if nothing changes, the result must be the latest version (rule state-answers-are-reads).
+    await this.latest();
     // From here on one synchronous step (rule evaluate-and-append-at-once): nobody else appends to
     // this row.
     if (!meta.isServing || meta.raft.term !== term) throw host.notServing(meta);
-    const document = next(this.#current);
-    if (document !== null) await this.#append(kind.encode(document));
-    return document ?? this.#current;
+    const content = next(this.#current);
+    if (content === null) return this.#current;
+    this.#requireFeature();
+    const document = { ...content, epoch: (this.#current?.epoch ?? 0) + 1 } as T;
+    await this.#append(this.#encode(document));
+    return document;
+  }
+
+  #requireFeature(): void {
+    const { name, feature } = this.definition;
+    if (feature !== undefined) requireFeature(this.#context.features, feature, `the setting "${name}"`);
+  }
+
+  /** Refuses a document that no node could read again: it would stop all later changes. */
+  #encode(document: T): Uint8Array {
+    const bytes = Buffer.from(JSON.stringify(document));
+    try {
+      this.definition.decode(bytes);
+    } catch (error) {
+      throw new CairnError('invalid_request', (error as Error).message);
+    }
+    return bytes;
   }
 
   #append(value: Uint8Array): Promise<void> {
-    const { host } = this.#options;
+    const { host } = this.#context;
     const { meta } = host;
     return new Promise((resolve, reject) => {
       host.proposing.rowsOf(meta).put(CLUSTER_DATA, this.#key, value, 0, '');
@@ -134,35 +267,67 @@ export class MetaDocument<T extends { readonly epoch: number }> {
     });
   }
 
-  /**
-   * A document that can't be read must not keep the node from serving data. It goes on with the last
-   * version.
-   */
-  async #look(): Promise<void> {
-    const { kind, logger } = this.#options;
+  /** Never rejects: a damaged setting must not keep the node from serving data. */
+  async refresh(): Promise<void> {
     try {
-      await this.#read();
+      await this.#load();
     } catch (error) {
-      const { message } = error as Error;
       this.isUnreadable = true;
-      logger.error(
-        { document: kind.name, error: message },
-        'cannot read a document of the cluster: the last one counts',
+      this.#context.logger.error(
+        { document: this.definition.name, error: (error as Error).message },
+        'cannot read a cluster setting; using the last version that was read',
       );
     }
   }
 
   /** Reads may overtake each other; the newest version counts. */
-  async #read(): Promise<void> {
-    const { engine, host, kind, onChanged } = this.#options;
+  async #load(): Promise<void> {
+    const { engine, host } = this.#context;
     const { bytes, hash } = this.#key;
     const found = await engine.read(spaceOf(host.meta.replicaId, CLUSTER_DATA), bytes, hash, LATEST);
     if (found === null) return;
-    const { record } = found;
-    const document = kind.decode(record.subarray(recordPayloadStart(record, 0, record.length)));
-    if (this.#current !== null && document.epoch <= this.#current.epoch) return;
+    const { record, revision } = found;
+    const isParsed = revision === this.#revision;
+    const document = isParsed
+      ? null
+      : this.definition.decode(record.subarray(recordPayloadStart(record, 0, record.length)));
+    this.#revision = revision;
+    this.isUnreadable = false;
+    if (document === null || (this.#current !== null && document.epoch <= this.#current.epoch)) return;
     this.#current = document;
     failpoint('meta-document-changed');
-    onChanged(document);
+    this.#onChanged?.(document);
   }
+}
+
+/**
+ * Whether a node that has just started may have known a newer version of a setting before it
+ * stopped: the unapplied tail of its log, which may be committed, has one, or has lost entries.
+ */
+export function isSettingInTail(
+  meta: { readonly raft: Pick<Raft, 'lastIndex' | 'entry' | 'repairing'>; readonly appliedIndex: number },
+  { name }: { readonly name: string },
+): boolean {
+  for (let index = meta.appliedIndex + 1; index <= meta.raft.lastIndex; index++) {
+    if (namesIn(meta.raft.entry(index)).includes(name)) return true;
+  }
+  return meta.raft.repairing;
+}
+
+/** The names of the settings that an entry of the meta group writes. */
+function namesIn({ kind, data, revision }: Entry): string[] {
+  if (kind !== 'normal') return [];
+  const names: string[] = [];
+  const rows = new RowReader();
+  rows.open(data, 0, data.length, revision);
+  while (rows.next()) {
+    const { bytes, namespace, keyStart, keyLength } = rows;
+    if (namespace !== CLUSTER_DATA) continue;
+    names.push(Buffer.from(bytes.buffer, bytes.byteOffset + keyStart, keyLength).toString());
+  }
+  return names;
+}
+
+function isObject(value: unknown): boolean {
+  return typeof value === 'object' && value !== null;
 }

@@ -1,5 +1,6 @@
 import type { ClusterVersion } from '../cluster/members/cluster-version.js';
 import type { LeaderCache, HeardReport } from '../cluster/members/leader-cache.js';
+import type { PeerTransport } from '../peers/transport.js';
 import type { LocalNode } from './local-node.js';
 import type { Group } from '../groups/group.js';
 import type { NodeStatus } from '../service/service.js';
@@ -55,6 +56,16 @@ export function nodeStatus(options: NodeStatusOptions): NodeStatus {
       logBytes: log.sizeBytes,
       blockCacheBytes: stats.blockCacheBytes,
     },
+  };
+}
+
+export function peerStatus(peers: PeerTransport, nodeId: string): NodeStatus['peers'][number] {
+  const highestVersion = peers.highestVersionOf(nodeId);
+  return {
+    nodeId,
+    isUp: peers.isUp(nodeId),
+    roundTripMs: peers.roundTripMs(nodeId),
+    ...(highestVersion !== null && { highestVersion }),
   };
 }
 

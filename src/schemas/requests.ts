@@ -1,7 +1,8 @@
+import { jsonRpc } from '../cluster/leader-rpc.js';
 import { peerWire } from '../codec/peer-protocol.js';
 import type { Revision } from '../lsm/row-key.js';
-import { jsonCodec, type Rpc } from '../peers/rpc.js';
-import { SCHEMA_MODES, type PrefixSchema } from './schema-set.js';
+import type { Rpc } from '../peers/rpc.js';
+import { isPrefixSchema, type PrefixSchema } from './schema-set.js';
 
 /** What nodes ask each other about schemas. It is JSON, as it is rare. */
 export type SchemaRequest =
@@ -25,29 +26,8 @@ export interface SchemaAnswer {
   readonly revision?: Revision;
 }
 
-export const SCHEMAS: Rpc<SchemaRequest, SchemaAnswer> = {
-  number: peerWire.Rpc.SCHEMAS,
-  question: jsonCodec('a request about schemas', isRequest),
-  answer: jsonCodec('an answer about schemas'),
-};
-
-function isRequest(request: SchemaRequest): boolean {
-  switch (request.kind) {
-    case 'set':
-      return [request.prefix, request.schema].every(isText) && SCHEMA_MODES.includes(request.mode) && hasEpoch(request);
-    case 'remove':
-      return isText(request.prefix) && hasEpoch(request);
-    case 'adopt':
-      return Number.isSafeInteger(request.partition) && hasEpoch(request);
-    default:
-      return false;
-  }
-}
-
-function hasEpoch({ epoch }: SchemaRequest): boolean {
-  return Number.isSafeInteger(epoch);
-}
-
-function isText(value: unknown): boolean {
-  return typeof value === 'string';
-}
+export const SCHEMAS: Rpc<SchemaRequest, SchemaAnswer> = jsonRpc(peerWire.Rpc.SCHEMAS, 'schemas', {
+  set: (request) => isPrefixSchema(request) && Number.isSafeInteger(request.epoch),
+  remove: ({ prefix, epoch }) => typeof prefix === 'string' && Number.isSafeInteger(epoch),
+  adopt: ({ partition, epoch }) => Number.isSafeInteger(partition) && Number.isSafeInteger(epoch),
+});

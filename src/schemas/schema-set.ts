@@ -1,5 +1,5 @@
-import { CairnError, CorruptionError } from '../base/errors.js';
-import type { DocumentKind } from '../cluster/settings.js';
+import { CairnError } from '../base/errors.js';
+import { defineSetting, type SettingDefinition } from '../cluster/settings.js';
 
 /** `warn`: values that do not fit are stored, and counted. */
 export const SCHEMA_MODES = ['enforce', 'warn'] as const;
@@ -56,24 +56,16 @@ export function withoutSchema(set: SchemaSet | null, prefix: string): SchemaSet 
   return { epoch: set.epoch + 1, schemas: set.schemas.filter((each) => each !== known) };
 }
 
-/** JSON, the value of one row. */
-export const SCHEMA_SET: DocumentKind<SchemaSet> = {
+export const SCHEMA_SET: SettingDefinition<SchemaSet> = defineSetting({
   name: 'schemas',
-  encode: (set) => Buffer.from(JSON.stringify(set)),
-  decode(bytes) {
-    const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8');
-    try {
-      const set = JSON.parse(text) as SchemaSet;
-      const isWhole = set.schemas.every(
-        ({ prefix, version, mode, schema }) =>
-          [prefix, schema].every((each) => typeof each === 'string') &&
-          Number.isSafeInteger(version) &&
-          SCHEMA_MODES.includes(mode),
-      );
-      if (isWhole && Number.isSafeInteger(set.epoch)) return set;
-    } catch {
-      // Reported below.
-    }
-    throw new CorruptionError('schemas', 'an epoch and a list of schemas', text.slice(0, 100));
+  expected: 'an epoch and a list of schemas',
+  isValid: ({ schemas }) => schemas.every((each) => isPrefixSchema(each) && Number.isSafeInteger(each.version)),
+  // A restore sets them one by one, in step with the values that they check.
+  backup: {
+    members: (set) => ({ schemas: (set?.schemas ?? []).map(({ prefix, mode, schema }) => ({ prefix, mode, schema })) }),
   },
-};
+});
+
+export function isPrefixSchema({ prefix, mode, schema }: Omit<PrefixSchema, 'version'>): boolean {
+  return typeof prefix === 'string' && typeof schema === 'string' && SCHEMA_MODES.includes(mode);
+}

@@ -1,34 +1,27 @@
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
-import type { GroupHost } from '../groups/group-host.js';
+import { barrier } from '../cluster/barrier.js';
+import type { ClusterContext } from '../cluster/context.js';
+import { RpcEndpoint, type LeaderCalls } from '../cluster/leader-rpc.js';
+import type { Setting, Settings } from '../cluster/settings.js';
 import type { Revision } from '../lsm/row-key.js';
-import { callMetaLeader, latestOf } from '../cluster/ask-leader.js';
-import type { MetaDocument } from '../cluster/settings.js';
-import type { PeerCall } from '../peers/rpc.js';
-import { Backoff } from '../ports/backoff.js';
-import type { Clock } from '../ports/clock.js';
 import type { Executor } from '../ports/executor.js';
-import type { LeaderCalls } from '../cluster/leader-rpc.js';
 import type { Writer } from '../writes/writer.js';
 import { AdoptStep } from './adopt-step.js';
 import type { SchemaJobs } from '../json/schema/jobs.js';
-import type { SchemaCache } from './schema-cache.js';
+import { LongChecks } from './long-checks.js';
+import { SchemaCache } from './schema-cache.js';
 import { rulesOf } from './prefix-rule.js';
 import { SCHEMAS, type SchemaAnswer, type SchemaRequest } from './requests.js';
-import { withoutSchema, withSchema, type PrefixSchema, type SchemaSet } from './schema-set.js';
+import { SCHEMA_SET, withoutSchema, withSchema, type PrefixSchema, type SchemaSet } from './schema-set.js';
 import { Trial } from './trial.js';
 
-export interface SchemasOptions {
-  readonly nodeId: string;
-  readonly host: GroupHost;
-  readonly document: MetaDocument<SchemaSet>;
+export interface SchemasOptions extends ClusterContext {
+  readonly setting: Setting<SchemaSet>;
   readonly known: SchemaCache;
   readonly writer: Writer;
   readonly calls: LeaderCalls;
-  readonly ask: PeerCall;
   readonly executor: Executor<SchemaJobs>;
-  readonly clock: Clock;
-  readonly requestTimeoutMs: number;
 }
 
 /** A change of the schemas, as far as it has come. */
@@ -43,28 +36,33 @@ export interface SchemaChange {
 
 /** How long one partition may take to answer, before it is asked again. */
 const ASK_MS = 2_000;
-const FIRST_PAUSE_MS = 5;
-const LAST_PAUSE_MS = 200;
 /** Of the request timeout: then the answer names the partitions that are still to come. */
 const ADOPTION_SHARE = 0.7;
 
-type Wanted =
-  | ({ readonly kind: 'set' } & Omit<PrefixSchema, 'version'>)
-  | { readonly kind: 'remove'; readonly prefix: string };
+/** Reads the schemas that this node has, and follows their changes. Writes need them first. */
+export async function openSchemaCache(
+  context: Pick<SchemasOptions, 'executor' | 'clock' | 'logger'> & { readonly settings: Settings },
+): Promise<Pick<SchemasOptions, 'setting' | 'known'>> {
+  const { executor, clock, logger, settings } = context;
+  const known = new SchemaCache({ longChecks: new LongChecks(executor, clock), clock, logger });
+  return { known, setting: await settings.open(SCHEMA_SET, (set) => known.changed(set)) };
+}
 
 /** Changes the schemas of the cluster ([how](README.md)). */
 export class Schemas {
   readonly known: SchemaCache;
   readonly #options: SchemasOptions;
+  readonly #endpoint: RpcEndpoint<SchemaRequest, SchemaAnswer>;
 
   constructor(options: SchemasOptions) {
     this.known = options.known;
     this.#options = options;
+    this.#endpoint = new RpcEndpoint(options, SCHEMAS, ASK_MS, (request) => this.handle(request));
   }
 
   /** All schemas, as they are now. */
   async list(): Promise<readonly PrefixSchema[]> {
-    return (await latestOf(this.#options, this.#options.document))?.schemas ?? [];
+    return (await this.#options.setting.read())?.schemas ?? [];
   }
 
   /**
@@ -73,13 +71,15 @@ export class Schemas {
    */
   async set(wanted: Omit<PrefixSchema, 'version'>): Promise<SchemaChange & { readonly unchecked: readonly string[] }> {
     const { unchecked } = await this.#compile(wanted.schema);
-    const { epoch = 0, version = 0 } = await this.#askMeta({ kind: 'set', ...wanted });
+    const request = (epoch: number): SchemaRequest => ({ kind: 'set', ...wanted, epoch });
+    const { epoch = 0, version = 0 } = await this.#options.setting.submit(this.#endpoint, request);
     return { ...(await this.#adoptAll(epoch)), version, unchecked };
   }
 
   /** Resolves as `set` does. `removed`: there was a schema. */
   async remove(prefix: string): Promise<SchemaChange & { readonly removed: boolean }> {
-    const { epoch = 0, removed = false } = await this.#askMeta({ kind: 'remove', prefix });
+    const request = (epoch: number): SchemaRequest => ({ kind: 'remove', prefix, epoch });
+    const { epoch = 0, removed = false } = await this.#options.setting.submit(this.#endpoint, request);
     // Also without a schema: an earlier request may have removed it, and got no answer.
     return { ...(await this.#adoptAll(epoch)), version: epoch, removed };
   }
@@ -100,17 +100,17 @@ export class Schemas {
 
   /** Answers another node, or this one. */
   async handle(request: SchemaRequest): Promise<SchemaAnswer> {
-    const { document } = this.#options;
+    const { setting } = this.#options;
     switch (request.kind) {
       case 'set': {
         const { prefix } = request;
-        const set = (await document.change((current) => withSchema(expected(current, request.epoch), request)))!;
+        const set = (await setting.compareAndSwap(request.epoch, (current) => withSchema(current, request)))!;
         return { epoch: set.epoch, version: set.schemas.find((each) => each.prefix === prefix)!.version };
       }
       case 'remove': {
         let removed = false;
-        const set = await document.change((current) => {
-          const next = withoutSchema(expected(current, request.epoch), request.prefix);
+        const set = await setting.compareAndSwap(request.epoch, (current) => {
+          const next = withoutSchema(current, request.prefix);
           removed = next !== null;
           return next;
         });
@@ -121,40 +121,16 @@ export class Schemas {
     }
   }
 
-  #askMeta(wanted: Wanted): Promise<SchemaAnswer> {
-    const { nodeId, host, ask, document } = this.#options;
-    return callMetaLeader(this.#options, host.meta, '', async (leader) => {
-      const request = { ...wanted, epoch: (await document.latest())?.epoch ?? 0 };
-      return leader === nodeId ? await this.handle(request) : await ask(SCHEMAS, leader, request, ASK_MS);
-    });
-  }
-
   async #adoptAll(epoch: number): Promise<Omit<SchemaChange, 'version'>> {
-    if (bugPlanted('schema-answered-early')) return { revision: this.#options.host.now(), pending: [] };
-    const { groups } = this.#options.host;
-    const revisions = await Promise.all(groups.map(({ partition }) => this.#adoptedAt(partition, epoch)));
-    return {
-      revision: Math.max(...revisions.map((revision) => revision ?? 0)),
-      pending: groups.flatMap(({ partition }, i) => (revisions[i] === null ? [partition] : [])),
+    const { host, clock, calls, requestTimeoutMs } = this.#options;
+    if (bugPlanted('schema-answered-early')) return { revision: host.now(), pending: [] };
+    const adopt = (partition: number, leftMs: number): Promise<SchemaAnswer> => {
+      const deadlineMs = clock.monotonicMs() + Math.min(ASK_MS, leftMs);
+      return calls.ask(partition, SCHEMAS, { kind: 'adopt', partition, epoch }, (own) => this.handle(own), deadlineMs);
     };
-  }
-
-  /** Null if the partition can't be reached in time. */
-  async #adoptedAt(partition: number, epoch: number): Promise<Revision | null> {
-    const { clock, calls, requestTimeoutMs } = this.#options;
-    const attempts = new Backoff(clock, requestTimeoutMs * ADOPTION_SHARE, FIRST_PAUSE_MS, LAST_PAUSE_MS);
-    const question = { kind: 'adopt', partition, epoch } as const;
-    for (;;) {
-      try {
-        const deadlineMs = clock.monotonicMs() + Math.min(ASK_MS, attempts.leftMs);
-        const answer = await calls.ask(partition, SCHEMAS, question, (request) => this.handle(request), deadlineMs);
-        return answer.revision ?? 0;
-      } catch (error) {
-        if (!(error instanceof CairnError)) throw error;
-        if (attempts.areOver) return null;
-      }
-      await attempts.pause();
-    }
+    const partitions = host.groups.map(({ partition }) => partition);
+    const { confirmations, pending } = await barrier(clock, partitions, requestTimeoutMs * ADOPTION_SHARE, adopt);
+    return { revision: Math.max(0, ...confirmations.map(({ revision = 0 }) => revision)), pending };
   }
 
   #adopt(partition: number, epoch: number): Promise<Revision> {
@@ -172,10 +148,4 @@ export class Schemas {
       if (refusal !== null) reject(refusal);
     });
   }
-}
-
-/** Returns the set, if it is the one that the request was made for. */
-function expected(set: SchemaSet | null, epoch: number): SchemaSet | null {
-  if ((set?.epoch ?? 0) === epoch) return set;
-  throw new CairnError('not_ready', `expected schemas ${epoch}, found ${set?.epoch ?? 0}: they have just changed`);
 }

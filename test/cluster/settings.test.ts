@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { PayloadSlabs } from '../../src/base/payload-slabs.js';
 import { RowWriter } from '../../src/groups/rows.js';
 import { CLUSTER_DATA, USER_DATA } from '../../src/lsm/row-key.js';
-import { isDocumentInTail } from '../../src/cluster/settings.js';
+import { isSettingInTail } from '../../src/cluster/settings.js';
 import type { Entry, EntryKind } from '../../src/raft/entry.js';
 
 const ACCESS = { name: 'access' };
@@ -16,7 +16,7 @@ function entry(index: number, kind: EntryKind, namespace = CLUSTER_DATA, ...keys
 
 function isIn(appliedIndex: number, entries: readonly Entry[], repairing = false): boolean {
   const raft = { lastIndex: entries.length, entry: (index: number) => entries[index - 1]!, repairing };
-  return isDocumentInTail({ raft, appliedIndex }, ACCESS);
+  return isSettingInTail({ raft, appliedIndex }, ACCESS);
 }
 
 test('only a new version of the document that is not applied yet counts', () => {

@@ -224,6 +224,9 @@ test('a change that comes late does not undo a later one', async () => {
   const leader = world.nodes.find(({ running }) => running!.node.host.meta.isServing)!;
   await assert.rejects(world.run(leader.running!.node.schemas.handle(late)), { code: 'not_ready' });
   assert.equal((await world.run(schemas.list()))[0]!.schema, '{"type":"string"}');
+  plantMutations(['setting-epoch-unchecked']);
+  await world.run(leader.running!.node.schemas.handle(late));
+  assert.equal((await world.run(schemas.list()))[0]!.schema, late.schema, 'otherwise it does');
   world.cluster.stopAll();
 });
 

@@ -1,11 +1,15 @@
-import type { AuthConfig } from '../../access/auth-config.js';
-import type { SchemaSet } from '../../schemas/schema-set.js';
+import type { Settings } from '../../cluster/settings.js';
 
-/** What a backup has beside the keys. Tokens and signing keys are never in it. */
-export function settingsOf(schemas: SchemaSet | null, access: AuthConfig | null): string {
-  return JSON.stringify({
-    schemas: (schemas?.schemas ?? []).map(({ prefix, mode, schema }) => ({ prefix, mode, schema })),
-    users: (access?.users ?? []).map(({ name, password, roles }) => ({ name, password, roles })),
-    roles: access?.roles ?? [],
-  });
+/**
+ * The text of a backup's settings file (FORMAT.md). It has every setting that does not opt out:
+ * in members of its own, or else as a whole under `others`.
+ */
+export function settingsOf({ all }: Pick<Settings, 'all'>): string {
+  const file: { others?: Record<string, object> } = {};
+  for (const { definition, current } of all) {
+    const { name, backup } = definition;
+    if (backup === undefined && current !== null) (file.others ??= {})[name] = { ...current, epoch: undefined };
+    else if (backup) Object.assign(file, backup.members(current));
+  }
+  return JSON.stringify(file);
 }

@@ -1,5 +1,4 @@
-import { CorruptionError } from '../../base/errors.js';
-import type { DocumentKind, MetaDocument } from '../../cluster/settings.js';
+import { defineSetting, type Setting, type SettingDefinition } from '../../cluster/settings.js';
 
 /** Who writes to a place. The number rises all the time, and never begins anew for another place. */
 export interface Lease {
@@ -31,21 +30,12 @@ const KEPT_OF_PLACE = 2;
 /** The oldest places are forgotten. A cluster that returns to them needs another place. */
 const MAX_LEASES = 100;
 
-/** JSON, the value of one row. */
-export const BACKUP_WRITERS: DocumentKind<BackupWriters> = {
+export const BACKUP_WRITERS: SettingDefinition<BackupWriters> = defineSetting({
   name: 'backup-writers',
-  encode: (writers) => Buffer.from(JSON.stringify(writers)),
-  decode(bytes) {
-    const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8');
-    try {
-      const writers = JSON.parse(text) as BackupWriters;
-      if (Number.isSafeInteger(writers.epoch) && writers.leases.every(isLease)) return writers;
-    } catch {
-      // Reported below.
-    }
-    throw new CorruptionError('backup-writers', 'processes that have written to a backup', text.slice(0, 100));
-  },
-};
+  expected: 'processes that have written to a backup',
+  isValid: ({ leases }) => leases.every(isLease),
+  backup: false,
+});
 
 export function isLease(value: unknown): value is Lease {
   const { writer, beat } = (value ?? {}) as Partial<Lease>;
@@ -54,7 +44,7 @@ export function isLease(value: unknown): value is Lease {
 
 /** Whether a process of this cluster has written the lease, as a quorum knows it. */
 export async function isOurs(
-  document: Pick<MetaDocument<BackupWriters>, 'latest'>,
+  document: Pick<Setting<BackupWriters>, 'latest'>,
   { writer, beat }: Lease,
 ): Promise<boolean> {
   const leases = (await document.latest())?.leases ?? [];
@@ -66,7 +56,7 @@ export async function isOurs(
  * now, if it is that of another process.
  */
 export async function nextLease(
-  document: Pick<MetaDocument<BackupWriters>, 'change'>,
+  document: Pick<Setting<BackupWriters>, 'change'>,
   writer: string,
   place: string,
   before: Lease | null,
@@ -77,7 +67,7 @@ export async function nextLease(
     const others = leases.filter((known) => known.writer !== writer || known.place !== place);
     const isBefore = (known: Lease): boolean => known.writer === before?.writer;
     const next = [...others.filter((known) => !isBefore(known)), ...others.filter(isBefore), { writer, beat, place }];
-    return { epoch: (current?.epoch ?? 0) + 1, leases: keptOf(next) };
+    return { leases: keptOf(next) };
   });
   const { beat } = changed!.leases.at(-1)!;
   return { writer, beat };

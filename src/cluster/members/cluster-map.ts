@@ -1,8 +1,8 @@
-import { CairnError, CorruptionError } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import { LOWEST_VERSION } from '../../base/versions.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { PeerAddress } from '../../peers/host.js';
-import type { DocumentKind } from '../settings.js';
+import { defineSetting, type SettingDefinition } from '../settings.js';
 
 /**
  * The state of a node in the cluster.
@@ -214,32 +214,19 @@ function refusal(message: string): CairnError {
   return new CairnError('membership_refused', message);
 }
 
-// --- As it is stored: JSON, the value of one row of the meta group.
-
-export const CLUSTER_MAP: DocumentKind<ClusterMap> = { name: 'cluster-map', encode: encodeMap, decode: decodeMap };
-
-function encodeMap(map: ClusterMap): Uint8Array {
-  return Buffer.from(JSON.stringify(map));
-}
-
-function decodeMap(bytes: Uint8Array): ClusterMap {
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8');
-  try {
-    const map = JSON.parse(text) as ClusterMap;
-    const isWhole =
-      Number.isSafeInteger(map.epoch) &&
-      Number.isSafeInteger(map.beganAt ?? 0) &&
-      Number.isSafeInteger(versionOf(map)) &&
-      map.removed.every(({ nodeId, incarnation }) => typeof nodeId === 'string' && typeof incarnation === 'string') &&
-      map.nodes.every(
-        ({ nodeId, incarnation, host, port, clientPort, weight, state }) =>
-          [nodeId, incarnation, host].every((field) => typeof field === 'string') &&
-          [port, clientPort, weight].every((field) => Number.isInteger(field)) &&
-          NODE_STATES.includes(state),
-      );
-    if (isWhole) return map;
-  } catch {
-    // Reported below.
-  }
-  throw new CorruptionError('cluster map', 'epoch, nodes and removed nodes', text.slice(0, 100));
-}
+export const CLUSTER_MAP: SettingDefinition<ClusterMap> = defineSetting({
+  name: 'cluster-map',
+  expected: 'epoch, nodes and removed nodes',
+  isValid: (map) =>
+    Number.isSafeInteger(map.beganAt ?? 0) &&
+    Number.isSafeInteger(versionOf(map)) &&
+    map.removed.every(({ nodeId, incarnation }) => typeof nodeId === 'string' && typeof incarnation === 'string') &&
+    map.nodes.every(
+      ({ nodeId, incarnation, host, port, clientPort, weight, state }) =>
+        [nodeId, incarnation, host].every((field) => typeof field === 'string') &&
+        [port, clientPort, weight].every((field) => Number.isInteger(field)) &&
+        NODE_STATES.includes(state),
+    ),
+  // A backup is restored into a cluster with other nodes.
+  backup: false,
+});

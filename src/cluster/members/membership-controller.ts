@@ -6,11 +6,11 @@ import type { GroupHost } from '../../groups/group-host.js';
 import { storeBegin } from './bootstrap.js';
 import { firstMap, withState, withoutNode, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
-import type { MetaDocument } from '../settings.js';
+import type { Setting } from '../settings.js';
 
 export interface MembershipControllerOptions {
   readonly host: GroupHost;
-  readonly map: MetaDocument<ClusterMap>;
+  readonly map: Setting<ClusterMap>;
   readonly replicationFactor: number;
   readonly deadAfterMs: number;
   readonly founders: () => readonly NodeDescriptor[] | null;

@@ -1,14 +1,13 @@
 import { bugPlanted } from '../../base/mutations.js';
 import { CairnError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
 import { LOWEST_VERSION } from '../../base/versions.js';
 import type { Revision } from '../../lsm/row-key.js';
-import type { Clock, Timer } from '../../ports/clock.js';
+import type { Timer } from '../../ports/clock.js';
 import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.js';
 import type { Group } from '../../groups/group.js';
-import { callMetaLeader } from '../ask-leader.js';
+import type { ClusterContext } from '../context.js';
+import { RpcEndpoint } from '../leader-rpc.js';
 import type { LeaderCache } from './leader-cache.js';
-import type { GroupHost } from '../../groups/group-host.js';
 import { placeOf } from './node-report.js';
 import { MembershipController } from './membership-controller.js';
 import {
@@ -22,16 +21,17 @@ import {
   type RemovedNode,
 } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
-import type { MetaDocument } from '../settings.js';
+import type { Setting } from '../settings.js';
 import { movesOf, type Moves, type Placement } from './moves.js';
 import { Rebalancer } from './rebalancer.js';
-import type {
-  ClusterAnswer,
-  GoneAnswer,
-  LeadAnswer,
-  MapRequest,
-  MembershipAnswer,
-  MembershipRequest,
+import {
+  MEMBERSHIP,
+  type ClusterAnswer,
+  type GoneAnswer,
+  type LeadAnswer,
+  type MapRequest,
+  type MembershipAnswer,
+  type MembershipRequest,
 } from './requests.js';
 
 /** How often a node checks whether something has to change. */
@@ -43,15 +43,12 @@ const SILENT_LOOKS = 4;
 /** The data of a replica that has left stay for this long, for reads that began before. */
 const KEPT_MS = 30_000;
 
-export interface MembershipOptions {
+export interface MembershipOptions extends ClusterContext {
   readonly self: RemovedNode;
   readonly clusterId: string;
   readonly partitions: number;
   readonly replicationFactor: number;
-  readonly host: GroupHost;
-  readonly map: MetaDocument<ClusterMap>;
-  readonly clock: Clock;
-  readonly logger: Logger;
+  readonly map: Setting<ClusterMap>;
   /** What the map should say of this node. */
   readonly facts: () => NodeDescriptor;
   /** The founders with their data directories, or null until this node has met all of them. */
@@ -62,10 +59,8 @@ export interface MembershipOptions {
   readonly isUp: (nodeId: string) => boolean;
   /** As in `MembershipControllerOptions`. */
   readonly directory: Pick<LeaderCache, 'refresh' | 'report'>;
-  readonly ask: (nodeId: string, request: MembershipRequest, timeoutMs: number) => Promise<MembershipAnswer>;
   /** A node that is silent for this long is marked as lost, and others take its replicas. */
   readonly deadAfterMs: number;
-  readonly requestTimeoutMs: number;
   /** This node was removed from the cluster, so its process may end. */
   readonly onRemoved: () => void;
 }
@@ -76,6 +71,7 @@ export interface MembershipOptions {
  */
 export class Membership {
   readonly #options: MembershipOptions;
+  readonly #endpoint: RpcEndpoint<MembershipRequest, MembershipAnswer>;
   readonly #caretaker: MembershipController;
   readonly #rebalancer: Rebalancer;
   readonly #silentLooks = new Map<Group, number>();
@@ -92,6 +88,7 @@ export class Membership {
 
   constructor(options: MembershipOptions) {
     this.#options = options;
+    this.#endpoint = new RpcEndpoint(options, MEMBERSHIP, ASK_MS, (request, from) => this.handle(request, from));
     this.#caretaker = new MembershipController(options);
     this.#rebalancer = new Rebalancer(options);
   }
@@ -139,7 +136,7 @@ export class Membership {
    * `deadline_exceeded` the change may have happened. It is safe to ask again.
    */
   async request(request: MapRequest): Promise<ClusterAnswer> {
-    return (await this.#askLeader(this.#options.host.meta, request, '')) as ClusterAnswer;
+    return (await this.#endpoint.callLeader(request)) as ClusterAnswer;
   }
 
   /**
@@ -156,26 +153,14 @@ export class Membership {
         `expected a partition from 0 to ${host.groups.length - 1}, found ${partition}`,
       );
     }
-    const first = nodeId === self.nodeId || isUp(nodeId) ? nodeId : '';
-    return (await this.#askLeader(group, { kind: 'lead', partition, nodeId }, first)) as LeadAnswer;
+    const first = nodeId === self.nodeId || isUp(nodeId) ? nodeId : null;
+    return (await this.#endpoint.callLeader({ kind: 'lead', partition, nodeId }, group, first)) as LeadAnswer;
   }
 
-  #askLeader(group: Group, request: MembershipRequest, hint: string): Promise<MembershipAnswer> {
-    const { ask, self } = this.#options;
-    return callMetaLeader(this.#options, group, hint, (leader) =>
-      leader === self.nodeId ? this.#handle(request) : ask(leader, request, ASK_MS),
-    );
-  }
-
-  /**
-   * Answers another node's request. Only what the node says of itself is passed on to the leader:
-   * `#announce` says why.
-   */
-  answer(request: MembershipRequest, from: string): Promise<MembershipAnswer> {
-    return request.kind === 'join' && request.nodeId === from ? this.request(request) : this.#handle(request);
-  }
-
-  async #handle(request: MembershipRequest): Promise<MembershipAnswer> {
+  /** Handles a request of another node, or with `from` null of this one. */
+  async handle(request: MembershipRequest, from: string | null): Promise<MembershipAnswer> {
+    // Only what a node says of itself is passed on to the leader: `#announce` says why.
+    if (request.kind === 'join' && request.nodeId === from) return this.request(request);
     if (request.kind === 'gone') return this.#gone(request.members);
     if (request.kind === 'lead') return this.#lead(request.partition, request.nodeId);
     const map = await this.#options.map.change((current) => {
@@ -299,7 +284,7 @@ export class Membership {
     if (known === undefined || known.incarnation !== facts.incarnation) return;
     if (known.host === facts.host && known.port === facts.port && known.clientPort === facts.clientPort) return;
     const other = host.leaderOf(host.meta) === null ? this.map?.nodes.find(({ nodeId }) => isUp(nodeId)) : undefined;
-    await this.#askLeader(host.meta, { kind: 'join', ...facts }, other?.nodeId ?? '');
+    await this.#endpoint.callLeader({ kind: 'join', ...facts }, host.meta, other?.nodeId);
   }
 
   /**
@@ -307,7 +292,7 @@ export class Membership {
    * the others. This is not for the meta group: other nodes refuse a node that is not in their map.
    */
   async #askWhetherGone(): Promise<void> {
-    const { host, ask, isUp, self, logger } = this.#options;
+    const { host, isUp, self, logger } = this.#options;
     const members: [number, MemberId][] = [];
     for (const group of host.groups) {
       const { raft } = group;
@@ -319,7 +304,7 @@ export class Membership {
     if (members.length === 0) return;
     const others = (this.map?.nodes ?? []).filter(({ nodeId }) => nodeId !== self.nodeId && isUp(nodeId));
     const answers = await Promise.all(
-      others.map(({ nodeId }) => ask(nodeId, { kind: 'gone', members }, ASK_MS).catch(() => ({ gone: [] }))),
+      others.map(({ nodeId }) => this.#endpoint.call(nodeId, { kind: 'gone', members }).catch(() => ({ gone: [] }))),
     );
     for (const groupId of new Set(answers.flatMap((answer) => (answer as GoneAnswer).gone))) {
       const group = host.allGroups[groupId];

@@ -3,7 +3,7 @@ import type { Group } from '../../groups/group.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import type { ClusterMap } from './cluster-map.js';
 import { desiredPlacementsOf, type DesiredPlacement, type DesiredPlacements } from './desired-placement.js';
-import type { MetaDocument } from '../settings.js';
+import type { Setting } from '../settings.js';
 import { nextChange } from './next-change.js';
 
 /**
@@ -17,7 +17,7 @@ const GONE_TICKS = 40;
 
 export interface RebalancerOptions {
   readonly host: GroupHost;
-  readonly map: MetaDocument<ClusterMap>;
+  readonly map: Setting<ClusterMap>;
   readonly partitions: number;
   readonly replicationFactor: number;
   readonly isUp: (nodeId: string) => boolean;

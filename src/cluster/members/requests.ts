@@ -1,7 +1,7 @@
-import { CairnError } from '../../base/errors.js';
 import { peerWire } from '../../codec/peer-protocol.js';
-import { jsonCodec, type Rpc } from '../../peers/rpc.js';
+import type { Rpc } from '../../peers/rpc.js';
 import type { MemberId } from '../../raft/entry.js';
+import { jsonRpc } from '../leader-rpc.js';
 import type { ClusterMap, NodeDescriptor, NodeState } from './cluster-map.js';
 
 /** What nodes ask each other about the cluster's members. It is JSON, as it is rare and small. */
@@ -43,32 +43,17 @@ export interface LeadAnswer {
 export type MapRequest = Exclude<MembershipRequest, { readonly kind: 'gone' | 'lead' }>;
 export type MembershipAnswer = ClusterAnswer | GoneAnswer | LeadAnswer;
 
-const REQUEST = jsonCodec<MembershipRequest>('a request about members');
-
-export const MEMBERSHIP: Rpc<MembershipRequest, MembershipAnswer> = {
-  number: peerWire.Rpc.MEMBERSHIP,
-  question: { encode: (request) => REQUEST.encode(request), decode: (bytes) => checked(REQUEST.decode(bytes)) },
-  answer: jsonCodec('an answer about members'),
-};
-
-function checked(request: MembershipRequest): MembershipRequest {
-  const { kind } = request;
-  const isWhole =
-    kind === 'join'
-      ? [request.nodeId, request.incarnation, request.host].every(isName) &&
-        isPort(request.port) &&
-        Number.isSafeInteger(request.highestVersion ?? 0) &&
-        (request.clientPort === 0 || isPort(request.clientPort))
-      : kind === 'state'
-        ? isName(request.nodeId) && ['active', 'draining', 'leaving'].includes(request.state)
-        : kind === 'weight'
-          ? isName(request.nodeId) && typeof request.weight === 'number'
-          : kind === 'lead'
-            ? isName(request.nodeId) && Number.isSafeInteger(request.partition)
-            : kind === 'gone' && Array.isArray(request.members) && request.members.every(isMember);
-  if (!isWhole) throw new CairnError('protocol_error', `expected a question about members, found ${kind ?? 'none'}`);
-  return request;
-}
+export const MEMBERSHIP: Rpc<MembershipRequest, MembershipAnswer> = jsonRpc(peerWire.Rpc.MEMBERSHIP, 'members', {
+  join: ({ nodeId, incarnation, host, port, clientPort, highestVersion }) =>
+    [nodeId, incarnation, host].every(isName) &&
+    isPort(port) &&
+    Number.isSafeInteger(highestVersion ?? 0) &&
+    (clientPort === 0 || isPort(clientPort)),
+  state: ({ nodeId, state }) => isName(nodeId) && ['active', 'draining', 'leaving'].includes(state),
+  weight: ({ nodeId, weight }) => isName(nodeId) && typeof weight === 'number',
+  lead: ({ nodeId, partition }) => isName(nodeId) && Number.isSafeInteger(partition),
+  gone: ({ members }) => Array.isArray(members) && members.every(isMember),
+});
 
 function isName(value: unknown): boolean {
   return typeof value === 'string' && value.length > 0 && value.length <= 255;

@@ -2,12 +2,13 @@ import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { LOWEST_VERSION } from '../../base/versions.js';
 import { peerWire } from '../../codec/peer-protocol.js';
-import { jsonCodec, type PeerCall, type Rpc } from '../../peers/rpc.js';
+import type { Rpc } from '../../peers/rpc.js';
 import { Backoff } from '../../ports/backoff.js';
-import { callMetaLeader, type MetaLeaderCallOptions } from '../ask-leader.js';
+import type { ClusterContext } from '../context.js';
+import { jsonRpc, retry, RpcEndpoint, withLeader } from '../leader-rpc.js';
 import { versionOf, withVersion, type ClusterMap } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
-import type { MetaDocument } from '../settings.js';
+import type { Setting } from '../settings.js';
 
 export type UpgradeRequest =
   /** To the leader of the meta group. It answers the cluster version afterwards. */
@@ -21,15 +22,12 @@ export interface UpgradeAnswer {
   readonly version: number;
 }
 
-export const UPGRADE: Rpc<UpgradeRequest, UpgradeAnswer> = {
-  number: peerWire.Rpc.UPGRADE,
-  question: jsonCodec('a question about the cluster version', (request) =>
-    request.kind === 'prepare' || request.kind === 'learn'
-      ? isVersion(request.version)
-      : request.kind === 'upgrade' || request.kind === 'highest',
-  ),
-  answer: jsonCodec('a cluster version', ({ version }) => isVersion(version)),
-};
+export const UPGRADE: Rpc<UpgradeRequest, UpgradeAnswer> = jsonRpc(
+  peerWire.Rpc.UPGRADE,
+  'the cluster version',
+  { upgrade: () => true, highest: () => true, prepare: hasVersion, learn: hasVersion },
+  hasVersion,
+);
 
 /** A node that has not answered in this time is silent. It may have started a moment ago. */
 const ANSWER_MS = 3000;
@@ -37,11 +35,9 @@ const ANSWER_MS = 3000;
 const UPGRADE_MS = 4 * ANSWER_MS;
 const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [20, 200];
 
-export interface UpgradeOptions extends MetaLeaderCallOptions {
-  readonly nodeId: string;
+export interface UpgradeOptions extends ClusterContext {
   readonly version: ClusterVersion;
-  readonly map: MetaDocument<ClusterMap>;
-  readonly ask: PeerCall;
+  readonly map: Setting<ClusterMap>;
 }
 
 /**
@@ -58,9 +54,11 @@ export interface UpgradeOptions extends MetaLeaderCallOptions {
  */
 export class Upgrade {
   readonly #options: UpgradeOptions;
+  readonly #endpoint: RpcEndpoint<UpgradeRequest, UpgradeAnswer>;
 
   constructor(options: UpgradeOptions) {
     this.#options = options;
+    this.#endpoint = new RpcEndpoint(options, UPGRADE, ANSWER_MS, (request) => this.handle(request));
   }
 
   /**
@@ -70,7 +68,7 @@ export class Upgrade {
   async run(): Promise<number> {
     const { host } = this.#options;
     const request = { kind: 'upgrade' } as const;
-    return callMetaLeader(this.#options, host.meta, '', (leader) => this.#ask(leader, request, UPGRADE_MS));
+    return withLeader(this.#options, host.meta, (leader) => this.#ask(leader, request, UPGRADE_MS));
   }
 
   /** Answers another node, or this one. */
@@ -126,20 +124,15 @@ export class Upgrade {
     );
   }
 
-  async #askPatiently(nodeId: string, request: UpgradeRequest): Promise<number> {
-    const attempts = new Backoff(this.#options.clock, ANSWER_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
-    for (;;) {
-      const answer = await this.#ask(nodeId, request, Math.max(1, Math.ceil(attempts.leftMs))).catch(expected);
-      if (typeof answer === 'number') return answer;
-      if (answer.code === 'upgrade_refused' || attempts.areOver) throw answer;
-      await attempts.pause();
-    }
+  #askPatiently(nodeId: string, request: UpgradeRequest): Promise<number | CairnError> {
+    const backoff = new Backoff(this.#options.clock, ANSWER_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
+    const attempt = (): Promise<number> => this.#ask(nodeId, request, Math.max(1, Math.ceil(backoff.leftMs)));
+    return retry(backoff, attempt, ({ code }) => code !== 'upgrade_refused');
   }
 
   async #ask(nodeId: string, request: UpgradeRequest, timeoutMs: number): Promise<number> {
-    const { nodeId: self, ask } = this.#options;
     try {
-      return (await (nodeId === self ? this.handle(request) : ask(UPGRADE, nodeId, request, timeoutMs))).version;
+      return (await this.#endpoint.call(nodeId, request, timeoutMs)).version;
     } catch (error) {
       if (expected(error).code !== 'not_implemented') throw error;
       // The release of the lowest version does not know the question.
@@ -149,8 +142,8 @@ export class Upgrade {
   }
 }
 
-function isVersion(value: unknown): boolean {
-  return Number.isSafeInteger(value) && Number(value) >= LOWEST_VERSION;
+function hasVersion({ version }: UpgradeAnswer): boolean {
+  return Number.isSafeInteger(version) && version >= LOWEST_VERSION;
 }
 
 function expected(error: unknown): CairnError {

@@ -21,7 +21,7 @@ const NEW = { nodeId: 'n3', incarnation: 'three', host: 'c', port: 9091, clientP
 
 test('every change keeps the version, and the members of the map and of its nodes that a later release has added', () => {
   const later = { ...MAP, version: 6, zones: ['a'], nodes: MAP.nodes.map((node) => ({ ...node, zone: 'a' })) };
-  const read = CLUSTER_MAP.decode(CLUSTER_MAP.encode(later));
+  const read = CLUSTER_MAP.decode(Buffer.from(JSON.stringify(later)));
   for (const changed of [
     withNode(read, NEW),
     withNode(read, { ...nodeOf(MAP, 'n1')!, port: 1 }),
@@ -84,7 +84,7 @@ test('weights are whole numbers, and nodes are known by name', () => {
 });
 
 test('a map is read as it was written, and refused when it is none', () => {
-  assert.deepEqual(CLUSTER_MAP.decode(CLUSTER_MAP.encode(MAP)), MAP);
+  assert.deepEqual(CLUSTER_MAP.decode(Buffer.from(JSON.stringify(MAP))), MAP);
   for (const text of ['', '{}', '{"epoch":1,"nodes":[{}],"removed":[]}']) {
     assert.throws(() => CLUSTER_MAP.decode(Buffer.from(text)), CorruptionError);
   }

@@ -11,8 +11,8 @@ test('a node that has moved and hears no leader can tell any other node where it
   const { membership } = other!.running!.node;
   const known = membership.map!.nodes.find(({ nodeId }) => nodeId === moved!.name)!;
   const request = { ...known, kind: 'join', port: 9999 } as const;
-  await assert.rejects(world.run(membership.answer(request, other!.name)), { code: 'not_leader' });
-  const answer = await world.run(membership.answer(request, moved!.name));
+  await assert.rejects(world.run(membership.handle(request, other!.name)), { code: 'not_leader' });
+  const answer = await world.run(membership.handle(request, moved!.name));
   assert.ok('map' in answer && answer.map.nodes.some(({ port }) => port === 9999));
   world.cluster.stopAll();
 });

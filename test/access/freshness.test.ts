@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { Access, type AccessOptions } from '../../src/access/access.js';
+import { Freshness, type FreshnessOptions } from '../../src/access/freshness.js';
 import { CairnError } from '../../src/base/errors.js';
 import { SimMachine } from '../sim/sim-machine.js';
 import { Prng } from '../../src/base/prng.js';
@@ -12,14 +12,13 @@ test('a node asks again at once when the leader changed while it looked for chan
   let isLed = true;
   const latest = (): Promise<null> =>
     isLed ? Promise.resolve(null) : Promise.reject(new CairnError('not_leader', 'no leader'));
-  const access = new Access({
+  const freshness = new Freshness({
     known,
     clock,
-    document: { latest },
-    host: { meta: {} },
+    setting: { latest },
     others: () => [],
-  } as unknown as AccessOptions);
-  access.start();
+  } as unknown as FreshnessOptions);
+  freshness.start();
   await scheduler.runFor(1500);
   assert.equal(known.problem, null);
   isLed = false;
@@ -31,7 +30,7 @@ test('a node asks again at once when the leader changed while it looked for chan
     // As each request does.
     if (known.isRequired && known.problem !== null) refusals++;
   }
-  access.close();
+  freshness.close();
   assert.equal(refusals, 0);
 });
 
@@ -44,9 +43,8 @@ async function refusalsBehind(epoch: number): Promise<number> {
     isLed ? Promise.resolve(null) : Promise.reject(new CairnError('not_leader', 'no leader'));
   const ask = (): Promise<object> => Promise.resolve({ epoch: known.epoch + epoch, ageMs: 500 });
   const others = (): string[] => ['n2', 'n3'];
-  const host = { meta: {} };
-  const access = new Access({ known, clock, document: { latest }, host, others, ask } as unknown as AccessOptions);
-  access.start();
+  const freshness = new Freshness({ known, clock, setting: { latest }, others, ask } as unknown as FreshnessOptions);
+  freshness.start();
   await scheduler.runFor(1000);
   isLed = false;
   let refusals = 0;
@@ -54,7 +52,7 @@ async function refusalsBehind(epoch: number): Promise<number> {
     await scheduler.runFor(100);
     if (known.isRequired && known.problem !== null) refusals++;
   }
-  access.close();
+  freshness.close();
   return refusals;
 }
 

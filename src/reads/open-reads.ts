@@ -1,0 +1,57 @@
+import type { ClusterContext } from '../cluster/context.js';
+import type { LeaderCache } from '../cluster/members/leader-cache.js';
+import type { Transactions } from '../transactions/transactions.js';
+import { PART, PartReads, type PartReadsOptions } from './parts/part-reads.js';
+import { PartServer } from './parts/part-server.js';
+import { RunReads } from './runs/run-reads.js';
+import { RUN } from './runs/run-rpc.js';
+import { RunServer, type RunServerOptions } from './runs/run-server.js';
+import { TIMEOUT_MS } from './timestamps/all-reached.js';
+import { CommitFences } from './timestamps/commit-fences.js';
+import { ReadTimestamps } from './timestamps/read-timestamps.js';
+import { INSTANT } from './timestamps/timestamp-round.js';
+
+export interface ReadsOptions extends ClusterContext, Pick<RunServerOptions, 'executor'> {
+  readonly directory: LeaderCache;
+  readonly tuning?: { readonly parts?: Pick<PartReadsOptions, 'pageBytes'> };
+}
+
+export interface Reads {
+  readonly holds: CommitFences;
+  readonly instants: ReadTimestamps;
+  readonly parts: PartReads;
+  /** The caller serves PART with it, after a check of the reader's rights. */
+  readonly partServer: PartServer;
+  readonly runs: RunReads;
+}
+
+/** Opens the parts of a snapshot read, which sees several partitions at one read timestamp. */
+export function openReads(options: ReadsOptions, transactions: Transactions): Reads {
+  const { host, clock, ask, serve } = options;
+  const { gate } = transactions;
+  const holds = new CommitFences(host, clock, (groups, revision) => transactions.homesOf(groups, revision));
+  const instants = new ReadTimestamps({
+    ...options,
+    holds,
+    ask: (nodeId, request, timeoutMs) => ask(INSTANT, nodeId, request, timeoutMs),
+    patienceMs: TIMEOUT_MS,
+  });
+  const partServer = new PartServer({ ...options, gate });
+  const parts = new PartReads({
+    ...options,
+    server: partServer,
+    ask: (nodeId, request, timeoutMs) => ask(PART, nodeId, request, timeoutMs),
+    gate,
+    ...options.tuning?.parts,
+  });
+  const runServer = new RunServer({ ...options, gate });
+  const runs = new RunReads({
+    ...options,
+    parts,
+    server: runServer,
+    ask: (nodeId, request, timeoutMs) => ask(RUN, nodeId, request, timeoutMs),
+  });
+  serve(INSTANT, (request) => holds.handle(request));
+  serve(RUN, (request) => runServer.handle(request));
+  return { holds, instants, parts, partServer, runs };
+}
