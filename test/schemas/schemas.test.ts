@@ -216,7 +216,7 @@ test('a partition without a leader is told, and has the schema when it is back',
   world.cluster.stopAll();
 });
 
-test('a change that comes late does not undo a later one', async () => {
+test('Rule settings-compare-and-swap: a change that comes late does not undo a later one', async () => {
   const { world, node } = await started(7);
   const { schemas } = node.running!.node;
   await world.set(node, { type: 'string' });

@@ -17,7 +17,7 @@ afterEach(() => plantMutations([]));
  */
 const BROKEN_BEFORE = [13, 58, 74, 30033, 55071];
 
-test('users keep to their rights while these change under faults', async () => {
+test('Rule rights-have-bounded-staleness: users keep to their rights while these change under faults', async () => {
   let refused = 0;
   for (const seed of BROKEN_BEFORE) {
     assert.ok(changesAccess(seed), `the rights change in seed ${seed}`);
