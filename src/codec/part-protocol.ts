@@ -40,7 +40,7 @@ export interface PartRequest {
   readonly maxBytes: number;
 }
 
-export interface PartAnswer {
+export interface PartResponse {
   /** The key is empty unless a range was asked for. A revision of 0 means absent. */
   readonly items: StoredItem[];
   readonly done: boolean;
@@ -99,12 +99,12 @@ export function decodePartRequest(bytes: Uint8Array): PartRequest {
   };
 }
 
-export function encodePartAnswer({ items, done }: PartAnswer): Uint8Array {
+export function encodePartResponse({ items, done }: PartResponse): Uint8Array {
   return peerWire.PartAnswer.encode({ items, done }).finish();
 }
 
 /** Throws `protocol_error`. Byte fields are views of `bytes`. */
-export function decodePartAnswer(bytes: Uint8Array): PartAnswer {
+export function decodePartResponse(bytes: Uint8Array): PartResponse {
   const { items, done } = decodePeerMessage(peerWire.PartAnswer, bytes);
   return {
     items: items.map(({ key, value, revision, expiresAtMs, contentType, count }) => ({

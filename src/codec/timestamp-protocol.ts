@@ -2,7 +2,7 @@ import { CairnError } from '../base/errors.js';
 import { decodePeerMessage, peerWire } from './peer-protocol.js';
 
 /** See TimestampStep in proto/peer.proto. */
-export type TimestampStep = 'raise' | 'lift' | 'confirm' | 'release' | 'reach' | 'now';
+export type TimestampStep = 'fence' | 'advance' | 'confirm' | 'release' | 'close' | 'now';
 
 /** proto/peer.proto says which fields a step uses. The others are 0 or empty. */
 export interface TimestampRequest {
@@ -21,14 +21,20 @@ export interface TimestampResponse {
   readonly homes: readonly number[];
 }
 
-export const NO_INSTANT_ANSWER: TimestampResponse = { hold: 0, revision: 0, settled: false, indexes: [], homes: [] };
+export const EMPTY_TIMESTAMP_RESPONSE: TimestampResponse = {
+  hold: 0,
+  revision: 0,
+  settled: false,
+  indexes: [],
+  homes: [],
+};
 
 const STEPS: readonly (readonly [TimestampStep, number])[] = [
-  ['raise', peerWire.InstantStep.RAISE],
-  ['lift', peerWire.InstantStep.LIFT],
+  ['fence', peerWire.InstantStep.RAISE],
+  ['advance', peerWire.InstantStep.LIFT],
   ['confirm', peerWire.InstantStep.CONFIRM],
   ['release', peerWire.InstantStep.RELEASE],
-  ['reach', peerWire.InstantStep.REACH],
+  ['close', peerWire.InstantStep.REACH],
   ['now', peerWire.InstantStep.NOW],
 ];
 const NUMBER_OF = new Map(STEPS);

@@ -14,7 +14,7 @@ import type { ConfigProposal, ConfigRefusal } from '../raft/ready.js';
 import type { Group } from './group.js';
 import type { RevisionClock } from './revision-clock.js';
 import type { Leaders } from './leaders.js';
-import { CommitHolds } from './host/commit-holds.js';
+import { FencedCommits } from './host/fenced-commits.js';
 import { ClusterClocks } from './host/cluster-clocks.js';
 import { Deadlines } from './host/deadlines.js';
 import { EntryMemory } from './host/entry-memory.js';
@@ -92,7 +92,7 @@ export class GroupHost {
   readonly #revisionClock: RevisionClock;
   readonly #loop: TurnLoop;
   readonly #memory = new EntryMemory();
-  readonly #holds: CommitHolds;
+  readonly #fences: FencedCommits;
   readonly #deadlines: Deadlines;
   readonly #ticking: Ticking;
   readonly #logWatch: LogMonitor;
@@ -120,7 +120,7 @@ export class GroupHost {
     this.#loop = loop;
     this.proposing = new Proposing({ engine, log, clock, loop, memory: this.#memory });
     this.changes = new ReplicaChanges({ engine, loop, newCore: options.newCore, onFailed: onFatal });
-    this.#holds = new CommitHolds(clock, loop.turns);
+    this.#fences = new FencedCommits(clock, loop.turns);
     this.writeOrigins = new WriteOrigins(options.groups.length, options.nodeId);
     this.leadership = new Leadership(groups, clock, loop.turns, this.writeOrigins);
     this.#deadlines = new Deadlines(groups, clock, loop, options.requestTimeoutMs);
@@ -363,14 +363,14 @@ export class GroupHost {
     return group.appliedIndex >= index ? null : this.#loop.applying.reached(group, index);
   }
 
-  /** As `CommitHolds.hold`. */
-  holdCommit(group: Group, revision: Revision): void {
-    this.#holds.hold(group, revision);
+  /** As `FencedCommits.fence`. */
+  fenceCommits(group: Group, revision: Revision): void {
+    this.#fences.fence(group, revision);
   }
 
-  /** As `CommitHolds.whenNotHeld`. */
-  whenNotHeld(group: Group, instant: Revision): Promise<void> | null {
-    return this.#holds.whenNotHeld(group, instant);
+  /** As `FencedCommits.whenNotHeld`. */
+  whenNotHeld(group: Group, timestamp: Revision): Promise<void> | null {
+    return this.#fences.whenNotHeld(group, timestamp);
   }
 
   /** Resolves when everything appended so far is applied. Rejects after the request timeout. */
@@ -391,8 +391,8 @@ export class GroupHost {
   }
 
   /** As `ClockBounds.rely`. */
-  rely(instant: Revision): Promise<void> | null {
-    return this.#loop.bounds.rely(instant);
+  rely(timestamp: Revision): Promise<void> | null {
+    return this.#loop.bounds.rely(timestamp);
   }
 
   // --- Members.

@@ -66,10 +66,10 @@ export class LogRelease {
   /** Call it when disk space is short. Flushes if only that keeps the oldest segment. */
   async shrink(): Promise<void> {
     await this.run(true);
-    const keepers = this.#log.pinning(this.#flushedIndexes());
-    const isApplied = (keeper: ReplicaRange): boolean =>
-      this.#groups.some((group) => group.replicaId === keeper.replicaId && group.appliedIndex >= keeper.maxIndex);
-    if (this.#isFlushing || keepers.length === 0 || !keepers.every(isApplied)) return;
+    const pinning = this.#log.pinning(this.#flushedIndexes());
+    const isApplied = (range: ReplicaRange): boolean =>
+      this.#groups.some((group) => group.replicaId === range.replicaId && group.appliedIndex >= range.maxIndex);
+    if (this.#isFlushing || pinning.length === 0 || !pinning.every(isApplied)) return;
     this.#isFlushing = true;
     // The engine reports its failures itself.
     await this.#engine.flush().catch(() => undefined);

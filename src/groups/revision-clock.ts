@@ -120,8 +120,8 @@ export class RevisionClock {
   }
 
   /** Binds all later revisions to be above `instant`. */
-  raise(instant: Revision): void {
-    if (instant > this.#floor) this.#floor = instant;
+  raise(timestamp: Revision): void {
+    if (timestamp > this.#floor) this.#floor = timestamp;
   }
 
   /**
@@ -130,9 +130,9 @@ export class RevisionClock {
    * with the wall clock set back.
    */
   boundNow(): Revision {
-    const instant = Math.min(this.now(), this.#durableBound);
-    this.raise(instant);
-    return instant;
+    const timestamp = Math.min(this.now(), this.#durableBound);
+    this.raise(timestamp);
+    return timestamp;
   }
 
   /**

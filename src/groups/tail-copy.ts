@@ -50,9 +50,9 @@ export async function copyTail(log: Log, clock: Clock, group: Group, from: numbe
 
 /** Returns the index of the last entry that the log took. */
 function writeSlice(log: Log, { groupId, replicaId }: Group, raft: Raft, copied: number): number {
-  const mostBytes = Math.min(SLICE_BYTES, log.bytes.length / 8);
+  const maxBytes = Math.min(SLICE_BYTES, log.bytes.length / 8);
   let last = copied;
-  for (let bytes = 0; last < raft.lastIndex && bytes < mostBytes; last++) {
+  for (let bytes = 0; last < raft.lastIndex && bytes < maxBytes; last++) {
     const { term, index, revision, kind, data } = raft.entry(last + 1);
     const number = entryKindOf(kind) | COPIED | (index === raft.lastIndex ? COPY_ENDS : 0);
     const at = log.reserveEntry(groupId, replicaId, term, index, revision, number, data.length);

@@ -17,7 +17,7 @@ export interface BulkStream {
    */
   next(): Promise<Uint8Array | null>;
   /** Ends the stream with an answer to the sender. Only after `next` has returned null. */
-  finish(answer: Uint8Array): void;
+  finish(response: Uint8Array): void;
   /**
    * Ends the stream and tells the sender the reason. `busy`: this node has no room for the stream
    * now. No effect when it has ended.
@@ -77,10 +77,10 @@ export class BulkReceiver implements SocketOwner, BulkStream {
     });
   }
 
-  finish(answer: Uint8Array): void {
+  finish(response: Uint8Array): void {
     assert(this.#isEnded && this.#chunks.length === 0, 'a bulk stream is finished when all of it was read');
     this.#isFinished = true;
-    this.#socket.finish({ bulkAnswer: { body: answer } }, 'done');
+    this.#socket.finish({ bulkAnswer: { body: response } }, 'done');
   }
 
   refuse(reason: string, code: 'busy' | 'aborted' = 'aborted'): void {

@@ -44,12 +44,12 @@ export class BulkSender implements SocketOwner {
   readonly #closed: (sender: BulkSender) => void;
   #failure: CairnError | null = null;
   #isEnded = false;
-  #isAnswered = false;
+  #hasResponse = false;
   #isBusy = false;
   #totalBytes = 0;
   /** A write waits for the system to take bytes. */
   #roomWaiting: Waiting<void> | null = null;
-  #answerWaiting: Waiting<Uint8Array> | null = null;
+  #responseWaiting: Waiting<Uint8Array> | null = null;
   #waitSweeps = 0;
   #lastBuffered = 0;
 
@@ -111,7 +111,7 @@ export class BulkSender implements SocketOwner {
     this.#socket.writeFields({ bulkEnd: { totalBytes: this.#totalBytes } });
     return new Promise((resolve, reject) => {
       this.#waitSweeps = 0;
-      this.#answerWaiting = { resolve, reject };
+      this.#responseWaiting = { resolve, reject };
     });
   }
 
@@ -136,10 +136,10 @@ export class BulkSender implements SocketOwner {
           const problem = `node ${this.#peer.nodeId} refused the bulk stream: ${refusal.text ?? ''}`;
           this.#fail(new CairnError(code, problem));
           this.#socket.destroy('refused');
-        } else if (bulkAnswer && this.#answerWaiting !== null) {
-          this.#answerWaiting.resolve(bulkAnswer.body ?? new Uint8Array(0));
-          this.#answerWaiting = null;
-          this.#isAnswered = true;
+        } else if (bulkAnswer && this.#responseWaiting !== null) {
+          this.#responseWaiting.resolve(bulkAnswer.body ?? new Uint8Array(0));
+          this.#responseWaiting = null;
+          this.#hasResponse = true;
           this.#socket.finish(null, 'done');
           return;
         }
@@ -164,12 +164,12 @@ export class BulkSender implements SocketOwner {
 
   sweep(): void {
     if (this.#socket.sweep()) this.#socket.writeFields({ ping: {} });
-    const { bulkAnswerMs, bulkStallMs, sweepMs } = this.#host.limits;
+    const { bulkResponseMs, bulkStallMs, sweepMs } = this.#host.limits;
     const buffered = this.#socket.bufferedBytes;
-    const isWaiting = this.#roomWaiting !== null || this.#answerWaiting !== null;
+    const isWaiting = this.#roomWaiting !== null || this.#responseWaiting !== null;
     this.#waitSweeps = isWaiting && buffered >= this.#lastBuffered ? this.#waitSweeps + 1 : 0;
     this.#lastBuffered = buffered;
-    const limitMs = this.#answerWaiting === null || buffered > 0 ? bulkStallMs : bulkAnswerMs;
+    const limitMs = this.#responseWaiting === null || buffered > 0 ? bulkStallMs : bulkResponseMs;
     if (this.#waitSweeps * sweepMs < limitMs) return;
     const problem = `the bulk stream to ${this.#peer.nodeId} has not moved for ${limitMs} ms`;
     this.#fail(new CairnError('deadline_exceeded', problem));
@@ -181,11 +181,11 @@ export class BulkSender implements SocketOwner {
   }
 
   #fail(error: CairnError): void {
-    if (this.#failure === null && !this.#isAnswered) this.#host.counters.brokenBulkStreams++;
+    if (this.#failure === null && !this.#hasResponse) this.#host.counters.brokenBulkStreams++;
     this.#failure ??= error;
     this.#roomWaiting?.reject(this.#failure);
     this.#roomWaiting = null;
-    this.#answerWaiting?.reject(this.#failure);
-    this.#answerWaiting = null;
+    this.#responseWaiting?.reject(this.#failure);
+    this.#responseWaiting = null;
   }
 }

@@ -24,7 +24,7 @@ export interface ReceivedRequest extends ReceivedCall {
   readonly id: number;
 }
 
-export interface ReceivedAnswer {
+export interface ReceivedResponse {
   readonly id: number;
   readonly body: Uint8Array;
   /** A number of AnswerStatus; one that this version does not know counts as lost. */
@@ -39,7 +39,7 @@ export interface ReceivedAnswer {
 export class FrameReader extends FieldReader {
   messages: Message[] = [];
   requests: ReceivedRequest[] = [];
-  answers: ReceivedAnswer[] = [];
+  responses: ReceivedResponse[] = [];
   /** The newest ids, or 0. */
   ping = 0;
   pong = 0;
@@ -65,9 +65,9 @@ export class FrameReader extends FieldReader {
     return taken;
   }
 
-  takeAnswers(): ReceivedAnswer[] {
-    const taken = this.answers;
-    this.answers = [];
+  takeResponses(): ReceivedResponse[] {
+    const taken = this.responses;
+    this.responses = [];
     return taken;
   }
 
@@ -95,7 +95,7 @@ export class FrameReader extends FieldReader {
           this.#request(this.enter());
           break;
         case TAG.frame.answers:
-          this.#answer(this.enter());
+          this.#response(this.enter());
           break;
         case TAG.frame.ping:
           this.ping = this.#ping(this.enter());
@@ -334,7 +334,7 @@ export class FrameReader extends FieldReader {
     this.requests.push({ id, body, timeoutMs, rpc });
   }
 
-  #answer(outer: number): void {
+  #response(outer: number): void {
     this.#countItem();
     let id = 0;
     let body = NO_DATA;
@@ -347,7 +347,7 @@ export class FrameReader extends FieldReader {
       else this.skip(tag);
     }
     this.leave(outer);
-    this.answers.push({ id, body, status });
+    this.responses.push({ id, body, status });
   }
 
   #part(outer: number): FramePart {

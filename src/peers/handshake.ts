@@ -82,8 +82,8 @@ export function checkHello(
     const found = `${versionMajor ?? 0}.${versionMinor ?? 0}`;
     return { code: 'version', text: `expected peer protocol ${PEER_MAJOR}.x, found ${found}` };
   }
-  const isStranger = purpose === 'join';
-  if (clusterId !== self.clusterId && !isStranger) {
+  const isJoining = purpose === 'join';
+  if (clusterId !== self.clusterId && !isJoining) {
     return {
       code: 'cluster',
       text: `expected a node of cluster ${self.clusterId}, found one of ${clusterId || 'none'}`,
@@ -106,7 +106,7 @@ export function checkHello(
   if (dialed !== undefined && nodeId !== dialed) {
     return { code: 'wrong_node', text: `expected node ${dialed} at this address, found ${nodeId}` };
   }
-  if (toNodeId !== self.nodeId && !isStranger) {
+  if (toNodeId !== self.nodeId && !isJoining) {
     return {
       code: 'wrong_node',
       text: `expected a peer that looks for node ${self.nodeId}, found one that looks for ${toNodeId || 'none'}`,

@@ -8,7 +8,7 @@ import type { Complaints } from './complaints.js';
 import type { PeerIdentity, PeerSelf } from './handshake.js';
 import type { PeerLimits } from './limits.js';
 import type { Refusal } from './refusal.js';
-import type { ReceivedCall, WireAnswer } from './rpc.js';
+import type { ReceivedCall, WireResponse } from './rpc.js';
 import type { PeerCounters } from './stats.js';
 
 export interface PeerAddress {
@@ -59,5 +59,5 @@ export interface PeerHost {
   /** Asks for `flush` at the end of this loop turn. */
   wake(link: Flushable): void;
   /** `answer` is called once. */
-  asked(nodeId: string, question: ReceivedCall, answer: (answer: WireAnswer) => void): void;
+  handle(nodeId: string, request: ReceivedCall, respond: (response: WireResponse) => void): void;
 }

@@ -21,11 +21,11 @@ export interface IncomingHost extends PeerHost {
   /** The connection is a bulk stream from now on; its socket gets a new owner. */
   becameBulk(link: IncomingLink, peer: PeerIdentity, socket: PeerSocket): void;
   /** The other end belongs to no cluster yet and has a question. */
-  becameQuestion(link: IncomingLink, peer: PeerIdentity, socket: PeerSocket): void;
+  becameJoin(link: IncomingLink, peer: PeerIdentity, socket: PeerSocket): void;
   gone(link: IncomingLink): void;
 }
 
-const MAX_ANSWER_FIELDS_BYTES = 40;
+const MAX_RESPONSE_FIELDS_BYTES = 40;
 const { ANSWERED, REFUSED, LOST } = peerWire.AnswerStatus;
 
 /**
@@ -130,7 +130,7 @@ export class IncomingLink implements SocketOwner, Flushable {
       this.#socket.writeFields({ pong: { id: reader.ping, clock: this.#host.self.wallClock } });
       reader.ping = 0;
     }
-    reader.answers.length = 0;
+    reader.responses.length = 0;
     if (fault !== null) this.refuse(fault);
   }
 
@@ -149,7 +149,7 @@ export class IncomingLink implements SocketOwner, Flushable {
     }
     if ('purpose' in checked && checked.purpose === 'join') {
       this.#socket.writeFields({ hello: helloFields(self, checked.nodeId, 'join') });
-      this.#host.becameQuestion(this, checked, this.#socket);
+      this.#host.becameJoin(this, checked, this.#socket);
       if (this.#socket.isOpen) this.#socket.owner.received(frames);
       return;
     }
@@ -176,17 +176,17 @@ export class IncomingLink implements SocketOwner, Flushable {
     counters.receivedRequests++;
     const isFull = this.#openRequests >= limits.maxRequests || this.#openBytes >= limits.maxQueuedBytes;
     if (isFull || this.#room <= 0) {
-      this.#answer(id, NO_DATA, REFUSED);
+      this.#respond(id, NO_DATA, REFUSED);
       return;
     }
     this.#openRequests++;
     this.#openBytes += body.length;
-    this.#host.asked(nodeId, request, (answer) => {
+    this.#host.handle(nodeId, request, (response) => {
       this.#openRequests--;
       this.#openBytes -= body.length;
-      const fits = answer.body.length <= Math.min(this.#room, limits.maxFrameBytes / 2);
+      const fits = response.body.length <= Math.min(this.#room, limits.maxFrameBytes / 2);
       if (!fits) counters.lostAnswers++;
-      this.#answer(id, fits ? answer.body : NO_DATA, fits ? answer.status : LOST);
+      this.#respond(id, fits ? response.body : NO_DATA, fits ? response.status : LOST);
     });
   }
 
@@ -194,11 +194,11 @@ export class IncomingLink implements SocketOwner, Flushable {
     return this.#host.limits.maxQueuedBytes - this.#socket.bufferedBytes - this.#frame.pendingBytes;
   }
 
-  #answer(id: number, body: Uint8Array, status: number): void {
+  #respond(id: number, body: Uint8Array, status: number): void {
     if (!this.#socket.isOpen) return;
     const frame = this.#frame;
     frame.items++;
-    frame.reserve(MAX_ANSWER_FIELDS_BYTES + body.length);
+    frame.reserve(MAX_RESPONSE_FIELDS_BYTES + body.length);
     const { bytes } = frame;
     const bodyField = body.length === 0 ? 0 : 1 + varintBytes(body.length) + body.length;
     bytes[frame.at] = TAG.frame.answers;

@@ -22,7 +22,7 @@ export const DEFAULT_PEER_LIMITS = {
   /** A bulk stream without progress ends after this time, even if the other end is alive. */
   bulkStallMs: 60_000,
   /** From the end of a bulk stream to its receiver's answer. */
-  bulkAnswerMs: 600_000,
+  bulkResponseMs: 600_000,
   connectTimeoutMs: 2000,
   /** From the connection to the other end's hello. */
   helloTimeoutMs: 2000,

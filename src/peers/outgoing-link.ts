@@ -99,10 +99,10 @@ export class OutgoingLink implements SocketOwner, Flushable {
    * address only after others have reached it there. So each failed attempt is followed by one at
    * the next address that is known.
    */
-  get place(): PeerAddress {
+  get dialAddress(): PeerAddress {
     const said = this.#saidAddress === null ? [] : [this.#saidAddress];
-    const places = [...said, this.address, ...this.#host.otherAddressesOf(this.nodeId)];
-    return places[this.#misses % places.length]!;
+    const addresses = [...said, this.address, ...this.#host.otherAddressesOf(this.nodeId)];
+    return addresses[this.#misses % addresses.length]!;
   }
 
   // --- The connection ---
@@ -247,9 +247,9 @@ export class OutgoingLink implements SocketOwner, Flushable {
   }
 
   /** As `Ask`. */
-  ask<Question, Answer>(rpc: Rpc<Question, Answer>, question: Question, timeoutMs: number): Promise<Answer> {
+  call<Request, Response>(rpc: Rpc<Request, Response>, request: Request, timeoutMs: number): Promise<Response> {
     const { clock, counters } = this.#host;
-    const body = rpc.question.encode(question);
+    const body = rpc.question.encode(request);
     const problem = this.#problemOf(body.length + MAX_REQUEST_FIELDS_BYTES);
     if (problem !== null) {
       counters.refusedRequests++;
@@ -257,14 +257,14 @@ export class OutgoingLink implements SocketOwner, Flushable {
     }
     return new Promise((resolve, reject) => {
       const deadlineMs = clock.monotonicMs() + timeoutMs;
-      const answered = (answer: Uint8Array): void => {
+      const onResponse = (response: Uint8Array): void => {
         try {
-          resolve(rpc.answer.decode(answer));
+          resolve(rpc.answer.decode(response));
         } catch (error) {
           reject(error);
         }
       };
-      const id = this.#requests.add({ deadlineMs, answered, reject });
+      const id = this.#requests.add({ deadlineMs, onResponse, reject });
       this.#writeRequest(id, rpc.number, body, Math.max(1, Math.ceil(timeoutMs)));
       counters.sentRequests++;
       this.#wakeOrFlush();
@@ -397,7 +397,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     reader.messages.length = 0;
     reader.requests.length = 0;
     // What arrived whole before a fault counts.
-    for (const answer of reader.takeAnswers()) this.#requests.answered(answer);
+    for (const response of reader.takeResponses()) this.#requests.onResponse(response);
     if (reader.pong === this.#pingId && this.#isPingUnderWay) this.#ponged();
     if (fault !== null) {
       this.#host.counters.refusedConnections++;

@@ -1,12 +1,12 @@
 import { CairnError } from '../base/errors.js';
 import { decodeError } from '../codec/client-protocol.js';
 import { peerWire } from '../codec/peer-protocol.js';
-import type { ReceivedAnswer } from './frame-reader.js';
+import type { ReceivedResponse } from './frame-reader.js';
 import type { PeerCounters } from './stats.js';
 
 interface Pending {
   readonly deadlineMs: number;
-  readonly answered: (body: Uint8Array) => void;
+  readonly onResponse: (body: Uint8Array) => void;
   readonly reject: (error: CairnError) => void;
 }
 
@@ -51,19 +51,19 @@ export class PendingRequests {
     this.#sentId = this.#lastId;
   }
 
-  answered({ id, body, status }: ReceivedAnswer): void {
+  onResponse({ id, body, status }: ReceivedResponse): void {
     const pending = this.#pending.get(id);
     // It has timed out.
     if (pending === undefined) return;
     this.#pending.delete(id);
-    if (status === peerWire.AnswerStatus.ANSWERED) pending.answered(body);
+    if (status === peerWire.AnswerStatus.ANSWERED) pending.onResponse(body);
     else if (status === peerWire.AnswerStatus.FAILED) this.#failed(pending, body);
     else if (status === peerWire.AnswerStatus.REFUSED) {
       this.#counters.refusedRequests++;
       pending.reject(
         new CairnError('unavailable', `node ${this.#nodeId} did not execute the request: it has too many requests`),
       );
-    } else this.#unknown(pending, 'its answer was lost');
+    } else this.#unknown(pending, 'its response was lost');
   }
 
   #failed(pending: Pending, body: Uint8Array): void {
@@ -71,7 +71,7 @@ export class PendingRequests {
     try {
       error = decodeError(body);
     } catch {
-      this.#unknown(pending, "its answer can't be read");
+      this.#unknown(pending, "its response can't be read");
       return;
     }
     pending.reject(error);
@@ -81,7 +81,7 @@ export class PendingRequests {
     for (const [id, pending] of this.#pending) {
       if (expiredMs < pending.deadlineMs) continue;
       this.#pending.delete(id);
-      this.#unknown(pending, 'it has not answered in time');
+      this.#unknown(pending, 'it has not responded in time');
     }
   }
 

@@ -2,7 +2,7 @@ import type { PeerFrameSplitter } from '../codec/peer-frame.js';
 import { decodePeerFrame } from '../codec/peer-protocol.js';
 import type { PeerSocket, SocketOwner } from './peer-socket.js';
 import { refusalOf } from './refusal.js';
-import type { ReceivedCall, WireAnswer } from './rpc.js';
+import type { ReceivedCall, WireResponse } from './rpc.js';
 
 /**
  * The connection of a node that belongs to no cluster yet. It sends one request, gets one answer,
@@ -10,28 +10,28 @@ import type { ReceivedCall, WireAnswer } from './rpc.js';
  */
 export class RequestReceiver implements SocketOwner {
   readonly #socket: PeerSocket;
-  readonly #answer: (question: ReceivedCall) => Promise<WireAnswer>;
+  readonly #handle: (request: ReceivedCall) => Promise<WireResponse>;
   readonly #onClosed: () => void;
-  #isAsked = false;
+  #hasRequest = false;
 
-  constructor(socket: PeerSocket, answer: (question: ReceivedCall) => Promise<WireAnswer>, onClosed: () => void) {
+  constructor(socket: PeerSocket, handle: (request: ReceivedCall) => Promise<WireResponse>, onClosed: () => void) {
     this.#socket = socket;
-    this.#answer = answer;
+    this.#handle = handle;
     this.#onClosed = onClosed;
     socket.owner = this;
   }
 
   received(frames: PeerFrameSplitter): void {
     try {
-      while (!this.#isAsked && frames.next()) {
+      while (!this.#hasRequest && frames.next()) {
         const request = decodePeerFrame(frames.bytes, frames.start, frames.end).requests[0];
         if (request === undefined) continue;
-        this.#isAsked = true;
+        this.#hasRequest = true;
         // A copy, as the frame's memory belongs to the socket.
         const body = (request.body ?? new Uint8Array(0)).slice();
         const { id, rpc, timeoutMs } = request;
-        void this.#answer({ rpc: rpc ?? 0, body, timeoutMs: timeoutMs ?? 0 }).then((answer) =>
-          this.#socket.finish({ answers: [{ id: id ?? 0, ...answer }] }, 'the question is answered'),
+        void this.#handle({ rpc: rpc ?? 0, body, timeoutMs: timeoutMs ?? 0 }).then((response) =>
+          this.#socket.finish({ answers: [{ id: id ?? 0, ...response }] }, 'the response is sent'),
         );
       }
     } catch (error) {
@@ -41,7 +41,7 @@ export class RequestReceiver implements SocketOwner {
 
   /** After its question the node may be silent until the answer is ready. */
   sweep(): void {
-    if (!this.#isAsked) this.#socket.sweep();
+    if (!this.#hasRequest) this.#socket.sweep();
   }
 
   destroy(reason: string): void {

@@ -10,11 +10,11 @@ export interface Codec<T> {
 }
 
 /** One kind of question that nodes ask each other. */
-export interface Rpc<Question, Answer> {
+export interface Rpc<Request, Response> {
   /** Its number in the enum Rpc of proto/peer.proto. */
   readonly number: number;
-  readonly question: Codec<Question>;
-  readonly answer: Codec<Answer>;
+  readonly question: Codec<Request>;
+  readonly answer: Codec<Response>;
 }
 
 /**
@@ -22,19 +22,19 @@ export interface Rpc<Question, Answer> {
  * certainly did not get the question; with `deadline_exceeded` and the extra `outcome: 'unknown'`
  * when nobody knows. A question is never delivered twice.
  */
-export type PeerCall = <Question, Answer>(
-  rpc: Rpc<Question, Answer>,
+export type PeerCall = <Request, Response>(
+  rpc: Rpc<Request, Response>,
   nodeId: string,
-  question: Question,
+  request: Request,
   timeoutMs: number,
-) => Promise<Answer>;
+) => Promise<Response>;
 
 /** Throws or rejects with a CairnError, which the other node gets; anything else ends the process. */
-export type Handler<Question, Answer, From = string> = (
-  question: Question,
+export type Handler<Request, Response, From = string> = (
+  request: Request,
   from: From,
   timeoutMs: number,
-) => Promise<Answer>;
+) => Promise<Response>;
 
 /** Bytes that the users of the question read and write themselves. */
 export const BYTES: Codec<Uint8Array> = { encode: (bytes) => bytes, decode: (bytes) => bytes };
@@ -67,7 +67,7 @@ export interface ReceivedCall {
   readonly timeoutMs: number;
 }
 
-export interface WireAnswer {
+export interface WireResponse {
   readonly body: Uint8Array;
   /** Of the enum AnswerStatus. */
   readonly status: number;
@@ -75,13 +75,13 @@ export interface WireAnswer {
 
 /** The questions that a node answers. `From` tells who asks. */
 export class PeerRequests<From = string> {
-  readonly #handlers = new Map<number, (question: ReceivedCall, from: From) => Promise<WireAnswer>>();
+  readonly #handlers = new Map<number, (request: ReceivedCall, from: From) => Promise<WireResponse>>();
 
-  serve<Question, Answer>(rpc: Rpc<Question, Answer>, handler: Handler<Question, Answer, From>): void {
+  serve<Request, Response>(rpc: Rpc<Request, Response>, handler: Handler<Request, Response, From>): void {
     this.#handlers.set(rpc.number, async ({ body, timeoutMs }, from) => {
       try {
-        const answer = await handler(rpc.question.decode(body), from, timeoutMs);
-        return { body: rpc.answer.encode(answer), status: peerWire.AnswerStatus.ANSWERED };
+        const response = await handler(rpc.question.decode(body), from, timeoutMs);
+        return { body: rpc.answer.encode(response), status: peerWire.AnswerStatus.ANSWERED };
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
         return failed(error);
@@ -90,14 +90,14 @@ export class PeerRequests<From = string> {
   }
 
   /** Rejects only with what must end the process. */
-  answer(question: ReceivedCall, from: From): Promise<WireAnswer> {
-    const handler = this.#handlers.get(question.rpc);
-    if (handler !== undefined) return handler(question, from);
-    const text = `this node does not know question ${question.rpc}`;
+  handle(request: ReceivedCall, from: From): Promise<WireResponse> {
+    const handler = this.#handlers.get(request.rpc);
+    if (handler !== undefined) return handler(request, from);
+    const text = `this node does not know RPC ${request.rpc}`;
     return Promise.resolve(failed(new CairnError('not_implemented', text)));
   }
 }
 
-function failed(error: CairnError): WireAnswer {
+function failed(error: CairnError): WireResponse {
   return { body: encodeError(error), status: peerWire.AnswerStatus.FAILED };
 }

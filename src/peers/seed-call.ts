@@ -23,25 +23,25 @@ export interface SeedCallOptions {
  * Asks a node of a cluster that this node does not belong to yet: see RequestReceiver. Rejects
  * with `unavailable` and the reason.
  */
-export async function callSeed<Question, Answer>(
+export async function callSeed<Request, Response>(
   { network, clock, self, timeoutMs }: SeedCallOptions,
   { host, port }: PeerAddress,
-  rpc: Rpc<Question, Answer>,
-  question: Question,
-): Promise<Answer> {
+  rpc: Rpc<Request, Response>,
+  request: Request,
+): Promise<Response> {
   const failed = (reason: string): CairnError => new CairnError('unavailable', `${host}:${port}: ${reason}`);
   const stream = await network.connect(host, port).catch((error: Error): Connection => {
     throw failed(error.message);
   });
   return new Promise((resolve, reject) => {
-    const timer = clock.setTimer(timeoutMs, () => socket.destroy(`no answer within ${timeoutMs} ms`));
+    const timer = clock.setTimer(timeoutMs, () => socket.destroy(`no response within ${timeoutMs} ms`));
     let isGreeted = false;
     const take = ({ hello, refusal, answers }: PeerFrameFields): void => {
       if (refusal) socket.destroy(isRefusalOfFormat1(refusal) ? format1Problem('it') : (refusal.text ?? 'refused'));
-      const answer = answers?.[0];
-      if (answer) {
-        const body = (answer.body ?? new Uint8Array(0)).slice();
-        if (answer.status === peerWire.AnswerStatus.FAILED) reject(decodeError(body));
+      const response = answers?.[0];
+      if (response) {
+        const body = (response.body ?? new Uint8Array(0)).slice();
+        if (response.status === peerWire.AnswerStatus.FAILED) reject(decodeError(body));
         else resolve(rpc.answer.decode(body));
         socket.destroy('answered');
       }
@@ -50,7 +50,7 @@ export async function callSeed<Question, Answer>(
       const checked = checkHello(hello, self, socket.certifiedNodes);
       if ('code' in checked) socket.refuse(checked);
       else {
-        const body = rpc.question.encode(question);
+        const body = rpc.question.encode(request);
         socket.writeFields({ requests: [{ id: 1, body, timeoutMs, rpc: rpc.number }] });
       }
     };

@@ -22,7 +22,7 @@ import type { PeerSocket } from './peer-socket.js';
 import { notDelivered } from './pending-requests.js';
 import { RequestReceiver } from './request-receiver.js';
 import type { Refusal } from './refusal.js';
-import { PeerRequests, type Handler, type ReceivedCall, type Rpc, type WireAnswer } from './rpc.js';
+import { PeerRequests, type Handler, type ReceivedCall, type Rpc, type WireResponse } from './rpc.js';
 import { newCounters, type PeerStats } from './stats.js';
 
 const NOWHERE: PeerAddress = { host: '', port: 0 };
@@ -95,11 +95,11 @@ export class PeerTransport implements IncomingHost {
   readonly #incoming = new Set<IncomingLink>();
   /** The newest incoming connection of each node. */
   readonly #accepted = new Map<string, IncomingLink>();
-  readonly #answers = new PeerRequests();
+  readonly #handlers = new PeerRequests();
   /** For nodes that belong to no cluster yet. */
-  readonly #strangersAnswers = new PeerRequests<PeerIdentity>();
+  readonly #joinHandlers = new PeerRequests<PeerIdentity>();
   readonly #bulkReceivers = new Set<BulkReceiver>();
-  readonly #questions = new Set<RequestReceiver>();
+  readonly #joins = new Set<RequestReceiver>();
   readonly #bulkSenders = new Set<BulkSender>();
   readonly #bulkDials = new Set<Dial>();
   /** By node: the data directory that its open connections belong to, and how many they are. */
@@ -173,26 +173,29 @@ export class PeerTransport implements IncomingHost {
   }
 
   /** As `Ask`. Time-outs are looked at every `sweepMs`, so they come up to twice that later. */
-  ask<Question, Answer>(
-    rpc: Rpc<Question, Answer>,
+  ask<Request, Response>(
+    rpc: Rpc<Request, Response>,
     nodeId: string,
-    question: Question,
+    request: Request,
     timeoutMs: number,
-  ): Promise<Answer> {
+  ): Promise<Response> {
     const link = this.#outgoing.get(nodeId);
-    if (link !== undefined) return link.ask(rpc, question, timeoutMs);
+    if (link !== undefined) return link.call(rpc, request, timeoutMs);
     this.counters.refusedRequests++;
     return Promise.reject(notDelivered(nodeId, 'it has no address'));
   }
 
   /** Answers this kind of question from now on. */
-  serve<Question, Answer>(rpc: Rpc<Question, Answer>, handler: Handler<Question, Answer>): void {
-    this.#answers.serve(rpc, handler);
+  serve<Request, Response>(rpc: Rpc<Request, Response>, handler: Handler<Request, Response>): void {
+    this.#handlers.serve(rpc, handler);
   }
 
   /** As `serve`, for nodes that belong to no cluster yet. `admit` has not seen their hello, so the handler gets it. */
-  serveStrangers<Question, Answer>(rpc: Rpc<Question, Answer>, handler: Handler<Question, Answer, PeerIdentity>): void {
-    this.#strangersAnswers.serve(rpc, handler);
+  serveStrangers<Request, Response>(
+    rpc: Rpc<Request, Response>,
+    handler: Handler<Request, Response, PeerIdentity>,
+  ): void {
+    this.#joinHandlers.serve(rpc, handler);
   }
 
   /** Sends what was queued in this loop turn now. */
@@ -290,7 +293,7 @@ export class PeerTransport implements IncomingHost {
     this.#sweepTimer?.cancel();
     for (const link of this.#outgoing.values()) link.close('this node shuts down');
     for (const link of this.#incoming) link.close('this node shuts down');
-    for (const question of this.#questions) question.destroy('this node shuts down');
+    for (const join of this.#joins) join.destroy('this node shuts down');
     for (const dial of this.#bulkDials) dial.giveUp('this node shuts down');
     for (const bulk of [...this.#bulkSenders, ...this.#bulkReceivers]) bulk.destroy('this node shuts down');
     await this.#listener?.close();
@@ -311,7 +314,7 @@ export class PeerTransport implements IncomingHost {
     for (const link of this.#incoming) link.sweep();
     for (const bulk of this.#bulkSenders) bulk.sweep();
     for (const bulk of this.#bulkReceivers) bulk.sweep();
-    for (const question of this.#questions) question.sweep();
+    for (const join of this.#joins) join.sweep();
     this.refresh();
     this.#sweepLater();
   }
@@ -320,7 +323,7 @@ export class PeerTransport implements IncomingHost {
     const link = new IncomingLink(this, stream);
     this.#incoming.add(link);
     if (this.#isClosed) link.destroy('this node shuts down');
-    else if (this.#incoming.size + this.#questions.size > this.limits.maxConnections) {
+    else if (this.#incoming.size + this.#joins.size > this.limits.maxConnections) {
       link.refuse({ code: 'busy', text: `expected at most ${this.limits.maxConnections} connections of peers` });
     }
   }
@@ -332,7 +335,7 @@ export class PeerTransport implements IncomingHost {
   }
 
   addressOf(nodeId: string): PeerAddress | undefined {
-    return this.#outgoing.get(nodeId)?.place;
+    return this.#outgoing.get(nodeId)?.dialAddress;
   }
 
   otherAddressesOf(nodeId: string): readonly PeerAddress[] {
@@ -395,11 +398,11 @@ export class PeerTransport implements IncomingHost {
     this.#bulkReceivers.add(receiver);
   }
 
-  becameQuestion(link: IncomingLink, peer: PeerIdentity, socket: PeerSocket): void {
+  becameJoin(link: IncomingLink, peer: PeerIdentity, socket: PeerSocket): void {
     this.#incoming.delete(link);
-    const answer = async (asked: ReceivedCall): Promise<WireAnswer> => this.#strangersAnswers.answer(asked, peer);
-    const question = new RequestReceiver(socket, answer, () => void this.#questions.delete(question));
-    this.#questions.add(question);
+    const handle = async (request: ReceivedCall): Promise<WireResponse> => this.#joinHandlers.handle(request, peer);
+    const join = new RequestReceiver(socket, handle, () => void this.#joins.delete(join));
+    this.#joins.add(join);
   }
 
   gone(link: IncomingLink): void {
@@ -418,7 +421,7 @@ export class PeerTransport implements IncomingHost {
     this.flush();
   };
 
-  asked(nodeId: string, question: ReceivedCall, answer: (answer: WireAnswer) => void): void {
-    this.#answers.answer(question, nodeId).then(answer, this.listeners.onFatal);
+  handle(nodeId: string, request: ReceivedCall, respond: (response: WireResponse) => void): void {
+    this.#handlers.handle(request, nodeId).then(respond, this.listeners.onFatal);
   }
 }

@@ -118,8 +118,8 @@ export class Freshness<G extends Replica> {
   byWallClock(revision: Revision, sinceMs: number): Confirmed {
     const nowMs = this.#clock.monotonicMs();
     // The wall clock may have been set back since then.
-    const leastMs = nowMs - sinceMs;
-    const ageMs = Math.max(leastMs, this.#clock.wallMs() - revisionToMs(revision)) + CLOCK_ERROR_MS;
+    const minAgeMs = nowMs - sinceMs;
+    const ageMs = Math.max(minAgeMs, this.#clock.wallMs() - revisionToMs(revision)) + CLOCK_ERROR_MS;
     return { asOfMs: nowMs - ageMs, instant: revision };
   }
 
@@ -159,9 +159,9 @@ export class Freshness<G extends Replica> {
 
   async #round(group: G): Promise<Confirmed> {
     const state = this.#stateOf(group);
-    const askedMs = this.#clock.monotonicMs();
+    const beganMs = this.#clock.monotonicMs();
     const instant = await this.#host.linearize(group);
-    const asOfMs = bugPlanted('server-stale-bound-late') ? this.#clock.monotonicMs() : askedMs;
+    const asOfMs = bugPlanted('server-stale-bound-late') ? this.#clock.monotonicMs() : beganMs;
     // The replica that was confirmed is gone.
     if (state !== this.#stateOf(group)) return { asOfMs, instant };
     const known = state.confirmed;

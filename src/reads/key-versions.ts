@@ -40,7 +40,7 @@ export async function listVersions(
   // A read at the floor shows the version at `before` or a later one.
   if (before !== 0 && before <= floor) return page(true);
   const row = makeRowKey(space, key);
-  const mostVersions = Math.min(limit || MAX_VERSIONS, MAX_VERSIONS);
+  const maxVersions = Math.min(limit || MAX_VERSIONS, MAX_VERSIONS);
   const from = before === 0 ? newest.revision : Math.min(before - 1, newest.revision);
   /** The first revision at which the current version is replaced, or not known to be there. */
   let end = before === 0 ? newest.readAt + 1 : before;
@@ -52,7 +52,7 @@ export async function listVersions(
       const { revision, value, valueStart, valueLength } = cursor;
       const isLast = revision <= floor;
       if (isLast && isAbsentAt(value, valueStart, floor)) break;
-      const isFull = versions.length >= mostVersions || bytes + valueLength > MAX_BYTES;
+      const isFull = versions.length >= maxVersions || bytes + valueLength > MAX_BYTES;
       if (isFull && versions.length > 0) return page(false);
       const expiry = recordExpiresAt(value, valueStart);
       versions.push({

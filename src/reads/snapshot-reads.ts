@@ -52,22 +52,22 @@ export class SnapshotReads {
   get(wanted: readonly WantedKey[], at: Revision, everywhere = false, user?: string): Promise<MultiGetResult> {
     const { groups, engine, parts } = this.#options;
     const partitions = new Set(wanted.map(({ partition }) => partition));
-    return this.#readAt(at, everywhere && at === 0 ? this.#allPartitions : [...partitions], async (instant) => {
-      const { revision } = instant;
-      const ownPartitions = [...partitions].filter((partition) => this.#isHere(instant, partition));
-      const passing = this.#passLocks(instant, ownPartitions, wanted);
+    return this.#readAt(at, everywhere && at === 0 ? this.#allPartitions : [...partitions], async (timestamp) => {
+      const { revision } = timestamp;
+      const ownPartitions = [...partitions].filter((partition) => this.#isHere(timestamp, partition));
+      const passing = this.#passLocks(timestamp, ownPartitions, wanted);
       if (passing !== null) await passing;
       // A replica may have left meanwhile. One that has just caught up has not passed its locks.
       const here = wanted.filter(
-        ({ partition }) => ownPartitions.includes(partition) && this.#isHere(instant, partition),
+        ({ partition }) => ownPartitions.includes(partition) && this.#isHere(timestamp, partition),
       );
       const elsewhere = wanted.filter((each) => !here.includes(each));
       const reads = here.map(async (each) => {
         each.found = await readVersion(engine, groups[each.partition]!, each.key, revision);
       });
-      if (elsewhere.length > 0) reads.push(parts!.get(instant, elsewhere, user));
+      if (elsewhere.length > 0) reads.push(parts!.get(timestamp, elsewhere, user));
       await Promise.all(reads);
-      instant.release();
+      timestamp.release();
       return { revision, versions: wanted.map(({ found }) => found) };
     });
   }
@@ -90,10 +90,10 @@ export class SnapshotReads {
     const only = partitionOfRange(startKey, endKey, this.#allPartitions.length);
     const partitions = only < 0 ? this.#allPartitions : [only];
     const isWide = options.everywhere === true && options.at === 0;
-    return this.#readAt(options.at, isWide ? this.#allPartitions : partitions, async (instant) => {
-      if (parts === null) return this.#scanAlone(instant, partitions, range);
-      const scan = new PartScan(instant, new PartSource(parts, instant, partitions, range));
-      if (!partitions.every((partition) => this.#isHere(instant, partition)))
+    return this.#readAt(options.at, isWide ? this.#allPartitions : partitions, async (timestamp) => {
+      if (parts === null) return this.#scanAlone(timestamp, partitions, range);
+      const scan = new PartScan(timestamp, new PartSource(parts, timestamp, partitions, range));
+      if (!partitions.every((partition) => this.#isHere(timestamp, partition)))
         await scan.begin(countOnly ? 1 : expectedItems);
       return scan;
     });
@@ -106,7 +106,7 @@ export class SnapshotReads {
 
   /** For the partitions that are read here. Other nodes do the same for theirs. */
   #passLocks(
-    instant: PinnedTimestamp,
+    timestamp: PinnedTimestamp,
     partitions: readonly number[],
     wanted: readonly WantedKey[],
   ): Promise<void> | null {
@@ -120,7 +120,7 @@ export class SnapshotReads {
     };
     return gate.pass(
       partitions.map((partition) => groups[partition]!),
-      instant.revision,
+      timestamp.revision,
       isWanted,
     );
   }
@@ -130,16 +130,16 @@ export class SnapshotReads {
     return this.#options.groups[partition]!.appliedIndex >= indexes.get(partition)!;
   }
 
-  #scanAlone(instant: PinnedTimestamp, partitions: readonly number[], scan: PartRange): NodeScan {
+  #scanAlone(timestamp: PinnedTimestamp, partitions: readonly number[], scan: PartRange): NodeScan {
     const { groups, engine, clock, gate } = this.#options;
     return new NodeScan({
       engine,
       clock,
       groups: partitions.map((partition) => groups[partition]!),
-      indexes: indexesOf(instant, partitions),
+      indexes: indexesOf(timestamp, partitions),
       scan,
-      revision: instant.revision,
-      onClose: () => instant.release(),
+      revision: timestamp.revision,
+      onClose: () => timestamp.release(),
       gate,
     });
   }
@@ -151,16 +151,16 @@ export class SnapshotReads {
   async #readAt<T>(
     at: Revision,
     partitions: readonly number[],
-    read: (instant: PinnedTimestamp) => Promise<T>,
+    read: (timestamp: PinnedTimestamp) => Promise<T>,
   ): Promise<T> {
     const { clock, instants, parts } = this.#options;
     const deadlineMs = parts?.deadlineMs() ?? 0;
     for (;;) {
-      const instant = await instants.pin(at, partitions);
+      const timestamp = await instants.pin(at, partitions);
       try {
-        return await read(instant);
+        return await read(timestamp);
       } catch (error) {
-        instant.release();
+        timestamp.release();
         if (at !== 0 || !(error instanceof CairnError) || error.code !== 'history_gone') throw error;
         if (clock.monotonicMs() >= deadlineMs) throw new CairnError('unavailable', error.message, { cause: error });
       }

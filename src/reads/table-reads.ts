@@ -20,17 +20,17 @@ export interface TableReadsOptions {
 /** The keys of all partitions at one instant, for a worker that reads them from the tables of this node. */
 export class TableReads {
   readonly #options: TableReadsOptions;
-  readonly #instant: PinnedTimestamp;
+  readonly #timestamp: PinnedTimestamp;
   /** The replicas whose keys at the instant are in tables. */
   #flushed = '';
 
-  constructor(options: TableReadsOptions, instant: PinnedTimestamp) {
+  constructor(options: TableReadsOptions, timestamp: PinnedTimestamp) {
     this.#options = options;
-    this.#instant = instant;
+    this.#timestamp = timestamp;
   }
 
   get revision(): Revision {
-    return this.#instant.revision;
+    return this.#timestamp.revision;
   }
 
   /**
@@ -39,7 +39,7 @@ export class TableReads {
    */
   async from(startKey: Uint8Array): Promise<{ readonly scan: SharedScan; release(): void } | null> {
     const { engine, groups, gate } = this.#options;
-    const { revision, indexes } = this.#instant;
+    const { revision, indexes } = this.#timestamp;
     while (groups.every((group) => group.isCurrent && group.appliedIndex >= indexes.get(group.partition)!)) {
       mustBeKept(engine, revision);
       const spaces = groups.map(({ replicaId }) => spaceOf(replicaId, USER_DATA));
@@ -61,10 +61,10 @@ export class TableReads {
   runs(startKey: Uint8Array, maxBytes: number): Promise<readonly SortedRun[]> | null {
     const { runs = null, groups } = this.#options;
     const partitions = groups.map(({ partition }) => partition);
-    return runs?.read(this.#instant, partitions, startKey, maxBytes) ?? null;
+    return runs?.read(this.#timestamp, partitions, startKey, maxBytes) ?? null;
   }
 
   close(): void {
-    this.#instant.release();
+    this.#timestamp.release();
   }
 }

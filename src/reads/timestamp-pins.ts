@@ -29,14 +29,14 @@ export class TimestampPins {
   readonly #host: GroupHost;
   readonly #engine: Engine;
   readonly #clock: Clock;
-  readonly #instants: ReadTimestamps | null;
+  readonly #timestamps: ReadTimestamps | null;
   readonly #historyBegin: HistoryBegin | null;
 
   constructor({ host, engine, clock, instants, historyBegin }: TimestampPinsOptions) {
     this.#host = host;
     this.#engine = engine;
     this.#clock = clock;
-    this.#instants = instants ?? null;
+    this.#timestamps = instants ?? null;
     this.#historyBegin = historyBegin ?? null;
   }
 
@@ -55,7 +55,7 @@ export class TimestampPins {
     const revision = at === 0 ? now : at;
     const pin = pinHistory(this.#engine, revision);
     try {
-      const indexes = await (instants?.reach(revision, partitions) ?? this.#reachAlone(revision));
+      const indexes = await (instants?.closeTimestamp(revision, partitions) ?? this.#closeAlone(revision));
       return { revision, release: () => pin.release(), indexes };
     } catch (error) {
       pin.release();
@@ -68,25 +68,25 @@ export class TimestampPins {
    * to come: an earlier instant would miss writes that belong to it. Otherwise rejects with
    * `invalid_request`, which names the parameter.
    */
-  async untilPast(name: string, instant: Revision, partitions: readonly number[]): Promise<void> {
+  async untilPast(name: string, timestamp: Revision, partitions: readonly number[]): Promise<void> {
     const latestClock = async (): Promise<Revision> =>
       this.#leadsAlone(partitions) ? this.#host.now() : this.#othersNeeded(partitions).latestClock(partitions);
     let now = await latestClock();
-    const aheadMs = revisionToMs(instant) - revisionToMs(now);
-    if (instant > now && instant === instantOfTime(revisionToMs(instant)) && aheadMs <= MAX_TIME_AHEAD_MS) {
+    const aheadMs = revisionToMs(timestamp) - revisionToMs(now);
+    if (timestamp > now && timestamp === instantOfTime(revisionToMs(timestamp)) && aheadMs <= MAX_TIME_AHEAD_MS) {
       // The revision clock runs a little slow while it is ahead of the wall clock.
       await sleep(this.#clock, Math.ceil((aheadMs + 1) * 1.1));
       now = await latestClock();
     }
-    if (instant <= now) return;
-    throw new CairnError('invalid_request', `${name}: revision ${instant} is in the future; now is ${now}`, {
+    if (timestamp <= now) return;
+    throw new CairnError('invalid_request', `${name}: revision ${timestamp} is in the future; now is ${now}`, {
       extra: { currentRevision: now },
     });
   }
 
   /** The replica here has everything that will ever be below this revision in the partition. */
   completeUpTo(partition: number): Revision {
-    if (this.#instants !== null) return this.#instants.completeUpTo(partition);
+    if (this.#timestamps !== null) return this.#timestamps.completeUpTo(partition);
     const group = this.#host.groups[partition]!;
     return group.pendingCount === 0 ? Infinity : group.pendingAt(0).entry.revision;
   }
@@ -96,7 +96,7 @@ export class TimestampPins {
    * every write of the key from before the expiry is decided and applied here.
    */
   async complete(group: Group, key: Key, expiry: Revision, now: Revision): Promise<void> {
-    if (this.#instants !== null) await this.#instants.complete(group.partition, expiry, now);
+    if (this.#timestamps !== null) await this.#timestamps.complete(group.partition, expiry, now);
     else if (group.findUnapplied(USER_DATA, key)) await this.#host.whenApplied(group);
   }
 
@@ -105,12 +105,12 @@ export class TimestampPins {
   }
 
   #othersNeeded(partitions: readonly number[]): ReadTimestamps {
-    if (this.#instants !== null) return this.#instants;
+    if (this.#timestamps !== null) return this.#timestamps;
     // This node is alone, and its first entries are not applied yet.
     throw this.#host.notServing(this.#host.groups[partitions[0]!]!);
   }
 
-  async #reachAlone(revision: Revision): Promise<CompleteIndexes> {
+  async #closeAlone(revision: Revision): Promise<CompleteIndexes> {
     const bound = this.#host.rely(revision);
     if (bound !== null) await bound;
     if (this.#host.unappliedEntries > 0) await this.#host.barrier();

@@ -94,11 +94,11 @@ export class ChangeReader {
     const others = without(partitions, inMemory);
     const lists: ChangeList[] = [];
     if (inMemory.length > 0) {
-      const mostChanges =
+      const maxChanges =
         request.inSlices === true && others.length === 0
           ? Math.max(SLICE_CHANGES, SLICE_SHARE * recent.countAfter(inMemory, after))
           : MAX_CHANGES;
-      lists.push(recent.read(inMemory, { mostChanges, ...request }));
+      lists.push(recent.read(inMemory, { maxChanges, ...request }));
     }
     if (others.length > 0) lists.push(await stored.versions(others, request, lists[0]?.to));
     const written = mergeLists(lists);

@@ -61,7 +61,7 @@ export interface ListRequest {
   readonly after: Revision;
   readonly upTo: Revision;
   /** The list ends after about so many changes or bytes. */
-  readonly mostChanges: number;
+  readonly maxChanges: number;
   readonly maxBytes: number;
 }
 

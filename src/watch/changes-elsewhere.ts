@@ -11,7 +11,7 @@ import type { Failures, PartReads } from '../reads/parts/part-reads.js';
 import { mergeLists, type ChangedKey, type ChangeList } from './change.js';
 import type { ChangeFeed } from './change-feed.js';
 import type { ChangeReader, ChangesRequest, IndexOf } from './change-reader.js';
-import { CHANGES, type ChangesAnswer, type ChangesPoll } from './changes-rpc.js';
+import { CHANGES, type ChangesResponse, type ChangesPoll } from './changes-rpc.js';
 import type { OnPolled, PolledPart } from './resolved-revision.js';
 
 export interface ChangesElsewhereOptions {
@@ -24,12 +24,12 @@ export interface ChangesElsewhereOptions {
   readonly ask: PeerCall;
 }
 
-interface AnsweredPart {
+interface ReadPart {
   readonly partitions: readonly number[];
-  readonly answer: ChangesAnswer;
+  readonly response: ChangesResponse;
 }
 
-const ANSWER_MS = 2000;
+const RESPONSE_MS = 2000;
 
 /**
  * Gets changes of partitions that have no replica here from nodes that have one, and gives other
@@ -56,8 +56,8 @@ export class ChangesElsewhere {
   async read(request: ChangesRequest, indexOf: IndexOf, here?: CairnError): Promise<ChangeList> {
     const maxBytes = Math.min(request.maxBytes, this.#options.parts.pageBytes);
     const failures: Failures = new Map(here === undefined ? [] : [[this.#options.nodeId, here]]);
-    const parts = await this.#ask({ ...request, maxBytes, keysOnly: false }, indexOf, failures);
-    return mergeLists(parts.map(({ answer }) => answer));
+    const parts = await this.#call({ ...request, maxBytes, keysOnly: false }, indexOf, failures);
+    return mergeLists(parts.map(({ response }) => response));
   }
 
   /** Reports the keys that changed above the resolved revision of each part, up to `upTo`. */
@@ -68,7 +68,7 @@ export class ChangesElsewhere {
       [begins, goesOn].map(async (some) => {
         if (some.length === 0) return;
         const indexes = new Map(some.map(({ partition, index }) => [partition, index]));
-        const question = {
+        const request = {
           partitions: some.map(({ partition }) => partition),
           ranges: [ALL_KEYS],
           after: Math.min(...some.map((part) => part.resolved)),
@@ -78,9 +78,9 @@ export class ChangesElsewhere {
           keysOnly: true,
           maxBytes: this.#options.parts.pageBytes,
         };
-        const answers = await this.#ask(question, (partition) => indexes.get(partition)!);
-        for (const { partitions, answer } of answers) {
-          const { changes, to: resolved, within, applied, newest } = answer;
+        const responses = await this.#call(request, (partition) => indexes.get(partition)!);
+        for (const { partitions, response } of responses) {
+          const { changes, to: resolved, within, applied, newest } = response;
           for (const { bytes, keyStart, keyLength, revision } of changes) changed(bytes, keyStart, keyLength, revision);
           partitions.forEach((partition, i) =>
             onPolled({ partition, resolved, index: applied[i]! }, within !== null, newest),
@@ -90,14 +90,17 @@ export class ChangesElsewhere {
     );
   }
 
-  #ask(request: Omit<ChangesPoll, 'indexes'>, indexOf: IndexOf, failures?: Failures): Promise<AnsweredPart[]> {
+  #call(request: Omit<ChangesPoll, 'indexes'>, indexOf: IndexOf, failures?: Failures): Promise<ReadPart[]> {
     const { nodeId: self, parts, ask } = this.#options;
-    const read = async (nodeId: string, partitions: readonly number[]): Promise<AnsweredPart> => {
+    const read = async (nodeId: string, partitions: readonly number[]): Promise<ReadPart> => {
       const own = { ...request, partitions, indexes: partitions.map(indexOf) };
-      return { partitions, answer: await (nodeId === self ? this.answer(own) : ask(CHANGES, nodeId, own, ANSWER_MS)) };
+      return {
+        partitions,
+        response: await (nodeId === self ? this.answer(own) : ask(CHANGES, nodeId, own, RESPONSE_MS)),
+      };
     };
-    const instant = { revision: request.upTo, indexes: { get: indexOf } };
-    return parts.fromReplicas(instant, request.partitions, read, parts.deadlineMs(), failures);
+    const timestamp = { revision: request.upTo, indexes: { get: indexOf } };
+    return parts.fromReplicas(timestamp, request.partitions, read, parts.deadlineMs(), failures);
   }
 
   // --- Answers.
@@ -106,7 +109,7 @@ export class ChangesElsewhere {
    * Rejects with `not_leader` if a partition has no replica here, with `not_ready` if it is behind, and
    * with `history_gone`.
    */
-  async answer({ indexes, keysOnly, ...request }: ChangesPoll): Promise<ChangesAnswer> {
+  async answer({ indexes, keysOnly, ...request }: ChangesPoll): Promise<ChangesResponse> {
     const { partitions, after } = request;
     const groups = presentGroups(this.#options.host.groups, partitions);
     await allReached(this.#options, groups, indexes, LATEST, TIMEOUT_MS);

@@ -13,7 +13,7 @@ export interface ChangesPoll extends ChangesRequest {
   readonly keysOnly: boolean;
 }
 
-export interface ChangesAnswer extends ChangeList {
+export interface ChangesResponse extends ChangeList {
   /** For each partition what the replica had applied. */
   readonly applied: readonly number[];
   /** The newest revision that these replicas had applied; 0 from a node of an earlier version. */
@@ -24,25 +24,25 @@ type ChangeFields = Parameters<typeof peerWire.ChangeItem.encode>[0];
 const NO_BYTES = new Uint8Array(0);
 
 /** Asks a node for changes that its replicas have applied. */
-export const CHANGES: Rpc<ChangesPoll, ChangesAnswer> = {
+export const CHANGES: Rpc<ChangesPoll, ChangesResponse> = {
   number: peerWire.Rpc.CHANGES,
-  question: { encode: encodeQuestion, decode: decodeQuestion },
-  answer: { encode: encodeAnswer, decode: decodeAnswer },
+  question: { encode: encodeRequest, decode: decodeRequest },
+  answer: { encode: encodeResponse, decode: decodeResponse },
 };
 
-function encodeQuestion({ withPrevious: previous, needsAllPrevious, within, ...question }: ChangesPoll): Uint8Array {
+function encodeRequest({ withPrevious: previous, needsAllPrevious, within, ...request }: ChangesPoll): Uint8Array {
   return peerWire.ChangesRequest.encode({
-    ...question,
-    partitions: [...question.partitions],
-    indexes: [...question.indexes],
-    ranges: [...question.ranges],
+    ...request,
+    partitions: [...request.partitions],
+    indexes: [...request.indexes],
+    ranges: [...request.ranges],
     within: within ?? NO_BYTES,
     previous,
     previousInParts: previous && needsAllPrevious !== true,
   }).finish();
 }
 
-function decodeQuestion(bytes: Uint8Array): ChangesPoll {
+function decodeRequest(bytes: Uint8Array): ChangesPoll {
   const fields = decodePeerMessage(peerWire.ChangesRequest, bytes);
   const { partitions, indexes, after, upTo, keysOnly, maxBytes, previous: withPrevious } = fields;
   checkIndexes(partitions, indexes);
@@ -53,7 +53,7 @@ function decodeQuestion(bytes: Uint8Array): ChangesPoll {
   return { partitions, indexes, ranges, after, within: orNull(fields.within), upTo, ...previous, keysOnly, maxBytes };
 }
 
-function encodeAnswer({ changes, to, within, applied, newest }: ChangesAnswer): Uint8Array {
+function encodeResponse({ changes, to, within, applied, newest }: ChangesResponse): Uint8Array {
   return peerWire.ChangesAnswer.encode({
     changes: changes.map(fieldsOf),
     to,
@@ -63,7 +63,7 @@ function encodeAnswer({ changes, to, within, applied, newest }: ChangesAnswer): 
   }).finish();
 }
 
-function decodeAnswer(bytes: Uint8Array): ChangesAnswer {
+function decodeResponse(bytes: Uint8Array): ChangesResponse {
   const { changes, to, within, indexes, newest } = decodePeerMessage(peerWire.ChangesAnswer, bytes);
   return { changes: changes.map(changeOf), to, within: orNull(within), applied: indexes, newest };
 }

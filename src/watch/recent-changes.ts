@@ -104,7 +104,7 @@ export class RecentChanges {
 
   /** Each partition must have all changes above `after`. */
   read(partitions: readonly number[], request: ListRequest): ChangeList {
-    const { ranges, after, upTo, mostChanges, maxBytes } = request;
+    const { ranges, after, upTo, maxChanges, maxBytes } = request;
     const recents = partitions.map((partition) => this.#partitions[partition]!);
     const merge = new RevisionMerge(
       recents.map(({ revisions }) => revisions),
@@ -114,7 +114,7 @@ export class RecentChanges {
     let bytes = 0;
     for (let lookedAt = 0, last = after; merge.revision <= upTo; lookedAt++, merge.next()) {
       const { revision, list, index } = merge;
-      const isFull = found.length >= mostChanges || bytes >= maxBytes || lookedAt >= MAX_LOOKED_AT;
+      const isFull = found.length >= maxChanges || bytes >= maxBytes || lookedAt >= MAX_LOOKED_AT;
       if (isFull && revision > last) return { changes: found, to: revision - 1, within: null };
       last = revision;
       const slab = recents[list]!.slabs[index]!;

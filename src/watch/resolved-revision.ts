@@ -34,7 +34,7 @@ export interface PolledPart {
 export type OnPolled = (part: PolledPart, isUnknown: boolean, newest: Revision) => void;
 
 export interface ResolverOptions extends ExpiryScanOptions {
-  readonly instants: Pick<ReadTimestamps, 'reach' | 'completeUpTo'>;
+  readonly instants: Pick<ReadTimestamps, 'closeTimestamp' | 'completeUpTo'>;
   readonly records: Pick<OpenRecords, 'of' | 'isRead'>;
   readonly elsewhere: {
     /** Reports the keys that changed on other nodes above the resolved revision of each part. */
@@ -83,7 +83,7 @@ export class Resolver {
     const { instants, clock } = this.#options;
     if (bugPlanted('watch-unconfirmed')) return this.#resolveHere(part, upTo).then(() => false);
     const partitions = part.map(({ group }) => group.partition);
-    const indexes = await instants.reach(upTo, partitions);
+    const indexes = await instants.closeTimestamp(upTo, partitions);
     const isHere = ({ group }: Followed): boolean => instants.completeUpTo(group.partition) >= upTo;
     await this.#resolveHere(part.filter(isHere), upTo);
     const others = part.filter((followed) => !isHere(followed));

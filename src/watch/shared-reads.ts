@@ -25,10 +25,10 @@ const PASS_BYTES = 8 << 20;
 const LISTED_BYTES = 16;
 /** A loop turn does at most so much work. A list with changes counts 1, as it goes to a connection. */
 const TURN_WORK = 256;
-const EMPTY_ANSWER_WORK = 1 / 8;
+const EMPTY_RESULT_WORK = 1 / 8;
 const LIST_WORK = 8;
 
-interface Asker {
+interface Reader {
   readonly keys: ReadKeys;
   readonly after: Revision;
   readonly within: Uint8Array | null;
@@ -40,7 +40,7 @@ interface Asker {
 /** Those who go on from the same place. */
 interface Pass {
   readonly name: string;
-  readonly askers: Asker[];
+  readonly readers: Reader[];
   readonly topics: Set<ReadKeys>;
   ranges: number;
   rangeBytes: number;
@@ -60,7 +60,7 @@ export class SharedReads {
   readonly #passes = new Fifo<Pass>();
   /** By name: the passes that take more askers. */
   readonly #open = new Map<string, Pass>();
-  readonly #answers = new Fifo<{ readonly asker: Asker; readonly list: ChangeList }>();
+  readonly #results = new Fifo<{ readonly reader: Reader; readonly list: ChangeList }>();
   #isDue = false;
   /** Of this loop turn. */
   #work = 0;
@@ -82,7 +82,7 @@ export class SharedReads {
   }
 
   #newPass(name: string, indexes: Pass['indexes'] = null): Pass {
-    const pass: Pass = { name, askers: [], topics: new Set(), ranges: 0, rangeBytes: 0, indexes };
+    const pass: Pass = { name, readers: [], topics: new Set(), ranges: 0, rangeBytes: 0, indexes };
     this.#passes.push(pass);
     this.#soon();
     return pass;
@@ -97,16 +97,16 @@ export class SharedReads {
 
   #goOn(): void {
     // Answers come first. Many of their askers ask again, and can then share a pass.
-    while (this.#answers.length + this.#passes.length > 0) {
+    while (this.#results.length + this.#passes.length > 0) {
       if (this.#isTurnOver) {
         this.#options.clock.defer(() => this.#goOn());
         return;
       }
-      const answer = this.#answers.shift();
-      if (answer === undefined) void this.#run(this.#passes.shift()!);
+      const result = this.#results.shift();
+      if (result === undefined) void this.#run(this.#passes.shift()!);
       else {
-        this.#spend(answer.list.changes.length > 0 ? 1 : EMPTY_ANSWER_WORK);
-        answer.asker.resolve(answer.list);
+        this.#spend(result.list.changes.length > 0 ? 1 : EMPTY_RESULT_WORK);
+        result.reader.resolve(result.list);
       }
     }
     this.#isDue = false;
@@ -128,25 +128,25 @@ export class SharedReads {
     if (this.#open.get(pass.name) === pass) this.#open.delete(pass.name);
     try {
       const lists = await this.#listsOf(pass);
-      for (const asker of pass.askers) this.#answers.push({ asker, list: lists.get(asker.keys)! });
+      for (const reader of pass.readers) this.#results.push({ reader, list: lists.get(reader.keys)! });
       this.#soon();
     } catch (error) {
       if (error instanceof CairnError && pass.topics.size > 1) this.#split(pass);
-      else for (const { reject } of pass.askers) reject(error);
+      else for (const { reject } of pass.readers) reject(error);
     }
   }
 
   /** What has failed may concern only some of the topics, such as the history of one partition. */
-  #split({ name, topics, askers, indexes }: Pass): void {
+  #split({ name, topics, readers, indexes }: Pass): void {
     const passes = new Map(Array.from(topics, (keys) => [keys, this.#newPass(name, indexes)]));
-    for (const asker of askers) join(passes.get(asker.keys)!, asker);
+    for (const reader of readers) join(passes.get(reader.keys)!, reader);
   }
 
   async #listsOf(pass: Pass): Promise<ReadonlyMap<ReadKeys, ChangeList>> {
     const { read, clock } = this.#options;
-    const { askers, topics } = pass;
-    const { keys: first, after, within } = askers[0]!;
-    const upTo = askers.reduce((end, asker) => Math.min(end, asker.upTo), askers[0]!.upTo);
+    const { readers, topics } = pass;
+    const { keys: first, after, within } = readers[0]!;
+    const upTo = readers.reduce((end, reader) => Math.min(end, reader.upTo), readers[0]!.upTo);
     const request = { after, within, upTo, withPrevious: first.withPrevious, maxBytes: LIST_BYTES };
     this.#spend(LIST_WORK);
     const partitions = topics.size === 1 ? first.partitions : partitionsOf(topics);
@@ -170,11 +170,11 @@ export class SharedReads {
   }
 }
 
-function join(pass: Pass, asker: Asker): void {
-  pass.askers.push(asker);
-  if (pass.topics.has(asker.keys)) return;
-  pass.topics.add(asker.keys);
-  for (const { startKey, endKey } of asker.keys.ranges) {
+function join(pass: Pass, reader: Reader): void {
+  pass.readers.push(reader);
+  if (pass.topics.has(reader.keys)) return;
+  pass.topics.add(reader.keys);
+  for (const { startKey, endKey } of reader.keys.ranges) {
     pass.ranges++;
     pass.rangeBytes += startKey.length + (endKey?.length ?? 0);
   }

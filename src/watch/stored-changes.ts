@@ -69,7 +69,7 @@ export class StoredChanges {
    */
   versions(partitions: readonly number[], request: StoredRequest, listUpTo = request.upTo): Promise<ChangeList> {
     const { ranges, after, upTo, maxBytes } = request;
-    return this.#keeping(after, async (pin) => {
+    return this.#pinning(after, async (pin) => {
       if (upTo <= after) return { changes: [], to: upTo, within: null };
       const replicas = new Map(partitions.map((partition) => [partition, this.#groups[partition]!.replicaId]));
       const slice = this.#slice();
@@ -80,8 +80,8 @@ export class StoredChanges {
       let index = await this.indexes.covering(scope, maxBytes, fill);
       // The pass of another reader may have halved it meanwhile.
       while (index.to <= after) index = await this.indexes.covering(scope, maxBytes, fill);
-      const mostChanges = maxBytes / BYTES_OF_CHANGE;
-      const { versions, to } = index.read(partitions, { ranges, after, upTo: listUpTo, mostChanges, maxBytes });
+      const maxChanges = maxBytes / BYTES_OF_CHANGE;
+      const { versions, to } = index.read(partitions, { ranges, after, upTo: listUpTo, maxChanges, maxBytes });
       return { changes: await this.#changesOf(versions, slice, pin), to, within: null };
     });
   }
@@ -168,7 +168,7 @@ export class StoredChanges {
     const slice = this.#slice();
     let list: ChangeList = { changes, to: upTo, within: null };
     // What expires at `after` itself is gone when the history begins there.
-    await this.#keeping(within === null ? after : after - 1, async (pin) => {
+    await this.#pinning(within === null ? after : after - 1, async (pin) => {
       const cursor = this.#openExpiries(partitions, within === null ? firstExpiryKey(after + 1) : keyAfter(within));
       try {
         let last = within;
@@ -211,7 +211,7 @@ export class StoredChanges {
     partitions: readonly number[],
     after: Revision,
     upTo: Revision,
-    most: number,
+    limit: number,
     expire: (partition: number, key: Uint8Array, expiry: Revision) => void,
   ): Promise<Revision> {
     const cursor = this.#openExpiries(partitions, firstExpiryKey(after + 1));
@@ -220,7 +220,7 @@ export class StoredChanges {
       while (!cursor.seekToFirst()) await cursor.load();
       for (let count = 0; cursor.valid; count++) {
         const { expiry, partition } = readExpiryKey(cursor.key, cursor.keyStart);
-        if (expiry > upTo || count === most) return expiry;
+        if (expiry > upTo || count === limit) return expiry;
         expire(partition, expiringKey(cursor), expiry);
         while (!cursor.next()) await cursor.load();
         if (slice.step()) await slice.turn();
@@ -241,7 +241,7 @@ export class StoredChanges {
     const changes: Change[] = [];
     let bytes = 0;
     const slice = this.#slice();
-    await this.#keeping(first.revision - 1, async () => {
+    await this.#pinning(first.revision - 1, async () => {
       for (const change of list.changes) {
         const last = changes.at(-1);
         if (bytes >= maxBytes && (change.revision > last!.revision || last!.place !== null)) return;
@@ -284,7 +284,7 @@ export class StoredChanges {
   }
 
   /** Keeps all changes above `after` from compaction while `read` runs. */
-  async #keeping<T>(after: Revision, read: (pin: RevisionPin) => Promise<T>): Promise<T> {
+  async #pinning<T>(after: Revision, read: (pin: RevisionPin) => Promise<T>): Promise<T> {
     this.#mustKeep({ revision: after });
     const pin = this.#engine.pinRevision(Math.max(after, this.#engine.historyFloor));
     this.#readers++;

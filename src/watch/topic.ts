@@ -4,7 +4,7 @@ import type { Clock } from '../ports/clock.js';
 import type { ChangeList } from './change.js';
 
 /** So many watches are told in one loop turn. Each then writes to its connection. */
-const TOLD_AT_ONCE = 256;
+const WOKEN_AT_ONCE = 256;
 
 /** A watch that waits for news. */
 export interface Waiting {
@@ -91,7 +91,7 @@ export class Topic {
     // Whoever has not taken the list yet reads it again. It may keep much memory.
     this.last = null;
     const waiting = this.#waiting;
-    if (waiting.length > TOLD_AT_ONCE) {
+    if (waiting.length > WOKEN_AT_ONCE) {
       this.#waiting = [];
       this.#some(waiting, 0, (watch) => {
         if (watch.tick()) this.#waiting.push(watch);
@@ -104,9 +104,9 @@ export class Topic {
     waiting.length = kept;
   }
 
-  #some(waiting: readonly Waiting[], from: number, tell: (watch: Waiting) => void): void {
-    const end = Math.min(waiting.length, from + TOLD_AT_ONCE);
-    for (let i = from; i < end; i++) tell(waiting[i]!);
-    if (end < waiting.length) this.#clock.defer(() => this.#some(waiting, end, tell));
+  #some(waiting: readonly Waiting[], from: number, visit: (watch: Waiting) => void): void {
+    const end = Math.min(waiting.length, from + WOKEN_AT_ONCE);
+    for (let i = from; i < end; i++) visit(waiting[i]!);
+    if (end < waiting.length) this.#clock.defer(() => this.#some(waiting, end, visit));
   }
 }

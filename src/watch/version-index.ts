@@ -141,7 +141,7 @@ export class VersionIndex {
 
   /** The oldest versions of a scope that it covers: all up to the revision `to`. */
   read(partitions: readonly number[], request: ListRequest): { versions: IndexedVersion[]; to: Revision } {
-    const { ranges, after, mostChanges, maxBytes } = request;
+    const { ranges, after, maxChanges, maxBytes } = request;
     const upTo = Math.min(request.upTo, this.to);
     const wanted = new Set(partitions);
     const runs = this.#runs.filter(({ partition }) => wanted.has(partition));
@@ -153,7 +153,7 @@ export class VersionIndex {
     let listBytes = 0;
     for (let lookedAt = 0, last = after; merge.revision <= upTo; lookedAt++, merge.next()) {
       const { revision, index } = merge;
-      const isFull = versions.length >= mostChanges || listBytes >= maxBytes || lookedAt >= MAX_LOOKED_AT;
+      const isFull = versions.length >= maxChanges || listBytes >= maxBytes || lookedAt >= MAX_LOOKED_AT;
       if (isFull && revision > last) return { versions, to: revision - 1 };
       last = revision;
       const { partition, starts, bytes } = runs[merge.list]!;

@@ -25,22 +25,22 @@ export type WatchEvent =
 export interface WatchHost {
   readonly clock: Clock;
   /** Everything up to this revision can be told. */
-  upTo(topic: Topic): Revision;
-  /** Resolves when `upTo` has reached this revision, or after a while. */
-  whenUpTo(topic: Topic, revision: Revision): Promise<void>;
+  resolvedRevision(topic: Topic): Revision;
+  /** Resolves when this revision is resolved, or after a while. */
+  whenResolved(topic: Topic, revision: Revision): Promise<void>;
   read(topic: Topic, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList>;
   /** As `ChangeReader.previous`. */
   previous(changes: readonly Change[], from: number): Promise<readonly Change[]>;
   stalled(topic: Topic): readonly number[];
   /** A client is told so many changes. */
-  tells(changes: number): void;
+  delivered(changes: number): void;
   ended(topic: Topic): void;
 }
 
 /** A little less than a second, as it is looked at only now and then. */
 const PROGRESS_MS = 850;
 /** Clients give up a watch that says nothing at all for 5 seconds. */
-const LONGEST_SILENCE_MS = 3000;
+const MAX_SILENCE_MS = 3000;
 const PAUSE_MS = 100;
 /** More changes are told in several parts. */
 const MAX_AT_ONCE = 1000;
@@ -67,7 +67,7 @@ export class Watch implements Waiting {
   /** The next changes of the list, with the `previous` that they lack there. */
   #completed: readonly Change[] | null = null;
   /** Everything up to this revision was told. */
-  #told: Revision;
+  #delivered: Revision;
   readonly #beganMs: number;
   #progressMs = -Infinity;
   /** A read of the history, which may take long. */
@@ -86,14 +86,14 @@ export class Watch implements Waiting {
   constructor(host: WatchHost, topic: Topic, from: Revision, state: StateScan | null) {
     this.#host = host;
     this.#topic = topic;
-    this.from = this.#after = this.#told = from;
+    this.from = this.#after = this.#delivered = from;
     this.#beganMs = host.clock.monotonicMs();
     this.state = state;
   }
 
   /** A watch that begins behind this revision gets everything that this one was not told. */
   get told(): Revision {
-    return this.#told;
+    return this.#delivered;
   }
 
   /**
@@ -106,10 +106,10 @@ export class Watch implements Waiting {
     const { clock } = this.#host;
     while (!this.#isClosed) {
       const part = this.#nextPart();
-      if (part !== null) return this.#tell(part);
+      if (part !== null) return this.#deliver(part);
       const nowMs = clock.monotonicMs();
       // Before the first change, silence still allows an ordinary error as the answer.
-      const hasBegun = this.#seen >= 0 || this.#isStalled || nowMs - this.#beganMs >= LONGEST_SILENCE_MS;
+      const hasBegun = this.#seen >= 0 || this.#isStalled || nowMs - this.#beganMs >= MAX_SILENCE_MS;
       if (hasBegun && nowMs - this.#progressMs >= PROGRESS_MS) {
         return { kind: 'progress', revision: this.#progress() };
       }
@@ -120,7 +120,7 @@ export class Watch implements Waiting {
       }
       const next = this.#seen === topic.published - 1 ? topic.last : null;
       const isBusy = this.#reading !== null || this.#list !== null;
-      if (!isBusy && this.#seen === topic.published) await this.#news();
+      if (!isBusy && this.#seen === topic.published) await this.#nextList();
       else if (isBusy || next === null) await this.#readOn();
       else {
         this.#seen++;
@@ -131,7 +131,7 @@ export class Watch implements Waiting {
     return null;
   }
 
-  #news(): Promise<void> {
+  #nextList(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
       this.#topic.wait(this);
@@ -150,8 +150,8 @@ export class Watch implements Waiting {
       return false;
     }
     if (this.#host.clock.monotonicMs() - this.#progressMs < PROGRESS_MS) return true;
-    const isTold = this.onProgress !== null && this.#host.stalled(this.#topic).length === 0;
-    if (isTold && this.onProgress!(this.#progress())) return true;
+    const isDelivered = this.onProgress !== null && this.#host.stalled(this.#topic).length === 0;
+    if (isDelivered && this.onProgress!(this.#progress())) return true;
     // `next` returns it instead, so that its caller goes on.
     this.#progressMs = -Infinity;
     this.wake();
@@ -179,14 +179,15 @@ export class Watch implements Waiting {
 
   #progress(): Revision {
     const isUpToDate = this.#seen === this.#topic.published && this.#list === null;
-    const upTo = isUpToDate || bugPlanted('watch-progress-ahead') ? this.#host.upTo(this.#topic) : this.#told;
-    if (upTo > this.#told) {
+    const upTo =
+      isUpToDate || bugPlanted('watch-progress-ahead') ? this.#host.resolvedRevision(this.#topic) : this.#delivered;
+    if (upTo > this.#delivered) {
       this.#isStalled = false;
-      this.#told = upTo;
+      this.#delivered = upTo;
       if (isUpToDate) this.#after = upTo;
     }
     this.#progressMs = this.#host.clock.monotonicMs();
-    return this.#told;
+    return this.#delivered;
   }
 
   /** Catches up, but returns earlier if the client has to hear that the watch lives. */
@@ -206,9 +207,9 @@ export class Watch implements Waiting {
   async #catchUp(): Promise<void> {
     const topic = this.#topic;
     const { published } = topic;
-    const upTo = this.#host.upTo(topic);
+    const upTo = this.#host.resolvedRevision(topic);
     if (upTo < this.#after) {
-      await this.#host.whenUpTo(topic, this.#after);
+      await this.#host.whenResolved(topic, this.#after);
       return;
     }
     if (this.#seen >= 0 && bugPlanted('watch-slow-reader-skips')) this.#after = upTo;
@@ -244,7 +245,7 @@ export class Watch implements Waiting {
     this.#within = list.within;
     this.#next = 0;
     if (list.changes.length > 0) this.#list = list;
-    else this.#told = list.within === null ? list.to : list.to - 1;
+    else this.#delivered = list.within === null ? list.to : list.to - 1;
   }
 
   /** The next changes of the list. Null if there is no list, or if `previous` has to be read first. */
@@ -258,17 +259,17 @@ export class Watch implements Waiting {
     return end - this.#next === changes.length ? changes : changes.slice(this.#next, end);
   }
 
-  #tell(changes: readonly Change[]): WatchEvent {
+  #deliver(changes: readonly Change[]): WatchEvent {
     const list = this.#list!;
     this.#completed = null;
     this.#next += changes.length;
     if (this.#next === list.changes.length) this.#list = null;
-    this.#host.tells(changes.length);
+    this.#host.delivered(changes.length);
     const { revision } = changes.at(-1)!;
     const next = list.changes[this.#next]?.revision ?? (list.within === null ? Infinity : list.to);
     const isWhole = next > revision;
     // What is between two changes was told too.
-    this.#told = next === Infinity ? list.to : isWhole ? revision : revision - 1;
+    this.#delivered = next === Infinity ? list.to : isWhole ? revision : revision - 1;
     return { kind: 'changes', changes, isWhole };
   }
 }

@@ -136,7 +136,7 @@ export class Watches implements WatchHost {
       recent,
       stored,
       elsewhere,
-      mayHaveExpired: (...question) => this.feed.mayHaveExpired(...question),
+      mayHaveExpired: (...range) => this.feed.mayHaveExpired(...range),
     });
     elsewhere.serve(this.feed, this.reader);
   }
@@ -176,9 +176,9 @@ export class Watches implements WatchHost {
 
   /** An instant during this call: the watch tells every write that begins later (rule watches-miss-nothing). */
   async #now({ partitions }: Topic): Promise<Revision> {
-    const instant = await this.#pins.pin(0, partitions);
-    instant.release();
-    return instant.revision;
+    const timestamp = await this.#pins.pin(0, partitions);
+    timestamp.release();
+    return timestamp.revision;
   }
 
   async #past(since: Revision, { partitions }: Topic): Promise<Revision> {
@@ -237,15 +237,15 @@ export class Watches implements WatchHost {
 
   // --- For the watches.
 
-  upTo(topic: Topic): Revision {
+  resolvedRevision(topic: Topic): Revision {
     return topic.isMarked ? topic.after : this.feed.resolvedRevision(topic.partitions);
   }
 
-  whenUpTo(topic: Topic, revision: Revision): Promise<void> {
+  whenResolved(topic: Topic, revision: Revision): Promise<void> {
     this.feed.want(revision);
     return new Promise((resolve) => {
       const isReached = (): void => {
-        if (this.upTo(topic) >= revision || this.#isClosed) end();
+        if (this.resolvedRevision(topic) >= revision || this.#isClosed) end();
       };
       const end = (): void => {
         timer.cancel();
@@ -279,7 +279,7 @@ export class Watches implements WatchHost {
     return this.reader.previous(changes, from, this.#indexOf);
   }
 
-  tells(changes: number): void {
+  delivered(changes: number): void {
     this.changesTold += changes;
   }
 

@@ -9,8 +9,8 @@ import { newCounters } from '../../src/peers/stats.js';
 function failedWith(body: Uint8Array): Promise<Uint8Array> {
   const requests = new PendingRequests('b', newCounters());
   return new Promise((resolve, reject) => {
-    const id = requests.add({ deadlineMs: Infinity, answered: resolve, reject });
-    requests.answered({ id, body, status: peerWire.AnswerStatus.FAILED });
+    const id = requests.add({ deadlineMs: Infinity, onResponse: resolve, reject });
+    requests.onResponse({ id, body, status: peerWire.AnswerStatus.FAILED });
   });
 }
 

@@ -39,7 +39,7 @@ class World {
       host: { groups: this.groups as unknown as Group[], now: () => this.now, leaderOf: () => 'n2' },
       engine: { historyFloor: 0, pinRevision: (revision) => ({ revision, release: () => undefined }) },
       instants: {
-        reach: () => Promise.resolve({ get: () => 1 }),
+        closeTimestamp: () => Promise.resolve({ get: () => 1 }),
         completeUpTo: () => (isHere ? LATEST : 0),
       },
       records: { of: () => ({ locks: new SmallMap(ATTEMPTS), decisions: new SmallMap(ATTEMPTS) }), isRead: () => true },

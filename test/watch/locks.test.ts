@@ -34,7 +34,7 @@ async function watchLockedKeys(seed: number): Promise<Told> {
   const whole = await world.run(StagedWatch.open(node, { ranges: keyRanges(homeKey, first, second) }));
 
   const { host } = home.running!.node;
-  host.holdCommit(host.groups[0]!, host.groups[0]!.raft.latestInstant);
+  host.fenceCommits(host.groups[0]!, host.groups[0]!.raft.latestInstant);
   const txn = world.txn(home, { put: { [homeKey]: 'new', [first]: 'new', [second]: 'new' } });
   const { records } = node.running!.node.transactions;
   const locks = (): number[] =>
@@ -45,7 +45,7 @@ async function watchLockedKeys(seed: number): Promise<Told> {
   await world.scheduler.runFor(1_200);
   const [before, ahead] = [watch.events, watch.told - firstLock];
 
-  host.holdCommit(host.groups[0]!, Infinity);
+  host.fenceCommits(host.groups[0]!, Infinity);
   const { revision } = answered(await world.run(txn));
   await world.settle();
   await world.scheduler.runFor(1_000);

@@ -26,14 +26,14 @@ test('changes come in the order of their revisions, and a list ends only behind 
     { maxLength: 60, size: 'max' },
   );
   fc.assert(
-    fc.property(changes, fc.integer({ min: 1, max: 5 }), (added, mostChanges) => {
+    fc.property(changes, fc.integer({ min: 1, max: 5 }), (added, maxChanges) => {
       const recent = new RecentChanges();
       for (const partition of PARTITIONS) recent.begin(partition, 0);
       const keyed = added.map((change, i) => ({ ...change, key: `${i}${'x'.repeat(change.bytes)}` }));
       for (const { partition, revision, key } of keyed) add(recent, partition, revision, key);
       const read: string[] = [];
       for (let after = 0; after < LATEST;) {
-        const list = recent.read(PARTITIONS, { ranges, after, upTo: LATEST, mostChanges, maxBytes: 1 << 20 });
+        const list = recent.read(PARTITIONS, { ranges, after, upTo: LATEST, maxChanges, maxBytes: 1 << 20 });
         assert.ok(list.to > after);
         read.push(...list.changes.map(shown));
         after = list.to;
@@ -54,7 +54,7 @@ test('when there are too many changes, the oldest go, and it is known from where
   assert.ok(recent.bytes > 5_000 && recent.bytes <= 10_000, `${recent.bytes} bytes`);
   let after = 0;
   while (!recent.hasAllAfter(0, after)) after++;
-  const { changes } = recent.read([0], { ranges, after, upTo: LATEST, mostChanges: 1000, maxBytes: 1 << 20 });
+  const { changes } = recent.read([0], { ranges, after, upTo: LATEST, maxChanges: 1000, maxBytes: 1 << 20 });
   const expected = Array.from({ length: 1000 - after }, (_, i) => `delete ${after + i + 1} 0 key${after + i + 1}`);
   assert.deepEqual(changes.map(shown), expected);
   recent.end(0);

@@ -51,7 +51,7 @@ test('Rule watches-miss-nothing: versions that do not fit the memory of the inde
   const world = new World(40_000);
   const revisions: number[] = [];
   for (let after = 0; after < NEWEST;) {
-    const request = { ranges: EVERYTHING, after, upTo: NEWEST, mostChanges: 10, maxBytes: 1 << 20 };
+    const request = { ranges: EVERYTHING, after, upTo: NEWEST, maxChanges: 10, maxBytes: 1 << 20 };
     const { versions, to } = (await world.covering({ after })).read(PARTITIONS, request);
     revisions.push(...versions.map(({ revision }) => revision));
     after = to;

@@ -38,8 +38,8 @@ export class ClockBounds {
   }
 
   /** The bound in the next log record must reach `instant`. */
-  mustReach(instant: Revision): void {
-    if (instant > this.#highest) this.#highest = instant;
+  mustReach(timestamp: Revision): void {
+    if (timestamp > this.#highest) this.#highest = timestamp;
   }
 
   /**
@@ -57,12 +57,12 @@ export class ClockBounds {
    * heeds that at once. Resolves when later ones will too; null if they do already. Rejects after
    * the request timeout.
    */
-  rely(instant: Revision): Promise<void> | null {
-    this.#revisionClock.raise(instant);
-    if (instant <= this.#revisionClock.durableBound) return null;
-    this.mustReach(instant);
+  rely(timestamp: Revision): Promise<void> | null {
+    this.#revisionClock.raise(timestamp);
+    if (timestamp <= this.#revisionClock.durableBound) return null;
+    this.mustReach(timestamp);
     return new Promise((resolve, reject) => {
-      this.#relying.add(instant, this.#clock.monotonicMs(), settling(resolve, reject));
+      this.#relying.add(timestamp, this.#clock.monotonicMs(), settling(resolve, reject));
       this.#turns.requestSeal();
     });
   }

@@ -21,7 +21,7 @@ const RENEW_MS = 20;
 /**
  * A node that was not heard for this long after the start is down, and its clock does not count.
  */
-const FIRST_NEWS_MS = 10_000;
+const FIRST_CONTACT_MS = 10_000;
 
 /** The part of `Group` that this needs. */
 interface Voting {
@@ -138,7 +138,7 @@ export class ClusterClocks {
     // A node alone follows its own clock.
     if (members.length <= 1) return Infinity;
     const distances = members.map(({ id, nodeId }) => (id === self ? own : distanceOf(nodeId)));
-    if (monotonicMs - this.#startedMs < FIRST_NEWS_MS) return medianOf(distances);
+    if (monotonicMs - this.#startedMs < FIRST_CONTACT_MS) return medianOf(distances);
     const known = distances.filter((distance) => distance !== -Infinity);
     return 2 * known.length > members.length ? medianOf(known) : Infinity;
   }
@@ -157,7 +157,7 @@ export class ClusterClocks {
     }
     // A node alone follows its own clock.
     if (configuration.members.length === 1) return Infinity;
-    const isWaiting = monotonicMs - this.#startedMs < FIRST_NEWS_MS;
+    const isWaiting = monotonicMs - this.#startedMs < FIRST_CONTACT_MS;
     const distances = configuration.members
       .map(({ id, nodeId }) => (id === self ? own : distanceOf(nodeId)))
       .filter((distance) => isWaiting || distance !== -Infinity);

@@ -66,10 +66,10 @@ export class Leadership {
     this.#noteRefusals();
     for (const group of this.#groups) {
       const { raft } = group;
-      const home = this.#origins.look(group.partition, raft.lastIndex, raft.role === 'leader');
+      const origin = this.#origins.tick(group.partition, raft.lastIndex, raft.role === 'leader');
       if (this.#offered.length >= MOVES_AT_A_TIME || this.#keeps(group)) continue;
       if (!group.isServing || raft.configuration.joint || raft.transferee !== NO_MEMBER) continue;
-      const preferred = this.#preferredVoter(group, home);
+      const preferred = this.#preferredVoter(group, origin);
       const heir = raft.progress.find(({ id }) => id === preferred);
       if (heir !== undefined && this.#canTake(group, heir)) this.#offer(group, heir);
     }
@@ -157,14 +157,14 @@ export class Leadership {
   }
 
   /** This node itself if nobody else should lead, or if that node has no vote yet. */
-  #preferredVoter({ raft, partition }: Group, home: string | null): MemberId {
+  #preferredVoter({ raft, partition }: Group, origin: string | null): MemberId {
     const { voters, members } = raft.configuration;
     const goal = this.#goals[partition];
     const voterOn = (nodeId: string | null): MemberId | undefined => {
       if (nodeId === null || goal?.nodes.includes(nodeId) === false) return undefined;
       return members.find((member) => member.nodeId === nodeId && voters.includes(member.id))?.id;
     };
-    return voterOn(home) ?? voterOn(goal?.leader ?? null) ?? raft.id;
+    return voterOn(origin) ?? voterOn(goal?.leader ?? null) ?? raft.id;
   }
 
   /**

@@ -21,7 +21,7 @@ export interface ProposingOptions {
 const RECENT_MS = 1_000;
 /** For each byte of a write, while level 0 has one table too many. Four times as long with each further table. */
 const DELAY_MS_PER_BYTE = 0.000_05;
-const LONGEST_DELAY_MS = 500;
+const MAX_DELAY_MS = 500;
 
 /** Appends writes to the groups that this node leads, or says why it can't. */
 export class Proposing {
@@ -95,7 +95,7 @@ export class Proposing {
     const { engine, clock } = this.#options;
     const tooMany = engine.level0Excess;
     if (tooMany === 0) return done;
-    const delayMs = Math.min(LONGEST_DELAY_MS, bytes * DELAY_MS_PER_BYTE * 4 ** (tooMany - 1));
+    const delayMs = Math.min(MAX_DELAY_MS, bytes * DELAY_MS_PER_BYTE * 4 ** (tooMany - 1));
     if (delayMs < 1) return done;
     return (error, revision) => {
       if (error !== null || this.#closed) {

@@ -17,7 +17,7 @@ const ENOUGH = 16;
  * A home ends after this many looks: one hour. Otherwise clients that look for the leader would
  * keep the group there for ever.
  */
-const LOOKS_PER_HOME = 14_400;
+const TICKS_PER_ORIGIN = 14_400;
 
 /** Where the recent writes to one group came in. */
 interface Recent {
@@ -30,8 +30,8 @@ interface Recent {
   all: number;
   lastIndex: number;
   wasLed: boolean;
-  home: string | null;
-  homeLooks: number;
+  origin: string | null;
+  originTicks: number;
 }
 
 /**
@@ -53,8 +53,8 @@ export class WriteOrigins {
       all: 0,
       lastIndex: -1,
       wasLed: false,
-      home: null,
-      homeLooks: 0,
+      origin: null,
+      originTicks: 0,
     }));
   }
 
@@ -70,7 +70,7 @@ export class WriteOrigins {
   /**
    * The group's home, or null. Call it at regular intervals, with the last index of the log here.
    */
-  look(partition: number, lastIndex: number, isLed: boolean): string | null {
+  tick(partition: number, lastIndex: number, isLed: boolean): string | null {
     const recent = this.#recent[partition];
     // The meta group is no partition.
     if (recent === undefined) return null;
@@ -82,10 +82,10 @@ export class WriteOrigins {
     recent.lastIndex = lastIndex;
     this.#judge(recent, wasLed);
     // A new leader has not seen them so far.
-    if (isLed && !wasLed && recent.home === null) forget(recent);
-    if (isLed && ++recent.homeLooks > LOOKS_PER_HOME) recent.home = null;
+    if (isLed && !wasLed && recent.origin === null) forget(recent);
+    if (isLed && ++recent.originTicks > TICKS_PER_ORIGIN) recent.origin = null;
     fade(recent);
-    return recent.home;
+    return recent.origin;
   }
 
   #judge(recent: Recent, wasLed: boolean): void {
@@ -104,12 +104,12 @@ export class WriteOrigins {
     const others = all - most;
     // Less is enough for a node that was a follower. It may not have seen all writes that made it
     // the home, and each election looks like a write to it.
-    const isHome = wasLed ? most >= LEAD + 4 * others : most > 0 && most >= 2 * others;
-    if (isHome) {
-      if (busiest === recent.home || (wasLed && busiest === this.#nodeId)) return;
-      recent.home = busiest;
-      recent.homeLooks = 0;
-    } else if (all >= ENOUGH && most < EVEN * all) recent.home = null;
+    const isOrigin = wasLed ? most >= LEAD + 4 * others : most > 0 && most >= 2 * others;
+    if (isOrigin) {
+      if (busiest === recent.origin || (wasLed && busiest === this.#nodeId)) return;
+      recent.origin = busiest;
+      recent.originTicks = 0;
+    } else if (all >= ENOUGH && most < EVEN * all) recent.origin = null;
   }
 }
 
@@ -123,5 +123,5 @@ function fade(recent: Recent): void {
 function forget(recent: Recent): void {
   recent.through.clear();
   recent.all = 0;
-  recent.home = null;
+  recent.origin = null;
 }

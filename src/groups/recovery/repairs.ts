@@ -35,8 +35,8 @@ export class Repairs {
     for (const { group, ...start } of found) {
       if (start.repairIndex > 0) bounds.set(group, highestBound(start, before.get(group) ?? NOTHING_LOST));
     }
-    const isNews = [...bounds].some(([group, bound]) => !isSame(bound, before.get(group)));
-    if (isNews) replaceCheckedJson(disk.blocking, path, stored(bounds));
+    const hasChanged = [...bounds].some(([group, bound]) => !isSame(bound, before.get(group)));
+    if (hasChanged) replaceCheckedJson(disk.blocking, path, stored(bounds));
     return new Repairs(disk, directory, bounds);
   }
 

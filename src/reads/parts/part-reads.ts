@@ -4,11 +4,11 @@ import type { LeaderCache } from '../../cluster/members/leader-cache.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import type { CompleteIndexes } from '../timestamps/read-timestamps.js';
 import {
-  decodePartAnswer,
+  decodePartResponse,
   decodePartRequest,
-  encodePartAnswer,
+  encodePartResponse,
   encodePartRequest,
-  type PartAnswer,
+  type PartResponse,
   type PartRequest,
 } from '../../codec/part-protocol.js';
 import { peerWire } from '../../codec/peer-protocol.js';
@@ -21,14 +21,14 @@ import type { StoredVersion } from '../../codec/versions.js';
 import type { Gate } from '../../transactions/lock-gate.js';
 import type { PartServer } from './part-server.js';
 
-export const PART: Rpc<PartRequest, PartAnswer> = {
+export const PART: Rpc<PartRequest, PartResponse> = {
   number: peerWire.Rpc.PART,
   question: { encode: encodePartRequest, decode: decodePartRequest },
-  answer: { encode: encodePartAnswer, decode: decodePartAnswer },
+  answer: { encode: encodePartResponse, decode: decodePartResponse },
 };
 
 /** Asks another node for a part. Rejects with a CairnError. */
-export type AskPart = (nodeId: string, request: PartRequest, timeoutMs: number) => Promise<PartAnswer>;
+export type CallPart = (nodeId: string, request: PartRequest, timeoutMs: number) => Promise<PartResponse>;
 
 export interface PartReadsOptions {
   readonly nodeId: string;
@@ -37,7 +37,7 @@ export interface PartReadsOptions {
   readonly directory: Pick<LeaderCache, 'holdersOf' | 'hurry'>;
   /** Reads the replicas here. */
   readonly server: Pick<PartServer, 'handle'>;
-  readonly ask: AskPart;
+  readonly ask: CallPart;
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
   /** The size of keys and values in one answer. 256 KiB by default. */
@@ -63,7 +63,7 @@ export type Failures = Map<string, CairnError>;
 
 const PAGE_BYTES = 256 << 10;
 /** A node that has not answered after this may be gone, so another one is asked. */
-const ANSWER_MS = 2000;
+const RESPONSE_MS = 2000;
 const PAUSE_MS = 20;
 /** Errors that the same node would give again. */
 const FINAL: ReadonlySet<ErrorCode> = new Set(['history_gone', 'corruption', 'disk_error'] as const);
@@ -95,22 +95,22 @@ export class PartReads {
    * node with a replica. Nodes that have failed come last. Returns the partitions by node. Rejects
    * at the deadline, or at once with an error that will not pass.
    */
-  async places(
-    instant: PartTimestamp,
+  async chooseNodes(
+    timestamp: PartTimestamp,
     partitions: readonly number[],
     failures: Failures,
     deadlineMs: number,
   ): Promise<ReadonlyMap<string, readonly number[]>> {
     const { nodeId: self, directory, clock } = this.options;
     for (;;) {
-      const places = this.#places(instant, partitions, failures);
-      if (typeof places !== 'number') return places;
-      const errors = [self, ...directory.holdersOf(places)].flatMap((nodeId) => failures.get(nodeId) ?? []);
+      const choice = this.#chooseNodes(timestamp, partitions, failures);
+      if (typeof choice !== 'number') return choice;
+      const errors = [self, ...directory.holdersOf(choice)].flatMap((nodeId) => failures.get(nodeId) ?? []);
       const final = errors.find(({ code }) => FINAL.has(code));
       if (final !== undefined) throw final;
       if (clock.monotonicMs() + PAUSE_MS >= deadlineMs) {
         const why = errors.at(-1)?.message ?? 'nobody is known to have one';
-        throw new CairnError('unavailable', `no replica of partition ${places} could be read: ${why}`);
+        throw new CairnError('unavailable', `no replica of partition ${choice} could be read: ${why}`);
       }
       failures.clear();
       directory.hurry();
@@ -119,45 +119,45 @@ export class PartReads {
   }
 
   /** As `places`, or a partition for which no node is left. */
-  #places(
+  #chooseNodes(
     { indexes }: PartTimestamp,
     partitions: readonly number[],
     failures: Failures,
   ): Map<string, number[]> | number {
     const { nodeId: self, host, directory } = this.options;
-    const places = new Map<string, number[]>();
+    const byNode = new Map<string, number[]>();
     for (const partition of partitions) {
       const isHere = host.groups[partition]!.appliedIndex >= indexes.get(partition)! && !failures.has(self);
       const holders = directory.holdersOf(partition).filter((holder) => !failures.has(holder));
       const other = detour('server-part-of-follower') ? holders.at(-1) : holders[0];
       const nodeId = isHere && !detour('server-part-elsewhere') ? self : other;
       if (nodeId === undefined) return partition;
-      const others = places.get(nodeId);
-      if (others === undefined) places.set(nodeId, [partition]);
+      const others = byNode.get(nodeId);
+      if (others === undefined) byNode.set(nodeId, [partition]);
       else others.push(partition);
     }
-    return places;
+    return byNode;
   }
 
-  ask(
+  readPart(
     nodeId: string,
-    instant: PartTimestamp,
+    timestamp: PartTimestamp,
     partitions: readonly number[],
     read: PartRequest['read'],
     maxBytes: number,
-  ): Promise<PartAnswer> {
+  ): Promise<PartResponse> {
     const { nodeId: self, server, ask, requestTimeoutMs } = this.options;
-    const { revision } = instant;
+    const { revision } = timestamp;
     const request = {
       revision,
       partitions,
-      indexes: indexesOf(instant, partitions),
+      indexes: indexesOf(timestamp, partitions),
       read,
       maxBytes: Math.min(maxBytes, this.pageBytes),
     };
     if (nodeId === self) return server.handle(request);
     this.requests++;
-    return ask(nodeId, request, Math.min(ANSWER_MS, requestTimeoutMs / 2));
+    return ask(nodeId, request, Math.min(RESPONSE_MS, requestTimeoutMs / 2));
   }
 
   /** Notes that the node could not serve a read. Throws errors that another node would give too. */
@@ -172,33 +172,33 @@ export class PartReads {
    * node that fails go to other nodes.
    */
   async fromReplicas<T>(
-    instant: PartTimestamp,
+    timestamp: PartTimestamp,
     partitions: readonly number[],
     read: (nodeId: string, own: readonly number[]) => Promise<T>,
     deadlineMs = this.deadlineMs(),
     failures: Failures = new Map(),
   ): Promise<T[]> {
-    const places = await this.places(instant, partitions, failures, deadlineMs);
-    const results = Array.from(places, async ([nodeId, own]): Promise<T[]> => {
+    const byNode = await this.chooseNodes(timestamp, partitions, failures, deadlineMs);
+    const results = Array.from(byNode, async ([nodeId, own]): Promise<T[]> => {
       try {
         return [await read(nodeId, own)];
       } catch (error) {
         this.failed(nodeId, error, failures);
-        return this.fromReplicas(instant, own, read, deadlineMs, failures);
+        return this.fromReplicas(timestamp, own, read, deadlineMs, failures);
       }
     });
     return (await Promise.all(results)).flat();
   }
 
   /** Fills in what these keys show at the instant. */
-  async get(instant: PartTimestamp, wanted: readonly WantedKey[], user?: string): Promise<void> {
+  async get(timestamp: PartTimestamp, wanted: readonly WantedKey[], user?: string): Promise<void> {
     const reader = user === undefined ? {} : { user };
     const unread = new Set(wanted);
-    await this.fromReplicas(instant, [...new Set(wanted.map(({ partition }) => partition))], async (nodeId, own) => {
+    await this.fromReplicas(timestamp, [...new Set(wanted.map(({ partition }) => partition))], async (nodeId, own) => {
       let left = wanted.filter((each) => own.includes(each.partition) && unread.has(each));
       while (left.length > 0) {
         const keys = left.map(({ key }) => key);
-        const { items } = await this.ask(nodeId, instant, own, { keys, ...reader }, this.pageBytes);
+        const { items } = await this.readPart(nodeId, timestamp, own, { keys, ...reader }, this.pageBytes);
         for (const [i, item] of items.entries()) {
           left[i]!.found = item.revision === 0 ? null : item;
           unread.delete(left[i]!);

@@ -8,17 +8,17 @@ const AHEAD_BYTES = 256 << 10;
 
 /** A scan over the cluster. Keeps its instant pinned here until it is closed. */
 export class PartScan implements Scan {
-  readonly #instant: PinnedTimestamp;
+  readonly #timestamp: PinnedTimestamp;
   readonly #source: ItemSource;
   #ahead: StoredItem[] = [];
 
-  constructor(instant: PinnedTimestamp, source: ItemSource) {
-    this.#instant = instant;
+  constructor(timestamp: PinnedTimestamp, source: ItemSource) {
+    this.#timestamp = timestamp;
     this.#source = source;
   }
 
   get revision(): Revision {
-    return this.#instant.revision;
+    return this.#timestamp.revision;
   }
 
   get done(): boolean {
@@ -48,6 +48,6 @@ export class PartScan implements Scan {
 
   close(): void {
     this.#source.close();
-    this.#instant.release();
+    this.#timestamp.release();
   }
 }

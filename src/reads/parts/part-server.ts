@@ -6,7 +6,7 @@ import { allReached, TIMEOUT_MS } from '../timestamps/all-reached.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import { partitionOf } from '../../base/placement.js';
 import { failpoint } from '../../base/failpoints.js';
-import type { PartAnswer, PartPage, PartRequest } from '../../codec/part-protocol.js';
+import type { PartResponse, PartPage, PartRequest } from '../../codec/part-protocol.js';
 import type { StoredItem } from '../../codec/versions.js';
 import type { Engine } from '../../engine/engine.js';
 import type { Clock } from '../../ports/clock.js';
@@ -40,12 +40,12 @@ const ABSENT: StoredItem = {
 /** Shows other nodes what the replicas here have at an instant that these nodes have found. */
 export class PartServer {
   readonly #options: PartServerOptions;
-  readonly #kept: PinCache;
+  readonly #pins: PinCache;
   #underWay = 0;
 
   constructor(options: PartServerOptions) {
     this.#options = options;
-    this.#kept = new PinCache(options.engine, options.clock);
+    this.#pins = new PinCache(options.engine, options.clock);
   }
 
   /**
@@ -53,7 +53,7 @@ export class PartServer {
    * behind, and `history_gone` or `unavailable` if the history is gone. Another node may serve it
    * then.
    */
-  async handle(request: PartRequest): Promise<PartAnswer> {
+  async handle(request: PartRequest): Promise<PartResponse> {
     if (this.#underWay >= MAX_UNDER_WAY) {
       throw new CairnError('overloaded', `${this.#underWay} reads of other nodes are under way here; retry`);
     }
@@ -73,13 +73,13 @@ export class PartServer {
   async #page(
     { revision, partitions, indexes, maxBytes }: PartRequest,
     { range, limit, isLater }: PartPage,
-  ): Promise<PartAnswer> {
+  ): Promise<PartResponse> {
     const { engine, clock, gate } = this.#options;
     const groups = presentGroups(this.#options.host.groups, partitions);
     const scan = new NodeScan({ engine, clock, gate, groups, indexes, scan: range, revision });
     try {
       const items = await (range.countOnly ? countItems(scan) : collectItems(scan, Math.max(1, limit), maxBytes));
-      if (isLater && !scan.done) this.#kept.keep(revision);
+      if (isLater && !scan.done) this.#pins.keep(revision);
       return { items, done: scan.done };
     } finally {
       scan.close();
@@ -89,7 +89,7 @@ export class PartServer {
   async #keys(
     { revision, partitions, indexes, maxBytes }: PartRequest,
     keys: readonly Uint8Array[],
-  ): Promise<PartAnswer> {
+  ): Promise<PartResponse> {
     const { engine, host, gate } = this.#options;
     const items: StoredItem[] = [];
     let bytes = 0;
@@ -101,14 +101,14 @@ export class PartServer {
       const versions = await Promise.all(
         some.map((key) => {
           const partition = partitionOf(key, 0, key.length, xxHash32(key, 0, key.length), host.groups.length);
-          const place = partitions.indexOf(partition);
-          if (place < 0) {
+          const position = partitions.indexOf(partition);
+          if (position < 0) {
             const text = `expected keys of partitions ${partitions.join()}, found one of ${partition}`;
             throw new CairnError('protocol_error', text);
           }
           const [group] = presentGroups(host.groups, [partition]);
           // The group may have another replica here by now.
-          if (group!.appliedIndex < indexes[place]!) throw noReplica(partition);
+          if (group!.appliedIndex < indexes[position]!) throw noReplica(partition);
           return readVersion(engine, group!, key, revision);
         }),
       );

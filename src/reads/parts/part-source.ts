@@ -20,7 +20,7 @@ interface NodeSource extends ItemSource {
 export class PartSource implements ItemSource {
   done = false;
   readonly #reads: PartReads;
-  #instant: PartTimestamp;
+  #timestamp: PartTimestamp;
   readonly #partitions: readonly number[];
   readonly #failures: Failures;
   /** What was left to read when `#source` was chosen. */
@@ -33,13 +33,13 @@ export class PartSource implements ItemSource {
 
   constructor(
     reads: PartReads,
-    instant: PartTimestamp,
+    timestamp: PartTimestamp,
     partitions: readonly number[],
     range: PartRange,
     failures: Failures = new Map(),
   ) {
     this.#reads = reads;
-    this.#instant = instant;
+    this.#timestamp = timestamp;
     this.#partitions = partitions;
     this.#range = range;
     this.#failures = failures;
@@ -77,25 +77,33 @@ export class PartSource implements ItemSource {
 
   async #open(deadlineMs: number): Promise<NodeSource | MergedSource> {
     if (this.#failures.size > 0 && bugPlanted('server-part-at-another-instant')) {
-      this.#instant = { ...this.#instant, revision: this.#instant.revision + 2 ** 32 };
+      this.#timestamp = { ...this.#timestamp, revision: this.#timestamp.revision + 2 ** 32 };
     }
-    const places = await this.#reads.places(this.#instant, this.#partitions, this.#failures, deadlineMs);
-    const [first] = places;
+    const byNode = await this.#reads.chooseNodes(this.#timestamp, this.#partitions, this.#failures, deadlineMs);
+    const [first] = byNode;
     const { reverse, countOnly } = this.#range;
-    if (places.size > 1) {
-      const shares = Array.from(places, ([, partitions]) => ({
+    if (byNode.size > 1) {
+      const shares = Array.from(byNode, ([, partitions]) => ({
         partitions: partitions.length,
-        source: new PartSource(this.#reads, this.#instant, partitions, this.#range, this.#failures),
+        source: new PartSource(this.#reads, this.#timestamp, partitions, this.#range, this.#failures),
       }));
       return new MergedSource(shares, reverse, countOnly);
     }
     const [nodeId] = first!;
     this.#nodeId = nodeId;
     const { nodeId: self, engine, clock, host, gate } = this.#reads.options;
-    if (nodeId !== self) return new RemotePages(this.#reads, nodeId, this.#instant, this.#partitions, this.#range);
+    if (nodeId !== self) return new RemotePages(this.#reads, nodeId, this.#timestamp, this.#partitions, this.#range);
     const groups = this.#partitions.map((partition) => host.groups[partition]!);
-    const indexes = indexesOf(this.#instant, this.#partitions);
-    return new NodeScan({ engine, clock, gate, groups, indexes, scan: this.#range, revision: this.#instant.revision });
+    const indexes = indexesOf(this.#timestamp, this.#partitions);
+    return new NodeScan({
+      engine,
+      clock,
+      gate,
+      groups,
+      indexes,
+      scan: this.#range,
+      revision: this.#timestamp.revision,
+    });
   }
 }
 
@@ -105,27 +113,27 @@ class RemotePages implements NodeSource {
   #isLater = false;
   readonly #reads: PartReads;
   readonly #nodeId: string;
-  readonly #instant: PartTimestamp;
+  readonly #timestamp: PartTimestamp;
   readonly #partitions: readonly number[];
   rest: PartRange;
 
   constructor(
     reads: PartReads,
     nodeId: string,
-    instant: PartTimestamp,
+    timestamp: PartTimestamp,
     partitions: readonly number[],
     range: PartRange,
   ) {
     this.#reads = reads;
     this.#nodeId = nodeId;
-    this.#instant = instant;
+    this.#timestamp = timestamp;
     this.#partitions = partitions;
     this.rest = range;
   }
 
   async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
     const read = { range: this.rest, limit, isLater: this.#isLater };
-    const { items, done } = await this.#reads.ask(this.#nodeId, this.#instant, this.#partitions, read, maxBytes);
+    const { items, done } = await this.#reads.readPart(this.#nodeId, this.#timestamp, this.#partitions, read, maxBytes);
     this.done = done;
     this.#isLater = true;
     const last = items.at(-1);

@@ -7,7 +7,7 @@ import type { Clock } from '../../ports/clock.js';
 const KEEP_MS = 60_000;
 const CHECK_MS = 50;
 
-interface Kept {
+interface CachedPin {
   readonly pin: RevisionPin;
   untilMs: number;
 }
@@ -20,7 +20,7 @@ interface Kept {
 export class PinCache {
   readonly #engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
   readonly #clock: Clock;
-  readonly #kept = new Map<Revision, Kept>();
+  readonly #pins = new Map<Revision, CachedPin>();
 
   constructor(engine: Pick<Engine, 'historyFloor' | 'pinRevision'>, clock: Clock) {
     this.#engine = engine;
@@ -28,17 +28,17 @@ export class PinCache {
   }
 
   get count(): number {
-    return this.#kept.size;
+    return this.#pins.size;
   }
 
   /** The caller has pinned `revision`. */
   keep(revision: Revision): void {
     const untilMs = this.#clock.monotonicMs() + KEEP_MS;
-    const kept = this.#kept.get(revision);
-    if (kept !== undefined) kept.untilMs = untilMs;
+    const cached = this.#pins.get(revision);
+    if (cached !== undefined) cached.untilMs = untilMs;
     else if (revision >= this.#engine.historyFloor) {
-      if (this.#kept.size === 0) this.#checkLater();
-      this.#kept.set(revision, { pin: this.#engine.pinRevision(revision), untilMs });
+      if (this.#pins.size === 0) this.#checkLater();
+      this.#pins.set(revision, { pin: this.#engine.pinRevision(revision), untilMs });
     }
   }
 
@@ -46,12 +46,12 @@ export class PinCache {
   #checkLater(): void {
     this.#clock.setTimer(CHECK_MS, () => {
       const nowMs = this.#clock.monotonicMs();
-      for (const [revision, { pin, untilMs }] of this.#kept) {
+      for (const [revision, { pin, untilMs }] of this.#pins) {
         if (untilMs > nowMs && revision >= this.#engine.historyFloor) continue;
-        this.#kept.delete(revision);
+        this.#pins.delete(revision);
         pin.release();
       }
-      if (this.#kept.size > 0) this.#checkLater();
+      if (this.#pins.size > 0) this.#checkLater();
     });
   }
 }

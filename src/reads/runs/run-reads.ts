@@ -13,7 +13,7 @@ export interface RunReadsOptions {
 }
 
 /** The first run waits until a node has written its memtable. */
-const ANSWER_MS = 10_000;
+const RESPONSE_MS = 10_000;
 /** A deadline that has passed: the caller does not wait, as it can scan the cluster instead. */
 const NO_WAIT = 0;
 
@@ -27,7 +27,7 @@ export class RunReads {
 
   /** Runs that together have the partitions, and about `maxBytes`. Rejects at once when a partition has no node left. */
   read(
-    instant: PartTimestamp,
+    timestamp: PartTimestamp,
     partitions: readonly number[],
     startKey: Uint8Array,
     maxBytes: number,
@@ -35,10 +35,10 @@ export class RunReads {
     const { nodeId: self, parts, server, ask } = this.#options;
     const bytesEach = Math.ceil(maxBytes / partitions.length);
     const readRun = (nodeId: string, own: readonly number[]): Promise<SortedRun> => {
-      const replicas = { revision: instant.revision, partitions: own, indexes: indexesOf(instant, own) };
+      const replicas = { revision: timestamp.revision, partitions: own, indexes: indexesOf(timestamp, own) };
       const request = { ...replicas, startKey, maxBytes: own.length * bytesEach };
-      return nodeId === self ? server.handle(request) : ask(nodeId, request, ANSWER_MS);
+      return nodeId === self ? server.handle(request) : ask(nodeId, request, RESPONSE_MS);
     };
-    return parts.fromReplicas(instant, partitions, readRun, NO_WAIT);
+    return parts.fromReplicas(timestamp, partitions, readRun, NO_WAIT);
   }
 }

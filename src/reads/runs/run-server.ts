@@ -23,13 +23,13 @@ export interface RunServerOptions extends PartServerOptions {
 /** Has a worker read the keys of replicas here from their tables, at an instant that another node has found. */
 export class RunServer {
   readonly #options: RunServerOptions;
-  readonly #kept: PinCache;
+  readonly #pins: PinCache;
   /** Of the last instant, by partitions: what a request has brought into tables is there for the next one, too. */
   readonly #tables = new Map<string, { readonly groups: readonly Group[]; readonly reads: TableReads }>();
 
   constructor(options: RunServerOptions) {
     this.#options = options;
-    this.#kept = new PinCache(options.engine, options.clock);
+    this.#pins = new PinCache(options.engine, options.clock);
   }
 
   /** Rejects as `PartServer.handle` does, and with `corruption`. */
@@ -41,7 +41,7 @@ export class RunServer {
       if (shared === null) throw new CairnError('not_leader', 'a replica has just left this node');
       try {
         const run = await this.#options.executor.run('readRun', { scan: shared.scan, maxBytes }, 'background');
-        this.#kept.keep(revision);
+        this.#pins.keep(revision);
         return run;
       } catch (error) {
         if (error instanceof CairnError) throw error;
@@ -60,8 +60,8 @@ export class RunServer {
     const known = this.#tables.get(name);
     if (known !== undefined && groups.every((group, i) => group === known.groups[i])) return known.reads;
     const byPartition = new Map(groups.map(({ partition }, i) => [partition, indexes[i]!]));
-    const instant = { revision, indexes: byPartition, release: () => undefined };
-    const reads = new TableReads({ ...this.#options, groups }, instant);
+    const timestamp = { revision, indexes: byPartition, release: () => undefined };
+    const reads = new TableReads({ ...this.#options, groups }, timestamp);
     this.#tables.set(name, { groups, reads });
     return reads;
   }

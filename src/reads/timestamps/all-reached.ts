@@ -34,13 +34,13 @@ export function allReached(
   groups: readonly Group[],
   indexes: readonly number[],
   revision: Revision,
-  patienceMs: number,
+  timeoutMs: number,
 ): Promise<void> | null {
   const behind = groups.flatMap((group, i) => host.whenReached(group, indexes[i]!) ?? []);
   if (behind.length === 0) return null;
   return new Promise((resolve, reject) => {
     let timer: Timer;
-    const untilMs = clock.monotonicMs() + patienceMs;
+    const untilMs = clock.monotonicMs() + timeoutMs;
     const check = (): void => {
       if (engine.historyFloor > revision) reject(overtaken());
       else if (clock.monotonicMs() >= untilMs) reject(new CairnError(IS_BEHIND, 'the replica on this node is behind'));

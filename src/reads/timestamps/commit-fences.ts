@@ -1,26 +1,30 @@
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
-import { type TimestampResponse, type TimestampRequest, NO_INSTANT_ANSWER } from '../../codec/timestamp-protocol.js';
+import {
+  type TimestampResponse,
+  type TimestampRequest,
+  EMPTY_TIMESTAMP_RESPONSE,
+} from '../../codec/timestamp-protocol.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Group } from '../../groups/group.js';
 import { REVISIONS_PER_MS } from '../../groups/revision-clock.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import { AHEAD } from '../../groups/host/cluster-clocks.js';
-import { HOLD_ENDED } from './timestamp-round.js';
+import { FENCE_ENDED } from './timestamp-round.js';
 
 /** Longer than any scanner asks for. */
-const MAX_HOLD_MS = 1000;
+const MAX_FENCE_MS = 1000;
 /**
  * An instant that is further behind this node's clock is moved to that. The clocks of honest
  * leaders differ by less.
  */
 const BEHIND = 2 * AHEAD;
 /** For all scanning nodes together. Each has one or two. */
-const MAX_HOLDS = 1024;
+const MAX_FENCES = 1024;
 
-export type HoldingHost = Pick<
+export type FencingHost = Pick<
   GroupHost,
   | 'groups'
   | 'now'
@@ -28,7 +32,7 @@ export type HoldingHost = Pick<
   | 'latestTrusted'
   | 'rely'
   | 'notServing'
-  | 'holdCommit'
+  | 'fenceCommits'
   | 'whenNotHeld'
   | 'whenReached'
   | 'linearize'
@@ -36,7 +40,7 @@ export type HoldingHost = Pick<
 
 export type PrimariesOf = (groups: readonly Group[], revision: Revision) => readonly number[];
 
-interface Hold {
+interface Fence {
   readonly id: number;
   /** Above it nothing commits. */
   revision: Revision;
@@ -56,12 +60,12 @@ interface Hold {
  * scans-hold-later-commits). README.md describes the steps, and why they can't wait in a circle.
  */
 export class CommitFences {
-  readonly #host: HoldingHost;
+  readonly #host: FencingHost;
   readonly #clock: Clock;
-  readonly #homesOf: PrimariesOf;
-  readonly #holds = new Map<number, Hold>();
+  readonly #primariesOf: PrimariesOf;
+  readonly #fences = new Map<number, Fence>();
   /** By partition: its holds, and the term of each. */
-  readonly #byPartition: (Map<Hold, number> | undefined)[] = [];
+  readonly #byPartition: (Map<Fence, number> | undefined)[] = [];
   /**
    * By partition: no new hold begins below this revision, as a read at it was answered or soon will
    * be.
@@ -76,55 +80,55 @@ export class CommitFences {
    * `homesOf`: the homes of transactions that have locked keys of these groups at or below a
    * revision.
    */
-  constructor(host: HoldingHost, clock: Clock, homesOf: PrimariesOf = () => []) {
+  constructor(host: FencingHost, clock: Clock, primariesOf: PrimariesOf = () => []) {
     this.#host = host;
-    this.#homesOf = homesOf;
+    this.#primariesOf = primariesOf;
     this.#clock = clock;
     this.#shown = new Float64Array(host.groups.length);
     this.#lastId = host.readToken;
   }
 
   get count(): number {
-    return this.#holds.size;
+    return this.#fences.size;
   }
 
   /** Rejects with `not_leader` or `not_ready` and nothing done, or with `unavailable`. */
   async handle(request: TimestampRequest): Promise<TimestampResponse> {
     switch (request.step) {
-      case 'raise':
-        return this.#raise(request);
-      case 'lift':
-        return this.#lift(this.#held(request.hold), request.revision);
+      case 'fence':
+        return this.#fence(request);
+      case 'advance':
+        return this.#advance(this.#unbroken(request.hold), request.revision);
       case 'confirm':
-        return this.#confirm(this.#held(request.hold));
+        return this.#confirm(this.#unbroken(request.hold));
       case 'release': {
-        const hold = this.#holds.get(request.hold);
-        if (hold !== undefined) this.#end(hold, ended());
-        return NO_INSTANT_ANSWER;
+        const fence = this.#fences.get(request.hold);
+        if (fence !== undefined) this.#end(fence, ended());
+        return EMPTY_TIMESTAMP_RESPONSE;
       }
-      case 'reach':
-        return this.#reach(this.#led(request.partitions), request.revision);
+      case 'close':
+        return this.#close(this.#led(request.partitions), request.revision);
       case 'now':
         this.#led(request.partitions);
-        return { ...NO_INSTANT_ANSWER, revision: this.#host.now() };
+        return { ...EMPTY_TIMESTAMP_RESPONSE, revision: this.#host.now() };
     }
   }
 
-  async #raise({ revision, partitions, holdMs }: TimestampRequest): Promise<TimestampResponse> {
+  async #fence({ revision, partitions, holdMs }: TimestampRequest): Promise<TimestampResponse> {
     const groups = this.#led(partitions);
     this.#checkTrusted(revision);
-    if (this.#holds.size >= MAX_HOLDS) {
-      throw new CairnError('overloaded', `${this.#holds.size} scans hold commits back already; retry`);
+    if (this.#fences.size >= MAX_FENCES) {
+      throw new CairnError('overloaded', `${this.#fences.size} scans have commit fences on this node already; retry`);
     }
     // A node that led nothing since its start may be far behind, and its scans would show keys that
     // have expired.
-    let least = revision < this.#host.now() - BEHIND ? this.#host.now() : revision;
+    let lowest = revision < this.#host.now() - BEHIND ? this.#host.now() : revision;
     if (!bugPlanted('cluster-instant-below-writes')) {
-      for (const { raft, partition } of groups) least = Math.max(least, raft.latestInstant, this.#shown[partition]!);
+      for (const { raft, partition } of groups) lowest = Math.max(lowest, raft.latestInstant, this.#shown[partition]!);
     }
-    const hold: Hold = {
+    const fence: Fence = {
       id: ++this.#lastId,
-      revision: least,
+      revision: lowest,
       groups,
       terms: groups.map(({ raft }) => raft.term),
       sinceMs: this.#clock.monotonicMs(),
@@ -132,41 +136,41 @@ export class CommitFences {
       timer: null,
       onEnd: () => undefined,
     };
-    this.#holds.set(hold.id, hold);
-    hold.timer = this.#clock.setTimer(Math.min(holdMs, MAX_HOLD_MS), () => {
-      if (bugPlanted('cluster-instant-hold-broken')) this.#letGo(hold);
-      else this.#end(hold, ended());
+    this.#fences.set(fence.id, fence);
+    fence.timer = this.#clock.setTimer(Math.min(holdMs, MAX_FENCE_MS), () => {
+      if (bugPlanted('cluster-instant-hold-broken')) this.#letGo(fence);
+      else this.#end(fence, ended());
     });
-    this.#place(hold);
+    this.#apply(fence);
     failpoint('cluster-instant-held');
-    const answer = { ...NO_INSTANT_ANSWER, hold: hold.id, revision: least };
-    if (least > revision) return answer;
-    await this.#settled(hold);
-    return { ...answer, settled: true };
+    const response = { ...EMPTY_TIMESTAMP_RESPONSE, hold: fence.id, revision: lowest };
+    if (lowest > revision) return response;
+    await this.#settled(fence);
+    return { ...response, settled: true };
   }
 
-  async #lift(hold: Hold, revision: Revision): Promise<TimestampResponse> {
-    if (revision > hold.revision) {
+  async #advance(fence: Fence, revision: Revision): Promise<TimestampResponse> {
+    if (revision > fence.revision) {
       this.#checkTrusted(revision);
-      hold.revision = revision;
-      this.#place(hold);
+      fence.revision = revision;
+      this.#apply(fence);
     }
-    await this.#settled(hold);
-    return { ...NO_INSTANT_ANSWER, settled: true };
+    await this.#settled(fence);
+    return { ...EMPTY_TIMESTAMP_RESPONSE, settled: true };
   }
 
-  async #confirm(hold: Hold): Promise<TimestampResponse> {
-    const { groups, revision, bound } = hold;
+  async #confirm(fence: Fence): Promise<TimestampResponse> {
+    const { groups, revision, bound } = fence;
     // Exactly the entries at or below the instant are committed.
     const indexes = groups.map(({ raft }) => raft.commitIndex);
-    const homes = bugPlanted('txn-home-not-held') ? [] : this.#homesOf(groups, revision);
+    const homes = bugPlanted('txn-home-not-held') ? [] : this.#primariesOf(groups, revision);
     failpoint('cluster-instant-confirmed');
     const rounds = bugPlanted('cluster-instant-without-round')
       ? []
       : groups.map((group) => this.#pass(group, revision, bound));
-    this.#end(hold, ended());
+    this.#end(fence, ended());
     await Promise.all([bound, ...rounds]);
-    return { ...NO_INSTANT_ANSWER, indexes, homes };
+    return { ...EMPTY_TIMESTAMP_RESPONSE, indexes, homes };
   }
 
   /**
@@ -190,13 +194,13 @@ export class CommitFences {
    * From now on nothing at or below `revision` is appended, also not by a later leader. When this
    * resolves, it is decided which of the earlier entries count.
    */
-  async #reach(groups: readonly Group[], revision: Revision): Promise<TimestampResponse> {
+  async #close(groups: readonly Group[], revision: Revision): Promise<TimestampResponse> {
     this.#checkTrusted(revision);
     const bound = this.#host.rely(revision);
     const indexes = groups.map(({ raft }) => raft.indexToCommit(revision));
     const applied = groups.map((group, i) => this.#host.whenReached(group, indexes[i]!));
     await Promise.all([...applied, ...groups.map((group) => this.#pass(group, revision, bound))]);
-    return { ...NO_INSTANT_ANSWER, indexes };
+    return { ...EMPTY_TIMESTAMP_RESPONSE, indexes };
   }
 
   /** Throws unless this node leads all these partitions and serves them. */
@@ -223,80 +227,80 @@ export class CommitFences {
     const found = `${Math.ceil((revision - latest) / REVISIONS_PER_MS / 1000)} s beyond`;
     throw new CairnError(
       'unavailable',
-      `expected an instant near the clocks of the cluster to read at, found one ${found}`,
+      `expected a read timestamp near the clocks of the cluster, found one ${found}`,
     );
   }
 
-  #held(id: number): Hold {
-    const hold = this.#holds.get(id);
-    if (hold === undefined) throw ended();
-    if (isUnbroken(hold) || bugPlanted('cluster-instant-hold-broken')) return hold;
+  #unbroken(id: number): Fence {
+    const fence = this.#fences.get(id);
+    if (fence === undefined) throw ended();
+    if (isUnbroken(fence) || bugPlanted('cluster-instant-hold-broken')) return fence;
     const error = new CairnError('unavailable', 'the leader of a partition has changed since the scan began');
-    this.#end(hold, error);
+    this.#end(fence, error);
     throw error;
   }
 
   /** Applies the hold to its groups. In each group the lowest hold counts. */
-  #place(hold: Hold): void {
-    hold.bound = this.#host.rely(hold.revision);
-    hold.bound?.catch(() => undefined);
-    hold.groups.forEach((group, i) => {
-      const holds = (this.#byPartition[group.partition] ??= new Map());
-      holds.set(hold, hold.terms[i]!);
-      this.#enforce(group, holds);
+  #apply(fence: Fence): void {
+    fence.bound = this.#host.rely(fence.revision);
+    fence.bound?.catch(() => undefined);
+    fence.groups.forEach((group, i) => {
+      const fences = (this.#byPartition[group.partition] ??= new Map());
+      fences.set(fence, fence.terms[i]!);
+      this.#enforce(group, fences);
     });
   }
 
-  #end(hold: Hold, why: CairnError): void {
-    if (!this.#holds.delete(hold.id)) return;
-    hold.timer?.cancel();
-    this.heldMs += this.#clock.monotonicMs() - hold.sinceMs;
-    this.#letGo(hold);
-    hold.onEnd(why);
+  #end(fence: Fence, why: CairnError): void {
+    if (!this.#fences.delete(fence.id)) return;
+    fence.timer?.cancel();
+    this.heldMs += this.#clock.monotonicMs() - fence.sinceMs;
+    this.#letGo(fence);
+    fence.onEnd(why);
   }
 
-  #letGo(hold: Hold): void {
-    for (const group of hold.groups) {
-      const holds = this.#byPartition[group.partition]!;
-      holds.delete(hold);
-      this.#enforce(group, holds);
+  #letGo(fence: Fence): void {
+    for (const group of fence.groups) {
+      const fences = this.#byPartition[group.partition]!;
+      fences.delete(fence);
+      this.#enforce(group, fences);
     }
   }
 
-  #enforce(group: Group, holds: ReadonlyMap<Hold, number>): void {
+  #enforce(group: Group, fences: ReadonlyMap<Fence, number>): void {
     let lowest = Infinity;
-    for (const [{ revision }, term] of holds) if (term === group.raft.term) lowest = Math.min(lowest, revision);
-    this.#host.holdCommit(group, lowest);
+    for (const [{ revision }, term] of fences) if (term === group.raft.term) lowest = Math.min(lowest, revision);
+    this.#host.fenceCommits(group, lowest);
   }
 
   /**
    * Resolves when everything at or below the hold's revision is committed and applied here. Rejects
    * if the hold breaks before.
    */
-  async #settled(hold: Hold): Promise<void> {
+  async #settled(fence: Fence): Promise<void> {
     if (bugPlanted('cluster-instant-unsettled')) return;
     const applying: Promise<void>[] = [];
-    for (const group of hold.groups) {
-      const applied = this.#host.whenReached(group, group.raft.indexToCommit(hold.revision));
+    for (const group of fence.groups) {
+      const applied = this.#host.whenReached(group, group.raft.indexToCommit(fence.revision));
       if (applied !== null) applying.push(applied);
     }
     if (applying.length === 0) return;
     const broken = new Promise<never>((_resolve, reject) => {
-      hold.onEnd = reject;
+      fence.onEnd = reject;
     });
     await Promise.race([Promise.all(applying), broken]).catch((error: unknown) => {
-      this.#end(hold, ended());
+      this.#end(fence, ended());
       throw error;
     });
-    hold.onEnd = () => undefined;
-    this.#held(hold.id);
+    fence.onEnd = () => undefined;
+    this.#unbroken(fence.id);
   }
 }
 
-function isUnbroken({ groups, terms }: Hold): boolean {
+function isUnbroken({ groups, terms }: Fence): boolean {
   return groups.every(({ raft }, i) => raft.role === 'leader' && raft.term === terms[i]);
 }
 
 function ended(): CairnError {
-  return new CairnError(HOLD_ENDED, 'the hold for a scan has ended before all leaders had confirmed it');
+  return new CairnError(FENCE_ENDED, 'the commit fence of a scan ended before all leaders had confirmed it');
 }

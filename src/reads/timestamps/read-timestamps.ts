@@ -13,19 +13,26 @@ import { sleep } from '../../ports/backoff.js';
 import { groupBy } from '../../base/group-by.js';
 import { allReached, IS_BEHIND, overtaken } from './all-reached.js';
 import type { CommitFences } from './commit-fences.js';
-import { addIndexes, HOLD_ENDED, TimestampRound, NO_FIELDS, type AskNode, type Confirmed } from './timestamp-round.js';
+import {
+  addIndexes,
+  FENCE_ENDED,
+  TimestampRound,
+  NO_FIELDS,
+  type CallNode,
+  type Confirmed,
+} from './timestamp-round.js';
 import { SharedRounds } from './shared-rounds.js';
 
 /**
  * How long leaders hold commits back for one attempt. Doubles when that was too short, and halves
  * after success.
  */
-const HOLD_MS = 50;
-const LONGEST_HOLD_MS = 800;
+const FENCE_MS = 50;
+const MAX_FENCE_MS = 800;
 /** How long leaders may take to show, without a hold, that they can commit. */
-const SETTLE_MS = LONGEST_HOLD_MS;
+const SETTLE_MS = MAX_FENCE_MS;
 /** An answer may take this much longer than the hold. Then a new attempt may find a new leader. */
-const ANSWER_MS = 450;
+const RESPONSE_MS = 450;
 const FIRST_PAUSE_MS = 5;
 const LAST_PAUSE_MS = 100;
 
@@ -46,7 +53,7 @@ export interface ReadTimestampsOptions {
   /** For the leaders on this node. */
   readonly holds: Pick<CommitFences, 'handle'>;
   /** Asks another node. */
-  readonly ask: AskNode;
+  readonly ask: CallNode;
   readonly clock: Clock;
   readonly random: Random;
   readonly requestTimeoutMs: number;
@@ -83,7 +90,7 @@ export class ReadTimestamps {
   readonly #missed: Float64Array;
   /** By partition: the newest call of `complete` in progress. */
   readonly #completing = new Map<number, { readonly upTo: Revision; readonly done: Promise<void> }>();
-  #holdMs = HOLD_MS;
+  #fenceMs = FENCE_MS;
   /** No hold begins before this time: after one that was too short, writes go on for as long. */
   #restUntilMs = -Infinity;
   /** Since the start. */
@@ -97,7 +104,7 @@ export class ReadTimestamps {
   constructor(options: ReadTimestampsOptions) {
     this.#options = options;
     this.#clock = options.clock;
-    this.#rounds = new SharedRounds(options.clock, (partitions, onHeld) => this.#round(partitions, onHeld, false));
+    this.#rounds = new SharedRounds(options.clock, (partitions, onFenced) => this.#round(partitions, onFenced, false));
     this.#complete = new Float64Array(options.host.groups.length);
     this.#completeIndex = new Float64Array(options.host.groups.length);
     this.#missed = new Float64Array(options.host.groups.length);
@@ -131,14 +138,14 @@ export class ReadTimestamps {
    * Resolves when a read of these partitions at `revision` shows the same now and later. The caller
    * has pinned `revision`, which lies in the past.
    */
-  async reach(revision: Revision, partitions: readonly number[]): Promise<CompleteIndexes> {
+  async closeTimestamp(revision: Revision, partitions: readonly number[]): Promise<CompleteIndexes> {
     const isKnown = partitions.every((partition) => this.#isComplete(partition, revision));
     if (isKnown || bugPlanted('cluster-past-without-round')) return this.#completeIndexes(partitions);
     return this.#untilDeadline(async () => {
       const indexes = new Map<number, number>();
-      const request = { ...NO_FIELDS, step: 'reach', revision } as const;
-      await this.#askLeaders(partitions, request, HOLD_MS + ANSWER_MS, (nodeId, led, answer) =>
-        addIndexes(indexes, nodeId, led, answer),
+      const request = { ...NO_FIELDS, step: 'close', revision } as const;
+      await this.#callLeaders(partitions, request, FENCE_MS + RESPONSE_MS, (nodeId, led, response) =>
+        addIndexes(indexes, nodeId, led, response),
       );
       return this.#bringHere(partitions, indexes, revision);
     });
@@ -171,7 +178,7 @@ export class ReadTimestamps {
       if (this.#completing.get(partition) === completing) this.#completing.delete(partition);
     };
     const { host } = this.#options;
-    const done = this.reach(now, [partition]).then(async (indexes) => {
+    const done = this.closeTimestamp(now, [partition]).then(async (indexes) => {
       // The read looks again on this node, so its replica must have applied it.
       await host.whenReached(host.groups[partition]!, indexes.get(partition)!);
     });
@@ -185,7 +192,7 @@ export class ReadTimestamps {
     return this.#untilDeadline(async () => {
       let latest = this.#options.host.now();
       const request = { ...NO_FIELDS, step: 'now' } as const;
-      await this.#askLeaders(partitions, request, HOLD_MS + ANSWER_MS, (_nodeId, _led, { revision }) => {
+      await this.#callLeaders(partitions, request, FENCE_MS + RESPONSE_MS, (_nodeId, _led, { revision }) => {
         latest = Math.max(latest, revision);
       });
       return latest;
@@ -200,7 +207,7 @@ export class ReadTimestamps {
     const key = [...leaders.keys()].sort((a, b) => (a < b ? -1 : 1)).join(' ');
     let rounds = this.#roundsAgain.get(key);
     if (rounds === undefined) {
-      rounds = new SharedRounds(this.#clock, (all, onHeld) => this.#round(all, onHeld, true));
+      rounds = new SharedRounds(this.#clock, (all, onFenced) => this.#round(all, onFenced, true));
       this.#roundsAgain.set(key, rounds);
     }
     try {
@@ -210,37 +217,37 @@ export class ReadTimestamps {
     }
   }
 
-  async #round(partitions: readonly number[], onHeld: () => void, isAgain: boolean): Promise<Confirmed> {
+  async #round(partitions: readonly number[], onFenced: () => void, isAgain: boolean): Promise<Confirmed> {
     const { host, engine } = this.#options;
-    if (isAgain || this.#holdMs > HOLD_MS) {
+    if (isAgain || this.#fenceMs > FENCE_MS) {
       // Without a hold, so that writes elsewhere don't wait for a leader that is silent or can't
       // commit.
-      await this.#askLeaders(partitions, { ...NO_FIELDS, step: 'reach', revision: host.now() }, SETTLE_MS, () => {});
+      await this.#callLeaders(partitions, { ...NO_FIELDS, step: 'close', revision: host.now() }, SETTLE_MS, () => {});
     }
     const restMs = this.#restUntilMs - this.#clock.monotonicMs();
     if (restMs > 0) await sleep(this.#clock, restMs);
     const from = Math.max(host.now(), engine.historyFloor);
-    const holdMs = this.#holdMs;
+    const holdMs = this.#fenceMs;
     const pin = engine.pinRevision(from);
     this.rounds++;
     try {
-      const run = (held: readonly number[]): Promise<Confirmed> =>
+      const run = (fenced: readonly number[]): Promise<Confirmed> =>
         new TimestampRound({
-          leaders: this.#leaders(held),
+          leaders: this.#leaders(fenced),
           from,
           holdMs,
-          timeoutMs: holdMs + ANSWER_MS,
-          ask: (nodeId, request, timeoutMs) => this.#ask(nodeId, request, timeoutMs),
-          onHeld,
+          timeoutMs: holdMs + RESPONSE_MS,
+          call: (nodeId, request, timeoutMs) => this.#call(nodeId, request, timeoutMs),
+          onFenced,
         }).run();
-      const confirmed = await this.#withHomes(partitions, run);
-      this.#holdMs = Math.max(HOLD_MS, holdMs / 2);
+      const confirmed = await this.#withPrimaries(partitions, run);
+      this.#fenceMs = Math.max(FENCE_MS, holdMs / 2);
       return confirmed;
     } catch (error) {
       this.failedRounds++;
-      if (error instanceof CairnError && error.code === HOLD_ENDED) {
+      if (error instanceof CairnError && error.code === FENCE_ENDED) {
         this.endedHolds++;
-        this.#holdMs = Math.max(this.#holdMs, Math.min(2 * holdMs, LONGEST_HOLD_MS));
+        this.#fenceMs = Math.max(this.#fenceMs, Math.min(2 * holdMs, MAX_FENCE_MS));
         this.#restUntilMs = this.#clock.monotonicMs() + holdMs;
       }
       throw error;
@@ -254,17 +261,17 @@ export class ReadTimestamps {
    * Whether a locked key has changed is decided in the home of its transaction. So the homes must
    * hold too, and the round is repeated if one did not (rule instants-hold-homes).
    */
-  async #withHomes(
+  async #withPrimaries(
     partitions: readonly number[],
-    run: (held: readonly number[]) => Promise<Confirmed>,
+    run: (fenced: readonly number[]) => Promise<Confirmed>,
   ): Promise<Confirmed> {
-    let held = partitions;
+    let fenced = partitions;
     for (;;) {
-      const confirmed = await run(held);
-      const missing = [...confirmed.homes].filter((home) => !confirmed.indexes.has(home));
+      const confirmed = await run(fenced);
+      const missing = [...confirmed.homes].filter((primary) => !confirmed.indexes.has(primary));
       if (missing.length === 0) return confirmed;
       this.repeatedRounds++;
-      held = [...held, ...missing];
+      fenced = [...fenced, ...missing];
     }
   }
 
@@ -324,29 +331,29 @@ export class ReadTimestamps {
     });
   }
 
-  async #askLeaders(
+  async #callLeaders(
     partitions: readonly number[],
     request: TimestampRequest,
     timeoutMs: number,
-    onAnswer: (nodeId: string, led: readonly number[], answer: TimestampResponse) => void,
+    onResponse: (nodeId: string, led: readonly number[], response: TimestampResponse) => void,
   ): Promise<void> {
     await Promise.all(
       Array.from(this.#leaders(partitions), async ([nodeId, led]) => {
-        const answer = await this.#ask(nodeId, { ...request, partitions: led }, timeoutMs);
-        onAnswer(nodeId, led, answer);
+        const response = await this.#call(nodeId, { ...request, partitions: led }, timeoutMs);
+        onResponse(nodeId, led, response);
       }),
     );
   }
 
-  #ask(nodeId: string, request: TimestampRequest, timeoutMs: number): Promise<TimestampResponse> {
+  #call(nodeId: string, request: TimestampRequest, timeoutMs: number): Promise<TimestampResponse> {
     const { nodeId: self, holds, ask } = this.#options;
     failpoint('cluster-instant-asked');
-    const answer = nodeId === self ? holds.handle(request) : ask(nodeId, request, timeoutMs).catch(lost);
+    const response = nodeId === self ? holds.handle(request) : ask(nodeId, request, timeoutMs).catch(lost);
     return new Promise((resolve, reject) => {
       const timer = this.#clock.setTimer(timeoutMs, () =>
-        reject(new CairnError('unavailable', `node "${nodeId}" did not answer a scan within ${timeoutMs} ms`)),
+        reject(new CairnError('unavailable', `node "${nodeId}" did not respond to a scan within ${timeoutMs} ms`)),
       );
-      answer.finally(() => timer.cancel()).then(resolve, reject);
+      response.finally(() => timer.cancel()).then(resolve, reject);
     });
   }
 
@@ -361,10 +368,10 @@ export class ReadTimestamps {
         // A node of another version would answer the same again.
         if (!(error instanceof CairnError) || error.code === 'protocol_error') throw error;
         this.#options.directory.hurry();
-        const longestMs = Math.min(LAST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** Math.min(attempt, 10));
-        const pauseMs = 1 + (random.uint32() / 2 ** 32) * longestMs;
+        const maxMs = Math.min(LAST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** Math.min(attempt, 10));
+        const pauseMs = 1 + (random.uint32() / 2 ** 32) * maxMs;
         if (this.#clock.monotonicMs() + pauseMs >= deadlineMs) {
-          const text = `could not read several partitions at one instant within ${requestTimeoutMs} ms: ${error.message}`;
+          const text = `could not read several partitions at one read timestamp within ${requestTimeoutMs} ms: ${error.message}`;
           throw new CairnError('unavailable', text, { cause: error });
         }
         await sleep(this.#clock, pauseMs);

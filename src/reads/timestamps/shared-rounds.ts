@@ -14,8 +14,8 @@ class Round<T> {
   }
 }
 
-/** Finds an instant for these partitions. Calls `onHeld` when no other read may join any more. */
-export type RunRound<T> = (partitions: readonly number[], onHeld: () => void) => Promise<T>;
+/** Finds an instant for these partitions. Calls `onFenced` when no other read may join any more. */
+export type RunRound<T> = (partitions: readonly number[], onFenced: () => void) => Promise<T>;
 
 /**
  * Runs one round after the other. A read joins the current round if that has not asked all leaders

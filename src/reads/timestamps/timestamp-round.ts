@@ -14,7 +14,7 @@ import type { Revision } from '../../lsm/row-key.js';
 import type { Rpc } from '../../peers/rpc.js';
 
 /** The code of the error when a hold has ended by itself before it was confirmed. */
-export const HOLD_ENDED = 'deadline_exceeded';
+export const FENCE_ENDED = 'deadline_exceeded';
 
 export const INSTANT: Rpc<TimestampRequest, TimestampResponse> = {
   number: peerWire.Rpc.INSTANT,
@@ -23,7 +23,7 @@ export const INSTANT: Rpc<TimestampRequest, TimestampResponse> = {
 };
 
 /** Asks the leaders on a node, which may be this one. Rejects with a CairnError. */
-export type AskNode = (nodeId: string, request: TimestampRequest, timeoutMs: number) => Promise<TimestampResponse>;
+export type CallNode = (nodeId: string, request: TimestampRequest, timeoutMs: number) => Promise<TimestampResponse>;
 
 export interface TimestampRoundOptions {
   /** The partitions to read, by the node that leads them. */
@@ -34,9 +34,9 @@ export interface TimestampRoundOptions {
   readonly holdMs: number;
   /** For each answer. */
   readonly timeoutMs: number;
-  readonly ask: AskNode;
+  readonly call: CallNode;
   /** All leaders hold. Later reads can't join, as they may have seen something newer. */
-  readonly onHeld: () => void;
+  readonly onFenced: () => void;
 }
 
 export interface Confirmed {
@@ -48,7 +48,7 @@ export interface Confirmed {
   readonly homes: ReadonlySet<number>;
 }
 
-interface HeldNode {
+interface FencedNode {
   readonly nodeId: string;
   readonly partitions: readonly number[];
   readonly hold: number;
@@ -63,8 +63,8 @@ interface HeldNode {
 export class TimestampRound {
   readonly #options: TimestampRoundOptions;
   #failed = false;
-  readonly #held: HeldNode[] = [];
-  readonly #homes = new Set<number>();
+  readonly #fenced: FencedNode[] = [];
+  readonly #primaries = new Set<number>();
 
   constructor(options: TimestampRoundOptions) {
     this.#options = options;
@@ -72,52 +72,55 @@ export class TimestampRound {
 
   async run(): Promise<Confirmed> {
     try {
-      const { leaders, onHeld } = this.#options;
-      await Promise.all(Array.from(leaders, ([nodeId, partitions]) => this.#raise(nodeId, partitions)));
+      const { leaders, onFenced } = this.#options;
+      await Promise.all(Array.from(leaders, ([nodeId, partitions]) => this.#fence(nodeId, partitions)));
       const revision = this.#highest();
-      await Promise.all(this.#held.map((node) => this.#lift(node, revision)));
-      onHeld();
+      await Promise.all(this.#fenced.map((node) => this.#advance(node, revision)));
+      onFenced();
       const indexes = new Map<number, number>();
-      await Promise.all(this.#held.map((node) => this.#confirm(node, indexes)));
-      return { revision, indexes, homes: this.#homes };
+      await Promise.all(this.#fenced.map((node) => this.#confirm(node, indexes)));
+      return { revision, indexes, homes: this.#primaries };
     } catch (error) {
       this.#failed = true;
-      for (const node of this.#held) this.#release(node);
+      for (const node of this.#fenced) this.#release(node);
       throw error;
     }
   }
 
-  async #raise(nodeId: string, partitions: readonly number[]): Promise<void> {
+  async #fence(nodeId: string, partitions: readonly number[]): Promise<void> {
     const { from, holdMs } = this.#options;
-    const { hold, revision, settled } = await this.#ask(nodeId, { step: 'raise', revision: from, holdMs, partitions });
+    const { hold, revision, settled } = await this.#call(nodeId, { step: 'fence', revision: from, holdMs, partitions });
     const node = { nodeId, partitions, hold, revision, settled };
     if (this.#failed) this.#release(node);
-    else this.#held.push(node);
+    else this.#fenced.push(node);
   }
 
   #highest(): Revision {
-    if (bugPlanted('cluster-instant-of-one-node')) return this.#held[0]!.revision;
-    return this.#held.reduce((highest, { revision }) => Math.max(highest, revision), 0);
+    if (bugPlanted('cluster-instant-of-one-node')) return this.#fenced[0]!.revision;
+    return this.#fenced.reduce((highest, { revision }) => Math.max(highest, revision), 0);
   }
 
-  async #lift({ nodeId, hold, revision: heldAt, settled }: HeldNode, revision: Revision): Promise<void> {
-    if (heldAt < revision || !settled) await this.#ask(nodeId, { step: 'lift', hold, revision });
+  async #advance({ nodeId, hold, revision: fencedAt, settled }: FencedNode, revision: Revision): Promise<void> {
+    if (fencedAt < revision || !settled) await this.#call(nodeId, { step: 'advance', hold, revision });
   }
 
-  async #confirm({ nodeId, partitions, hold }: HeldNode, indexes: Map<number, number>): Promise<void> {
-    const answer = await this.#ask(nodeId, { step: 'confirm', hold });
-    addIndexes(indexes, nodeId, partitions, answer);
-    for (const home of answer.homes) this.#homes.add(home);
+  async #confirm({ nodeId, partitions, hold }: FencedNode, indexes: Map<number, number>): Promise<void> {
+    const response = await this.#call(nodeId, { step: 'confirm', hold });
+    addIndexes(indexes, nodeId, partitions, response);
+    for (const home of response.homes) this.#primaries.add(home);
   }
 
-  #release({ nodeId, hold }: HeldNode): void {
-    this.#ask(nodeId, { step: 'release', hold }).catch((error: unknown) => {
+  #release({ nodeId, hold }: FencedNode): void {
+    this.#call(nodeId, { step: 'release', hold }).catch((error: unknown) => {
       if (error instanceof AssertionFailure) throw error;
     });
   }
 
-  #ask(nodeId: string, fields: Partial<TimestampRequest> & Pick<TimestampRequest, 'step'>): Promise<TimestampResponse> {
-    return this.#options.ask(nodeId, { ...NO_FIELDS, ...fields }, this.#options.timeoutMs);
+  #call(
+    nodeId: string,
+    fields: Partial<TimestampRequest> & Pick<TimestampRequest, 'step'>,
+  ): Promise<TimestampResponse> {
+    return this.#options.call(nodeId, { ...NO_FIELDS, ...fields }, this.#options.timeoutMs);
   }
 }
 
@@ -128,11 +131,11 @@ export function addIndexes(
   indexes: Map<number, number>,
   nodeId: string,
   partitions: readonly number[],
-  answer: TimestampResponse,
+  response: TimestampResponse,
 ): void {
-  if (answer.indexes.length !== partitions.length) {
-    const found = `expected the indexes of ${partitions.length} partitions from ${nodeId}, found ${answer.indexes.length}`;
+  if (response.indexes.length !== partitions.length) {
+    const found = `expected the indexes of ${partitions.length} partitions from ${nodeId}, found ${response.indexes.length}`;
     throw new CairnError('protocol_error', found);
   }
-  partitions.forEach((partition, i) => indexes.set(partition, answer.indexes[i]!));
+  partitions.forEach((partition, i) => indexes.set(partition, response.indexes[i]!));
 }

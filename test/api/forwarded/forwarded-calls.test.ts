@@ -12,7 +12,7 @@ import {
 } from '../../../src/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../../src/codec/frame.js';
 import { CALL } from '../../../src/service/routing/routed-call.js';
-import { answerOf } from '../../peers/answer-of.js';
+import { answerOf } from '../../peers/response-of.js';
 import { RoutingWorld } from '../../service/routing/routing-world.js';
 
 const key = Buffer.from('a');
@@ -31,7 +31,7 @@ function bytesOf(request: RequestFields): Uint8Array {
 
 async function ask(at: RoutingWorld, body: Uint8Array): Promise<Response> {
   const question = { rpc: CALL.number, body, timeoutMs: 500 };
-  const answer = answerOf(CALL, await at.run(at.node('n1').questions.answer(question, 'n2')));
+  const answer = answerOf(CALL, await at.run(at.node('n1').questions.handle(question, 'n2')));
   return decodeResponse(answer, 0, answer.length);
 }
 

@@ -9,11 +9,11 @@ class View {
   lastIndex = 1000;
 
   constructor() {
-    this.look();
+    this.tick();
   }
 
-  look(): string | null {
-    return this.origins.look(1, this.lastIndex, this.isLed);
+  tick(): string | null {
+    return this.origins.tick(1, this.lastIndex, this.isLed);
   }
 
   /** Writes that come in through each node, then a look. */
@@ -22,14 +22,14 @@ class View {
       for (let i = 0; i < count; i++) this.origins.cameThrough(1, nodeId);
       this.lastIndex += count;
     }
-    return this.look();
+    return this.tick();
   }
 
   /** The homes that were seen. */
   writeOften(times: number, through: Readonly<Record<string, number>>): Set<string | null> {
-    const homes = new Set<string | null>();
-    for (let i = 0; i < times; i++) homes.add(this.write(through));
-    return homes;
+    const origins = new Set<string | null>();
+    for (let i = 0; i < times; i++) origins.add(this.write(through));
+    return origins;
   }
 }
 
@@ -40,7 +40,7 @@ test('a group is at home where nearly all of its writes come in, as soon as they
   const mixed = new View();
   assert.equal(mixed.write({ n1: 2, n2: 12 }), null);
   assert.equal(mixed.write({ n2: 12 }), 'n2');
-  assert.equal(view.origins.look(0, 1000, true), null, 'other groups are not');
+  assert.equal(view.origins.tick(0, 1000, true), null, 'other groups are not');
 });
 
 test('writes that come in evenly give a group no home, nor does a mere majority', () => {
@@ -53,14 +53,14 @@ test('a home stays one while the writes come in at two nodes, and ends when they
   view.writeOften(20, { n2: 20 });
   assert.deepEqual(view.writeOften(200, { n1: 50, n2: 50 }), new Set(['n2']));
   view.writeOften(40, { n1: 20, n2: 20, n3: 20 });
-  assert.equal(view.look(), null);
+  assert.equal(view.tick(), null);
 });
 
 test('a home moves with the writes, and is nowhere else in between', () => {
   const view = new View();
   view.writeOften(100, { n2: 20 });
   assert.deepEqual(view.writeOften(100, { n3: 20 }), new Set(['n2', 'n3']));
-  assert.equal(view.look(), 'n3');
+  assert.equal(view.tick(), 'n3');
 });
 
 test('few writes change nothing, and a home outlasts any quiet time', () => {
@@ -75,7 +75,7 @@ test('a follower knows by its own clients and the growth of its log that it is t
   const view = new View();
   view.isLed = false;
   view.writeOften(10, { n1: 20 });
-  assert.equal(view.look(), 'n1');
+  assert.equal(view.tick(), 'n1');
   // It becomes leader, and stays the home.
   view.isLed = true;
   assert.deepEqual(view.writeOften(100, { n1: 20 }), new Set(['n1']));
@@ -91,7 +91,7 @@ test('a follower knows by its own clients and the growth of its log that it is t
 test('a home that is given the group before it knows keeps it', () => {
   const view = new View();
   view.isLed = false;
-  view.look();
+  view.tick();
   view.isLed = true;
   assert.deepEqual(view.writeOften(100, { n1: 20 }), new Set(['n1']));
 });
@@ -102,10 +102,10 @@ test('a new leader judges by what it has heard itself', () => {
   // Writes through other nodes. A follower can't tell which.
   for (let i = 0; i < 100; i++) {
     view.lastIndex += 20;
-    view.look();
+    view.tick();
   }
   view.isLed = true;
-  view.look();
+  view.tick();
   assert.equal(view.write({ n2: 20 }), 'n2');
 });
 
@@ -115,7 +115,7 @@ test('clients that come straight to the leader make it no home, since they go wh
   failedOver.isLed = false;
   for (let i = 0; i < 10; i++) {
     failedOver.lastIndex += 20;
-    failedOver.look();
+    failedOver.tick();
   }
   failedOver.isLed = true;
   assert.deepEqual(failedOver.writeOften(200, { n1: 20 }), new Set([null]));
@@ -128,20 +128,20 @@ test('a home ends after an hour, in case that its clients would go elsewhere too
   view.isLed = true;
   assert.deepEqual(view.writeOften(14_000, { n1: 20 }), new Set(['n1']));
   view.writeOften(500, { n1: 20 });
-  assert.equal(view.look(), null);
+  assert.equal(view.tick(), null);
 });
 
 test('the meta group, which is no partition, has no home', () => {
-  assert.equal(new View().origins.look(-1, 1000, true), null);
+  assert.equal(new View().origins.tick(-1, 1000, true), null);
 });
 
 test('who gave a group away knows nothing of its home any more', () => {
   const view = new View();
   view.writeOften(20, { n2: 20 });
   view.isLed = false;
-  assert.equal(view.look(), null);
+  assert.equal(view.tick(), null);
   view.isLed = true;
-  assert.equal(view.look(), null);
+  assert.equal(view.tick(), null);
 });
 
 test('a snapshot that takes the place of the log is no reason to call a group at home', () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
-import type { PartAnswer, PartPage, PartRequest } from '../../../src/codec/part-protocol.js';
+import type { PartResponse, PartPage, PartRequest } from '../../../src/codec/part-protocol.js';
 import { PartServer } from '../../../src/reads/parts/part-server.js';
 import { SimNode } from '../../node/sim-node.js';
 import { SimMachine } from '../../sim/sim-machine.js';
@@ -32,7 +32,7 @@ class World {
     return (await this.at.run(this.at.put(key, value))).revision;
   }
 
-  ask(revision: number, read: PartRequest['read'], options: Partial<PartRequest> = {}): Promise<PartAnswer> {
+  ask(revision: number, read: PartRequest['read'], options: Partial<PartRequest> = {}): Promise<PartResponse> {
     return this.server.handle({ revision, partitions: [0], indexes: [0], read, maxBytes: 1 << 20, ...options });
   }
 
@@ -47,7 +47,7 @@ class World {
   }
 }
 
-function keysOf({ items }: PartAnswer): string[] {
+function keysOf({ items }: PartResponse): string[] {
   return items.map(({ key }) => Buffer.from(key).toString());
 }
 

@@ -1,7 +1,7 @@
 import { compareBytes } from '../../../src/base/bytes.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
-import type { PartAnswer, PartRequest } from '../../../src/codec/part-protocol.js';
+import type { PartResponse, PartRequest } from '../../../src/codec/part-protocol.js';
 import type { StoredItem } from '../../../src/codec/versions.js';
 import type { Engine } from '../../../src/engine/engine.js';
 import type { Group } from '../../../src/groups/group.js';
@@ -52,7 +52,7 @@ export class PartWorld {
     return this.scheduler.run(promise, 3 * TIMEOUT_MS);
   }
 
-  async #ask(asked: Asked): Promise<PartAnswer> {
+  async #ask(asked: Asked): Promise<PartResponse> {
     const { nodeId, partitions, read, revision, maxBytes } = asked;
     this.asked.push(asked);
     await this.scheduler.sleep(1);

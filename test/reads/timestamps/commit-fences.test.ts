@@ -3,7 +3,7 @@ import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { CommitFences } from '../../../src/reads/timestamps/commit-fences.js';
-import { HOLD_ENDED, NO_FIELDS } from '../../../src/reads/timestamps/timestamp-round.js';
+import { FENCE_ENDED, NO_FIELDS } from '../../../src/reads/timestamps/timestamp-round.js';
 import type { TimestampResponse, TimestampRequest } from '../../../src/codec/timestamp-protocol.js';
 import type { Clock } from '../../../src/ports/clock.js';
 import type { Group } from '../../../src/groups/group.js';
@@ -78,7 +78,7 @@ class World {
           return null;
         },
         notServing: () => new CairnError('not_leader', 'another node leads'),
-        holdCommit: (group, revision) => void (fake(group).held = revision),
+        fenceCommits: (group, revision) => void (fake(group).held = revision),
         whenNotHeld: () => null,
         whenReached: (group, index) =>
           fake(group).commitIndex >= index
@@ -99,7 +99,7 @@ class World {
   }
 
   raise(revision: number, partitions = [0, 1]): Promise<TimestampResponse> {
-    return this.ask({ step: 'raise', revision, holdMs: HOLD_MS, partitions });
+    return this.ask({ step: 'fence', revision, holdMs: HOLD_MS, partitions });
   }
 
   get held(): number[] {
@@ -149,7 +149,7 @@ test('Rule scans-hold-later-commits: a raise below what was written or read is a
   world.groups[1]!.latestRead = 700;
   const { hold, revision, settled } = await world.raise(400);
   assert.deepEqual([revision, settled, world.held], [700, false, [700, 700]]);
-  const lifted = world.ask({ step: 'lift', hold, revision: 900 });
+  const lifted = world.ask({ step: 'advance', hold, revision: 900 });
   assert.deepEqual(world.held, [900, 900]);
   world.commit();
   assert.equal((await lifted).settled, true);
@@ -174,7 +174,7 @@ test('Rule scans-hold-later-commits: a hold that has ended by itself is not conf
   assert.equal(world.timers[0]!.atMs, HOLD_MS);
   world.timeIsOver();
   assert.deepEqual(world.held, [Infinity, Infinity]);
-  await assert.rejects(world.confirm(hold), { code: HOLD_ENDED });
+  await assert.rejects(world.confirm(hold), { code: FENCE_ENDED });
 });
 
 test('a raise that waits for a commit which does not come ends with its hold', async () => {
@@ -182,7 +182,7 @@ test('a raise that waits for a commit which does not come ends with its hold', a
   world.groups[0]!.log.push(300);
   const answer = world.raise(400);
   world.timeIsOver();
-  await assert.rejects(answer, { code: HOLD_ENDED });
+  await assert.rejects(answer, { code: FENCE_ENDED });
   assert.equal(world.holds.count, 0);
 });
 
@@ -193,7 +193,7 @@ test('Rule scans-hold-later-commits: a hold of an earlier term is not confirmed,
   world.groups[1]!.term = 4;
   await assert.rejects(world.confirm(hold), { code: 'unavailable' });
   assert.deepEqual(world.held, [450, Infinity]);
-  await assert.rejects(world.ask({ step: 'lift', hold: other.hold, revision: 500 }), { code: 'unavailable' });
+  await assert.rejects(world.ask({ step: 'advance', hold: other.hold, revision: 500 }), { code: 'unavailable' });
   assert.deepEqual(world.held, [Infinity, Infinity]);
 });
 
@@ -236,7 +236,7 @@ test('a read of the past waits for what is written below it, and binds the clock
   const world = new World();
   world.groups[0]!.log.push(300);
   let answer: TimestampResponse | null = null;
-  void world.ask({ step: 'reach', revision: 350, partitions: [0, 1] }).then((given) => (answer = given));
+  void world.ask({ step: 'close', revision: 350, partitions: [0, 1] }).then((given) => (answer = given));
   assert.deepEqual([world.relied, world.held], [350, [Infinity, Infinity]]);
   for (const { done } of world.rounds.splice(0)) done();
   await new Promise(setImmediate);
@@ -250,9 +250,9 @@ test('Rule revisions-only-rise: an instant far ahead of the clocks is refused, a
   const world = new World();
   const ahead = world.now + TRUSTED + 1;
   await assert.rejects(world.raise(ahead), { code: 'unavailable' });
-  await assert.rejects(world.ask({ step: 'reach', revision: ahead, partitions: [0] }), { code: 'unavailable' });
+  await assert.rejects(world.ask({ step: 'close', revision: ahead, partitions: [0] }), { code: 'unavailable' });
   const { hold } = await world.raise(400);
-  await assert.rejects(world.ask({ step: 'lift', hold, revision: ahead }), { code: 'unavailable' });
+  await assert.rejects(world.ask({ step: 'advance', hold, revision: ahead }), { code: 'unavailable' });
   assert.deepEqual([world.relied, world.held], [400, [400, 400]]);
 });
 
@@ -260,7 +260,7 @@ test('Rule scans-hold-later-commits: what was meant for a hold of an earlier lif
   const earlier = await new World(1000).raise(400);
   const world = new World(2000);
   const { hold } = await world.raise(500);
-  await assert.rejects(world.confirm(earlier.hold), { code: HOLD_ENDED });
+  await assert.rejects(world.confirm(earlier.hold), { code: FENCE_ENDED });
   await world.ask({ step: 'release', hold: earlier.hold });
   assert.deepEqual(world.held, [500, 500]);
   assert.notEqual(hold, earlier.hold);

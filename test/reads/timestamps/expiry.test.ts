@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { CommitHolds } from '../../../src/groups/host/commit-holds.js';
+import { FencedCommits } from '../../../src/groups/host/fenced-commits.js';
 import { CommitFences } from '../../../src/reads/timestamps/commit-fences.js';
 import { NO_FIELDS } from '../../../src/reads/timestamps/timestamp-round.js';
 import type { TimestampResponse, TimestampRequest } from '../../../src/codec/timestamp-protocol.js';
@@ -23,7 +23,7 @@ class World {
   readonly hosts: readonly MemoryHost[];
   readonly group: Group;
   readonly holds: CommitFences;
-  readonly #commitHolds = new CommitHolds(CLOCK, { schedule: () => undefined } as never);
+  readonly #commitHolds = new FencedCommits(CLOCK, { schedule: () => undefined } as never);
   readonly #reads = new Map<number, (clock: number) => void>();
   #token = 0;
   /** All entries and all reads so far are at or below this instant. */
@@ -62,7 +62,7 @@ class World {
           return null;
         },
         notServing: () => new CairnError('not_leader', 'another node leads'),
-        holdCommit: (group, revision) => this.#commitHolds.hold(group, revision),
+        fenceCommits: (group, revision) => this.#commitHolds.fence(group, revision),
         whenNotHeld: (group, instant) => this.#commitHolds.whenNotHeld(group, instant),
         whenReached: () => null,
         linearize: () => this.read(),
@@ -124,7 +124,7 @@ type Prepare = (world: World) => Promise<() => Promise<TimestampResponse>>;
  * are relative to `world.start`.
  */
 async function judgedAfter(world: World, prepare: Prepare): Promise<number[]> {
-  const lower = await world.ask({ step: 'raise', revision: world.start + 150 });
+  const lower = await world.ask({ step: 'fence', revision: world.start + 150 });
   const ask = await prepare(world);
   let isAnswered = false;
   const answer = ask().then(() => (isAnswered = true));
@@ -139,12 +139,12 @@ async function judgedAfter(world: World, prepare: Prepare): Promise<number[]> {
 }
 
 const scanAt200: Prepare = async (world) => {
-  const { hold, settled } = await world.ask({ step: 'raise', revision: world.start + 200 });
+  const { hold, settled } = await world.ask({ step: 'fence', revision: world.start + 200 });
   assert.ok(settled);
   return () => world.ask({ step: 'confirm', hold });
 };
 
-const pastAt200: Prepare = (world) => Promise.resolve(() => world.ask({ step: 'reach', revision: world.start + 200 }));
+const pastAt200: Prepare = (world) => Promise.resolve(() => world.ask({ step: 'close', revision: world.start + 200 }));
 
 for (const [what, prepare] of [
   ['a scan', scanAt200],
@@ -163,11 +163,11 @@ for (const [what, prepare] of [
 
 test('Rule scans-hold-later-commits: no scan holds below an instant that another one is about to show', async () => {
   const world = new World();
-  const lower = await world.ask({ step: 'raise', revision: world.start + 150 });
+  const lower = await world.ask({ step: 'fence', revision: world.start + 150 });
   const confirm = await scanAt200(world);
   const confirming = confirm();
   await world.run();
-  const later = await world.ask({ step: 'raise', revision: world.start + 160 });
+  const later = await world.ask({ step: 'fence', revision: world.start + 160 });
   assert.equal(later.revision - world.start, 200, 'so the one that waits need not wait for it');
   await world.ask({ step: 'release', hold: lower.hold });
   await world.run();

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import { HOLD_ENDED } from '../../../src/reads/timestamps/timestamp-round.js';
+import { FENCE_ENDED } from '../../../src/reads/timestamps/timestamp-round.js';
 import { ReadTimestamps } from '../../../src/reads/timestamps/read-timestamps.js';
 import {
   type TimestampResponse,
   type TimestampRequest,
-  NO_INSTANT_ANSWER,
+  EMPTY_TIMESTAMP_RESPONSE,
 } from '../../../src/codec/timestamp-protocol.js';
 import { Prng } from '../../../src/base/prng.js';
 import type { Group } from '../../../src/groups/group.js';
@@ -80,10 +80,10 @@ class World {
 
   #usual(asked: Asked): TimestampResponse {
     const { step, nodeId, hold, revision } = asked;
-    if (step === 'raise') {
+    if (step === 'fence') {
       const id = this.asked.indexOf(asked) + 1;
       this.#holds.set(id, asked);
-      return { ...NO_INSTANT_ANSWER, hold: id, revision, settled: true };
+      return { ...EMPTY_TIMESTAMP_RESPONSE, hold: id, revision, settled: true };
     }
     const raised = this.#holds.get(hold);
     if ((step === 'release' || step === 'confirm') && raised !== undefined) {
@@ -91,7 +91,7 @@ class World {
       if (nodeId === 'n1') this.heldMs += Math.min(raised.holdMs, this.scheduler.nowMs - raised.atMs);
     }
     const { partitions } = raised ?? asked;
-    return { ...NO_INSTANT_ANSWER, settled: true, indexes: partitions.map(() => 1) };
+    return { ...EMPTY_TIMESTAMP_RESPONSE, settled: true, indexes: partitions.map(() => 1) };
   }
 
   /** Runs until it is settled. */
@@ -100,11 +100,11 @@ class World {
   }
 
   raises(nodeId = 'n1'): Asked[] {
-    return this.asked.filter((asked) => asked.step === 'raise' && asked.nodeId === nodeId);
+    return this.asked.filter((asked) => asked.step === 'fence' && asked.nodeId === nodeId);
   }
 }
 
-const TOO_SHORT = new CairnError(HOLD_ENDED, 'the hold has ended');
+const TOO_SHORT = new CairnError(FENCE_ENDED, 'the hold has ended');
 
 test('a partition without a leader keeps nobody from committing, and is no reason to hold the others longer later', async () => {
   const world = new World();
@@ -144,7 +144,7 @@ test('a leader that says nothing holds the others once, and reads that do not ne
 
 test('a hold that was too short is asked for twice as long, half as long after success, and writes rest as long in between', async () => {
   const world = new World();
-  world.answer = ({ step, holdMs }) => (step === 'raise' && holdMs < 800 ? TOO_SHORT : undefined);
+  world.answer = ({ step, holdMs }) => (step === 'fence' && holdMs < 800 ? TOO_SHORT : undefined);
   await world.run(world.instants.take(PARTITIONS));
   await world.run(world.instants.take(PARTITIONS).catch(() => null));
   const raises = world.raises();
@@ -202,7 +202,7 @@ test('reads that meet expired versions at a time ask once, and later ones of wha
   await world.run(Promise.all([instants.complete(1, 900, 950), instants.complete(1, 940, 960)]));
   assert.deepEqual(
     world.asked.map(({ nodeId, step, revision }) => [nodeId, step, revision]),
-    [['n2', 'reach', 950]],
+    [['n2', 'close', 950]],
   );
   assert.equal(instants.completeUpTo(1), 950);
   await world.run(Promise.all([instants.complete(1, 955, 956), instants.complete(1, 958, 959)]));
@@ -212,8 +212,8 @@ test('reads that meet expired versions at a time ask once, and later ones of wha
 test('Rule reads-are-linearizable: what other replicas have is not taken to be here while this one is far behind', async () => {
   const world = new World();
   Object.assign(world.groups[1]!, { isCurrent: false, appliedIndex: 0 });
-  await world.run(world.instants.reach(950, [1]));
+  await world.run(world.instants.closeTimestamp(950, [1]));
   assert.equal(world.instants.completeUpTo(1), 0);
-  await world.run(world.instants.reach(950, [1]));
+  await world.run(world.instants.closeTimestamp(950, [1]));
   assert.equal(world.asked.length, 1, 'a read elsewhere needs to know it once');
 });

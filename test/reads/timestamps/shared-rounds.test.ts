@@ -5,7 +5,7 @@ import type { Clock } from '../../../src/ports/clock.js';
 
 interface Run {
   readonly partitions: readonly number[];
-  readonly onHeld: () => void;
+  readonly onFenced: () => void;
   readonly resolve: (result: string) => void;
   readonly reject: (error: Error) => void;
 }
@@ -15,8 +15,8 @@ class World {
   readonly #deferred: (() => void)[] = [];
   readonly rounds = new SharedRounds<string>(
     { defer: (callback: () => void) => void this.#deferred.push(callback) } as Clock,
-    (partitions, onHeld) =>
-      new Promise((resolve, reject) => void this.runs.push({ partitions, onHeld, resolve, reject })),
+    (partitions, onFenced) =>
+      new Promise((resolve, reject) => void this.runs.push({ partitions, onFenced, resolve, reject })),
   );
 
   endTurn(): void {
@@ -42,13 +42,13 @@ test('a read joins the round that gathers its leaders, but not one that all hold
   const other = world.rounds.join([4]);
   world.endTurn();
   assert.equal(world.runs.length, 1, 'who reads something else waits for the next');
-  world.runs[0]!.onHeld();
+  world.runs[0]!.onFenced();
   assert.deepEqual(world.runs[1]!.partitions, [4]);
   const late = world.rounds.join([2]);
   world.endTurn();
   assert.equal(world.runs.length, 2);
   world.runs[0]!.resolve('first');
-  world.runs[1]!.onHeld();
+  world.runs[1]!.onFenced();
   world.runs[1]!.resolve('second');
   world.runs[2]!.resolve('third');
   assert.deepEqual(await Promise.all([first, early, other, late]), ['first', 'first', 'second', 'third']);

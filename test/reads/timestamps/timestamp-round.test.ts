@@ -5,7 +5,7 @@ import { TimestampRound, type Confirmed } from '../../../src/reads/timestamps/ti
 import {
   type TimestampResponse,
   type TimestampRequest,
-  NO_INSTANT_ANSWER,
+  EMPTY_TIMESTAMP_RESPONSE,
 } from '../../../src/codec/timestamp-protocol.js';
 
 const FROM = 1000;
@@ -32,13 +32,13 @@ class World {
       from: FROM,
       holdMs: 50,
       timeoutMs: 500,
-      ask: (node, request) =>
+      call: (node, request) =>
         new Promise((resolve, reject) => {
           const answer: Asked['answer'] = (given) =>
-            given instanceof CairnError ? reject(given) : resolve({ ...NO_INSTANT_ANSWER, ...given });
+            given instanceof CairnError ? reject(given) : resolve({ ...EMPTY_TIMESTAMP_RESPONSE, ...given });
           this.asked.push({ node, request, answer });
         }),
-      onHeld: () => void this.held++,
+      onFenced: () => void this.held++,
     });
     this.outcome = round.run().catch((error: CairnError) => error);
   }
@@ -48,8 +48,8 @@ class World {
     await new Promise(setImmediate);
     const { asked } = this;
     const lines = asked.slice(this.#shown).map(({ node, request: { step, revision, hold, partitions } }) => {
-      if (step === 'raise') return `${node}: raise to ${revision} in ${partitions.join(',')}`;
-      return `${node}: ${step} ${hold}${step === 'lift' ? ` to ${revision}` : ''}`;
+      if (step === 'fence') return `${node}: raise to ${revision} in ${partitions.join(',')}`;
+      return `${node}: ${step} ${hold}${step === 'advance' ? ` to ${revision}` : ''}`;
     });
     this.#shown = asked.length;
     return lines;

@@ -5,7 +5,7 @@ import { Prng } from '../../../src/base/prng.js';
 import { ForwardedCalls } from '../../../src/api/forwarded/forwarded-calls.js';
 import { PeerRequests, type PeerCall } from '../../../src/peers/rpc.js';
 import { CALL } from '../../../src/service/routing/routed-call.js';
-import { answerOf } from '../../peers/answer-of.js';
+import { answerOf } from '../../peers/response-of.js';
 import type { PartitionMap } from '../../../src/cluster/partition-map.js';
 import { RoutedService } from '../../../src/service/routing/routed-service.js';
 import { hashKey, type Key } from '../../../src/commands/key.js';
@@ -54,7 +54,7 @@ async function threeNodes(machine: SimMachine): Promise<Member[]> {
     async (rpc, to, question, timeoutMs) => {
       await machine.scheduler.sleep(1);
       const received = { rpc: rpc.number, body: rpc.question.encode(question), timeoutMs };
-      return answerOf(rpc, await questions[Number(to)]!.answer(received, String(from)));
+      return answerOf(rpc, await questions[Number(to)]!.handle(received, String(from)));
     };
   return nodes.map((node, i) => ({
     node,

@@ -4,7 +4,7 @@ import { Prng } from '../../../src/base/prng.js';
 import { ForwardedCalls } from '../../../src/api/forwarded/forwarded-calls.js';
 import { PeerRequests, type Rpc } from '../../../src/peers/rpc.js';
 import { CALL } from '../../../src/service/routing/routed-call.js';
-import { answerOf } from '../../peers/answer-of.js';
+import { answerOf } from '../../peers/response-of.js';
 import type { PartitionLeader, PartitionMap } from '../../../src/cluster/partition-map.js';
 import { RoutedService, type RoutedServiceOptions } from '../../../src/service/routing/routed-service.js';
 import type { StoredVersion } from '../../../src/codec/versions.js';
@@ -98,7 +98,7 @@ export class RoutingWorld {
     // The receiver gets a copy, as from a socket.
     const deliver = async (): Promise<Answer> => {
       const received = { rpc: rpc.number, body: new Uint8Array(body), timeoutMs };
-      return answerOf(rpc, await this.node(to).questions.answer(received, from));
+      return answerOf(rpc, await this.node(to).questions.handle(received, from));
     };
     const late = this.#late(timeoutMs);
     switch (fate.kind) {

@@ -115,7 +115,7 @@ test('Rule scans-hold-later-commits: while a scan holds an instant, reads still 
   const [group] = node.host.groups;
   const key = hashKey(Buffer.from('key'), 1);
   await scheduler.run(put(service, 'key', '1', { ttlSeconds: 0.05 }), LIMIT_MS);
-  node.host.holdCommit(group!, group!.raft.latestInstant);
+  node.host.fenceCommits(group!, group!.raft.latestInstant);
   await scheduler.runFor(100);
   const held = await scheduler.run(service.get(key, { at: 0 }), LIMIT_MS);
   assert.notEqual(held, null);
@@ -123,7 +123,7 @@ test('Rule scans-hold-later-commits: while a scan holds an instant, reads still 
   void remove(service, 'key').then(({ code, deleted }) => (answer = `${code}, deleted: ${deleted}`));
   await scheduler.runFor(100);
   assert.equal(answer, null, 'the answer waits as a write would');
-  node.host.holdCommit(group!, Infinity);
+  node.host.fenceCommits(group!, Infinity);
   await scheduler.runFor(100);
   assert.equal(answer, 'ok, deleted: false');
   assert.equal(await scheduler.run(service.get(key, { at: 0 }), LIMIT_MS), null);

@@ -4,7 +4,7 @@ import type { Group } from '../group.js';
 import { settling, Waiters } from '../waiters.js';
 import type { TurnSchedule } from './turn-schedule.js';
 
-interface Held {
+interface Fence {
   above: Revision;
   /** Callers of `whenNotHeld`. */
   readonly waiters: Waiters;
@@ -14,11 +14,11 @@ interface Held {
  * Holds back commits above a revision in groups that this node leads, so that a scan finds an
  * instant (rule scans-hold-later-commits).
  */
-export class CommitHolds {
+export class FencedCommits {
   readonly #clock: Clock;
   readonly #turns: TurnSchedule;
   /** Only groups that hold something. */
-  readonly #held = new Map<Group, Held>();
+  readonly #fences = new Map<Group, Fence>();
 
   constructor(clock: Clock, turns: TurnSchedule) {
     this.#clock = clock;
@@ -29,26 +29,26 @@ export class CommitHolds {
    * As `Raft.holdCommit`: nothing above `above` commits; Infinity ends the hold. Has no effect on a
    * replica that does not lead.
    */
-  hold(group: Group, above: Revision): void {
-    const held = this.#held.get(group);
-    if (held === undefined) {
-      if (above < Infinity) this.#held.set(group, { above, waiters: new Waiters() });
-    } else if (above < Infinity) held.above = above;
-    else this.#held.delete(group);
+  fence(group: Group, above: Revision): void {
+    const fence = this.#fences.get(group);
+    if (fence === undefined) {
+      if (above < Infinity) this.#fences.set(group, { above, waiters: new Waiters() });
+    } else if (above < Infinity) fence.above = above;
+    else this.#fences.delete(group);
     group.raft.holdCommit(above);
     if (group.raft.hasReady) this.#turns.schedule(group);
-    held?.waiters.settleUpTo(above, null);
+    fence?.waiters.settleUpTo(above, null);
   }
 
   /**
    * Resolves when no commit at or below `instant` is held back; null if none is. That is soon, as
    * holds end by themselves.
    */
-  whenNotHeld(group: Group, instant: Revision): Promise<void> | null {
-    const held = this.#held.get(group);
-    if (held === undefined || held.above >= instant) return null;
+  whenNotHeld(group: Group, timestamp: Revision): Promise<void> | null {
+    const fence = this.#fences.get(group);
+    if (fence === undefined || fence.above >= timestamp) return null;
     return new Promise((resolve, reject) => {
-      held.waiters.add(instant, this.#clock.monotonicMs(), settling(resolve, reject));
+      fence.waiters.add(timestamp, this.#clock.monotonicMs(), settling(resolve, reject));
     });
   }
 }
