@@ -9,8 +9,8 @@ const rows = new RowReader();
  * Stores the rows of a write entry. Reads no clock and no other data, so each replica gets the same
  * bytes (rule data-and-index-together). All rows of an entry become visible in this synchronous
  * step (rule batches-are-atomic). They go into one memtable, so a flush covers whole entries.
- * `keyHash`: as `RowWriter.keyHash`. Returns whether the entry has rows of the namespace
- * TRANSACTIONS.
+ * `keyHash` is that of the only key, or MANY_KEYS. Returns whether the entry has rows of the
+ * namespace TRANSACTIONS.
  */
 export function applyWrite(
   engine: Engine,

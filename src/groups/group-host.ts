@@ -1,3 +1,11 @@
+// Multi-Raft: runs the Raft groups of all partitions on one thread, over one write-ahead log.
+//
+// A Raft core does no I/O, and a sync or a packet for each group would limit the node to a few
+// thousand writes a second. So the host batches by loop turn (group commit). It passes messages and
+// writes to the cores, and asks each changed core what to do (`ready()`). At the end of the turn
+// the messages leave, and all that must be durable goes into one log record. Committed entries are
+// applied in order, and then their writes are answered. The steps are in host/.
+
 import type { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { bugPlanted } from '../base/mutations.js';
@@ -40,7 +48,7 @@ export interface GroupHostOptions {
   readonly nodeId: string;
   /** The group of the cluster map. */
   readonly meta: Group;
-  /** By partition. */
+  /** The index is the partition. */
   readonly groups: readonly Group[];
   readonly engine: Engine;
   readonly log: Log;
@@ -60,21 +68,15 @@ export interface GroupHostOptions {
    * neither it nor a higher one.
    */
   readonly firstReadToken: number;
-  /** As `GroupHost.missingMembers`. Nobody by default. */
+  /** Returns the members that have not met this data directory yet. The default is none. */
   readonly missingMembers?: () => readonly string[];
-  /** As in `ReplicaChangesOptions`. */
+  /** Makes a Raft core with an empty log. */
   readonly newCore: (group: Group, id: MemberId) => Raft;
 }
 
-/**
- * Drives the Raft cores of all groups of the node. During a loop turn it passes messages and writes
- * to the cores. It asks each changed core what to do (`ready()`) when messages have come, when
- * something is durable, and at the end of the turn. Committed entries are applied in order, and their
- * writes are answered. At the end of the turn the messages leave, and what must be durable goes into
- * one log record for all groups. The steps are in `host/`.
- */
+/** Drives the Raft cores of all groups of the node. */
 export class GroupHost {
-  /** By partition, including those that have no replica here. */
+  /** The groups by partition, including those without a replica here. */
   readonly groups: readonly Group[];
   readonly meta: Group;
   /** The meta group, then the others. */
@@ -201,7 +203,8 @@ export class GroupHost {
       if (type === 'append' || type === 'commit' || type === 'heartbeat') {
         if (message.commit > group.heardCommit) group.heardCommit = message.commit;
       } else if (type === 'append_reply' || type === 'heartbeat_reply' || type === 'append_reject') {
-        // Each answer to a leader carries the wall clock of its sender. Those of a frame mostly have the same.
+        // Each answer to a leader carries the wall clock of its sender. Those of a frame mostly
+        // have the same.
         if (message.clock !== heardClock) this.clusterClocks.heard(from.nodeId, (heardClock = message.clock));
       }
       group.raft.step(type === 'append' || type === 'tail' ? this.#withOwnEntries(group, message) : message);
@@ -210,7 +213,9 @@ export class GroupHost {
     this.#loop.hearCores();
   }
 
-  /** The transport is about to send. If this turn has something for other nodes, it goes with that. */
+  /**
+   * The transport is about to send. If this turn has something for other nodes, it goes with that.
+   */
   beforeSending(): void {
     this.#loop.turns.endNow();
   }
@@ -302,29 +307,30 @@ export class GroupHost {
     return this.#loop.reads.token;
   }
 
-  /** The current instant, for reads. */
+  /** The current timestamp, for reads. */
   now(): Revision {
     return this.#loop.bounds.now();
   }
 
   /**
-   * How far this node's wall clock is ahead of its revisions, as long as these can't follow it: after a
-   * start it has not heard the clocks of enough other nodes. Usually 0. Soon the revisions may jump by
-   * the time for which the node was off, and what is written now must not expire by that.
+   * How far this node's wall clock is ahead of its revisions, as long as these can't follow it:
+   * after a start it has not heard the clocks of enough other nodes. Usually 0. Soon the revisions
+   * may jump by the time for which the node was off, and what is written now must not expire by
+   * that.
    */
   get clockLag(): Revision {
     if (this.clusterClocks.isKnown || bugPlanted('cluster-clock-lag-ignored')) return 0;
     return Math.max(0, this.wallClock - this.#revisionClock.now());
   }
 
-  /** As `ClusterClocks.latestTrusted`. */
+  /** The latest timestamp that another node may make this one rely on. */
   get latestTrusted(): Revision {
     return this.clusterClocks.latestTrusted(this.now());
   }
 
   /**
    * Whether this node is the whole cluster and serves the group as its only voter. If there are
-   * other nodes, a scan through one of them may hold commits here.
+   * other nodes, a scan through one of them may fence commits here.
    */
   leadsAlone(group: Group): boolean {
     return this.isAlone && group.isServing && group.raft.isSoleVoter;
@@ -334,7 +340,7 @@ export class GroupHost {
    * Whether a read of this replica needs no ReadIndex round. All that is committed must be applied.
    * Applying pauses between groups, so a write may be answered while an earlier write of another
    * group is committed but not applied. A read that missed the earlier one would contradict a scan
-   * at an instant between the two.
+   * at a timestamp between the two.
    */
   readsAlone(group: Group): boolean {
     return this.leadsAlone(group) && group.appliedIndex === group.raft.commitIndex;
@@ -347,7 +353,7 @@ export class GroupHost {
 
   /**
    * Passes a ReadIndex round. Resolves when this replica has applied all that was answered before
-   * the call, to the instant at which the read judges expiry. Rejects with `not_leader` or
+   * the call, to the timestamp at which the read judges expiry. Rejects with `not_leader` or
    * `not_ready` if no leader confirms the read, and with `unavailable` after the request timeout.
    */
   linearize(group: Group): Promise<Revision> {
@@ -363,12 +369,12 @@ export class GroupHost {
     return group.appliedIndex >= index ? null : this.#loop.applying.reached(group, index);
   }
 
-  /** As `FencedCommits.fence`. */
+  /** Nothing above `revision` commits in the group; Infinity removes the fence. */
   fenceCommits(group: Group, revision: Revision): void {
     this.#fences.fence(group, revision);
   }
 
-  /** As `FencedCommits.whenNotHeld`. */
+  /** Resolves when no fence lies below the timestamp; null if none does. */
   whenNotHeld(group: Group, timestamp: Revision): Promise<void> | null {
     return this.#fences.whenNotHeld(group, timestamp);
   }
@@ -380,17 +386,19 @@ export class GroupHost {
     if (waiting.length > 0) await Promise.all(waiting);
   }
 
-  /** As `Applying.afterUnapplied`. */
+  /** Calls back when all writes that are unapplied now are applied. */
   afterUnapplied(group: Group, done: Done): void {
     this.#loop.applying.afterUnapplied(group, done);
   }
 
-  /** As `Applying.whenApplied`. */
+  /** Resolves when all writes that are unapplied now are applied. */
   whenApplied(group: Group): Promise<void> {
     return this.#loop.applying.whenApplied(group);
   }
 
-  /** As `ClockBounds.rely`. */
+  /**
+   * Binds all later revisions above the timestamp. Resolves when that is durable; null if it is.
+   */
   rely(timestamp: Revision): Promise<void> | null {
     return this.#loop.bounds.rely(timestamp);
   }

@@ -27,7 +27,7 @@ export interface AppliedListener {
 export interface PendingEntry {
   readonly group: Group;
   readonly entry: Entry;
-  /** As `RowWriter.keyHash`. */
+  /** The hash of the only key of the entry, or MANY_KEYS. */
   readonly keyHash: number;
   readonly rowCount: number;
   readonly appendedAtMs: number;
@@ -99,8 +99,8 @@ export class Group {
   isScheduled = false;
   readonly #listeners: AppliedListener[] = [];
   /**
-   * Hears of each entry with rows of the namespace TRANSACTIONS, when the rows are stored and before
-   * their write is answered.
+   * Hears of each entry with rows of the namespace TRANSACTIONS, when the rows are stored and
+   * before their write is answered.
    */
   onTransaction: ((entry: Entry) => void) | null = null;
   /** The data may have locks or decisions of transactions. */
@@ -111,11 +111,12 @@ export class Group {
    */
   isInstalling = false;
   readonly #pending = new Fifo<PendingEntry>();
-  /** In all pending entries. */
+  /** The number of rows in all pending entries. */
   #pendingRows = 0;
   /**
-   * The newest unapplied row by its key's hash. Filled only when somebody looks among many, so plain
-   * writes pay nothing. Without it, 10,000 deletes over an unapplied batch of the same size took 2.7 s.
+   * The newest unapplied row by its key's hash. Filled only when somebody looks among many, so
+   * plain writes pay nothing. Without it, 10,000 deletes over an unapplied batch of the same size
+   * took 2.7 s.
    */
   readonly #newestRows = new Map<number, UnappliedRow>();
   /** How many of the pending entries have their rows in `#newestRows`. */
@@ -163,7 +164,6 @@ export class Group {
     return role === 'leader' || configuration.keeps(id);
   }
 
-  /** For status and metrics. */
   get role(): RoleName | 'none' {
     return this.isPresent ? this.raft.role : 'none';
   }

@@ -30,7 +30,7 @@ export class LogRelease {
   #isShort = false;
   #isFlushing = false;
 
-  /** `forget`: as `ReplicaChanges.forget`. */
+  /** `forget` drops the data of a replica that has left. */
   constructor(
     engine: Engine,
     log: Log,
@@ -46,8 +46,8 @@ export class LogRelease {
   }
 
   /**
-   * Call it after a flush. Does nothing while an earlier call runs. `isShort`: disk space is short, so
-   * nothing is kept for other nodes.
+   * Call it after a flush. Does nothing while an earlier call runs. `isShort`: disk space is short,
+   * so nothing is kept for other nodes.
    */
   async run(isShort = false): Promise<void> {
     if (this.#isBusy) return;

@@ -25,7 +25,7 @@ const REVISIONS_PER_MS_AHEAD = (REVISIONS_PER_MS * 15) / 16;
 
 /**
  * The node's hybrid logical clock. It never goes back, not even if the node restarts with the wall
- * clock set back: the next process begins at a durable bound. Before a caller relies on an instant
+ * clock set back: the next process begins at a durable bound. Before a caller relies on a timestamp
  * above `durableBound`, it must wait until a log record with a higher bound is durable. A write
  * needs no extra wait, as its own record carries the bound.
  */
@@ -48,7 +48,7 @@ export class RevisionClock {
   readonly #capAt: (monotonicMs: number) => Revision;
 
   /**
-   * `capAt`: the latest instant up to which this clock follows the wall clock, as the clocks of
+   * `capAt`: the latest timestamp up to which this clock follows the wall clock, as the clocks of
    * other nodes show much less. Infinity on a node alone.
    */
   constructor(clock: Clock, recoveredBound: Revision, capAt: (monotonicMs: number) => Revision = () => Infinity) {
@@ -65,7 +65,7 @@ export class RevisionClock {
     return this.#floor;
   }
 
-  /** The highest instant that somebody relies on or that an entry has. `now()` may be later. */
+  /** The highest timestamp that somebody relies on or that an entry has. `now()` may be later. */
   get promised(): Revision {
     return this.#given > this.#floor ? this.#given : this.#floor;
   }
@@ -80,17 +80,17 @@ export class RevisionClock {
   }
 
   /**
-   * The current instant: at least the wall clock up to its cap, all instants that were relied on,
-   * and all revisions that were given. A write judges expiry at its revision. A read that judged it
-   * earlier could bring back a key that the write found expired.
+   * The current timestamp: at least the wall clock up to its cap, all timestamps that were relied
+   * on, and all revisions that were given. A write judges expiry at its revision. A read that
+   * judged it earlier could bring back a key that the write found expired.
    */
   now(): Revision {
     return this.#time(this.promised);
   }
 
   /**
-   * Stops this clock and returns its last instant. After a clean end the next process begins there
-   * instead of at the bound. No revision may be given any more.
+   * Stops this clock and returns its last timestamp. After a clean end the next process begins
+   * there instead of at the bound. No revision may be given any more.
    */
   stop(): Revision {
     const now = this.now();
@@ -119,15 +119,15 @@ export class RevisionClock {
     if (revision > this.#given) this.#given = revision;
   }
 
-  /** Binds all later revisions to be above `instant`. */
+  /** Binds all later revisions to be above `timestamp`. */
   raise(timestamp: Revision): void {
     if (timestamp > this.#floor) this.#floor = timestamp;
   }
 
   /**
-   * The current instant, but at most the durable bound. Later revisions are above it. For instants
-   * that go to disk, as the history floor does: a higher one would be above all scans after a crash
-   * with the wall clock set back.
+   * The current timestamp, but at most the durable bound. Later revisions are above it. For
+   * timestamps that go to disk, as the history floor does: a higher one would be above all scans
+   * after a crash with the wall clock set back.
    */
   boundNow(): Revision {
     const timestamp = Math.min(this.now(), this.#durableBound);

@@ -15,8 +15,8 @@ import { PayloadSlabs } from '../base/payload-slabs.js';
  *   key
  *   record               lsm/record.ts
  *
- * Only rows that a transaction has written have a revision of their own: that of its decision, which
- * is below the entry's (transactions/README.md).
+ * Only rows that a transaction has written have a revision of their own: that of its decision,
+ * which is below the entry's (transactions/README.md).
  */
 const ROW_HEADER_BYTES = 7;
 const REVISION_BYTES = 8;
@@ -41,7 +41,7 @@ export const ROW_OVERHEAD_BYTES = ROW_HEADER_BYTES + REVISION_BYTES + recordHead
  * many entries in turn.
  */
 export class RowWriter {
-  /** Rows so far. */
+  /** The number of rows so far. */
   count = 0;
   /** The hash of the only key, or MANY_KEYS. */
   keyHash = MANY_KEYS;

@@ -7,7 +7,7 @@ import type { Group } from './group.js';
 
 /** The most bytes in one slice. Less if the log's ring is small. */
 const SLICE_BYTES = 256 * 1024;
-/** Between two slices, so that writes of clients find room: 25 MB/s at most. */
+/** The pause between two slices, so that writes of clients find room: 25 MB/s at most. */
 const PAUSE_MS = 10;
 /**
  * The copy is given up after a slice has found no room this many times. The next flush begins
@@ -29,7 +29,8 @@ export async function copyTail(log: Log, clock: Clock, group: Group, from: numbe
   for (let waits = 0; waits < MAX_WAITS;) {
     // Gives up if new entries are on their way to the log, or if a copied one was replaced since.
     const isSettled = raft.durableIndex === raft.lastIndex && raft.termAt(copied) === copiedTerm;
-    // What a quorum commits is applied, and memory may let go of it. The next flush has it in tables.
+    // What a quorum commits is applied, and memory may let go of it. The next flush has it in
+    // tables.
     const isCommitting = raft.commitIndex > from;
     if (group.raft !== raft || group.isInstalling || isCommitting || !isSettled) return false;
     const before = copied;

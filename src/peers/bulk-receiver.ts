@@ -16,7 +16,7 @@ export interface BulkStream {
    * has to wait.
    */
   next(): Promise<Uint8Array | null>;
-  /** Ends the stream with an answer to the sender. Only after `next` has returned null. */
+  /** Ends the stream with a response to the sender. Only after `next` has returned null. */
   finish(response: Uint8Array): void;
   /**
    * Ends the stream and tells the sender the reason. `busy`: this node has no room for the stream

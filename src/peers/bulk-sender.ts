@@ -102,7 +102,7 @@ export class BulkSender implements SocketOwner {
   }
 
   /**
-   * Ends the stream. Resolves with the receiver's answer, which it sends when it has handled all
+   * Ends the stream. Resolves with the receiver's response, which it sends when it has handled all
    * chunks.
    */
   async end(): Promise<Uint8Array> {

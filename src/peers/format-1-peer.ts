@@ -1,6 +1,9 @@
 import type { PeerFrameFields } from '../codec/peer-protocol.js';
 
-/** Nodes with data format 1 speak this major version. Their entries have other bytes, so the two kinds never talk. */
+/**
+ * Nodes with data format 1 speak this major version. Their entries have other bytes, so the two
+ * kinds never talk.
+ */
 export const FORMAT_1_MAJOR = 1;
 
 /** Both ends log this, so it names neither as "this node". */
@@ -11,7 +14,10 @@ export function format1Problem(who: string): string {
   );
 }
 
-/** Whether a node of format 1 has sent this. It refuses a hello before it sends its own, so only the text tells. */
+/**
+ * Whether a node of format 1 has sent this. It refuses a hello before it sends its own, so only the
+ * text tells.
+ */
 export function isRefusalOfFormat1({ code, text }: NonNullable<PeerFrameFields['refusal']>): boolean {
   return code === 'version' && text?.startsWith(`expected peer protocol ${FORMAT_1_MAJOR}.x,`) === true;
 }

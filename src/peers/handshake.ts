@@ -24,8 +24,8 @@ export interface PeerSelf {
 }
 
 /**
- * `raft` carries messages, requests and answers, `bulk` one stream of bytes, and `join` one
- * question of a node that belongs to no cluster yet.
+ * `raft` carries messages, requests and responses, `bulk` one stream of bytes, and `join` one
+ * request of a node that belongs to no cluster yet.
  */
 export type Purpose = 'raft' | 'bulk' | 'join';
 
@@ -36,7 +36,7 @@ export interface PeerIdentity {
   readonly purpose: Purpose;
   readonly mapEpoch: number;
   readonly address: PeerAddress;
-  /** As in PeerSelf. */
+  /** The highest cluster version that it can run, and the one that it knows. */
   readonly highestVersion: number;
   readonly clusterVersion: number;
 }
@@ -61,8 +61,8 @@ export function helloFields(self: PeerSelf, toNodeId: string, purpose: Purpose):
 }
 
 /**
- * The sender of a hello, or why it is refused. `certifiedNodes`: as in Connection. `dialed` is the node
- * that this end wanted to reach.
+ * The sender of a hello, or why it is refused. `certifiedNodes` are the ids in its TLS certificate.
+ * `dialed` is the node that this end wanted to reach.
  */
 export function checkHello(
   hello: HelloFields | null | undefined,

@@ -58,6 +58,6 @@ export interface PeerHost {
   unlinked(peer: PeerIdentity): void;
   /** Asks for `flush` at the end of this loop turn. */
   wake(link: Flushable): void;
-  /** `answer` is called once. */
+  /** `respond` is called once. */
   handle(nodeId: string, request: ReceivedCall, respond: (response: WireResponse) => void): void;
 }

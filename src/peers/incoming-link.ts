@@ -20,7 +20,7 @@ export interface IncomingHost extends PeerHost {
   accepted(link: IncomingLink, peer: PeerIdentity): void;
   /** The connection is a bulk stream from now on; its socket gets a new owner. */
   becameBulk(link: IncomingLink, peer: PeerIdentity, socket: PeerSocket): void;
-  /** The other end belongs to no cluster yet and has a question. */
+  /** The other end belongs to no cluster yet and has a request. */
   becameJoin(link: IncomingLink, peer: PeerIdentity, socket: PeerSocket): void;
   gone(link: IncomingLink): void;
 }

@@ -1,6 +1,6 @@
 /** How much memory and time this node gives to its peers. */
 export const DEFAULT_PEER_LIMITS = {
-  /** Of a frame's body. One message or request takes at most half of it. */
+  /** The largest body of a frame. One message or request takes at most half of it. */
   maxFrameBytes: 40 << 20,
   /** A frame that has grown to this is closed, and the next begins. */
   frameTargetBytes: 1 << 20,
@@ -21,12 +21,12 @@ export const DEFAULT_PEER_LIMITS = {
   bulkBytesPerSecond: 64 << 20,
   /** A bulk stream without progress ends after this time, even if the other end is alive. */
   bulkStallMs: 60_000,
-  /** From the end of a bulk stream to its receiver's answer. */
+  /** The receiver of a bulk stream must respond within this time after its end. */
   bulkResponseMs: 600_000,
   connectTimeoutMs: 2000,
-  /** From the connection to the other end's hello. */
+  /** The hello of the other end must arrive within this time. */
   helloTimeoutMs: 2000,
-  /** From a frame's first byte to its last. */
+  /** A frame must be complete within this time after its first byte. */
   frameTimeoutMs: 60_000,
   pingIntervalMs: 500,
   /** A connection without a sign of life ends after this time. */

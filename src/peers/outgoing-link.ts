@@ -26,7 +26,7 @@ const MAX_REQUEST_FIELDS_BYTES = 40;
 
 /**
  * This node's own connection to one peer. It carries all that this node sends there, and only
- * answers and pongs come back. The peer has its own connection for the other direction: see
+ * responses and pongs come back. The peer has its own connection for the other direction: see
  * PEER-PROTOCOL.md, "Connections".
  */
 export class OutgoingLink implements SocketOwner, Flushable {
@@ -246,7 +246,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     });
   }
 
-  /** As `Ask`. */
+  /** Sends a request, and rejects as a `PeerCall` does. */
   call<Request, Response>(rpc: Rpc<Request, Response>, request: Request, timeoutMs: number): Promise<Response> {
     const { clock, counters } = this.#host;
     const body = rpc.question.encode(request);

@@ -72,7 +72,7 @@ export class PeerSocket {
     return this.#stream.peer;
   }
 
-  /** As in Connection. */
+  /** The node ids in the TLS certificate of the other end. Undefined without TLS. */
   get certifiedNodes(): readonly string[] | undefined {
     return this.#stream.certifiedNodes;
   }

@@ -20,8 +20,8 @@ function outcomeUnknown(nodeId: string, why: string): CairnError {
 }
 
 /**
- * The requests of one connection that have no answer yet. They end with the connection, as answers
- * never come on another one.
+ * The requests of one connection that have no response yet. They end with the connection, as
+ * responses never come on another one.
  */
 export class PendingRequests {
   readonly #nodeId: string;
@@ -85,7 +85,7 @@ export class PendingRequests {
     }
   }
 
-  /** The node has answered all requests that it took. */
+  /** The node has responded to all requests that it took. */
   drained(why: string): void {
     const pending = [...this.#pending.values()];
     this.#pending.clear();

@@ -24,12 +24,12 @@ export type RefusalCode =
   | 'corruption'
   | 'too_large'
   | 'protocol'
-  /** Not in time. */
+  /** The peer took too long. */
   | 'late'
   | 'busy'
   /**
-   * The node shuts down. It has answered every request that it took, so requests without an answer
-   * were not executed.
+   * The node shuts down. It has responded to every request that it took, so requests without a
+   * response were not executed.
    */
   | 'drained'
   | 'aborted';

@@ -5,7 +5,7 @@ import { refusalOf } from './refusal.js';
 import type { ReceivedCall, WireResponse } from './rpc.js';
 
 /**
- * The connection of a node that belongs to no cluster yet. It sends one request, gets one answer,
+ * The connection of a node that belongs to no cluster yet. It sends one request, gets one response,
  * and closes. Everything else is ignored.
  */
 export class RequestReceiver implements SocketOwner {
@@ -39,7 +39,7 @@ export class RequestReceiver implements SocketOwner {
     }
   }
 
-  /** After its question the node may be silent until the answer is ready. */
+  /** After its request the node may be silent until the response is ready. */
   sweep(): void {
     if (!this.#hasRequest) this.#socket.sweep();
   }

@@ -9,7 +9,7 @@ export interface Codec<T> {
   decode(bytes: Uint8Array): T;
 }
 
-/** One kind of question that nodes ask each other. */
+/** One kind of request between nodes. */
 export interface Rpc<Request, Response> {
   /** Its number in the enum Rpc of proto/peer.proto. */
   readonly number: number;
@@ -18,9 +18,9 @@ export interface Rpc<Request, Response> {
 }
 
 /**
- * Asks another node. Rejects with the error that the node answered; with `unavailable` when it
- * certainly did not get the question; with `deadline_exceeded` and the extra `outcome: 'unknown'`
- * when nobody knows. A question is never delivered twice.
+ * Calls another node. Rejects with the error that the node responded with; with `unavailable` when
+ * it certainly did not get the request; with `deadline_exceeded` and the extra `outcome: 'unknown'`
+ * when nobody knows. A request is never delivered twice.
  */
 export type PeerCall = <Request, Response>(
   rpc: Rpc<Request, Response>,
@@ -29,21 +29,23 @@ export type PeerCall = <Request, Response>(
   timeoutMs: number,
 ) => Promise<Response>;
 
-/** Throws or rejects with a CairnError, which the other node gets; anything else ends the process. */
+/**
+ * Throws or rejects with a CairnError, which the other node gets; anything else ends the process.
+ */
 export type Handler<Request, Response, From = string> = (
   request: Request,
   from: From,
   timeoutMs: number,
 ) => Promise<Response>;
 
-/** Bytes that the users of the question read and write themselves. */
+/** Bytes that the users of the request read and write themselves. */
 export const BYTES: Codec<Uint8Array> = { encode: (bytes) => bytes, decode: (bytes) => bytes };
-/** For questions without parameters. */
+/** The codec of an empty body. */
 export const NOTHING: Codec<null> = { encode: () => new Uint8Array(0), decode: () => null };
 
 /**
- * For rare questions, as JSON. `expected` names the value in errors. They do not show what was found,
- * as it may have secrets.
+ * The JSON codec of rare requests. `expected` names the value in errors. They do not show what was
+ * found, as it may have secrets.
  */
 export function jsonCodec<T extends object>(expected: string, isWhole: (value: T) => boolean = () => true): Codec<T> {
   return {
@@ -60,7 +62,7 @@ export function jsonCodec<T extends object>(expected: string, isWhole: (value: T
   };
 }
 
-/** A question as it travels. Its body is a view. */
+/** A request as it travels. Its body is a view. */
 export interface ReceivedCall {
   readonly rpc: number;
   readonly body: Uint8Array;
@@ -69,11 +71,11 @@ export interface ReceivedCall {
 
 export interface WireResponse {
   readonly body: Uint8Array;
-  /** Of the enum AnswerStatus. */
+  /** A value of the enum AnswerStatus. */
   readonly status: number;
 }
 
-/** The questions that a node answers. `From` tells who asks. */
+/** The handlers of the RPCs that a node serves. `From` names the caller. */
 export class PeerRequests<From = string> {
   readonly #handlers = new Map<number, (request: ReceivedCall, from: From) => Promise<WireResponse>>();
 

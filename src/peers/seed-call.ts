@@ -20,7 +20,7 @@ export interface SeedCallOptions {
 }
 
 /**
- * Asks a node of a cluster that this node does not belong to yet: see RequestReceiver. Rejects
+ * Calls a node of a cluster that this node does not belong to yet: see RequestReceiver. Rejects
  * with `unavailable` and the reason.
  */
 export async function callSeed<Request, Response>(
@@ -65,7 +65,7 @@ export async function callSeed<Request, Response>(
       },
       closed(reason) {
         timer.cancel();
-        // No effect after an answer.
+        // No effect after a response.
         reject(failed(reason));
       },
     };

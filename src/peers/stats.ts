@@ -16,7 +16,7 @@ const NO_COUNTS = {
   /** Requests of this node that failed although the peer may have executed them. */
   unknownRequests: 0,
   receivedRequests: 0,
-  /** Answers to peers that were not sent because too much output waits. */
+  /** Responses to peers that were not sent because too much output waits. */
   lostAnswers: 0,
   /** Connections, of either direction, that this node ended for a fault of the other end. */
   refusedConnections: 0,
@@ -24,7 +24,7 @@ const NO_COUNTS = {
   lostConnections: 0,
   bulkSentBytes: 0,
   bulkReceivedBytes: 0,
-  /** Bulk streams, sent or received, that ended before their receiver's answer. */
+  /** Bulk streams, sent or received, that ended before their receiver's response. */
   brokenBulkStreams: 0,
 };
 
@@ -41,7 +41,7 @@ export interface PeerState {
   readonly roundTripMs: number | null;
   /** Output that waits. */
   readonly queuedBytes: number;
-  /** Requests without an answer. */
+  /** Requests without a response. */
   readonly requests: number;
 }
 

@@ -1,3 +1,11 @@
+// The transport between nodes: Raft messages, RPCs and bulk streams (PEER-PROTOCOL.md).
+//
+// A node runs 65 Raft groups, and a connection or a packet for each would cost more than their
+// work. So each node has one outgoing connection to each peer, with mTLS if it is configured, and
+// all that a loop turn sends there leaves in one frame. Queues are bounded. A Raft message that
+// does not fit is dropped, and a request fails with an error that says whether it may have been
+// executed.
+
 import { assert } from '../base/assert.js';
 import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
@@ -35,10 +43,10 @@ export interface PeerTransportOptions {
   readonly clusterId: string;
   /** The random id of the data directory. */
   readonly incarnation: string;
-  /** As in `PeerSelf`. Without these options the node names no map, address or clock. */
+  /** The hello names this epoch and this address. Without the options it names none. */
   readonly mapEpoch?: () => number;
   readonly advertised?: () => PeerAddress;
-  /** For `PeerSelf`. Default: both are the highest version of this release. */
+  /** The versions in the hello. By default both are the highest version of this release. */
   readonly version?: { readonly highest: number; readonly current: number };
   /** Where to listen; port 0 picks a free one. */
   readonly host: string;
@@ -64,11 +72,11 @@ export interface PeerTransportOptions {
 export interface PeerListeners extends LinkListeners {
   /** Called at the end of a loop turn, before its frames leave. What is sent now shares them. */
   readonly beforeSending?: () => void;
-  /** The answer to a question failed with what must end the process. */
+  /** The response to a request failed with what must end the process. */
   readonly onFatal: (error: Error) => void;
   /** Without it bulk streams are refused. */
   readonly onBulk?: BulkHandler;
-  /** What this node's wall clock shows, to be told to others; nothing unless told. */
+  /** Reads this node's wall clock for its pongs. Without it they carry none. */
   readonly wallClock?: () => Revision;
 }
 
@@ -96,7 +104,7 @@ export class PeerTransport implements IncomingHost {
   /** The newest incoming connection of each node. */
   readonly #accepted = new Map<string, IncomingLink>();
   readonly #handlers = new PeerRequests();
-  /** For nodes that belong to no cluster yet. */
+  /** These serve nodes that belong to no cluster yet. */
   readonly #joinHandlers = new PeerRequests<PeerIdentity>();
   readonly #bulkReceivers = new Set<BulkReceiver>();
   readonly #joins = new Set<RequestReceiver>();
@@ -172,7 +180,10 @@ export class PeerTransport implements IncomingHost {
     else link.send(message);
   }
 
-  /** As `Ask`. Time-outs are looked at every `sweepMs`, so they come up to twice that later. */
+  /**
+   * Sends a request, and rejects as a `PeerCall` does. Time-outs are looked at every `sweepMs`, so
+   * they come up to twice that later.
+   */
   ask<Request, Response>(
     rpc: Rpc<Request, Response>,
     nodeId: string,
@@ -185,12 +196,15 @@ export class PeerTransport implements IncomingHost {
     return Promise.reject(notDelivered(nodeId, 'it has no address'));
   }
 
-  /** Answers this kind of question from now on. */
+  /** Serves this RPC from now on. */
   serve<Request, Response>(rpc: Rpc<Request, Response>, handler: Handler<Request, Response>): void {
     this.#handlers.serve(rpc, handler);
   }
 
-  /** As `serve`, for nodes that belong to no cluster yet. `admit` has not seen their hello, so the handler gets it. */
+  /**
+   * Does what `serve` does, for nodes that belong to no cluster yet. `admit` has not seen their
+   * hello, so the handler gets it.
+   */
   serveStrangers<Request, Response>(
     rpc: Rpc<Request, Response>,
     handler: Handler<Request, Response, PeerIdentity>,
@@ -286,7 +300,7 @@ export class PeerTransport implements IncomingHost {
     }
   }
 
-  /** Sends what waits, then closes everything. Requests without an answer are rejected. */
+  /** Sends what waits, then closes everything. Requests without a response are rejected. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -307,7 +321,7 @@ export class PeerTransport implements IncomingHost {
   #sweep(): void {
     if (this.#isClosed) return;
     const nowMs = this.clock.monotonicMs();
-    // After a pause an answer may still lie in the socket. So a request times out only if its
+    // After a pause a response may still lie in the socket. So a request times out only if its
     // deadline had passed at the previous sweep.
     for (const link of this.#outgoing.values()) link.sweep(this.#sweptMs);
     this.#sweptMs = nowMs;

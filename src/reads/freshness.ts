@@ -33,7 +33,7 @@ const MAX_STALENESS_MS = 0xffff_ffff;
 export interface Confirmed {
   /** In this node's monotonic time. All that was answered before is applied. */
   readonly asOfMs: number;
-  /** Reads judge expiry at this instant: the leader's clock in that round. */
+  /** Reads judge expiry at this timestamp: the leader's clock in that round. */
   readonly instant: Revision;
 }
 
@@ -111,9 +111,9 @@ export class Freshness<G extends Replica> {
   }
 
   /**
-   * The state up to an entry here, such as the newest one. All others have higher revisions, so they
-   * were written later. Revisions are times of the leaders' wall clocks. `sinceMs`: when this process
-   * has had the entry at the latest.
+   * The state up to an entry here, such as the newest one. All others have higher revisions, so
+   * they were written later. Revisions are times of the leaders' wall clocks. `sinceMs`: when this
+   * process has had the entry at the latest.
    */
   byWallClock(revision: Revision, sinceMs: number): Confirmed {
     const nowMs = this.#clock.monotonicMs();
@@ -151,7 +151,7 @@ export class Freshness<G extends Replica> {
     state.round.then(over, over);
   }
 
-  /** For a linearizable read. As `GroupHost.linearize`. */
+  /** Passes the ReadIndex round of a linearizable read. */
   pass(group: G): Promise<Confirmed> {
     this.#refreshAll(this.#clock.monotonicMs(), REFRESH_BEFOREHAND_MS);
     return this.#round(group);

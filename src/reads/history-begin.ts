@@ -26,10 +26,10 @@ export interface HistoryBeginOptions {
 /**
  * Refuses revisions from before the store began (rule history-has-a-begin).
  *
- * Revisions are times, so one of a lost store is also a valid number in the store that replaces it. There it
- * shows no keys, and a watch from it tells only puts. A client that comes back with such a revision would keep
- * keys that are gone, or take a range for ended. So the first cluster map says when the store began, and each
- * node compares the revisions of clients with that.
+ * Revisions are times, so one of a lost store is also a valid number in the store that replaces it.
+ * There it shows no keys, and a watch from it delivers only puts. A client that comes back with
+ * such a revision would keep keys that are gone, or take a range for ended. So the first cluster
+ * map says when the store began, and each node compares the revisions of clients with that.
  *
  * This is not the history floor: that belongs to one node's tables, and moves.
  */
@@ -40,7 +40,10 @@ export class HistoryBegin {
     this.#options = options;
   }
 
-  /** The store was empty at this revision. 0 if it does not know its begin, or this node does not yet. */
+  /**
+   * The store was empty at this revision. 0 if it does not know its begin, or this node does not
+   * yet.
+   */
   get revision(): Revision {
     const { identity, host } = this.#options;
     const map = this.#options.map();
@@ -50,13 +53,14 @@ export class HistoryBegin {
   }
 
   /**
-   * For a revision that a client names. Rejects with `history_gone` if it is from before the begin, or with
-   * `unavailable` if this node can't tell.
+   * Checks a revision that a client names. Rejects with `history_gone` if it is from before the
+   * begin, or with `unavailable` if this node can't tell.
    */
   async check(revision: Revision): Promise<void> {
     const { map, identity, engine } = this.#options;
     if (revision === EMPTY_STORE && engine.historyFloor <= EMPTY_STORE) return;
-    // Partitions serve a moment before there is a map, and that is when the clients of a lost store come back.
+    // Partitions serve a moment before there is a map, and that is when the clients of a lost store
+    // come back.
     const isUnknown = map() === null && identity.members.length !== 1;
     if (isUnknown && revision < (identity.createdAt ?? 0) && !bugPlanted('history-begin-not-awaited'))
       await this.#awaitMap();

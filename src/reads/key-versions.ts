@@ -15,7 +15,7 @@ const MAX_BYTES = 256 << 10;
 /** The newest version of a key, as a linearizable read has found it. */
 export interface NewestVersion {
   readonly revision: Revision;
-  /** The instant at which the read judged expiry. */
+  /** The timestamp at which the read judged expiry. */
   readonly readAt: Revision;
 }
 

@@ -28,10 +28,10 @@ export interface NodeScanOptions {
    */
   readonly indexes: readonly number[];
   readonly scan: PartRange;
-  /** The instant that the scan sees; pinned by the caller until `onClose`. */
+  /** The timestamp that the scan sees; pinned by the caller until `onClose`. */
   readonly revision: Revision;
   readonly onClose?: () => void;
-  /** Without it no key is ever locked. */
+  /** Makes the read wait for the intents of transactions. Without it no key has one. */
   readonly gate?: Gate | undefined;
 }
 

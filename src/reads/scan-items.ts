@@ -19,7 +19,7 @@ export async function collectItems(source: ItemSource, limit: number, maxBytes: 
   return items;
 }
 
-/** Takes some milliseconds. */
+/** Counting so many keys takes some milliseconds. */
 const KEYS_COUNTED_AT_ONCE = 16_384;
 
 /**

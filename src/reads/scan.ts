@@ -18,12 +18,12 @@ export interface ReadOptions {
   /** `stale`: any replica may answer, and says by how much it may lag. Linearizable without it. */
   readonly consistency?: 'stale';
   /**
-   * For a read of several keys with `at` 0: chooses an instant of all partitions. A later read of any
-   * key at its revision sees every write that was answered before this one began.
+   * For a read of several keys with `at` 0: chooses a read timestamp of all partitions. A later
+   * read of any key at its revision sees every write that was answered before this one began.
    */
   readonly everywhere?: boolean;
   readonly caller?: Caller;
-  /** As in a command. */
+  /** The user for whom it is done. A node that it is forwarded to checks the rights again. */
   readonly user?: string;
   /** For a stale read of one key. Called before the answer, with the age that it has at most. */
   readonly onStaleness?: (stalenessMs: number) => void;
@@ -35,7 +35,7 @@ export interface VersionsOptions {
   /** The most versions of the page, which may have fewer; 0: no limit of the caller. */
   readonly limit: number;
   readonly caller?: Caller;
-  /** As in a command. */
+  /** The user for whom it is done. A node that it is forwarded to checks the rights again. */
   readonly user?: string;
 }
 
@@ -55,10 +55,10 @@ export interface MultiGetResult {
 }
 
 export interface ScanOptions extends PartRange {
-  /** As in ReadOptions: 0 pins the scan to now. */
+  /** The revision to read at; 0 takes a read timestamp during the call. */
   readonly at: Revision;
   readonly consistency?: 'stale';
-  /** As in ReadOptions. */
+  /** Takes a read timestamp of all partitions, not only of those in the range. */
   readonly everywhere?: boolean;
   /** About how many items the caller will read first. As many are read ahead from other nodes. */
   readonly expectedItems?: number;
@@ -77,9 +77,9 @@ export interface ItemSource {
 }
 
 export interface Scan extends ItemSource {
-  /** The instant that the scan sees. */
+  /** The timestamp that the scan sees. */
   readonly revision: Revision;
-  /** As in MultiGetResult. */
+  /** A stale scan is at most so old. Missing if it cannot lag. */
   readonly stalenessMs?: number;
 }
 

@@ -1,3 +1,10 @@
+// Snapshot reads: ranges and multi-gets that show several partitions at one read timestamp.
+//
+// The partitions lie on different nodes and change during the read. The LSM tree keeps old versions
+// (MVCC), so the read pins one timestamp and reads every partition at it: here if the replica has
+// applied enough, otherwise on another node. It takes no locks. It waits only for the intents of
+// transactions that may have committed at or below its timestamp.
+
 import { copyBytes } from '../base/bytes.js';
 import { CairnError } from '../base/errors.js';
 import type { PinnedTimestamp } from './timestamps/read-timestamps.js';
@@ -26,16 +33,16 @@ export interface SnapshotReadsOptions {
   readonly instants: TimestampPins;
   /** Reads partitions from other nodes. Without it, this node must have all partitions. */
   readonly parts: PartReads | null;
-  /** The same for large pieces. */
+  /** Reads large pieces for a full backup. */
   readonly runs?: RunReads | null;
-  /** As in NodeScanOptions. */
+  /** Makes the read wait for the intents of transactions. Without it no key has one. */
   readonly gate?: Gate;
 }
 
-/** For a scan that does not say how many. */
+/** A scan that names no number reads so many items ahead. */
 const EXPECTED_ITEMS = 100;
 
-/** Reads several partitions at one instant, here and on other nodes. */
+/** Reads several partitions at one read timestamp, here and on other nodes. */
 export class SnapshotReads {
   readonly #options: SnapshotReadsOptions;
   readonly #allPartitions: readonly number[];
@@ -46,8 +53,8 @@ export class SnapshotReads {
   }
 
   /**
-   * Reads keys at `at`, or at an instant during this call if that is 0. The keys must not change.
-   * `everywhere` and `user`: as in ReadOptions.
+   * Reads keys at `at`, or at a read timestamp during this call if that is 0. The keys must not
+   * change. `everywhere` takes the timestamp of all partitions.
    */
   get(wanted: readonly WantedKey[], at: Revision, everywhere = false, user?: string): Promise<MultiGetResult> {
     const { groups, engine, parts } = this.#options;
@@ -99,12 +106,14 @@ export class SnapshotReads {
     });
   }
 
-  /** All keys at an instant during this call. The caller must `close` it. */
+  /** All keys at a read timestamp during this call. The caller must `close` it. */
   async openTables(): Promise<TableReads> {
     return new TableReads(this.#options, await this.#options.instants.pin(0, this.#allPartitions));
   }
 
-  /** For the partitions that are read here. Other nodes do the same for theirs. */
+  /**
+   * Waits for the intents in the partitions that are read here. Other nodes do the same for theirs.
+   */
   #passLocks(
     timestamp: PinnedTimestamp,
     partitions: readonly number[],
@@ -125,7 +134,7 @@ export class SnapshotReads {
     );
   }
 
-  /** Whether the replica here has all that the instant shows. */
+  /** Whether the replica here has all that the timestamp shows. */
   #isHere({ indexes }: PinnedTimestamp, partition: number): boolean {
     return this.#options.groups[partition]!.appliedIndex >= indexes.get(partition)!;
   }
@@ -145,8 +154,8 @@ export class SnapshotReads {
   }
 
   /**
-   * `read` releases the instant, unless it fails. If the history at an instant that was chosen here
-   * is gone on another node, this tries again with a new instant.
+   * `read` releases the timestamp, unless it fails. If the history at a read timestamp that was
+   * chosen here is gone on another node, this tries again with a new read timestamp.
    */
   async #readAt<T>(
     at: Revision,

@@ -11,17 +11,20 @@ import type { RunReads } from './runs/run-reads.js';
 export interface TableReadsOptions {
   readonly engine: Pick<Engine, 'flush' | 'shareScan' | 'keptFrom'>;
   readonly groups: readonly Group[];
-  /** As in NodeScanOptions. */
+  /** Makes the read wait for the intents of transactions. Without it no key has one. */
   readonly gate?: Gate;
   /** Reads what other nodes have. */
   readonly runs?: RunReads | null;
 }
 
-/** The keys of all partitions at one instant, for a worker that reads them from the tables of this node. */
+/**
+ * The keys of all partitions at one read timestamp, for a worker that reads them from the tables of
+ * this node.
+ */
 export class TableReads {
   readonly #options: TableReadsOptions;
   readonly #timestamp: PinnedTimestamp;
-  /** The replicas whose keys at the instant are in tables. */
+  /** The replicas whose keys at the timestamp are in tables. */
   #flushed = '';
 
   constructor(options: TableReadsOptions, timestamp: PinnedTimestamp) {
@@ -45,7 +48,8 @@ export class TableReads {
       const spaces = groups.map(({ replicaId }) => spaceOf(replicaId, USER_DATA));
       const replicas = spaces.join();
       if (this.#flushed === replicas) return engine.shareScan({ spaces, startKey, endKey: null, at: revision });
-      // What transactions have decided by the instant gets its rows now. Nothing else comes below it.
+      // What transactions have decided by the timestamp gets its rows now. Nothing else comes below
+      // it.
       const passing = gate?.pass(groups, revision, () => true) ?? null;
       if (passing !== null) await passing;
       await engine.flush();
@@ -55,8 +59,8 @@ export class TableReads {
   }
 
   /**
-   * Lines of a backup with the keys from `startKey` on, from this node and others: about `maxBytes`. Null if this
-   * node is alone. Rejects as `RunReads.read` does.
+   * Lines of a backup with the keys from `startKey` on, from this node and others: about
+   * `maxBytes`. Null if this node is alone. Rejects as `RunReads.read` does.
    */
   runs(startKey: Uint8Array, maxBytes: number): Promise<readonly SortedRun[]> | null {
     const { runs = null, groups } = this.#options;

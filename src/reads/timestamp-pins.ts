@@ -15,16 +15,21 @@ export interface TimestampPinsOptions {
   readonly host: GroupHost;
   readonly engine: Engine;
   readonly clock: Clock;
-  /** Asks the leaders on other nodes. Without it, this node must lead all partitions. */
+  /** Calls the leaders on other nodes. Without it, this node must lead all partitions. */
   readonly instants?: ReadTimestamps;
   /** Without it the history reaches back to the floor. */
   readonly historyBegin?: HistoryBegin;
 }
 
-/** The "now" of a client ends with its millisecond, and the client's clock may be ahead by this much. */
+/**
+ * The "now" of a client ends with its millisecond, and the client's clock may be ahead by this
+ * much.
+ */
 const MAX_TIME_AHEAD_MS = 1000;
 
-/** Finds instants for reads of several partitions, and keeps their versions from compaction. */
+/**
+ * Finds read timestamps for reads of several partitions, and keeps their versions from compaction.
+ */
 export class TimestampPins {
   readonly #host: GroupHost;
   readonly #engine: Engine;
@@ -41,9 +46,9 @@ export class TimestampPins {
   }
 
   /**
-   * Pins the instant `at`, or one during this call if `at` is 0. When it resolves, nothing new can
-   * commit at or below the instant in these partitions. The caller releases the pin. Rejects with
-   * `invalid_request` if `at` is in the future, with `history_gone` if it is too old, or with
+   * Pins the timestamp `at`, or one during this call if `at` is 0. When it resolves, nothing new
+   * can commit at or below the timestamp in these partitions. The caller releases the pin. Rejects
+   * with `invalid_request` if `at` is in the future, with `history_gone` if it is too old, or with
    * `unavailable`.
    */
   async pin(at: Revision, partitions: readonly number[]): Promise<PinnedTimestamp> {
@@ -64,8 +69,8 @@ export class TimestampPins {
   }
 
   /**
-   * Resolves when the instant is not in the future for these partitions. Waits for a time that is about
-   * to come: an earlier instant would miss writes that belong to it. Otherwise rejects with
+   * Resolves when the timestamp is not in the future for these partitions. Waits for a time that is
+   * about to come: an earlier timestamp would miss writes that belong to it. Otherwise rejects with
    * `invalid_request`, which names the parameter.
    */
   async untilPast(name: string, timestamp: Revision, partitions: readonly number[]): Promise<void> {
@@ -92,7 +97,7 @@ export class TimestampPins {
   }
 
   /**
-   * For a read of this key at `now` that met a version that expired at `expiry`. Resolves when
+   * Serves a read of this key at `now` that met a version that expired at `expiry`. Resolves when
    * every write of the key from before the expiry is decided and applied here.
    */
   async complete(group: Group, key: Key, expiry: Revision, now: Revision): Promise<void> {

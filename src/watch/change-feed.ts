@@ -120,7 +120,10 @@ export class ChangeFeed {
     return lowest;
   }
 
-  /** No change of these partitions has a higher revision so far, and no round that runs goes beyond it. */
+  /**
+   * No change of these partitions has a higher revision so far, and no round that runs goes beyond
+   * it.
+   */
   horizon(partitions: readonly number[]): Revision {
     const { host } = this.#options;
     const applied = partitions.map((partition) => host.groups[partition]!.appliedRevision);
@@ -189,7 +192,9 @@ export class ChangeFeed {
 
   // --- Rounds.
 
-  /** Begins a round at the end of this loop turn, or a little later if the last one has just begun. */
+  /**
+   * Begins a round at the end of this loop turn, or a little later if the last one has just begun.
+   */
   #soon(): void {
     if (this.#isDue || this.#isClosed) return;
     this.#isDue = true;
@@ -226,16 +231,17 @@ export class ChangeFeed {
         this.#options.recent.end(partition);
         this.#followed[partition] = undefined;
       } else if (consumedUpTo !== null) {
-        // Otherwise a backup would keep 64 MB, and their growth would cause full garbage collections.
+        // Otherwise a backup would keep 64 MB, and their growth would cause full garbage
+        // collections.
         this.#options.recent.dropUpTo(partition, consumedUpTo);
       }
     });
   }
 
   /**
-   * Pins the history from the resolved revision on. Otherwise a short history window could take what a
-   * key had when it expired. Also keeps the last seconds for nodes that poll, and for clients that come
-   * back.
+   * Pins the history from the resolved revision on. Otherwise a short history window could take
+   * what a key had when it expired. Also keeps the last seconds for nodes that poll, and for
+   * clients that come back.
    */
   #movePin(nowMs: number): void {
     const { engine, host } = this.#options;
@@ -254,7 +260,9 @@ export class ChangeFeed {
     former?.release();
   }
 
-  /** The partitions without a round, by the node that leads them: one that hangs holds up no other. */
+  /**
+   * The partitions without a round, by the node that leads them: one that hangs holds up no other.
+   */
   #byLeader(watched: readonly Followed[], nowMs: number): Iterable<Followed[]> {
     const due = watched.filter(({ roundMs, isAlone }) => roundMs <= nowMs - ALONE_AFTER_MS && !isAlone);
     for (const followed of due) {

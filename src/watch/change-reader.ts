@@ -10,7 +10,7 @@ import { replicaLeft, type StoredChanges } from './stored-changes.js';
 
 export interface ChangesRequest {
   readonly partitions: readonly number[];
-  /** In order, without overlaps. */
+  /** The ranges are sorted and do not overlap. */
   readonly ranges: readonly KeyRange[];
   /** Where the last list ended: its `to` and `within`. */
   readonly after: Revision;
@@ -18,7 +18,10 @@ export interface ChangesRequest {
   /** Nothing more comes at or below this revision, and it was applied at the indexes below. */
   readonly upTo: Revision;
   readonly withPrevious: boolean;
-  /** The asker is a node that needs `previous` with each change of a list, however large that makes it. */
+  /**
+   * The caller is a node that needs `previous` with each change of a list, however large that makes
+   * it.
+   */
   readonly needsAllPrevious?: boolean;
   /** The list ends after about so many bytes, but has whole revisions. */
   readonly maxBytes: number;
@@ -26,7 +29,9 @@ export interface ChangesRequest {
   readonly inSlices?: boolean;
 }
 
-/** For each partition the index up to which a replica must have applied to show all up to `upTo`. */
+/**
+ * For each partition the index up to which a replica must have applied to show all up to `upTo`.
+ */
 export type IndexOf = (partition: number) => number;
 
 /** Reads changes from other nodes. */
@@ -36,7 +41,7 @@ export interface ChangesElsewhere {
 }
 
 export interface ChangeReaderOptions {
-  /** By partition. */
+  /** The index is the partition. */
   readonly groups: readonly Group[];
   readonly recent: RecentChanges;
   readonly stored: StoredChanges;
@@ -51,10 +56,14 @@ const MAX_CHANGES = 1000;
 const MAX_PREVIOUS = 256;
 /** A slice has so many changes, which take a backup some 0.2 ms, */
 const SLICE_CHANGES = 48;
-/** or this share of all that wait. So the reader keeps up, however many are written in a loop turn. */
+/**
+ * or this share of all that wait. So the reader keeps up, however many are written in a loop turn.
+ */
 const SLICE_SHARE = 1 / 24;
 
-/** Reads the changes of some keys: from memory if they are recent, else from tables or other nodes. */
+/**
+ * Reads the changes of some keys: from memory if they are recent, else from tables or other nodes.
+ */
 export class ChangeReader {
   readonly #options: ChangeReaderOptions;
 
@@ -75,7 +84,9 @@ export class ChangeReader {
     return mergeLists(await Promise.all(lists));
   }
 
-  /** A snapshot may replace the history here, or a replica may leave. Then another node may have it. */
+  /**
+   * A snapshot may replace the history here, or a replica may leave. Then another node may have it.
+   */
   async #readHereOrElsewhere(request: ChangesRequest, indexOf: IndexOf): Promise<ChangeList> {
     try {
       return await this.readHere(request);
@@ -85,7 +96,7 @@ export class ChangeReader {
     }
   }
 
-  /** For partitions with a replica here that has applied what the request needs. */
+  /** Reads partitions whose replica here has applied what the request needs. */
   async readHere(request: ChangesRequest): Promise<ChangeList> {
     const { recent, stored, mayHaveExpired } = this.#options;
     const { partitions, after, within, withPrevious, maxBytes } = request;
@@ -111,8 +122,8 @@ export class ChangeReader {
   }
 
   /**
-   * The change at `from` is one without `previous`. Returns it and perhaps some that follow, with what their keys
-   * had before. Rejects as `read`.
+   * The change at `from` is one without `previous`. Returns it and perhaps some that follow, with
+   * what their keys had before. Rejects as `read`.
    */
   async previous(changes: readonly Change[], from: number, indexOf: IndexOf): Promise<readonly Change[]> {
     const { groups, stored } = this.#options;

@@ -24,11 +24,12 @@ export interface Change {
   /** The record (lsm/record.ts) that was stored. Only a put needs it. */
   readonly recordStart: number;
   readonly recordLength: number;
-  /** Where the key comes among those that expire (../expiry-rows.ts); null if it was written. */
+  /** The key of its row in the expiry index (commands/expiry-rows.ts); null if it was written. */
   readonly place: Uint8Array | null;
   /**
-   * What the key had before: null for nothing, undefined if nobody asked for it. Also undefined if it had no
-   * room in the list: one revision may replace any number of large values. `ChangeReader.previous` adds it then.
+   * What the key had before: null for nothing, undefined if nobody asked for it. Also undefined if
+   * it had no room in the list: one revision may replace any number of large values.
+   * `ChangeReader.previous` adds it then.
    */
   readonly previous?: StoredVersion | null;
 }
@@ -49,14 +50,14 @@ export interface ChangeList {
   /** The list has all changes up to this revision. */
   readonly to: Revision;
   /**
-   * Any number of keys may expire at one instant. If the list ends among those that expire at `to`,
-   * this is the place of the last one. Otherwise null.
+   * Any number of keys may expire at the same revision. If the list ends among those that expire at
+   * `to`, this is the expiry index key of the last one. Otherwise null.
    */
   readonly within: Uint8Array | null;
 }
 
 export interface ListRequest {
-  /** In order, without overlaps. */
+  /** The ranges are sorted and do not overlap. */
   readonly ranges: readonly KeyRange[];
   readonly after: Revision;
   readonly upTo: Revision;
@@ -65,7 +66,9 @@ export interface ListRequest {
   readonly maxBytes: number;
 }
 
-/** What a write has done to a key. A value may expire at once: then the key is absent from there on. */
+/**
+ * What a write has done to a key. A value may expire at once: then the key is absent from there on.
+ */
 export function kindOfRecord(bytes: Uint8Array, recordStart: number, revision: Revision): ChangeKind {
   if (isTombstone(bytes, recordStart)) return 'delete';
   return isAbsentAt(bytes, recordStart, revision) ? 'expire' : 'put';

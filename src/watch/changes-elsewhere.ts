@@ -44,15 +44,15 @@ export class ChangesElsewhere {
     this.#options = options;
   }
 
-  /** What `answer` reads. */
+  /** Sets what the requests of other nodes are served from. */
   serve(feed: ChangeFeed, reader: ChangeReader): void {
     this.#feed = feed;
     this.#reader = reader;
   }
 
-  // --- Questions.
+  // --- Requests to other nodes.
 
-  /** As `ChangeReader.read`. `here`: why this node can't read them itself. */
+  /** Reads one list of changes. `here`: why this node can't read them itself. */
   async read(request: ChangesRequest, indexOf: IndexOf, here?: CairnError): Promise<ChangeList> {
     const maxBytes = Math.min(request.maxBytes, this.#options.parts.pageBytes);
     const failures: Failures = new Map(here === undefined ? [] : [[this.#options.nodeId, here]]);
@@ -103,17 +103,17 @@ export class ChangesElsewhere {
     return parts.fromReplicas(timestamp, request.partitions, read, parts.deadlineMs(), failures);
   }
 
-  // --- Answers.
+  // --- Requests of other nodes.
 
   /**
-   * Rejects with `not_leader` if a partition has no replica here, with `not_ready` if it is behind, and
-   * with `history_gone`.
+   * Rejects with `not_leader` if a partition has no replica here, with `not_ready` if it is behind,
+   * and with `history_gone`.
    */
   async answer({ indexes, keysOnly, ...request }: ChangesPoll): Promise<ChangesResponse> {
     const { partitions, after } = request;
     const groups = presentGroups(this.#options.host.groups, partitions);
     await allReached(this.#options, groups, indexes, LATEST, TIMEOUT_MS);
-    // The asker will come back for what changes next.
+    // The caller will poll again for the next changes.
     this.#feed!.remember(partitions);
     const replicas = {
       applied: groups.map(({ appliedIndex }) => appliedIndex),

@@ -8,22 +8,22 @@ import { kindOfRecord, type Change, type ChangeList } from './change.js';
 import type { ChangesRequest } from './change-reader.js';
 
 export interface ChangesPoll extends ChangesRequest {
-  /** For each partition the index up to which a replica must have applied before it answers. */
+  /** For each partition the index up to which a replica must have applied before it responds. */
   readonly indexes: readonly number[];
   readonly keysOnly: boolean;
 }
 
 export interface ChangesResponse extends ChangeList {
-  /** For each partition what the replica had applied. */
+  /** The applied index of the replica, for each partition. */
   readonly applied: readonly number[];
-  /** The newest revision that these replicas had applied; 0 from a node of an earlier version. */
+  /** The newest revision that these replicas had applied; 0 if the node does not send it. */
   readonly newest: Revision;
 }
 
 type ChangeFields = Parameters<typeof peerWire.ChangeItem.encode>[0];
 const NO_BYTES = new Uint8Array(0);
 
-/** Asks a node for changes that its replicas have applied. */
+/** Requests the changes that the replicas of a node have applied. */
 export const CHANGES: Rpc<ChangesPoll, ChangesResponse> = {
   number: peerWire.Rpc.CHANGES,
   question: { encode: encodeRequest, decode: decodeRequest },

@@ -37,7 +37,9 @@ export interface ConsumerRunOptions {
   readonly sink: ChangeSink;
 }
 
-/** The first batch of a watch starts with this share of its age, as its changes have waited already. */
+/**
+ * The first batch of a watch starts with this share of its age, as its changes have waited already.
+ */
 const WAITED_SHARE = 0.8;
 
 /** Delivers all changes above a checkpoint to a sink, in batches of whole revisions. */

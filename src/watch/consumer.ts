@@ -69,7 +69,9 @@ export class Consumers {
     this.#consumers.delete(name);
   }
 
-  /** The engine keeps all history from its start until this call, so add the known consumers first. */
+  /**
+   * The engine keeps all history from its start until this call, so add the known consumers first.
+   */
   start(): void {
     this.#options.engine.keepFrom(() => {
       const holds = Array.from(this.#consumers.values(), ({ heldFrom }) => heldFrom);

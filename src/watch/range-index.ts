@@ -2,7 +2,7 @@ import { compareBytes, compareRanges } from '../base/bytes.js';
 import type { KeyRange } from '../base/key-ranges.js';
 
 export interface HasRanges {
-  /** In order, without overlaps. */
+  /** The ranges are sorted and do not overlap. */
   readonly ranges: readonly KeyRange[];
 }
 
@@ -82,7 +82,10 @@ export function isInRanges(ranges: readonly KeyRange[], key: Uint8Array, start: 
   return startKey !== undefined && compareRanges(key, start, length, startKey, 0, startKey.length) >= 0;
 }
 
-/** Whether each of the `inner` ranges lies in one of the `outer` ones, which are in order and without overlaps. */
+/**
+ * Whether each of the `inner` ranges lies in one of the `outer` ones, which are in order and
+ * without overlaps.
+ */
 export function coversRanges(outer: readonly KeyRange[], inner: readonly KeyRange[]): boolean {
   return inner.every(({ startKey, endKey }) => {
     const around = outer[firstRangeFrom(outer, startKey, 0, startKey.length)];

@@ -6,7 +6,7 @@ import { kindOfRecord, MAX_LOOKED_AT, type Change, type ChangeList, type ListReq
 import { isInRanges } from './range-index.js';
 import { firstAbove, RevisionMerge } from './revision-merge.js';
 
-/** For all partitions together. */
+/** The changes of all partitions together take at most so much memory. */
 const MAX_BYTES = 64 << 20;
 /** A change in a slab begins with the lengths of its key and its record. Both follow. */
 const HEAD_BYTES = 8;
@@ -18,8 +18,8 @@ const SLAB_BYTES = 16 << 10;
 export type ChangedRow = Pick<RowReader, 'bytes' | 'keyStart' | 'keyLength' | 'recordLength'>;
 
 /**
- * The changes of one partition, by revision. They are no objects, as the garbage collector would have to
- * move and visit hundreds of thousands while a backup runs.
+ * The changes of one partition, by revision. They are no objects, as the garbage collector would
+ * have to move and visit hundreds of thousands while a backup runs.
  */
 class Recent {
   /** All changes above this revision are here. */

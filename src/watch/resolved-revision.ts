@@ -51,7 +51,9 @@ export class Followed {
   topics = 0;
   /** When a topic last ended, or another node last read its changes. */
   leftMs = -Infinity;
-  /** All changes that will ever be at or below it are in the first `index` entries. 0: not known. */
+  /**
+   * All changes that will ever be at or below it are in the first `index` entries. 0: not known.
+   */
   resolved: Revision = 0;
   index = 0;
   /** When `resolved` last advanced. */
@@ -96,8 +98,8 @@ export class Resolver {
   }
 
   /**
-   * The write of a transaction gets a revision above its intent, but is applied only when the intent
-   * is resolved. So the changes of the partition are complete only up to this revision (rule
+   * The write of a transaction gets a revision above its intent, but is applied only when the
+   * intent is resolved. So the changes of the partition are complete only up to this revision (rule
    * watches-stop-at-locks).
    */
   belowIntents(partition: number): Revision {

@@ -1,6 +1,9 @@
 import type { Revision } from '../lsm/row-key.js';
 
-/** Goes through several sorted lists of revisions in one order. Of equal ones, those of an earlier list come first. */
+/**
+ * Goes through several sorted lists of revisions in one order. Of equal ones, those of an earlier
+ * list come first.
+ */
 export class RevisionMerge {
   /** Where the merge stands: `lists[list][index]`. The revision is Infinity at the end. */
   revision: Revision = Infinity;

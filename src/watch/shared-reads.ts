@@ -23,7 +23,9 @@ const MAX_RANGE_BYTES = 256 << 10;
 const PASS_BYTES = 8 << 20;
 /** About what a change takes in the list of a topic, besides its bytes. */
 const LISTED_BYTES = 16;
-/** A loop turn does at most so much work. A list with changes counts 1, as it goes to a connection. */
+/**
+ * A loop turn does at most so much work. A list with changes counts 1, as it goes to a connection.
+ */
 const TURN_WORK = 256;
 const EMPTY_RESULT_WORK = 1 / 8;
 const LIST_WORK = 8;
@@ -37,7 +39,7 @@ interface Reader {
   readonly reject: (error: unknown) => void;
 }
 
-/** Those who go on from the same place. */
+/** The readers that go on from the same position. */
 interface Pass {
   readonly name: string;
   readonly readers: Reader[];
@@ -49,20 +51,22 @@ interface Pass {
 }
 
 /**
- * Changes are kept by revision, not by key. Whoever looks for those of some keys has to look at all,
- * so N topics that each read for themselves after N changes would take N * N steps. Here all that go on
- * from the same revision share one pass over the changes, which hands each change to its topics.
+ * Changes are kept by revision, not by key. Whoever looks for those of some keys has to look at
+ * all, so N topics that each read for themselves after N changes would take N * N steps. Here all
+ * that go on from the same revision share one pass over the changes, which hands each change to its
+ * topics.
  *
- * Passes and answers get a slice of each loop turn. The busier the node, the more askers share a pass.
+ * Passes and results get a slice of each loop turn. The busier the node, the more readers share a
+ * pass.
  */
 export class SharedReads {
   readonly #options: SharedReadsOptions;
   readonly #passes = new Fifo<Pass>();
-  /** By name: the passes that take more askers. */
+  /** By name: the passes that take more readers. */
   readonly #open = new Map<string, Pass>();
   readonly #results = new Fifo<{ readonly reader: Reader; readonly list: ChangeList }>();
   #isDue = false;
-  /** Of this loop turn. */
+  /** The work that was done in this loop turn. */
   #work = 0;
   #beganMs = 0;
 
@@ -70,7 +74,7 @@ export class SharedReads {
     this.#options = options;
   }
 
-  /** As `ChangeReader.read`. The list may end before `upTo`, also if it is empty. */
+  /** Reads one list of changes. The list may end before `upTo`, also if it is empty. */
   read(keys: ReadKeys, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList> {
     return new Promise((resolve, reject) => {
       const name = `${keys.withPrevious} ${after} ${within?.join() ?? ''}`;
@@ -88,7 +92,7 @@ export class SharedReads {
     return pass;
   }
 
-  /** Goes on when the code that runs has ended, which may bring more askers. */
+  /** Goes on when the code that runs has ended, which may bring more readers. */
   #soon(): void {
     if (this.#isDue) return;
     this.#isDue = true;
@@ -96,7 +100,7 @@ export class SharedReads {
   }
 
   #goOn(): void {
-    // Answers come first. Many of their askers ask again, and can then share a pass.
+    // Results come first. Many of their readers ask again, and can then share a pass.
     while (this.#results.length + this.#passes.length > 0) {
       if (this.#isTurnOver) {
         this.#options.clock.defer(() => this.#goOn());

@@ -5,11 +5,11 @@ import type { ItemSource, Scan, ScanOptions, TakeItem } from '../reads/scan.js';
 
 type OpenScan = (options: ScanOptions) => Promise<Scan>;
 
-/** What several ranges hold at one instant. */
+/** What several ranges hold at one read timestamp. */
 export class StateScan implements ItemSource {
   readonly revision: Revision;
   readonly #openScan: OpenScan;
-  /** Stays open until the end, as it keeps the instant readable. */
+  /** Stays open until the end, as it keeps the timestamp readable. */
   readonly #first: Scan;
   #scan: Scan;
   #later: readonly KeyRange[];

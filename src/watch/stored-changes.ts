@@ -35,14 +35,14 @@ export interface StoredRequest {
   /** As in the list before; null for all that expires after `after`. */
   readonly within: Uint8Array | null;
   readonly upTo: Revision;
-  /** As in ChangesRequest. */
+  /** The list ends after about so many bytes, but has whole revisions. */
   readonly maxBytes: number;
 }
 
 export interface StoredChangesOptions {
   readonly engine: Engine;
   readonly clock: Clock;
-  /** By partition. */
+  /** The index is the partition. */
   readonly groups: readonly Group[];
 }
 
@@ -64,8 +64,8 @@ export class StoredChanges {
   }
 
   /**
-   * What was written. The oldest changes come first, so a later list can have the others. This one ends
-   * at `listUpTo` at the latest.
+   * What was written. The oldest changes come first, so a later list can have the others. This one
+   * ends at `listUpTo` at the latest.
    */
   versions(partitions: readonly number[], request: StoredRequest, listUpTo = request.upTo): Promise<ChangeList> {
     const { ranges, after, upTo, maxBytes } = request;
@@ -145,7 +145,9 @@ export class StoredChanges {
     return changes;
   }
 
-  /** A view that is valid until the next read. It saves the copy and the promise of `#readRecord`. */
+  /**
+   * A view that is valid until the next read. It saves the copy and the promise of `#readRecord`.
+   */
   #recordInMemory({ partition, key, revision }: IndexedVersion): Uint8Array | null {
     const space = spaceOf(this.#groups[partition]!.replicaId, USER_DATA);
     const found = this.#engine.lookup(space, key, 0, key.length, xxHash32(key, 0, key.length), revision);
@@ -204,8 +206,8 @@ export class StoredChanges {
   }
 
   /**
-   * Calls `expire` for each key that may expire at an instant in (after, upTo], but for `most` keys
-   * only. Returns the instant of the next one.
+   * Calls `expire` for each key that may expire at a revision in (after, upTo], but for `most` keys
+   * only. Returns the expiry of the next one.
    */
   async eachExpiring(
     partitions: readonly number[],
@@ -232,8 +234,8 @@ export class StoredChanges {
   }
 
   /**
-   * The same changes with what each key had before, as many as `maxBytes` allow. If that is in the middle of
-   * a revision, the rest of it follows: with `inParts` without what the keys had before.
+   * The same changes with what each key had before, as many as `maxBytes` allow. If that is in the
+   * middle of a revision, the rest of it follows: with `inParts` without what the keys had before.
    */
   async withPrevious(list: ChangeList, maxBytes: number, inParts: boolean): Promise<ChangeList> {
     const [first] = list.changes;

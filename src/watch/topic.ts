@@ -3,19 +3,19 @@ import type { Revision } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
 import type { ChangeList } from './change.js';
 
-/** So many watches are told in one loop turn. Each then writes to its connection. */
+/** So many watches are woken in one loop turn. Each then writes to its connection. */
 const WOKEN_AT_ONCE = 256;
 
-/** A watch that waits for news. */
+/** A watch that waits for the next list. */
 export interface Waiting {
   wake(): void;
-  /** Tells the client how far the watch is, if it is time for that. False if it waits no longer. */
+  /** Delivers a progress event, if it is time for that. False if it waits no longer. */
   tick(): boolean;
 }
 
 /**
- * The keys that some watches have in common. Their changes are read once for all of them. `published`
- * counts the lists, so each watch knows whether it has seen the last one.
+ * The keys that some watches have in common. Their changes are read once for all of them.
+ * `published` counts the lists, so each watch knows whether it has seen the last one.
  */
 export class Topic {
   readonly name: string;
@@ -86,7 +86,7 @@ export class Topic {
     this.#some(waiting, 0, (watch) => watch.wake());
   }
 
-  /** Has all that wait look at the time. Called about once a second. */
+  /** Gives a tick to all waiting watches. Called about once a second. */
   tick(): void {
     // Whoever has not taken the list yet reads it again. It may keep much memory.
     this.last = null;

@@ -6,7 +6,10 @@ import { MAX_LOOKED_AT, type ListRequest } from './change.js';
 import { coversRanges, isInRanges } from './range-index.js';
 import { firstAbove, RevisionMerge } from './revision-merge.js';
 
-/** A version begins with the lengths of its key and its record. The key follows, and perhaps the record. */
+/**
+ * A version begins with the lengths of its key and its record. The key follows, and perhaps the
+ * record.
+ */
 const HEAD_BYTES = 8;
 /** A record up to this size is always kept. That includes tombstones. */
 const SMALL_RECORD_BYTES = 128;
@@ -43,9 +46,9 @@ interface Run {
 }
 
 /**
- * Tables are in the order of keys, and a watch needs the order of revisions. So the oldest changes are
- * only known after a pass over all versions of the range. The index keeps what one pass has found, for
- * many lists. To reach far with little memory, it leaves out most of the large records.
+ * Tables are in the order of keys, and a watch needs the order of revisions. So the oldest changes
+ * are only known after a pass over all versions of the range. The index keeps what one pass has
+ * found, for many lists. To reach far with little memory, it leaves out most of the large records.
  */
 export class VersionIndex {
   readonly scope: VersionScope;

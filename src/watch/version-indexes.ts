@@ -1,7 +1,7 @@
 import type { Clock } from '../ports/clock.js';
 import { VersionIndex, type VersionScope } from './version-index.js';
 
-/** For all indexes together. */
+/** All indexes together take at most so much memory. */
 const MAX_BYTES = 64 << 20;
 /** An index is not halved below this share. Otherwise it would save no pass. */
 const MIN_SHARE = 1 / 32;
@@ -16,8 +16,9 @@ interface Use {
 }
 
 /**
- * The indexes of a node. They belong to no watch: whoever asks for changes that one of them covers gets
- * it, also another node. When they take too much memory, the largest one gives up its newer half.
+ * The indexes of a node. They belong to no watch: whoever asks for changes that one of them covers
+ * gets it, also another node. When they take too much memory, the largest one gives up its newer
+ * half.
  */
 export class VersionIndexes {
   readonly #clock: Clock;
@@ -37,14 +38,17 @@ export class VersionIndexes {
     return bytes;
   }
 
-  /** An index that covers the scope. If there is none, `fill` makes the pass for a new one, and calls `fit`. */
+  /**
+   * An index that covers the scope. If there is none, `fill` makes the pass for a new one, and
+   * calls `fit`.
+   */
   async covering(
     scope: VersionScope,
     recordBytes: number,
     fill: (index: VersionIndex) => Promise<void>,
   ): Promise<VersionIndex> {
     for (const [index, use] of this.#indexes) {
-      // A node whose question has timed out asks again, and must not begin the pass anew each time.
+      // A node whose request has timed out repeats it, and must not begin the pass anew each time.
       if (use.building !== null && index.scope.after === scope.after && index.covers(scope)) await use.building;
       if (use.building !== null || !this.#indexes.has(index)) continue;
       if (index.covers(scope)) {
@@ -52,7 +56,7 @@ export class VersionIndexes {
         this.#indexes.set(index, { building: null, wasRead: true });
         return index;
       }
-      // Its reader has come to its end.
+      // The reader of this index has reached its end.
       if (index.to === scope.after && index.scope.ranges === scope.ranges) this.#indexes.delete(index);
     }
     return this.#build(new VersionIndex(scope, recordBytes), fill);

@@ -7,7 +7,7 @@ import type { Change, ChangeList } from './change.js';
 import type { StateScan } from './state-scan.js';
 import type { Topic, Waiting } from './topic.js';
 
-/** What a watch has to tell its client. */
+/** What a watch delivers to its client. */
 export type WatchEvent =
   /** Changes in the order of their revisions. */
   | {
@@ -16,38 +16,40 @@ export type WatchEvent =
       /** False: more changes with the revision of the last one follow. */
       readonly isWhole: boolean;
     }
-  /** Everything up to this revision was told. Comes once a second. */
+  /** Everything up to this revision was delivered. Comes once a second. */
   | { readonly kind: 'progress'; readonly revision: Revision }
-  /** Nothing can be told, because these partitions have no leader. */
+  /** Nothing can be delivered, because these partitions have no leader. */
   | { readonly kind: 'stalled'; readonly partitions: readonly number[] };
 
 /** What a watch needs of `Watches`. */
 export interface WatchHost {
   readonly clock: Clock;
-  /** Everything up to this revision can be told. */
+  /** Everything up to this revision can be delivered. */
   resolvedRevision(topic: Topic): Revision;
   /** Resolves when this revision is resolved, or after a while. */
   whenResolved(topic: Topic, revision: Revision): Promise<void>;
   read(topic: Topic, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList>;
-  /** As `ChangeReader.previous`. */
+  /** Returns the change at `from`, and perhaps later ones, with their previous values. */
   previous(changes: readonly Change[], from: number): Promise<readonly Change[]>;
   stalled(topic: Topic): readonly number[];
-  /** A client is told so many changes. */
+  /** Counts changes that were delivered to a client. */
   delivered(changes: number): void;
   ended(topic: Topic): void;
 }
 
-/** A little less than a second, as it is looked at only now and then. */
+/**
+ * The interval of progress events. It is below a second, as the time is checked only now and then.
+ */
 const PROGRESS_MS = 850;
 /** Clients give up a watch that says nothing at all for 5 seconds. */
 const MAX_SILENCE_MS = 3000;
 const PAUSE_MS = 100;
-/** More changes are told in several parts. */
+/** More changes are delivered in several parts. */
 const MAX_AT_ONCE = 1000;
 
 /**
- * One client's watch. The client asks for news when it is ready for them, so a slow one takes no
- * memory: it reads what it has missed from the history.
+ * One client's watch. The client asks for the next event when it is ready for them, so a slow one
+ * takes no memory: it reads what it has missed from the history.
  */
 export class Watch implements Waiting {
   /** With `initial`: what there was at the begin. Read it first. */
@@ -61,22 +63,22 @@ export class Watch implements Waiting {
   /** Where the last list ended. */
   #after: Revision;
   #within: Uint8Array | null = null;
-  /** The list that is being told, and the index of its next change. */
+  /** The list that is being delivered, and the index of its next change. */
   #list: ChangeList | null = null;
   #next = 0;
   /** The next changes of the list, with the `previous` that they lack there. */
   #completed: readonly Change[] | null = null;
-  /** Everything up to this revision was told. */
+  /** Everything up to this revision was delivered. */
   #delivered: Revision;
   readonly #beganMs: number;
   #progressMs = -Infinity;
   /** A read of the history, which may take long. */
   #reading: Promise<void> | null = null;
-  /** Ends the wait for news. */
+  /** Ends the wait for the next list. */
   #wake: (() => void) | null = null;
   /**
-   * Tells the progress while `next` waits. Returns whether it could. Most watches have nothing else to
-   * tell, and so each second costs them no promise.
+   * Delivers the progress while `next` waits. Returns whether it could. Most watches have nothing
+   * else to deliver, and so each second costs them no promise.
    */
   onProgress: ((revision: Revision) => boolean) | null = null;
   #isStalled = false;
@@ -91,15 +93,15 @@ export class Watch implements Waiting {
     this.state = state;
   }
 
-  /** A watch that begins behind this revision gets everything that this one was not told. */
+  /** A watch that begins behind this revision gets everything that this one has not delivered. */
   get told(): Revision {
     return this.#delivered;
   }
 
   /**
-   * Waits for news. Null when the watch was closed. Changes that have the same array in several
-   * watches are the same. Rejects with `history_gone` if no node has the missing changes any more, and
-   * with the error that has ended it.
+   * Waits for the next event. Null when the watch was closed. Changes that have the same array in
+   * several watches are the same. Rejects with `history_gone` if no node has the missing changes
+   * any more, and with the error that has ended it.
    */
   async next(): Promise<WatchEvent | null> {
     const topic = this.#topic;
@@ -190,7 +192,7 @@ export class Watch implements Waiting {
     return this.#delivered;
   }
 
-  /** Catches up, but returns earlier if the client has to hear that the watch lives. */
+  /** Catches up, but returns earlier if the client has to learn that the watch is alive. */
   #readOn(): Promise<void> {
     const reading = (this.#reading ??= this.#list === null ? this.#catchUp() : this.#readPrevious(this.#list));
     return new Promise((resolve, reject) => {
@@ -222,7 +224,7 @@ export class Watch implements Waiting {
       }
     }
     if (this.#after >= upTo && this.#within === null) this.#seen = published;
-    // Until now it has kept the changes behind the state.
+    // Up to here the state scan has pinned the history that the first changes come from.
     this.state?.close();
   }
 
@@ -248,7 +250,9 @@ export class Watch implements Waiting {
     else this.#delivered = list.within === null ? list.to : list.to - 1;
   }
 
-  /** The next changes of the list. Null if there is no list, or if `previous` has to be read first. */
+  /**
+   * The next changes of the list. Null if there is no list, or if `previous` has to be read first.
+   */
   #nextPart(): readonly Change[] | null {
     if (this.#list === null || this.#completed !== null) return this.#completed;
     const { changes } = this.#list;
@@ -268,7 +272,7 @@ export class Watch implements Waiting {
     const { revision } = changes.at(-1)!;
     const next = list.changes[this.#next]?.revision ?? (list.within === null ? Infinity : list.to);
     const isWhole = next > revision;
-    // What is between two changes was told too.
+    // What is between two changes was delivered too.
     this.#delivered = next === Infinity ? list.to : isWhole ? revision : revision - 1;
     return { kind: 'changes', changes, isWhole };
   }

@@ -16,15 +16,15 @@ interface Watched<T> {
 }
 
 /**
- * Finds the watches of a key. Nearly all watch one key or a prefix. So a change costs one look-up for
- * the key and one for each length of a prefix, however many watches there are.
+ * Finds the watches of a key. Nearly all watch one key or a prefix. So a change costs one look-up
+ * for the key and one for each length of a prefix, however many watches there are.
  */
 export class WatchedKeys<T extends HasRanges> {
   readonly #keys: ByHash<T> = new Map();
-  /** By the length of the prefix. */
+  /** The watches of prefixes, by the length of the prefix. */
   readonly #prefixes = new Map<number, ByHash<T>>();
   readonly #others = new Set<T>();
-  /** Of `#others`; null until a change needs it. */
+  /** The interval tree of `#others`; null until a change needs it. */
   #index: RangeIndex<T> | null = null;
 
   /** False if there are too many ranges. */

@@ -1,3 +1,10 @@
+// The watches of a node: streams of changes in the order of their revisions.
+//
+// A node may have 100,000 watches, and their clients read at any speed. A queue for each would take
+// unbounded memory, and a read for each would multiply the work. So watches of the same keys share
+// a topic. A change marks its topics. When the resolved revision has passed it, it is read once and
+// published as one list. Clients pull: one that has missed a list reads it from the MVCC history.
+
 import { CairnError } from '../base/errors.js';
 import { compareBytes } from '../base/bytes.js';
 import { disjoint, type KeyRange } from '../base/key-ranges.js';
@@ -37,11 +44,11 @@ export interface WatchOptions {
   readonly withState: boolean;
   readonly withPrevious: boolean;
   /**
-   * The name of the consumer that the watch belongs to. Such a watch reads old changes in long lists,
-   * so it takes more memory and catches up faster. New ones come up to half a second late.
+   * The name of the consumer that the watch belongs to. Such a watch reads old changes in long
+   * lists, so it takes more memory and catches up faster. New ones come up to half a second late.
    */
   readonly consumer?: string;
-  /** As in a command. */
+  /** The user for whom it is done. A node that it is forwarded to checks the rights again. */
   readonly user?: string;
 }
 
@@ -67,7 +74,7 @@ const CONSUMER_BYTES = 32 << 20;
 const CONSUMER_CHANGES = 1024;
 /** A consumer pauses before each list, so that most requests of clients wait for at most one. */
 const CONSUMER_PAUSE_MS = 4;
-/** Each watch looks at the time once in so many sweeps, to tell its progress. */
+/** Each watch gets a tick once in so many sweeps, to deliver its progress. */
 const SWEEP_MS = 50;
 const SWEEPS = 18;
 const STALLED_MS = 2000;
@@ -92,11 +99,14 @@ export class Watches implements WatchHost {
   readonly #consumerTopics = new Set<Topic>();
   readonly #keys = new WatchedKeys<Topic>();
   readonly #marked = new Set<Topic>();
-  /** The marked topics are being visited, in several loop turns. `again`: the feed has advanced since that began. */
+  /**
+   * The marked topics are being visited, in several loop turns. `again`: the feed has advanced
+   * since that began.
+   */
   #visit: 'none' | 'running' | 'again' = 'none';
   /** Watches that wait until the feed has reached their begin. */
   readonly #beginning = new Set<() => void>();
-  /** Changes that were told, each counted for each watch. */
+  /** Changes that were delivered, each counted for each watch. */
   changesTold = 0;
   #count = 0;
   #sweeps = 0;
@@ -174,7 +184,10 @@ export class Watches implements WatchHost {
     }
   }
 
-  /** An instant during this call: the watch tells every write that begins later (rule watches-miss-nothing). */
+  /**
+   * A read timestamp during this call: the watch delivers every write that begins later (rule
+   * watches-miss-nothing).
+   */
   async #now({ partitions }: Topic): Promise<Revision> {
     const timestamp = await this.#pins.pin(0, partitions);
     timestamp.release();
@@ -287,7 +300,7 @@ export class Watches implements WatchHost {
     return this.feed.stalled(topic.partitions, STALLED_MS);
   }
 
-  // --- News.
+  // --- Publishing.
 
   #mark(topic: Topic, revision: Revision): void {
     if (!topic.isMarked) {
@@ -352,7 +365,7 @@ export class Watches implements WatchHost {
     }
   }
 
-  /** Has a part of the watches look at the time. */
+  /** Gives a tick to a part of the watches. */
   #sweep(): void {
     this.#timer = this.#isClosed || this.#topics.size === 0 ? null : this.clock.setTimer(SWEEP_MS, () => this.#sweep());
     this.#sweeps = (this.#sweeps + 1) % SWEEPS;

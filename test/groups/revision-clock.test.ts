@@ -140,7 +140,7 @@ test('Rule revisions-only-rise: time never goes back and no revision is given tw
   );
 });
 
-test('Rule revisions-only-rise: a life that stopped gives its instant to the next one, and its own time stands', () => {
+test('Rule revisions-only-rise: a life that stopped gives its timestamp to the next one, and its own time stands', () => {
   const wall = { ms: START_MS, runMs: 0 };
   const clock = new RevisionClock(clockAt(wall), 0);
   clock.boundIsDurable(clock.boundToAppend(clock.now()));
@@ -166,7 +166,7 @@ test('the bound is asked for ahead of need, and not with every record', () => {
   assert.ok(clock.boundToAppend(revisionAtMs(wall.ms)) > first);
 });
 
-test('Rule revisions-only-rise: a node that relied on the latest instant that a peer may name gives later ones, in this life and after a crash', () => {
+test('Rule revisions-only-rise: a node that relied on the latest timestamp that a peer may name gives later ones, in this life and after a crash', () => {
   for (const ms of [START_MS, revisionToMs(MAX_REVISION) + 86_400_000]) {
     let bound = 0;
     for (let life = 0; life < 3; life++) {

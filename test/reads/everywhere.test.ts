@@ -24,7 +24,7 @@ async function seesAnswered(everywhere: boolean): Promise<boolean> {
   return versions[0] !== null;
 }
 
-test('Rule reads-are-linearizable: an instant of all partitions shows what was answered before, also to later reads of other keys', async () => {
+test('Rule reads-are-linearizable: a read timestamp of all partitions shows what was answered before, also to later reads of other keys', async () => {
   assert.equal(await seesAnswered(true), true);
   assert.equal(await seesAnswered(false), false, 'the instant of one partition may be behind');
 });

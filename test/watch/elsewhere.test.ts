@@ -24,7 +24,7 @@ async function writeAndCompact(world: StagedCluster, values: readonly string[]):
 
 const VALUES = Array.from({ length: 20 }, (_, i) => `${i}`);
 
-test('a node without a replica tells all changes, also when the others keep no history', async () => {
+test('a node without a replica delivers all changes, also when the others keep no history', async () => {
   const { world, without } = await fiveNodes(0);
   const watch = await world.run(StagedWatch.open(without));
   await world.scheduler.runFor(500);

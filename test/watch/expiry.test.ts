@@ -20,7 +20,7 @@ async function watchExpiries(): Promise<readonly string[]> {
   return watch.story;
 }
 
-test('Rule watches-miss-nothing: a watch tells what has expired, and only that', async () => {
+test('Rule watches-miss-nothing: a watch delivers what has expired, and only that', async () => {
   const written = ['a=short', 'b=short', 'b=long'];
   assert.deepEqual(await watchExpiries(), [...written, 'a!']);
   plantMutations(['watch-expiry-forgotten']);
@@ -29,7 +29,7 @@ test('Rule watches-miss-nothing: a watch tells what has expired, and only that',
   assert.deepEqual(await watchExpiries(), [...written, 'a!', 'b!']);
 });
 
-test('Rule watches-in-order: thousands of keys that expire at one instant are told once each, also where replicas are missing', async () => {
+test('Rule watches-in-order: thousands of keys that expire at the same revision are delivered once each, also where replicas are missing', async () => {
   const world = new StagedCluster(1, { nodes: 5, groups: 4 });
   await world.start();
   const { cluster, scheduler } = world;

@@ -57,7 +57,7 @@ test('Rule watches-miss-nothing: a watch that goes on behind an expiry of which 
   world.cluster.stopAll();
 });
 
-test('keys that expire at one instant come in several lists, or not at all when the history begins there', async () => {
+test('keys that expire at the same revision come in several lists, or not at all when the history begins there', async () => {
   const { world, host } = await lonelyNode();
   const { engine, host: groups, service } = host.running!.node;
   const watch = await world.run(StagedWatch.open(host));

@@ -56,7 +56,7 @@ async function watchLockedKeys(seed: number): Promise<Told> {
   return { before: namesOf(before), ahead, after: namesOf(watch.events), lists: whole.lists.map(namesOf) };
 }
 
-test('Rule watches-stop-at-locks: a watch waits for an open transaction, then tells all of its keys at one revision', async () => {
+test('Rule watches-stop-at-locks: a watch waits for an open transaction, then delivers all of its keys at one revision', async () => {
   const { before, ahead, after, lists } = await watchLockedKeys(1);
   assert.deepEqual(before, []);
   assert.ok(ahead < 0, `it says that it is ${ahead} behind the lock`);

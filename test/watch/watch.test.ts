@@ -8,7 +8,7 @@ import { SimClock } from '../sim/ports/sim-clock.js';
 
 const NOTHING = { ranges: [], partitions: [0], withPrevious: false, isConsumer: false };
 
-test('a watch that reads a long history tells after some seconds that it lives, then each second', async () => {
+test('a watch that reads a long history shows after some seconds that it is alive, then each second', async () => {
   const scheduler = new Scheduler(new Prng(1));
   const clock = new SimClock(scheduler);
   const topic = new Topic(clock, 'all', NOTHING);

@@ -12,8 +12,8 @@ import { SLICE_MS } from '../../ports/slice.js';
 const ENTRIES_PER_CLOCK_READ = 32;
 
 /**
- * Applies committed entries to the engine, in order and in slices. Tells callers when an index is
- * applied.
+ * Applies committed entries to the engine, in order and in slices. Notifies callers when an index
+ * is applied.
  */
 export class Applying {
   readonly #engine: Engine;
@@ -91,7 +91,7 @@ export class Applying {
     else this.#waiters.get(group)!.add(index, sinceMs, done);
   }
 
-  /** As `whenReached`. */
+  /** Resolves when `index` is applied. */
   reached(group: Group, index: number): Promise<void> {
     const sinceMs = this.#clock.monotonicMs();
     return new Promise((resolve, reject) => this.whenReached(group, index, sinceMs, settling(resolve, reject)));
@@ -103,7 +103,7 @@ export class Applying {
     else this.whenReached(group, group.raft.lastIndex, this.#clock.monotonicMs(), done);
   }
 
-  /** As `afterUnapplied`. */
+  /** Resolves when all writes that are unapplied now are applied. */
   whenApplied(group: Group): Promise<void> {
     return new Promise((resolve, reject) => this.afterUnapplied(group, settling(resolve, reject)));
   }

@@ -10,7 +10,7 @@ import { settling, Waiters } from '../waiters.js';
 import type { TurnSchedule } from './turn-schedule.js';
 
 /**
- * Writes the bound of the revision clock to the log. Tells callers when an instant is durably
+ * Writes the bound of the revision clock to the log. Notifies callers when a timestamp is durably
  * bound.
  */
 export class ClockBounds {
@@ -18,7 +18,7 @@ export class ClockBounds {
   readonly #log: Log;
   readonly #clock: Clock;
   readonly #turns: TurnSchedule;
-  /** The highest instant that an entry has or that somebody relies on. */
+  /** The highest timestamp that an entry has or that somebody relies on. */
   #highest: Revision = 0;
   /** Bounds in log records that are not durable yet. */
   readonly #written = new Fifo<{ readonly sequence: number; readonly bound: Revision }>();
@@ -37,14 +37,14 @@ export class ClockBounds {
     this.#revisionClock.give(revision);
   }
 
-  /** The bound in the next log record must reach `instant`. */
+  /** The bound in the next log record must reach `timestamp`. */
   mustReach(timestamp: Revision): void {
     if (timestamp > this.#highest) this.#highest = timestamp;
   }
 
   /**
-   * The current instant, for reads. While the disk is full, the log can't take a higher bound. Then
-   * this stands still at the durable one, and reads go on.
+   * The current timestamp, for reads. While the disk is full, the log can't take a higher bound.
+   * Then this stands still at the durable one, and reads go on.
    */
   now(): Revision {
     const now = this.#revisionClock.now();
@@ -53,9 +53,9 @@ export class ClockBounds {
   }
 
   /**
-   * The caller is about to rely on `instant`: no later revision may be at or below it. This process
-   * heeds that at once. Resolves when later ones will too; null if they do already. Rejects after
-   * the request timeout.
+   * The caller is about to rely on `timestamp`: no later revision may be at or below it. This
+   * process heeds that at once. Resolves when later ones will too; null if they do already. Rejects
+   * after the request timeout.
    */
   rely(timestamp: Revision): Promise<void> | null {
     this.#revisionClock.raise(timestamp);

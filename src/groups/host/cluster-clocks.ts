@@ -8,8 +8,9 @@ import { REVISIONS_PER_MS, revisionToMs, type RevisionClock } from '../revision-
 /** How far the revision clock may be ahead of the median of the voters' wall clocks. */
 export const AHEAD = 500 * REVISIONS_PER_MS;
 /**
- * How much later than that an instant may be that another node names. Correct nodes differ by less:
- * by twice that half second, and by 3 s for each crash, as they then start at the durable bound.
+ * How much later than that a timestamp may be that another node names. Correct nodes differ by
+ * less: by twice that half second, and by 3 s for each crash, as they then start at the durable
+ * bound.
  */
 const TRUSTED = 60_000 * REVISIONS_PER_MS;
 /**
@@ -31,11 +32,11 @@ interface Voting {
 /**
  * Keeps the revision clock near the wall clocks of the other nodes, even if this node's own is far
  * ahead (rule revisions-only-rise). Each answer to a leader and each pong names the sender's clock.
- * This class keeps its distance to the monotonic clock, so it stays valid without news, and when
- * this node's wall clock jumps.
+ * This class keeps its distance to the monotonic clock, so it stays valid without further messages,
+ * and when this node's wall clock jumps.
  *
  * A node that has not heard from a quorum since its start does not follow its wall clock at all,
- * but goes on from the last promised instant. A leader has heard from a quorum before its first
+ * but goes on from the last promised timestamp. A leader has heard from a quorum before its first
  * entry is committed.
  */
 export class ClusterClocks {
@@ -76,22 +77,24 @@ export class ClusterClocks {
   }
 
   /**
-   * False if the revision clock could not follow the wall clock when it was last asked, as too few other
-   * nodes were heard.
+   * False if the revision clock could not follow the wall clock when it was last asked, as too few
+   * other nodes were heard.
    */
   get isKnown(): boolean {
     return this.#median !== -Infinity;
   }
 
-  /** The wall clock of this node in milliseconds, or that of most nodes if this one is ahead of it. */
+  /**
+   * The wall clock of this node in milliseconds, or that of most nodes if this one is ahead of it.
+   */
   get wallMs(): number {
     const cap = this.capAt(this.#clock.monotonicMs());
     return revisionToMs(this.isKnown ? Math.min(this.#own.wall, cap) : this.#own.wall);
   }
 
   /**
-   * What the slowest wall clock of all nodes showed when this node's showed `past`. That was before this process
-   * began, even if its clock was set back since.
+   * What the slowest wall clock of all nodes showed when this node's showed `past`. That was before
+   * this process began, even if its clock was set back since.
    */
   bySlowestClock(past: Revision): Revision {
     const ownDistance = this.#own.wall - this.#clock.monotonicMs() * REVISIONS_PER_MS;
@@ -99,16 +102,21 @@ export class ClusterClocks {
     return Math.floor(Math.min(past, ownDistance + this.#startedMs * REVISIONS_PER_MS) - lag);
   }
 
-  /** The latest instant that another node may make this one rely on. `now` is that of this node. */
+  /**
+   * The latest timestamp that another node may make this one rely on. `now` is that of this node.
+   */
   latestTrusted(now: Revision): Revision {
     const cap = this.capAt(this.#clock.monotonicMs());
     if (!Number.isFinite(cap)) return now + TRUSTED;
     // If the clocks of the nodes are further ahead already, nodes must still accept each other's
-    // instants.
+    // timestamps.
     return Math.max(cap + TRUSTED, now + 2 * AHEAD);
   }
 
-  /** The highest median of all groups, but at most `#medianOfMost`. An unknown clock counts as far behind. */
+  /**
+   * The highest median of all groups, but at most `#medianOfMost`. An unknown clock counts as far
+   * behind.
+   */
   #newMedian(monotonicMs: number): number {
     const own = this.#own.wall - monotonicMs * REVISIONS_PER_MS;
     const distanceOf = (nodeId: string): number => this.#distances.get(nodeId) ?? -Infinity;
@@ -128,9 +136,10 @@ export class ClusterClocks {
   }
 
   /**
-   * Of the clocks of all nodes. Two wrong clocks of five may be most voters of a group. If that followed them, no
-   * read over several partitions could have an instant that the others accept. Infinity if most are not known,
-   * unless this node has just started: it may have heard the wrong ones first.
+   * The median of the clocks of all nodes. Two wrong clocks of five may be most voters of a group.
+   * If that followed them, no read over several partitions could have a timestamp that the others
+   * accept. Infinity if most are not known, unless this node has just started: it may have heard
+   * the wrong ones first.
    */
   #medianOfMost(monotonicMs: number, own: number, distanceOf: (nodeId: string) => number): number {
     const { configuration, id: self } = this.#meta.raft;
@@ -144,9 +153,9 @@ export class ClusterClocks {
   }
 
   /**
-   * For a group whose only voter is this node. All nodes count, so that one wrong clock of two
-   * can't expire keys early. Nodes that are down don't. Otherwise the clock would continue from the
-   * time when this node stopped, and keys would live longer by as long as it was off.
+   * The median for a group whose only voter is this node. All nodes count, so that one wrong clock
+   * of two can't expire keys early. Nodes that are down don't. Otherwise the clock would continue
+   * from the time when this node stopped, and keys would live longer by as long as it was off.
    */
   #medianOfNodes(monotonicMs: number, own: number, distanceOf: (nodeId: string) => number): number {
     const { configuration, id: self } = this.#meta.raft;

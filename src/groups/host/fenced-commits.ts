@@ -11,13 +11,13 @@ interface Fence {
 }
 
 /**
- * Holds back commits above a revision in groups that this node leads, so that a scan finds an
- * instant (rule scans-hold-later-commits).
+ * Fences commits above a revision in groups that this node leads, so that a scan finds a read
+ * timestamp (rule scans-hold-later-commits).
  */
 export class FencedCommits {
   readonly #clock: Clock;
   readonly #turns: TurnSchedule;
-  /** Only groups that hold something. */
+  /** Only groups with a fence are listed. */
   readonly #fences = new Map<Group, Fence>();
 
   constructor(clock: Clock, turns: TurnSchedule) {
@@ -26,8 +26,8 @@ export class FencedCommits {
   }
 
   /**
-   * As `Raft.holdCommit`: nothing above `above` commits; Infinity ends the hold. Has no effect on a
-   * replica that does not lead.
+   * Nothing above `above` commits; Infinity ends the fence. Has no effect on a replica that does
+   * not lead.
    */
   fence(group: Group, above: Revision): void {
     const fence = this.#fences.get(group);
@@ -41,8 +41,8 @@ export class FencedCommits {
   }
 
   /**
-   * Resolves when no commit at or below `instant` is held back; null if none is. That is soon, as
-   * holds end by themselves.
+   * Resolves when no commit at or below `timestamp` is fenced; null if none is. That is soon, as
+   * fences end by themselves.
    */
   whenNotHeld(group: Group, timestamp: Revision): Promise<void> | null {
     const fence = this.#fences.get(group);

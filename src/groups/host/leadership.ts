@@ -37,7 +37,7 @@ export class Leadership {
   readonly #unwilling = new Map<string, number>();
   /** The groups that this node was told to lead, and until when it keeps them. */
   readonly #kept = new Map<Group, number>();
-  /** By partition; empty before there is a cluster map. */
+  /** The goals by partition. There are none before the first cluster map. */
   #goals: readonly LeaderGoal[] = [];
   #tick = 0;
   /** This node shuts down: it hands its groups over and takes none. */
@@ -168,8 +168,8 @@ export class Leadership {
   }
 
   /**
-   * For a node whose disk hangs. Hands groups only to members whose disks have entries that this
-   * one has not. On a busy machine all disks are slow, and a hand-over would not help.
+   * A node whose disk hangs calls this. It hands groups only to members whose disks have entries
+   * that this one has not. On a busy machine all disks are slow, and a hand-over would not help.
    */
   offerStuck(): void {
     this.offerAll((raft, { match }) => match > raft.durableIndex);

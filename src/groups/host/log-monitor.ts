@@ -3,7 +3,7 @@ import type { Log } from '../../log/log.js';
 
 /** One second: an election timeout with Raft's default options. */
 const HANGING_TICKS = 20;
-/** Thirty seconds. */
+/** A write that hangs for thirty seconds ends the process. */
 const LOST_TICKS = 600;
 
 /**

@@ -33,7 +33,7 @@ export class MemberNodes {
     return this.#directory.latestLeaderOf(group.partition, term, heard);
   }
 
-  /** As `GroupHost.notServing`. */
+  /** The error for a request to a group that this node does not serve as leader. */
   notServing(group: Group): CairnError {
     const leader = this.leaderOf(group);
     const { partition, raft, name } = group;

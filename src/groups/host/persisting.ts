@@ -39,8 +39,8 @@ export function writingOf(group: Group, request: PersistRequest): Writing {
 }
 
 /**
- * Writes entries and hard states of all groups to the log, one record in each turn, and tells the
- * cores when they are durable.
+ * Writes entries and hard states of all groups to the log, one record in each turn, and notifies
+ * the cores when they are durable.
  */
 export class Persisting {
   readonly #log: Log;

@@ -19,7 +19,10 @@ export interface ProposingOptions {
 }
 
 const RECENT_MS = 1_000;
-/** For each byte of a write, while level 0 has one table too many. Four times as long with each further table. */
+/**
+ * The delay for each byte of a write, while level 0 has one table too many. Four times as long with
+ * each further table.
+ */
 const DELAY_MS_PER_BYTE = 0.000_05;
 const MAX_DELAY_MS = 500;
 
@@ -80,16 +83,17 @@ export class Proposing {
   }
 
   /**
-   * Puts the entries of the group into the log ahead of all that are appended later. Otherwise the groups of
-   * a turn come in any order, and a record of the log may end between two of them.
+   * Puts the entries of the group into the log ahead of all that are appended later. Otherwise the
+   * groups of a turn come in any order, and a record of the log may end between two of them.
    */
   persistFirst(group: Group): void {
     this.#options.loop.collectOne(group);
   }
 
   /**
-   * While compactions are behind, large writes are answered later, so that those who write much wait for
-   * the compactions. Otherwise the node would soon have to refuse all writes, also small ones of others.
+   * While compactions are behind, large writes are answered later, so that those who write much
+   * wait for the compactions. Otherwise the node would soon have to refuse all writes, also small
+   * ones of others.
    */
   #slowedDown(done: EntryDone, bytes: number): EntryDone {
     const { engine, clock } = this.#options;
@@ -123,7 +127,10 @@ export class Proposing {
     this.#proposedBytes = 0;
   }
 
-  /** Writes are refused until there is space or somebody repairs a table. Meanwhile another node should lead. */
+  /**
+   * Writes are refused until there is space or somebody repairs a table. Meanwhile another node
+   * should lead.
+   */
   get isUnable(): boolean {
     const { log, engine } = this.#options;
     if (log.admission === 'disk_full') return true;
@@ -148,8 +155,8 @@ export class Proposing {
   }
 
   /**
-   * Why writes are refused, for people who watch the node. A nearly full disk may take small writes and
-   * refuse large ones, so this also tells of a write that found no space a moment ago.
+   * Why writes are refused, for people who watch the node. A nearly full disk may take small writes
+   * and refuse large ones, so this also tells of a write that found no space a moment ago.
    */
   trouble(): CairnError | null {
     const isRecent = this.#options.clock.monotonicMs() - this.#fullMs < RECENT_MS;

@@ -15,7 +15,7 @@ export interface ReadsOptions {
   readonly clock: Clock;
   readonly turns: TurnSchedule;
   readonly applying: Applying;
-  /** As `GroupHostOptions.firstReadToken`. */
+  /** The token of the first ReadIndex round. */
   readonly firstToken: number;
   readonly nodes: MemberNodes;
 }
@@ -47,7 +47,7 @@ export class Reads {
     return this.#firstToken + this.#turns.collected;
   }
 
-  /** As `GroupHost.linearize`. */
+  /** Passes a ReadIndex round. Resolves to the timestamp at which the read judges expiry. */
   linearize(group: Group): Promise<Revision> {
     const rounds = this.#waiting.get(group)!;
     const { token } = this;

@@ -15,7 +15,7 @@ const TICKS_PER_RECORD = 20;
 export interface TickingOptions {
   readonly groups: readonly Group[];
   readonly clock: Clock;
-  /** As `Proposing.isUnable`. */
+  /** True while the node refuses writes for lack of space or a damaged table. */
   readonly isUnable: () => boolean;
   readonly logWatch: LogMonitor;
   readonly turns: TurnSchedule;
@@ -81,8 +81,8 @@ export class Ticking {
 }
 
 /**
- * Whether there are no other members. Then nobody waits for heartbeats. A leader that hands its only
- * place over to another node is no member itself.
+ * Whether there are no other members. Then nobody waits for heartbeats. A leader that hands its
+ * only place over to another node is no member itself.
  */
 function isAlone({ id, configuration: { members } }: Raft): boolean {
   return members.length === 1 && members[0]!.id === id;

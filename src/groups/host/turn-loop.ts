@@ -28,7 +28,7 @@ export interface TurnLoopOptions {
   readonly logger: Logger;
   readonly onFatal: (error: Error) => void;
   readonly directory: Leaders;
-  /** As in `GroupHostOptions`. */
+  /** The token of the first ReadIndex round. */
   readonly firstReadToken: number;
 }
 
@@ -104,9 +104,9 @@ export class TurnLoop {
   }
 
   /**
-   * Called as soon as something is durable or messages have come, as entries may be committed now. What
-   * follows from them, such as answers and further entries, then leaves with the same frames at the
-   * end of the turn.
+   * Called as soon as something is durable or messages have come, as entries may be committed now.
+   * What follows from them, such as answers and further entries, then leaves with the same frames
+   * at the end of the turn.
    */
   hearCores(): void {
     this.#collect();

@@ -4,17 +4,17 @@
  */
 const LATEST = 64;
 /**
- * A node becomes a group's home when it has this many writes more than four times those of all
+ * A node becomes a group's origin when it has this many writes more than four times those of all
  * others: 8 of 8, 24 of 28, in the long run four of five.
  */
 const LEAD = 8;
 /**
- * A group loses its home when no node has this share of its writes, and they are at least ENOUGH.
+ * A group loses its origin when no node has this share of its writes, and they are at least ENOUGH.
  */
 const EVEN = 0.45;
 const ENOUGH = 16;
 /**
- * A home ends after this many looks: one hour. Otherwise clients that look for the leader would
+ * An origin ends after this many ticks: one hour. Otherwise clients that look for the leader would
  * keep the group there for ever.
  */
 const TICKS_PER_ORIGIN = 14_400;
@@ -35,14 +35,14 @@ interface Recent {
 }
 
 /**
- * Finds the home of each group: the node through which nearly all of its writes come in. If the
- * home leads, they save a hop. Each node counts for itself, so a home knows that it is one when it
- * gets the group. Writes of a leader's own clients make it no home, as these clients may look for
- * the leader and follow it.
+ * Finds the origin of each group: the node through which nearly all of its writes come in. If the
+ * origin leads, they save a hop. Each node counts for itself, so an origin knows that it is one
+ * when it gets the group. Writes of a leader's own clients make it no origin, as these clients may
+ * look for the leader and follow it.
  */
 export class WriteOrigins {
   readonly #nodeId: string;
-  /** By partition. */
+  /** The index is the partition. */
   readonly #recent: readonly Recent[];
 
   /** `nodeId`: this node. */
@@ -68,7 +68,7 @@ export class WriteOrigins {
   }
 
   /**
-   * The group's home, or null. Call it at regular intervals, with the last index of the log here.
+   * The group's origin, or null. Call it at regular intervals, with the last index of the log here.
    */
   tick(partition: number, lastIndex: number, isLed: boolean): string | null {
     const recent = this.#recent[partition];
@@ -103,7 +103,7 @@ export class WriteOrigins {
     recent.all = all;
     const others = all - most;
     // Less is enough for a node that was a follower. It may not have seen all writes that made it
-    // the home, and each election looks like a write to it.
+    // the origin, and each election looks like a write to it.
     const isOrigin = wasLed ? most >= LEAD + 4 * others : most > 0 && most >= 2 * others;
     if (isOrigin) {
       if (busiest === recent.origin || (wasLed && busiest === this.#nodeId)) return;

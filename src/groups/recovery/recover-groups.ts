@@ -29,7 +29,7 @@ export interface RecoveredGroup {
   readonly partition: number;
   readonly replicaId: number;
   readonly raft: RaftStart;
-  /** As in `Group`. */
+  /** The newest member id that this node has had in the group. */
   readonly lastMemberId: MemberId;
   readonly appliedTerm: number;
   readonly revision: Revision;
@@ -94,7 +94,7 @@ export class GroupRecovery implements LogRecoverySink {
     if (entryKind === undefined) throw new CorruptionError(where, 'a known kind', String(kind));
     const isTrusted = group.trusts(term, index);
     if (isTrusted && entryKind === 'normal' && group.isOnlyMember && index === group.lastIndex + 1) {
-      // The common case, without a copy.
+      // This is the common case, and it needs no copy.
       const isOfTransaction = applyWrite(
         this.#engine,
         group.replicaId,

@@ -14,7 +14,7 @@ const FILE = 'repairs.json';
 export class Repairs {
   readonly #disk: Disk;
   readonly #directory: string;
-  /** By group. */
+  /** The bounds by group. */
   #bounds: ReadonlyMap<number, RepairBound>;
   #writing: Promise<void> | null = null;
 

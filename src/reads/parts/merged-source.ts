@@ -26,7 +26,7 @@ export class MergedSource implements ItemSource {
   readonly #countOnly: boolean;
   #isClosed = false;
 
-  /** `countOnly`: as in PartRange. */
+  /** With `countOnly` an item may stand for many keys. */
   constructor(shares: readonly Share[], reverse: boolean, countOnly = false) {
     this.#children = shares.map((share) => ({ ...share, items: [], at: 0 }));
     this.#partitions = shares.reduce((sum, { partitions }) => sum + partitions, 0);

@@ -27,7 +27,7 @@ export const PART: Rpc<PartRequest, PartResponse> = {
   answer: { encode: encodePartResponse, decode: decodePartResponse },
 };
 
-/** Asks another node for a part. Rejects with a CairnError. */
+/** Reads a part from another node. Rejects with a CairnError. */
 export type CallPart = (nodeId: string, request: PartRequest, timeoutMs: number) => Promise<PartResponse>;
 
 export interface PartReadsOptions {
@@ -40,13 +40,13 @@ export interface PartReadsOptions {
   readonly ask: CallPart;
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
-  /** The size of keys and values in one answer. 256 KiB by default. */
+  /** The size of keys and values in one response. 256 KiB by default. */
   readonly pageBytes?: number;
-  /** As in NodeScanOptions. */
+  /** Makes the read wait for the intents of transactions. Without it no key has one. */
   readonly gate?: Gate;
 }
 
-/** An instant, and what replicas must have applied to show it. */
+/** A read timestamp, and what replicas must have applied to show it. */
 export interface PartTimestamp {
   readonly revision: Revision;
   readonly indexes: CompleteIndexes;
@@ -62,22 +62,20 @@ export interface WantedKey {
 export type Failures = Map<string, CairnError>;
 
 const PAGE_BYTES = 256 << 10;
-/** A node that has not answered after this may be gone, so another one is asked. */
+/** A node that has not responded after this may be gone, so another one is called. */
 const RESPONSE_MS = 2000;
 const PAUSE_MS = 20;
-/** Errors that the same node would give again. */
+/** A node would fail with these errors again, so it is not retried. */
 const FINAL: ReadonlySet<ErrorCode> = new Set(['history_gone', 'corruption', 'disk_error'] as const);
 
 /**
- * Reads partitions that have no replica here from other nodes, all at the same instant, even if
- * some of these nodes fail.
+ * Reads partitions that have no replica here from other nodes, all at the same read timestamp, even
+ * if some of these nodes fail.
  */
 export class PartReads {
   readonly options: PartReadsOptions;
   readonly pageBytes: number;
-  /**
-   * Since the start: requests to other nodes, and failed reads, after which another node was asked.
-   */
+  /** Counts requests to other nodes, and failed reads, after which another node was asked. */
   requests = 0;
   failures = 0;
 
@@ -118,7 +116,7 @@ export class PartReads {
     }
   }
 
-  /** As `places`, or a partition for which no node is left. */
+  /** Returns the partitions by node, or a partition for which no node is left. */
   #chooseNodes(
     { indexes }: PartTimestamp,
     partitions: readonly number[],
@@ -168,8 +166,8 @@ export class PartReads {
   }
 
   /**
-   * Calls `read` for each node that `places` chooses, and returns the results. The partitions of a
-   * node that fails go to other nodes.
+   * Calls `read` for each node that `chooseNodes` chooses, and returns the results. The partitions
+   * of a node that fails go to other nodes.
    */
   async fromReplicas<T>(
     timestamp: PartTimestamp,
@@ -190,7 +188,7 @@ export class PartReads {
     return (await Promise.all(results)).flat();
   }
 
-  /** Fills in what these keys show at the instant. */
+  /** Fills in what these keys show at the timestamp. */
   async get(timestamp: PartTimestamp, wanted: readonly WantedKey[], user?: string): Promise<void> {
     const reader = user === undefined ? {} : { user };
     const unread = new Set(wanted);

@@ -6,7 +6,7 @@ import type { ItemSource, Scan, TakeItem } from '../scan.js';
 
 const AHEAD_BYTES = 256 << 10;
 
-/** A scan over the cluster. Keeps its instant pinned here until it is closed. */
+/** A scan over the cluster. Keeps its timestamp pinned here until it is closed. */
 export class PartScan implements Scan {
   readonly #timestamp: PinnedTimestamp;
   readonly #source: ItemSource;
@@ -27,7 +27,7 @@ export class PartScan implements Scan {
 
   /**
    * Reads the first items. If the history is gone on another node, this fails while the caller can
-   * still take another instant.
+   * still take another read timestamp.
    */
   async begin(limit: number): Promise<void> {
     this.#ahead = await collectItems(this.#source, limit, AHEAD_BYTES);

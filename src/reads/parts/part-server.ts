@@ -22,7 +22,7 @@ export interface PartServerOptions {
   readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
   readonly engine: Engine;
   readonly clock: Clock;
-  /** As in NodeScanOptions. */
+  /** Makes the read wait for the intents of transactions. Without it no key has one. */
   readonly gate?: Gate;
 }
 
@@ -37,7 +37,9 @@ const ABSENT: StoredItem = {
   contentType: '',
 };
 
-/** Shows other nodes what the replicas here have at an instant that these nodes have found. */
+/**
+ * Shows other nodes what the replicas here have at a read timestamp that these nodes have found.
+ */
 export class PartServer {
   readonly #options: PartServerOptions;
   readonly #pins: PinCache;
@@ -122,7 +124,9 @@ export class PartServer {
   }
 }
 
-/** Pins the revision while `read` runs, and first waits until the replicas have applied the indexes. */
+/**
+ * Pins the revision while `read` runs, and first waits until the replicas have applied the indexes.
+ */
 export async function readReplicas<T>(
   options: PartServerOptions,
   { revision, partitions, indexes }: Pick<PartRequest, 'revision' | 'partitions' | 'indexes'>,
@@ -138,7 +142,10 @@ export async function readReplicas<T>(
   }
 }
 
-/** The groups of these partitions. Throws `not_leader` if one has no replica here that others may read. */
+/**
+ * The groups of these partitions. Throws `not_leader` if one has no replica here that others may
+ * read.
+ */
 export function presentGroups(groups: readonly Group[], partitions: readonly number[]): readonly Group[] {
   return partitions.map((partition) => {
     const group = groups[partition];

@@ -15,7 +15,7 @@ interface NodeSource extends ItemSource {
 
 /**
  * A range in some partitions, read from the nodes that have them. If a node fails, another one goes
- * on behind the last key, at the same instant. So the result does not depend on the nodes.
+ * on behind the last key, at the same read timestamp. So the result does not depend on the nodes.
  */
 export class PartSource implements ItemSource {
   done = false;

@@ -17,7 +17,10 @@ const RESPONSE_MS = 10_000;
 /** A deadline that has passed: the caller does not wait, as it can scan the cluster instead. */
 const NO_WAIT = 0;
 
-/** Reads partitions in large pieces from the tables of the nodes that have them, all at the same instant. */
+/**
+ * Reads partitions in large pieces from the tables of the nodes that have them, all at the same
+ * read timestamp.
+ */
 export class RunReads {
   readonly #options: RunReadsOptions;
 
@@ -25,7 +28,10 @@ export class RunReads {
     this.#options = options;
   }
 
-  /** Runs that together have the partitions, and about `maxBytes`. Rejects at once when a partition has no node left. */
+  /**
+   * Runs that together have the partitions, and about `maxBytes`. Rejects at once when a partition
+   * has no node left.
+   */
   read(
     timestamp: PartTimestamp,
     partitions: readonly number[],

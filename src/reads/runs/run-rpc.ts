@@ -13,7 +13,9 @@ export interface RunRequest {
   readonly maxBytes: number;
 }
 
-/** Lines of a backup with all keys of some partitions from a start key up to `next`, in their order. */
+/**
+ * Lines of a backup with all keys of some partitions from a start key up to `next`, in their order.
+ */
 export interface SortedRun {
   /** The key of each line and the length of the line, as proto/peer.proto describes them. */
   readonly keys: Uint8Array;

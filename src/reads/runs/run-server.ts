@@ -20,11 +20,17 @@ export interface RunServerOptions extends PartServerOptions {
   readonly executor: Executor<RunJobs>;
 }
 
-/** Has a worker read the keys of replicas here from their tables, at an instant that another node has found. */
+/**
+ * Has a worker read the keys of replicas here from their tables, at a read timestamp that another
+ * node has found.
+ */
 export class RunServer {
   readonly #options: RunServerOptions;
   readonly #pins: PinCache;
-  /** Of the last instant, by partitions: what a request has brought into tables is there for the next one, too. */
+  /**
+   * The tables at the last timestamp, by partitions: what a request has brought into tables is
+   * there for the next one, too.
+   */
   readonly #tables = new Map<string, { readonly groups: readonly Group[]; readonly reads: TableReads }>();
 
   constructor(options: RunServerOptions) {

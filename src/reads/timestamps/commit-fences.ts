@@ -1,3 +1,11 @@
+// The leader's side of a read timestamp (rule scans-hold-later-commits).
+//
+// A snapshot read needs a moment at which exactly the entries at or below its timestamp are
+// committed in all its partitions. So each leader sets a commit fence: it goes on appending and
+// replicating, but commits nothing above the timestamp until the reader confirms. A fence ends by
+// itself, so a reader that dies delays writes only briefly. README.md says why fences cannot
+// deadlock.
+
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
@@ -14,14 +22,14 @@ import type { GroupHost } from '../../groups/group-host.js';
 import { AHEAD } from '../../groups/host/cluster-clocks.js';
 import { FENCE_ENDED } from './timestamp-round.js';
 
-/** Longer than any scanner asks for. */
+/** This is longer than any reader requests. */
 const MAX_FENCE_MS = 1000;
 /**
- * An instant that is further behind this node's clock is moved to that. The clocks of honest
+ * A read timestamp that is further behind this node's clock is moved to that. The clocks of honest
  * leaders differ by less.
  */
 const BEHIND = 2 * AHEAD;
-/** For all scanning nodes together. Each has one or two. */
+/** This limits all scanning nodes together. Each has one or two fences. */
 const MAX_FENCES = 1024;
 
 export type FencingHost = Pick<
@@ -42,7 +50,7 @@ export type PrimariesOf = (groups: readonly Group[], revision: Revision) => read
 
 interface Fence {
   readonly id: number;
-  /** Above it nothing commits. */
+  /** Nothing above it commits. */
   revision: Revision;
   readonly groups: readonly Group[];
   /** The terms in which this node leads the groups. */
@@ -55,30 +63,27 @@ interface Fence {
   onEnd: (why: CairnError) => void;
 }
 
-/**
- * What the leaders on this node do for nodes that read several partitions at one instant (rule
- * scans-hold-later-commits). README.md describes the steps, and why they can't wait in a circle.
- */
+/** Serves the timestamp requests for the partitions that this node leads. */
 export class CommitFences {
   readonly #host: FencingHost;
   readonly #clock: Clock;
   readonly #primariesOf: PrimariesOf;
   readonly #fences = new Map<number, Fence>();
-  /** By partition: its holds, and the term of each. */
+  /** By partition: its fences, and the term of each. */
   readonly #byPartition: (Map<Fence, number> | undefined)[] = [];
   /**
-   * By partition: no new hold begins below this revision, as a read at it was answered or soon will
-   * be.
+   * By partition: no new fence begins below this revision, as a read at it was answered or soon
+   * will be.
    */
   readonly #shown: Float64Array;
-  /** Begins above all ids from before a restart, so an old id never names a new hold. */
+  /** Begins above all ids from before a restart, so an old id never names a new fence. */
   #lastId: number;
-  /** Total duration of the holds that have ended. */
+  /** Total duration of the fences that have ended. */
   heldMs = 0;
 
   /**
-   * `homesOf`: the homes of transactions that have locked keys of these groups at or below a
-   * revision.
+   * `primariesOf` returns the primary partitions of transactions with intents in these groups at or
+   * below a revision.
    */
   constructor(host: FencingHost, clock: Clock, primariesOf: PrimariesOf = () => []) {
     this.#host = host;
@@ -161,7 +166,7 @@ export class CommitFences {
 
   async #confirm(fence: Fence): Promise<TimestampResponse> {
     const { groups, revision, bound } = fence;
-    // Exactly the entries at or below the instant are committed.
+    // Exactly the entries at or below the timestamp are committed.
     const indexes = groups.map(({ raft }) => raft.commitIndex);
     const homes = bugPlanted('txn-home-not-held') ? [] : this.#primariesOf(groups, revision);
     failpoint('cluster-instant-confirmed');
@@ -175,8 +180,8 @@ export class CommitFences {
 
   /**
    * Passes a ReadIndex round now, and more rounds until a read was judged at `revision` or later.
-   * Then all later reads are too. Before that, a lower hold of another scan may still show keys
-   * that have expired by `revision`; such a hold ends soon. A later leader was elected by clocks
+   * Then all later reads are too. Before that, a lower fence of another scan may still show keys
+   * that have expired by `revision`; such a fence ends soon. A later leader was elected by clocks
    * that the first round has bound. `bound` is what `GroupHost.rely` returned for `revision`.
    */
   async #pass(group: Group, revision: Revision, bound: Promise<void> | null): Promise<void> {
@@ -218,17 +223,14 @@ export class CommitFences {
   }
 
   /**
-   * The instant becomes the time of the partitions, so one wrong clock must not set it (rule
+   * The timestamp becomes the time of the partitions, so one wrong clock must not set it (rule
    * revisions-only-rise).
    */
   #checkTrusted(revision: Revision): void {
     const latest = this.#host.latestTrusted;
     if (revision <= latest) return;
     const found = `${Math.ceil((revision - latest) / REVISIONS_PER_MS / 1000)} s beyond`;
-    throw new CairnError(
-      'unavailable',
-      `expected a read timestamp near the clocks of the cluster, found one ${found}`,
-    );
+    throw new CairnError('unavailable', `expected a read timestamp near the clocks of the cluster, found one ${found}`);
   }
 
   #unbroken(id: number): Fence {
@@ -240,7 +242,7 @@ export class CommitFences {
     throw error;
   }
 
-  /** Applies the hold to its groups. In each group the lowest hold counts. */
+  /** Applies the fence to its groups. In each group the lowest fence counts. */
   #apply(fence: Fence): void {
     fence.bound = this.#host.rely(fence.revision);
     fence.bound?.catch(() => undefined);
@@ -274,8 +276,8 @@ export class CommitFences {
   }
 
   /**
-   * Resolves when everything at or below the hold's revision is committed and applied here. Rejects
-   * if the hold breaks before.
+   * Resolves when everything at or below the fence's revision is committed and applied here.
+   * Rejects if the fence breaks before.
    */
   async #settled(fence: Fence): Promise<void> {
     if (bugPlanted('cluster-instant-unsettled')) return;

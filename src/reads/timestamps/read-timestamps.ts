@@ -1,3 +1,12 @@
+// Chooses read timestamps for snapshot reads over partitions that several nodes lead.
+//
+// Each partition takes revisions from the clock of its own leader, so the reader's clock does not
+// name a state that the cluster ever had. Instead the leaders set commit fences at one timestamp,
+// until exactly the entries at or below it are committed everywhere. An MVCC read at that timestamp
+// is strictly serializable, whatever the clocks show. A read of the past needs no fence: the
+// leaders close its timestamp, so that nothing more commits at or below it. README.md has the
+// proof.
+
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
@@ -24,21 +33,23 @@ import {
 import { SharedRounds } from './shared-rounds.js';
 
 /**
- * How long leaders hold commits back for one attempt. Doubles when that was too short, and halves
- * after success.
+ * How long the commit fences of one attempt last. Doubles when that was too short, and halves after
+ * success.
  */
 const FENCE_MS = 50;
 const MAX_FENCE_MS = 800;
-/** How long leaders may take to show, without a hold, that they can commit. */
+/** How long leaders may take to show, without a fence, that they can commit. */
 const SETTLE_MS = MAX_FENCE_MS;
-/** An answer may take this much longer than the hold. Then a new attempt may find a new leader. */
+/**
+ * A response may take this much longer than the fence. Then a new attempt may find a new leader.
+ */
 const RESPONSE_MS = 450;
 const FIRST_PAUSE_MS = 5;
 const LAST_PAUSE_MS = 100;
 
 /**
  * By partition: the log index that a replica, here or on another node, must have applied to serve a
- * read at the instant.
+ * read at the timestamp.
  */
 export type CompleteIndexes = Pick<ReadonlyMap<number, number>, 'get'>;
 
@@ -50,9 +61,9 @@ export interface ReadTimestampsOptions {
   readonly nodeId: string;
   readonly host: Pick<GroupHost, 'groups' | 'now' | 'leaderOf' | 'notServing' | 'whenReached'>;
   readonly engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
-  /** For the leaders on this node. */
+  /** Serves the requests to leaders on this node. */
   readonly holds: Pick<CommitFences, 'handle'>;
-  /** Asks another node. */
+  /** Calls another node. */
   readonly ask: CallNode;
   readonly clock: Clock;
   readonly random: Random;
@@ -62,15 +73,11 @@ export interface ReadTimestampsOptions {
    * is no limit.
    */
   readonly patienceMs?: number;
-  /** Told to look for the leaders again after a failure. */
+  /** After a failure the leaders are looked up again. */
   readonly directory: Pick<LeaderCache, 'hurry'>;
 }
 
-/**
- * Finds instants at which this node can read partitions that other nodes lead. A read at an instant
- * that this class chooses is strictly serializable. A read at a revision that a client names is the
- * same each time. README.md says why.
- */
+/** Repeats rounds until one succeeds, and remembers up to where each partition is complete. */
 export class ReadTimestamps {
   readonly #options: ReadTimestampsOptions;
   readonly #clock: Clock;
@@ -91,14 +98,14 @@ export class ReadTimestamps {
   /** By partition: the newest call of `complete` in progress. */
   readonly #completing = new Map<number, { readonly upTo: Revision; readonly done: Promise<void> }>();
   #fenceMs = FENCE_MS;
-  /** No hold begins before this time: after one that was too short, writes go on for as long. */
+  /** No fence begins before this time: after one that was too short, writes go on for as long. */
   #restUntilMs = -Infinity;
-  /** Since the start. */
+  /** The number of rounds since the start. */
   rounds = 0;
   failedRounds = 0;
-  /** Rounds that failed because a hold was too short. */
+  /** Rounds that failed because a fence was too short. */
   endedHolds = 0;
-  /** Rounds that were repeated with the homes of transactions. */
+  /** Rounds that were repeated with the primary partitions of transactions. */
   repeatedRounds = 0;
 
   constructor(options: ReadTimestampsOptions) {
@@ -111,8 +118,8 @@ export class ReadTimestamps {
   }
 
   /**
-   * Chooses an instant between the begin and the end of this call, and pins it until the caller
-   * releases it. Rejects with `unavailable` after the request timeout.
+   * Chooses a read timestamp between the begin and the end of this call, and pins it until the
+   * caller releases it. Rejects with `unavailable` after the request timeout.
    */
   take(partitions: readonly number[]): Promise<PinnedTimestamp> {
     return this.#untilDeadline(async (attempt) => {
@@ -151,7 +158,7 @@ export class ReadTimestamps {
     });
   }
 
-  /** For the replica here if it is read, otherwise for those on other nodes. */
+  /** Checks the replica here if it is read, otherwise those on other nodes. */
   #isComplete(partition: number, revision: Revision): boolean {
     const isRead = this.#options.host.groups[partition]!.isCurrent;
     return (isRead ? this.completeUpTo(partition) : this.#complete[partition]!) >= revision;
@@ -167,9 +174,9 @@ export class ReadTimestamps {
   }
 
   /**
-   * For a read at `now` that met a version that expired at `expiry`. Resolves when every write from
-   * before the expiry is decided and applied here. Otherwise an uncommitted one could take effect
-   * after the answer "absent". Reads that come at the same time share one call.
+   * Serves a read at `now` that met a version that expired at `expiry`. Resolves when every write
+   * from before the expiry is decided and applied here. Otherwise an uncommitted one could take
+   * effect after the answer "absent". Reads that come at the same time share one call.
    */
   complete(partition: number, expiry: Revision, now: Revision): Promise<void> {
     const coming = this.#completing.get(partition);
@@ -220,7 +227,7 @@ export class ReadTimestamps {
   async #round(partitions: readonly number[], onFenced: () => void, isAgain: boolean): Promise<Confirmed> {
     const { host, engine } = this.#options;
     if (isAgain || this.#fenceMs > FENCE_MS) {
-      // Without a hold, so that writes elsewhere don't wait for a leader that is silent or can't
+      // Without a fence, so that writes elsewhere don't wait for a leader that is silent or can't
       // commit.
       await this.#callLeaders(partitions, { ...NO_FIELDS, step: 'close', revision: host.now() }, SETTLE_MS, () => {});
     }
@@ -252,14 +259,15 @@ export class ReadTimestamps {
       }
       throw error;
     } finally {
-      // By then the reads that share the round have pinned its instant.
+      // By then the reads that share the round have pinned its timestamp.
       this.#clock.defer(() => pin.release());
     }
   }
 
   /**
-   * Whether a locked key has changed is decided in the home of its transaction. So the homes must
-   * hold too, and the round is repeated if one did not (rule instants-hold-homes).
+   * Whether an intent counts is decided in the primary partition of its transaction. So those
+   * partitions need a fence too, and the round is repeated if one had none (rule
+   * instants-hold-homes).
    */
   async #withPrimaries(
     partitions: readonly number[],
@@ -319,7 +327,7 @@ export class ReadTimestamps {
     return new Map(partitions.map((partition) => [partition, this.#completeIndex[partition]!]));
   }
 
-  // --- Asking.
+  // --- Requests to the leaders.
 
   #leaders(partitions: readonly number[]): ReadonlyMap<string, readonly number[]> {
     const { host } = this.#options;
@@ -365,7 +373,7 @@ export class ReadTimestamps {
       try {
         return await work(attempt);
       } catch (error) {
-        // A node of another version would answer the same again.
+        // A node of another version would respond the same again.
         if (!(error instanceof CairnError) || error.code === 'protocol_error') throw error;
         this.#options.directory.hurry();
         const maxMs = Math.min(LAST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** Math.min(attempt, 10));
@@ -381,8 +389,8 @@ export class ReadTimestamps {
 }
 
 /**
- * A lost question and an ended hold share one error code. Only the leader may report an ended hold,
- * so a lost question becomes `unavailable`.
+ * A lost request and an ended fence share one error code. Only the leader may report an ended
+ * fence, so a lost request becomes `unavailable`.
  */
 function lost(error: unknown): never {
   if (!(error instanceof CairnError) || error.extra?.['outcome'] !== 'unknown') throw error;

@@ -14,7 +14,10 @@ class Round<T> {
   }
 }
 
-/** Finds an instant for these partitions. Calls `onFenced` when no other read may join any more. */
+/**
+ * Finds a read timestamp for these partitions. Calls `onFenced` when no other read may join any
+ * more.
+ */
 export type RunRound<T> = (partitions: readonly number[], onFenced: () => void) => Promise<T>;
 
 /**

@@ -13,7 +13,7 @@ import { peerWire } from '../../codec/peer-protocol.js';
 import type { Revision } from '../../lsm/row-key.js';
 import type { Rpc } from '../../peers/rpc.js';
 
-/** The code of the error when a hold has ended by itself before it was confirmed. */
+/** The code of the error when a fence has ended by itself before it was confirmed. */
 export const FENCE_ENDED = 'deadline_exceeded';
 
 export const INSTANT: Rpc<TimestampRequest, TimestampResponse> = {
@@ -22,7 +22,7 @@ export const INSTANT: Rpc<TimestampRequest, TimestampResponse> = {
   answer: { encode: encodeTimestampResponse, decode: decodeTimestampResponse },
 };
 
-/** Asks the leaders on a node, which may be this one. Rejects with a CairnError. */
+/** Calls the leaders on a node, which may be this one. Rejects with a CairnError. */
 export type CallNode = (nodeId: string, request: TimestampRequest, timeoutMs: number) => Promise<TimestampResponse>;
 
 export interface TimestampRoundOptions {
@@ -30,12 +30,12 @@ export interface TimestampRoundOptions {
   readonly leaders: ReadonlyMap<string, readonly number[]>;
   /** This node's clock. */
   readonly from: Revision;
-  /** Holds end by themselves after this time. */
+  /** Fences end by themselves after this time. */
   readonly holdMs: number;
-  /** For each answer. */
+  /** Each response must arrive within this time. */
   readonly timeoutMs: number;
   readonly call: CallNode;
-  /** All leaders hold. Later reads can't join, as they may have seen something newer. */
+  /** All leaders have a fence. Later reads can't join, as they may have seen something newer. */
   readonly onFenced: () => void;
 }
 
@@ -44,7 +44,7 @@ export interface Confirmed {
   readonly revision: Revision;
   /** By partition: the log index at which a replica has all these entries. */
   readonly indexes: ReadonlyMap<number, number>;
-  /** The homes of transactions that have locked keys of these partitions. */
+  /** The primary partitions of transactions with intents in these partitions. */
   readonly homes: ReadonlySet<number>;
 }
 
@@ -57,8 +57,8 @@ interface FencedNode {
 }
 
 /**
- * One attempt to find an instant: raise, lift if the leaders' answers differ, confirm. Any failure
- * ends the attempt and its holds, so that writes don't wait longer.
+ * One attempt to find a read timestamp: fence, advance if the leaders' responses differ, confirm.
+ * Any failure ends the attempt and its fences, so that writes don't wait longer.
  */
 export class TimestampRound {
   readonly #options: TimestampRoundOptions;
@@ -126,7 +126,7 @@ export class TimestampRound {
 
 export const NO_FIELDS = { revision: 0, hold: 0, holdMs: 0, partitions: [] } as const;
 
-/** Adds the indexes of an answer to `confirm` or `reach`. */
+/** Adds the indexes of a response to `confirm` or `close`. */
 export function addIndexes(
   indexes: Map<number, number>,
   nodeId: string,

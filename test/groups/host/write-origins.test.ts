@@ -33,7 +33,7 @@ class View {
   }
 }
 
-test('a group is at home where nearly all of its writes come in, as soon as they are enough to say so', () => {
+test('the origin of a group is where nearly all of its writes come in, as soon as they are enough to say so', () => {
   const view = new View();
   assert.equal(view.write({ n2: 6 }), null);
   assert.equal(view.write({ n2: 6 }), 'n2');
@@ -43,12 +43,12 @@ test('a group is at home where nearly all of its writes come in, as soon as they
   assert.equal(view.origins.tick(0, 1000, true), null, 'other groups are not');
 });
 
-test('writes that come in evenly give a group no home, nor does a mere majority', () => {
+test('writes that come in evenly give a group no origin, nor does a mere majority', () => {
   assert.deepEqual(new View().writeOften(200, { n1: 20, n2: 20, n3: 20 }), new Set([null]));
   assert.deepEqual(new View().writeOften(200, { n1: 30, n2: 70 }), new Set([null]));
 });
 
-test('a home stays one while the writes come in at two nodes, and ends when they come evenly', () => {
+test('an origin stays one while the writes come in at two nodes, and ends when they come evenly', () => {
   const view = new View();
   view.writeOften(20, { n2: 20 });
   assert.deepEqual(view.writeOften(200, { n1: 50, n2: 50 }), new Set(['n2']));
@@ -56,14 +56,14 @@ test('a home stays one while the writes come in at two nodes, and ends when they
   assert.equal(view.tick(), null);
 });
 
-test('a home moves with the writes, and is nowhere else in between', () => {
+test('an origin moves with the writes, and is nowhere else in between', () => {
   const view = new View();
   view.writeOften(100, { n2: 20 });
   assert.deepEqual(view.writeOften(100, { n3: 20 }), new Set(['n2', 'n3']));
   assert.equal(view.tick(), 'n3');
 });
 
-test('few writes change nothing, and a home outlasts any quiet time', () => {
+test('few writes change nothing, and an origin outlasts any quiet time', () => {
   const view = new View();
   assert.equal(view.write({ n3: 4 }), null);
   view.writeOften(20, { n2: 20 });
@@ -71,7 +71,7 @@ test('few writes change nothing, and a home outlasts any quiet time', () => {
   assert.deepEqual(view.writeOften(50, { n3: 1 }), new Set(['n2']));
 });
 
-test('a follower knows by its own clients and the growth of its log that it is the home', () => {
+test('a follower knows by its own clients and the growth of its log that it is the origin', () => {
   const view = new View();
   view.isLed = false;
   view.writeOften(10, { n1: 20 });
@@ -88,7 +88,7 @@ test('a follower knows by its own clients and the growth of its log that it is t
   }
 });
 
-test('a home that is given the group before it knows keeps it', () => {
+test('an origin that is given the group before it knows keeps it', () => {
   const view = new View();
   view.isLed = false;
   view.tick();
@@ -109,7 +109,7 @@ test('a new leader judges by what it has heard itself', () => {
   assert.equal(view.write({ n2: 20 }), 'n2');
 });
 
-test('clients that come straight to the leader make it no home, since they go wherever it is', () => {
+test('clients that come straight to the leader make it no origin, since they go wherever it is', () => {
   assert.deepEqual(new View().writeOften(200, { n1: 20 }), new Set([null]));
   const failedOver = new View();
   failedOver.isLed = false;
@@ -121,7 +121,7 @@ test('clients that come straight to the leader make it no home, since they go wh
   assert.deepEqual(failedOver.writeOften(200, { n1: 20 }), new Set([null]));
 });
 
-test('a home ends after an hour, in case that its clients would go elsewhere too', () => {
+test('an origin ends after an hour, in case that its clients would go elsewhere too', () => {
   const view = new View();
   view.isLed = false;
   view.writeOften(10, { n1: 20 });
@@ -131,11 +131,11 @@ test('a home ends after an hour, in case that its clients would go elsewhere too
   assert.equal(view.tick(), null);
 });
 
-test('the meta group, which is no partition, has no home', () => {
+test('the meta group, which is no partition, has no origin', () => {
   assert.equal(new View().origins.tick(-1, 1000, true), null);
 });
 
-test('who gave a group away knows nothing of its home any more', () => {
+test('who gave a group away knows nothing of its origin any more', () => {
   const view = new View();
   view.writeOften(20, { n2: 20 });
   view.isLed = false;
@@ -144,7 +144,7 @@ test('who gave a group away knows nothing of its home any more', () => {
   assert.equal(view.tick(), null);
 });
 
-test('a snapshot that takes the place of the log is no reason to call a group at home', () => {
+test('a snapshot that takes the place of the log is no reason to give a group an origin', () => {
   const view = new View();
   view.isLed = false;
   view.lastIndex += 1_000_000;

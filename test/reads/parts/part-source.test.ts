@@ -82,7 +82,7 @@ test('planted bugs of a take-over show', async () => {
   }
 });
 
-test('a scan waits for a partition that nobody can show, asks for news, and says so when its time is over', async () => {
+test('a scan waits for a partition that nobody can show, looks for leaders, and says so when its time is over', async () => {
   const world = new PartWorld();
   const startedMs = world.scheduler.nowMs;
   world.onAsked = ({ partitions }) => {

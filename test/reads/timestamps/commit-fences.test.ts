@@ -129,7 +129,7 @@ class World {
   }
 }
 
-test('Rule scans-hold-later-commits: a raise holds above its instant, and is answered when everything below is committed', async () => {
+test('Rule scans-hold-later-commits: a fence stops commits above its timestamp, and is answered when everything below is committed', async () => {
   const world = new World();
   world.groups[0]!.log.push(300);
   let answer: TimestampResponse | null = null;
@@ -143,7 +143,7 @@ test('Rule scans-hold-later-commits: a raise holds above its instant, and is ans
   assert.deepEqual(answer, { hold: 1, revision: 400, settled: true, indexes: [], homes: [] });
 });
 
-test('Rule scans-hold-later-commits: a raise below what was written or read is answered at once, with the instant that it holds', async () => {
+test('Rule scans-hold-later-commits: a fence below what was written or read is answered at once, with the timestamp that it fences', async () => {
   const world = new World();
   world.groups[0]!.log.push(500);
   world.groups[1]!.latestRead = 700;
@@ -155,7 +155,7 @@ test('Rule scans-hold-later-commits: a raise below what was written or read is a
   assert.equal((await lifted).settled, true);
 });
 
-test('a confirmed hold is let go, and tells where the instant lies in each log', async () => {
+test('a confirmed fence is let go, and tells where the timestamp lies in each log', async () => {
   const world = new World();
   const { hold } = await world.raise(400);
   world.groups[1]!.log.push(410);
@@ -168,7 +168,7 @@ test('a confirmed hold is let go, and tells where the instant lies in each log',
   assert.equal(world.holds.heldMs, 3);
 });
 
-test('Rule scans-hold-later-commits: a hold that has ended by itself is not confirmed', async () => {
+test('Rule scans-hold-later-commits: a fence that has ended by itself is not confirmed', async () => {
   const world = new World();
   const { hold } = await world.raise(400);
   assert.equal(world.timers[0]!.atMs, HOLD_MS);
@@ -177,7 +177,7 @@ test('Rule scans-hold-later-commits: a hold that has ended by itself is not conf
   await assert.rejects(world.confirm(hold), { code: FENCE_ENDED });
 });
 
-test('a raise that waits for a commit which does not come ends with its hold', async () => {
+test('a request that waits for a commit which does not come ends with its fence', async () => {
   const world = new World();
   world.groups[0]!.log.push(300);
   const answer = world.raise(400);
@@ -186,7 +186,7 @@ test('a raise that waits for a commit which does not come ends with its hold', a
   assert.equal(world.holds.count, 0);
 });
 
-test('Rule scans-hold-later-commits: a hold of an earlier term is not confirmed, and holds nothing in a later one', async () => {
+test('Rule scans-hold-later-commits: a fence of an earlier term is not confirmed, and fences nothing in a later one', async () => {
   const world = new World();
   const { hold } = await world.raise(400);
   const other = await world.raise(450);
@@ -211,7 +211,7 @@ test('Rule one-token-per-read-round: a confirmation waits for the round of every
   await assert.rejects(answer, { code: 'not_leader' });
 });
 
-test('several scans hold at a time: the lowest instant counts, whoever lets go first', async () => {
+test('several scans fence at a time: the lowest timestamp counts, whoever lets go first', async () => {
   const world = new World();
   const low = await world.raise(400);
   const high = await world.raise(600, [1]);
@@ -223,7 +223,7 @@ test('several scans hold at a time: the lowest instant counts, whoever lets go f
   assert.deepEqual(world.held, [Infinity, Infinity]);
 });
 
-test('a node that does not lead all of the partitions holds none', async () => {
+test('a node that does not lead all of the partitions fences none', async () => {
   const world = new World();
   world.groups[1]!.isServing = false;
   await assert.rejects(world.raise(400), { code: 'not_leader' });
@@ -232,7 +232,7 @@ test('a node that does not lead all of the partitions holds none', async () => {
   assert.deepEqual([world.held, world.holds.count], [[Infinity, Infinity], 0]);
 });
 
-test('a read of the past waits for what is written below it, and binds the clock, without a hold', async () => {
+test('a read of the past waits for what is written below it, and binds the clock, without a fence', async () => {
   const world = new World();
   world.groups[0]!.log.push(300);
   let answer: TimestampResponse | null = null;
@@ -246,7 +246,7 @@ test('a read of the past waits for what is written below it, and binds the clock
   assert.deepEqual((answer as TimestampResponse | null)?.indexes, [3, 2]);
 });
 
-test('Rule revisions-only-rise: an instant far ahead of the clocks is refused, and nothing is bound or held by it', async () => {
+test('Rule revisions-only-rise: a read timestamp far ahead of the clocks is refused, and nothing is bound or fenced by it', async () => {
   const world = new World();
   const ahead = world.now + TRUSTED + 1;
   await assert.rejects(world.raise(ahead), { code: 'unavailable' });
@@ -256,7 +256,7 @@ test('Rule revisions-only-rise: an instant far ahead of the clocks is refused, a
   assert.deepEqual([world.relied, world.held], [400, [400, 400]]);
 });
 
-test('Rule scans-hold-later-commits: what was meant for a hold of an earlier life of the node touches none of this one', async () => {
+test('Rule scans-hold-later-commits: what was meant for a fence of an earlier life of the node touches none of this one', async () => {
   const earlier = await new World(1000).raise(400);
   const world = new World(2000);
   const { hold } = await world.raise(500);

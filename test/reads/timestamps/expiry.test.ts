@@ -150,7 +150,7 @@ for (const [what, prepare] of [
   ['a scan', scanAt200],
   ['a read of the past', pastAt200],
 ] as const) {
-  test(`Rule scans-hold-later-commits: what has expired by the instant of ${what} stays so, also while another scan holds an earlier one`, async () => {
+  test(`Rule scans-hold-later-commits: what has expired by the timestamp of ${what} stays so, also while another scan fences an earlier one`, async () => {
     const judged = await judgedAfter(new World(), prepare);
     assert.ok(
       judged.every((instant) => instant >= 200),
@@ -161,7 +161,7 @@ for (const [what, prepare] of [
   });
 }
 
-test('Rule scans-hold-later-commits: no scan holds below an instant that another one is about to show', async () => {
+test('Rule scans-hold-later-commits: no scan fences below a read timestamp that another one is about to show', async () => {
   const world = new World();
   const lower = await world.ask({ step: 'fence', revision: world.start + 150 });
   const confirm = await scanAt200(world);

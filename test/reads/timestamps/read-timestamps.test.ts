@@ -106,7 +106,7 @@ class World {
 
 const TOO_SHORT = new CairnError(FENCE_ENDED, 'the hold has ended');
 
-test('a partition without a leader keeps nobody from committing, and is no reason to hold the others longer later', async () => {
+test('a partition without a leader keeps nobody from committing, and is no reason to fence the others longer later', async () => {
   const world = new World();
   world.leaderless.add(3);
   const scan = world.instants.take(PARTITIONS);
@@ -131,7 +131,7 @@ test('reads of several keys whose shared attempt failed go on together', async (
   assert.ok(world.raises().length <= 4, `${world.raises().length} raises`);
 });
 
-test('a leader that says nothing holds the others once, and reads that do not need it go on', async () => {
+test('a leader that says nothing fences the others once, and reads that do not need it go on', async () => {
   const world = new World();
   world.answer = ({ nodeId }) => (nodeId === 'n2' ? null : undefined);
   const scan = world.instants.take(PARTITIONS).catch((error: CairnError) => error);
@@ -142,7 +142,7 @@ test('a leader that says nothing holds the others once, and reads that do not ne
   assert.ok(world.raises().every(({ holdMs }) => holdMs === 50));
 });
 
-test('a hold that was too short is asked for twice as long, half as long after success, and writes rest as long in between', async () => {
+test('a fence that was too short is asked for twice as long, half as long after success, and writes rest as long in between', async () => {
   const world = new World();
   world.answer = ({ step, holdMs }) => (step === 'fence' && holdMs < 800 ? TOO_SHORT : undefined);
   await world.run(world.instants.take(PARTITIONS));
@@ -183,7 +183,7 @@ test('an attempt whose leaders refuse is repeated until the time of a request is
   assert.ok(world.scheduler.nowMs > 0.9 * REQUEST_TIMEOUT_MS && world.scheduler.nowMs <= REQUEST_TIMEOUT_MS + 1);
 });
 
-test('an instant below what a snapshot of another node has left is not read at: the next one is', async () => {
+test('a read timestamp below what a snapshot of another node has left is not read at: the next one is', async () => {
   const world = new World();
   world.answer = ({ step }) => {
     if (step === 'confirm') world.historyFloor = 5000;

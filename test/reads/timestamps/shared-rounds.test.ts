@@ -34,7 +34,7 @@ test('reads of one turn share a round over all that they read', async () => {
   assert.deepEqual(await Promise.all(reads), ['first', 'first']);
 });
 
-test('a read joins the round that gathers its leaders, but not one that all hold for', async () => {
+test('a read joins the round that gathers its leaders, but not one that all have fences for', async () => {
   const world = new World();
   const first = world.rounds.join([1, 2, 3]);
   world.endTurn();

@@ -62,7 +62,7 @@ class World {
   }
 }
 
-test('leaders that agree at once are raised, then confirm', async () => {
+test('leaders that agree at once set fences, then confirm', async () => {
   const world = new World();
   assert.deepEqual(await world.said(), ['a: raise to 1000 in 0,2', 'b: raise to 1000 in 1']);
   world.answer('a', { hold: 7, revision: FROM, settled: true });
@@ -83,7 +83,7 @@ test('leaders that agree at once are raised, then confirm', async () => {
   });
 });
 
-test('Rule scans-hold-later-commits: where a leader has given a later revision, all are lifted to it before any confirms', async () => {
+test('Rule scans-hold-later-commits: where a leader has given a later revision, all are advanced to it before any confirms', async () => {
   const world = new World();
   await world.said();
   world.answer('a', { hold: 7, revision: FROM, settled: true });
@@ -110,7 +110,7 @@ test('a leader that refuses ends the attempt, and the others let go, also those 
   assert.deepEqual(await world.said(), ['a: release 7']);
 });
 
-test('a hold that has ended before it was confirmed ends the attempt', async () => {
+test('a fence that has ended before it was confirmed ends the attempt', async () => {
   const world = new World();
   await world.said();
   world.answer('a', { hold: 7, revision: FROM, settled: true });
