@@ -88,7 +88,7 @@ test('Rule scans-hold-later-commits: where a leader has given a later revision, 
   await world.said();
   world.answer('a', { hold: 7, revision: FROM, settled: true });
   world.answer('b', { hold: 9, revision: 1500, settled: false });
-  assert.deepEqual(await world.said(), ['a: lift 7 to 1500', 'b: lift 9 to 1500']);
+  assert.deepEqual(await world.said(), ['a: advance 7 to 1500', 'b: advance 9 to 1500']);
   world.answer('a', { settled: true });
   assert.deepEqual(await world.said(), []);
   assert.equal(world.held, 0, 'others may still join');
