@@ -1,8 +1,10 @@
-import { MAX_TTL_SECONDS } from './check-options.js';
 import type { BinaryClient } from './client.js';
-import { JSON_TYPE } from './fields.js';
 import { ClientError, type PutOptions } from './index.js';
 import type { RawEntry } from './results.js';
+
+// The client has these two as well. An import would put its codec into the bundle of each adapter.
+const JSON_TYPE = 'application/json';
+const MAX_TTL_SECONDS = 1e9;
 
 const TEXT_TYPE = 'text/plain; charset=utf-8';
 const MIN_TTL_SECONDS = 0.001;
