@@ -100,10 +100,20 @@ write(
     2,
   )}\n`,
 );
-write('README.md', fs.readFileSync(path.join(root, 'docs/guides/client.md'), 'utf8'));
+write('README.md', readme());
 fs.copyFileSync(path.join(root, 'LICENSE'), path.join(FOLDER, 'LICENSE'));
 write('THIRD-PARTY-LICENSES', bundledLicenses(inputs));
 process.stdout.write(`${pack(`cairn-kv-client-${version}.tgz`)}\n`);
+
+/** The guide of the client. This package has no other pages, so each link to one becomes its path. */
+function readme() {
+  const guide = fs.readFileSync(path.join(root, 'docs/guides/client.md'), 'utf8');
+  const text = guide.replace(/\[([^\]]+)\]\((?![a-z]+:)([^)#]+\.md)[^)]*\)/g, (_, words, target) => {
+    const page = `\`${path.posix.join('docs/guides', target)}\``;
+    return words.endsWith('.md') ? page : `${words} (${page})`;
+  });
+  return text.replace('\n\n## ', '\nPaths that begin with `docs/` are pages in the repository of Cairn.\n\n## ');
+}
 
 function filesOf(name) {
   return {

@@ -94,25 +94,25 @@ export function observeInstants(
 ): void {
   metrics.counterOf(
     'cairn_instant_rounds_total',
-    'Attempts to find an instant for reads of several partitions',
+    'Rounds in which this node asked the leaders for a read timestamp',
     () => instants.rounds,
   );
   metrics.counterOf(
     'cairn_instant_rounds_failed_total',
-    'Attempts that failed and were repeated',
+    'Read timestamp rounds that failed and were repeated',
     () => instants.failedRounds,
   );
   metrics.counterOf(
     'cairn_instant_holds_ended_total',
-    'Attempts that failed because commits took longer than leaders held them back',
+    'Read timestamp rounds that failed because a commit fence ended too early',
     () => instants.endedHolds,
   );
   metrics.counterOf(
     'cairn_instant_held_seconds_total',
-    'How long leaders here held commits for such reads, in all',
+    'Time for which leaders here held commits back for read timestamp rounds',
     () => holds.heldMs / 1000,
   );
-  metrics.gaugeOf('cairn_instant_holds', 'Reads for which leaders here hold commits now', () => holds.count);
+  metrics.gaugeOf('cairn_instant_holds', 'Snapshot reads for which leaders here hold commits back', () => holds.count);
 }
 
 /**
@@ -134,7 +134,7 @@ export function observeTransactions(
   );
   metrics.counterOf(
     'cairn_transaction_attempts_total',
-    'Attempts of these transactions, the first included',
+    'Attempts of transactions over several partitions',
     () => coordinator.attempts,
   );
   metrics.histogram('cairn_transaction_duration_seconds', 'Time of a transaction over several partitions', () => [
@@ -147,13 +147,13 @@ export function observeTransactions(
   );
   metrics.gaugeOf(
     'cairn_lock_age_seconds_max',
-    'For how long the oldest of these locks has been known here',
+    'Age of the oldest lock of a transaction on this node',
     () => records.locked().oldestMs / 1000,
   );
   metrics.histogram('cairn_lock_wait_seconds', 'Time that writes have waited for a locked key', () => [[{}, waits]]);
   metrics.counter(
     'cairn_lock_questions_total',
-    'Questions about transactions whose locks were met by a reader, or have become old for a leader',
+    'Requests for the outcome of a transaction, by a reader that met its lock or a leader with an old lock',
     ['asker'],
     () => byLabel('asker', outcomes.questions),
   );
@@ -164,7 +164,7 @@ export function observeTransactions(
   );
   metrics.counterOf(
     'cairn_instants_repeated_total',
-    'Attempts to find an instant that were repeated because of a transaction',
+    'Read timestamp rounds that were repeated because of a transaction',
     () => instants.repeatedRounds,
   );
 }
@@ -177,7 +177,7 @@ export function observeWatches(
   metrics.gaugeOf('cairn_watches', 'Watches of clients of this node', () => watches.count);
   metrics.counterOf(
     'cairn_watch_events_total',
-    'Changes that clients of this node were told, counted for each watch',
+    'Changes delivered to clients of this node, counted for each watch',
     () => watches.changesTold,
   );
   metrics.counterOf(
@@ -211,8 +211,7 @@ export function observeBackup(metrics: Metrics, clusterId: string, backups: Pick
     const { plan } = backups;
     return plan === null ? [] : [{ labels: { cluster_id: clusterId }, value: Number(plan.address !== '') }];
   });
-  const reach =
-    'Everything up to this time can be restored, in seconds since 1970; from the node that keeps the backup';
+  const reach = 'Everything up to this time can be restored, in seconds since 1970; from the node that runs the backup';
   metrics.gauge('cairn_backup_restorable_timestamp_seconds', reach, ['cluster_id'], () => {
     const untilMs = backups.progress?.restorableUntilMs ?? null;
     return untilMs === null ? [] : [{ labels: { cluster_id: clusterId }, value: untilMs / 1000 }];
@@ -230,11 +229,11 @@ export function observePeers(metrics: Metrics, stats: () => PeerStats): void {
     );
   const count = (name: string, help: string, counter: keyof PeerCounters): void =>
     metrics.counterOf(name, help, () => stats()[counter]);
-  read('cairn_peer_up', '1 while messages to this node can be sent', ({ up }) => Number(up));
-  read('cairn_peer_round_trip_seconds', 'Smoothed time until this node has answered', ({ roundTripMs }) =>
+  read('cairn_peer_up', '1 while messages can be sent to that peer', ({ up }) => Number(up));
+  read('cairn_peer_round_trip_seconds', 'Smoothed round-trip time to that peer', ({ roundTripMs }) =>
     roundTripMs === null ? null : roundTripMs / 1000,
   );
-  read('cairn_peer_queued_bytes', 'Output to this node that waits', ({ queuedBytes }) => queuedBytes);
+  read('cairn_peer_queued_bytes', 'Bytes that wait to be sent to that peer', ({ queuedBytes }) => queuedBytes);
   count('cairn_peer_sent_bytes_total', 'Bytes of messages sent to other nodes', 'sentBytes');
   count('cairn_peer_received_bytes_total', 'Bytes of messages received from other nodes', 'receivedBytes');
   count('cairn_peer_sent_messages_total', 'Messages sent to other nodes', 'sentMessages');

@@ -5,6 +5,7 @@ import path from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
+import { brokenLinks, linksOf } from '../docs/links.js';
 import { afterwards, temporaryDirectory } from '../integration/data-directory.js';
 import { startServer } from '../integration/server-process.js';
 import { projectRoot } from '../tidy/source-tree.js';
@@ -65,6 +66,7 @@ test('the package of the client alone installs offline, runs with import, requir
     fs.readdirSync(modules).filter((name) => !name.startsWith('.')),
     ['cairn-kv'],
   );
+  assert.deepEqual(brokenLinks(modules, linksOf(modules, 'cairn-kv/README.md')), []);
 
   const server = await startServer(temporaryDirectory(t));
   afterwards(t, () => server.stop('SIGTERM'));
