@@ -1,10 +1,20 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
+import { NodeClock } from '../../../src/platform/node-clock.js';
 import { until } from '../../integration/data-directory.js';
 import { problemOf, startFixture, type Fixture } from './http-fixture.js';
 
 const JSON_BODY = { 'Content-Type': 'application/json' };
+
+/** A step also ends after some seconds, which a slow machine would reach before its last key. */
+class StoppedClock extends NodeClock {
+  override monotonicMs(): number {
+    return 0;
+  }
+}
+
+const STOPPED = { clock: new StoppedClock() };
 
 interface Step {
   readonly deleted: number;
@@ -47,7 +57,7 @@ async function fill(fixture: Fixture, keys: number): Promise<void> {
 }
 
 test('a prefix, a range or, if somebody says so, everything is deleted; a dry run counts the same', async (t) => {
-  const fixture = await startFixture(t);
+  const fixture = await startFixture(t, STOPPED);
   for (const key of ['a', 'tmp:1', 'tmp:2', 'x', 'y', 'z']) await fixture.put(key, 1);
   for (const [body, deleted, left] of [
     [{ prefix: 'tmp:' }, 2, 4],
@@ -65,7 +75,7 @@ test('a prefix, a range or, if somebody says so, everything is deleted; a dry ru
 });
 
 test('a long range is deleted in steps. What is written after the first one began stays', async (t) => {
-  const fixture = await startFixture(t);
+  const fixture = await startFixture(t, STOPPED);
   await fill(fixture, 25_000);
   const first = await step(fixture, { prefix: 'k' });
   assert.deepEqual([first.deleted, await count(fixture)], [10_000, 15_000]);
@@ -82,7 +92,7 @@ test('a long range is deleted in steps. What is written after the first one bega
 });
 
 test('a key that is written between the look at it and its delete stays', async (t) => {
-  const fixture = await startFixture(t);
+  const fixture = await startFixture(t, STOPPED);
   for (const key of ['a', 'b', 'c']) await fixture.put(key, 'old');
   const { service } = fixture;
   const write = service.write.bind(service);
@@ -100,7 +110,7 @@ test('a key that is written between the look at it and its delete stays', async 
 });
 
 test('with a revision only what has not changed since is deleted', async (t) => {
-  const fixture = await startFixture(t);
+  const fixture = await startFixture(t, STOPPED);
   for (const key of ['a', 'b', 'c']) await fixture.put(key, 1);
   const { revision } = await step(fixture, { prefix: '', dryRun: true });
   await fixture.put('b', 2);
@@ -113,7 +123,7 @@ test('with a revision only what has not changed since is deleted', async (t) => 
 });
 
 test('when keys can no longer be deleted, the step says how far it came, and the next one why', async (t) => {
-  const fixture = await startFixture(t);
+  const fixture = await startFixture(t, STOPPED);
   await fill(fixture, 5000);
   const { service } = fixture;
   const write = service.write.bind(service);
@@ -132,7 +142,7 @@ test('when keys can no longer be deleted, the step says how far it came, and the
 });
 
 test('a client that leaves ends the deletion', async (t) => {
-  const fixture = await startFixture(t);
+  const fixture = await startFixture(t, STOPPED);
   await fill(fixture, 5000);
   const { service } = fixture;
   let open = (): void => undefined;
@@ -149,7 +159,7 @@ test('a client that leaves ends the deletion', async (t) => {
 });
 
 test('what is forgotten, unclear or wrong deletes nothing', async (t) => {
-  const fixture = await startFixture(t);
+  const fixture = await startFixture(t, STOPPED);
   for (const key of ['a', 'k1', '\ufffd']) await fixture.put(key, 1);
   const cursor = 'AAAA';
   for (const body of [
@@ -189,7 +199,7 @@ test('what is forgotten, unclear or wrong deletes nothing', async (t) => {
 });
 
 test('a cursor is for the range that it was made for', async (t) => {
-  const fixture = await startFixture(t);
+  const fixture = await startFixture(t, STOPPED);
   await fill(fixture, 10_001);
   const { cursor } = await step(fixture, { prefix: 'k' });
   for (const body of [{ prefix: '' }, { prefix: 'k1' }, { startKey: 'k', endKey: 'l' }, { prefix: 'k', revision: 1 }]) {
