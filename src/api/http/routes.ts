@@ -151,7 +151,7 @@ export class Routes<Calls extends DataCalls> {
     const address = needsAddress ? addressText(response.getRemoteAddress()) : '';
     let allowance: Allowance | null = null;
     if (refusal === null && !checks.isUnlimited) {
-      allowance = admission.allowance(identity, identity === null ? networkOf(address) : '');
+      allowance = admission.allowance(identity, identity !== null || address === '' ? '' : networkOf(address));
       if (allowance !== null) refusal = allowance.take(startedMs);
     }
     const target: AnswerTarget = {
