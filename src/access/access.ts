@@ -21,7 +21,7 @@ import {
 import { Authenticator, type AuthenticatorOptions } from './authenticator.js';
 import { Freshness } from './freshness.js';
 import { rotateKeys } from './key-rotation.js';
-import { ACCESS, type AccessAnswer, type AccessRequest } from './requests.js';
+import { ACCESS, type AccessResponse, type AccessRequest } from './requests.js';
 import { UsersMark } from './users-mark.js';
 
 /** By default no client needs a token, until the cluster turns authentication on. */
@@ -53,7 +53,7 @@ const KNOWN_MS = 1000;
 export class Access {
   readonly known: Authenticator;
   readonly #options: AccessOptions;
-  readonly #endpoint: RpcEndpoint<AccessRequest, AccessAnswer>;
+  readonly #endpoint: RpcEndpoint<AccessRequest, AccessResponse>;
   readonly #setting: Setting<AuthConfig>;
   readonly #freshness: Freshness;
   #keyRotation: Timer | null = null;
@@ -141,7 +141,7 @@ export class Access {
   }
 
   /** Answers another node, or this one. */
-  async handle(request: AccessRequest): Promise<AccessAnswer> {
+  async handle(request: AccessRequest): Promise<AccessResponse> {
     if (request.kind === 'known') return { epoch: this.known.epoch, ageMs: this.known.ageMs };
     const { by, roles, change, epoch } = request;
     const set = await this.#setting.compareAndSwap(epoch, (current) => {

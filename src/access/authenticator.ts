@@ -3,7 +3,7 @@ import { bugPlanted } from '../base/mutations.js';
 import { rolesField, userField, type Principal } from '../base/principal.js';
 import type { Clock } from '../ports/clock.js';
 import { LISTED, type AuthConfig, type User } from './auth-config.js';
-import { foreignUser, type ExternalIssuer } from './external-issuer.js';
+import { externalUser, type ExternalIssuer } from './external-issuer.js';
 import { Grants } from './grants.js';
 import { Identity, type FollowedWatch, type IdentitySource, type Proof } from './identity.js';
 import {
@@ -40,7 +40,7 @@ export class Authenticator implements IdentitySource {
   #set: AuthConfig | null = null;
   #keys: readonly Ed25519Keys[] = [];
   /** Of the other issuer, at the last look. */
-  #foreignKeys: readonly VerifyingKey[] | null = null;
+  #externalKeys: readonly VerifyingKey[] | null = null;
   readonly #identities = new Map<string, Identity>();
   /** Of users whose requests other nodes have checked. */
   readonly #users = new Map<Principal, Identity>();
@@ -113,7 +113,7 @@ export class Authenticator implements IdentitySource {
     this.#set = set;
     const known = new Map(this.#keys.map((keys) => [keys.verifying.id, keys]));
     this.#keys = set.keys.map(({ id, seed }) => known.get(id) ?? ed25519Keys(id, Buffer.from(seed, 'base64url')));
-    this.#lookAgain();
+    this.#invalidate();
   }
 
   /** The newest set was known here at this moment of the monotonic clock. */
@@ -133,13 +133,13 @@ export class Authenticator implements IdentitySource {
   tick(): void {
     const { clock, foreign } = this.#options;
     this.nowMs = clock.wallMs();
-    const foreignKeys = foreign?.keys() ?? null;
+    const externalKeys = foreign?.keys() ?? null;
     // Before authentication is turned on, every node knows that there are users.
     const isOld = this.#isBehind || this.#isOverdue;
-    if (isOld !== this.#isOld || foreignKeys !== this.#foreignKeys) {
+    if (isOld !== this.#isOld || externalKeys !== this.#externalKeys) {
       this.#isOld = isOld;
-      this.#foreignKeys = foreignKeys;
-      this.#lookAgain();
+      this.#externalKeys = externalKeys;
+      this.#invalidate();
     } else this.#checkWatches();
   }
 
@@ -153,7 +153,7 @@ export class Authenticator implements IdentitySource {
     if (!this.#isOld && this.#isOverdue) this.tick();
   }
 
-  #lookAgain(): void {
+  #invalidate(): void {
     this.#version++;
     this.#grants.clear();
     this.#checkWatches();
@@ -201,7 +201,7 @@ export class Authenticator implements IdentitySource {
     const { clusterId, foreign } = this.#options;
     const token = parseToken(text);
     const { iss, sub, jti: tokenId, exp, since } = token.claims;
-    if (iss === foreign?.issuer) return new Identity(this, ...foreignUser(foreign, token, this.nowMs));
+    if (iss === foreign?.issuer) return new Identity(this, ...externalUser(foreign, token, this.nowMs));
     if (iss !== issuerOf(clusterId)) {
       const expected = `expected a token of this cluster${foreign === null ? '' : ' or of --jwt-issuer'}`;
       throw refusedToken(`${expected}, found one of ${iss.startsWith(issuerOf('')) ? 'another cluster' : quoted(iss)}`);

@@ -22,7 +22,7 @@ const CLOCK_ERROR_MS = 60_000;
  * Whom a token of the issuer stands for. Throws `unauthenticated` with the reason, or `unavailable` while the key
  * of the token may be on its way: a request can't wait for that, and clients take 401 for the end of a session.
  */
-export function foreignUser(foreign: ExternalIssuer, token: Token, nowMs: number): [user: string, proof: Proof] {
+export function externalUser(foreign: ExternalIssuer, token: Token, nowMs: number): [user: string, proof: Proof] {
   mustBeSigned(foreign, token);
   const { claims } = token;
   const { iss, sub, jti = '', exp } = claims;

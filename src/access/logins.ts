@@ -140,7 +140,7 @@ export class Logins {
       throw wrongPassword();
     } finally {
       this.#countChecks(names, -1);
-      for (const lookAgain of this.#queued.splice(0)) lookAgain();
+      for (const resume of this.#queued.splice(0)) resume();
     }
   }
 

@@ -22,13 +22,13 @@ export type AccessRequest =
   | { readonly kind: 'known' };
 
 /** To `change`: the epoch that has it. */
-export interface AccessAnswer {
+export interface AccessResponse {
   readonly epoch: number;
   /** To `known`: so long ago there was certainly no later one. Earlier versions do not say it. */
   readonly ageMs?: number | null;
 }
 
-export const ACCESS: Rpc<AccessRequest, AccessAnswer> = jsonRpc(
+export const ACCESS: Rpc<AccessRequest, AccessResponse> = jsonRpc(
   peerWire.Rpc.ACCESS,
   'access',
   {

@@ -153,8 +153,8 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
     const rounds = new GarbageRounds({ engine, host, intervalMs });
     const garbage = every(clock, intervalMs, () => void rounds.run().catch(options.onFatal));
     const isWhole = (groupId: number): boolean => host.allGroups[groupId]?.raft.repairing !== true;
-    const lookForRepaired = (): void => repairs.finished(isWhole, () => engine.flush());
-    const repairing = repairs.count === 0 ? null : every(clock, REPAIR_CHECK_MS, lookForRepaired);
+    const checkRepairs = (): void => repairs.finished(isWhole, () => engine.flush());
+    const repairing = repairs.count === 0 ? null : every(clock, REPAIR_CHECK_MS, checkRepairs);
     return {
       identity: bound,
       engine,

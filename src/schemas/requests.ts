@@ -15,7 +15,7 @@ export type SchemaRequest =
   /** For the leader of the partition: from now on it checks writes with this epoch or a later one. */
   | { readonly kind: 'adopt'; readonly partition: number; readonly epoch: number };
 
-export interface SchemaAnswer {
+export interface SchemaResponse {
   /** To `set` and `remove`: of the set that has the change. */
   readonly epoch?: number;
   /** To `set`: the version of the schema. */
@@ -26,7 +26,7 @@ export interface SchemaAnswer {
   readonly revision?: Revision;
 }
 
-export const SCHEMAS: Rpc<SchemaRequest, SchemaAnswer> = jsonRpc(peerWire.Rpc.SCHEMAS, 'schemas', {
+export const SCHEMAS: Rpc<SchemaRequest, SchemaResponse> = jsonRpc(peerWire.Rpc.SCHEMAS, 'schemas', {
   set: (request) => isPrefixSchema(request) && Number.isSafeInteger(request.epoch),
   remove: ({ prefix, epoch }) => typeof prefix === 'string' && Number.isSafeInteger(epoch),
   adopt: ({ partition, epoch }) => Number.isSafeInteger(partition) && Number.isSafeInteger(epoch),

@@ -12,7 +12,7 @@ import type { SchemaJobs } from '../json/schema/jobs.js';
 import { LongChecks } from './long-checks.js';
 import { SchemaCache } from './schema-cache.js';
 import { rulesOf } from './prefix-rule.js';
-import { SCHEMAS, type SchemaAnswer, type SchemaRequest } from './requests.js';
+import { SCHEMAS, type SchemaResponse, type SchemaRequest } from './requests.js';
 import { SCHEMA_SET, withoutSchema, withSchema, type PrefixSchema, type SchemaSet } from './schema-set.js';
 import { Trial } from './trial.js';
 
@@ -52,7 +52,7 @@ export async function openSchemaCache(
 export class Schemas {
   readonly known: SchemaCache;
   readonly #options: SchemasOptions;
-  readonly #endpoint: RpcEndpoint<SchemaRequest, SchemaAnswer>;
+  readonly #endpoint: RpcEndpoint<SchemaRequest, SchemaResponse>;
 
   constructor(options: SchemasOptions) {
     this.known = options.known;
@@ -99,7 +99,7 @@ export class Schemas {
   }
 
   /** Answers another node, or this one. */
-  async handle(request: SchemaRequest): Promise<SchemaAnswer> {
+  async handle(request: SchemaRequest): Promise<SchemaResponse> {
     const { setting } = this.#options;
     switch (request.kind) {
       case 'set': {
@@ -124,7 +124,7 @@ export class Schemas {
   async #adoptAll(epoch: number): Promise<Omit<SchemaChange, 'version'>> {
     const { host, clock, calls, requestTimeoutMs } = this.#options;
     if (bugPlanted('schema-answered-early')) return { revision: host.now(), pending: [] };
-    const adopt = (partition: number, leftMs: number): Promise<SchemaAnswer> => {
+    const adopt = (partition: number, leftMs: number): Promise<SchemaResponse> => {
       const deadlineMs = clock.monotonicMs() + Math.min(ASK_MS, leftMs);
       return calls.ask(partition, SCHEMAS, { kind: 'adopt', partition, epoch }, (own) => this.handle(own), deadlineMs);
     };

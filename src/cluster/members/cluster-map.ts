@@ -91,7 +91,7 @@ export function wasRemoved(map: ClusterMap, { nodeId, incarnation }: RemovedNode
 }
 
 /** Why this data directory does not belong to the cluster under this name; null when it does. */
-export function strangerReason(map: ClusterMap, { nodeId, incarnation }: RemovedNode): string | null {
+export function nonMemberReason(map: ClusterMap, { nodeId, incarnation }: RemovedNode): string | null {
   const known = nodeOf(map, nodeId);
   if (known?.incarnation === incarnation) return null;
   if (wasRemoved(map, { nodeId, incarnation })) {
@@ -111,14 +111,14 @@ export function withNode(map: ClusterMap, node: NodeDescriptor): ClusterMap | nu
   const known = nodeOf(map, node.nodeId);
   if (known === undefined) {
     const wasRemoved = map.removed.some(({ incarnation }) => incarnation === node.incarnation);
-    if (wasRemoved) throw refusal(strangerReason(map, node)!);
+    if (wasRemoved) throw refusal(nonMemberReason(map, node)!);
     if (map.nodes.length >= MAX_NODES) throw refusal(`expected at most ${MAX_NODES} nodes, found one more`);
     refuseTakenAddress(map, node);
     refuseUnreachable(map, node);
     const { nodeId, incarnation, host, port, clientPort } = node;
     return changed(map, [...map.nodes, { nodeId, incarnation, host, port, clientPort, weight: 1, state: 'active' }]);
   }
-  const reason = strangerReason(map, node);
+  const reason = nonMemberReason(map, node);
   if (reason !== null) throw refusal(reason);
   const { host, port, clientPort } = node;
   if (known.host === host && known.port === port && known.clientPort === clientPort) return null;

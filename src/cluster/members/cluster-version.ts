@@ -75,7 +75,7 @@ export class ClusterVersion implements Features {
    * version, and calls this when it first meets another one. No founder takes part before it has met all others, so
    * they agree before the first row is written. False if the disk is full.
    */
-  meetFounder(version: number): boolean {
+  meetInitialMember(version: number): boolean {
     if (version >= this.#current || bugPlanted('version-founder-ignored')) return true;
     if (!this.#store((stored) => atVersion(stored, version))) return false;
     this.#current = version;

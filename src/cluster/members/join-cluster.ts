@@ -10,7 +10,7 @@ import { versionOf } from './cluster-map.js';
 import { atVersion, createIdentity, writeIdentity, type NodeIdentity } from './node-identity.js';
 import type { PeerAddress } from '../../peers/host.js';
 import { callSeed } from '../../peers/seed-call.js';
-import { MEMBERSHIP, type ClusterAnswer } from './requests.js';
+import { MEMBERSHIP, type ClusterResponse } from './requests.js';
 
 /** How long to try, as the nodes of the cluster may be starting too. */
 const TIMEOUT_MS = 60_000;
@@ -46,9 +46,9 @@ export interface JoinClusterOptions {
  */
 export async function joinCluster(options: JoinClusterOptions): Promise<void> {
   const { nodeId, dataDir, own, known, disk, random, clock, logger } = options;
-  const wishes = { nodeId, partitions: 0, replicationFactor: 0, members: [], clusterId: '' };
+  const options = { nodeId, partitions: 0, replicationFactor: 0, members: [], clusterId: '' };
   // Until it has joined, any release may go on with the directory.
-  const identity = known ?? atVersion(createIdentity(wishes, random, clock), LOWEST_VERSION);
+  const identity = known ?? atVersion(createIdentity(options, random, clock), LOWEST_VERSION);
   if (known === null) writeIdentity(disk, dataDir, identity);
   const { incarnation } = identity;
   const answer = await askUntilAnswered(options, incarnation);
@@ -75,7 +75,7 @@ export async function joinCluster(options: JoinClusterOptions): Promise<void> {
 async function askUntilAnswered(
   { addresses, nodeId, own, network, clock, logger, highestVersion = HIGHEST_VERSION }: JoinClusterOptions,
   incarnation: string,
-): Promise<ClusterAnswer> {
+): Promise<ClusterResponse> {
   // The node tells its client port later, when that is open.
   const { host, port } = own;
   const question = { kind: 'join', nodeId, incarnation, host, port, clientPort: 0 } as const;
@@ -87,7 +87,7 @@ async function askUntilAnswered(
     for (const address of addresses) {
       try {
         const options = { network, clock, self, timeoutMs: ANSWER_MS };
-        return (await callSeed(options, address, MEMBERSHIP, question)) as ClusterAnswer;
+        return (await callSeed(options, address, MEMBERSHIP, question)) as ClusterResponse;
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
         if (error.code === 'membership_refused') throw new CairnError('configuration', `--join: ${error.message}`);

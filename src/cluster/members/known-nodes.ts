@@ -7,7 +7,7 @@ import { PeerBindings } from './peer-bindings.js';
 import type { PeerIdentity } from '../../peers/handshake.js';
 import type { PeerAddress } from '../../peers/host.js';
 import type { Refusal } from '../../peers/refusal.js';
-import { strangerReason, versionOf, wasRemoved, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
+import { nonMemberReason, versionOf, wasRemoved, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
 
 export interface KnownNodesOptions {
@@ -42,9 +42,9 @@ export class KnownNodes {
   /** Reads which data directories this one has met. Throws a CorruptionError when it can't. */
   constructor(options: KnownNodesOptions) {
     const { disk, dataDir, identity } = options;
-    const otherFounders = identity.members.filter((nodeId) => nodeId !== identity.nodeId);
+    const otherInitialMembers = identity.members.filter((nodeId) => nodeId !== identity.nodeId);
     this.#options = options;
-    this.#bindings = new PeerBindings(disk, dataDir, otherFounders);
+    this.#bindings = new PeerBindings(disk, dataDir, otherInitialMembers);
     this.#addresses = new Map(options.contacts.map((contact) => [contact.nodeId, contact]));
   }
 
@@ -73,7 +73,7 @@ export class KnownNodes {
   }
 
   /** For the first cluster map: all nodes that the cluster begins with; null while one of them was not met. */
-  foundersMet(self: NodeDescriptor): NodeDescriptor[] | null {
+  initialMembersMet(self: NodeDescriptor): NodeDescriptor[] | null {
     const { identity, contacts } = this.#options;
     const met = identity.members.flatMap((nodeId) => {
       if (nodeId === self.nodeId) return [self];
@@ -107,11 +107,11 @@ export class KnownNodes {
   /** Why the peer is refused, or null. */
   admit(peer: PeerIdentity): Refusal | null {
     if (this.#map !== null && wasRemoved(this.#map, peer)) {
-      return { code: 'removed', text: strangerReason(this.#map, peer)! };
+      return { code: 'removed', text: nonMemberReason(this.#map, peer)! };
     }
     const refusal = this.#versionRefusal(peer);
     if (refusal !== null) return refusal;
-    const reason = this.#map === null ? this.#toldReason(peer) : strangerReason(this.#map, peer);
+    const reason = this.#map === null ? this.#toldReason(peer) : nonMemberReason(this.#map, peer);
     if (reason === null) return null;
     if (peer.mapEpoch <= this.mapEpoch) return { code: 'not_admitted', text: reason };
     if (peer.address.port > 0 && this.#newer.get(peer.nodeId)?.mapEpoch !== peer.mapEpoch) {
@@ -123,10 +123,10 @@ export class KnownNodes {
 
   #versionRefusal({ nodeId, highestVersion, clusterVersion }: PeerIdentity): Refusal | null {
     const { version } = this.#options;
-    const isNewFounder =
+    const isNewInitialMember =
       this.#map === null && this.missingMembers.includes(nodeId) && this.#bindings.incarnationOf(nodeId) === undefined;
     // A release that can't run its own cluster version is below the lowest one, and founds nothing.
-    if (isNewFounder && highestVersion >= clusterVersion && !version.meetFounder(clusterVersion)) {
+    if (isNewInitialMember && highestVersion >= clusterVersion && !version.meetInitialMember(clusterVersion)) {
       return { code: 'not_admitted', text: this.#diskFullReason };
     }
     const text = bugPlanted('version-hello-unchecked') ? null : version.tooOldReason(nodeId, highestVersion);

@@ -143,15 +143,15 @@ export class LeaderCache {
 
   /** One question to a node at a time. */
   #ask(nodeId: string): Promise<void> {
-    let question = this.#asking.get(nodeId);
-    if (question === undefined) {
-      question = this.#question(nodeId).finally(() => this.#asking.delete(nodeId));
-      this.#asking.set(nodeId, question);
+    let request = this.#asking.get(nodeId);
+    if (request === undefined) {
+      request = this.#fetchReport(nodeId).finally(() => this.#asking.delete(nodeId));
+      this.#asking.set(nodeId, request);
     }
-    return question;
+    return request;
   }
 
-  async #question(nodeId: string): Promise<void> {
+  async #fetchReport(nodeId: string): Promise<void> {
     try {
       this.heard(nodeId, await this.#options.ask(nodeId, ANSWER_MS));
     } catch (error) {

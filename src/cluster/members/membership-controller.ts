@@ -13,7 +13,7 @@ export interface MembershipControllerOptions {
   readonly map: Setting<ClusterMap>;
   readonly replicationFactor: number;
   readonly deadAfterMs: number;
-  readonly founders: () => readonly NodeDescriptor[] | null;
+  readonly initialMembers: () => readonly NodeDescriptor[] | null;
   /** As in NodeIdentity. */
   readonly createdAt: Revision | undefined;
   readonly version: Pick<ClusterVersion, 'current' | 'has'>;
@@ -34,16 +34,16 @@ export class MembershipController {
     this.#options = options;
   }
 
-  async look(): Promise<void> {
+  async reconcile(): Promise<void> {
     const { host, map, createdAt, version } = this.#options;
     if (!host.meta.isServing) return;
     if (map.current === null) {
-      const founders = this.#options.founders();
-      if (founders === null) return;
+      const initialMembers = this.#options.initialMembers();
+      if (initialMembers === null) return;
       await map.change((current) => {
         if (current !== null) return null;
         const beganAt = version.has('store-begin') ? storeBegin(host, createdAt) : undefined;
-        return firstMap(founders, beganAt, version.current);
+        return firstMap(initialMembers, beganAt, version.current);
       });
       return;
     }

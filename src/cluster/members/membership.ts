@@ -26,11 +26,11 @@ import { movesOf, type Moves, type Placement } from './moves.js';
 import { Rebalancer } from './rebalancer.js';
 import {
   MEMBERSHIP,
-  type ClusterAnswer,
-  type GoneAnswer,
-  type LeadAnswer,
+  type ClusterResponse,
+  type GoneResponse,
+  type LeadResponse,
   type MapRequest,
-  type MembershipAnswer,
+  type MembershipResponse,
   type MembershipRequest,
 } from './requests.js';
 
@@ -39,7 +39,7 @@ const POLL_INTERVAL_MS = 500;
 const BUSY_POLL_MS = 50;
 const ASK_MS = 2_000;
 /** A replica that hears no leader for this many checks asks whether it is still a member. */
-const SILENT_LOOKS = 4;
+const SILENT_TICKS = 4;
 /** The data of a replica that has left stay for this long, for reads that began before. */
 const KEPT_MS = 30_000;
 
@@ -50,9 +50,9 @@ export interface MembershipOptions extends ClusterContext {
   readonly replicationFactor: number;
   readonly map: Setting<ClusterMap>;
   /** What the map should say of this node. */
-  readonly facts: () => NodeDescriptor;
+  readonly descriptor: () => NodeDescriptor;
   /** The founders with their data directories, or null until this node has met all of them. */
-  readonly founders: () => readonly NodeDescriptor[] | null;
+  readonly initialMembers: () => readonly NodeDescriptor[] | null;
   /** As in NodeIdentity. */
   readonly createdAt: Revision | undefined;
   readonly version: Pick<ClusterVersion, 'current' | 'has' | 'tooOldReason'>;
@@ -71,16 +71,16 @@ export interface MembershipOptions extends ClusterContext {
  */
 export class Membership {
   readonly #options: MembershipOptions;
-  readonly #endpoint: RpcEndpoint<MembershipRequest, MembershipAnswer>;
-  readonly #caretaker: MembershipController;
+  readonly #endpoint: RpcEndpoint<MembershipRequest, MembershipResponse>;
+  readonly #controller: MembershipController;
   readonly #rebalancer: Rebalancer;
-  readonly #silentLooks = new Map<Group, number>();
+  readonly #silentTicks = new Map<Group, number>();
   /** Replicas that have left, and when their data are deleted. */
   readonly #left = new Map<Group, number>();
-  #isLooking = false;
+  #isTicking = false;
   #isBusy = false;
   /** When more than the rebalancer ran. */
-  #lookedMs = -Infinity;
+  #tickedMs = -Infinity;
   #isClosed = false;
   /** All other nodes say that this node was removed. It leaves only once. */
   #isLeaving = false;
@@ -89,7 +89,7 @@ export class Membership {
   constructor(options: MembershipOptions) {
     this.#options = options;
     this.#endpoint = new RpcEndpoint(options, MEMBERSHIP, ASK_MS, (request, from) => this.handle(request, from));
-    this.#caretaker = new MembershipController(options);
+    this.#controller = new MembershipController(options);
     this.#rebalancer = new Rebalancer(options);
   }
 
@@ -98,7 +98,7 @@ export class Membership {
    * has its map by then.
    */
   async start(): Promise<void> {
-    await this.#look();
+    await this.#tick();
     if (!this.#isClosed) this.#timer = this.#next();
   }
 
@@ -135,8 +135,8 @@ export class Membership {
    * Asks the leader of the meta group, again and again until the request timeout. After
    * `deadline_exceeded` the change may have happened. It is safe to ask again.
    */
-  async request(request: MapRequest): Promise<ClusterAnswer> {
-    return (await this.#endpoint.callLeader(request)) as ClusterAnswer;
+  async request(request: MapRequest): Promise<ClusterResponse> {
+    return (await this.#endpoint.callLeader(request)) as ClusterResponse;
   }
 
   /**
@@ -144,7 +144,7 @@ export class Membership {
    * it keeps the leadership that it is given. Then it asks the leader to hand over, and then the
    * node again. Rejects with `leadership_refused` if the node can't lead.
    */
-  async lead(partition: number, nodeId: string): Promise<LeadAnswer> {
+  async lead(partition: number, nodeId: string): Promise<LeadResponse> {
     const { host, isUp, self } = this.#options;
     const group = host.groups[partition];
     if (group === undefined) {
@@ -154,11 +154,11 @@ export class Membership {
       );
     }
     const first = nodeId === self.nodeId || isUp(nodeId) ? nodeId : null;
-    return (await this.#endpoint.callLeader({ kind: 'lead', partition, nodeId }, group, first)) as LeadAnswer;
+    return (await this.#endpoint.callLeader({ kind: 'lead', partition, nodeId }, group, first)) as LeadResponse;
   }
 
   /** Handles a request of another node, or with `from` null of this one. */
-  async handle(request: MembershipRequest, from: string | null): Promise<MembershipAnswer> {
+  async handle(request: MembershipRequest, from: string | null): Promise<MembershipResponse> {
     // Only what a node says of itself is passed on to the leader: `#announce` says why.
     if (request.kind === 'join' && request.nodeId === from) return this.request(request);
     if (request.kind === 'gone') return this.#gone(request.members);
@@ -176,7 +176,7 @@ export class Membership {
     return { clusterId, partitions, replicationFactor, map };
   }
 
-  #lead(partition: number, nodeId: string): LeadAnswer {
+  #lead(partition: number, nodeId: string): LeadResponse {
     const { host, self } = this.#options;
     const group = host.groups[partition];
     if (group === undefined) throw new CairnError('protocol_error', `expected a partition, found ${partition}`);
@@ -223,7 +223,7 @@ export class Membership {
    * that was added in this term or before, and is not in the committed configuration, is gone for
    * good: ids are never given twice.
    */
-  #gone(members: readonly (readonly [group: number, member: MemberId])[]): GoneAnswer {
+  #gone(members: readonly (readonly [group: number, member: MemberId])[]): GoneResponse {
     const { allGroups } = this.#options.host;
     const gone = members.filter(([groupId, member]) => {
       const group = allGroups[groupId];
@@ -242,25 +242,25 @@ export class Membership {
   #next(): Timer {
     return this.#options.clock.setTimer(this.#isBusy ? BUSY_POLL_MS : POLL_INTERVAL_MS, () => {
       if (this.#isClosed) return;
-      void this.#look().finally(() => {
+      void this.#tick().finally(() => {
         if (!this.#isClosed) this.#timer = this.#next();
       });
     });
   }
 
-  async #look(): Promise<void> {
-    if (this.#isLooking) return;
-    this.#isLooking = true;
-    this.#isBusy = this.#rebalancer.look();
+  async #tick(): Promise<void> {
+    if (this.#isTicking) return;
+    this.#isTicking = true;
+    this.#isBusy = this.#rebalancer.reconcile();
     const nowMs = this.#options.clock.monotonicMs();
-    if (nowMs - this.#lookedMs >= POLL_INTERVAL_MS) {
-      this.#lookedMs = nowMs;
-      await this.#attempt(() => this.#caretaker.look());
+    if (nowMs - this.#tickedMs >= POLL_INTERVAL_MS) {
+      this.#tickedMs = nowMs;
+      await this.#attempt(() => this.#controller.reconcile());
       await this.#attempt(() => this.#announce());
       await this.#attempt(() => this.#askWhetherGone());
       await this.#attempt(() => this.#forgetLeft());
     }
-    this.#isLooking = false;
+    this.#isTicking = false;
   }
 
   /** A task that fails is repeated later. The others go on, as it may wait for one of them. */
@@ -279,12 +279,13 @@ export class Membership {
    */
   async #announce(): Promise<void> {
     const { host, isUp } = this.#options;
-    const facts = this.#options.facts();
-    const known = this.map?.nodes.find(({ nodeId }) => nodeId === facts.nodeId);
-    if (known === undefined || known.incarnation !== facts.incarnation) return;
-    if (known.host === facts.host && known.port === facts.port && known.clientPort === facts.clientPort) return;
+    const descriptor = this.#options.descriptor();
+    const known = this.map?.nodes.find(({ nodeId }) => nodeId === descriptor.nodeId);
+    if (known === undefined || known.incarnation !== descriptor.incarnation) return;
+    if (known.host === descriptor.host && known.port === descriptor.port && known.clientPort === descriptor.clientPort)
+      return;
     const other = host.leaderOf(host.meta) === null ? this.map?.nodes.find(({ nodeId }) => isUp(nodeId)) : undefined;
-    await this.#endpoint.callLeader({ kind: 'join', ...facts }, host.meta, other?.nodeId);
+    await this.#endpoint.callLeader({ kind: 'join', ...descriptor }, host.meta, other?.nodeId);
   }
 
   /**
@@ -297,16 +298,16 @@ export class Membership {
     for (const group of host.groups) {
       const { raft } = group;
       const isHeard = !group.isPresent || (raft.leader !== NO_MEMBER && raft.configuration.has(raft.id));
-      const looks = isHeard ? 0 : (this.#silentLooks.get(group) ?? 0) + 1;
-      this.#silentLooks.set(group, looks);
-      if (looks >= SILENT_LOOKS) members.push([group.groupId, raft.id]);
+      const ticks = isHeard ? 0 : (this.#silentTicks.get(group) ?? 0) + 1;
+      this.#silentTicks.set(group, ticks);
+      if (ticks >= SILENT_TICKS) members.push([group.groupId, raft.id]);
     }
     if (members.length === 0) return;
     const others = (this.map?.nodes ?? []).filter(({ nodeId }) => nodeId !== self.nodeId && isUp(nodeId));
     const answers = await Promise.all(
       others.map(({ nodeId }) => this.#endpoint.call(nodeId, { kind: 'gone', members }).catch(() => ({ gone: [] }))),
     );
-    for (const groupId of new Set(answers.flatMap((answer) => (answer as GoneAnswer).gone))) {
+    for (const groupId of new Set(answers.flatMap((answer) => (answer as GoneResponse).gone))) {
       const group = host.allGroups[groupId];
       const asked = members.find(([id]) => id === groupId)?.[1];
       if (group === undefined || group.raft.id !== asked || !host.changes.leave(group)) continue;

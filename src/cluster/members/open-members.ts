@@ -41,7 +41,7 @@ export async function openMembers(
     peers.refresh();
   });
   const self = { nodeId, incarnation: identity.incarnation };
-  const facts = (): NodeDescriptor => ({ ...self, ...options.address(), clientPort: options.clientPort() });
+  const descriptor = (): NodeDescriptor => ({ ...self, ...options.address(), clientPort: options.clientPort() });
   const membership = new Membership({
     ...options,
     self,
@@ -49,8 +49,8 @@ export async function openMembers(
     partitions: host.groups.length,
     replicationFactor: identity.replicationFactor,
     map,
-    facts,
-    founders: () => known.foundersMet(facts()),
+    descriptor,
+    initialMembers: () => known.initialMembersMet(descriptor()),
     createdAt: identity.createdAt,
     isUp: (other) => peers.isUp(other),
     deadAfterMs: options.deadAfterMs ?? DEAD_AFTER_MS,

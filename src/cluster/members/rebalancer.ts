@@ -41,7 +41,7 @@ export class Rebalancer {
   }
 
   /** Takes the next steps. Returns whether there is more to do soon. */
-  look(): boolean {
+  reconcile(): boolean {
     const { host, map, logger } = this.#options;
     const { goals } = this;
     if (goals === null) return false;

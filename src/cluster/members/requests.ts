@@ -22,7 +22,7 @@ export type MembershipRequest =
   | { readonly kind: 'gone'; readonly members: readonly (readonly [group: number, member: MemberId])[] };
 
 /** Answers `join`, `state` and `weight`: the cluster after the change. */
-export interface ClusterAnswer {
+export interface ClusterResponse {
   readonly clusterId: string;
   readonly partitions: number;
   readonly replicationFactor: number;
@@ -30,20 +30,20 @@ export interface ClusterAnswer {
 }
 
 /** Answers `gone`: the groups that this node leads and in which the member is gone for good. */
-export interface GoneAnswer {
+export interface GoneResponse {
   readonly gone: readonly number[];
 }
 
 /** Answers `lead`, once the node leads the partition. */
-export interface LeadAnswer {
+export interface LeadResponse {
   readonly leader: string;
 }
 
 /** Requests that need the leader of the meta group. */
 export type MapRequest = Exclude<MembershipRequest, { readonly kind: 'gone' | 'lead' }>;
-export type MembershipAnswer = ClusterAnswer | GoneAnswer | LeadAnswer;
+export type MembershipResponse = ClusterResponse | GoneResponse | LeadResponse;
 
-export const MEMBERSHIP: Rpc<MembershipRequest, MembershipAnswer> = jsonRpc(peerWire.Rpc.MEMBERSHIP, 'members', {
+export const MEMBERSHIP: Rpc<MembershipRequest, MembershipResponse> = jsonRpc(peerWire.Rpc.MEMBERSHIP, 'members', {
   join: ({ nodeId, incarnation, host, port, clientPort, highestVersion }) =>
     [nodeId, incarnation, host].every(isName) &&
     isPort(port) &&

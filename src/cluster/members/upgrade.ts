@@ -18,11 +18,11 @@ export type UpgradeRequest =
   /** As the methods of ClusterVersion. The node answers the same version. */
   | { readonly kind: 'prepare' | 'learn'; readonly version: number };
 
-export interface UpgradeAnswer {
+export interface UpgradeResponse {
   readonly version: number;
 }
 
-export const UPGRADE: Rpc<UpgradeRequest, UpgradeAnswer> = jsonRpc(
+export const UPGRADE: Rpc<UpgradeRequest, UpgradeResponse> = jsonRpc(
   peerWire.Rpc.UPGRADE,
   'the cluster version',
   { upgrade: () => true, highest: () => true, prepare: hasVersion, learn: hasVersion },
@@ -54,7 +54,7 @@ export interface UpgradeOptions extends ClusterContext {
  */
 export class Upgrade {
   readonly #options: UpgradeOptions;
-  readonly #endpoint: RpcEndpoint<UpgradeRequest, UpgradeAnswer>;
+  readonly #endpoint: RpcEndpoint<UpgradeRequest, UpgradeResponse>;
 
   constructor(options: UpgradeOptions) {
     this.#options = options;
@@ -72,11 +72,11 @@ export class Upgrade {
   }
 
   /** Answers another node, or this one. */
-  async handle(request: UpgradeRequest): Promise<UpgradeAnswer> {
+  async handle(request: UpgradeRequest): Promise<UpgradeResponse> {
     const { version, map } = this.#options;
     if (request.kind === 'upgrade') return { version: await this.#lead() };
     if (request.kind === 'highest') return { version: version.highest };
-    // A founder without a map may still lower its format (`ClusterVersion.meetFounder`).
+    // A founder without a map may still lower its format (`ClusterVersion.meetInitialMember`).
     if (map.current === null && !map.isUnreadable) throw new CairnError('not_ready', 'it has no cluster map yet');
     version.prepare(request.version);
     if (request.kind === 'learn') version.learn(request.version);
@@ -142,7 +142,7 @@ export class Upgrade {
   }
 }
 
-function hasVersion({ version }: UpgradeAnswer): boolean {
+function hasVersion({ version }: UpgradeResponse): boolean {
   return Number.isSafeInteger(version) && version >= LOWEST_VERSION;
 }
 

@@ -5,7 +5,7 @@ import {
   CLUSTER_MAP,
   firstMap,
   nodeOf,
-  strangerReason,
+  nonMemberReason,
   withNode,
   withoutNode,
   withState,
@@ -55,10 +55,10 @@ test('nodes can swap their addresses', () => {
 
 test('Rule new-directory-new-member: a node that lost its disk is a stranger until it was removed, and joins as another one', () => {
   const wiped = { ...NEW, nodeId: 'n1' };
-  assert.match(strangerReason(MAP, wiped)!, /another data directory .*cairn node remove n1/);
+  assert.match(nonMemberReason(MAP, wiped)!, /another data directory .*cairn node remove n1/);
   assert.throws(() => withNode(MAP, wiped), { code: 'membership_refused' });
   const removed = withoutNode(MAP, 'n1')!;
-  assert.match(strangerReason(removed, { nodeId: 'n1', incarnation: 'one' })!, /was removed/);
+  assert.match(nonMemberReason(removed, { nodeId: 'n1', incarnation: 'one' })!, /was removed/);
   assert.equal(nodeOf(withNode(removed, wiped)!, 'n1')!.incarnation, 'three');
   assert.throws(() => withNode(removed, { ...NEW, nodeId: 'n1', incarnation: 'one' }), /was removed/);
 });

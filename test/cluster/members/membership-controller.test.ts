@@ -38,7 +38,7 @@ async function stateAfter(before: NodeState, wished: NodeState, silentTicks: num
   const host = { nodeId: 'n1', tickMs: 50, meta, allGroups: [], groups: [] };
   const options = { host, map, replicationFactor: 3, deadAfterMs: 1000, logger: SILENT_LOGGER };
   const clock = { monotonicMs: () => 0 };
-  await new MembershipController({ ...options, clock } as unknown as MembershipControllerOptions).look();
+  await new MembershipController({ ...options, clock } as unknown as MembershipControllerOptions).reconcile();
   return nodeOf(current, 'n4')!.state;
 }
 

@@ -41,7 +41,7 @@ test('a node that answers and takes no writes can be replaced', () => {
     isUp: () => true,
     logger: SILENT_LOGGER,
   } as unknown as RebalancerOptions);
-  assert.ok(rebalancer.look());
+  assert.ok(rebalancer.reconcile());
   // The others follow when these have their copies.
   assert.deepEqual(added, ['n4', 'n4']);
 });
