@@ -1,3 +1,8 @@
+// Cairn has role-based access control (RBAC): users have roles, and roles give rights on key
+// prefixes. Every node must enforce a change, though none may ask another one per request. So
+// users, roles and tokens are one cluster setting. The leader of the meta group checks the caller's
+// right again and stores a change by compare-and-swap. A barrier then waits until all nodes have
+// applied it. authenticator.ts enforces the setting, and freshness.ts bounds how stale it can be.
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { principalOf, rolesField, userField, type Principal } from '../base/principal.js';
@@ -116,7 +121,8 @@ export class Access {
 
   /**
    * A node that knows of no users goes on serving when it hears nothing, so that a cluster without
-   * authentication can be read without a quorum. So it must have heard of them before strangers are refused.
+   * authentication can be read without a quorum. So it must have heard of them before anonymous
+   * clients are refused.
    */
   async #mustAllKnowUsers(): Promise<void> {
     const set = await this.latest();
@@ -124,7 +130,7 @@ export class Access {
     const missing = await this.#pendingNodes(set.epoch);
     if (missing.length === 0) return;
     const nodes = missing.join(', ');
-    const text = `expected every node to confirm that it knows the users; ${nodes} has not, and could let strangers in`;
+    const text = `expected every node to confirm that it knows the users; ${nodes} has not, and could admit anonymous clients`;
     const advice =
       'try again when it runs and reaches the others, or if it is gone for good, remove it with `cairn node remove`';
     throw new CairnError('access_refused', `${text}; ${advice}`);
@@ -155,8 +161,8 @@ export class Access {
   }
 
   /**
-   * The lower of two clocks. Revisions stay ahead after a node alone had a wrong clock. The wall clock may be
-   * wrong until this node has heard those of others.
+   * The lower of two clocks. Revisions stay ahead after a node alone had a wrong clock. The wall
+   * clock may be wrong until this node has heard those of others.
    */
   get #nowMs(): number {
     const { host } = this.#options;

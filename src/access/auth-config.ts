@@ -5,10 +5,15 @@ import { ADMIN_ROLE, type Role } from './roles.js';
 
 export interface User {
   readonly name: string;
-  /** Its hash; '' for users that can't log in, as they have certificates or tokens of another issuer. */
+  /**
+   * Its hash; '' for users that can't log in, as they have certificates or tokens of an external
+   * issuer.
+   */
   readonly password: string;
   readonly roles: readonly string[];
-  /** The epoch in which the user or its password was set. Logins from before don't count any more. */
+  /**
+   * The epoch in which the user or its password was set. Logins from before don't count any more.
+   */
   readonly since: number;
 }
 
@@ -37,7 +42,7 @@ export interface SigningKey {
   readonly createdAtMs: number;
 }
 
-/** Who may do what in the cluster: a document of the meta group. */
+/** Who may do what in the cluster: a cluster setting. */
 export interface AuthConfig {
   /** Rises by one with each change. */
   readonly epoch: number;
@@ -74,7 +79,10 @@ export type AccessChange =
   | { readonly what: 'role'; readonly role: Role }
   | { readonly what: 'token'; readonly token: ListedToken }
   | { readonly what: 'no-user' | 'no-role'; readonly name: string }
-  /** `expiresAtMs`: when a login ends at the latest, and can be forgotten. Earlier versions need `nowMs`. */
+  /**
+   * `expiresAtMs`: when a login ends at the latest, and can be forgotten. Earlier versions need
+   * `nowMs`.
+   */
   | ({ readonly what: 'no-token'; readonly nowMs: number } & RevokedLogin)
   | { readonly what: 'enabled'; readonly isEnabled: boolean }
   /** With `isOnly` all earlier tokens end. */
@@ -95,7 +103,10 @@ const MAX_BYTES = 1 << 20;
 export const LISTED = 't-';
 export const LOGGED_IN = 'l-';
 
-/** `iss` and `sub` of another issuer's token: `https://login.example#ann`. OpenID Connect allows 255 in `sub`. */
+/**
+ * `iss` and `sub` of an external issuer's token: `https://login.example#ann`. OpenID Connect allows
+ * 255 in `sub`.
+ */
 export const FOREIGN_USER_NAME: RegExp = /^[\x21-\x7e]{1,200}#[\x20-\x7e]{1,255}$/;
 /** The part of these names that cluster version 5 can store. */
 const SHORT_FOREIGN_USER_NAME = /^[\x21-\x7e]{1,200}#[\x21-\x7e]{1,100}$/;
@@ -123,8 +134,8 @@ export function isOwn(user: string, change: AccessChange, set: AuthConfig | null
 }
 
 /**
- * Returns null if nothing changes. Throws a CairnError if the change is not possible. `nowMs`: by the clocks of
- * most nodes. What has expired is removed, and that of one node may be wrong.
+ * Returns null if nothing changes. Throws a CairnError if the change is not possible. `nowMs`: by
+ * the clocks of most nodes. What has expired is removed, and that of one node may be wrong.
  */
 export function changed(current: AuthConfig | null, change: AccessChange, nowMs: number): AuthConfig | null {
   const set = current ?? NOBODY;
@@ -236,7 +247,7 @@ function withUser(
   set: AuthConfig,
   { name, password, roles, knownSince }: Extract<AccessChange, { what: 'user' }>,
 ): AuthConfig | null {
-  // Otherwise a stranger could become the administrator while the first one is on his way.
+  // Otherwise an anonymous client could become an administrator before `cairn init` has run.
   if (set.users.length === 0) throw noAdministrator();
   const known = set.users.find((user) => user.name === name);
   if (knownSince !== undefined && known?.since !== knownSince) {
@@ -260,7 +271,7 @@ function withoutToken(
 ): AuthConfig | null {
   const tokens = set.tokens.filter((token) => token.id !== id);
   if (tokens.length < set.tokens.length) return { ...set, tokens };
-  // Another issuer may choose ids that look like those of listed tokens.
+  // An external issuer may choose ids that look like those of listed tokens.
   if (set.revoked.some((each) => each.id === id)) return null;
   const revoked = set.revoked.filter((each) => each.expiresAtMs > nowMs);
   if (user === undefined) return { ...set, revoked: [...revoked, { id, expiresAtMs }] };

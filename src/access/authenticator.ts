@@ -1,3 +1,7 @@
+// Each request needs authentication and authorization, and can wait for neither a disk nor another
+// node. So this class answers from memory. It verifies a JWT once and caches the identity by the
+// token's text, or takes the user from an mTLS certificate. The grants of the user's roles (RBAC)
+// are cached until the setting changes. If the setting may be stale, it fails closed.
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { rolesField, userField, type Principal } from '../base/principal.js';
@@ -20,7 +24,10 @@ import {
 export interface AuthenticatorOptions {
   readonly clusterId: string;
   readonly clock: Pick<Clock, 'wallMs' | 'monotonicMs'>;
-  /** This node wants a token although authentication is off in the cluster: strangers can reach it. */
+  /**
+   * This node wants a token although authentication is off in the cluster: anonymous clients can
+   * reach it.
+   */
   readonly isForced: boolean;
   /** The node refuses requests when what it knows is older than this. */
   readonly maxAgeMs: number;
@@ -39,12 +46,12 @@ export class Authenticator implements IdentitySource {
   readonly #options: AuthenticatorOptions;
   #set: AuthConfig | null = null;
   #keys: readonly Ed25519Keys[] = [];
-  /** Of the other issuer, at the last look. */
+  /** The keys of the external issuer at the last tick. */
   #externalKeys: readonly VerifyingKey[] | null = null;
   readonly #identities = new Map<string, Identity>();
-  /** Of users whose requests other nodes have checked. */
+  /** The identities of users whom other nodes have authenticated. */
   readonly #users = new Map<Principal, Identity>();
-  /** By the names of their roles. */
+  /** Caches grants by the names of their roles. */
   readonly #grants = new Map<string, Grants>();
   readonly #watches = new Set<FollowedWatch>();
   /** When the newest set was certainly known here, by the monotonic clock. */
@@ -60,7 +67,9 @@ export class Authenticator implements IdentitySource {
     this.#isOld = this.#isBehind = options.isBehind;
   }
 
-  /** This node has lost what it knew, or can't read it. Nothing counts until the next `confirmed`. */
+  /**
+   * This node has lost what it knew, or can't read it. Nothing counts until the next `confirmed`.
+   */
   forgot(isDamaged: boolean): void {
     this.#isBehind = !bugPlanted('access-damage-ignored');
     this.#isDamaged = isDamaged;
@@ -89,13 +98,16 @@ export class Authenticator implements IdentitySource {
     return this.#set?.isEnabled === true;
   }
 
-  /** This node wants tokens. It also does when the cluster may have turned authentication on meanwhile. */
+  /**
+   * This node wants tokens. It also does when the cluster may have turned authentication on
+   * meanwhile.
+   */
   get isRequired(): boolean {
     this.#checkAge();
     return this.#options.isForced || this.isEnabled || this.#isOld;
   }
 
-  /** `isAboutAccess`: as in Route. */
+  /** A call that is about access needs a user as soon as there is one. */
   needsUser(isAboutAccess: boolean): boolean {
     return this.isRequired || (isAboutAccess && this.hasUsers);
   }
@@ -108,7 +120,7 @@ export class Authenticator implements IdentitySource {
     return (this.#set?.users.length ?? 0) > 0;
   }
 
-  /** There is a newer set. */
+  /** Takes a newer version of the setting. */
   changed(set: AuthConfig): void {
     this.#set = set;
     const known = new Map(this.#keys.map((keys) => [keys.verifying.id, keys]));
@@ -123,7 +135,7 @@ export class Authenticator implements IdentitySource {
     this.tick();
   }
 
-  /** So long ago the newest set was certainly known here; null if that never was. */
+  /** How long ago this node certainly had the newest setting, or null if it never had. */
   get ageMs(): number | null {
     const ageMs = this.#options.clock.monotonicMs() - this.#confirmedMs;
     return ageMs === Infinity ? null : ageMs;
@@ -311,7 +323,7 @@ function whyEnded(set: AuthConfig, user: User | undefined, { tokenId, since, key
   if (isSigned?.() === false) return 'its issuer has withdrawn the key that signed it';
   if (keyId !== undefined && !set.keys.some(({ id }) => id === keyId))
     return 'it was revoked, as the keys of the cluster were replaced';
-  // Another issuer may choose any ids.
+  // An external issuer may choose any ids.
   if (keyId !== undefined && tokenId.startsWith(LISTED)) {
     return set.tokens.some((token) => token.id === tokenId && token.user === user?.name) ? null : 'it was revoked';
   }

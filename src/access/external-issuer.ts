@@ -19,8 +19,9 @@ export interface ExternalIssuer {
 const CLOCK_ERROR_MS = 60_000;
 
 /**
- * Whom a token of the issuer stands for. Throws `unauthenticated` with the reason, or `unavailable` while the key
- * of the token may be on its way: a request can't wait for that, and clients take 401 for the end of a session.
+ * Whom a token of the issuer stands for. Throws `unauthenticated` with the reason, or `unavailable`
+ * while the key of the token may be on its way: a request can't wait for that, and clients take 401
+ * for the end of a session.
  */
 export function externalUser(foreign: ExternalIssuer, token: Token, nowMs: number): [user: string, proof: Proof] {
   mustBeSigned(foreign, token);
@@ -73,8 +74,9 @@ function mustBeCurrent({ exp, nbf = 0 }: Claims, nowMs: number): void {
 }
 
 /**
- * The claim has a list of names, or one name. Only scopes are separated by spaces (RFC 8693): some issuers write
- * a list of one group as a string, and the group "former admin" must not give the role admin.
+ * The claim has a list of names, or one name. Only scopes are separated by spaces (RFC 8693): some
+ * issuers write a list of one group as a string, and the group "former admin" must not give the
+ * role admin.
  */
 function rolesIn(claims: Claims, path: string): readonly string[] {
   const claim = claimAt(claims, path);
@@ -83,8 +85,8 @@ function rolesIn(claims: Claims, path: string): readonly string[] {
 }
 
 /**
- * Dots lead into objects, as in Keycloak's `realm_access.roles`. But names may have dots too, as Auth0's
- * `https://app.example/roles` has. The longest name counts.
+ * Dots lead into objects, as in Keycloak's `realm_access.roles`. But names may have dots too, as
+ * Auth0's `https://app.example/roles` has. The longest name counts.
  */
 function claimAt(value: unknown, path: string): unknown {
   if (typeof value !== 'object' || value === null) return undefined;

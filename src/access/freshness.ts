@@ -20,7 +20,9 @@ const TICK_MS = 1000;
 /** The tick while the node refuses requests because its copy may be stale. */
 const HURRIED_TICK_MS = 50;
 const MAX_PAUSE_MS = 400;
-/** A node confirms its copy this often, or four times per `--auth-max-age` if that is more often. */
+/**
+ * A node confirms its copy this often, or four times per `--auth-max-age` if that is more often.
+ */
 const CONFIRM_MS = 5000;
 /** The timeout of one confirmation. The leader may change, and never respond. */
 const ROUND_MS = 1000;

@@ -12,7 +12,7 @@ export interface KeyRange {
 /** All that the roles of a user allow together. */
 export class Grants {
   readonly roles: readonly Role[];
-  /** In the order of their keys. They don't touch each other. */
+  /** The ranges are sorted by key, and neither overlap nor touch. */
   readonly #ranges: Readonly<Record<KeyRight, readonly KeyRange[]>>;
   readonly #cluster: ReadonlySet<ClusterRight>;
   /** The highest that a role has; null: no role has one. */
@@ -51,7 +51,7 @@ export class Grants {
     );
   }
 
-  /** In the order of their keys. They don't touch each other. */
+  /** The ranges are sorted by key, and neither overlap nor touch. */
   rangesOf(right: KeyRight): readonly KeyRange[] {
     return this.#ranges[right];
   }

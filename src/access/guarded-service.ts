@@ -62,8 +62,9 @@ export class GuardedCalls<S extends KeyCalls> implements KeyCalls {
 }
 
 /**
- * The service as one user may use it. A call that touches a key without the right is refused as a whole:
- * no key is left out silently. The handlers of requests get no other service, so none can forget a check.
+ * The service as one user may use it. A call that touches a key without the right is refused as a
+ * whole: no key is left out silently. The handlers of requests get no other service, so none can
+ * forget a check.
  */
 export class GuardedService extends GuardedCalls<Service> implements Service {
   get nodeId(): string {

@@ -16,17 +16,20 @@ const NO_ROLE = ': none of its roles allows it';
 
 /** How an identity was proved, and so for how long it counts. */
 export interface Proof {
-  /** Of the token; '' for a certificate, and for a request that another node has checked. */
+  /** The id of the token; '' for a certificate, and for a request that another node has checked. */
   readonly tokenId: string;
-  /** By the wall clock; Infinity: it does not end by itself. */
+  /** When the proof expires by the wall clock, or Infinity if it does not. */
   readonly expiresAtMs: number;
   /** `since` of the user when it logged in. */
   readonly since?: number;
   /** The cluster's key that has signed the token. */
   readonly keyId?: string;
-  /** Of another issuer: whether one of the keys that it has now has signed the token. */
+  /** Tells whether a current key of the external issuer has signed the token. */
   readonly isSigned?: () => boolean;
-  /** Names of roles that a token of another issuer gives, beside the stored ones. The cluster may not have them all. */
+  /**
+   * Names of roles that a token of an external issuer gives, beside the stored ones. The cluster
+   * may not have them all.
+   */
   readonly roles?: readonly string[];
 }
 
@@ -48,7 +51,10 @@ export interface FollowedWatch {
   readonly refusal: () => CairnError | null;
 }
 
-/** A user whose token or certificate was checked. It holds for later requests too, until something changes. */
+/**
+ * A user whose token or certificate was checked. It holds for later requests too, until something
+ * changes.
+ */
 export class Identity {
   readonly user: string;
   readonly proof: Proof;
@@ -102,7 +108,10 @@ export class Identity {
     return this.#grants?.rateLimit ?? null;
   }
 
-  /** The keys that it may write, in order. A call that is made of steps looks at them before the first. */
+  /**
+   * The keys that it may write, in order. A call that is made of steps looks at them before the
+   * first.
+   */
   get writable(): KeyBounds[] {
     if (this.refusal() !== null) return [];
     return this.#grants!.rangesOf('write').map(({ start, end }) => ({ startKey: start, endKey: end }));

@@ -11,7 +11,7 @@ export interface Claims {
   readonly exp: number;
   readonly nbf?: number;
   readonly iat?: number;
-  /** In Cairn's own logins: `since` of the user. */
+  /** Cairn's own logins carry the `since` of their user. */
   readonly since?: number;
 }
 
@@ -90,8 +90,8 @@ export function parseToken(text: string): Token {
 }
 
 /**
- * The key that has signed the token, or null. `namesKey`: the issuer always says which key it is, so the others
- * need not be tried.
+ * The key that has signed the token, or null. `namesKey`: the issuer always says which key it is,
+ * so the others need not be tried.
  */
 export function signerOf(token: Token, keys: readonly VerifyingKey[], namesKey = false): VerifyingKey | null {
   const { text, keyId } = token;
@@ -111,7 +111,9 @@ export function refusedToken(reason: string): CairnError {
   return new CairnError('unauthenticated', `the token was refused: ${reason}`);
 }
 
-/** A part of a token for an error. Anybody may have written it, so nested values are not followed. */
+/**
+ * A part of a token for an error. Anybody may have written it, so nested values are not followed.
+ */
 export function quoted(value: unknown): string {
   if (value === undefined) return 'none';
   const isPlain = (each: unknown): boolean => typeof each !== 'object' || each === null;

@@ -11,7 +11,7 @@ export interface Login {
 
 interface Failures {
   count: number;
-  /** In monotonic time. No other attempt before. */
+  /** No attempt is allowed before this time of the monotonic clock. */
   untilMs: number;
 }
 
@@ -25,10 +25,10 @@ interface Counters {
   readonly alsoCounted: string | null;
 }
 
-/** So many wrong passwords cost no wait. */
+/** This many wrong passwords cause no delay. */
 const FREE_FAILURES = 3;
 const FIRST_WAIT_MS = 250;
-/** Longer, and a stranger could lock users out. */
+/** With a longer delay, an anonymous client could lock users out. */
 const LONGEST_WAIT_MS = 8000;
 /** Passwords that are being checked: each takes some 30 ms. */
 const MAX_CHECKS = 32;
@@ -40,21 +40,22 @@ const MAX_PASSWORD_BYTES = 1024;
 const MAX_NAME_LENGTH = 301;
 
 /**
- * Checks passwords. After wrong ones, their user and their address have to wait before the next try. A check that
- * is under way may turn out wrong, so only as many run at once as could fail without a wait between them. The others
- * are queued: they go on if the passwords before them were right, and are refused if those were wrong.
+ * Checks passwords. After wrong ones, their user and their address have to wait before the next
+ * try. A check that is under way may turn out wrong, so only as many run at once as could fail
+ * without a wait between them. The others are queued: they go on if the passwords before them were
+ * right, and are refused if those were wrong.
  */
 export class Logins {
   readonly #access: Pick<Access, 'known' | 'randomText'>;
   readonly #passwords: Passwords;
   readonly #clock: Clock;
   readonly #failures = new Map<string, Failures>();
-  /** From where users have logged in. */
+  /** The addresses from which users have logged in. */
   readonly #places = new Set<string>();
   /** How many checks are under way, by the same names as `#failures`. */
   readonly #checksOf = new Map<string, number>();
   #checks = 0;
-  /** Each looks again when a check has ended. */
+  /** Logins that wait for a free slot. Each resumes when a check has ended. */
   readonly #queued: (() => void)[] = [];
 
   constructor(access: Pick<Access, 'known' | 'randomText'>, passwords: Passwords, clock: Clock) {
@@ -63,7 +64,10 @@ export class Logins {
     this.#clock = clock;
   }
 
-  /** `address`: where the client is, as `networkOf` names it. Rejects with `unauthenticated`, `rate_limited` or `overloaded`. */
+  /**
+   * `address`: where the client is, as `networkOf` names it. Rejects with `unauthenticated`,
+   * `rate_limited` or `overloaded`.
+   */
   async login(name: string, password: string, address: string): Promise<Login> {
     const { since } = await this.check(name, password, address);
     const expiresAtMs = this.#access.known.nowMs + LOGIN_MS;
@@ -75,7 +79,7 @@ export class Logins {
     return this.#userOf(name) !== undefined;
   }
 
-  /** Others have certificates, or tokens of another issuer. */
+  /** Others have certificates, or tokens of an external issuer. */
   hasPassword(name: string): boolean {
     return (this.#userOf(name)?.password ?? '') !== '';
   }
@@ -98,7 +102,7 @@ export class Logins {
   }
 
   #countersOf(name: string, address: string): Counters {
-    // Strangers who guess the password of a user don't keep out the user's own machines.
+    // Failed guesses from other addresses must not lock out the user's own machines.
     const place = `${name} from ${address}`;
     const guesser = `address ${address}`;
     if (this.#places.has(place)) return { place, names: [place, guesser], alsoCounted: null };
@@ -157,7 +161,7 @@ export class Logins {
     const { count: before = 0, untilMs = 0 } = this.#failures.get(name) ?? {};
     const count = before + 1;
     const waitMs = count <= FREE_FAILURES ? 0 : FIRST_WAIT_MS * 2 ** Math.min(10, count - FREE_FAILURES - 1);
-    // To the end of the map, whose first entry is the oldest.
+    // The entry moves to the end of the map, whose first entry is the oldest.
     this.#failures.delete(name);
     if (this.#failures.size >= MAX_REMEMBERED) this.#failures.delete(this.#failures.keys().next().value!);
     const nextMs = this.#clock.monotonicMs() + Math.min(LONGEST_WAIT_MS, waitMs);

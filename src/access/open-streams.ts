@@ -5,7 +5,10 @@ import type { Watch } from '../watch/watch.js';
 import { GuardedScan } from './guarded-service.js';
 import type { Authenticator } from './authenticator.js';
 
-/** Ranges and watches of clients that had to prove nothing. They end when authentication is turned on. */
+/**
+ * Ranges and watches of clients that had to prove nothing. They end when authentication is turned
+ * on.
+ */
 export class OpenStreams implements StreamGuard {
   readonly #known: Pick<Authenticator, 'strangerRefusal' | 'follow'>;
 

@@ -3,8 +3,9 @@ import type { PartRequest } from '../codec/part-protocol.js';
 import type { Authenticator } from './authenticator.js';
 
 /**
- * Why the user for whom another node reads may not see this, or null. The other node has checked it too, but
- * may not have heard of a change. This one can't judge while it does not know the newest rights itself.
+ * Why the user for whom another node reads may not see this, or null. The other node has checked it
+ * too, but may not have heard of a change. This one can't judge while it does not know the newest
+ * rights itself.
  */
 export function partRefusal(known: Authenticator, { read }: PartRequest): CairnError | null {
   const user = 'range' in read ? read.range.user : read.user;

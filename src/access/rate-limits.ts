@@ -4,21 +4,23 @@ import type { Identity } from './identity.js';
 const SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60 };
 /** Clients send several requests at a time, also where the limit is low. */
 const MIN_BURST = 10;
-/** So many keys in one request count as one request. */
+/** This many keys of a request count as one request. */
 const KEYS_OF_REQUEST = 100;
 /** No request with more keys is executed, so a mistake does not lock its user out for longer. */
 const MAX_COUNTED_KEYS = 10_000;
-/** Of users and of addresses that are remembered. */
+/** The limit on remembered users and addresses. */
 const MAX_REMEMBERED = 10_000;
 
-/** So many requests in a second or a minute. */
+/** A number of requests per second or per minute. */
 export class RateLimit {
   readonly requests: number;
   readonly seconds: number;
   readonly perMs: number;
   /** What may come at once after a pause: as much as in one second. */
   readonly burst: number;
-  /** The headers of HTTP that name it (draft-ietf-httpapi-ratelimit-headers), up to what is left. */
+  /**
+   * The headers of HTTP that name it (draft-ietf-httpapi-ratelimit-headers), up to what is left.
+   */
   readonly headerStart: string;
   #refusal: CairnError | null = null;
 
@@ -89,7 +91,10 @@ export class Allowance {
   }
 }
 
-/** Those that were used last. One that is forgotten has filled up since, unless very many others came. */
+/**
+ * Those that were used last. One that is forgotten has filled up since, unless very many others
+ * came.
+ */
 class Allowances {
   #recent = new Map<string, Allowance>();
   #earlier: ReadonlyMap<string, Allowance> = new Map();

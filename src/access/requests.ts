@@ -6,8 +6,8 @@ import type { AccessChange } from './auth-config.js';
 /** What nodes ask each other about users and rights. It is JSON, as it is rare. */
 export type AccessRequest =
   /**
-   * For the leader of the meta group. It is refused with `not_ready` if the set has another epoch, so
-   * that a request that comes late undoes nothing.
+   * For the leader of the meta group. It is refused with `not_ready` if the set has another epoch,
+   * so that a request that comes late undoes nothing.
    */
   | {
       readonly kind: 'change';
@@ -21,10 +21,10 @@ export type AccessRequest =
   /** Which epoch does the node know, and how new is that? */
   | { readonly kind: 'known' };
 
-/** To `change`: the epoch that has it. */
+/** The response to `change` has the epoch that includes the change. */
 export interface AccessResponse {
   readonly epoch: number;
-  /** To `known`: so long ago there was certainly no later one. Earlier versions do not say it. */
+  /** `known` says how long ago this epoch was certainly the latest. Older releases omit it. */
   readonly ageMs?: number | null;
 }
 

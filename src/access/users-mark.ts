@@ -3,8 +3,8 @@ import { readCheckedJson, replaceCheckedJson } from '../codec/checked-json.js';
 import type { SyncDisk } from '../ports/disk.js';
 
 /**
- * A file in the data directory that says that the cluster has users. If their table is damaged, a node must not take
- * authentication for off; without users it should go on.
+ * A file in the data directory that says that the cluster has users. If their table is damaged, a
+ * node must not take authentication for off; without users it should go on.
  */
 export class UsersMark {
   readonly #disk: SyncDisk;

@@ -92,7 +92,7 @@ export class Settings {
     context.host.meta.onApplied({ entry: (entry) => this.#refresh(namesIn(entry)), gap: () => this.#refresh(null) });
   }
 
-  /** In the order in which they were opened. */
+  /** The settings, in the order in which they were opened. */
   get all(): readonly Setting<Versioned>[] {
     return [...this.#byName.values()];
   }
@@ -108,7 +108,9 @@ export class Settings {
     return setting;
   }
 
-  /** Reads the settings that have changed, or all if that is not known, and retries failed reads. */
+  /**
+   * Reads the settings that have changed, or all if that is not known, and retries failed reads.
+   */
   #refresh(changed: readonly string[] | null): void {
     for (const [name, setting] of this.#byName) {
       if (changed === null || changed.includes(name) || setting.isUnreadable) void setting.refresh();
@@ -225,7 +227,8 @@ export class Setting<T extends Versioned> {
     if (refusal !== null) throw refusal;
     const { term } = meta.raft;
     await host.whenApplied(meta);
-    // Even if nothing changes, the result must be the latest version (rule state-answers-are-reads).
+    // Even if nothing changes, the result must be the latest version (rule
+    // state-answers-are-reads).
     await this.latest();
     // From here on one synchronous step (rule evaluate-and-append-at-once): nobody else appends to
     // this row.

@@ -29,7 +29,7 @@ export interface ClaimOptions {
   readonly cluster: readonly Member[];
   /** Any nodes of the running cluster that a new directory joins; empty: none. */
   readonly join: readonly PeerAddress[];
-  /** As in IdentityOptions. The simulator has nodes of older releases with it. */
+  /** The highest cluster version that this node can run. The simulator lowers it. */
   readonly highestVersion?: number;
 }
 

@@ -17,15 +17,18 @@ import type { Revision } from '../lsm/row-key.js';
 
 export const GARBAGE_INTERVAL_MS = 10_000;
 /**
- * What compactions may write in a round: 3 MB/s. Reading counts an eighth. One compaction may write ten times
- * as much, and then the next rounds begin none.
+ * What compactions may write in a round: 3 MB/s. Reading counts an eighth. One compaction may write
+ * ten times as much, and then the next rounds begin none.
  */
 const ROUND_BYTES = 32 << 20;
-/** A memtable that fills slowly is flushed when its oldest version has been below the floor for an hour. */
+/**
+ * A memtable that fills slowly is flushed when its oldest version has been below the floor for an
+ * hour.
+ */
 const LONGEST_WAIT_ROUNDS = 360;
 /**
- * One flushed tombstone may cause a compaction of all of level 1. So what these compactions write is a debt,
- * of which each round pays a part, and no flush begins while it is above the limit.
+ * One flushed tombstone may cause a compaction of all of level 1. So what these compactions write
+ * is a debt, of which each round pays a part, and no flush begins while it is above the limit.
  */
 const DEBT_LIMIT_BYTES = 64 << 20;
 const PAID_BYTES = 2 << 20;
@@ -54,7 +57,7 @@ export class GarbageRounds {
   #isRunning = false;
   #isClosed = false;
   #debtBytes = 0;
-  /** Of this round's `ROUND_BYTES`, with what earlier rounds have spent above theirs. */
+  /** The used part of this round's `ROUND_BYTES`, including the excess of earlier rounds. */
   #spentBytes = 0;
 
   constructor(options: GarbageRoundsOptions) {

@@ -69,10 +69,10 @@ export interface LocalNodeOptions {
   readonly memtableSizeBytes: number;
   readonly blockCacheSizeBytes: number;
   readonly logSegmentSizeBytes: number;
-  /** In a small container: which part of KEPT_ENTRIES_BYTES the groups keep. Default: 1. */
+  /** The share of KEPT_ENTRIES_BYTES that the groups keep: 1, or less in a small container. */
   readonly memoryShare?: number;
   readonly historyWindowMs: number;
-  /** As `EngineOptions.keepFrom`. */
+  /** Compactions keep all history from this revision on. */
   readonly keepFrom?: Revision;
   readonly requestTimeoutMs: number;
   readonly disk: Disk;
@@ -86,7 +86,7 @@ export interface LocalNodeOptions {
   readonly transport: RaftTransport;
   /** Knows the leaders of partitions that other nodes hold. */
   readonly directory: Leaders;
-  /** As `GroupHost.missingMembers`. */
+  /** The initial members that a new node has not connected to yet. */
   readonly missingMembers: () => readonly string[];
   /** The node can't go on, for example after a failed sync. The process must end. */
   readonly onFatal: (error: Error) => void;
@@ -115,7 +115,7 @@ export interface LocalNode {
   readonly revisionClock: RevisionClock;
   /** Largest payload of one entry. */
   readonly maxEntryBytes: number;
-  /** As `LogMonitor.isHanging`. */
+  /** A write to the log has not returned for too long. */
   readonly isDiskHanging: boolean;
   /** Finishes what was accepted, then closes all files. */
   close(): Promise<void>;
@@ -137,7 +137,7 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
     const log = openLog(options, parts, engine, replay, isRepairable);
     parts.log = log;
     const logWatch = new LogMonitor(log, options.onHangingDisk);
-    // Also while the node starts: its first entries wait for the disk.
+    // The monitor also runs while the node starts: its first entries wait for the disk.
     const watching = every(clock, tuning?.tickMs ?? TICK_MS, () => logWatch.tick());
     parts.watching = watching;
     const recovered = replay.result();
@@ -252,7 +252,7 @@ function openLog(
       expectedLogId: identity.logId === '' ? null : Buffer.from(identity.logId, 'hex'),
       maxEntryBytes: options.maxEntryBytes ?? MAX_ENTRY_BYTES,
       segmentBytes: logSegmentSizeBytes,
-      // As many as one flush may release. The next memtable will need them.
+      // The log keeps as many spares as one flush may release. The next memtable will need them.
       maxSpareCount: 1 + Math.round(memtableSizeBytes / logSegmentSizeBytes),
       isRepairable,
       ...options.tuning,

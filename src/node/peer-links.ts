@@ -13,7 +13,9 @@ import { NO_MEMBER } from '../raft/entry.js';
 import { contactsOf } from './claim-identity.js';
 import type { NodeOptions } from './node.js';
 
-/** The connections to the other nodes, and what this node knows of them before its data are open. */
+/**
+ * The connections to the other nodes, and what this node knows of them before its data are open.
+ */
 export interface PeerLinks {
   readonly peers: PeerTransport;
   readonly version: ClusterVersion;
@@ -84,13 +86,17 @@ export async function listen(
   });
   directory.start(() => host.groups.some(({ isCurrent, raft }) => !isCurrent || raft.leader === NO_MEMBER));
   const members = known.missingMembers;
-  if (members.length > 0) logger.info({ members }, 'a new data directory takes part when it has met every member once');
+  if (members.length > 0)
+    logger.info(
+      { members },
+      `waiting for the initial members ${members.join(', ')}: a new node starts only after it has connected to each of them`,
+    );
 }
 
 /**
  * Where others reach this node: the address in --cluster, otherwise --advertise-host or --host. If
- * --host names no address for others, such as 0.0.0.0, the host that the node joined with counts. The
- * port is that in --cluster, or else the one that it listens on.
+ * --host names no address for others, such as 0.0.0.0, the host that the node joined with counts.
+ * The port is that in --cluster, or else the one that it listens on.
  */
 export function ownAddress(
   { cluster, nodeId, advertiseHost, host }: Pick<NodeOptions, 'cluster' | 'nodeId' | 'advertiseHost' | 'host'>,
@@ -105,9 +111,9 @@ export function ownAddress(
 }
 
 /**
- * Where another node may be if it is not where the cluster map says. If all nodes have moved, only the
- * options have their new addresses. `--join` does not say whose address it is, so it counts only while
- * this node is connected to no other one.
+ * Where another node may be if it is not where the cluster map says. If all nodes have moved, only
+ * the options have their new addresses. `--join` does not say whose address it is, so it counts
+ * only while this node is connected to no other one.
  */
 function configuredAddresses({ cluster, join }: NodeOptions, nodeId: string, isAlone: boolean): readonly PeerAddress[] {
   return isAlone && join.length > 0 ? join : cluster.filter((member) => member.nodeId === nodeId);

@@ -51,7 +51,7 @@ export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'di
   readonly cluster: readonly { readonly host: string }[];
   /** 0: no request is logged as slow. */
   readonly slowRequestMs: number;
-  /** For each user, or each address without one; null: none. */
+  /** The limit for each user or anonymous address, or null for none. */
   readonly rateLimit: RateLimit | null;
   /** Null: requests are not recorded. */
   readonly audit: AuditLog | null;

@@ -52,7 +52,7 @@ const TIMEOUT_MS = 5_000;
 export class LongChecks {
   readonly #executor: Executor<SchemaJobs>;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  /** By prefix. The next one has the next turn. */
+  /** The waiting checks of each prefix. Prefixes take turns. */
   readonly #waiting = new Map<string, Waiting[]>();
   #waitingBytes = 0;
   #isBusy = false;
@@ -62,7 +62,10 @@ export class LongChecks {
     this.#clock = clock;
   }
 
-  /** Rejects with `overloaded` if the values must wait for too long or are too many, or `unavailable`. */
+  /**
+   * Rejects with `overloaded` if the values must wait for too long or are too many, or
+   * `unavailable`.
+   */
   async run(checks: readonly LongCheck[], checked: CheckedValues, patienceMs = TIMEOUT_MS): Promise<void> {
     const bytes = checks.reduce((sum, { value }) => sum + value.length, 0);
     if (this.#waitingBytes > 0 && this.#waitingBytes + bytes > MAX_WAITING_BYTES) throw overloaded(this.#waitingBytes);

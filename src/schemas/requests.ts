@@ -7,22 +7,22 @@ import { isPrefixSchema, type PrefixSchema } from './schema-set.js';
 /** What nodes ask each other about schemas. It is JSON, as it is rare. */
 export type SchemaRequest =
   /**
-   * For the leader of the meta group. It is refused with `not_ready` if the set has another epoch, so
-   * that a request that comes late undoes nothing.
+   * For the leader of the meta group. It is refused with `not_ready` if the set has another epoch,
+   * so that a request that comes late undoes nothing.
    */
   | ({ readonly kind: 'set'; readonly epoch: number } & Omit<PrefixSchema, 'version'>)
   | { readonly kind: 'remove'; readonly epoch: number; readonly prefix: string }
-  /** For the leader of the partition: from now on it checks writes with this epoch or a later one. */
+  /** Makes the leader of the partition check later writes with this epoch or a later one. */
   | { readonly kind: 'adopt'; readonly partition: number; readonly epoch: number };
 
 export interface SchemaResponse {
-  /** To `set` and `remove`: of the set that has the change. */
+  /** `set` and `remove` return the epoch that includes the change. */
   readonly epoch?: number;
-  /** To `set`: the version of the schema. */
+  /** `set` returns the version of the schema. */
   readonly version?: number;
-  /** To `remove`: whether there was a schema. */
+  /** `remove` tells whether there was a schema. */
   readonly removed?: boolean;
-  /** To `adopt`: later writes of the partition are checked. */
+  /** `adopt` returns the revision above which the partition's writes are checked. */
   readonly revision?: Revision;
 }
 

@@ -13,7 +13,7 @@ import { loggedViolation } from './logged-violation.js';
 import { ruleFor, rulesOf, type PrefixRule } from './prefix-rule.js';
 import type { SchemaSet } from './schema-set.js';
 
-/** In each partition: the epoch of the schemas that its writes are checked with, in digits. */
+/** A row in each partition has the epoch of the schemas that check its writes, in digits. */
 const NAME = Buffer.from('schemas');
 const ADOPTED: Key = systemKey(NAME);
 /** Values that do not fit are logged at most so often. */
@@ -36,7 +36,7 @@ export class SchemaCache {
   /** Values that were stored although they do not fit. */
   warnings = 0;
   readonly #options: SchemaCacheOptions;
-  /** By partition. Valid in the term. */
+  /** The epoch that each partition has adopted. An entry is valid during its term. */
   readonly #adopted: { readonly term: number; readonly epoch: number }[] = [];
   #rules: readonly PrefixRule[] = [];
   #loggedMs = -Infinity;
@@ -86,7 +86,10 @@ export class SchemaCache {
     this.#adopted[partition] = { term: raft.term, epoch: this.epoch };
   }
 
-  /** A value was stored although it does not fit: its schema only warns. The log gets neither key nor value. */
+  /**
+   * A value was stored although it does not fit: its schema only warns. The log gets neither key
+   * nor value.
+   */
   warn({ source: { prefix, schema } }: PrefixRule, [first]: readonly Violation[]): void {
     this.warnings++;
     const nowMs = this.#options.clock.monotonicMs();

@@ -5,7 +5,9 @@ import { defineSetting, type SettingDefinition } from '../cluster/settings.js';
 export const SCHEMA_MODES = ['enforce', 'warn'] as const;
 export type SchemaMode = (typeof SCHEMA_MODES)[number];
 
-/** The schema for the values under a prefix. Of several prefixes of a key the longest one counts. */
+/**
+ * The schema for the values under a prefix. Of several prefixes of a key the longest one counts.
+ */
 export interface PrefixSchema {
   readonly prefix: string;
   /** The epoch of the set in which it changed last. */
@@ -15,17 +17,17 @@ export interface PrefixSchema {
   readonly schema: string;
 }
 
-/** All schemas of the cluster, a document of the meta group. */
+/** All schemas of the cluster, a cluster setting. */
 export interface SchemaSet {
   /** Rises by one with each change. */
   readonly epoch: number;
-  /** By prefix. */
+  /** The schemas are sorted by prefix. */
   readonly schemas: readonly PrefixSchema[];
 }
 
 export const MAX_PREFIX_BYTES = 1024;
 const MAX_SCHEMAS = 256;
-/** Of all schemas together. Every node keeps them in memory. */
+/** The size limit of all schemas together. Every node keeps them in memory. */
 const MAX_SET_BYTES = 1 << 20;
 const NO_SCHEMAS: SchemaSet = { epoch: 0, schemas: [] };
 

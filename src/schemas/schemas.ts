@@ -1,3 +1,8 @@
+// A JSON Schema must hold in all partitions from one revision on, without a pause of writes. The
+// schemas are one cluster setting, which nodes apply at different times. So after the
+// compare-and-swap a barrier asks each partition to commit an entry that adopts the new epoch.
+// Later leaders read that row, and take no writes until they know the epoch (rule
+// schemas-never-go-back).
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { barrier } from '../cluster/barrier.js';
@@ -26,7 +31,7 @@ export interface SchemasOptions extends ClusterContext {
 
 /** A change of the schemas, as far as it has come. */
 export interface SchemaChange {
-  /** Of the schema that was set; of the whole set after a removal. */
+  /** The version of the schema that was set, or the epoch after a removal. */
   readonly version: number;
   /** Later writes are checked with the change. */
   readonly revision: Revision;
@@ -36,7 +41,7 @@ export interface SchemaChange {
 
 /** How long one partition may take to answer, before it is asked again. */
 const ASK_MS = 2_000;
-/** Of the request timeout: then the answer names the partitions that are still to come. */
+/** After this share of the request timeout, the response names the pending partitions. */
 const ADOPTION_SHARE = 0.7;
 
 /** Reads the schemas that this node has, and follows their changes. Writes need them first. */
@@ -80,7 +85,8 @@ export class Schemas {
   async remove(prefix: string): Promise<SchemaChange & { readonly removed: boolean }> {
     const request = (epoch: number): SchemaRequest => ({ kind: 'remove', prefix, epoch });
     const { epoch = 0, removed = false } = await this.#options.setting.submit(this.#endpoint, request);
-    // Also without a schema: an earlier request may have removed it, and got no answer.
+    // This also waits if there was no schema: a request whose response was lost may have removed
+    // it.
     return { ...(await this.#adoptAll(epoch)), version: epoch, removed };
   }
 
@@ -89,7 +95,10 @@ export class Schemas {
     return this.#options.executor.run('compileSchema', { schema }, 'background');
   }
 
-  /** To find out which stored values would not fit. Rejects with `invalid_schema`. */
+  /**
+   * Prepares a dry run, which finds the stored values that would not fit. Rejects with
+   * `invalid_schema`.
+   */
   async trial(wanted: Omit<PrefixSchema, 'version'>): Promise<Trial> {
     const { unchecked } = await this.#compile(wanted.schema);
     const others = (await this.list()).filter(({ prefix }) => prefix !== wanted.prefix);

@@ -21,7 +21,7 @@ const MAX_STEPS = 50_000;
 export class Trial {
   /** Values so far. */
   checked = 0;
-  /** As in Schema. */
+  /** The keywords of the schema that are not checked. */
   readonly unchecked: readonly string[];
   readonly #rules: readonly PrefixRule[];
   readonly #rule: PrefixRule;

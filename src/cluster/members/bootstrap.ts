@@ -1,3 +1,6 @@
+// A new cluster has no leader that could say where the replicas go. So its bootstrap needs no
+// messages: each initial member computes the same first Raft configurations from the list in
+// `--cluster`.
 import type { GroupHost } from '../../groups/group-host.js';
 import type { Revision } from '../../lsm/row-key.js';
 import { groupIds } from '../../groups/group-ids.js';
@@ -6,8 +9,8 @@ import { placePartitions } from './ring.js';
 
 /**
  * By group id: the nodes that hold the group when the cluster begins. The meta group is on all
- * founders, a partition on those that the ring gives it. All founders compute the same, so their
- * first configurations agree. For a node that joined later the lists are empty.
+ * initial members, a partition on those that the ring gives it. All initial members compute the
+ * same, so their first configurations agree. For a node that joined later the lists are empty.
  */
 export function initialReplicas(
   identity: Pick<NodeIdentity, 'members' | 'partitions' | 'replicationFactor'>,
@@ -20,9 +23,9 @@ export function initialReplicas(
 }
 
 /**
- * A revision below all that a new store gives, for a founder whose data directory was made at `createdAt`. Partitions
- * may serve before there is a cluster map, but not before their nodes have met this one. Undefined for a directory of
- * an earlier version.
+ * A revision below all that a new store gives, for an initial member whose data directory was made
+ * at `createdAt`. Partitions may serve before there is a cluster map, but not before their nodes
+ * have met this one. Undefined for a directory of an earlier version.
  */
 export function storeBegin(
   { clusterClocks }: Pick<GroupHost, 'clusterClocks'>,

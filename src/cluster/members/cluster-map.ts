@@ -43,13 +43,13 @@ export type NodeDescriptor = Omit<MapNode, 'weight' | 'state'>;
 export interface ClusterMap {
   /** Rises by one with each change. */
   readonly epoch: number;
-  /** By node id. */
+  /** The nodes are sorted by id. */
   readonly nodes: readonly MapNode[];
   /** The nodes that were removed last, the newest at the end. */
   readonly removed: readonly RemovedNode[];
   /**
-   * All revisions of this store are above this one (rule history-has-a-begin). It never changes. Absent if the
-   * cluster began at version 5.
+   * All revisions of this store are above this one (rule history-has-a-begin). It never changes.
+   * Absent if the cluster began at version 5.
    */
   readonly beganAt?: Revision;
   /** The cluster version (base/versions.ts). It only rises. Absent for the lowest one. */
@@ -122,8 +122,8 @@ export function withNode(map: ClusterMap, node: NodeDescriptor): ClusterMap | nu
   if (reason !== null) throw refusal(reason);
   const { host, port, clientPort } = node;
   if (known.host === host && known.port === port && known.clientPort === clientPort) return null;
-  // The map may still name another node at this address, as machines can get each other's addresses.
-  // That node tells its new one too.
+  // The map may still name another node at this address, as machines can get each other's
+  // addresses. That node tells its new one too.
   return changedNode(map, node.nodeId, { host, port, clientPort });
 }
 

@@ -16,11 +16,13 @@ export interface ClusterVersionOptions {
 }
 
 /**
- * The cluster version as this node knows it (base/versions.ts). It may be behind the cluster's, and is never ahead.
+ * The cluster version as this node knows it (base/versions.ts). It may be behind the cluster's, and
+ * is never ahead.
  *
- * identity.json keeps two numbers. `format` keeps older releases out of the directory, and rises first, in
- * `prepare`. `clusterVersion` follows when the cluster map has the version. So a node that starts knows its version
- * before it has applied the end of its log, or if its copy of the map is damaged.
+ * identity.json keeps two numbers. `format` keeps older releases out of the directory, and rises
+ * first, in `prepare`. `clusterVersion` follows when the cluster map has the version. So a node
+ * that starts knows its version before it has applied the end of its log, or if its copy of the map
+ * is damaged.
  */
 export class ClusterVersion implements Features {
   readonly highest: number;
@@ -50,7 +52,10 @@ export class ClusterVersion implements Features {
     return `${expected}, found that node "${nodeId}" can run ${highest} at most: start it with a newer release`;
   }
 
-  /** Step 3 of an upgrade: durably keeps older releases out of this directory. Throws `upgrade_refused`. */
+  /**
+   * Step 3 of an upgrade: durably keeps older releases out of this directory. Throws
+   * `upgrade_refused`.
+   */
   prepare(version: number): void {
     const { identity, logger } = this.#options;
     if (version > this.highest) throw new CairnError('upgrade_refused', `it can run version ${this.highest} at most`);
@@ -71,9 +76,10 @@ export class ClusterVersion implements Features {
   }
 
   /**
-   * A new cluster begins at the lowest version of its founders. Each founder makes its directory at its highest
-   * version, and calls this when it first meets another one. No founder takes part before it has met all others, so
-   * they agree before the first row is written. False if the disk is full.
+   * A new cluster begins at the lowest version of its initial members. Each initial member makes
+   * its directory at its highest version, and calls this when it first meets another one. No
+   * initial member takes part before it has met all others, so they agree before the first row is
+   * written. False if the disk is full.
    */
   meetInitialMember(version: number): boolean {
     if (version >= this.#current || bugPlanted('version-founder-ignored')) return true;

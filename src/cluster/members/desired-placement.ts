@@ -18,9 +18,9 @@ export interface DesiredPlacement {
 const META_VOTERS = 5;
 
 export interface DesiredPlacements {
-  /** For the meta group. Every node has a replica, also one that leaves, until the map drops it. */
+  /** The meta group has a replica on every node, also one that leaves, until the map drops it. */
   readonly meta: DesiredPlacement;
-  /** By partition. */
+  /** The index is the partition. */
   readonly partitions: readonly DesiredPlacement[];
 }
 

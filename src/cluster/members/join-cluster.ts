@@ -28,7 +28,7 @@ export interface JoinClusterOptions {
   /** 0 if not configured. Otherwise these must equal the cluster's values. */
   readonly partitions: number;
   readonly replicationFactor: number;
-  /** As in IdentityOptions. */
+  /** The highest cluster version that this node can run. */
   readonly highestVersion?: number;
   /** The identity in the directory, if an earlier attempt was interrupted. */
   readonly known: NodeIdentity | null;
@@ -46,9 +46,9 @@ export interface JoinClusterOptions {
  */
 export async function joinCluster(options: JoinClusterOptions): Promise<void> {
   const { nodeId, dataDir, own, known, disk, random, clock, logger } = options;
-  const options = { nodeId, partitions: 0, replicationFactor: 0, members: [], clusterId: '' };
+  const unjoined = { nodeId, partitions: 0, replicationFactor: 0, members: [], clusterId: '' };
   // Until it has joined, any release may go on with the directory.
-  const identity = known ?? atVersion(createIdentity(options, random, clock), LOWEST_VERSION);
+  const identity = known ?? atVersion(createIdentity(unjoined, random, clock), LOWEST_VERSION);
   if (known === null) writeIdentity(disk, dataDir, identity);
   const { incarnation } = identity;
   const answer = await askUntilAnswered(options, incarnation);

@@ -57,7 +57,7 @@ export class KnownNodes {
     return [...this.#addresses.keys()].filter((nodeId) => nodeId !== self);
   }
 
-  /** Of the newest map that this node has had part in; 0: the cluster had none then. */
+  /** The epoch of the newest map that names this node, or 0 if the cluster had none. */
   get mapEpoch(): number {
     return this.#map?.epoch ?? this.#options.identity.mapEpoch ?? 0;
   }
@@ -67,12 +67,12 @@ export class KnownNodes {
     return (this.#map?.epoch ?? 0) < (this.#options.identity.mapEpoch ?? 0);
   }
 
-  /** As `GroupHost.missingMembers`. */
+  /** The initial members that a new node has not connected to yet. */
   get missingMembers(): readonly string[] {
     return this.#bindings.missing;
   }
 
-  /** For the first cluster map: all nodes that the cluster begins with; null while one of them was not met. */
+  /** The initial members, for the first cluster map. Null until all of them were met. */
   initialMembersMet(self: NodeDescriptor): NodeDescriptor[] | null {
     const { identity, contacts } = this.#options;
     const met = identity.members.flatMap((nodeId) => {

@@ -3,7 +3,7 @@ import type { LedPartition, NodeReport } from '../../codec/report-protocol.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 
 /**
- * How often the other nodes are asked while `isNeeded`, and the shortest pause between questions
+ * How often the other nodes are asked while `isNeeded`, and the shortest pause between requests
  * when somebody looks for a leader.
  */
 const ASK_EVERY_MS = 1000;
@@ -18,7 +18,7 @@ const BELIEVED_MS = 3500;
 /** A partition as its leader reported it. */
 export interface HeardReport extends LedPartition {
   readonly leader: string;
-  /** In monotonic time of this node. */
+  /** When the report arrived, by this node's monotonic clock. */
   readonly heardMs: number;
 }
 
@@ -48,9 +48,9 @@ export class LeaderCache {
   readonly #options: LeaderCacheOptions;
   readonly #clock: Clock;
   readonly #known = new Map<number, Known>();
-  /** By node: the partitions that it holds. */
+  /** Maps each node to the partitions that it holds. */
   readonly #held = new Map<string, ReadonlySet<number>>();
-  /** Questions in progress. */
+  /** The requests that are in progress. */
   readonly #asking = new Map<string, Promise<void>>();
   #askedMs = -Infinity;
   #timer: Timer | null = null;
@@ -141,7 +141,7 @@ export class LeaderCache {
     await Promise.all(others.map((nodeId) => this.#ask(nodeId)));
   }
 
-  /** One question to a node at a time. */
+  /** Only one request to a node is in progress at a time. */
   #ask(nodeId: string): Promise<void> {
     let request = this.#asking.get(nodeId);
     if (request === undefined) {

@@ -14,7 +14,7 @@ export interface MembershipControllerOptions {
   readonly replicationFactor: number;
   readonly deadAfterMs: number;
   readonly initialMembers: () => readonly NodeDescriptor[] | null;
-  /** As in NodeIdentity. */
+  /** The revision at which the data directory was made. */
   readonly createdAt: Revision | undefined;
   readonly version: Pick<ClusterVersion, 'current' | 'has'>;
   /** Knows the partitions that have no replica here. */
@@ -24,8 +24,8 @@ export interface MembershipControllerOptions {
 }
 
 /**
- * What the leader of the meta group changes in the map by itself: it makes the first map, marks
- * nodes as lost or back, and drops those that have left.
+ * The leader of the meta group runs this control loop over the cluster map: it makes the first map,
+ * marks nodes as lost or back, and drops those that have left.
  */
 export class MembershipController {
   readonly #options: MembershipControllerOptions;
@@ -123,7 +123,10 @@ export class MembershipController {
     return holders;
   }
 
-  /** Changes nothing if the map is no longer the one that was seen: an operator may have decided otherwise. */
+  /**
+   * Changes nothing if the map is no longer the one that was seen: an operator may have decided
+   * otherwise.
+   */
   async #change(nodeId: string, what: string, seen: ClusterMap, next: ClusterMap | null): Promise<void> {
     const { map, logger } = this.#options;
     let isChanged = false;

@@ -1,3 +1,7 @@
+// Nodes join, leave and fail, and replicas must follow without a coordinator whose orders could be
+// lost. So the cluster map states only who the members are. Each Raft leader derives the desired
+// placement from it and reconciles its own group, by learners and joint consensus. This file
+// handles requests that change the map, and runs the reconciliation loops of this node.
 import { bugPlanted } from '../../base/mutations.js';
 import { CairnError } from '../../base/errors.js';
 import { LOWEST_VERSION } from '../../base/versions.js';
@@ -6,6 +10,7 @@ import type { Timer } from '../../ports/clock.js';
 import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.js';
 import type { Group } from '../../groups/group.js';
 import type { ClusterContext } from '../context.js';
+import { everyOnMetaLeader } from '../jobs.js';
 import { RpcEndpoint } from '../leader-rpc.js';
 import type { LeaderCache } from './leader-cache.js';
 import { placeOf } from './node-report.js';
@@ -51,13 +56,15 @@ export interface MembershipOptions extends ClusterContext {
   readonly map: Setting<ClusterMap>;
   /** What the map should say of this node. */
   readonly descriptor: () => NodeDescriptor;
-  /** The founders with their data directories, or null until this node has met all of them. */
+  /**
+   * The initial members with their data directories, or null until this node has met all of them.
+   */
   readonly initialMembers: () => readonly NodeDescriptor[] | null;
-  /** As in NodeIdentity. */
+  /** The revision at which the data directory was made. */
   readonly createdAt: Revision | undefined;
   readonly version: Pick<ClusterVersion, 'current' | 'has' | 'tooOldReason'>;
   readonly isUp: (nodeId: string) => boolean;
-  /** As in `MembershipControllerOptions`. */
+  /** Knows the partitions that have no replica here. */
   readonly directory: Pick<LeaderCache, 'refresh' | 'report'>;
   /** A node that is silent for this long is marked as lost, and others take its replicas. */
   readonly deadAfterMs: number;
@@ -77,7 +84,6 @@ export class Membership {
   readonly #silentTicks = new Map<Group, number>();
   /** Replicas that have left, and when their data are deleted. */
   readonly #left = new Map<Group, number>();
-  #isTicking = false;
   #isBusy = false;
   /** When more than the rebalancer ran. */
   #tickedMs = -Infinity;
@@ -85,6 +91,7 @@ export class Membership {
   /** All other nodes say that this node was removed. It leaves only once. */
   #isLeaving = false;
   #timer: Timer | null = null;
+  #controllerTimer: Timer | null = null;
 
   constructor(options: MembershipOptions) {
     this.#options = options;
@@ -98,13 +105,18 @@ export class Membership {
    * has its map by then.
    */
   async start(): Promise<void> {
+    const reconcile = (): Promise<void> => this.#controller.reconcile();
+    await this.#attempt(reconcile);
     await this.#tick();
-    if (!this.#isClosed) this.#timer = this.#next();
+    if (this.#isClosed) return;
+    this.#timer = this.#next();
+    this.#controllerTimer = everyOnMetaLeader(this.#options, POLL_INTERVAL_MS, reconcile);
   }
 
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
+    this.#controllerTimer?.cancel();
   }
 
   get map(): ClusterMap | null {
@@ -129,7 +141,7 @@ export class Membership {
     return goals === null ? null : movesOf(goals.partitions, this.#options.host.groups.map(place));
   }
 
-  // --- Questions.
+  // --- Requests.
 
   /**
    * Asks the leader of the meta group, again and again until the request timeout. After
@@ -199,7 +211,10 @@ export class Membership {
     throw new CairnError('unavailable', `node "${nodeId}" was removed a moment ago; retry`);
   }
 
-  /** `withNode` would take the other directory for a node that lost its disk, and advise to remove it. */
+  /**
+   * `withNode` would take the other directory for a node that lost its disk, and advise to remove
+   * it.
+   */
   #refuseTakenName({ nodeId, incarnation }: RemovedNode, map: ClusterMap | null): void {
     const { self, isUp } = this.#options;
     const known = map === null ? undefined : nodeOf(map, nodeId);
@@ -209,8 +224,8 @@ export class Membership {
   }
 
   /**
-   * The node that passed the request on may not have known the version yet. This leader does, as it has just read the
-   * map. A member that only tells its address was checked in its hello.
+   * The node that passed the request on may not have known the version yet. This leader does, as it
+   * has just read the map. A member that only tells its address was checked in its hello.
    */
   #refuseOldRelease({ nodeId, highestVersion }: MapRequest & { kind: 'join' }, map: ClusterMap | null): void {
     if (map === null || (highestVersion === undefined && nodeOf(map, nodeId) !== undefined)) return;
@@ -249,18 +264,14 @@ export class Membership {
   }
 
   async #tick(): Promise<void> {
-    if (this.#isTicking) return;
-    this.#isTicking = true;
     this.#isBusy = this.#rebalancer.reconcile();
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs - this.#tickedMs >= POLL_INTERVAL_MS) {
       this.#tickedMs = nowMs;
-      await this.#attempt(() => this.#controller.reconcile());
       await this.#attempt(() => this.#announce());
       await this.#attempt(() => this.#askWhetherGone());
       await this.#attempt(() => this.#forgetLeft());
     }
-    this.#isTicking = false;
   }
 
   /** A task that fails is repeated later. The others go on, as it may wait for one of them. */
@@ -274,8 +285,8 @@ export class Membership {
   }
 
   /**
-   * Tells the others where this node is now. A node hears of no leader while the leader can't reach it
-   * at its new address. Then another node passes the request on.
+   * Tells the others where this node is now. A node hears of no leader while the leader can't reach
+   * it at its new address. Then another node passes the request on.
    */
   async #announce(): Promise<void> {
     const { host, isUp } = this.#options;

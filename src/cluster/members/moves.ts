@@ -12,7 +12,7 @@ export interface Moves {
   readonly waiting: number;
   /** Partitions whose new replicas are on their way, or whose old ones are about to go. */
   readonly moving: number;
-  /** By node: the replicas that it still has to get, and those that it still has to give away. */
+  /** Counts for each node the replicas that it still has to get and to give away. */
   readonly nodes: ReadonlyMap<string, NodeMoves>;
 }
 

@@ -37,8 +37,8 @@ export function nextChange(
     const learners = surplus.filter((member) => !isVoter(member));
     return learners.length > 0 ? { remove: learners.map(({ id }) => id) } : null;
   }
-  // If an even number is left, none of it is demoted: what was written to two disks stays on both. And
-  // a lost node keeps its vote then: it may come back before the next one fails.
+  // If an even number is left, none of it is demoted: what was written to two disks stays on both.
+  // And a lost node keeps its vote then: it may come back before the next one fails.
   const staying = new Set(inOrder.slice(0, most));
   const mayReturn = ({ nodeId }: Member): boolean => most % 2 === 0 && nodeOf(map, nodeId)?.state === 'lost';
   const demote = members.filter(

@@ -23,7 +23,7 @@ export function nodeReport(groups: readonly Group[]): NodeReport {
   };
 }
 
-/** For a group that this node leads. */
+/** Describes a group that this node leads. */
 export function ledPartition({ partition, raft }: Group): LedPartition {
   return { partition, term: raft.term, configurationIndex: raft.configurationIndex, ...placeOf(raft) };
 }

@@ -31,7 +31,9 @@ export interface MembersOptions extends ClusterContext {
   readonly onRemoved: () => void;
 }
 
-/** Reads the cluster map that this node has, follows its changes, and serves the RPCs about members. */
+/**
+ * Reads the cluster map that this node has, follows its changes, and serves the RPCs about members.
+ */
 export async function openMembers(
   options: MembersOptions,
 ): Promise<{ readonly membership: Membership; readonly upgrade: Upgrade }> {

@@ -7,8 +7,9 @@ import type { ClusterMap, NodeDescriptor, NodeState } from './cluster-map.js';
 /** What nodes ask each other about the cluster's members. It is JSON, as it is rare and small. */
 export type MembershipRequest =
   /**
-   * From a node that wants to join the cluster, or that has a new address. Any node takes it. The node that a
-   * stranger asks adds `highestVersion` from its hello, unless its release is that of the lowest version.
+   * From a node that wants to join the cluster, or that has a new address. Any node takes it. The
+   * node that a joining node asks adds `highestVersion` from its hello, unless its release is that
+   * of the lowest version.
    */
   | ({ readonly kind: 'join'; readonly highestVersion?: number } & NodeDescriptor)
   | { readonly kind: 'state'; readonly nodeId: string; readonly state: NodeState }
@@ -18,7 +19,7 @@ export type MembershipRequest =
    * leader, to hand it over.
    */
   | { readonly kind: 'lead'; readonly partition: number; readonly nodeId: string }
-  /** From a node that may have been removed from these groups, to their leaders. */
+  /** A node that may have been removed from these groups sends this to their leaders. */
   | { readonly kind: 'gone'; readonly members: readonly (readonly [group: number, member: MemberId])[] };
 
 /** Answers `join`, `state` and `weight`: the cluster after the change. */

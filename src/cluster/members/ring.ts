@@ -71,7 +71,9 @@ function nodesOf(members: readonly RingMember[], partitionCount: number, replica
   });
 }
 
-/** By node id. They are kept between calls, as a node of weight 100 has 15,000 points to hash. */
+/**
+ * The ring points of each node. They are cached, as a node of weight 100 has 15,000 points to hash.
+ */
 const knownPoints = new Map<string, Float64Array>();
 
 function pointsOf({ nodeId, weight }: RingMember): Float64Array {

@@ -11,11 +11,11 @@ import type { ClusterVersion } from './cluster-version.js';
 import type { Setting } from '../settings.js';
 
 export type UpgradeRequest =
-  /** To the leader of the meta group. It answers the cluster version afterwards. */
+  /** The leader of the meta group runs the upgrade, and responds with the new version. */
   | { readonly kind: 'upgrade' }
   /** The node answers the highest version that it can run. */
   | { readonly kind: 'highest' }
-  /** As the methods of ClusterVersion. The node answers the same version. */
+  /** The node calls this method of ClusterVersion, and responds with the same version. */
   | { readonly kind: 'prepare' | 'learn'; readonly version: number };
 
 export interface UpgradeResponse {
@@ -62,8 +62,8 @@ export class Upgrade {
   }
 
   /**
-   * Resolves with the cluster version afterwards. It is the same as before if a node can't run a higher one.
-   * Rejects with `upgrade_refused` and the names of the nodes that did not answer.
+   * Resolves with the cluster version afterwards. It is the same as before if a node can't run a
+   * higher one. Rejects with `upgrade_refused` and the names of the nodes that did not answer.
    */
   async run(): Promise<number> {
     const { host } = this.#options;
@@ -76,7 +76,8 @@ export class Upgrade {
     const { version, map } = this.#options;
     if (request.kind === 'upgrade') return { version: await this.#lead() };
     if (request.kind === 'highest') return { version: version.highest };
-    // A founder without a map may still lower its format (`ClusterVersion.meetInitialMember`).
+    // An initial member without a map may still lower its format
+    // (`ClusterVersion.meetInitialMember`).
     if (map.current === null && !map.isUnreadable) throw new CairnError('not_ready', 'it has no cluster map yet');
     version.prepare(request.version);
     if (request.kind === 'learn') version.learn(request.version);
@@ -96,7 +97,8 @@ export class Upgrade {
       if (current!.epoch === seen.epoch || bugPlanted('version-epoch-unchecked')) return withVersion(current!, version);
       throw new CairnError('not_ready', 'the members of the cluster have changed during the upgrade; retry');
     });
-    // The map brings it too. This way the operator's next call finds the version on any node that runs.
+    // The map brings it too. This way the operator's next call finds the version on any node that
+    // runs.
     await Promise.all(
       seen.nodes.map(({ nodeId }) => this.#ask(nodeId, { kind: 'learn', version }, ANSWER_MS).catch(expected)),
     );
@@ -135,7 +137,7 @@ export class Upgrade {
       return (await this.#endpoint.call(nodeId, request, timeoutMs)).version;
     } catch (error) {
       if (expected(error).code !== 'not_implemented') throw error;
-      // The release of the lowest version does not know the question.
+      // The release of the lowest version does not know the request.
       if (request.kind === 'upgrade' || request.kind === 'highest') return LOWEST_VERSION;
       throw new CairnError('upgrade_refused', `it can run version ${LOWEST_VERSION} at most`);
     }

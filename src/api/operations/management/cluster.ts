@@ -1,4 +1,4 @@
-import type { ClusterAnswer } from '../../../cluster/members/requests.js';
+import type { ClusterResponse } from '../../../cluster/members/requests.js';
 import { writeJson } from '../../http/response/answer.js';
 import { clusterStatus, type ClusterStatus } from '../../management/cluster-status.js';
 import { memberEntries, membersStatus } from '../../management/members.js';
@@ -214,7 +214,7 @@ async function changeNode({ members: body }: JsonCall, { members }: ManagementCa
   const weight = body.value('weight');
   if (weight !== undefined && typeof weight !== 'number') throw body.wrong('weight', 'a number');
   const state = body.has('state') ? body.oneOf('state', ['active', 'draining']) : undefined;
-  let answer: ClusterAnswer | undefined;
+  let answer: ClusterResponse | undefined;
   if (weight !== undefined) answer = await members.request({ kind: 'weight', nodeId, weight });
   if (state !== undefined) answer = await members.request({ kind: 'state', nodeId, state });
   if (answer === undefined) throw invalidRequest('expected "weight" or "state" beside "id", found neither');
@@ -230,6 +230,6 @@ async function changeLeader({ argument, members: body }: JsonCall, { members }: 
   return { partition, leader: (await members.lead(partition, node)).leader };
 }
 
-function memberListOf({ map }: ClusterAnswer): object {
+function memberListOf({ map }: ClusterResponse): object {
   return { epoch: map.epoch, nodes: memberEntries(map) };
 }
