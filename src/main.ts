@@ -45,6 +45,7 @@ export interface RunningNode {
   readonly clientPort: number;
   readonly peerPort: number;
   readonly service: NodeService;
+  readonly settings: Node['settings'];
   /**
    * A write to the log does not return. Such a process can only be killed, as process.exit waits
    * for the thread that hangs.
@@ -254,6 +255,7 @@ function runningNode(
     peerPort: node.peers.port,
     clientPort: served.clientPort,
     service: node.localService,
+    settings: node.settings,
     get isDiskHanging() {
       return node.isDiskHanging;
     },

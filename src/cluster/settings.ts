@@ -117,6 +117,18 @@ export class Settings {
     }
   }
 
+  /** Replaces a setting by its document from a backup, and resolves with the new epoch. */
+  async restore(name: string, document: unknown): Promise<number> {
+    const setting = this.#byName.get(name);
+    // The others have rules and rights of their own, which this would bypass.
+    if (setting === undefined || setting.definition.backup !== undefined) {
+      throw new CairnError('name_not_found', `this release has no setting "${name}" that is restored as a whole`);
+    }
+    if (!isObject(document)) throw new CairnError('invalid_request', '"document": expected an object');
+    await setting.update(() => document);
+    return setting.current!.epoch;
+  }
+
   async #swap({ name, epoch, document }: SwapRequest): Promise<Versioned> {
     const setting = this.#byName.get(name);
     if (setting === undefined) throw new CairnError('not_implemented', `this node has no setting "${name}"`);
@@ -331,6 +343,6 @@ function namesIn({ kind, data, revision }: Entry): string[] {
   return names;
 }
 
-function isObject(value: unknown): boolean {
-  return typeof value === 'object' && value !== null;
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

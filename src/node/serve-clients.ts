@@ -157,6 +157,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
       http: options.managementHttp,
       allowedHosts: [options.managementHost, ...allowedHosts],
       members: membership,
+      settings: node.settings,
       backups: node.backups,
       accessCalls: {
         access,

@@ -23,6 +23,7 @@ import { DESCRIPTION } from './management/description.js';
 import { HEALTH } from './management/health.js';
 import { RECENT_HISTORY } from './management/history.js';
 import { ROLES } from './management/roles.js';
+import { SETTINGS } from './management/settings.js';
 import { TOKENS } from './management/tokens.js';
 import { USERS } from './management/users.js';
 import { MULTI_GET } from './multi-get.js';
@@ -65,6 +66,7 @@ const OPERATIONS = {
   tokens: TOKENS,
   console: CONSOLE,
   backup: BACKUP,
+  settings: SETTINGS,
   ports: PORTS,
   health: HEALTH,
   cluster: CLUSTER,

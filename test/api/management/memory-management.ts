@@ -29,6 +29,7 @@ export async function startMemoryManagement(
     members: { map: null, moves: null, request: unexpected, lead: unexpected },
     accessCalls: memoryAccess(),
     backups: null,
+    settings: { restore: unexpected },
     upgrade: unexpected,
     askStatus: unexpected,
     askHistory: unexpected,

@@ -1,3 +1,4 @@
+import type { Settings } from '../../../cluster/settings.js';
 import type { MetricsHistory, NodeHistory } from '../../../observability/metrics-history.js';
 import type { RecentSlowRequests } from '../../../observability/recent-slow-requests.js';
 import type { Service } from '../../../service/service.js';
@@ -14,6 +15,7 @@ export interface ManagementCalls extends DataCalls {
   /** The service without a user's limits, for the state of the node. */
   readonly service: Pick<Service, 'nodeId' | 'status' | 'readiness'>;
   readonly members: Members;
+  readonly settings: Pick<Settings, 'restore'>;
   readonly accessCalls: AccessCalls;
   /** Null if the node was opened without backups. */
   readonly backups: BackupCalls | null;

@@ -1,0 +1,25 @@
+import { described, inPath, integer, object, problem } from '../openapi-parts.js';
+import { IDEMPOTENT, jsonRoute, managementOperation } from './json-route.js';
+
+const MAX_BODY_BYTES = 1 << 20;
+
+/** Puts back a cluster setting that a backup has as a whole. `cairn restore` calls it. */
+export const SETTINGS = managementOperation(
+  jsonRoute({
+    ...IDEMPOTENT,
+    method: 'put',
+    path: '/api/v1/settings/{name}',
+    parameters: [inPath('name')],
+    operationId: 'restoreSetting',
+    description: 'Replaces a cluster setting by its document from a backup. Schemas and users have their own calls.',
+    body: { schema: object({ document: { type: 'object' } }), maxBytes: MAX_BODY_BYTES },
+    responses: {
+      200: described('the setting is stored', object({ epoch: integer })),
+      400: problem('invalid_request: the document is not valid for this setting'),
+      404: problem('name_not_found: no setting of this name can be restored as a whole'),
+    },
+    answer: async ({ argument, members }, { settings }) => ({
+      epoch: await settings.restore(argument, members.value('document')),
+    }),
+  }),
+);
