@@ -19,7 +19,7 @@ import type { PeerAddress } from '../peers/host.js';
 import type { SyncDisk } from '../ports/disk.js';
 
 /** The options that say which node this is, and in which cluster. */
-export interface ClaimOptions {
+export interface BootstrapOptions {
   readonly nodeId: string;
   readonly dataDir: string;
   /** 0: as the data directory says. */
@@ -34,7 +34,7 @@ export interface ClaimOptions {
 }
 
 export interface ClaimOptions
-  extends ClaimOptions, Pick<JoinClusterOptions, 'own' | 'disk' | 'network' | 'clock' | 'random' | 'logger'> {}
+  extends BootstrapOptions, Pick<JoinClusterOptions, 'own' | 'disk' | 'network' | 'clock' | 'random' | 'logger'> {}
 
 /** The folders of a data directory. The first start makes them. */
 export const STORAGE_DIRECTORIES = ['log', 'tables'];
@@ -43,7 +43,7 @@ export const STORAGE_DIRECTORIES = ['log', 'tables'];
  * The identity in the data directory, or null. Throws if it is that of another node or cluster, or
  * of another format. Changes nothing.
  */
-export function readPlace(disk: SyncDisk, options: ClaimOptions): NodeIdentity | null {
+export function readPlace(disk: SyncDisk, options: BootstrapOptions): NodeIdentity | null {
   return readIdentity(disk, options.dataDir, identityOptions(options));
 }
 
@@ -73,7 +73,7 @@ export async function claimIdentity(options: ClaimOptions): Promise<NodeIdentity
 
 /** The nodes that this one was told of, by --cluster or when it joined. */
 export function contactsOf(
-  { cluster, dataDir }: ClaimOptions,
+  { cluster, dataDir }: BootstrapOptions,
   { contacts, members }: NodeIdentity,
 ): readonly Contact[] {
   if (cluster.length > 0) return cluster.map(asContact);
@@ -84,7 +84,7 @@ export function contactsOf(
   return contacts ?? [];
 }
 
-function identityOptions({ cluster, ...options }: ClaimOptions): IdentityOptions {
+function identityOptions({ cluster, ...options }: BootstrapOptions): IdentityOptions {
   const { nodeId, partitions, replicationFactor, highestVersion = HIGHEST_VERSION } = options;
   const own = { nodeId, partitions, replicationFactor, highestVersion };
   if (cluster.length === 0) return own;
@@ -96,7 +96,7 @@ function identityOptions({ cluster, ...options }: ClaimOptions): IdentityOptions
  * The same on all nodes that are given the same members, partitions and replication factor. Nodes
  * with other options refuse each other.
  */
-function clusterIdOf({ cluster, partitions, replicationFactor }: ClaimOptions): string {
+function clusterIdOf({ cluster, partitions, replicationFactor }: BootstrapOptions): string {
   const members = cluster.map(({ nodeId, host, port }) => `${nodeId}=${host}:${port}`).join(',');
   const text = `${members} ${partitions || DEFAULT_PARTITIONS} ${replicationFactor || DEFAULT_REPLICATION_FACTOR}`;
   return createHash('sha256').update(text).digest('hex').slice(0, 32);

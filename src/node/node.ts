@@ -32,7 +32,7 @@ import { Transactions } from '../transactions/transactions.js';
 import { Consumers } from '../watch/consumer.js';
 import { Watches } from '../watch/watches.js';
 import { IdempotencyReservations } from '../writes/idempotency/reservations.js';
-import { claimIdentity, type ClaimOptions } from './claim-identity.js';
+import { claimIdentity, type BootstrapOptions } from './claim-identity.js';
 import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
 import { openLocalNode, type LocalNode, type LocalNodeOptions } from './local-node.js';
 import { nodeStatus, peerStatus } from './node-status.js';
@@ -40,7 +40,7 @@ import { listen, openPeerLinks, type PeerLinks } from './peer-links.js';
 import { registerRpcs } from './register-rpcs.js';
 
 export interface NodeOptions
-  extends ClaimOptions, Omit<LocalNodeOptions, 'identity' | 'transport' | 'directory' | 'missingMembers'> {
+  extends BootstrapOptions, Omit<LocalNodeOptions, 'identity' | 'transport' | 'directory' | 'missingMembers'> {
   readonly network: Network;
   /** Where this node listens for the others; port 0: any free one. */
   readonly host: string;
