@@ -83,7 +83,8 @@ test('what a cluster under load tells Prometheus', async (t) => {
     // An alert without data never fires.
     for (const text of [
       'deploy/prometheus/alerts.yml',
-      'docs/operate/operate.md',
+      'docs/operate/monitor.md',
+      'docs/operate/alerts.md',
       'docs/operate/cluster.md',
       'docs/operate/deploy.md',
     ]) {
