@@ -1,7 +1,7 @@
 // A user's row does not stand alone: other rows follow from it, as the entries of a secondary index
 // do. They must change in the same log entry, or a crash would leave them inconsistent. So every
-// write of a user's key goes through `applyChange`, which writes the row, adds the rows derived from
-// the new value and deletes those derived from the old one. The derived rows are those of the
+// write of a user's key goes through `applyChange`, which writes the row, adds the rows derived
+// from the new value and deletes those derived from the old one. The derived rows are those of the
 // expiry index (expiry-rows.ts).
 
 import { ROW_OVERHEAD_BYTES, type RowWriter } from '../groups/rows.js';
@@ -11,7 +11,9 @@ import { EXPIRY_KEY_BYTES, writeExpiryKey } from './expiry-rows.js';
 import type { Key } from './key.js';
 import { NOT_HERE, type ValueToStore, type Version } from './state.js';
 
-/** The derived rows of a version that a write replaces: the key of its expiry row, if it has one. */
+/**
+ * The derived rows of a version that a write replaces: the key of its expiry row, if it has one.
+ */
 export type StaleRows = Uint8Array | null;
 
 const EXPIRY_ROW_BYTES = ROW_OVERHEAD_BYTES + EXPIRY_KEY_BYTES;

@@ -61,7 +61,8 @@ export const BATCH: CommandSpec<Batch> = {
     let isKnown = true;
     let bytes = 0;
     const stale: StaleRows[] = [];
-    // The first pass looks at all keys, so that the caller reads all missing ones from disk at once.
+    // The first pass looks at all keys, so that the caller reads all missing ones from disk at
+    // once.
     const writes = operations.map((operation, i) => {
       const put = operation.kind === 'put' ? operation : null;
       const expires = put !== null && !isNever(put.expiry);

@@ -21,10 +21,10 @@ export function hasOneKey(command: Command): command is Extract<Command, { key: 
   return 'key' in command;
 }
 
-/** With `retry` a write takes effect once, however often it is sent (retries/). */
+/** With `retry` a write takes effect once, however often it is sent (writes/idempotency/). */
 export interface Idempotent {
   readonly retry?: Retry;
-  /** With authentication: the node that leads the partition checks the rights of this user again. */
+  /** The leader of the partition checks the rights of this user again. */
   readonly user?: string;
 }
 
@@ -34,18 +34,18 @@ export type Retry = KeyedCall | SessionCall;
 export interface KeyedCall {
   readonly by: 'key';
   readonly name: string;
-  /** That of the row with the answer (idempotency-keys.ts). */
+  /** The key of the idempotency record (writes/idempotency/idempotency-keys.ts). */
   readonly rowKey: Key;
-  /** Of the whole request, before a batch is split: 16 hexadecimal digits. */
+  /** A hash of the whole request, before a batch is split: 16 hexadecimal digits. */
   readonly fingerprint: Uint8Array;
-  /** The row is the claim of the key, not the record of a request (key-claims.ts). */
-  readonly isClaim?: true;
+  /** The row is the reservation of the key, not the record of a request. */
+  readonly isReservation?: true;
 }
 
 /** A write that a client repeats by itself: see Session in proto/client.proto. */
 export interface SessionCall {
   readonly by: 'session';
-  /** 16 bytes as latin1. */
+  /** The client's random name: 16 bytes as latin1. */
   readonly client: string;
   readonly slot: number;
   readonly sequence: number;
@@ -68,26 +68,26 @@ export function isNever({ ttlSeconds, expiresAtMs }: Expiry): boolean {
   return ttlSeconds === 0 && expiresAtMs === 0;
 }
 
-/** One millisecond to 31 years, so that the expiry is within the range of revisions. */
+/** A ttl is one millisecond to 31 years, so that the expiry is within the range of revisions. */
 export const MIN_TTL_SECONDS = 0.001;
 export const MAX_TTL_SECONDS = 1_000_000_000;
 
-/** What became of a command. */
+/** The result of a command that was executed. */
 export interface Answer {
   /** The revision of what was written. If nothing was written, that of the state that says so. */
   readonly revision: Revision;
-  /** For a delete: whether there was a value. */
+  /** Whether a delete found a value. */
   readonly deleted?: boolean;
   /**
-   * For a batch: one for each operation, in their order. `revision` is then the highest one. For a
-   * transaction: the answers to the operations that were carried out.
+   * A batch has one result for each operation, in their order, and `revision` is the highest one. A
+   * transaction has the results of the operations that ran.
    */
   readonly results?: readonly Outcome[];
-  /** For a transaction: whether all comparisons held. */
+  /** Whether all comparisons of a transaction held. */
   readonly succeeded?: boolean;
   /**
-   * For a get and an increment in a transaction: the version, or null if the key is absent. After
-   * an increment its value is the new number alone.
+   * The version that a get or an increment in a transaction found, or null if the key is absent.
+   * After an increment its value is the new number alone.
    */
   readonly found?: StoredVersion | null;
 }
@@ -97,5 +97,5 @@ export interface Answer {
  */
 export type Outcome = Answer | CairnError;
 
-/** Called once, never before the call that it was given to has returned. */
+/** It is called once, and never before the call that it was given to has returned. */
 export type Done = (outcome: Outcome) => void;

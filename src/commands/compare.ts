@@ -65,9 +65,9 @@ export function holds(compare: Compare, found: FoundContent | null): boolean {
       const isUnequal = compare.operator === '!=';
       if (found === null || found.contentType !== '') return isUnequal;
       const text = new JsonText(found.value);
-      const place = findValue(text, parsePointer(compare.path));
-      if (place === null) return isUnequal;
-      return valueHolds(new TextValue(text, place), compare.operator, new TextValue(new JsonText(compare.value), 0));
+      const node = findValue(text, parsePointer(compare.path));
+      if (node === null) return isUnequal;
+      return valueHolds(new TextValue(text, node), compare.operator, new TextValue(new JsonText(compare.value), 0));
     }
   }
 }
@@ -80,7 +80,7 @@ function valueHolds(found: TextValue, operator: CompareOperator, wanted: TextVal
   return isOrdered(compareBytes(Buffer.from(a.string(i)), Buffer.from(b.string(j))), operator);
 }
 
-/** `difference`: negative, 0 or positive, as for `sort`. */
+/** `difference` is negative, 0 or positive, like the result of a comparator. */
 function isOrdered(difference: number, operator: CompareOperator): boolean {
   switch (operator) {
     case '=':

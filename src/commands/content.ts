@@ -13,13 +13,15 @@ export interface Content {
   /** JSON text, or raw bytes when `contentType` is not ''. */
   readonly value: Uint8Array;
   readonly contentType: string;
-  /** Counts from the revision of the write. Null for a value whose end is known: `expiresAt`. */
+  /** A ttl counts from the revision of the write. Null means that `expiresAt` applies. */
   readonly expiry: Expiry | null;
-  /** 0: never. */
+  /** When the value expires, or 0 for never. */
   readonly expiresAt: Revision;
 }
 
-/** Copies into Node's buffer pool: an array of its own costs 0.8 us, and commands are short-lived. */
+/**
+ * Copies into Node's buffer pool: an array of its own costs 0.8 us, and commands are short-lived.
+ */
 export function copyValue(value: Uint8Array): Uint8Array {
   return Buffer.from(value);
 }
@@ -34,15 +36,15 @@ export function contentOf({ bytes, recordStart, recordLength }: Version): Conten
   };
 }
 
-/** When the content ends if `revision` writes it; 0 for never. `clockLag`: see `State`. */
+/** Returns when the content expires if `revision` writes it, or 0 for never. */
 export function expiryOf({ expiry, expiresAt }: Content, revision: Revision, clockLag: Revision): Revision {
   if (expiry !== null) return endOf(expiry, revision, clockLag);
   return expiresAt === 0 ? 0 : Math.max(expiresAt, revision);
 }
 
 /**
- * At least `revision`. A record that expires at its own revision hides older versions, as a
- * tombstone does.
+ * Returns 0 for never, otherwise at least `revision`. A record that expires at its own revision
+ * hides older versions, as a tombstone does.
  */
 export function endOf({ ttlSeconds, expiresAtMs }: Expiry, revision: Revision, clockLag: Revision): Revision {
   if (ttlSeconds === 0 && expiresAtMs === 0) return 0;
@@ -52,9 +54,9 @@ export function endOf({ ttlSeconds, expiresAtMs }: Expiry, revision: Revision, c
 }
 
 /**
- * What a patch makes of a key's content; null for an absent key. Its condition is not looked at.
- * `onWork` gets the bytes that the patch has read and written beside the value. Throws `key_not_found`,
- * `patch_failed`, `too_large`, or what is wrong with the patch.
+ * Applies a patch to a key's content, which is null for an absent key. The caller checks the
+ * condition. `onWork` gets the bytes that the patch has read and written beside the value. Throws
+ * `key_not_found`, `patch_failed`, `too_large`, or what is wrong with the patch.
  */
 export function patchedContent(
   { format, patch, expiry }: Patch,

@@ -1,35 +1,35 @@
 import { CairnError } from '../base/errors.js';
 import type { OperationResult } from './txn-view.js';
 
-/** Of values that a transaction reads, compares and patches. Bounds its answer too. */
-export const MAX_BYTES_LOOKED_AT = 16 << 20;
-/** In each partition, if there are several. Their answers are in memory together. */
-export const MAX_PART_BYTES_LOOKED_AT = 4 << 20;
+/** The limit of the values that a transaction reads, compares and patches. It bounds the answer. */
+export const MAX_READ_BYTES = 16 << 20;
+/** The limit for each of several partitions, whose answers are in memory together. */
+export const MAX_PART_READ_BYTES = 4 << 20;
 /** A patch of a value of 1 MiB takes 10 to 50 ms. */
 const MAX_BYTES_PATCHED = 4 << 20;
 
-/** What a transaction may cost the event loop and the memory of a node. */
+/** Limits what a transaction may cost the event loop and the memory of a node. */
 export class Effort {
-  readonly #mostLookedAt: number;
-  #lookedAt = 0;
+  readonly #maxReadBytes: number;
+  #readBytes = 0;
   #patched = 0;
 
-  constructor(mostLookedAt = MAX_BYTES_LOOKED_AT) {
-    this.#mostLookedAt = mostLookedAt;
+  constructor(maxReadBytes = MAX_READ_BYTES) {
+    this.#maxReadBytes = maxReadBytes;
   }
 
-  /** For one of two lists, of which only one is carried out. */
+  /** Returns a copy for one of the two branches, of which only one takes effect. */
   fork(): Effort {
-    const copy = new Effort(this.#mostLookedAt);
-    copy.#lookedAt = this.#lookedAt;
+    const copy = new Effort(this.#maxReadBytes);
+    copy.#readBytes = this.#readBytes;
     copy.#patched = this.#patched;
     return copy;
   }
 
-  /** Throws `too_large`. */
-  look(bytes: number): void {
-    this.#lookedAt += bytes;
-    if (this.#lookedAt > this.#mostLookedAt) throw tooMuch('reads, compares and patches', this.#mostLookedAt);
+  /** Counts a value that is read. Throws `too_large`. */
+  read(bytes: number): void {
+    this.#readBytes += bytes;
+    if (this.#readBytes > this.#maxReadBytes) throw tooMuch('reads, compares and patches', this.#maxReadBytes);
   }
 
   /** Counts what a patch reads and writes. Throws `too_large`. */
@@ -40,11 +40,11 @@ export class Effort {
 
   /** Counts what another partition has found. Throws `too_large`. */
   take(results: readonly OperationResult[]): void {
-    for (const result of results) if (result.kind === 'found') this.look(result.found?.value.length ?? 0);
+    for (const result of results) if (result.kind === 'found') this.read(result.found?.value.length ?? 0);
   }
 }
 
-function tooMuch(does: string, most: number): CairnError {
-  const expected = `expected a transaction that ${does} at most ${most} bytes of values`;
+function tooMuch(does: string, maxBytes: number): CairnError {
+  const expected = `expected a transaction that ${does} at most ${maxBytes} bytes of values`;
   return new CairnError('too_large', `${expected}, found more; use several`);
 }

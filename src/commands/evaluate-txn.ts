@@ -41,7 +41,7 @@ export function isInMemory({ compares, success, failure }: Txn, state: State): b
   return isWhole;
 }
 
-/** Carries out one of the lists. Throws the error of an operation, with its place. */
+/** Runs one of the two branches. Throws the error of an operation, with its position. */
 export function runAll(txn: Txn, succeeded: boolean, view: TxnView): OperationResult[] {
   const name = succeeded ? 'success' : 'failure';
   const results = txn[name].map((operation, i) => {
@@ -59,7 +59,7 @@ export function runAll(txn: Txn, succeeded: boolean, view: TxnView): OperationRe
   throw inList(wrong.error, name, last);
 }
 
-/** Adds the place in a transaction to an error. */
+/** Adds the position in a transaction to an error, as the member `place`: `success[2]`. */
 export function inList({ code, message, extra = {}, cause }: CairnError, name: string, position: number): CairnError {
   const place = `${name}[${position}]`;
   return new CairnError(code, `${place}: ${message}`, { extra: { ...extra, place }, cause });

@@ -2,21 +2,20 @@ import { crc32c } from '../codec/crc32c.js';
 import { readSpace, writeSpace, type Revision } from '../lsm/row-key.js';
 import type { Key } from './key.js';
 
-/**
- * A value that expires has a second row, in the namespace EXPIRIES. Watches read these rows to tell
- * which keys expire, as nothing is written at that moment. The record of the row holds the user's key
- * and expires with the value, so a compaction drops it like any other. The row's own key is its
- * *place* in the order in which values expire, big endian:
- *
- *   expiry       u64   the instant
- *   written      u64   the revision of the value
- *   partition    u32
- *   key          u64   two hashes, to tell apart the rows of one entry
- *
- * A write that replaces a value deletes its row: otherwise each renewal of a session with a ttl of a
- * month would leave a row for a month. A put does so only if the value is in memory, as it reads nothing
- * from disk.
- */
+// Nothing is written at the moment when a value expires, yet watches must report it. So such a
+// value has a second row, in the namespace EXPIRIES: a secondary index by time of expiry. Its
+// record holds the user's key and expires with the value, so a compaction drops it like any other.
+// Its key, the expiry key, is big endian:
+//
+//   expiry       u64   when the value expires
+//   written      u64   the revision of the value
+//   partition    u32
+//   key          u64   two hashes, to tell apart the rows of one entry
+//
+// A write that replaces a value deletes its row (apply-change.ts): otherwise each renewal of a
+// session with a ttl of a month would leave a row for a month. A put does so only if the value is
+// in memory, as it reads nothing from disk.
+
 export const EXPIRY_KEY_BYTES = 28;
 
 export function writeExpiryKey(
@@ -32,11 +31,11 @@ export function writeExpiryKey(
   writeSpace(target, 24, crc32c(bytes));
 }
 
-/** A place before those of all values that expire at `expiry` or later. */
+/** Returns a key before those of all values that expire at `expiry` or later. */
 export function firstExpiryKey(expiry: Revision): Uint8Array {
-  const place = new Uint8Array(8);
-  writeOrdered(place, 0, expiry);
-  return place;
+  const expiryKey = new Uint8Array(8);
+  writeOrdered(expiryKey, 0, expiry);
+  return expiryKey;
 }
 
 export interface ExpiryKey {

@@ -36,7 +36,9 @@ function amountProblem(by: number): CairnError | null {
 
 const NO_MEMBERS = Buffer.from('{}');
 
-/** What an increment makes of a key's content, and the new number. Throws `patch_failed` or `too_large`. */
+/**
+ * Returns the content after an increment, and the new number. Throws `patch_failed` or `too_large`.
+ */
 export function incremented(
   { path, by }: Increment,
   found: Content | null,
@@ -48,10 +50,10 @@ export function incremented(
   const pointer = parsePointer(path);
   const before = found?.value ?? (path === '' ? null : NO_MEMBERS);
   const text = before === null ? null : new JsonText(before);
-  const place = text === null ? null : findValue(text, pointer);
-  const sum = numberAt(path, text, place) + by;
+  const node = text === null ? null : findValue(text, pointer);
+  const sum = numberAt(path, text, node) + by;
   if (!Number.isSafeInteger(sum)) throw failed(path, `a sum within 2^53, found ${sum}`);
-  const op = place === null ? 'add' : 'replace';
+  const op = node === null ? 'add' : 'replace';
   const value = before === null ? Buffer.from(String(sum)) : withNumber(before, { op, path, value: sum }, maxBytes);
   return { content: { value, contentType: '', expiry: null, expiresAt: found?.expiresAt ?? 0 }, sum };
 }
@@ -71,10 +73,10 @@ function withNumber(
 }
 
 /** What is absent counts as 0. */
-function numberAt(path: string, text: JsonText | null, place: number | null): number {
-  if (text === null || place === null) return 0;
-  const source = text.source(place);
-  const number = text.isNumber(place) ? wholeNumber(source) : null;
+function numberAt(path: string, text: JsonText | null, node: number | null): number {
+  if (text === null || node === null) return 0;
+  const source = text.source(node);
+  const number = text.isNumber(node) ? wholeNumber(source) : null;
   if (number !== null) return number;
   throw failed(path, `a whole number within 2^53, found ${source.slice(0, 40)}`);
 }

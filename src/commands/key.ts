@@ -13,8 +13,8 @@ export interface Key {
 }
 
 /**
- * A class, because V8 went on making object literals in a shape that it had given up at the first hash
- * above 2^31. It then converted each of them at its first use.
+ * This is a class because V8 went on making object literals in a shape that it had given up at the
+ * first hash above 2^31. It then converted each of them at its first use.
  */
 class HashedKey implements Key {
   declare readonly bytes: Uint8Array;
@@ -47,7 +47,7 @@ export function keyName({ buffer, byteOffset, length }: Uint8Array): string {
   return nameKey(Buffer.from(buffer, byteOffset, length).toString('latin1'));
 }
 
-/** For a `SmallMap` by the bytes of keys. */
+/** Lets a `SmallMap` use the bytes of keys as its keys. */
 export const KEY_BYTES: KeyIdentity<Uint8Array> = {
   isSame: (a, b) => a.length === b.length && equalRanges(a, 0, b, 0, a.length),
   nameOf: keyName,

@@ -16,7 +16,7 @@ export interface Patch extends Idempotent {
   /** RFC 7396, which creates an absent key, or RFC 6902. */
   readonly format: 'merge' | 'json';
   readonly patch: Uint8Array;
-  /** Null: the expiry of the key stays as it is. */
+  /** Null leaves the expiry of the key as it is. */
   readonly expiry: Expiry | null;
   readonly condition: Condition | null;
 }

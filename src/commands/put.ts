@@ -13,7 +13,7 @@ export interface Put extends Idempotent {
   readonly key: Key;
   /** Valid JSON text, or raw bytes. */
   readonly value: Uint8Array;
-  /** '' for JSON. */
+  /** The media type of raw bytes, or '' for JSON. */
   readonly contentType: string;
   readonly expiry: Expiry;
   readonly condition: Condition | null;

@@ -1,10 +1,9 @@
 import type { CairnError } from '../base/errors.js';
+import { recordPayloadStart } from '../lsm/record.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { Key } from './key.js';
 
-/**
- * The latest state of one partition, unapplied writes included, at the instant of the evaluation.
- */
+/** The latest state of one partition, unapplied writes included, at the time of the evaluation. */
 export interface State {
   /**
    * The revision for an answer that writes nothing, at least 1. At this revision all keys are as
@@ -12,17 +11,17 @@ export interface State {
    */
   readonly revision: Revision;
   /**
-   * The key's version; null if it is absent, NOT_HERE if it must be read from disk first. Valid
-   * until the next call. `namespace`: USER_DATA by default.
+   * Returns the key's version, null if it is absent, or NOT_HERE if it must be read from disk
+   * first. The version is valid until the next call. The default `namespace` is USER_DATA.
    */
   read(key: Key, namespace?: number): Version | null;
-  /** The revision of the newest version that the last `read` met, also of a deletion. 0: there was none. */
+  /** The revision of the newest version or tombstone that the last `read` met, or 0. */
   readonly lastChange: Revision;
-  /** The error of a write that would store a value against the schema of its key's prefix, or null. */
+  /** Returns the error for a value that violates the schema of its key's prefix, or null. */
   violation(key: Key, value: ValueToStore): CairnError | null;
-  /** Of the schemas that `violation` knows. */
+  /** The epoch of the schemas that `violation` checks with. */
   readonly schemaEpoch: number;
-  /** As `GroupHost.clockLag`. Everything that is kept for a time is kept so much longer. */
+  /** How far the revisions lag behind the wall clock. Each ttl is extended by this much. */
   readonly clockLag: Revision;
 }
 
@@ -43,6 +42,11 @@ export interface Version {
  * Stands for a version that is not in memory. `evaluate` then returns 'needs-fetch'.
  */
 export const NOT_HERE: Version = { revision: -1, bytes: new Uint8Array(0), recordStart: 0, recordLength: 0 };
+
+/** Returns the record without its header, as a view that is valid as long as the version. */
+export function payloadOf({ bytes, recordStart, recordLength }: Version): Uint8Array {
+  return bytes.subarray(recordPayloadStart(bytes, recordStart, recordLength), recordStart + recordLength);
+}
 
 /** The caller must read keys from disk and evaluate the command again. */
 export type NeedsFetch = 'needs-fetch';

@@ -30,13 +30,13 @@ export function txnFields({ compares, success, failure }: Txn): TxnFields {
 export function txnOf({ compare, success, failure }: TxnFields, partitionCount: number): Txn {
   return {
     kind: 'txn',
-    compares: (compare ?? []).map((fields, i) => compareOf(place(fields.key, partitionCount), fields, i)),
+    compares: (compare ?? []).map((fields, i) => compareOf(keyOf(fields.key, partitionCount), fields, i)),
     success: (success ?? []).map((fields, i) => operationOf(fields, partitionCount, 'success', i)),
     failure: (failure ?? []).map((fields, i) => operationOf(fields, partitionCount, 'failure', i)),
   };
 }
 
-function place(bytes: Uint8Array | null | undefined, partitionCount: number): Key {
+function keyOf(bytes: Uint8Array | null | undefined, partitionCount: number): Key {
   return hashKey(bytes ?? NO_BYTES, partitionCount);
 }
 
@@ -54,7 +54,7 @@ function operationOf(fields: OperationFields, partitionCount: number, list: stri
   if (put?.condition || deletion?.condition || patch?.condition) {
     throw unknown(`${list}[${i}]: expected no condition, found one: conditions belong into compare`);
   }
-  const key = place((put ?? deletion ?? patch ?? increment ?? get)?.key, partitionCount);
+  const key = keyOf((put ?? deletion ?? patch ?? increment ?? get)?.key, partitionCount);
   // Without a condition, as checked above.
   if (put) return putOf(key, put) as TxnOperation;
   if (patch) return patchOf(key, patch) as TxnOperation;
@@ -82,7 +82,7 @@ export function txnAnswerFields({ revision, succeeded, results = [] }: Answer): 
   };
 }
 
-/** Null if the answer does not belong to this transaction. */
+/** Returns null if the answer does not belong to this transaction. */
 export function txnAnswerOf(txn: Txn, { revision, succeeded, results }: TxnAnswerFields): Answer | null {
   const operations = succeeded ? txn.success : txn.failure;
   if ((results ?? []).length !== operations.length) return null;

@@ -7,18 +7,18 @@ import { TXN, type Txn } from './txn.js';
 export interface TxnPart {
   readonly partition: number;
   readonly txn: Txn;
-  /** The places of the part's operations in the lists of the whole transaction. */
-  readonly places: { readonly success: readonly number[]; readonly failure: readonly number[] };
+  /** The positions of the part's operations in the lists of the whole transaction. */
+  readonly positions: { readonly success: readonly number[]; readonly failure: readonly number[] };
 }
 
 interface GrowingPart extends TxnPart {
   readonly txn: Txn & { readonly compares: Compare[] } & Record<List, TxnOperation[]>;
-  readonly places: Record<List, number[]>;
+  readonly positions: Record<List, number[]>;
 }
 
 type List = 'success' | 'failure';
 
-/** Splits a transaction by partition. The first part is that of its home. */
+/** Splits a transaction by partition. The first part is that of the primary partition. */
 export function partsOf(whole: Txn): readonly TxnPart[] {
   const parts = [emptyPart(TXN.partition(whole))];
   for (const compare of whole.compares) partIn(parts, compare.key.partition).txn.compares.push(compare);
@@ -28,11 +28,11 @@ export function partsOf(whole: Txn): readonly TxnPart[] {
 }
 
 function addOperations(parts: GrowingPart[], list: List, operations: readonly TxnOperation[]): void {
-  for (let place = 0; place < operations.length; place++) {
-    const operation = operations[place]!;
-    const { txn, places } = partIn(parts, operation.key.partition);
+  for (let i = 0; i < operations.length; i++) {
+    const operation = operations[i]!;
+    const { txn, positions } = partIn(parts, operation.key.partition);
     txn[list].push(operation);
-    places[list].push(place);
+    positions[list].push(i);
   }
 }
 
@@ -46,15 +46,15 @@ function partIn(parts: GrowingPart[], partition: number): GrowingPart {
 
 function emptyPart(partition: number): GrowingPart {
   const txn: GrowingPart['txn'] = { kind: 'txn', compares: [], success: [], failure: [] };
-  return { partition, txn, places: { success: [], failure: [] } };
+  return { partition, txn, positions: { success: [], failure: [] } };
 }
 
-/** Gives an error of a part the place that the operation has in the whole transaction. */
-export function inWhole(error: CairnError, { places }: Pick<TxnPart, 'places'>): CairnError {
+/** Gives an error of a part the position that the operation has in the whole transaction. */
+export function inWhole(error: CairnError, { positions }: Pick<TxnPart, 'positions'>): CairnError {
   const { code, message, extra = {}, cause } = error;
   const { place: own } = extra;
   const [place = '', list, position] = /^(success|failure)\[(\d+)\]$/.exec(typeof own === 'string' ? own : '') ?? [];
   if (list !== 'success' && list !== 'failure') return error;
-  const whole = `${list}[${places[list][Number(position)]}]`;
+  const whole = `${list}[${positions[list][Number(position)]}]`;
   return new CairnError(code, whole + message.slice(place.length), { extra: { ...extra, place: whole }, cause });
 }

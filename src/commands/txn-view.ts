@@ -17,14 +17,14 @@ import { Effort } from './effort.js';
 import { incremented } from './increment.js';
 
 export interface FoundContent extends Content {
-  /** 0: the transaction itself has written it. */
+  /** The revision of the value, or 0 if the transaction itself has written it. */
   readonly revision: Revision;
 }
 
 /** What a transaction leaves under a key. */
 export interface Change {
   readonly key: Key;
-  /** Null: the key is deleted. */
+  /** Null deletes the key. */
   readonly content: Content | null;
 }
 
@@ -67,9 +67,9 @@ class StoredInState implements Stored {
 
 export const WRITTEN: OperationResult = { kind: 'written' };
 
-/** One partition as a transaction finds it: its state, and above it what the transaction has changed. */
+/** One partition as a transaction sees it: the stored state with its own writes on top. */
 export class TxnView {
-  /** The earliest expiry among the values that were found. Until then the findings hold. */
+  /** The earliest expiry among the values that were read. Until then the reads stay valid. */
   ends: Revision = LATEST;
   readonly #stored: Stored;
   readonly #maxValueBytes: number;
@@ -82,7 +82,7 @@ export class TxnView {
     this.#effort = effort;
   }
 
-  /** Over the state of a partition. No key that is read may be missing in it. */
+  /** Creates a view of a partition's state. All keys that it reads must be in memory. */
   static over(state: State, { maxValueBytes }: WriteLimits, effort?: Effort): TxnView {
     return new TxnView(new StoredInState(state), maxValueBytes, effort);
   }
@@ -95,13 +95,13 @@ export class TxnView {
   find(key: Key): FoundContent | null {
     const found = this.peek(key);
     if (found === null) return null;
-    this.#effort.look(found.value.length);
+    this.#effort.read(found.value.length);
     return { ...found, value: copyBytes(found.value) };
   }
 
   /**
-   * As `find`, for callers that do not look at the value. It is a view, valid until the next call,
-   * and does not count towards the limit.
+   * Finds a key for callers that do not look at the value. The value is a view, valid until the
+   * next call, and does not count towards the limit.
    */
   peek(key: Key): FoundContent | null {
     const change = this.#changes.get(key.bytes);
@@ -185,8 +185,8 @@ function withExpiryOf(before: Content | null, content: Content): Content {
 }
 
 /**
- * Writes one version of each key, as an entry can't hold two. `state`: what they replace. `own`: the
- * revision that the rows get if it is not that of their entry. Throws `too_large`.
+ * Writes one version of each key, as an entry can't hold two. `state` has the versions that they
+ * replace. `own` is described at `applyChange`. Throws `too_large`.
  */
 export function writeChanges(
   changes: readonly Change[],
@@ -216,7 +216,7 @@ export function changesBytes(changes: readonly Change[]): number {
   return sum;
 }
 
-/** `revision` is the transaction's. */
+/** Completes the result of an operation, once the transaction's `revision` is known. */
 export function answerOf(result: OperationResult, revision: Revision): Answer {
   if (result.kind === 'written') return { revision };
   if (result.kind === 'deleted') return { revision, deleted: result.deleted };

@@ -35,7 +35,8 @@ export const TXN: CommandSpec<Txn> = {
 
   /** The primary partition, whose leader coordinates the transaction. */
   partition(txn) {
-    // A repeated request must meet its idempotency record, also if it names its keys in another order.
+    // A repeated request must meet its idempotency record, also if it names its keys in another
+    // order.
     if (txn.retry?.by === 'key') return Math.min(...keysOf(txn).map(({ partition }) => partition));
     return (txn.compares[0] ?? txn.success[0] ?? txn.failure[0])!.key.partition;
   },

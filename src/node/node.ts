@@ -28,7 +28,11 @@ import { openSchemaCache, Schemas } from '../schemas/schemas.js';
 import { NodeService } from '../service/node-service.js';
 import { RoutedService, type RoutedServiceOptions } from '../service/routing/routed-service.js';
 import type { NodeStatus } from '../service/service.js';
+import { ValueChecker } from '../schemas/value-checker.js';
+import { LeaderLocks } from '../transactions/leader-locks.js';
+import { OpenRecords } from '../transactions/open-records.js';
 import { Transactions } from '../transactions/transactions.js';
+import { Writer } from '../writes/writer.js';
 import { Consumers } from '../watch/consumer.js';
 import { Watches } from '../watch/watches.js';
 import { IdempotencyReservations } from '../writes/idempotency/reservations.js';
@@ -82,6 +86,7 @@ export interface Node extends LocalNode, Reads {
   readonly version: ClusterVersion;
   readonly upgrade: Upgrade;
   readonly settings: Settings;
+  readonly writer: Writer;
   readonly transactions: Transactions;
   readonly watches: Watches;
   readonly consumers: Consumers;
@@ -172,8 +177,10 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   }
   const context = contextOf(options, local, links);
   const schemaCache = await openSchemaCache(context);
-  const transactions = await Transactions.open({ ...context, schemas: schemaCache.known });
-  const { writer, records } = transactions;
+  const records = await OpenRecords.open({ ...context, groups: host.groups });
+  const locks = new LeaderLocks({ ...context, records });
+  const writer = new Writer({ ...context, locks, validator: new ValueChecker(schemaCache.known) });
+  const transactions = new Transactions({ ...context, records, locks, writer });
   const claims = new IdempotencyReservations({ ...context, partitionCount: host.groups.length, writer });
   const schemas = new Schemas({ ...context, ...schemaCache, writer });
   const { membership, upgrade } = await openMembers({ ...context, ...links });
@@ -185,6 +192,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     ...local,
     ...reads,
     historyBegin,
+    writer,
     transactions,
     accessProblem: () => access.known.problem,
     status: () =>
@@ -212,7 +220,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   // Not over `service`: that ends what has no user when authentication is turned on.
   const backups =
     options.backups && (await openBackups({ ...context, ...options.backups, service: localService, consumers }));
-  const features = { localService, membership, transactions, watches, access, ...reads };
+  const features = { localService, membership, writer, transactions, watches, access, ...reads };
   registerRpcs({ ...context, ...features, claims });
   access.start();
   backups?.start();

@@ -8,7 +8,7 @@ import type { Membership } from '../cluster/members/membership.js';
 import type { NodeService } from '../service/node-service.js';
 import { PART } from '../reads/parts/part-reads.js';
 import type { PartServer } from '../reads/parts/part-server.js';
-import { CLAIM, FIND_RECORD, WRITE_CLAIM } from '../writes/idempotency/claim-rpcs.js';
+import { CLAIM, FIND_RECORD, WRITE_CLAIM } from '../writes/idempotency/reservation-rpcs.js';
 import type { IdempotencyReservations } from '../writes/idempotency/reservations.js';
 import type { PartitionMap } from '../cluster/partition-map.js';
 import { CALL } from '../service/routing/routed-call.js';
@@ -55,8 +55,8 @@ export function registerRpcs(handlers: RpcHandlers): void {
   const { participants, coordinator } = transactions;
   serve(LOCK, (request, _from, timeoutMs) => participants.answerLock(request, timeoutMs));
   serve(END_LOCK, (request) => participants.answerEnd(request));
-  serve(OUTCOMES, ({ attempts, instant }) =>
-    Promise.all(attempts.map((attempt) => coordinator.outcomeOf(attempt, instant))),
+  serve(OUTCOMES, ({ attempts, readTimestamp }) =>
+    Promise.all(attempts.map((attempt) => coordinator.outcomeOf(attempt, readTimestamp))),
   );
   serve(STATUS, async () =>
     clusterStatus(localService.status(), localService.readiness().ready, membersStatus(membership)),

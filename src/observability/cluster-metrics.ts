@@ -160,7 +160,7 @@ export function observeTransactions(
   metrics.gaugeOf(
     'cairn_decisions',
     'Committed transactions whose locks elsewhere may still be there',
-    () => records.decisionCount,
+    () => records.commitRecordCount,
   );
   metrics.counterOf(
     'cairn_instants_repeated_total',

@@ -29,7 +29,7 @@ export interface Reads {
 export function openReads(options: ReadsOptions, transactions: Transactions): Reads {
   const { host, clock, ask, serve } = options;
   const { gate } = transactions;
-  const holds = new CommitFences(host, clock, (groups, revision) => transactions.homesOf(groups, revision));
+  const holds = new CommitFences(host, clock, (groups, revision) => transactions.primariesOf(groups, revision));
   const instants = new ReadTimestamps({
     ...options,
     holds,

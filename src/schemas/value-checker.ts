@@ -1,8 +1,11 @@
 import type { CairnError, Violation } from '../base/errors.js';
-import type { ValueToStore } from '../commands/state.js';
+import type { NeedsFetch, State, ValueToStore } from '../commands/state.js';
+import type { Group } from '../groups/group.js';
+import type { RowWriter } from '../groups/rows.js';
+import type { ValueValidator } from '../writes/value-validator.js';
 import type { Key } from '../commands/key.js';
 import type { SchemaCache } from './schema-cache.js';
-import type { CheckedValues, LongCheck } from './long-checks.js';
+import { CheckedValues, type LongCheck } from './long-checks.js';
 import { violationError, type PrefixRule } from './prefix-rule.js';
 
 interface Warning {
@@ -14,24 +17,23 @@ interface Warning {
 const MAX_VIOLATIONS = 100;
 
 /** Checks the values of one write after the other, while they are evaluated. */
-export class ValueChecker {
-  /** Values that a worker must check first. */
-  unchecked: LongCheck[] = [];
-  /** Their keys. */
+export class ValueChecker implements ValueValidator<CheckedValues> {
   uncheckedKeys: Uint8Array[] = [];
-  readonly #schemas: SchemaCache | null;
+  /** Values that a worker must check first. */
+  #unchecked: LongCheck[] = [];
+  readonly #schemas: SchemaCache;
   #checked: CheckedValues | null = null;
   #stepsLeft = 0;
   #violationsLeft = 0;
   /** Values that do not fit, under schemas that only warn. */
   #warnings: Warning[] = [];
 
-  constructor(schemas: SchemaCache | null) {
+  constructor(schemas: SchemaCache) {
     this.#schemas = schemas;
   }
 
   get epoch(): number {
-    return this.#schemas?.epoch ?? 0;
+    return this.#schemas.epoch;
   }
 
   /** `checked`: what workers have found for this write. */
@@ -39,20 +41,23 @@ export class ValueChecker {
     this.#checked = checked;
     this.#stepsLeft = mostSteps;
     this.#violationsLeft = MAX_VIOLATIONS;
-    if (this.unchecked.length > 0) {
-      this.unchecked = [];
+    if (this.#unchecked.length > 0) {
+      this.#unchecked = [];
       this.uncheckedKeys = [];
     }
     if (this.#warnings.length > 0) this.#warnings = [];
   }
 
-  /** As `State.violation`. */
+  refusal(group: Group, state: State): CairnError | NeedsFetch | null {
+    return this.#schemas.refusal(group, state);
+  }
+
   violation({ bytes: key }: Key, value: ValueToStore): CairnError | null {
-    const rule = this.#schemas?.ruleFor(key) ?? null;
+    const rule = this.#schemas.ruleFor(key);
     if (rule === null) return null;
     const found = this.#check(rule, value);
     if (found === null) {
-      this.unchecked.push({ rule, value: value.value });
+      this.#unchecked.push({ rule, value: value.value });
       this.uncheckedKeys.push(key);
     }
     if (found === null || found.length === 0) return null;
@@ -71,8 +76,20 @@ export class ValueChecker {
     return violations;
   }
 
-  /** The write is in the log. */
-  appended(): void {
-    for (const { rule, violations } of this.#warnings) this.#schemas!.warn(rule, violations);
+  async checkInWorker(known: CheckedValues | null): Promise<CheckedValues> {
+    const checked = known ?? new CheckedValues();
+    await this.#schemas.longChecks.run(this.#unchecked, checked);
+    return checked;
+  }
+
+  adopt(group: Group, rows: RowWriter, isForced: boolean): boolean {
+    const adopts = isForced || (rows.count > 0 && this.#schemas.isBehind(group));
+    if (adopts) this.#schemas.adopt(rows);
+    return adopts;
+  }
+
+  appended(group: Group, hasAdopted: boolean): void {
+    if (hasAdopted) this.#schemas.adopted(group);
+    for (const { rule, violations } of this.#warnings) this.#schemas.warn(rule, violations);
   }
 }

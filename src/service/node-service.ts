@@ -26,11 +26,10 @@ import type { LocalService, NodeStatus, Readiness } from './service.js';
 import type { MultiGetResult, ReadOptions, Scan, ScanOptions, VersionsOptions, VersionsPage } from '../reads/scan.js';
 import type { Command, Done } from '../commands/command.js';
 import { isWithin, TXN } from '../commands/txn.js';
-import type { WriteLimits } from '../commands/write-limits.js';
 import { hashKey, type Key } from '../commands/key.js';
 import type { OpenIntent } from '../transactions/open-record.js';
 import type { Transactions } from '../transactions/transactions.js';
-import { Writer } from '../writes/writer.js';
+import type { Writer } from '../writes/writer.js';
 import { shownVersion } from '../reads/read-version.js';
 import { RecordView } from '../reads/record-view.js';
 import type { TableReads } from '../reads/table-reads.js';
@@ -44,13 +43,11 @@ export interface NodeServiceOptions {
   readonly instants?: ReadTimestamps;
   readonly parts?: PartReads;
   readonly runs?: RunReads;
-  /** Without it the history reaches back to the floor. */
+  /** Without it, the history reaches back to the compaction floor. */
   readonly historyBegin?: HistoryBegin;
-  /** Without them a node takes only transactions of one partition. */
-  readonly transactions?: Transactions;
+  readonly writer: Writer;
+  readonly transactions: Transactions;
   readonly clock: Clock;
-  readonly maxValueBytes: number;
-  readonly maxEntryBytes: number;
   /** Why the node can't tell who may do what, or null. */
   readonly accessProblem?: () => CairnError | null;
   readonly status: () => NodeStatus;
@@ -66,7 +63,7 @@ const LOCK_TIMEOUT_MS = 250;
 
 type Since = Pick<OpenIntent, 'revision' | 'sinceMs'>;
 
-/** For a key that may have been locked at any time. */
+/** Stands for a key that may have been locked at any time. */
 const NOT_KNOWN: Since = { revision: 1, sinceMs: 0 };
 
 type ShowNewest<T> = (newest: FoundRecord | null, at: Revision) => T | Promise<T>;
@@ -84,10 +81,9 @@ export class NodeService implements LocalService {
   readonly #clock: Clock;
   readonly #groups: readonly Group[];
   readonly #writer: Writer;
-  readonly #limits: WriteLimits;
-  readonly #transactions: Transactions | null;
-  readonly #instants: TimestampPins;
-  readonly #instantReads: SnapshotReads;
+  readonly #transactions: Transactions;
+  readonly #pins: TimestampPins;
+  readonly #snapshotReads: SnapshotReads;
   readonly #historyBegin: HistoryBegin | undefined;
   readonly #freshness: Freshness<Group>;
   readonly #accessProblem: () => CairnError | null;
@@ -103,18 +99,17 @@ export class NodeService implements LocalService {
     this.#revisionClock = options.revisionClock;
     this.#clock = options.clock;
     this.#groups = options.host.groups;
-    this.#limits = options;
-    this.#transactions = options.transactions ?? null;
-    this.#writer = this.#transactions?.writer ?? new Writer(options);
-    this.#instants = new TimestampPins(options);
-    this.#instantReads = new SnapshotReads({
+    this.#transactions = options.transactions;
+    this.#writer = options.writer;
+    this.#pins = new TimestampPins(options);
+    this.#snapshotReads = new SnapshotReads({
       groups: this.#groups,
       engine: options.engine,
       clock: options.clock,
-      instants: this.#instants,
+      instants: this.#pins,
       parts: options.parts ?? null,
       runs: options.runs ?? null,
-      ...(this.#transactions && { gate: this.#transactions.gate }),
+      gate: options.transactions.gate,
     });
     this.#historyBegin = options.historyBegin;
     this.#freshness = new Freshness(options.host, options.clock);
@@ -131,7 +126,7 @@ export class NodeService implements LocalService {
     const partition = partitionOf(key, start, length, hash, this.#groups.length);
     this.triedPartition = partition;
     const group = this.#groups[partition]!;
-    if (!this.#host.readsAlone(group) || this.#transactions?.locks.isLocked(partition) === true) return 'blocked';
+    if (!this.#host.readsAlone(group) || this.#transactions.locks.isLocked(partition)) return 'blocked';
     const code = this.#engine.lookup(spaceOf(group.replicaId, USER_DATA), key, start, length, hash, LATEST);
     if (code === BLOCKED) return 'blocked';
     if (code === ABSENT) return 'absent';
@@ -141,7 +136,7 @@ export class NodeService implements LocalService {
       if (isAbsentAt(hit.bytes, hit.start, at)) {
         const expiry = recordExpiresAt(hit.bytes, hit.start);
         // A write from before the expiry that found the key may not be applied yet.
-        const isDecided = expiry <= this.#instants.completeUpTo(partition);
+        const isDecided = expiry <= this.#pins.completeUpTo(partition);
         const bytes = key.subarray(start, start + length);
         if (!isDecided && group.findUnapplied(USER_DATA, { bytes, hash })) return 'blocked';
         return expiry === 0 || this.#relyNow(at) ? 'absent' : 'blocked';
@@ -166,12 +161,12 @@ export class NodeService implements LocalService {
   }
 
   async #past({ bytes: key, partition }: Key, at: Revision): Promise<StoredVersion | null> {
-    return (await this.#instantReads.get([{ key, partition, found: null }], at)).versions[0]!;
+    return (await this.#snapshotReads.get([{ key, partition, found: null }], at)).versions[0]!;
   }
 
   /**
-   * Finds the newest version of a key, which may be a tombstone or expired. Resolves with what `show`
-   * makes of it, and of the instant at which expiry is judged.
+   * Finds the newest version of a key, which may be a tombstone or expired. Resolves with what
+   * `show` makes of it, and of the timestamp at which expiry is judged.
    */
   async #latest<T>(key: Key, options: ReadOptions, show: ShowNewest<T>): Promise<T> {
     const { bytes, hash, partition } = key;
@@ -183,18 +178,18 @@ export class NodeService implements LocalService {
     const confirmed = alone ? null : isStale ? await this.#freshness.last(group) : await this.#freshness.pass(group);
     const now = confirmed === null ? this.#host.now() : confirmed.instant;
     const passLocks = (): Promise<void> | null =>
-      isStale || this.#transactions === null
+      isStale
         ? null
         : this.#transactions.gate.pass([group], now, (locked) => compareBytes(locked, bytes) === 0, LATEST);
     const passing = passLocks();
     if (passing !== null) await passing;
     const lock = isStale ? await this.#lockMet(group, bytes, now) : null;
-    const complete = isStale ? Infinity : this.#instants.completeUpTo(group.partition);
+    const complete = isStale ? Infinity : this.#pins.completeUpTo(group.partition);
     let version = await this.#engine.read(spaceOf(group.replicaId, USER_DATA), bytes, hash, LATEST);
     const expiry = version === null ? 0 : recordExpiresAt(version.record, 0);
     if (expiry > complete && expiry <= now && !bugPlanted('server-expired-before-decided')) {
       failpoint('server-expiry-met');
-      await this.#instants.complete(group, key, expiry, now);
+      await this.#pins.complete(group, key, expiry, now);
       // A transaction that has found the value may have locked it just before.
       const passingAgain = passLocks();
       if (passingAgain !== null) await passingAgain;
@@ -207,18 +202,17 @@ export class NodeService implements LocalService {
     }
     if (version === null) return show(null, now);
     const at = Math.max(now, version.revision);
-    // With several voters, the round itself has bound their clocks to its instant.
+    // With several voters, the round itself has bound their clocks to its timestamp.
     const isExpired = recordExpiresAt(version.record, 0) !== 0 && isAbsentAt(version.record, 0, at);
     if (alone && isExpired) await this.#host.rely(at);
     return show(version, at);
   }
 
   /**
-   * For a stale read: the lock of its key, if nobody says in time what became of the transaction. It
-   * may have taken place.
+   * Returns the intent on the key of a stale read, if the outcome of its transaction is not known
+   * in time. The transaction may have committed.
    */
   async #lockMet(group: Group, key: Uint8Array, now: Revision): Promise<Since | null> {
-    if (this.#transactions === null) return null;
     const { records, gate } = this.#transactions;
     const { partition } = group;
     const isKey = (locked: Uint8Array): boolean => compareBytes(locked, key) === 0;
@@ -227,16 +221,15 @@ export class NodeService implements LocalService {
     return records.isRead(partition) ? records.holderOf(partition, key) : NOT_KNOWN;
   }
 
-  /** What was read from a locked key was true when the lock was taken. */
+  /** What was read from a locked key was current when the intent was written. */
   #stateBefore({ revision, sinceMs }: Since, isAlone: boolean): Confirmed {
     return isAlone ? { asOfMs: sinceMs, instant: revision } : this.#freshness.byWallClock(revision, sinceMs);
   }
 
   write(partition: number, command: Command, done: Done): CairnError | null {
-    const isWide = command.kind === 'txn' && !isWithin(command, partition);
-    if (!isWide || this.#transactions === null) return this.#writer.write(partition, command, done);
+    if (command.kind !== 'txn' || isWithin(command, partition)) return this.#writer.write(partition, command, done);
     const group = this.#groups[partition]!;
-    const refusal = this.#host.refusalFor(group) ?? TXN.validate(command, this.#limits);
+    const refusal = this.#host.refusalFor(group) ?? TXN.validate(command, this.#writer.limits);
     return refusal ?? this.#transactions.coordinator.begin(group, TXN.own(command), done);
   }
 
@@ -249,16 +242,16 @@ export class NodeService implements LocalService {
       const key = copyBytes(view);
       return { key, partition: hashKey(key, this.partitionCount).partition, found: null };
     });
-    return this.#instantReads.get(wanted, options.at, options.everywhere, options.user);
+    return this.#snapshotReads.get(wanted, options.at, options.everywhere, options.user);
   }
 
   async openScan(options: ScanOptions): Promise<Scan> {
-    return this.#instantReads.openScan(options);
+    return this.#snapshotReads.openScan(options);
   }
 
-  /** All keys at an instant during this call, for workers. The caller must `close` it. */
+  /** Opens a snapshot of all keys, for workers. The caller must `close` it. */
   openTables(): Promise<TableReads> {
-    return this.#instantReads.openTables();
+    return this.#snapshotReads.openTables();
   }
 
   /**

@@ -11,9 +11,9 @@ import type { Caller, ScanOptions } from '../reads/scan.js';
 /** Deletes the keys in [startKey, endKey) that have not changed since a revision. */
 export interface RangeDeletion {
   readonly startKey: Uint8Array;
-  /** Null: to the end. */
+  /** Null means that the range has no end. */
   readonly endKey: Uint8Array | null;
-  /** 0: the instant at which the first step begins. */
+  /** Keys written above this revision stay. 0 means the read timestamp of the first step. */
   readonly upTo: Revision;
   /** Only count these keys, all in one step. */
   readonly isDry: boolean;
@@ -22,26 +22,27 @@ export interface RangeDeletion {
 export interface DeletionStep {
   readonly deleted: number;
   readonly upTo: Revision;
-  /** The next step begins behind this key. Null: this was the last one. */
+  /** The next step begins behind this key. It is null after the last step. */
   readonly lastKey: Uint8Array | null;
 }
 
 /** Deletes that are under way at the same time. */
 const KEYS_AT_ONCE = 1000;
-/** What ends a step. */
+/** A step ends after this many keys or this much time. */
 const STEP_KEYS = 10_000;
 const STEP_MS = 5000;
 
 /**
- * Each delete has the revision that was seen as its condition, so a key that is written again
+ * Each delete is a compare-and-swap on the revision that was seen, so a key that is written again
  * meanwhile stays. A step reads what is there now, not the past. So a deletion can be resumed at
  * any time, also when the history at `upTo` is gone.
  *
  * If a key can't be deleted, the step ends before it, and the next one tries again. The first keys
  * of a step reject with their error.
  *
- * `writable`: the keys that the service lets its user write. The range may be wider. If a key outside of
- * them is to be deleted, it goes first, so that its refusal comes while nothing is deleted.
+ * `writable` has the keys that the service lets its user write. The range may be wider. If a key
+ * outside of them is to be deleted, it goes first, so that its refusal comes while nothing is
+ * deleted.
  */
 export async function deleteStep(
   service: Pick<Service, 'openScan' | 'write' | 'partitionCount'>,

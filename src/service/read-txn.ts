@@ -11,7 +11,9 @@ import { answerOf, TxnView, type FoundContent } from '../commands/txn-view.js';
 /** Keys that are read at a time, so that too many bytes are noticed early. */
 const KEYS_AT_ONCE = 64;
 
-/** Carries out a transaction that only reads, at one instant. It locks nothing. */
+/**
+ * Runs a read-only transaction as an MVCC snapshot read at one read timestamp. It locks nothing.
+ */
 export async function readTxn(
   command: Txn,
   read: (keys: readonly Uint8Array[], options: ReadOptions) => Promise<MultiGetResult>,
@@ -28,12 +30,12 @@ export async function readTxn(
     const some = keys.slice(found.size, found.size + KEYS_AT_ONCE);
     const result = await read(
       some.map(([, key]) => key),
-      // The first part chooses the instant, also for the partitions of the others.
+      // The first part chooses the read timestamp, also for the partitions of the others.
       { at: revision, everywhere: keys.length > KEYS_AT_ONCE },
     );
     revision = result.revision;
     result.versions.forEach((version, i) => found.set(some[i]![0], version === null ? null : contentOf(version)));
-    for (const version of result.versions) effort.look(version?.value.length ?? 0);
+    for (const version of result.versions) effort.read(version?.value.length ?? 0);
   }
   const view = new TxnView({ find: ({ bytes }) => found.get(keyName(bytes)) ?? null, violation: () => null }, 0);
   const succeeded = view.meets(txn.compares);

@@ -1,3 +1,11 @@
+// Clients reach a node by HTTP or by the binary protocol, and nodes forward requests to each other.
+// All of them need the same semantics, and none should know about Raft groups or the LSM tree.
+//
+// `Service` is the one interface between the protocols and the store: linearizable point reads,
+// MVCC snapshot reads at a read timestamp, commands and watches. Its implementations are stacked:
+// `GuardedService` (access/) checks the user's rights, `RoutedService` finds the node that can
+// serve a call, and `NodeService` serves it from this node's replicas.
+
 import type { CairnError } from '../base/errors.js';
 import type { StoredVersion, VersionView } from '../codec/versions.js';
 import type { Revision } from '../lsm/row-key.js';
@@ -16,7 +24,7 @@ import type { WatchOptions } from '../watch/watches.js';
  */
 export interface Service {
   readonly nodeId: string;
-  /** For `hashKey`. */
+  /** Callers pass this to `hashKey`. */
   readonly partitionCount: number;
 
   /**
@@ -43,18 +51,18 @@ export interface Service {
 
   /** Executes a command; a batch is answered with a result for each operation. */
   write(command: Command, done: Done): void;
-  /** Reads all keys at one instant; null where absent. */
+  /** Reads all keys at one read timestamp. An absent key gives null. */
   multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult>;
 
   /**
-   * Starts a scan over all partitions at one instant. The caller must `close` it. Rejects with
-   * CairnError.
+   * Starts a scan over all partitions at one read timestamp. The caller must `close` it. Rejects
+   * with a CairnError.
    */
   openScan(options: ScanOptions): Promise<Scan>;
 
   /**
-   * Follows changes. The caller must `close` the watch. Rejects with `invalid_request` if `since` is in
-   * the future, with `overloaded` or `unavailable`.
+   * Follows changes. The caller must `close` the watch. Rejects with `invalid_request` if `since`
+   * is in the future, with `overloaded` or `unavailable`.
    */
   openWatch(options: WatchOptions): Promise<Watch>;
 
@@ -66,13 +74,14 @@ export interface Service {
 /** Serves a node's own groups. */
 export interface LocalService extends Omit<Service, 'write' | 'openWatch'> {
   /**
-   * Executes a command whose keys are all in `partition`. Null: it was taken, and `done` is called
-   * later. Otherwise the reason: nothing was executed, and `done` is not called.
+   * Executes a command in its primary partition. Returns null if it was taken, and `done` is called
+   * later. Otherwise it returns the reason: nothing was executed, and `done` is not called.
    */
   write(partition: number, command: Command, done: Done): CairnError | null;
   /**
-   * As `write`, for a command that becomes an entry in this step. 'later': it has to wait, for example
-   * for the disk, or changes nothing. Then nothing has happened, and `write` can take it.
+   * Takes a command only if it becomes an entry in this step. 'later' means that it has to wait,
+   * for example for the disk, or changes nothing. Then nothing has happened, and `write` can take
+   * it.
    */
   writeNow(partition: number, command: Command, done: Done): CairnError | 'later' | null;
 }
@@ -91,13 +100,13 @@ export interface NodeStatus {
   /** The host that others reach the node by, when there is one. */
   readonly advertiseHost?: string;
   readonly clusterId: string;
-  /** As in base/versions.ts: what the cluster runs, and the most that this node can. */
+  /** The version that the cluster runs, and the highest that this node can (base/versions.ts). */
   readonly clusterVersion?: number;
   readonly highestVersion?: number;
   readonly revision: Revision;
   readonly partitions: readonly {
     readonly partition: number;
-    /** '' when none is known. */
+    /** The leader's node, or '' when none is known. */
     readonly leader: string;
     /** The nodes that have a replica. */
     readonly replicas: readonly string[];
@@ -111,16 +120,16 @@ export interface NodeStatus {
     /** Elections that this replica stood in, and won, since the node started. */
     readonly electionsStood: number;
     readonly electionsWon: number;
-    /** On the leader: how far the disks of the others are behind its log. Else empty. */
+    /** How far the disks of the followers are behind the leader's log. Only the leader knows. */
     readonly followers: readonly { readonly nodeId: string; readonly state: string; readonly lagEntries: number }[];
   }[];
   /** The other nodes of the cluster. */
   readonly peers: readonly {
     readonly nodeId: string;
     readonly isUp: boolean;
-    /** Absent while it is not connected. */
+    /** This is absent while the node is not connected. */
     readonly highestVersion?: number;
-    /** Null until it was measured. */
+    /** This is null until it was measured. */
     readonly roundTripMs: number | null;
   }[];
   readonly storage: {

@@ -1,7 +1,7 @@
 import { SmallMap } from '../base/small-map.js';
 import { ATTEMPTS, type Attempt } from './attempt.js';
 
-interface OfHome {
+interface OfPrimary {
   readonly attempts: SmallMap<Attempt, Attempt>;
   readonly sinceMs: number;
 }
@@ -9,28 +9,29 @@ interface OfHome {
 const NONE: readonly Attempt[] = [];
 
 /**
- * Decisions that no partition needs any more, until an entry of their home deletes them. If that entry
- * is lost, their partitions are told again, and they come back here.
+ * Commit records that no participant needs any more, until an entry of their primary partition
+ * deletes them. If that entry is lost, the participants are notified again, and they come back
+ * here.
  */
 export class CleanupQueue {
-  readonly #byHome: (OfHome | undefined)[] = [];
+  readonly #byPrimary: (OfPrimary | undefined)[] = [];
 
   add(attempt: Attempt, nowMs: number): void {
-    const own = (this.#byHome[attempt.home] ??= { attempts: new SmallMap(ATTEMPTS), sinceMs: nowMs });
+    const own = (this.#byPrimary[attempt.primary] ??= { attempts: new SmallMap(ATTEMPTS), sinceMs: nowMs });
     own.attempts.set(attempt, attempt);
   }
 
-  of(home: number): readonly Attempt[] {
-    return this.#byHome[home]?.attempts.values ?? NONE;
+  of(primary: number): readonly Attempt[] {
+    return this.#byPrimary[primary]?.attempts.values ?? NONE;
   }
 
-  /** When the first of them came; Infinity if there is none. */
-  sinceMs(home: number): number {
-    return this.#byHome[home]?.sinceMs ?? Infinity;
+  /** When the first of them was added, or Infinity if there is none. */
+  sinceMs(primary: number): number {
+    return this.#byPrimary[primary]?.sinceMs ?? Infinity;
   }
 
   /** The list that `of` has returned stays as it is. */
-  clear(home: number): void {
-    this.#byHome[home] = undefined;
+  clear(primary: number): void {
+    this.#byPrimary[primary] = undefined;
   }
 }

@@ -1,37 +1,25 @@
 import type { RowWriter } from '../groups/rows.js';
-import { TRANSACTIONS, type Revision } from '../lsm/row-key.js';
+import { TRANSACTIONS } from '../lsm/row-key.js';
 import type { Outcome } from '../commands/command.js';
-import type { State } from '../commands/state.js';
-import type { WriteLimits } from '../commands/write-limits.js';
-import type { Step } from '../writes/step.js';
+import { Step, type Evaluation } from '../writes/step.js';
 import type { Attempt } from './attempt.js';
 import { recordKey } from './records.js';
 
-/** Deletes decisions that no partition has a lock of any more. */
-export class CleanupStep implements Step {
-  readonly kind = 'step';
-  readonly above = 0;
-  readonly keys = [];
-  readonly age = null;
-  readonly patienceMs = 0;
+/** Deletes commit records whose intents are all resolved. */
+export class CleanupStep extends Step {
   readonly #attempts: readonly Attempt[];
 
   constructor(attempts: readonly Attempt[]) {
+    super();
     this.#attempts = attempts;
   }
 
-  refusal(): null {
-    return null;
-  }
-
-  evaluate(_state: State, _limits: WriteLimits, revision: Revision, rows: RowWriter): Outcome {
+  evaluate({ revision, rows }: Evaluation): Outcome {
     deleteCommitRecords(this.#attempts, rows);
     return { revision };
   }
-
-  appended(): void {}
 }
 
 export function deleteCommitRecords(attempts: readonly Attempt[], rows: RowWriter): void {
-  for (const attempt of attempts) rows.delete(TRANSACTIONS, recordKey('decision', attempt.home, attempt));
+  for (const attempt of attempts) rows.delete(TRANSACTIONS, recordKey('decision', attempt.primary, attempt));
 }

@@ -1,160 +1,152 @@
-import { CairnError } from '../base/errors.js';
+import { CairnError, errorOrThrow } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { failpoint } from '../base/failpoints.js';
+import type { GroupHost } from '../groups/group-host.js';
 import type { Group } from '../groups/group.js';
-import type { RowWriter } from '../groups/rows.js';
 import { TRANSACTIONS, type Revision } from '../lsm/row-key.js';
 import type { Answer, Outcome } from '../commands/command.js';
 import { keysOf, type Txn } from '../commands/txn.js';
 import type { Idempotency } from '../writes/idempotency/idempotency.js';
-import type { NeedsFetch, State } from '../commands/state.js';
-import type { WriteLimits } from '../commands/write-limits.js';
+import type { NeedsFetch } from '../commands/state.js';
 import type { Key } from '../commands/key.js';
-import type { Step } from '../writes/step.js';
-import type { Age } from './attempt.js';
+import { Step, type Evaluation } from '../writes/step.js';
+import type { Age } from '../writes/step.js';
 import { tooFarAhead } from './resolve-step.js';
 import { Effort } from '../commands/effort.js';
 import { isInMemory, runAll } from '../commands/evaluate-txn.js';
 import { deleteCommitRecords } from './cleanup-step.js';
 import type { CleanupQueue } from './cleanup-queue.js';
-import { keyLocked } from './leader-locks.js';
+import { keyLocked } from '../writes/lock-table.js';
 import type { LiveAttempt } from './live-attempt.js';
-import type { LockedPart } from './prepare-step.js';
+import type { PreparedPart } from './prepare-step.js';
 import { encodeCommitRecord, recordKey } from './records.js';
 import { typed } from './rpcs.js';
 import { inWhole, type TxnPart } from '../commands/txn-parts.js';
 import { answerOf, TxnView, writeChanges, type OperationResult } from '../commands/txn-view.js';
 
-/** The deletion of a decision takes no more. */
+/** The deletion of a commit record takes no more than this. */
 const DELETION_BYTES = 100;
 
-/** A part whose keys are locked. */
-export interface LockedTxnPart {
+/** A part whose partition has written its intent. */
+export interface PreparedTxnPart {
   readonly part: TxnPart;
-  readonly locked: LockedPart;
+  readonly prepared: PreparedPart;
 }
 
 export interface CommitStepOptions {
   readonly live: LiveAttempt;
-  /** The part in the home. */
-  readonly home: TxnPart;
-  readonly others: readonly LockedTxnPart[];
-  readonly patienceMs: number;
-  readonly latestTrusted: () => Revision;
-  readonly retries: Idempotency;
-  readonly group: Group;
+  /** The part in the primary partition. */
+  readonly primary: TxnPart;
+  readonly others: readonly PreparedTxnPart[];
+  readonly maxWaitMs: number;
+  readonly host: Pick<GroupHost, 'latestTrusted'>;
+  readonly idempotency: Idempotency;
   /** The whole transaction. */
   readonly txn: Txn;
-  /** The entry deletes those of the home if it has room. */
-  readonly forgettable: CleanupQueue;
+  /** The entry also cleans up the queued commit records of its partition, if it has room. */
+  readonly cleanupQueue: CleanupQueue;
 }
 
 /**
- * Decides a transaction whose keys in other partitions are locked. When the entry commits, the
- * transaction has taken place: all its changes have the revision of this entry.
+ * The commit point of a transaction whose other partitions are prepared. When the entry commits,
+ * the transaction has taken place: all its changes have the revision of this entry.
  */
-export class CommitStep implements Step {
-  readonly kind = 'step';
-  readonly keys: readonly Key[];
-  readonly age: Age;
-  readonly patienceMs: number;
+export class CommitStep extends Step {
+  override readonly keys: readonly Key[];
+  override readonly txn: Txn;
+  override readonly age: Age;
+  override readonly maxWaitMs: number;
   readonly #options: CommitStepOptions;
   #succeeded = false;
-  /** The last evaluation has deleted earlier decisions. */
-  #forgets = false;
+  /** The last evaluation has deleted earlier commit records. */
+  #cleansUp = false;
 
   constructor(options: CommitStepOptions) {
+    super();
     this.#options = options;
-    this.keys = bugPlanted('txn-home-ignores-locks') ? [] : keysOf(options.home.txn);
+    this.keys = bugPlanted('txn-home-ignores-locks') ? [] : keysOf(options.primary.txn);
+    this.txn = options.primary.txn;
     this.age = options.live.age;
-    this.patienceMs = options.patienceMs;
+    this.maxWaitMs = options.maxWaitMs;
   }
 
-  get txn(): Txn {
-    return this.#options.home.txn;
-  }
-
-  /** Above every lock, and above every instant whose reader was told that the attempt is open. */
-  get above(): Revision {
+  /** The commit lies above every intent, and above every reader that was told that it is open. */
+  override get above(): Revision {
     const { live, others } = this.#options;
     if (bugPlanted('txn-decided-below-locks')) return live.above;
-    return others.reduce((highest, { locked }) => Math.max(highest, locked.revision), live.above);
+    return others.reduce((highest, { prepared }) => Math.max(highest, prepared.revision), live.above);
   }
 
-  refusal({ raft }: Group, revision: Revision): CairnError | null {
-    const { live, others, latestTrusted } = this.#options;
+  override refusal({ raft }: Group, revision: Revision): CairnError | null {
+    const { live, others, host } = this.#options;
     const { term } = live.attempt;
     if (!live.isOpen || (raft.term !== term && !bugPlanted('txn-attempt-outlives-term'))) {
-      return new CairnError('not_leader', 'the partition got another leader before the transaction was decided');
+      return new CairnError('not_leader', 'the partition got another leader before the transaction was committed');
     }
-    if (this.above > latestTrusted()) return tooFarAhead();
-    const hasExpired = others.some(({ locked }) => locked.ends <= revision);
+    if (this.above > host.latestTrusted) return tooFarAhead();
+    const hasExpired = others.some(({ prepared }) => prepared.ends <= revision);
     if (!hasExpired || bugPlanted('txn-decided-after-expiry')) return null;
     return keyLocked('a value that the transaction has read has expired');
   }
 
-  evaluate(state: State, limits: WriteLimits, revision: Revision, rows: RowWriter): Outcome | NeedsFetch {
-    const { retries, group, txn, others, forgettable } = this.#options;
-    const hasOlderSchemas = others.some(({ locked }) => locked.schemaEpoch < state.schemaEpoch);
+  evaluate(evaluation: Evaluation): Outcome | NeedsFetch {
+    const { group, state, limits, rows } = evaluation;
+    const { idempotency, txn, others, cleanupQueue } = this.#options;
+    const hasOlderSchemas = others.some(({ prepared }) => prepared.schemaEpoch < state.schemaEpoch);
     if (hasOlderSchemas && !bugPlanted('schema-lock-outlives-set')) {
       return keyLocked('the schemas have changed since a partition has checked its values');
     }
     const { retry } = txn;
-    const before = retry === undefined ? null : retries.answerOf(txn, retry, group, state);
+    const before = retry === undefined ? null : idempotency.answerOf(txn, retry, group, state);
     if (before !== null) return before;
-    const outcome = this.#evaluate(state, limits, revision, rows);
+    const outcome = this.#evaluate(evaluation);
     if (outcome === 'needs-fetch') return outcome;
-    const answer =
-      retry === undefined ? outcome : retries.record(txn, retry, outcome, { group, state, limits, revision, rows });
-    const earlier = forgettable.of(group.partition);
+    const answer = retry === undefined ? outcome : idempotency.record(txn, retry, outcome, evaluation);
+    const earlier = cleanupQueue.of(group.partition);
     // Half of the entry stays free for what the writer adds.
-    this.#forgets = rows.count > 0 && 2 * (rows.length + earlier.length * DELETION_BYTES) <= limits.maxEntryBytes;
-    if (this.#forgets) deleteCommitRecords(earlier, rows);
+    this.#cleansUp = rows.count > 0 && 2 * (rows.length + earlier.length * DELETION_BYTES) <= limits.maxEntryBytes;
+    if (this.#cleansUp) deleteCommitRecords(earlier, rows);
     return answer;
   }
 
-  #evaluate(state: State, limits: WriteLimits, revision: Revision, rows: RowWriter): Outcome | NeedsFetch {
-    const { live, home, others } = this.#options;
-    if (!isInMemory(home.txn, state)) return 'needs-fetch';
+  #evaluate({ state, limits, revision, rows }: Evaluation): Outcome | NeedsFetch {
+    const { live, primary, others } = this.#options;
+    if (!isInMemory(primary.txn, state)) return 'needs-fetch';
     const effort = new Effort();
     const view = TxnView.over(state, limits, effort);
     try {
-      const holdsHere = view.meets(home.txn.compares);
-      const succeeded = holdsHere && others.every(({ locked }) => locked.holds);
+      const holdsHere = view.meets(primary.txn.compares);
+      const succeeded = holdsHere && others.every(({ prepared }) => prepared.holds);
       const branch = succeeded ? 'success' : 'failure';
-      for (const { part, locked } of others) {
-        const { problem } = locked[branch];
+      for (const { part, prepared } of others) {
+        const { problem } = prepared[branch];
         if (problem !== null) return inWhole(problem, part);
       }
-      for (const { locked } of others) effort.take(locked[branch].results);
+      for (const { prepared } of others) effort.take(prepared[branch].results);
       const results: Answer[] = [];
-      const take = ({ places, txn }: TxnPart, found: readonly OperationResult[]): void => {
+      const take = ({ positions, txn }: TxnPart, found: readonly OperationResult[]): void => {
         const operations = txn[branch];
-        places[branch].forEach((place, i) => (results[place] = answerOf(typed(found[i]!, operations[i]!), revision)));
+        positions[branch].forEach(
+          (position, i) => (results[position] = answerOf(typed(found[i]!, operations[i]!), revision)),
+        );
       };
-      take(home, runAll(home.txn, succeeded, view));
-      for (const { part, locked } of others) take(part, locked[branch].results);
+      take(primary, runAll(primary.txn, succeeded, view));
+      for (const { part, prepared } of others) take(part, prepared[branch].results);
       writeChanges(view.changes, state, revision, rows, limits.maxEntryBytes);
       const partitions = others.map(({ part }) => part.partition);
-      rows.put(
-        TRANSACTIONS,
-        recordKey('decision', home.partition, live.attempt),
-        encodeCommitRecord({ succeeded, partitions }),
-        0,
-        '',
-      );
+      const record = encodeCommitRecord({ succeeded, partitions });
+      rows.put(TRANSACTIONS, recordKey('decision', primary.partition, live.attempt), record, 0, '');
       this.#succeeded = succeeded;
       return { revision, succeeded, results };
     } catch (error) {
-      if (error instanceof CairnError) return inWhole(error, home);
-      throw error;
+      return inWhole(errorOrThrow(error), primary);
     }
   }
 
-  appended(revision: Revision): void {
+  override appended(revision: Revision): void {
     failpoint('txn-decided');
-    const { live, forgettable, group } = this.#options;
-    if (this.#forgets) forgettable.clear(group.partition);
-    live.decides({ revision, succeeded: this.#succeeded });
+    const { live, cleanupQueue, primary } = this.#options;
+    if (this.#cleansUp) cleanupQueue.clear(primary.partition);
+    live.commits({ revision, succeeded: this.#succeeded });
   }
 }

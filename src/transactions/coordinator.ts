@@ -1,3 +1,13 @@
+// A transaction may name keys in several partitions, and each partition is a Raft group with its
+// own log. The transaction must take effect in all of them or in none, whichever node dies.
+//
+// This is two-phase commit with a replicated coordinator. The leader of the primary partition has
+// each other partition prepare: it writes an intent, which locks the keys and holds the new values.
+// Then one entry in the primary partition stores its own changes and the commit record. That entry
+// is the commit point, and its revision is the MVCC timestamp of all changes. The intents are
+// resolved after the client has its answer. An attempt that has no commit record and no live
+// coordinator is aborted (presumed abort). Wait-die prevents deadlocks. README.md has the details.
+
 import { assert } from '../base/assert.js';
 import { CairnError, isVerdict } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
@@ -13,25 +23,28 @@ import { commandBytes } from '../commands/command-table.js';
 import type { Txn } from '../commands/txn.js';
 import type { Writer } from '../writes/writer.js';
 import { AnswerStep, NOT_ANSWERED } from './answer-step.js';
-import { isSameAttempt, type Age, type Attempt } from './attempt.js';
-import { CommitStep, type LockedTxnPart } from './commit-step.js';
+import { isSameAttempt, type Attempt } from './attempt.js';
+import type { Age } from '../writes/step.js';
+import { CommitStep, type PreparedTxnPart } from './commit-step.js';
 import type { Committed } from './resolve-step.js';
 import { LiveAttempt } from './live-attempt.js';
-import { keyLocked } from './leader-locks.js';
+import { keyLocked } from '../writes/lock-table.js';
 import type { OpenRecords } from './open-records.js';
 import type { Participants } from './participants.js';
 import { recordKey } from './records.js';
 import type { AttemptOutcome } from './rpcs.js';
 import { partsOf, type TxnPart } from '../commands/txn-parts.js';
 
-/** Before a transaction is tried again. Doubles each time. */
+/** The longest pause before a transaction is retried. It doubles each time. */
 const FIRST_PAUSE_MS = 10;
 const LAST_PAUSE_MS = 100;
-/** How long a partition may take to lock the keys, if nobody else has them. */
-const LOCK_MS = 2_000;
-/** Of the request timeout, so that the answer "nothing was written" still reaches the client. */
+/** How long a partition may take to prepare, if nobody else has the keys. */
+const PREPARE_TIMEOUT_MS = 2_000;
+/**
+ * The share of the request timeout that attempts get, so that a refusal still reaches the client.
+ */
 const TIME_SHARE = 0.9;
-/** Of all transactions that run or wait. They stay in memory until their partitions answer. */
+/** The limit for all transactions that run or wait. They stay in memory until they are answered. */
 const MAX_RUNNING_BYTES = 64 << 20;
 
 export interface CoordinatorOptions {
@@ -44,18 +57,14 @@ export interface CoordinatorOptions {
   readonly requestTimeoutMs: number;
 }
 
-/**
- * Runs transactions over several partitions on the leader of their home. README.md describes the
- * steps.
- */
+/** Runs two-phase commit on the leader of the primary partition. */
 export class Coordinator {
   readonly #options: CoordinatorOptions;
-  /** By the number of the attempt. */
+  /** The attempts that are running, by their numbers. */
   readonly #live = new Map<number, LiveAttempt>();
-  readonly #latestTrusted = (): Revision => this.#options.host.latestTrusted;
   #lastNumber = 0;
   #runningBytes = 0;
-  /** Since the start. */
+  /** The number of attempts since the node started. */
   attempts = 0;
   readonly results = { committed: 0, refused: 0, failed: 0, unknown: 0 };
   /** Gets how long each transaction took. */
@@ -65,7 +74,10 @@ export class Coordinator {
     this.#options = options;
   }
 
-  /** Takes a transaction whose home this node leads. As `LocalService.write`. */
+  /**
+   * Takes a transaction whose primary partition this node leads. Returns null if `done` will be
+   * called, otherwise why nothing was executed.
+   */
   begin(group: Group, txn: Txn, done: Done): CairnError | null {
     const bytes = commandBytes(txn);
     if (this.#runningBytes + bytes > MAX_RUNNING_BYTES) {
@@ -85,28 +97,31 @@ export class Coordinator {
   }
 
   /**
-   * What became of an attempt. If it is open, it will be decided above `instant`. No round is needed:
-   * only this leader, or the one whose log it has taken over, can have decided.
+   * Returns the outcome of an attempt. If it is open, it will commit only above `readTimestamp`. No
+   * ReadIndex round is needed: only this leader, or the one whose log it has taken over, can have
+   * committed it.
    */
-  async outcomeOf(attempt: Attempt, instant: Revision): Promise<AttemptOutcome> {
+  async outcomeOf(attempt: Attempt, readTimestamp: Revision): Promise<AttemptOutcome> {
     const { host, records } = this.#options;
     for (;;) {
-      const group = host.groups[attempt.home];
-      if (group === undefined) throw new CairnError('protocol_error', `there is no partition ${attempt.home}`);
+      const group = host.groups[attempt.primary];
+      if (group === undefined) throw new CairnError('protocol_error', `there is no partition ${attempt.primary}`);
       const isLeader = group.isServing && group.raft.term >= attempt.term;
-      if ((!isLeader && !bugPlanted('txn-earlier-leader-answers')) || !records.isRead(attempt.home)) return 'not-known';
-      const decision = records.of(attempt.home).decisions.get(attempt);
-      if (decision !== undefined) return { revision: decision.revision, succeeded: decision.read().succeeded };
+      if ((!isLeader && !bugPlanted('txn-earlier-leader-answers')) || !records.isRead(attempt.primary))
+        return 'not-known';
+      const commitRecord = records.of(attempt.primary).commitRecords.get(attempt);
+      if (commitRecord !== undefined)
+        return { revision: commitRecord.revision, succeeded: commitRecord.read().succeeded };
       const numbered = this.#live.get(attempt.number);
       const live = numbered !== undefined && isSameAttempt(numbered.attempt, attempt) ? numbered : undefined;
       if (live?.isOpen === true) {
-        if (!bugPlanted('txn-question-binds-nothing')) live.above = Math.max(live.above, instant);
+        if (!bugPlanted('txn-question-binds-nothing')) live.above = Math.max(live.above, readTimestamp);
         return 'open';
       }
       // The client may have been told that the outcome is unknown, but the entry can still commit.
-      const isComing = group.findUnapplied(TRANSACTIONS, recordKey('decision', attempt.home, attempt));
+      const isComing = group.findUnapplied(TRANSACTIONS, recordKey('decision', attempt.primary, attempt));
       if (!isComing || bugPlanted('txn-given-up-after-deciding')) return 'over';
-      if (bugPlanted('txn-outcome-before-commit') && live?.decision) return live.decision;
+      if (bugPlanted('txn-outcome-before-commit') && live?.commitRecord) return live.commitRecord;
       const isApplied = await host.whenApplied(group).then(
         () => true,
         () => false,
@@ -124,8 +139,8 @@ export class Coordinator {
     }
     const parts = partsOf(txn);
     const others = parts.slice(1);
-    assert(others.length > 0, 'a coordinated transaction has keys outside of its home');
-    const age = { instant: host.now(), home: group.partition, number: ++this.#lastNumber };
+    assert(others.length > 0, 'a coordinated transaction has keys outside of its primary partition');
+    const age = { timestamp: host.now(), primary: group.partition, number: ++this.#lastNumber };
     for (let longestMs = FIRST_PAUSE_MS; ; longestMs = Math.min(2 * longestMs, LAST_PAUSE_MS)) {
       const outcome = await this.#attempt(group, txn, parts[0]!, others, age, deadlineMs);
       if (!(outcome instanceof CairnError) || isVerdict(outcome.code) || isUnknown(outcome)) return outcome;
@@ -141,43 +156,42 @@ export class Coordinator {
     }
   }
 
-  /** The error `key_locked`: nothing was written, and another attempt may succeed. */
+  /** After the error `key_locked` nothing was written, and another attempt may succeed. */
   async #attempt(
     group: Group,
     txn: Txn,
-    home: TxnPart,
+    primary: TxnPart,
     others: readonly TxnPart[],
     age: Age,
     deadlineMs: number,
   ): Promise<Outcome> {
     const { host, records } = this.#options;
-    const refusal = host.refusalFor(group);
+    const refusal = host.refusalFor(group) ?? records.refusal(group.partition);
     if (refusal !== null) return refusal;
-    if (!records.isRead(group.partition))
-      return new CairnError('not_ready', 'the locks of the partition are being read');
     this.attempts++;
-    const attempt = { home: group.partition, term: group.raft.term, number: ++this.#lastNumber };
+    const attempt = { primary: group.partition, term: group.raft.term, number: ++this.#lastNumber };
     const live = new LiveAttempt(attempt, age);
     this.#live.set(attempt.number, live);
     try {
-      const locked = await this.#lockAll(live, others, deadlineMs);
+      const prepared = await this.#prepareAll(live, others, deadlineMs);
       failpoint('txn-locked');
       const outcome =
-        locked instanceof CairnError
-          ? await this.#refused(group, txn, locked)
-          : await this.#decide(group, txn, live, home, locked, deadlineMs);
-      // It can't be decided any more, so the others may be told.
+        prepared instanceof CairnError
+          ? await this.#refused(group, txn, prepared)
+          : await this.#commit(group, txn, live, primary, prepared, deadlineMs);
+      // The attempt can't commit any more, so the participants may learn its outcome.
       live.end();
       this.#live.delete(attempt.number);
-      // An answer without a decision is that of an earlier request with the same idempotency key.
-      if (!(outcome instanceof CairnError) && live.decision !== null) {
+      // An answer without a commit record is that of an earlier request with the same idempotency
+      // key.
+      if (!(outcome instanceof CairnError) && live.commitRecord !== null) {
         failpoint('txn-committed');
         const { revision, succeeded = false } = outcome;
-        this.#tell(attempt, { revision, succeeded }, others);
-      } else if (!(locked instanceof CairnError) && !(outcome instanceof CairnError && isUnknown(outcome))) {
-        this.#tell(attempt, null, others);
+        this.#resolveAll(attempt, { revision, succeeded }, others);
+      } else if (!(prepared instanceof CairnError) && !(outcome instanceof CairnError && isUnknown(outcome))) {
+        this.#resolveAll(attempt, null, others);
       }
-      // Who has a lock of a decision without an outcome asks for it.
+      // If the outcome is unknown, the participants ask for it later.
       return outcome;
     } finally {
       live.end();
@@ -185,17 +199,17 @@ export class Coordinator {
     }
   }
 
-  /** Locks the keys in all other partitions, or returns the first error. */
-  #lockAll(
+  /** Prepares all other partitions, or returns the first error. */
+  #prepareAll(
     live: LiveAttempt,
     others: readonly TxnPart[],
     deadlineMs: number,
-  ): Promise<readonly LockedTxnPart[] | CairnError> {
+  ): Promise<readonly PreparedTxnPart[] | CairnError> {
     const { participants, clock } = this.#options;
-    // Also when all wait for others, the request has to end in time.
-    const untilMs = Math.min(deadlineMs, clock.monotonicMs() + LOCK_MS);
+    // The request has to end in time, also when all partitions wait for other transactions.
+    const untilMs = Math.min(deadlineMs, clock.monotonicMs() + PREPARE_TIMEOUT_MS);
     return new Promise((resolve, reject) => {
-      const all: LockedTxnPart[] = [];
+      const all: PreparedTxnPart[] = [];
       let missing = others.length;
       let hasFailed = false;
       const refused = (part: TxnPart, error: unknown): void => {
@@ -203,20 +217,20 @@ export class Coordinator {
           reject(error);
           return;
         }
-        // Before anybody is told that it is over.
+        // The attempt must be unable to commit before any participant aborts it.
         live.end();
-        if (isUnknown(error)) this.#tell(live.attempt, null, [part]);
+        if (isUnknown(error)) this.#resolveAll(live.attempt, null, [part]);
         if (hasFailed) return;
         hasFailed = true;
-        all.forEach((each) => this.#tell(live.attempt, null, [each.part]));
+        all.forEach((each) => this.#resolveAll(live.attempt, null, [each.part]));
         const hasNoAnswer = isUnknown(error) || error.code === 'unavailable';
         resolve(hasNoAnswer ? keyLocked(`a partition of the transaction did not answer (${error.message})`) : error);
       };
       others.forEach((part, i) => {
-        participants.lock(live, part, untilMs).then(
-          (locked) => {
-            all[i] = { part, locked };
-            if (hasFailed) this.#tell(live.attempt, null, [part]);
+        participants.prepare(live, part, untilMs).then(
+          (prepared) => {
+            all[i] = { part, prepared };
+            if (hasFailed) this.#resolveAll(live.attempt, null, [part]);
             else if (--missing === 0) resolve(all);
           },
           (error: unknown) => refused(part, error),
@@ -225,7 +239,7 @@ export class Coordinator {
     });
   }
 
-  /** Another partition has refused a transaction, which may have come before. */
+  /** A participant has refused the transaction. If it is a repeat, its recorded answer counts. */
   async #refused(group: Group, txn: Txn, refusal: CairnError): Promise<Outcome> {
     const { retry } = txn;
     const mayBeRepeated = retry?.by === 'key' || retry?.isRepeated === true;
@@ -234,43 +248,27 @@ export class Coordinator {
 
   #answerOf(group: Group, txn: Txn, retry: Retry, refusal: CairnError | null): Promise<Outcome> {
     const { writer } = this.#options;
-    return new Promise((resolve) => {
-      const step = new AnswerStep({ group, txn, retry, refusal, retries: writer.retries });
-      const failure = writer.write(group.partition, step, resolve);
-      if (failure !== null) resolve(failure);
-    });
+    return writer.execute(group.partition, new AnswerStep({ txn, retry, refusal, idempotency: writer.idempotency }));
   }
 
-  #decide(
+  #commit(
     group: Group,
     txn: Txn,
     live: LiveAttempt,
-    home: TxnPart,
-    others: readonly LockedTxnPart[],
+    primary: TxnPart,
+    others: readonly PreparedTxnPart[],
     deadlineMs: number,
   ): Promise<Outcome> {
-    const { writer, clock, participants } = this.#options;
-    return new Promise((resolve) => {
-      const patienceMs = Math.max(0, deadlineMs - clock.monotonicMs());
-      const step = new CommitStep({
-        group,
-        txn,
-        live,
-        home,
-        others,
-        patienceMs,
-        latestTrusted: this.#latestTrusted,
-        forgettable: participants.forgettable,
-        retries: writer.retries,
-      });
-      const refusal = writer.write(group.partition, step, resolve);
-      if (refusal !== null) resolve(refusal);
-    });
+    const { writer, clock, host, participants } = this.#options;
+    const maxWaitMs = Math.max(0, deadlineMs - clock.monotonicMs());
+    const { cleanupQueue } = participants;
+    const options = { txn, live, primary, others, maxWaitMs, host, cleanupQueue, idempotency: writer.idempotency };
+    return writer.execute(group.partition, new CommitStep(options));
   }
 
-  #tell(attempt: Attempt, committed: Committed | null, parts: readonly TxnPart[]): void {
+  #resolveAll(attempt: Attempt, committed: Committed | null, parts: readonly TxnPart[]): void {
     const partitions = parts.map(({ partition }) => partition);
-    this.#options.participants.tell(attempt, committed, partitions);
+    this.#options.participants.resolveAll(attempt, committed, partitions);
   }
 }
 

@@ -1,22 +1,23 @@
 import type { Revision } from '../lsm/row-key.js';
-import type { Age, Attempt } from './attempt.js';
+import type { Attempt } from './attempt.js';
+import type { Age } from '../writes/step.js';
 import { decodeCommitRecord, decodeLockClaim, type CommitRecord, type LockClaim } from './records.js';
 
-// Rows of the namespace TRANSACTIONS that are not deleted yet. Every replica has them in memory, and
-// only leaders and readers look into them. So a row is decoded when somebody does.
+// Rows of the namespace TRANSACTIONS that are not deleted yet. Every replica has them in memory,
+// but only leaders and readers look into them, so they are decoded lazily.
 
-/** Keys that an attempt keeps from others in one partition. */
+/** The intent of an attempt in one partition. */
 export class OpenIntent {
   readonly attempt: Attempt;
-  /** Of the lock's entry. */
+  /** The revision of the intent's entry. */
   readonly revision: Revision;
-  /** When this node has heard of it. */
+  /** When this node has applied or read it. */
   readonly sinceMs: number;
-  /** The term in which this node has appended its end, as leader; 0 if it has not. */
-  endingTerm = 0;
-  /** Until then its end waits for an entry to share. */
-  endDueMs = -Infinity;
-  /** This node is asking the home what became of the attempt. */
+  /** The term in which this node, as leader, has appended its resolve; 0 if it has not. */
+  resolvingTerm = 0;
+  /** Until then its resolve waits for an entry to share. */
+  resolveDueMs = -Infinity;
+  /** This node is asking the primary partition for the outcome of the attempt. */
   isAskedAbout = false;
   /** Its keys are in the index of `OpenRecords`. */
   isIndexed = false;
@@ -44,21 +45,21 @@ export class OpenIntent {
   }
 }
 
-/** A committed transaction whose locks elsewhere may still be there. */
+/** A committed transaction whose intents may not all be resolved. */
 export class OpenCommitRecord {
   readonly attempt: Attempt;
-  /** Of the transaction. */
+  /** The revision of the transaction. */
   readonly revision: Revision;
-  /** When this node has heard of it, or has last told its partitions. Infinity while it tells them. */
-  toldMs: number;
+  /** When this node has applied it, or last notified its participants. Infinity while it does. */
+  notifiedMs: number;
   readonly #row: Uint8Array;
 
-  /** As for `OpenIntent`. */
+  /** The bytes of `row` must not change. */
   constructor(attempt: Attempt, row: Uint8Array, revision: Revision, sinceMs: number) {
     this.attempt = attempt;
     this.#row = row;
     this.revision = revision;
-    this.toldMs = sinceMs;
+    this.notifiedMs = sinceMs;
   }
 
   read(): CommitRecord {

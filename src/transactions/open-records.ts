@@ -1,4 +1,5 @@
 import { copyBytes } from '../base/bytes.js';
+import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { bugPlanted } from '../base/mutations.js';
 import { SmallMap } from '../base/small-map.js';
@@ -17,19 +18,19 @@ import { attemptOfRecord, kindOfRecord, type RecordKind } from './records.js';
 
 type ByAttempt<T> = Pick<SmallMap<Attempt, T>, 'size' | 'values' | 'has' | 'get'>;
 
-/** The locks and decisions of one partition. */
+/** The intents and commit records of one partition. */
 export interface PartitionRecords {
-  readonly locks: ByAttempt<OpenIntent>;
-  readonly decisions: ByAttempt<OpenCommitRecord>;
+  readonly intents: ByAttempt<OpenIntent>;
+  readonly commitRecords: ByAttempt<OpenCommitRecord>;
 }
 
 interface Records extends PartitionRecords {
-  readonly locks: SmallMap<Attempt, OpenIntent>;
+  readonly intents: SmallMap<Attempt, OpenIntent>;
   readonly byKey: SmallMap<Uint8Array, OpenIntent>;
-  /** How many locks are not in `byKey` yet. On followers nearly all end before somebody asks. */
+  /** How many intents are not in `byKey` yet. On followers nearly all are resolved unread. */
   unindexedCount: number;
-  readonly decisions: SmallMap<Attempt, OpenCommitRecord>;
-  /** While the rows are read from the engine: the row keys that entries have changed since. */
+  readonly commitRecords: SmallMap<Attempt, OpenCommitRecord>;
+  /** The row keys that entries have changed since the scan began. Null after the scan. */
   changed: Set<string> | null;
   /** Called when something has changed. */
   readonly waiting: Set<() => void>;
@@ -47,16 +48,16 @@ const FIRST_PAUSE_MS = 1000;
 const LAST_PAUSE_MS = 60_000;
 
 /**
- * The locks and decisions that the replicas here have applied, in memory. The rows are the truth:
- * they are read at the start and after a snapshot, and followed entry by entry.
+ * The intents and commit records that the replicas here have applied, in memory. The rows are the
+ * truth: they are read at the start and after a snapshot, and followed entry by entry.
  */
 export class OpenRecords {
-  /** Of all partitions. */
-  lockCount = 0;
-  decisionCount = 0;
+  /** The counts cover all partitions. */
+  intentCount = 0;
+  commitRecordCount = 0;
   /** Partitions whose rows are being read. */
   unreadCount = 0;
-  /** Called when entries have changed the locks or decisions of a partition. */
+  /** Called when entries have changed the intents or commit records of a partition. */
   onChanged: (partition: number) => void = () => undefined;
   readonly #options: OpenRecordsOptions;
   readonly #records: readonly Records[];
@@ -66,22 +67,22 @@ export class OpenRecords {
   private constructor(options: OpenRecordsOptions) {
     this.#options = options;
     this.#records = options.groups.map(() => ({
-      locks: new SmallMap<Attempt, OpenIntent>(ATTEMPTS),
+      intents: new SmallMap<Attempt, OpenIntent>(ATTEMPTS),
       byKey: new SmallMap<Uint8Array, OpenIntent>(KEY_BYTES),
       unindexedCount: 0,
-      decisions: new SmallMap<Attempt, OpenCommitRecord>(ATTEMPTS),
+      commitRecords: new SmallMap<Attempt, OpenCommitRecord>(ATTEMPTS),
       changed: null,
       waiting: new Set<() => void>(),
     }));
   }
 
-  /** The keys that are locked here, and for how long the oldest lock has been. */
+  /** Returns how many keys are locked here, and the age of the oldest intent. */
   locked(): { readonly keys: number; readonly oldestMs: number } {
     const nowMs = this.#options.clock.monotonicMs();
     let [keys, sinceMs] = [0, nowMs];
-    for (const [partition, { locks }] of this.#records.entries()) {
+    for (const [partition, { intents }] of this.#records.entries()) {
       keys += this.lockedKeyCount(partition);
-      for (const lock of locks.values) sinceMs = Math.min(sinceMs, lock.sinceMs);
+      for (const intent of intents.values) sinceMs = Math.min(sinceMs, intent.sinceMs);
     }
     return { keys, oldestMs: nowMs - sinceMs };
   }
@@ -108,12 +109,18 @@ export class OpenRecords {
     return this.#records[partition]!;
   }
 
-  /** Whether the locks of the partition are known here. */
+  /** Whether the intents of the partition are known here. */
   isRead(partition: number): boolean {
     return this.#records[partition]!.changed === null;
   }
 
-  /** The lock that has this key, or null. */
+  /** Returns an error while the intents of the partition are not known here, otherwise null. */
+  refusal(partition: number): CairnError | null {
+    if (this.unreadCount === 0 || this.isRead(partition)) return null;
+    return new CairnError('not_ready', `the locks of partition ${partition} are being read`);
+  }
+
+  /** Returns the intent that locks this key, or null. */
   holderOf(partition: number, key: Uint8Array): OpenIntent | null {
     return this.#byKey(partition).get(key) ?? null;
   }
@@ -125,19 +132,19 @@ export class OpenRecords {
   #byKey(partition: number): Records['byKey'] {
     const records = this.#records[partition]!;
     const { byKey } = records;
-    const locks = records.locks.values;
-    // New locks are mostly at the end.
-    for (let i = locks.length - 1; records.unindexedCount > 0; i--) {
-      const lock = locks[i]!;
-      if (lock.isIndexed) continue;
-      for (const key of lock.keys) byKey.set(key, lock);
-      lock.isIndexed = true;
+    const intents = records.intents.values;
+    // New intents are mostly at the end.
+    for (let i = intents.length - 1; records.unindexedCount > 0; i--) {
+      const intent = intents[i]!;
+      if (intent.isIndexed) continue;
+      for (const key of intent.keys) byKey.set(key, intent);
+      intent.isIndexed = true;
       records.unindexedCount--;
     }
     return byKey;
   }
 
-  /** Calls back at the next change of the partition's locks and decisions, unless `forget` is called. */
+  /** Calls back at the next change of the partition's records, unless `forget` is called. */
   onNextChange(partition: number, callback: () => void): { readonly forget: () => void } {
     const { waiting } = this.#records[partition]!;
     waiting.add(callback);
@@ -164,21 +171,21 @@ export class OpenRecords {
     this.#changed(group);
   }
 
-  /** Another replica has taken the place of the one that was here. */
+  /** Reads the rows again after a snapshot or a new replica has replaced the old data. */
   async #readAgain(group: Group): Promise<void> {
     const records = this.#records[group.partition]!;
-    this.lockCount -= records.locks.size;
-    this.decisionCount -= records.decisions.size;
-    records.locks.clear();
+    this.intentCount -= records.intents.size;
+    this.commitRecordCount -= records.commitRecords.size;
+    records.intents.clear();
     records.byKey.clear();
     records.unindexedCount = 0;
-    records.decisions.clear();
+    records.commitRecords.clear();
     if (!bugPlanted('txn-lock-after-snapshot-lost')) await this.#read(group);
   }
 
   /**
-   * Resolves after the first attempt. Until one succeeds, reads and writes of the partition wait or are
-   * refused, as they could miss a transaction.
+   * Resolves after the first attempt. Until one succeeds, reads and writes of the partition wait or
+   * are refused, as they could miss a transaction.
    */
   async #read(group: Group): Promise<void> {
     const records = this.#records[group.partition]!;
@@ -192,7 +199,7 @@ export class OpenRecords {
         await this.#scan(group, changed, isCurrent);
       } catch (error) {
         const { clock, logger } = this.#options;
-        const text = 'cannot read the locks of transactions, so the partition serves no writes; trying again';
+        const text = 'cannot read the intents of transactions, so the partition serves no writes; trying again';
         logger.error({ partition: group.partition, error: (error as Error).message }, text);
         void sleep(clock, pauseMs).then(() => attempt(Math.min(2 * pauseMs, LAST_PAUSE_MS)));
         return;
@@ -227,40 +234,40 @@ export class OpenRecords {
   }
 
   #add(records: Records, kind: RecordKind, attempt: Attempt, row: Uint8Array, revision: Revision): void {
-    const { locks, decisions } = records;
-    if ((kind === 'lock' ? locks : decisions).has(attempt)) return;
+    const { intents, commitRecords } = records;
+    if ((kind === 'lock' ? intents : commitRecords).has(attempt)) return;
     const sinceMs = this.#options.clock.monotonicMs();
     if (kind === 'decision') {
-      decisions.set(attempt, new OpenCommitRecord(attempt, row, revision, sinceMs));
-      this.decisionCount++;
+      commitRecords.set(attempt, new OpenCommitRecord(attempt, row, revision, sinceMs));
+      this.commitRecordCount++;
       return;
     }
-    locks.set(attempt, new OpenIntent(attempt, row, revision, sinceMs));
+    intents.set(attempt, new OpenIntent(attempt, row, revision, sinceMs));
     records.unindexedCount++;
-    this.lockCount++;
+    this.intentCount++;
   }
 
   #remove(records: Records, kind: RecordKind, attempt: Attempt): void {
     if (kind === 'decision') {
-      if (records.decisions.delete(attempt) !== undefined) this.decisionCount--;
+      if (records.commitRecords.delete(attempt) !== undefined) this.commitRecordCount--;
       return;
     }
-    const lock = records.locks.delete(attempt);
-    if (lock === undefined) return;
-    this.lockCount--;
+    const intent = records.intents.delete(attempt);
+    if (intent === undefined) return;
+    this.intentCount--;
     const { byKey } = records;
-    if (!lock.isIndexed) records.unindexedCount--;
-    else for (const key of lock.keys) if (byKey.get(key) === lock) byKey.delete(key);
+    if (!intent.isIndexed) records.unindexedCount--;
+    else for (const key of intent.keys) if (byKey.get(key) === intent) byKey.delete(key);
   }
 
   #changed(group: Group): void {
     const { partition } = group;
-    const { changed, locks, decisions, waiting } = this.#records[partition]!;
-    group.hasOpenTransactions = changed !== null || locks.size + decisions.size > 0;
+    const { changed, intents, commitRecords, waiting } = this.#records[partition]!;
+    group.hasOpenTransactions = changed !== null || intents.size + commitRecords.size > 0;
     if (waiting.size > 0) {
-      const told = [...waiting];
+      const notified = [...waiting];
       waiting.clear();
-      for (const callback of told) callback();
+      for (const callback of notified) callback();
     }
     this.onChanged(partition);
   }

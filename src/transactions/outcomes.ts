@@ -11,19 +11,19 @@ export interface OutcomesOptions {
   readonly ask: PeerCall;
   readonly clock: Clock;
   /** Answers for the partitions that this node leads. */
-  readonly local: (attempt: Attempt, instant: Revision) => Promise<AttemptOutcome>;
+  readonly local: (attempt: Attempt, readTimestamp: Revision) => Promise<AttemptOutcome>;
 }
 
-/** An answer may have to wait for the commit of a decision. */
-const ANSWER_MS = 1_000;
+/** A response may have to wait until the entry of a commit record is applied. */
+const RESPONSE_TIMEOUT_MS = 1_000;
 
-/** A read that has met a lock, or the leader of the partition with an old one. */
+/** A read that has met an intent, or the leader of a partition with an old one. */
 export type Asker = 'reader' | 'leader';
 
-/** Asks the leaders of homes what became of attempts. */
+/** Asks the leaders of primary partitions for the outcomes of attempts. */
 export class Outcomes {
   readonly #options: OutcomesOptions;
-  /** Since the start: attempts that were asked about, by who asks. */
+  /** How many attempts were asked about since the node started, by who asked. */
   readonly questions: Record<Asker, number> = { reader: 0, leader: 0 };
 
   constructor(options: OutcomesOptions) {
@@ -31,43 +31,44 @@ export class Outcomes {
   }
 
   /**
-   * One outcome for each attempt; 'not-known' where no leader answered. An open one will be decided
-   * above `instant`. Asks each node once.
+   * Returns one outcome for each attempt, 'not-known' where no leader answered. An open one will
+   * commit only above `readTimestamp`. Each node gets one request.
    */
-  async of(attempts: readonly Attempt[], instant: Revision, asker: Asker): Promise<readonly AttemptOutcome[]> {
+  async of(attempts: readonly Attempt[], readTimestamp: Revision, asker: Asker): Promise<readonly AttemptOutcome[]> {
     const outcomes: AttemptOutcome[] = attempts.map(() => 'not-known');
-    const places = new Map<string, number[]>();
+    const positions = new Map<string, number[]>();
     const local: number[] = [];
-    for (const [i, { home }] of attempts.entries()) {
-      const leader = this.#options.map.leaderOf(home);
+    for (const [i, { primary }] of attempts.entries()) {
+      const leader = this.#options.map.leaderOf(primary);
       if (leader === null) continue;
       const { nodeId, isLocal } = leader;
-      const same = isLocal ? local : places.get(nodeId);
-      if (same === undefined) places.set(nodeId, [i]);
+      const same = isLocal ? local : positions.get(nodeId);
+      if (same === undefined) positions.set(nodeId, [i]);
       else same.push(i);
     }
     this.questions[asker] += attempts.length;
     await Promise.all([
-      ...local.map(async (i) => (outcomes[i] = await this.#options.local(attempts[i]!, instant))),
-      ...Array.from(places, async ([nodeId, asked]) => {
-        const answers = await this.#askNode(
-          nodeId,
-          asked.map((i) => attempts[i]!),
-          instant,
-        );
-        asked.forEach((i, place) => (outcomes[i] = answers[place] ?? 'not-known'));
+      ...local.map(async (i) => (outcomes[i] = await this.#options.local(attempts[i]!, readTimestamp))),
+      ...Array.from(positions, async ([nodeId, asked]) => {
+        const own = asked.map((i) => attempts[i]!);
+        const answers = await this.#askNode(nodeId, own, readTimestamp);
+        asked.forEach((i, position) => (outcomes[i] = answers[position] ?? 'not-known'));
       }),
     ]);
     return outcomes;
   }
 
-  async #askNode(nodeId: string, attempts: readonly Attempt[], instant: Revision): Promise<readonly AttemptOutcome[]> {
+  async #askNode(
+    nodeId: string,
+    attempts: readonly Attempt[],
+    readTimestamp: Revision,
+  ): Promise<readonly AttemptOutcome[]> {
     const { ask, map } = this.#options;
     try {
-      return await ask(OUTCOMES, nodeId, { attempts, instant }, ANSWER_MS);
+      return await ask(OUTCOMES, nodeId, { attempts, readTimestamp }, RESPONSE_TIMEOUT_MS);
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
-      for (const { home } of attempts) map.refused(home, nodeId, null);
+      for (const { primary } of attempts) map.refused(primary, nodeId, null);
       return [];
     }
   }

@@ -1,4 +1,12 @@
-import { CairnError } from '../base/errors.js';
+// An intent locks its keys until somebody resolves it, and the coordinator may die before it has
+// told anybody the outcome. No key may stay locked for that reason.
+//
+// This is the participant's side of two-phase commit: it prepares, and it resolves intents. It also
+// recovers. The leader of each partition asks the primary partition about its old intents, repeats
+// the outcome of its old commit records, and cleans a commit record up once all its intents are
+// resolved (rule no-lock-stays).
+
+import { CairnError, errorOrThrow } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { Logger } from '../base/logger.js';
 import type { GroupHost } from '../groups/group-host.js';
@@ -12,36 +20,34 @@ import { ResolveStep, type Committed } from './resolve-step.js';
 import { CleanupStep } from './cleanup-step.js';
 import { CleanupQueue } from './cleanup-queue.js';
 import type { LeaderCalls } from '../cluster/leader-rpc.js';
-import type { LeaderLocks } from './leader-locks.js';
+import { TIMEOUT_SHARE, type LeaderLocks } from './leader-locks.js';
 import type { LiveAttempt } from './live-attempt.js';
-import { PrepareStep, type LockedPart } from './prepare-step.js';
+import { PrepareStep, type PreparedPart } from './prepare-step.js';
 import type { OpenCommitRecord, OpenIntent } from './open-record.js';
 import type { OpenRecords } from './open-records.js';
 import type { Outcomes } from './outcomes.js';
-import { END_LOCK, LOCK, type EndRequest, type LockRequest } from './rpcs.js';
+import { END_LOCK, LOCK, type ResolveRequest, type PrepareRequest } from './rpcs.js';
 import { txnFields, txnOf } from '../commands/txn-codec.js';
 import type { TxnPart } from '../commands/txn-parts.js';
 
-/** How often locks and decisions are looked at, while there are some. */
+/** How often intents and commit records are checked, while there are some. */
 const POLL_INTERVAL_MS = 20;
 /**
- * The end of a lock waits for an entry to share, this many times as long as the lock is old. So it
- * waits longer on busy nodes, where transactions take long anyway and each entry counts.
+ * A resolve waits for an entry to share, this many times as long as the intent is old. So it waits
+ * longer on busy nodes, where transactions take long anyway and each entry counts.
  */
 const WAITS_PER_AGE = 3;
 const SHORTEST_WAIT_MS = 10;
 const LONGEST_WAIT_MS = 50;
-/** The home has told its partitions long before. */
-const OLD_LOCK_MS = 100;
-/** The same when a write waits for the lock. */
+/** An intent of this age is asked about. Normally the coordinator has resolved it long before. */
+const OLD_INTENT_MS = 100;
+/** The same age when a write waits for the intent. */
 const OLD_WAIT_MS = 20;
-/** Then its partitions are told of a decision again. */
-const OLD_DECISION_MS = 1_000;
-const TELL_MS = 5_000;
-/** Decisions that are not needed get an entry of their own if no other decision has deleted them by then. */
-const FORGET_AFTER_MS = 500;
-/** A write that waits for a lock is answered before its client has given it up. */
-const TIMEOUT_SHARE = 0.8;
+/** After this time the participants of a commit record are notified again. */
+const OLD_COMMIT_RECORD_MS = 1_000;
+const RESOLVE_TIMEOUT_MS = 5_000;
+/** After this time, cleanup gets an entry of its own, if no commit has taken it along. */
+const CLEAN_UP_AFTER_MS = 500;
 
 export interface ParticipantsOptions {
   readonly host: GroupHost;
@@ -54,15 +60,10 @@ export interface ParticipantsOptions {
   readonly logger: Logger;
 }
 
-/**
- * Locks keys for transactions that are decided in other partitions, and ends the locks. Makes sure
- * that no lock and no decision stays: whoever leads a partition asks about old locks, and tells of
- * old decisions again (rule no-lock-stays).
- */
 export class Participants {
-  readonly forgettable = new CleanupQueue();
+  readonly cleanupQueue = new CleanupQueue();
   readonly #options: ParticipantsOptions;
-  /** Null while there is nothing to look at. */
+  /** The timer is null while there is nothing to check. */
   #timer: Timer | null = null;
   #isClosed = false;
 
@@ -70,72 +71,79 @@ export class Participants {
     this.#options = options;
     options.records.onChanged = (partition) => {
       options.locks.changed(options.host.groups[partition]!);
-      this.#lookLater();
+      this.#scheduleTick();
     };
-    options.locks.onWait = () => this.#lookLater();
-    this.#lookLater();
+    options.locks.onWait = () => this.#scheduleTick();
+    this.#scheduleTick();
   }
 
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
-    const { host, writer } = this.#options;
-    for (const group of host.groups) writer.endLocks(group);
+    const { host, writer, locks } = this.#options;
+    for (const { partition } of host.groups) locks.resolves.flush(partition, writer);
   }
 
-  // --- For the coordinator.
+  // --- Calls of the coordinator.
 
-  /** Locks the keys of a part. Rejects with `key_locked` if an older transaction has one. */
-  lock({ attempt, age }: LiveAttempt, { partition, txn }: TxnPart, deadlineMs: number): Promise<LockedPart> {
+  /**
+   * Has a partition write its intent. Rejects with `key_locked` if an older transaction has a key.
+   */
+  prepare({ attempt, age }: LiveAttempt, { partition, txn }: TxnPart, deadlineMs: number): Promise<PreparedPart> {
     const { calls, clock } = this.#options;
-    const question = { partition, attempt, age, txn: txnFields(txn) };
-    const lockHere = (): Promise<LockedPart> => this.#lockHere(question, txn, deadlineMs - clock.monotonicMs());
-    return calls.ask(partition, LOCK, question, lockHere, deadlineMs);
+    const request = { partition, attempt, age, txn: txnFields(txn) };
+    const prepareHere = (): Promise<PreparedPart> => this.#prepareHere(request, txn, deadlineMs - clock.monotonicMs());
+    return calls.ask(partition, LOCK, request, prepareHere, deadlineMs);
   }
 
-  /** Tells partitions what became of an attempt. Null: it is over. */
-  tell(attempt: Attempt, committed: Committed | null, partitions: readonly number[]): void {
+  /** Has partitions resolve the intents of an attempt. `committed` is null if it is aborted. */
+  resolveAll(attempt: Attempt, committed: Committed | null, partitions: readonly number[]): void {
     const { records, clock } = this.#options;
-    const decision = committed === null ? undefined : records.of(attempt.home).decisions.get(attempt);
-    if (decision !== undefined) decision.toldMs = Infinity;
+    const commitRecord = committed === null ? undefined : records.of(attempt.primary).commitRecords.get(attempt);
+    if (commitRecord !== undefined) commitRecord.notifiedMs = Infinity;
     let waiting = partitions.length;
     let isNeeded = false;
-    const told = (hasEnded: boolean): void => {
-      isNeeded ||= !hasEnded && !bugPlanted('txn-forgotten-early');
+    const notified = (isResolved: boolean): void => {
+      isNeeded ||= !isResolved && !bugPlanted('txn-forgotten-early');
       if (--waiting > 0 || committed === null) return;
       const nowMs = clock.monotonicMs();
-      if (decision !== undefined) decision.toldMs = nowMs;
-      if (!isNeeded) this.forgettable.add(attempt, nowMs);
+      if (commitRecord !== undefined) commitRecord.notifiedMs = nowMs;
+      if (!isNeeded) this.cleanupQueue.add(attempt, nowMs);
     };
-    for (const partition of partitions) void this.end({ partition, attempt, committed, canWait: true }).then(told);
+    for (const partition of partitions)
+      void this.resolve({ partition, attempt, committed, canWait: true }).then(notified);
   }
 
-  /** Has the leader of a partition end a lock. False if it could not be reached. */
-  end(question: EndRequest): Promise<boolean> {
+  /** Has the leader of a partition resolve an intent. Returns false if it could not be reached. */
+  resolve(request: ResolveRequest): Promise<boolean> {
     const { calls, clock, logger } = this.#options;
-    return calls.ask(question.partition, END_LOCK, question, this.#answerEnd, clock.monotonicMs() + TELL_MS).then(
-      () => true,
-      (error: unknown) => {
-        if (!(error instanceof CairnError)) throw error;
-        logger.debug({ partition: question.partition, reason: error.message }, 'a lock could not be ended yet');
-        return false;
-      },
-    );
+    return calls
+      .ask(request.partition, END_LOCK, request, this.answerEnd, clock.monotonicMs() + RESOLVE_TIMEOUT_MS)
+      .then(
+        () => true,
+        (error: unknown) => {
+          logger.debug(
+            { partition: request.partition, reason: errorOrThrow(error).message },
+            'an intent could not be resolved yet',
+          );
+          return false;
+        },
+      );
   }
 
-  // --- Answers, also to other nodes.
+  // --- Requests from this node and from others.
 
   /** Fails with `key_locked`, or with what is wrong with this part of the transaction. */
-  answerLock(question: LockRequest, timeoutMs: number): Promise<LockedPart> {
-    return this.#lockHere(question, txnOf(question.txn, this.#options.host.groups.length), timeoutMs);
+  answerLock(request: PrepareRequest, timeoutMs: number): Promise<PreparedPart> {
+    return this.#prepareHere(request, txnOf(request.txn, this.#options.host.groups.length), timeoutMs);
   }
 
-  #lockHere({ partition, attempt, age }: LockRequest, txn: Txn, timeoutMs: number): Promise<LockedPart> {
+  #prepareHere({ partition, attempt, age }: PrepareRequest, txn: Txn, timeoutMs: number): Promise<PreparedPart> {
     return new Promise((resolve, reject) => {
-      const { records, locks, host, writer } = this.#options;
-      this.#checkPartition(partition);
-      const patienceMs = Math.max(0, timeoutMs * TIMEOUT_SHARE);
-      const step = new PrepareStep({ group: host.groups[partition]!, attempt, age, txn, patienceMs, records, locks });
+      const { records, locks, writer } = this.#options;
+      const group = this.#groupOf(partition);
+      const maxWaitMs = Math.max(0, timeoutMs * TIMEOUT_SHARE);
+      const step = new PrepareStep({ group, attempt, age, txn, maxWaitMs, records, locks });
       if (bugPlanted('txn-lock-counts-early')) step.onAppended = () => resolve(step.found!);
       const done: Done = (outcome) => (outcome instanceof CairnError ? reject(outcome) : resolve(step.found!));
       const refusal = writer.write(partition, step, done);
@@ -143,122 +151,110 @@ export class Participants {
     });
   }
 
-  answerEnd(question: EndRequest): Promise<null> {
-    return new Promise((resolve, reject) => {
-      const refusal = this.#beginEnd(question, (outcome) =>
-        outcome instanceof CairnError ? reject(outcome) : resolve(null),
-      );
+  readonly answerEnd = (request: ResolveRequest): Promise<null> =>
+    new Promise((resolve, reject) => {
+      const done: Done = (outcome) => (outcome instanceof CairnError ? reject(outcome) : resolve(null));
+      const refusal = this.#beginResolve(request, done);
       if (refusal !== null) reject(refusal);
     });
-  }
 
-  readonly #answerEnd = (question: EndRequest): Promise<null> => this.answerEnd(question);
-  readonly #latestTrusted = (): number => this.#options.host.latestTrusted;
-
-  /** As `Writer.write`. */
-  #beginEnd({ partition, attempt, committed, canWait }: EndRequest, done: Done): CairnError | null {
+  /** Returns null if `done` will be called, otherwise why nothing was executed. */
+  #beginResolve({ partition, attempt, committed, canWait }: ResolveRequest, done: Done): CairnError | null {
     const { host, locks, records, writer, clock } = this.#options;
-    this.#checkPartition(partition);
-    const group = host.groups[partition]!;
+    const group = this.#groupOf(partition);
     const refusal = host.refusalFor(group);
     if (refusal !== null) return refusal;
-    const partitionCount = host.groups.length;
-    const step = new ResolveStep({
-      group,
-      attempt,
-      committed,
-      partitionCount,
-      latestTrusted: this.#latestTrusted,
-      locks,
-    });
+    const step = new ResolveStep({ group, attempt, committed, host, locks });
     if (!canWait || locks.oldestWaitMs(partition) < Infinity) {
-      // The same end may be among them.
-      writer.endLocks(group);
+      // A resolve of the same intent may be pending.
+      locks.resolves.flush(partition, writer);
       return writer.write(partition, step, done);
     }
     const nowMs = clock.monotonicMs();
-    const lock = records.of(partition).locks.get(attempt);
-    const ageMs = nowMs - (lock?.sinceMs ?? nowMs);
+    const intent = records.of(partition).intents.get(attempt);
+    const ageMs = nowMs - (intent?.sinceMs ?? nowMs);
     const waitMs = Math.min(LONGEST_WAIT_MS, Math.max(SHORTEST_WAIT_MS, WAITS_PER_AGE * ageMs));
     const dueMs = nowMs + waitMs;
-    if (lock !== undefined) lock.endDueMs = dueMs;
-    writer.ends.add(partition, { step, done, dueMs });
-    this.#lookLater();
+    if (intent !== undefined) intent.resolveDueMs = dueMs;
+    locks.resolves.add(partition, { step, done, dueMs });
+    this.#scheduleTick();
     return null;
   }
 
-  #checkPartition(partition: number): void {
+  /** Throws unless the partition exists, and its intents are known. */
+  #groupOf(partition: number): Group {
     const { host, records } = this.#options;
-    if (host.groups[partition] === undefined) {
+    const group = host.groups[partition];
+    if (group === undefined) {
       throw new CairnError('protocol_error', `expected a partition below ${host.groups.length}, found ${partition}`);
     }
-    if (!records.isRead(partition)) throw new CairnError('not_ready', 'the locks of the partition are being read');
+    const refusal = records.refusal(partition);
+    if (refusal !== null) throw refusal;
+    return group;
   }
 
-  // --- Old locks and decisions.
+  // --- Recovery of old intents and commit records.
 
-  #lookLater(): void {
-    const { records, locks, clock, writer } = this.#options;
+  #scheduleTick(): void {
+    const { records, locks, clock } = this.#options;
     if (this.#timer !== null || this.#isClosed) return;
-    if (!locks.isUsed && records.decisionCount === 0 && writer.ends.isEmpty) return;
+    if (!locks.isUsed && records.commitRecordCount === 0 && locks.resolves.isEmpty) return;
     this.#timer = clock.setTimer(POLL_INTERVAL_MS, () => {
       this.#timer = null;
-      this.#lookAtAll();
-      this.#lookLater();
+      this.#tick();
+      this.#scheduleTick();
     });
   }
 
-  #lookAtAll(): void {
+  #tick(): void {
     const { locks, host, writer, clock } = this.#options;
     const nowMs = clock.monotonicMs();
     for (const group of host.groups) {
       const { partition } = group;
-      if (writer.ends.isDue(partition, nowMs)) writer.endLocks(group);
+      if (locks.resolves.isDue(partition, nowMs)) locks.resolves.flush(partition, writer);
       locks.changed(group);
-      if (group.isServing) this.#look(group, nowMs);
-      if (nowMs - this.forgettable.sinceMs(partition) >= FORGET_AFTER_MS) this.#forget(partition);
+      if (group.isServing) this.#recover(group, nowMs);
+      if (nowMs - this.cleanupQueue.sinceMs(partition) >= CLEAN_UP_AFTER_MS) this.#cleanUp(partition);
     }
   }
 
-  #look({ partition, raft }: Group, nowMs: number): void {
+  #recover({ partition, raft }: Group, nowMs: number): void {
     const { records, locks } = this.#options;
     const isWaitedFor = nowMs - locks.oldestWaitMs(partition) >= OLD_WAIT_MS;
-    for (const lock of records.of(partition).locks.values) {
-      const isOld = nowMs - lock.sinceMs >= (isWaitedFor ? OLD_WAIT_MS : OLD_LOCK_MS);
-      if (!isOld || lock.isAskedAbout || bugPlanted('txn-orphan-lock-stays')) continue;
-      const isEnding = lock.endingTerm === raft.term || nowMs < lock.endDueMs;
-      if (!isEnding) this.#askAbout(partition, lock);
+    for (const intent of records.of(partition).intents.values) {
+      const isOld = nowMs - intent.sinceMs >= (isWaitedFor ? OLD_WAIT_MS : OLD_INTENT_MS);
+      if (!isOld || intent.isAskedAbout || bugPlanted('txn-orphan-lock-stays')) continue;
+      const isResolving = intent.resolvingTerm === raft.term || nowMs < intent.resolveDueMs;
+      if (!isResolving) this.#askAbout(partition, intent);
     }
-    for (const decision of records.of(partition).decisions.values) {
-      if (nowMs - decision.toldMs >= OLD_DECISION_MS) this.#tellAgain(decision);
+    for (const commitRecord of records.of(partition).commitRecords.values) {
+      if (nowMs - commitRecord.notifiedMs >= OLD_COMMIT_RECORD_MS) this.#resolveAgain(commitRecord);
     }
   }
 
-  #askAbout(partition: number, lock: OpenIntent): void {
-    const { attempt } = lock;
-    lock.isAskedAbout = true;
+  #askAbout(partition: number, intent: OpenIntent): void {
+    const { attempt } = intent;
+    intent.isAskedAbout = true;
     void this.#options.outcomes
       .of([attempt], 0, 'leader')
       .then(async ([outcome]) => {
         if (outcome === undefined || outcome === 'open' || outcome === 'not-known') return;
         await this.answerEnd({ partition, attempt, committed: outcome === 'over' ? null : outcome, canWait: false });
       })
-      .catch((error: unknown) => {
-        if (!(error instanceof CairnError)) throw error;
-      })
-      .finally(() => (lock.isAskedAbout = false));
+      .catch(errorOrThrow)
+      .finally(() => (intent.isAskedAbout = false));
   }
 
-  #tellAgain(decision: OpenCommitRecord): void {
-    const { attempt, revision } = decision;
-    const { succeeded, partitions } = decision.read();
-    this.tell(attempt, { revision, succeeded }, partitions);
+  #resolveAgain(commitRecord: OpenCommitRecord): void {
+    const { attempt, revision } = commitRecord;
+    const { succeeded, partitions } = commitRecord.read();
+    this.resolveAll(attempt, { revision, succeeded }, partitions);
   }
 
-  /** One entry deletes all decisions that no lock needs. */
-  #forget(home: number): void {
-    const step = new CleanupStep(this.forgettable.of(home));
-    this.forgettable.clear(home);
-    this.#options.writer.write(home, step, () => undefined);
+  /** One entry deletes all commit records that no intent needs. */
+  #cleanUp(primary: number): void {
+    const step = new CleanupStep(this.cleanupQueue.of(primary));
+    this.cleanupQueue.clear(primary);
+    this.#options.writer.write(primary, step, () => undefined);
   }
 }

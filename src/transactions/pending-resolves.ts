@@ -1,22 +1,23 @@
+import { SmallMap } from '../base/small-map.js';
 import type { Done } from '../commands/command.js';
-import type { ResolveStep } from './resolve-step.js';
+import type { DeferredResolves, JoinedResolves, WorkWriter } from '../writes/lock-table.js';
+import type { Evaluation, Work } from '../writes/step.js';
+import { ATTEMPTS, type Attempt } from './attempt.js';
+import { ResolveStep } from './resolve-step.js';
 
-/** The end of a lock that can wait for an entry to share. */
-export interface PendingResolve {
+interface PendingResolve {
   readonly step: ResolveStep;
   readonly done: Done;
-  /** Then it waits no longer. */
+  /** When it stops waiting for an entry to share. */
   readonly dueMs: number;
 }
 
-const NONE: readonly PendingResolve[] = [];
-
 /**
- * Ends of locks that need no entry of their own: each becomes part of the next entry of its partition.
- * An entry costs the nodes more than the rows in it. When somebody wants the keys, or no entry comes,
- * the writer gives them one.
+ * Resolves intents without entries of their own: each resolve becomes part of the next entry of its
+ * partition, because an entry costs the nodes more than the rows in it. It is flushed when somebody
+ * wants the keys, or when no entry comes.
  */
-export class PendingResolves {
+export class PendingResolves implements DeferredResolves {
   readonly #byPartition: (PendingResolve[] | undefined)[] = [];
   #count = 0;
 
@@ -24,24 +25,51 @@ export class PendingResolves {
     return this.#count === 0;
   }
 
-  add(partition: number, end: PendingResolve): void {
-    const waiting = this.#byPartition[partition];
-    if (waiting === undefined) this.#byPartition[partition] = [end];
-    else waiting.push(end);
+  isWaiting(partition: number): boolean {
+    return !this.isEmpty && this.#byPartition[partition] !== undefined;
+  }
+
+  isDue(partition: number, nowMs: number): boolean {
+    return this.#byPartition[partition]?.some(({ dueMs }) => dueMs <= nowMs) === true;
+  }
+
+  add(partition: number, resolve: PendingResolve): void {
+    (this.#byPartition[partition] ??= []).push(resolve);
     this.#count++;
   }
 
-  /** Removes those of the partition. */
-  take(partition: number): readonly PendingResolve[] {
-    const waiting = this.isEmpty ? undefined : this.#byPartition[partition];
-    if (waiting === undefined) return NONE;
+  join(work: Work, evaluation: Evaluation): JoinedResolves {
+    const { partition } = evaluation.group;
+    // Several nodes may ask to resolve one intent, and the state does not show the rows of this
+    // entry.
+    const resolved = new SmallMap<Attempt, true>(ATTEMPTS);
+    if (work instanceof ResolveStep) resolved.set(work.attempt, true);
+    const joined = this.#take(partition).filter((each) => {
+      const joins = !resolved.has(each.step.attempt) && each.step.join(evaluation);
+      if (joins) resolved.set(each.step.attempt, true);
+      else this.add(partition, each);
+      return joins;
+    });
+    return {
+      appended: (refusal) =>
+        joined.forEach((each) => (refusal === null ? each.step.appended() : this.add(partition, each))),
+      done: (outcome) => joined.forEach((each) => each.done(outcome)),
+    };
+  }
+
+  flush(partition: number, writer: WorkWriter): boolean {
+    if (!this.isWaiting(partition)) return false;
+    for (const { step, done } of this.#take(partition)) {
+      const refusal = writer.write(partition, step, done);
+      if (refusal !== null) done(refusal);
+    }
+    return true;
+  }
+
+  #take(partition: number): readonly PendingResolve[] {
+    const waiting = this.#byPartition[partition] ?? [];
     this.#byPartition[partition] = undefined;
     this.#count -= waiting.length;
     return waiting;
-  }
-
-  /** Whether one in the partition is due at `nowMs`. */
-  isDue(partition: number, nowMs: number): boolean {
-    return this.#byPartition[partition]?.some(({ dueMs }) => dueMs <= nowMs) === true;
   }
 }

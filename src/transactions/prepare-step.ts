@@ -1,9 +1,9 @@
-import { CairnError } from '../base/errors.js';
+import { CairnError, errorOrThrow } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { failpoint } from '../base/failpoints.js';
 import { SmallMap } from '../base/small-map.js';
 import type { Group } from '../groups/group.js';
-import { ROW_OVERHEAD_BYTES, type RowWriter } from '../groups/rows.js';
+import { ROW_OVERHEAD_BYTES } from '../groups/rows.js';
 import { LATEST, TRANSACTIONS, type Revision } from '../lsm/row-key.js';
 import type { Outcome } from '../commands/command.js';
 import { keysOf, type Txn } from '../commands/txn.js';
@@ -11,16 +11,17 @@ import { expiryOf } from '../commands/content.js';
 import { tooLarge, type WriteLimits } from '../commands/write-limits.js';
 import type { NeedsFetch, State } from '../commands/state.js';
 import { KEY_BYTES, type Key } from '../commands/key.js';
-import type { Step } from '../writes/step.js';
-import type { Age, Attempt } from './attempt.js';
-import { Effort, MAX_PART_BYTES_LOOKED_AT } from '../commands/effort.js';
+import { Step, type Evaluation } from '../writes/step.js';
+import type { Attempt } from './attempt.js';
+import type { Age } from '../writes/step.js';
+import { Effort, MAX_PART_READ_BYTES } from '../commands/effort.js';
 import { isInMemory, runAll } from '../commands/evaluate-txn.js';
 import type { LeaderLocks } from './leader-locks.js';
 import type { OpenRecords } from './open-records.js';
 import { decodeIntent, encodeIntent, recordKey } from './records.js';
 import { changesBytes, TxnView, type Change, type OperationResult } from '../commands/txn-view.js';
 
-/** In one partition, for all transactions. */
+/** The limit for one partition, over all transactions. */
 const MAX_LOCKED_KEYS = 10_000;
 
 /** What one of the lists of operations would do. */
@@ -30,15 +31,15 @@ export interface FoundBranch {
   readonly results: readonly OperationResult[];
 }
 
-/** What a transaction has found and locked in a partition. */
-export interface LockedPart {
-  /** Of the lock's entry. */
+/** A participant's vote: what the transaction has found and locked in its partition. */
+export interface PreparedPart {
+  /** The revision of the intent's entry. */
   readonly revision: Revision;
   /** Whether the part's comparisons hold. */
   readonly holds: boolean;
-  /** Then the first of the values that were found expires. */
+  /** When the first of the values that were read expires. */
   readonly ends: Revision;
-  /** Of the schemas that its values were checked with. */
+  /** The epoch of the schemas that its values were checked with. */
   readonly schemaEpoch: number;
   readonly success: FoundBranch;
   readonly failure: FoundBranch;
@@ -46,7 +47,7 @@ export interface LockedPart {
 
 interface EvaluatedBranch extends FoundBranch {
   readonly changes: readonly Change[];
-  /** As in `LockedPart`. */
+  /** When the first of the values that the branch has read expires. */
   readonly ends: Revision;
 }
 
@@ -58,41 +59,38 @@ export interface PrepareStepOptions {
   readonly age: Age;
   /** The part of the transaction in this partition. */
   readonly txn: Txn;
-  readonly patienceMs: number;
+  readonly maxWaitMs: number;
   readonly records: OpenRecords;
   readonly locks: LeaderLocks;
 }
 
 /**
- * Locks the keys that a transaction names in a partition, and notes what it will write there. The
- * entry changes no data of users.
+ * The prepare phase in one partition. It writes an intent, which locks the keys that the
+ * transaction names there and holds what it will write. The entry changes no data of users.
  */
-export class PrepareStep implements Step {
-  readonly kind = 'step';
-  readonly above = 0;
-  readonly keys: readonly Key[];
-  readonly age: Age;
-  readonly patienceMs: number;
-  /** Set by `evaluate`. */
-  found: LockedPart | null = null;
+export class PrepareStep extends Step {
+  override readonly keys: readonly Key[];
+  override readonly txn: Txn;
+  override readonly age: Age;
+  override readonly maxWaitMs: number;
+  /** `evaluate` sets this. */
+  found: PreparedPart | null = null;
   /** Called when the entry is in the log. */
   onAppended: (() => void) | null = null;
   readonly #options: PrepareStepOptions;
 
   constructor(options: PrepareStepOptions) {
+    super();
     this.#options = options;
+    this.txn = options.txn;
     this.age = options.age;
-    this.patienceMs = options.patienceMs;
+    this.maxWaitMs = options.maxWaitMs;
     const keys = new SmallMap<Uint8Array, Key>(KEY_BYTES);
     for (const key of keysOf(options.txn)) keys.set(key.bytes, key);
     this.keys = keys.values;
   }
 
-  get txn(): Txn {
-    return this.#options.txn;
-  }
-
-  refusal(): CairnError | null {
+  override refusal(): CairnError | null {
     const { partition } = this.#options.group;
     const { records } = this.#options;
     if (records.lockedKeyCount(partition) + this.keys.length <= MAX_LOCKED_KEYS) return null;
@@ -100,10 +98,10 @@ export class PrepareStep implements Step {
     return new CairnError('overloaded', `${expected}, found more; retry`);
   }
 
-  evaluate(state: State, limits: WriteLimits, revision: Revision, rows: RowWriter): Outcome | NeedsFetch {
+  evaluate({ state, limits, revision, rows }: Evaluation): Outcome | NeedsFetch {
     const { txn, group, attempt, age } = this.#options;
     if (!isInMemory(txn, state)) return 'needs-fetch';
-    const effort = new Effort(MAX_PART_BYTES_LOOKED_AT);
+    const effort = new Effort(MAX_PART_READ_BYTES);
     const compared = TxnView.over(state, limits, effort);
     try {
       const isHolding = compared.meets(txn.compares);
@@ -117,23 +115,22 @@ export class PrepareStep implements Step {
         failure: lasting(failure.changes, revision, state.clockLag),
       });
       const key = recordKey('lock', group.partition, attempt);
-      // Both this entry and the one that ends the lock must fit, or the lock would stay for ever.
+      // Both this entry and the one that resolves the intent must fit, or it would stay for ever.
       const own = ROW_OVERHEAD_BYTES + key.bytes.length;
       const needed = own + Math.max(record.length, changesBytes(success.changes), changesBytes(failure.changes));
       if (needed > limits.maxEntryBytes) return tooLarge(needed, limits.maxEntryBytes);
-      // A row that can't be read would end every replica.
+      // A row that can't be decoded would crash every replica.
       decodeIntent(record, 1);
       rows.put(TRANSACTIONS, key, record, 0, '');
       const ends = Math.min(compared.ends, success.ends, failure.ends);
       this.found = { revision, holds: isHolding, ends, schemaEpoch: state.schemaEpoch, success, failure };
       return { revision };
     } catch (error) {
-      if (error instanceof CairnError) return error;
-      throw error;
+      return errorOrThrow(error);
     }
   }
 
-  appended(): void {
+  override appended(): void {
     failpoint('txn-lock-appended');
     const { locks, group, attempt, age } = this.#options;
     locks.appended(group, attempt, age, this.keys);
@@ -146,7 +143,6 @@ export class PrepareStep implements Step {
   }
 }
 
-/** What one of the lists would do. */
 function tryBranch(txn: Txn, succeeded: boolean, state: State, limits: WriteLimits, effort: Effort): EvaluatedBranch {
   if ((succeeded ? txn.success : txn.failure).length === 0) return NOTHING;
   const view = TxnView.over(state, limits, effort.fork());
@@ -154,8 +150,7 @@ function tryBranch(txn: Txn, succeeded: boolean, state: State, limits: WriteLimi
     const results = runAll(txn, succeeded, view);
     return { problem: null, results, changes: view.changes, ends: view.ends };
   } catch (error) {
-    if (!(error instanceof CairnError)) throw error;
-    return { problem: error, results: [], changes: [], ends: LATEST };
+    return { problem: errorOrThrow(error), results: [], changes: [], ends: LATEST };
   }
 }
 
@@ -163,7 +158,10 @@ function lasting(changes: readonly Change[], revision: Revision, clockLag: Revis
   return clockLag === 0 ? changes : changes.map((change) => withEnd(change, revision, clockLag));
 }
 
-/** The clock may have caught up when the lock ends. Then a ttl that counts from the decision would be over. */
+/**
+ * Fixes the expiry now. The clock may have caught up when the intent is resolved, and then a ttl
+ * that counts from the commit would be over.
+ */
 function withEnd({ key, content }: Change, revision: Revision, clockLag: Revision): Change {
   if (content === null || content.expiry === null) return { key, content };
   return { key, content: { ...content, expiry: null, expiresAt: expiryOf(content, revision, clockLag) } };

@@ -9,22 +9,22 @@ import { MAX_REVISION, revisionAtMs } from '../groups/revision-clock.js';
 import type { Revision } from '../lsm/row-key.js';
 import type { Content } from '../commands/content.js';
 import { hashKey, systemKey, type Key } from '../commands/key.js';
-import type { Age, Attempt } from './attempt.js';
+import type { Attempt } from './attempt.js';
+import type { Age } from '../writes/step.js';
 import type { Change, FoundContent } from '../commands/txn-view.js';
 
 /**
  * The rows of the namespace TRANSACTIONS. Their keys are text:
  *
- *   lock/<partition>/<attempt>   the keys that an attempt has locked in this partition
- *   decision/<home>/<attempt>    an attempt that was committed; the row's revision is that of the
- *                                transaction
+ *   lock/<partition>/<attempt>     an intent: the keys that an attempt has locked, and their values
+ *   decision/<primary>/<attempt>   a commit record; the row's revision is that of the transaction
  *
- * An attempt is `<home>.<term>.<number>`. The partition makes the keys of all partitions different,
- * so one scan can read them together.
+ * An attempt is `<primary>.<term>.<number>`. The partition makes the keys of all partitions
+ * different, so one scan can read them together.
  */
 export type RecordKind = 'lock' | 'decision';
 
-/** What a lock keeps others from, and for whom. */
+/** The keys that an intent locks, and the age of its transaction. */
 export interface LockClaim {
   readonly age: Age;
   readonly keys: readonly Uint8Array[];
@@ -43,14 +43,14 @@ export interface CommitRecord {
 const SLASH = 0x2f;
 const DOT = 0x2e;
 const ZERO = 0x30;
-/** Room for the longest key. */
+/** This has room for the longest key. */
 const scratch = new Uint8Array(80);
 
-/** Written digit by digit: through a string it takes several times as long. */
-export function recordKey(kind: RecordKind, partition: number, { home, term, number }: Attempt): Key {
+/** Writes the key digit by digit: through a string it takes several times as long. */
+export function recordKey(kind: RecordKind, partition: number, { primary, term, number }: Attempt): Key {
   for (let i = 0; i < kind.length; i++) scratch[i] = kind.charCodeAt(i);
   let at = writeDecimal(kind.length, SLASH, partition);
-  at = writeDecimal(at, SLASH, home);
+  at = writeDecimal(at, SLASH, primary);
   at = writeDecimal(at, DOT, term);
   at = writeDecimal(at, DOT, number);
   const bytes = new Uint8Array(at);
@@ -67,30 +67,30 @@ function writeDecimal(at: number, separator: number, value: number): number {
   return end;
 }
 
-/** Of the key of a row that begins at `start`. */
+/** Returns the kind of the row whose key begins at `start`. */
 export function kindOfRecord(bytes: Uint8Array, start: number): RecordKind {
   return bytes[start] === 'd'.charCodeAt(0) ? 'decision' : 'lock';
 }
 
 /** The attempt that the key of a row names. */
 export function attemptOfRecord(bytes: Uint8Array, start: number, length: number): Attempt {
-  // The last three numbers.
-  let [home, term, number] = [0, 0, 0];
+  // The attempt is the last three numbers.
+  let [primary, term, number] = [0, 0, 0];
   for (let i = start; i < start + length; i++) {
     const digit = bytes[i]! - ZERO;
     if (digit >= 0 && digit <= 9) number = number * 10 + digit;
     else {
-      home = term;
+      primary = term;
       term = number;
       number = 0;
     }
   }
-  return { home, term, number };
+  return { primary, term, number };
 }
 
 export function encodeIntent({ age, keys, success, failure }: Intent): Uint8Array {
   return peerWire.LockRecord.encode({
-    age,
+    age: ageFields(age),
     keys: [...keys],
     success: success.map(changeFields),
     failure: failure.map(changeFields),
@@ -107,7 +107,7 @@ export function decodeIntent(bytes: Uint8Array, partitionCount: number): Intent 
   return { age: ageOf(age), keys, success: success.map(changeOf), failure: failure.map(changeOf) };
 }
 
-/** As `decodeIntent`, without what will be stored. */
+/** Decodes an intent without the values that it will store. */
 export function decodeLockClaim(bytes: Uint8Array): LockClaim {
   const { age, keys } = decodePeerMessage(peerWire.LockRecord, bytes);
   return { age: ageOf(age), keys };
@@ -122,16 +122,16 @@ export function contentFields(
   revision: Revision = 0,
 ): ContentFields {
   const ttlSeconds = expiry === null || expiry.expiresAtMs > 0 ? 0 : expiry.ttlSeconds;
-  const end = expiry === null ? expiresAt : expiry.expiresAtMs > 0 ? instantOf(expiry.expiresAtMs) : 0;
+  const end = expiry === null ? expiresAt : expiry.expiresAtMs > 0 ? expiryRevisionOf(expiry.expiresAtMs) : 0;
   return { value, contentType, ttlSeconds, expiresAt: end, revision };
 }
 
-/** At least 1, because 0 stands for "never". */
-function instantOf(expiresAtMs: number): Revision {
+/** Returns at least 1, because 0 stands for "never". */
+function expiryRevisionOf(expiresAtMs: number): Revision {
   return Math.max(1, Math.min(Math.floor(revisionAtMs(expiresAtMs)), MAX_REVISION));
 }
 
-/** A class for the same reason as `HashedKey` in ../key.ts. */
+/** This is a class for the same reason as `HashedKey` in commands/key.ts. */
 class DecodedContent implements FoundContent {
   declare readonly value: Uint8Array;
   declare readonly contentType: string;
@@ -152,8 +152,12 @@ export function contentOf(fields: ContentFields): FoundContent {
   return new DecodedContent(fields);
 }
 
+export function ageFields(age: Age): AgeFields {
+  return { instant: age.timestamp, home: age.primary, number: age.number };
+}
+
 export function ageOf(fields: AgeFields | null | undefined): Age {
-  return { instant: fields?.instant ?? 0, home: fields?.home ?? 0, number: fields?.number ?? 0 };
+  return { timestamp: fields?.instant ?? 0, primary: fields?.home ?? 0, number: fields?.number ?? 0 };
 }
 
 export function encodeCommitRecord({ succeeded, partitions }: CommitRecord): Uint8Array {

@@ -1,21 +1,21 @@
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { failpoint } from '../base/failpoints.js';
+import type { GroupHost } from '../groups/group-host.js';
 import type { Group } from '../groups/group.js';
 import type { RowWriter } from '../groups/rows.js';
-import { recordPayloadStart } from '../lsm/record.js';
 import { TRANSACTIONS, type Revision } from '../lsm/row-key.js';
 import type { Outcome } from '../commands/command.js';
-import { NOT_HERE, type NeedsFetch, type State, type Version } from '../commands/state.js';
+import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../commands/state.js';
 import type { WriteLimits } from '../commands/write-limits.js';
 import type { Key } from '../commands/key.js';
-import type { Step } from '../writes/step.js';
+import { Step, type Evaluation } from '../writes/step.js';
 import type { Attempt } from './attempt.js';
 import type { LeaderLocks } from './leader-locks.js';
 import { decodeIntent, recordKey } from './records.js';
 import { writeChanges } from '../commands/txn-view.js';
 
-/** Of a lock's record. The end of a larger one costs little more in an entry of its own. */
+/** The largest intent that shares an entry. For a larger one its own entry costs little more. */
 const MAX_JOINING_BYTES = 1024;
 /** The rows take at most so many times the bytes of the record. */
 const ROWS_PER_RECORD = 11;
@@ -29,66 +29,59 @@ export interface Committed {
 export interface ResolveStepOptions {
   readonly group: Group;
   readonly attempt: Attempt;
-  /** Null: the attempt is over and has written nothing. */
+  /** Null means that the attempt is aborted. */
   readonly committed: Committed | null;
-  readonly partitionCount: number;
-  readonly latestTrusted: () => Revision;
+  readonly host: Pick<GroupHost, 'latestTrusted' | 'groups'>;
   readonly locks: LeaderLocks;
 }
 
 /**
- * Ends a lock. If the transaction was committed, its rows are stored at its revision, which is below
- * that of this entry. If there is no lock, a ReadIndex round shows that.
+ * Resolves an intent. If the transaction was committed, its rows are stored at its revision, which
+ * is below that of this entry. If there is no intent, a ReadIndex round confirms that.
  */
-export class ResolveStep implements Step {
-  readonly kind = 'step';
+export class ResolveStep extends Step {
   readonly attempt: Attempt;
-  readonly above: Revision;
-  readonly keys = [];
-  readonly age = null;
-  readonly patienceMs = 0;
   readonly #options: ResolveStepOptions;
   readonly #key: Key;
 
   constructor(options: ResolveStepOptions) {
+    super();
     this.#options = options;
     this.attempt = options.attempt;
-    this.above = options.committed?.revision ?? 0;
     this.#key = recordKey('lock', options.group.partition, options.attempt);
   }
 
-  refusal(): CairnError | null {
-    return this.above <= this.#options.latestTrusted() ? null : tooFarAhead();
+  override get above(): Revision {
+    return this.#options.committed?.revision ?? 0;
   }
 
-  evaluate(state: State, limits: WriteLimits, revision: Revision, rows: RowWriter): Outcome | NeedsFetch {
-    const lock = state.read(this.#key, TRANSACTIONS);
-    if (lock === NOT_HERE) return 'needs-fetch';
-    if (lock === null) return { revision: state.revision };
-    this.#end(lock, state, limits, rows);
+  override refusal(): CairnError | null {
+    return this.above <= this.#options.host.latestTrusted ? null : tooFarAhead();
+  }
+
+  evaluate({ state, limits, revision, rows }: Evaluation): Outcome | NeedsFetch {
+    const intent = state.read(this.#key, TRANSACTIONS);
+    if (intent === NOT_HERE) return 'needs-fetch';
+    if (intent === null) return { revision: state.revision };
+    this.#resolve(intent, state, limits, rows);
     return { revision };
   }
 
-  /**
-   * Adds its rows to the entry of another write, which will have `revision`. False if it needs an entry
-   * of its own.
-   */
-  join(state: State, limits: WriteLimits, revision: Revision, rows: RowWriter): boolean {
+  /** Adds its rows to the entry of another write. Returns false if it needs an entry of its own. */
+  join({ state, limits, revision, rows }: Evaluation): boolean {
     if (revision <= this.above || this.refusal() !== null) return false;
-    const lock = state.read(this.#key, TRANSACTIONS);
-    if (lock === NOT_HERE || lock === null || lock.recordLength > MAX_JOINING_BYTES) return false;
+    const intent = state.read(this.#key, TRANSACTIONS);
+    if (intent === NOT_HERE || intent === null || intent.recordLength > MAX_JOINING_BYTES) return false;
     if (rows.length + ROWS_PER_RECORD * MAX_JOINING_BYTES > limits.maxEntryBytes) return false;
-    this.#end(lock, state, limits, rows);
+    this.#resolve(intent, state, limits, rows);
     return true;
   }
 
-  #end(lock: Version, state: State, limits: WriteLimits, rows: RowWriter): void {
-    const { committed, partitionCount } = this.#options;
-    // A lock above the decision comes from a request that arrived late. The decision does not know it.
-    if (committed !== null && (lock.revision < committed.revision || bugPlanted('txn-late-lock-counts'))) {
-      const { bytes, recordStart, recordLength } = lock;
-      const payload = recordPayloadStart(bytes, recordStart, recordLength);
-      const record = decodeIntent(bytes.subarray(payload, recordStart + recordLength), partitionCount);
+  #resolve(intent: Version, state: State, limits: WriteLimits, rows: RowWriter): void {
+    const { committed, host } = this.#options;
+    // An intent above the commit comes from a late request. The commit record does not cover it.
+    if (committed !== null && (intent.revision < committed.revision || bugPlanted('txn-late-lock-counts'))) {
+      const record = decodeIntent(payloadOf(intent), host.groups.length);
       const changes = committed.succeeded ? record.success : record.failure;
       const own = bugPlanted('txn-written-at-end') ? 0 : committed.revision;
       writeChanges(changes, state, committed.revision, rows, limits.maxEntryBytes, own);
@@ -96,10 +89,10 @@ export class ResolveStep implements Step {
     rows.delete(TRANSACTIONS, this.#key);
   }
 
-  appended(): void {
+  override appended(): void {
     failpoint('txn-lock-ended');
     const { locks, group, attempt } = this.#options;
-    locks.ending(group, attempt);
+    locks.resolving(group, attempt);
   }
 }
 

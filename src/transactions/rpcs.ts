@@ -4,16 +4,18 @@ import { decodePeerMessage, peerWire, type AttemptFields, type FoundBranchFields
 import { LATEST, type Revision } from '../lsm/row-key.js';
 import { NOTHING, type Rpc } from '../peers/rpc.js';
 import type { TxnOperation } from '../commands/txn-operation.js';
-import type { Age, Attempt } from './attempt.js';
+import type { Attempt } from './attempt.js';
+import type { Age } from '../writes/step.js';
 import type { Committed } from './resolve-step.js';
-import type { FoundBranch, LockedPart } from './prepare-step.js';
-import { ageOf, contentFields, contentOf } from './records.js';
+import type { FoundBranch, PreparedPart } from './prepare-step.js';
+import { ageFields, ageOf, contentFields, contentOf } from './records.js';
 import type { TxnFields } from '../commands/txn-codec.js';
 import { WRITTEN, type OperationResult } from '../commands/txn-view.js';
 
-// What nodes ask each other for transactions over several partitions.
+// The RPCs of two-phase commit. They have the names of proto/peer.proto: LOCK prepares, END_LOCK
+// resolves.
 
-export interface LockRequest {
+export interface PrepareRequest {
   readonly partition: number;
   readonly attempt: Attempt;
   readonly age: Age;
@@ -21,38 +23,43 @@ export interface LockRequest {
   readonly txn: TxnFields;
 }
 
-/** What became of an attempt, as the leader of its home knows it. */
+/** The outcome of an attempt, as the leader of its primary partition knows it. */
 export type AttemptOutcome =
   /** This node can't tell. */
   | 'not-known'
-  /** It is not decided, and will be above the instant of the question. */
+  /** It has not committed, and will commit only above the read timestamp of the request. */
   | 'open'
-  /** It will write nothing that it has not written. */
+  /** It is aborted, or committed and cleaned up. Its intents can be dropped. */
   | 'over'
   | Committed;
 
 export interface OutcomesRequest {
   readonly attempts: readonly Attempt[];
-  readonly instant: Revision;
+  readonly readTimestamp: Revision;
 }
 
-export interface EndRequest {
+export interface ResolveRequest {
   readonly partition: number;
   readonly attempt: Attempt;
   readonly committed: Committed | null;
-  /** Nobody waits for the end, so it may share the entry of another write. */
+  /** Nobody waits for the resolve, so it may share the entry of another write. */
   readonly canWait: boolean;
 }
 
-/** The results travel without the kinds of their operations, which the asker knows: see `typed`. */
-export const LOCK: Rpc<LockRequest, LockedPart> = {
+/** The results travel without the kinds of their operations, which the caller knows (`typed`). */
+export const LOCK: Rpc<PrepareRequest, PreparedPart> = {
   number: peerWire.Rpc.LOCK,
   question: {
     encode: ({ partition, attempt, age, txn }) =>
-      peerWire.LockRequest.encode({ partition, attempt, age, txn: wire.Txn.encode(txn).finish() }).finish(),
+      peerWire.LockRequest.encode({
+        partition,
+        attempt: attemptFields(attempt),
+        age: ageFields(age),
+        txn: wire.Txn.encode(txn).finish(),
+      }).finish(),
     decode: (bytes) => {
       const { partition, attempt, age, txn } = decodePeerMessage(peerWire.LockRequest, bytes);
-      // A copy, as a view would keep all that came with it in memory while the transaction waits.
+      // This is a copy, as a view would keep the whole frame in memory while the transaction waits.
       return { partition, attempt: attemptOf(attempt), age: ageOf(age), txn: decodeTxnFields(Buffer.from(txn)) };
     },
   },
@@ -83,10 +90,11 @@ export const LOCK: Rpc<LockRequest, LockedPart> = {
 export const OUTCOMES: Rpc<OutcomesRequest, readonly AttemptOutcome[]> = {
   number: peerWire.Rpc.OUTCOMES,
   question: {
-    encode: ({ attempts, instant }) => peerWire.OutcomesRequest.encode({ attempts: [...attempts], instant }).finish(),
+    encode: ({ attempts, readTimestamp: instant }) =>
+      peerWire.OutcomesRequest.encode({ attempts: attempts.map(attemptFields), instant }).finish(),
     decode: (bytes) => {
       const { attempts, instant } = decodePeerMessage(peerWire.OutcomesRequest, bytes);
-      return { attempts: attempts.map(attemptOf), instant };
+      return { attempts: attempts.map(attemptOf), readTimestamp: instant };
     },
   },
   answer: {
@@ -102,7 +110,7 @@ export const OUTCOMES: Rpc<OutcomesRequest, readonly AttemptOutcome[]> = {
       decodePeerMessage(peerWire.OutcomesAnswer, bytes).outcomes.map(({ state, revision, succeeded }) => {
         if (state === peerWire.AttemptState.COMMITTED)
           return { revision: revision ?? 0, succeeded: succeeded ?? false };
-        // A state that this version does not know tells nothing.
+        // A state that this version does not know says nothing.
         return state === STATES.open ? 'open' : state === STATES.over ? 'over' : 'not-known';
       }),
   },
@@ -114,13 +122,13 @@ const STATES = {
   over: peerWire.AttemptState.OVER,
 } as const;
 
-export const END_LOCK: Rpc<EndRequest, null> = {
+export const END_LOCK: Rpc<ResolveRequest, null> = {
   number: peerWire.Rpc.END_LOCK,
   question: {
     encode: ({ partition, attempt, committed, canWait }) =>
       peerWire.EndRequest.encode({
         partition,
-        attempt,
+        attempt: attemptFields(attempt),
         canWait,
         revision: committed?.revision ?? 0,
         succeeded: committed?.succeeded ?? false,
@@ -134,9 +142,13 @@ export const END_LOCK: Rpc<EndRequest, null> = {
   answer: NOTHING,
 };
 
+function attemptFields(attempt: Attempt): AttemptFields {
+  return { home: attempt.primary, term: attempt.term, number: attempt.number };
+}
+
 function attemptOf(fields: AttemptFields | null | undefined): Attempt {
   if (!fields) throw new CairnError('protocol_error', 'expected the attempt of a transaction, found none');
-  return { home: fields.home ?? 0, term: fields.term ?? 0, number: fields.number ?? 0 };
+  return { primary: fields.home ?? 0, term: fields.term ?? 0, number: fields.number ?? 0 };
 }
 
 function branchFields({ problem, results }: FoundBranch): FoundBranchFields {

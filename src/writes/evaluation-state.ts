@@ -6,23 +6,17 @@ import { LATEST, spaceOf, USER_DATA, type Revision } from '../lsm/row-key.js';
 import type { Group } from '../groups/group.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { ValueToStore } from '../commands/state.js';
-import type { SchemaCache } from '../schemas/schema-cache.js';
-import { CheckedValues } from '../schemas/long-checks.js';
-import { ValueChecker } from '../schemas/value-checker.js';
 import { NOT_HERE, type State, type Version } from '../commands/state.js';
 import type { Key } from '../commands/key.js';
+import type { ValueValidator } from './value-validator.js';
 
-/** What could not be found out within one step. */
-export class Fetched {
-  /** Versions that were read from disk. Valid as long as the group has given no revision since. */
-  readonly versions = new Map<Key, FoundRecord | null>();
-  readonly lastRevision: Revision;
-  readonly checked: CheckedValues;
-
-  constructor({ lastRevision }: Group, checked = new CheckedValues()) {
-    this.lastRevision = lastRevision;
-    this.checked = checked;
-  }
+/** What a write has waited for between its evaluations. */
+export interface Fetched {
+  /** Versions that were read from disk. They are valid while the group is at `lastRevision`. */
+  readonly versions: Map<Key, FoundRecord | null>;
+  lastRevision: Revision;
+  /** What `ValueValidator.checkInWorker` has found. */
+  checked: unknown;
 }
 
 /**
@@ -32,9 +26,9 @@ export class Fetched {
 export class EvaluationState implements State {
   readonly #engine: Engine;
   readonly #host: Pick<GroupHost, 'clockLag'>;
-  readonly checker: ValueChecker;
+  readonly #validator: ValueValidator;
   #group: Group | null = null;
-  #instant: Revision = 0;
+  #timestamp: Revision = 0;
   #fetched: Fetched | null = null;
   /** The value of a key that was read has expired. */
   #hasExpired = false;
@@ -44,29 +38,29 @@ export class EvaluationState implements State {
   /** Keys that must be read from disk first. */
   missing: { readonly key: Key; readonly namespace: number }[] = [];
 
-  constructor(engine: Engine, schemas: SchemaCache | null, host: Pick<GroupHost, 'clockLag'>) {
+  constructor(engine: Engine, validator: ValueValidator, host: Pick<GroupHost, 'clockLag'>) {
     this.#engine = engine;
     this.#host = host;
-    this.checker = new ValueChecker(schemas);
+    this.#validator = validator;
   }
 
   /**
-   * The state that the group's next entry, with the revision `instant`, will find. Keys that have
-   * expired by then are absent. `mostCheckSteps`: for the check of all values.
+   * Shows the state that the group's next entry, with the revision `timestamp`, will find. Keys
+   * that have expired by then are absent. `maxCheckSteps` limits the schema checks of all values.
    */
-  open(group: Group, instant: Revision, fetched: Fetched | null, mostCheckSteps: number): this {
+  open(group: Group, timestamp: Revision, fetched: Fetched | null, maxCheckSteps: number): this {
     this.#group = group;
-    this.#instant = instant;
+    this.#timestamp = timestamp;
     this.#fetched = fetched !== null && fetched.lastRevision === group.lastRevision ? fetched : null;
     this.isUnapplied = false;
     this.#hasExpired = false;
     this.missing = [];
-    this.checker.begin(mostCheckSteps, fetched?.checked ?? null);
+    this.#validator.begin(maxCheckSteps, fetched?.checked ?? null);
     return this;
   }
 
   get schemaEpoch(): number {
-    return this.checker.epoch;
+    return this.#validator.epoch;
   }
 
   get clockLag(): Revision {
@@ -74,16 +68,16 @@ export class EvaluationState implements State {
   }
 
   violation(key: Key, value: ValueToStore): CairnError | null {
-    return this.checker.violation(key, value);
+    return this.#validator.violation(key, value);
   }
 
   /**
-   * The revision of the last write. When a key that was read has expired, it may still exist at that
-   * revision. Then this is the instant of the evaluation, to which the writer binds the clock before
-   * it answers.
+   * The revision of the last write. When a key that was read has expired, it may still exist at
+   * that revision. Then this is the timestamp of the evaluation, to which the writer binds the
+   * clock before it answers.
    */
   get revision(): Revision {
-    return this.#hasExpired ? this.#instant : Math.max(this.#group!.lastRevision, 1);
+    return this.#hasExpired ? this.#timestamp : Math.max(this.#group!.lastRevision, 1);
   }
 
   read(key: Key, namespace: number = USER_DATA): Version | null {
@@ -111,7 +105,7 @@ export class EvaluationState implements State {
 
   #show(bytes: Uint8Array, recordStart: number, recordLength: number, revision: Revision): Version | null {
     this.lastChange = revision;
-    if (!isAbsentAt(bytes, recordStart, this.#instant)) return { revision, bytes, recordStart, recordLength };
+    if (!isAbsentAt(bytes, recordStart, this.#timestamp)) return { revision, bytes, recordStart, recordLength };
     if (!isTombstone(bytes, recordStart)) this.#hasExpired = true;
     return null;
   }

@@ -9,9 +9,9 @@ import { workSpecOf, type Work } from './step.js';
 const SMALL_RECORD_BYTES = 1024;
 
 /**
- * Returns what the evaluation of `work` needs of a record that was read from disk. A delete or a condition
- * needs only the revision and the header. Without this, a batch that deletes 10,000 values of 1 MiB would
- * hold all of them in memory at once.
+ * Returns what the evaluation of `work` needs of a record that was read from disk. A delete or a
+ * condition needs only the revision and the header. Without this, a batch that deletes 10,000
+ * values of 1 MiB would hold all of them in memory at once.
  */
 export function neededRecord(work: Work, key: Key, namespace: number, found: FoundRecord | null): FoundRecord | null {
   if (found === null || namespace !== USER_DATA) return found;

@@ -20,11 +20,11 @@ interface Waiting {
  */
 export class PatchTurns {
   readonly #clock: Pick<Clock, 'monotonicMs' | 'defer'>;
-  /** The oldest first. */
+  /** The patches that wait, oldest first. */
   readonly #waiting: Waiting[] = [];
   #waitingBytes = 0;
   #startedMs = 0;
-  /** In this turn. */
+  /** The time that patches have taken in this loop turn. */
   #spentMs = 0;
   #isTurnWatched = false;
 
@@ -58,7 +58,7 @@ export class PatchTurns {
     this.#startedMs = this.#clock.monotonicMs();
   }
 
-  /** Call this after it. */
+  /** Call this after the evaluation. */
   end(): void {
     this.#spentMs += this.#clock.monotonicMs() - this.#startedMs;
     this.#watchTurn();

@@ -9,32 +9,63 @@ import type { Command, Outcome } from '../commands/command.js';
 import type { NeedsFetch, State } from '../commands/state.js';
 import type { WriteLimits } from '../commands/write-limits.js';
 import type { Key } from '../commands/key.js';
-import type { Age } from '../transactions/attempt.js';
+
+/** What work is evaluated with. */
+export interface Evaluation {
+  readonly group: Group;
+  readonly state: State;
+  readonly limits: WriteLimits;
+  /** The revision that the entry will have. */
+  readonly revision: Revision;
+  readonly rows: RowWriter;
+}
 
 /**
- * Work of the system for the leader of a partition, such as locking keys for a transaction. The
- * writer treats it like a command: it evaluates the step and appends its rows at once.
+ * The priority of a transaction in wait-die. It stays the same when the transaction is retried, so
+ * that it eventually becomes the oldest.
  */
-export interface Step {
-  readonly kind: 'step';
-  /** The revision of its entry will be above this. */
-  readonly above: Revision;
+export interface Age {
+  /** The clock of the primary partition's leader at the first attempt. */
+  readonly timestamp: Revision;
+  readonly primary: number;
+  /** The number of the first attempt. */
+  readonly number: number;
+}
+
+/**
+ * Work of the system for the leader of a partition, such as a phase of two-phase commit. The writer
+ * treats it like a command: it evaluates the step and appends its rows at once.
+ */
+export abstract class Step {
+  readonly kind = 'step';
   /** The keys that no other transaction may have locked. */
-  readonly keys: readonly Key[];
+  readonly keys: readonly Key[] = [];
   /** The part of a transaction that it evaluates, if it reads no other values of users. */
-  readonly txn?: Txn;
-  /** Of the transaction: it waits for younger ones, and is refused if an older one has a key. */
-  readonly age: Age | null;
+  readonly txn: Txn | null = null;
+  /** The age of its transaction: it waits for younger ones, and is refused for older ones. */
+  readonly age: Age | null = null;
   /** How long it may wait for locked keys. */
-  readonly patienceMs: number;
-  /** Why it can't take place at `revision`. Then nothing happens. */
-  refusal(group: Group, revision: Revision): CairnError | null;
-  /** Its entry brings the newest schemas, even if it changes nothing else. */
-  readonly adoptsSchemas?: true;
-  /** As `evaluate` for a command. */
-  evaluate(state: State, limits: WriteLimits, revision: Revision, rows: RowWriter): Outcome | NeedsFetch;
-  /** Its rows are in the leader's log. Called in the same synchronous step as `evaluate`. */
-  appended(revision: Revision): void;
+  readonly maxWaitMs: number = 0;
+  /** Its entry adopts the newest schemas, even if it changes nothing else. */
+  readonly adoptsSchemas: boolean = false;
+
+  /** The revision of its entry will be above this. */
+  get above(): Revision {
+    return 0;
+  }
+
+  /** Returns why it can't take place at `revision`, or null. After a refusal nothing happens. */
+  refusal(_group: Group, _revision: Revision): CairnError | null {
+    return null;
+  }
+
+  /** Turns the step into rows, like `CommandSpec.evaluate`. */
+  abstract evaluate(evaluation: Evaluation): Outcome | NeedsFetch;
+
+  /**
+   * Its rows are in the leader's log. This is called in the same synchronous step as `evaluate`.
+   */
+  appended(_revision: Revision): void {}
 }
 
 export type Work = Command | Step;
@@ -54,7 +85,7 @@ const STEP: WorkSpec = {
   bytes: () => 0,
   own: (step) => step,
   validate: () => null,
-  readsValue: ({ txn }: Step, key) => txn === undefined || TXN.readsValue(txn, key),
+  readsValue: ({ txn }: Step, key) => txn === null || TXN.readsValue(txn, key),
 };
 
 export function workSpecOf(work: Work): WorkSpec {

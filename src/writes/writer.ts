@@ -1,110 +1,121 @@
+// A write may depend on the state: on a condition, the old value, a lock or an earlier answer. If
+// another write came between the look at that state and the append to the log, compare-and-swap
+// would break. Yet the state may be on disk, and the event loop must not wait for it.
+//
+// So the leader evaluates and appends in one synchronous step (rule evaluate-and-append-at-once),
+// over the applied state and its own unapplied entries. It takes no latch and does not wait for
+// replication, so writes of one key are pipelined. If the evaluation misses a key or meets an
+// intent, nothing has happened: the writer fetches the key or waits for the lock, and evaluates
+// again. Each entry gets a new revision, which is the MVCC timestamp of its rows.
+
 import { AssertionFailure } from '../base/assert.js';
 import { CairnError } from '../base/errors.js';
-import { bugPlanted } from '../base/mutations.js';
 import { failpoint } from '../base/failpoints.js';
-import { SmallMap } from '../base/small-map.js';
-import type { GroupHost } from '../groups/group-host.js';
+import { bugPlanted } from '../base/mutations.js';
 import type { Features } from '../base/versions.js';
-import type { Engine } from '../engine/engine.js';
-import { LATEST, spaceOf, type Revision } from '../lsm/row-key.js';
-import type { EntryDone, Group } from '../groups/group.js';
-import type { RowWriter } from '../groups/rows.js';
-import type { Clock } from '../ports/clock.js';
 import { specOf } from '../commands/command-table.js';
 import type { Command, Done, Outcome } from '../commands/command.js';
-import type { NeedsFetch, State } from '../commands/state.js';
+import type { NeedsFetch } from '../commands/state.js';
 import { tooLarge, type WriteLimits } from '../commands/write-limits.js';
-import { Fetched, EvaluationState } from './evaluation-state.js';
+import type { Engine } from '../engine/engine.js';
+import type { GroupHost } from '../groups/group-host.js';
+import type { EntryDone, Group } from '../groups/group.js';
+import type { RowWriter } from '../groups/rows.js';
+import { LATEST, spaceOf, type Revision } from '../lsm/row-key.js';
+import type { Clock } from '../ports/clock.js';
+import { CheckTurns, type CheckTurn } from './check-turns.js';
+import { EvaluationState, type Fetched } from './evaluation-state.js';
+import { Idempotency } from './idempotency/idempotency.js';
+import { keyLocked, type LockTable } from './lock-table.js';
 import { neededRecord } from './needed-record.js';
 import { PatchTurns } from './patch-turns.js';
-import { Idempotency } from './idempotency/idempotency.js';
-import { CheckTurns, type CheckTurn } from '../schemas/check-turns.js';
-import type { SchemaCache } from '../schemas/schema-cache.js';
 import { workSpecOf, type Work } from './step.js';
-import { ATTEMPTS, type Attempt } from '../transactions/attempt.js';
-import { ResolveStep } from '../transactions/resolve-step.js';
-import { keyLocked, type LeaderLocks } from '../transactions/leader-locks.js';
-import { PendingResolves, type PendingResolve } from '../transactions/pending-resolves.js';
+import type { ValueValidator } from './value-validator.js';
 
 /** After this many reads from disk the command fails, so that it does not loop for ever. */
 const MAX_FETCHES = 16;
-const DEFAULT_TIMEOUT_MS = 8000;
 
 export interface WriterOptions extends WriteLimits {
   readonly host: GroupHost;
   readonly engine: Engine;
   readonly clock: Pick<Clock, 'monotonicMs' | 'defer' | 'setTimer'>;
-  /** How long a write may wait for the checks of earlier values of its keys. */
-  readonly patienceMs?: number;
-  /** Default: all of this release. */
-  readonly features?: Features;
-  /** Without it no key is ever locked. */
-  readonly locks?: LeaderLocks;
-  /** Without it no value is checked. */
-  readonly schemas?: SchemaCache;
+  readonly features: Features;
+  readonly locks: LockTable;
+  readonly validator: ValueValidator;
 }
 
-/**
- * Executes commands and steps on partitions that this node leads. Evaluation and append are one
- * synchronous step (rule evaluate-and-append-at-once). What that needs from disk is read before,
- * and read again if the state has changed since.
- */
+/** Why work was not taken. 'locked': a transaction has one of its keys. Nothing has happened. */
+type NotTaken = CairnError | NeedsFetch | 'locked';
+
+/** Executes commands and steps on partitions that this node leads. */
 export class Writer {
-  readonly retries: Idempotency;
-  readonly ends = new PendingResolves();
+  readonly idempotency: Idempotency;
+  readonly limits: WriteLimits;
   readonly #host: GroupHost;
   readonly #engine: Engine;
-  readonly #limits: WriteLimits;
   readonly #state: EvaluationState;
   readonly #patchTurns: PatchTurns;
   readonly #checkTurns: CheckTurns;
-  readonly #locks: LeaderLocks | null;
-  readonly #schemas: SchemaCache | null;
+  readonly #locks: LockTable;
+  readonly #validator: ValueValidator;
 
-  constructor(options: WriterOptions) {
-    this.retries = new Idempotency(options.host.groups.length, options.features);
-    this.#host = options.host;
-    this.#engine = options.engine;
-    this.#limits = options;
-    this.#schemas = options.schemas ?? null;
-    this.#state = new EvaluationState(options.engine, this.#schemas, options.host);
-    this.#patchTurns = new PatchTurns(options.clock);
-    this.#checkTurns = new CheckTurns(options.clock, options.patienceMs ?? DEFAULT_TIMEOUT_MS);
-    this.#locks = options.locks ?? null;
-    if (this.#locks !== null) {
-      this.#locks.resume = (group, work, done, sinceMs) => void this.#fetchAndEvaluate(group, work, done, sinceMs);
-    }
+  constructor({ host, engine, clock, features, locks, validator, maxValueBytes, maxEntryBytes }: WriterOptions) {
+    this.idempotency = new Idempotency(host.groups.length, features);
+    this.limits = { maxValueBytes, maxEntryBytes };
+    this.#host = host;
+    this.#engine = engine;
+    this.#state = new EvaluationState(engine, validator, host);
+    this.#patchTurns = new PatchTurns(clock);
+    this.#checkTurns = new CheckTurns(clock, locks.maxWaitMs);
+    this.#locks = locks;
+    this.#validator = validator;
+    locks.resume = (group, work, done, sinceMs) => void this.#fetchAndEvaluate(group, work, done, sinceMs);
   }
 
-  /** As `LocalService.write`. */
+  /** Does what `write` does, and resolves with the refusal or the outcome. */
+  execute(partition: number, work: Work): Promise<Outcome> {
+    return new Promise((resolve) => {
+      const refusal = this.write(partition, work, resolve);
+      if (refusal !== null) resolve(refusal);
+    });
+  }
+
+  /**
+   * Executes work in a partition. Returns null if `done` will be called, otherwise why nothing was
+   * executed.
+   */
   write(partition: number, work: Work, done: Done): CairnError | null {
     const group = this.#host.groups[partition]!;
     const spec = workSpecOf(work);
-    const refusal = this.#host.refusalFor(group) ?? spec.validate(work, this.#limits);
+    const refusal = this.#host.refusalFor(group) ?? spec.validate(work, this.limits);
     if (refusal !== null) return refusal;
     if ((!spec.isLong || this.#patchTurns.hasTime) && !this.#checkTurns.isInDemand(work)) {
       const outcome = this.#attempt(group, work, null, done);
-      if (outcome === 'locked') return this.#locks!.wait(group, spec.own(work), done);
+      if (outcome === 'locked') return this.#locks.wait(group, spec.own(work), done);
       if (outcome !== 'needs-fetch') return outcome;
     }
     void this.#fetchAndEvaluate(group, spec.own(work), done);
     return null;
   }
 
-  /** As `LocalService.writeNow`. */
+  /**
+   * Takes a command only if it becomes an entry in this step, so that nobody has to copy it. After
+   * 'later' nothing has happened, and `write` can take it.
+   */
   writeNow(partition: number, command: Command, done: Done): CairnError | 'later' | null {
     const spec = specOf(command);
     if (spec.isLong || this.#checkTurns.isInDemand(command)) return 'later';
     const group = this.#host.groups[partition]!;
-    const refusal = this.#host.refusalFor(group) ?? spec.validate(command, this.#limits);
+    const refusal = this.#host.refusalFor(group) ?? spec.validate(command, this.limits);
     if (refusal !== null) return refusal;
     const outcome = this.#attempt(group, command, null, done, true);
     return outcome === null || outcome instanceof CairnError ? outcome : 'later';
   }
 
   /**
-   * On a node alone: makes the command an entry that precedes all later ones in the log, of any partition.
-   * So it is durable when they are, and nobody has to wait for it. False: nothing has happened.
+   * On a single node, makes the command an entry that precedes all later ones in the log, of any
+   * partition. So it is durable when they are, and nobody has to wait for it. Returns false if
+   * nothing has happened.
    */
   writeAhead(partition: number, command: Command): boolean {
     const host = this.#host;
@@ -116,128 +127,98 @@ export class Writer {
   }
 
   /**
-   * As `write`. 'needs-fetch': a key must be read from disk first; 'locked': a transaction has one.
-   * Then nothing has happened. `onlyEntry`: work that changes nothing is not answered either, but
-   * 'needs-fetch'.
+   * Evaluates the work and appends its rows. Returns null if `done` will be called. With
+   * `onlyEntry`, work that changes nothing is not answered, and returns 'needs-fetch'.
    */
-  #attempt(
-    group: Group,
-    work: Work,
-    fetched: Fetched | null,
-    done: Done,
-    onlyEntry = false,
-  ): CairnError | NeedsFetch | 'locked' | null {
-    const host = this.#host;
-    const locks = this.#locks;
-    const unread = locks === null ? null : locks.refusal(group);
-    if (unread !== null) return unread;
-    let revision: Revision = 0;
-    if (locks !== null && locks.isUsed && !bugPlanted('txn-write-ignores-lock')) {
-      let verdict = locks.judge(group, work);
-      if (verdict !== 'free' && this.endLocks(group)) verdict = locks.judge(group, work);
-      if (verdict !== 'free') {
-        revision = host.nextRevision(group);
-        const isAnswered = this.#isAnswered(group, work, fetched, revision);
-        if (isAnswered === 'needs-fetch') return isAnswered;
-        if (!isAnswered) return verdict === 'wait' ? 'locked' : keyLocked('an older transaction has locked a key');
-      }
-    }
-    const isStep = work.kind === 'step';
-    if (isStep) revision = host.nextRevision(group, work.above);
-    else if (revision === 0) revision = host.nextRevision(group);
-    if (isStep) {
-      const refusal = work.refusal(group, revision);
-      if (refusal !== null) return refusal;
-    }
+  #attempt(group: Group, work: Work, fetched: Fetched | null, done: Done, onlyEntry = false): NotTaken | null {
+    const revision = this.#revisionFor(group, work, fetched);
+    if (typeof revision !== 'number') return revision;
     const state = this.#state.open(group, revision, fetched, checkStepsOf(work));
-    const schemas = this.#schemas;
-    const unknown = schemas === null ? null : schemas.refusal(group, state);
+    const unknown = this.#validator.refusal(group, state);
     if (unknown !== null) return unknown;
-    const rows = host.proposing.rowsOf(group);
+    const rows = this.#host.proposing.rowsOf(group);
+    const outcome = this.#evaluate(group, work, revision, rows);
+    if (outcome === 'needs-fetch' || this.#validator.uncheckedKeys.length > 0) return 'needs-fetch';
+    const adopts = this.#validator.adopt(group, rows, work.kind === 'step' && work.adoptsSchemas);
+    if (rows.length > this.limits.maxEntryBytes) return tooLarge(rows.length, this.limits.maxEntryBytes);
+    if (rows.count === 0) {
+      if (onlyEntry) return 'needs-fetch';
+      this.#answerFromState(group, revision, state.isUnapplied, outcome, done);
+      return null;
+    }
+    const { resolves } = this.#locks;
+    const joined = resolves.isWaiting(group.partition)
+      ? resolves.join(work, { group, state, limits: this.limits, revision, rows })
+      : null;
+    const answer: EntryDone = (error) => {
+      done(error ?? outcome);
+      joined?.done(error ?? { revision });
+    };
+    // Backpressure never delays a step, as its transaction would keep its locks for longer.
+    const refusal = this.#host.proposing.append(group, revision, answer, work.kind !== 'step');
+    if (refusal === null) {
+      this.#validator.appended(group, adopts);
+      if (work.kind === 'step') work.appended(revision);
+    }
+    joined?.appended(refusal);
+    return refusal;
+  }
+
+  /** Returns the revision of the entry, if the work may be evaluated now. */
+  #revisionFor(group: Group, work: Work, fetched: Fetched | null): Revision | NotTaken {
+    const locks = this.#locks;
+    const unread = locks.refusal(group);
+    if (unread !== null) return unread;
+    if (locks.isUsed && !bugPlanted('txn-write-ignores-lock')) {
+      let verdict = locks.judge(group, work);
+      if (verdict !== 'free' && locks.resolves.flush(group.partition, this)) verdict = locks.judge(group, work);
+      if (verdict !== 'free') {
+        const answered = this.#answeredAt(group, work, fetched);
+        return answered ?? (verdict === 'wait' ? 'locked' : keyLocked('an older transaction has locked a key'));
+      }
+    }
+    if (work.kind !== 'step') return this.#host.nextRevision(group);
+    const revision = this.#host.nextRevision(group, work.above);
+    return work.refusal(group, revision) ?? revision;
+  }
+
+  /**
+   * A repeated command gets its recorded answer even if its keys are locked. Returns a revision at
+   * which that record exists, or null if there is none.
+   */
+  #answeredAt(group: Group, work: Work, fetched: Fetched | null): Revision | NeedsFetch | null {
+    const revision = this.#host.nextRevision(group);
+    if (work.kind === 'step' || work.retry === undefined) return null;
+    const answer = this.idempotency.answerOf(work, work.retry, group, this.#state.open(group, revision, fetched, 0));
+    return answer === null || answer === 'needs-fetch' ? answer : revision;
+  }
+
+  #evaluate(group: Group, work: Work, revision: Revision, rows: RowWriter): Outcome | NeedsFetch {
+    const state = this.#state;
+    const { limits } = this;
     const { isLong } = workSpecOf(work);
+    let outcome: Outcome | NeedsFetch;
     if (isLong) this.#patchTurns.begin();
-    const outcome = isStep
-      ? work.evaluate(state, this.#limits, revision, rows)
-      : work.retry === undefined
-        ? specOf(work).evaluate(work, state, this.#limits, revision, rows)
-        : this.retries.evaluate(work, work.retry, { group, state, limits: this.#limits, revision, rows });
+    if (work.kind === 'step') outcome = work.evaluate({ group, state, limits, revision, rows });
+    else if (work.retry === undefined) outcome = specOf(work).evaluate(work, state, limits, revision, rows);
+    else outcome = this.idempotency.evaluate(work, work.retry, { group, state, limits, revision, rows });
     if (isLong) this.#patchTurns.end();
-    if (outcome === 'needs-fetch' || state.checker.unchecked.length > 0) return 'needs-fetch';
-    const adopts =
-      schemas !== null && ((isStep && work.adoptsSchemas === true) || (rows.count > 0 && schemas.isBehind(group)));
-    if (adopts) schemas.adopt(rows);
-    if (rows.length > this.#limits.maxEntryBytes) return tooLarge(rows.length, this.#limits.maxEntryBytes);
-    if (rows.count > 0) {
-      const joining = this.#join(group, work, state, revision, rows);
-      const answer: EntryDone = (error) => {
-        done(error ?? outcome);
-        for (const end of joining) end.done(error ?? { revision });
-      };
-      // A step would keep its locks for longer.
-      const refusal = host.proposing.append(group, revision, answer, !isStep);
-      if (refusal === null) {
-        if (isStep) work.appended(revision);
-        if (adopts) schemas.adopted(group);
-        state.checker.appended();
-      }
-      for (const end of joining) {
-        if (refusal === null) end.step.appended();
-        else this.ends.add(group.partition, end);
-      }
-      return refusal;
-    }
-    if (onlyEntry) return 'needs-fetch';
-    this.#answerFromState(group, revision, state.isUnapplied, outcome, done);
-    return null;
-  }
-
-  /** Whether the command comes again and has an answer, for which its keys need not be free. */
-  #isAnswered(group: Group, work: Work, fetched: Fetched | null, revision: Revision): boolean | NeedsFetch {
-    if (work.kind === 'step' || work.retry === undefined) return false;
-    const state = this.#state.open(group, revision, fetched, 0);
-    const answer = this.retries.answerOf(work, work.retry, group, state);
-    return answer === 'needs-fetch' ? answer : answer !== null;
-  }
-
-  /** Adds the rows of ends that wait to those of the entry of `work`. Returns the ends. */
-  #join(group: Group, work: Work, state: State, revision: Revision, rows: RowWriter): readonly PendingResolve[] {
-    const waiting = this.ends.take(group.partition);
-    if (waiting.length === 0) return waiting;
-    // Several nodes may ask for the end of one lock, and `state` does not show the rows of this entry.
-    const ended = new SmallMap<Attempt, true>(ATTEMPTS);
-    if (work instanceof ResolveStep) ended.set(work.attempt, true);
-    return waiting.filter((end) => {
-      const { step } = end;
-      const joins = !ended.has(step.attempt) && step.join(state, this.#limits, revision, rows);
-      if (joins) ended.set(step.attempt, true);
-      else this.ends.add(group.partition, end);
-      return joins;
-    });
-  }
-
-  /** Gives the ends that wait in the partition entries of their own. Returns whether there were some. */
-  endLocks(group: Group): boolean {
-    const waiting = this.ends.take(group.partition);
-    for (const { step, done } of waiting) {
-      const refusal = this.write(group.partition, step, done);
-      if (refusal !== null) done(refusal);
-    }
-    return waiting.length > 0;
+    return outcome;
   }
 
   /**
    * Evaluates in the same step in which the state is known. Even one microtask in between could let
-   * another write in. The first round only finds out what has to be read from disk. `waitedSinceMs`:
-   * as for `LeaderLocks.wait`.
+   * another write in. The first round only finds out what has to be read from disk. `waitedSinceMs`
+   * is when the work began to wait for a lock.
    */
   async #fetchAndEvaluate(group: Group, work: Work, done: Done, waitedSinceMs?: number): Promise<void> {
     const spec = workSpecOf(work);
-    let fetched = new Fetched(group);
+    const fetched: Fetched = { versions: new Map(), lastRevision: group.lastRevision, checked: null };
     let turn: CheckTurn | null = null;
     try {
       for (let fetches = 0; fetches <= MAX_FETCHES; fetches++) {
         try {
-          const keys = fetches === 0 ? this.#checkTurns.keysInDemand(work) : this.#state.checker.uncheckedKeys;
+          const keys = fetches === 0 ? this.#checkTurns.keysInDemand(work) : this.#validator.uncheckedKeys;
           if (keys.length > 0) turn = this.#checkTurns.take(work, keys, turn);
           // After a wait the keys have other values, so the last evaluation is of no use.
           if (keys.length > 0 && turn!.begun !== null) await turn!.begun;
@@ -249,12 +230,13 @@ export class Writer {
         }
         const refusal = this.#host.refusalFor(group) ?? this.#attempt(group, work, fetched, done);
         if (refusal === null) return;
-        const failure = refusal === 'locked' ? this.#locks!.wait(group, work, done, waitedSinceMs) : refusal;
+        const failure = refusal === 'locked' ? this.#locks.wait(group, work, done, waitedSinceMs) : refusal;
         if (failure !== 'needs-fetch') {
           if (failure !== null) done(failure);
           return;
         }
-        if (fetched.lastRevision !== group.lastRevision) fetched = new Fetched(group, fetched.checked);
+        if (fetched.lastRevision !== group.lastRevision) fetched.versions.clear();
+        fetched.lastRevision = group.lastRevision;
       }
       done(new CairnError('overloaded', 'the keys change faster than they can be read from the disk; retry'));
     } finally {
@@ -262,10 +244,14 @@ export class Writer {
     }
   }
 
-  /** Reads the keys that the last evaluation missed, and has the values checked that it did not check. */
-  async #fetch(group: Group, work: Work, { versions, checked }: Fetched): Promise<void> {
-    const { missing, checker } = this.#state;
-    if (checker.unchecked.length > 0) await this.#schemas!.longChecks.run(checker.unchecked, checked);
+  /**
+   * Reads the keys that the last evaluation missed, and has the values checked that it did not
+   * check.
+   */
+  async #fetch(group: Group, work: Work, fetched: Fetched): Promise<void> {
+    const { missing } = this.#state;
+    if (this.#validator.uncheckedKeys.length > 0)
+      fetched.checked = await this.#validator.checkInWorker(fetched.checked);
     const found = await Promise.all(
       missing.map(({ key, namespace }) =>
         this.#engine
@@ -274,27 +260,28 @@ export class Writer {
       ),
     );
     failpoint('store-condition-read');
-    missing.forEach(({ key }, i) => versions.set(key, found[i]!));
+    missing.forEach(({ key }, i) => fetched.versions.set(key, found[i]!));
   }
 
   /**
    * Answers a command that appends nothing. The answer may depend on writes that are not committed
-   * yet, and on expiry at `instant`. So it waits until the writes are applied and `instant` is
+   * yet, and on expiry at `timestamp`. So it waits until the writes are applied and `timestamp` is
    * durably bound, and becomes an error if that takes too long. With several voters, a ReadIndex
-   * round shows that this node still leads (rule state-answers-are-reads). While a scan holds an
-   * earlier instant, the answer waits as a write would (rule scans-hold-later-commits).
+   * round shows that this node still leads (rule state-answers-are-reads). While a scan has a
+   * commit fence at an earlier timestamp, the answer waits as a write would (rule
+   * scans-hold-later-commits).
    */
-  #answerFromState(group: Group, instant: Revision, isUnapplied: boolean, outcome: Outcome, done: Done): void {
+  #answerFromState(group: Group, timestamp: Revision, isUnapplied: boolean, outcome: Outcome, done: Done): void {
     const host = this.#host;
-    const bound = host.rely(instant);
+    const bound = host.rely(timestamp);
     const answer = (late: CairnError | null): void => done(late ?? outcome);
     const failed = (error: unknown): void => done(asCairnError(error));
     if (!host.leadsAlone(group) && !bugPlanted('server-refusal-without-round')) {
       const { term } = group.raft;
       const settled = async (): Promise<CairnError | null> => {
         await bound;
-        while ((await host.linearize(group)) < instant && group.raft.term === term) {
-          await host.whenNotHeld(group, instant);
+        while ((await host.linearize(group)) < timestamp && group.raft.term === term) {
+          await host.whenNotHeld(group, timestamp);
         }
         if (isUnapplied && !bugPlanted('server-refusal-before-commit')) await host.whenApplied(group);
         return group.raft.term === term ? null : host.notServing(group);
@@ -309,8 +296,8 @@ export class Writer {
 function ignore(): void {}
 
 /**
- * How many steps the checks with schemas may take here. A small value takes some 40, and 20,000 take a
- * millisecond.
+ * How many steps the checks with schemas may take here. A small value takes some 40, and 20,000
+ * take a millisecond.
  */
 function checkStepsOf(work: Work): number {
   if (workSpecOf(work).isLong) return 200_000;

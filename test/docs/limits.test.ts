@@ -5,7 +5,7 @@ import { DEFAULT_TCP_LIMITS } from '../../src/api/binary/limits.js';
 import { MAX_NODES, MAX_WEIGHT } from '../../src/cluster/members/cluster-map.js';
 import { MAX_JSON_DEPTH } from '../../src/codec/json-scan.js';
 import { MAX_TTL_SECONDS } from '../../src/commands/command.js';
-import { MAX_BYTES_LOOKED_AT, MAX_PART_BYTES_LOOKED_AT } from '../../src/commands/effort.js';
+import { MAX_READ_BYTES, MAX_PART_READ_BYTES } from '../../src/commands/effort.js';
 import { MAX_BATCH_KEYS } from '../../src/commands/write-limits.js';
 import { loadConfig } from '../../src/config/load.js';
 import { MAX_PATCH_MEMBERS } from '../../src/json/merge-patch.js';
@@ -41,8 +41,8 @@ test('limits.md has the limits and defaults of the code', () => {
     'members of a merge patch': MAX_PATCH_MEMBERS,
     'operations of a JSON patch': MAX_PATCH_OPERATIONS,
     'time of a request': defaults.requestTimeoutMs / 1000,
-    'values that a request gets, compares and patches': MAX_BYTES_LOOKED_AT,
-    'the same in each partition, if the keys are in several': MAX_PART_BYTES_LOOKED_AT,
+    'values that a request gets, compares and patches': MAX_READ_BYTES,
+    'the same in each partition, if the keys are in several': MAX_PART_READ_BYTES,
     'watches and ranges of a connection': DEFAULT_TCP_LIMITS.maxRanges,
     'size of a schema': MAX_SCHEMA_BYTES,
     'violations in an answer': MAX_VIOLATIONS,

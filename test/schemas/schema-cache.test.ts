@@ -63,7 +63,7 @@ test('a schema that only warns logs what it expects, and nothing of key and valu
     const put = putOf(1, 'user/secret', value);
     checker.begin(1000, null);
     assert.equal(checker.violation(put.key, put), null);
-    checker.appended();
+    checker.appended(null as never, false);
   }
   assert.deepEqual(lines[0], { prefix: 'user/', path: '/cards/*/number', message: 'expected an integer', warnings: 1 });
   assert.equal(lines[1]!['path'], '/*');

@@ -1,6 +1,7 @@
 import { assert } from '../../src/base/assert.js';
 import { compareBytes } from '../../src/base/bytes.js';
 import { CairnError } from '../../src/base/errors.js';
+import { featuresOf, HIGHEST_VERSION } from '../../src/base/versions.js';
 import type { StoredVersion, VersionView } from '../../src/codec/versions.js';
 import type { NodeStatus, Readiness, Service } from '../../src/service/service.js';
 import type {
@@ -28,7 +29,7 @@ import type { State, Version } from '../../src/commands/state.js';
 import { hashKey, type Key } from '../../src/commands/key.js';
 import { PLAIN_STATE } from '../commands/plain-state.js';
 
-/** A key that a scan sees, with the version at its instant. */
+/** A key that a scan sees, with the version at its read timestamp. */
 interface Row {
   readonly key: Uint8Array;
   readonly version: StoredVersion;
@@ -76,7 +77,7 @@ export class MemoryStore implements Omit<Service, 'write' | 'openWatch'> {
   nowMs = REVISION_EPOCH_MS + 1;
   readonly #histories = new Map<string, History>();
   readonly #systemRows = new Map<string, Version>();
-  readonly #retries = new Idempotency(PARTITIONS);
+  readonly #retries = new Idempotency(PARTITIONS, featuresOf(HIGHEST_VERSION));
   readonly #rows = new RowWriter();
   readonly #reader = new RowReader();
   #revision = 4096;

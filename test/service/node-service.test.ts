@@ -151,7 +151,7 @@ test('Rule old-versions-stay-covered: a ttl that is counted while the wall clock
   assert.deepEqual(await node.run(node.scan()), []);
 });
 
-test('a put with an instant of expiry ends then; one whose instant has passed hides the value before it', async () => {
+test('a put with a time of expiry ends then; one whose time has passed hides the value before it', async () => {
   const machine = SimMachine.first(new Prng(1));
   const node = await SimNode.start(machine);
   const nowMs = revisionToMs(node.node.revisionClock.now());
@@ -167,7 +167,7 @@ test('a put with an instant of expiry ends then; one whose instant has passed hi
   assert.equal(await node.run(node.get('soon')), null);
 });
 
-test('Rule revisions-only-rise: a clean restart goes on at the instant of the end, a crash at the durable bound above it', async () => {
+test('Rule revisions-only-rise: a clean restart goes on at the revision of the shutdown, a crash at the durable bound above it', async () => {
   for (const isClean of [true, false]) {
     const machine = SimMachine.first(new Prng(1));
     const node = await SimNode.start(machine);

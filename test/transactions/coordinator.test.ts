@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
 import type { Group } from '../../src/groups/group.js';
-import type { Done, Outcome } from '../../src/commands/command.js';
+import type { Outcome } from '../../src/commands/command.js';
 import type { Txn } from '../../src/commands/txn.js';
 import { withRetry } from '../../src/writes/idempotency/idempotency-keys.js';
 import { Coordinator, type CoordinatorOptions } from '../../src/transactions/coordinator.js';
@@ -10,17 +10,13 @@ import { txnOf } from './txn-world.js';
 
 const GROUP = { partition: 0, raft: { term: 1 } } as unknown as Group;
 
-/** A coordinator whose other partitions behave like `lock`, and whose home has recorded `answer`. */
-function coordinator(lock: () => Promise<never>, answer: Outcome): Coordinator {
-  const write = (_partition: number, _step: unknown, done: Done): null => {
-    done(answer);
-    return null;
-  };
+/** A coordinator whose participants behave like `prepare`, and which has recorded `answer`. */
+function coordinator(prepare: () => Promise<never>, answer: Outcome): Coordinator {
   return new Coordinator({
     host: { refusalFor: () => null, now: () => 1 },
-    records: { isRead: () => true },
-    participants: { lock, tell: () => undefined },
-    writer: { retries: {}, write },
+    records: { refusal: () => null },
+    participants: { prepare, resolveAll: () => undefined },
+    writer: { idempotency: {}, execute: () => Promise.resolve(answer) },
     clock: { monotonicMs: () => 0, setTimer: (_ms: number, callback: () => void) => void setImmediate(callback) },
     random: { uint32: () => 1 },
     requestTimeoutMs: 1000,

@@ -20,21 +20,21 @@ function lockedWorld(): {
   machine: SimMachine;
 } {
   const machine = SimMachine.first(new Prng(1));
-  const byKey = new Map([[keyName(key.bytes), { age: { instant: 1, home: 1, number: 1 }, endingTerm: 0 }]]);
+  const byKey = new Map([[keyName(key.bytes), { age: { timestamp: 1, primary: 1, number: 1 }, resolvingTerm: 0 }]]);
   const records = {
-    lockCount: 1,
+    intentCount: 1,
     unreadCount: 0,
-    of: () => ({ locks: byKey }),
+    of: () => ({ intents: byKey }),
     holderOf: (_: number, bytes: Uint8Array) => byKey.get(keyName(bytes)) ?? null,
   };
   const locks = new LeaderLocks({
     records: records as unknown as OpenRecords,
     clock: machine.clock,
-    patienceMs: 8_000,
+    requestTimeoutMs: 10_000,
   });
   const resumed: number[] = [];
   locks.resume = (_group, work) => void resumed.push(Number(Buffer.from((work as Put).value).toString()));
-  const end = (term: number): void => void (byKey.get(keyName(key.bytes))!.endingTerm = term);
+  const end = (term: number): void => void (byKey.get(keyName(key.bytes))!.resolvingTerm = term);
   return { locks, resumed, machine, end, free: () => byKey.clear() };
 }
 
@@ -60,7 +60,7 @@ test('writes that waited go on in the order in which they came, a part of them i
   assert.equal(locks.waitingCount, 0);
 });
 
-test('Rule locked-keys-stay: the end of a lock counts only in the term of the leader that has it in its log', () => {
+test('Rule locked-keys-stay: the resolve of an intent counts only in the term of the leader that has it in its log', () => {
   const { locks, end } = lockedWorld();
   const judged = (term: number): string => {
     const leading = { partition: 0, isServing: true, raft: { term } } as unknown as Group;

@@ -9,14 +9,14 @@ import type { Outcomes } from '../../src/transactions/outcomes.js';
 import { Prng } from '../../src/base/prng.js';
 import { SimMachine } from '../sim/sim-machine.js';
 
-test('Rule readers-ask-about-locks: a reader waits while a snapshot replaces the locks that it has met', async () => {
+test('Rule readers-ask-about-locks: a reader waits while a snapshot replaces the intents that it has met', async () => {
   const { clock, scheduler } = SimMachine.first(new Prng(1));
-  const lock = { attempt: { home: 1, term: 1, number: 1 }, revision: 5, keys: [Buffer.from('a')] };
+  const lock = { attempt: { primary: 1, term: 1, number: 1 }, revision: 5, keys: [Buffer.from('a')] };
   const locks = new SmallMap<Attempt, typeof lock>(ATTEMPTS);
   locks.set(lock.attempt, lock);
-  const partition = { locks, decisions: new Map() };
+  const partition = { intents: locks, commitRecords: new Map() };
   const records = {
-    lockCount: 1,
+    intentCount: 1,
     unreadCount: 0,
     of: () => partition,
     isRead: () => records.unreadCount === 0,
@@ -25,7 +25,7 @@ test('Rule readers-ask-about-locks: a reader waits while a snapshot replaces the
   const gate = new LockGate({
     records: records as unknown as OpenRecords,
     outcomes: { of: () => Promise.resolve([{ revision: 7, succeeded: true }]) } as unknown as Outcomes,
-    end: () => new Promise(() => undefined),
+    resolve: () => new Promise(() => undefined),
     clock,
     requestTimeoutMs: 10_000,
   });

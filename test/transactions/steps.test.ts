@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
+import { featuresOf, HIGHEST_VERSION } from '../../src/base/versions.js';
 import { REVISIONS_PER_MS } from '../../src/base/times.js';
 import type { Group } from '../../src/groups/group.js';
 import { PayloadSlabs } from '../../src/base/payload-slabs.js';
@@ -11,18 +12,19 @@ import type { State, Version } from '../../src/commands/state.js';
 import { Idempotency } from '../../src/writes/idempotency/idempotency.js';
 import type { Attempt } from '../../src/transactions/attempt.js';
 import { CommitStep } from '../../src/transactions/commit-step.js';
+import type { Evaluation } from '../../src/writes/step.js';
 import { ResolveStep, type Committed } from '../../src/transactions/resolve-step.js';
 import { CleanupQueue } from '../../src/transactions/cleanup-queue.js';
 import type { LeaderLocks } from '../../src/transactions/leader-locks.js';
 import { LiveAttempt } from '../../src/transactions/live-attempt.js';
-import { PrepareStep, type LockedPart } from '../../src/transactions/prepare-step.js';
+import { PrepareStep, type PreparedPart } from '../../src/transactions/prepare-step.js';
 import type { OpenRecords } from '../../src/transactions/open-records.js';
 import { partsOf } from '../../src/commands/txn-parts.js';
 import { PLAIN_STATE } from '../commands/plain-state.js';
 import { PARTITIONS, txnOf } from './txn-world.js';
 
-const ATTEMPT: Attempt = { home: 0, term: 3, number: 1 };
-const AGE = { instant: 50, home: 0, number: 1 };
+const ATTEMPT: Attempt = { primary: 0, term: 3, number: 1 };
+const AGE = { timestamp: 50, primary: 0, number: 1 };
 const LIMITS = { maxValueBytes: 1000, maxEntryBytes: 10_000 };
 const TERM = 3;
 
@@ -51,8 +53,12 @@ const EMPTY: State = { revision: 1, read: () => null, ...PLAIN_STATE };
 
 const TXN = txnOf({ put: { a: 1, b: 2, c: 3, d: 4, e: 5 } });
 
-function decide(locked: Partial<LockedPart>): { readonly live: LiveAttempt; readonly step: CommitStep } {
-  const [home, other] = partsOf(TXN);
+function at(revision: number, state: State, rows: RowWriter, limits = LIMITS): Evaluation {
+  return { group: leading(TERM), state, limits, revision, rows };
+}
+
+function decide(locked: Partial<PreparedPart>): { readonly live: LiveAttempt; readonly step: CommitStep } {
+  const [primary, other] = partsOf(TXN);
   const live = new LiveAttempt(ATTEMPT, AGE);
   const branch = { problem: null, results: other!.txn.success.map(() => ({ kind: 'written' }) as const) };
   const found = {
@@ -64,13 +70,16 @@ function decide(locked: Partial<LockedPart>): { readonly live: LiveAttempt; read
     failure: branch,
     ...locked,
   };
-  const others = [{ part: other!, locked: found }];
-  const latestTrusted = (): number => 10_000;
-  const given = { group: leading(TERM), txn: TXN, retries: new Idempotency(8), patienceMs: 0, latestTrusted };
-  return { live, step: new CommitStep({ ...given, live, home: home!, others, forgettable: new CleanupQueue() }) };
+  const others = [{ part: other!, prepared: found }];
+  const host = { latestTrusted: 10_000 };
+  const given = { txn: TXN, idempotency: new Idempotency(8, featuresOf(HIGHEST_VERSION)), maxWaitMs: 0, host };
+  return {
+    live,
+    step: new CommitStep({ ...given, live, primary: primary!, others, cleanupQueue: new CleanupQueue() }),
+  };
 }
 
-test('Rule only-live-attempts-decide: neither an attempt that was given up nor one of an earlier term is decided', () => {
+test('Rule only-live-attempts-decide: neither an aborted attempt nor one of an earlier term commits', () => {
   const { live, step } = decide({});
   assert.equal(step.refusal(leading(TERM), 200), null);
   assert.equal(step.refusal(leading(TERM + 1), 200)?.code, 'not_leader');
@@ -78,14 +87,14 @@ test('Rule only-live-attempts-decide: neither an attempt that was given up nor o
   assert.equal(step.refusal(leading(TERM), 200)?.code, 'not_leader');
 });
 
-test('Rule decided-above-locks: the revision of a decision is above its locks and above what readers were promised', () => {
+test('Rule decided-above-locks: the revision of a commit record is above its intents and above what readers were promised', () => {
   const { live, step } = decide({ revision: 100 });
   assert.equal(step.above, 100);
   live.above = 150;
   assert.equal(step.above, 150);
 });
 
-test('Rule findings-hold-until-decided: nothing is decided on a value that has expired since', () => {
+test('Rule findings-hold-until-decided: nothing commits on a value that has expired since', () => {
   const { step } = decide({ ends: 200 });
   assert.equal(step.refusal(leading(TERM), 199), null);
   assert.equal(step.refusal(leading(TERM), 200)?.code, 'key_locked');
@@ -94,9 +103,9 @@ test('Rule findings-hold-until-decided: nothing is decided on a value that has e
 test('Rule no-value-escapes-its-schema: a transaction is tried again when schemas have changed since its keys were locked', () => {
   const { step } = decide({ schemaEpoch: 1 });
   const state = { ...EMPTY, schemaEpoch: 2 };
-  const outcome = step.evaluate(state, LIMITS, 200, new Entry().writer);
+  const outcome = step.evaluate(at(200, state, new Entry().writer));
   assert.ok(outcome instanceof CairnError && outcome.code === 'key_locked');
-  assert.ok(!(decide({ schemaEpoch: 2 }).step.evaluate(state, LIMITS, 200, new Entry().writer) instanceof CairnError));
+  assert.ok(!(decide({ schemaEpoch: 2 }).step.evaluate(at(200, state, new Entry().writer)) instanceof CairnError));
 });
 
 /** The entry that ends a lock of revision 100 on the key `a`. `clockLag`: when the key was locked. */
@@ -108,29 +117,22 @@ function end(committed: Committed | null, txn = txnOf({ put: { a: 'new' } }), cl
     attempt: ATTEMPT,
     age: AGE,
     txn,
-    patienceMs: 0,
+    maxWaitMs: 0,
     records,
     locks,
   });
-  assert.ok(!(lock.evaluate({ ...EMPTY, clockLag }, LIMITS, 100, locking.writer) instanceof CairnError));
+  assert.ok(!(lock.evaluate(at(100, { ...EMPTY, clockLag }, locking.writer)) instanceof CairnError));
   const [row] = locking.rows(100);
   assert.equal(row!.namespace, TRANSACTIONS, 'a lock changes no data of users');
   const state = { revision: 1, read: () => row!.record, ...PLAIN_STATE };
   const ending = new Entry();
-  const latestTrusted = (): number => 10_000;
-  const step = new ResolveStep({
-    group: leading(TERM),
-    attempt: ATTEMPT,
-    committed,
-    partitionCount: PARTITIONS,
-    latestTrusted,
-    locks,
-  });
-  assert.ok(!(step.evaluate(state, LIMITS, 300, ending.writer) instanceof CairnError));
+  const host = { latestTrusted: 10_000, groups: Array<Group>(PARTITIONS) };
+  const step = new ResolveStep({ group: leading(TERM), attempt: ATTEMPT, committed, host, locks });
+  assert.ok(!(step.evaluate(at(300, state, ending.writer)) instanceof CairnError));
   return ending.rows(300);
 }
 
-test('Rule decided-above-locks: rows are stored at the revision of the transaction, and a lock from after it stores none', () => {
+test('Rule decided-above-locks: rows are stored at the revision of the transaction, and an intent from after it stores none', () => {
   const stored = end({ revision: 200, succeeded: true }).filter(({ namespace }) => namespace === USER_DATA);
   assert.deepEqual(
     stored.map(({ revision }) => revision),
@@ -148,7 +150,7 @@ test('Rule decided-above-locks: rows are stored at the revision of the transacti
   );
 });
 
-test('what a transaction stores for a time does not expire early if the clock catches up before the lock ends', () => {
+test('what a transaction stores for a time does not expire early if the clock catches up before the intent is resolved', () => {
   const txn = txnOf({ put: { a: 'new' } });
   const brief = { ...txn, success: txn.success.map((put) => ({ ...put, expiry: { ttlSeconds: 1, expiresAtMs: 0 } })) };
   const endOf = (clockLag: number): number => {
@@ -160,14 +162,14 @@ test('what a transaction stores for a time does not expire early if the clock ca
   assert.equal(endOf(5_000_000), 100 + 5_000_000 + 1000 * REVISIONS_PER_MS);
 });
 
-test('a lock is refused if the entry that ends it would not fit, as it could never end then', () => {
+test('an intent is refused if the entry that resolves it would not fit', () => {
   const records = { lockedKeyCount: () => 0 } as unknown as OpenRecords;
   const names = Array.from({ length: 100 }, (_, i) => `k${i}`);
   const txn = txnOf({ delete: names });
   const there: Version = end({ revision: 200, succeeded: true })[0]!.record;
   const state: State = { revision: 1, read: () => there, ...PLAIN_STATE };
   const limits = { maxValueBytes: 1000, maxEntryBytes: 2500 };
-  const options = { group: leading(TERM), attempt: ATTEMPT, age: AGE, txn, patienceMs: 0, records, locks };
-  const outcome = new PrepareStep(options).evaluate(state, limits, 100, new Entry().writer);
+  const options = { group: leading(TERM), attempt: ATTEMPT, age: AGE, txn, maxWaitMs: 0, records, locks };
+  const outcome = new PrepareStep(options).evaluate(at(100, state, new Entry().writer, limits));
   assert.equal(outcome instanceof CairnError && outcome.code, 'too_large');
 });

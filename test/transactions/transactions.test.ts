@@ -51,7 +51,7 @@ test('an error names the place of its operation in the whole transaction', async
   world.cluster.stopAll();
 });
 
-test('transfers between accounts through all nodes at once keep their sum, at every instant', async () => {
+test('transfers between accounts through all nodes at once keep their sum, at every read timestamp', async () => {
   for (let seed = 1; seed <= 2; seed++) {
     const world = new TxnWorld(seed);
     await world.start();
@@ -121,10 +121,10 @@ test('the list that is not carried out does not count towards the limit of the o
   const world = new TxnWorld(6, 1);
   await world.start();
   const [node] = world.nodes;
-  const [home] = world.keysApart(1);
+  const [primary] = world.keysApart(1);
   const large = world.keysOf(1, 3);
   for (const key of large) await world.run(world.put(node!, key, 'x'.repeat(900_000)));
-  const wish = { if: { [home!]: 0 }, get: large, put: { [home!]: 1 }, otherwise: large };
+  const wish = { if: { [primary!]: 0 }, get: large, put: { [primary!]: 1 }, otherwise: large };
   assert.equal(answered(await world.run(world.txn(node!, wish))).succeeded, true);
   world.cluster.stopAll();
 });

@@ -46,7 +46,7 @@ export class TxnWorld extends StagedCluster {
     return write(this.serviceOf(host), txnOf(wish));
   }
 
-  /** Reads all keys at one instant. */
+  /** Reads all keys at one read timestamp. */
   async read(host: Host, keys: readonly string[]): Promise<unknown[]> {
     const { versions } = await this.serviceOf(host).multiGet(
       keys.map((key) => Buffer.from(key)),
@@ -59,7 +59,7 @@ export class TxnWorld extends StagedCluster {
   get leftovers(): number {
     return this.nodes.reduce((sum, { running }) => {
       const records = running?.node.transactions.records;
-      return sum + (records === undefined ? 0 : records.lockCount + records.decisionCount);
+      return sum + (records === undefined ? 0 : records.intentCount + records.commitRecordCount);
     }, 0);
   }
 

@@ -42,7 +42,10 @@ class World {
         closeTimestamp: () => Promise.resolve({ get: () => 1 }),
         completeUpTo: () => (isHere ? LATEST : 0),
       },
-      records: { of: () => ({ locks: new SmallMap(ATTEMPTS), decisions: new SmallMap(ATTEMPTS) }), isRead: () => true },
+      records: {
+        of: () => ({ intents: new SmallMap(ATTEMPTS), commitRecords: new SmallMap(ATTEMPTS) }),
+        isRead: () => true,
+      },
       recent: this.recent,
       stored: { eachExpiring } as unknown as StoredChanges,
       elsewhere: {

@@ -38,7 +38,7 @@ async function watchLockedKeys(seed: number): Promise<Told> {
   const txn = world.txn(home, { put: { [homeKey]: 'new', [first]: 'new', [second]: 'new' } });
   const { records } = node.running!.node.transactions;
   const locks = (): number[] =>
-    others.flatMap((partition) => [...records.of(partition).locks.values].map(({ revision }) => revision));
+    others.flatMap((partition) => [...records.of(partition).intents.values].map(({ revision }) => revision));
   await world.until('both keys are locked', () => locks().length === 2);
   const firstLock = Math.min(...locks());
   assert.equal((await world.run(put(world.serviceOf(node), free, '"free"'))).code, 'ok');

@@ -6,7 +6,9 @@ import type { Clock } from '../../src/ports/clock.js';
 import type { Outcome } from '../../src/commands/command.js';
 import type { Patch } from '../../src/commands/patch.js';
 import { hashKey } from '../../src/commands/key.js';
-import { NodeService } from '../../src/service/node-service.js';
+import { featuresOf, HIGHEST_VERSION } from '../../src/base/versions.js';
+import { ValueChecker } from '../../src/schemas/value-checker.js';
+import { Writer } from '../../src/writes/writer.js';
 import { SimNode } from '../node/sim-node.js';
 import { SimMachine } from '../sim/sim-machine.js';
 
@@ -30,15 +32,15 @@ async function nodeWithSlowPatches(stepMs: number): Promise<SlowNode> {
     setTimer: (delayMs, callback) => clock.setTimer(delayMs, callback),
     defer: (callback) => clock.defer(callback),
   };
-  const status = node.service.status.bind(node.service);
-  const { transactions: _transactions, schemas: _schemas, ...parts } = node.node;
-  const service = new NodeService({
-    ...parts,
+  const { host, engine, transactions, schemas } = node.node;
+  const writer = new Writer({
+    ...node.node.writer.limits,
+    host,
+    engine,
     clock: slowClock,
-    nodeId: 'n1',
-    maxValueBytes: 1024,
-    maxEntryBytes: 4096,
-    status,
+    features: featuresOf(HIGHEST_VERSION),
+    locks: transactions.locks,
+    validator: new ValueChecker(schemas.known),
   });
   return {
     node,
@@ -52,7 +54,7 @@ async function nodeWithSlowPatches(stepMs: number): Promise<SlowNode> {
           expiry: null,
           condition: null,
         };
-        const refusal = service.write(0, command, resolve);
+        const refusal = writer.write(0, command, resolve);
         if (refusal !== null) resolve(refusal);
       }),
   };

@@ -20,7 +20,7 @@ export type Refused = (error: CairnError) => void;
  */
 export abstract class RoutedCall {
   readonly partition: number;
-  /** In monotonic time. */
+  /** The deadline, on the monotonic clock. */
   readonly deadlineMs: number;
   attempts = 0;
   /** Why the last attempt failed. */
@@ -28,7 +28,7 @@ export abstract class RoutedCall {
   /** The node that refused last, and the leader that it named, or ''. */
   refusedBy = '';
   hint = '';
-  /** Set while the router counts the call. */
+  /** This is set while the router has admitted the call. */
   onEnded: ((call: RoutedCall) => void) | null = null;
   /** Ends the call at its deadline, if it had to wait before the local service got it. */
   timer: Timer | null = null;
@@ -46,7 +46,7 @@ export abstract class RoutedCall {
   /** Whether the call has to wait while the partition has no leader. */
   abstract readonly needsLeader: boolean;
   /** A node that has not answered after this time is given up, and another one is asked. */
-  get patienceMs(): number {
+  get attemptTimeoutMs(): number {
     return Infinity;
   }
 
@@ -58,13 +58,13 @@ export abstract class RoutedCall {
    */
   abstract runLocal(local: LocalService, refused: Refused): void;
   /**
-   * Takes the answer of another node, which was asked `underWayMs` ago; returns the error when the
+   * Takes the response of another node, which was called `underWayMs` ago. Returns the error if the
    * call was refused and may be tried again.
    */
   abstract answered(response: ResponseFields, underWayMs: number): CairnError | null;
   protected abstract endWith(error: CairnError): void;
 
-  /** False when nobody waits for the answer any more. */
+  /** Whether anybody still waits for the answer. */
   get isWanted(): boolean {
     return true;
   }
@@ -73,7 +73,7 @@ export abstract class RoutedCall {
     if (this.ended()) this.endWith(error);
   }
 
-  /** Call it before the caller gets the answer. False if the caller has one already. */
+  /** Call it before the caller gets the answer. Returns false if the caller has one already. */
   protected ended(): boolean {
     if (this.isEnded) return false;
     this.isEnded = true;
@@ -91,8 +91,8 @@ export function isRefusal(error: CairnError): boolean {
 }
 
 /**
- * As `isRefusal`, for an answer of another node. One that shuts down hands its partitions over. If
- * this node shuts down, the call ends.
+ * Whether another node has refused without executing. One that shuts down hands its partitions
+ * over. If this node shuts down, the call ends.
  */
 export function isPeerRefusal(error: CairnError): boolean {
   return isRefusal(error) || error.code === 'shutting_down';

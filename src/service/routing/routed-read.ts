@@ -11,7 +11,9 @@ import { ONLY_ID, RoutedCall, answerError, isPeerRefusal, isRefusal, type Refuse
 export interface KeyRead<Options, T> {
   run(local: LocalService, key: Key, options: Options): Promise<T>;
   encode(key: Uint8Array, options: Options): RequestFields;
-  /** Returns a copy of what another node has read, or undefined if the response has no such answer. */
+  /**
+   * Returns a copy of what another node has read, or undefined if the response has no such answer.
+   */
   decode(response: ResponseFields, options: Options, underWayMs: number): T | undefined;
 }
 
@@ -49,7 +51,7 @@ export class RoutedRead<Options extends KeyReadOptions, T> extends RoutedCall {
     this.#settling = settling;
   }
 
-  override get patienceMs(): number {
+  override get attemptTimeoutMs(): number {
     return this.needsLeader ? Infinity : FIRST_TIMEOUT_MS * 2 ** this.attempts;
   }
 

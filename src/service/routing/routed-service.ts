@@ -30,7 +30,7 @@ export interface RoutedServiceOptions extends RouterOptions {
   /** Without it nobody can watch. */
   readonly watches?: Pick<Watches, 'open'>;
   /** Without it an idempotency key is only known in the partitions of its request. */
-  readonly claims?: Pick<IdempotencyReservations, 'claim' | 'claimNow'>;
+  readonly claims?: Pick<IdempotencyReservations, 'reserve' | 'reserveNow'>;
   /** Opens ranges and watches for clients without a user. */
   readonly openStreams?: StreamGuard;
   /** Called for each write of this node's clients; for a batch once for each partition. */
@@ -109,20 +109,20 @@ export class RoutedService implements Service {
   }
 
   write(command: Command, done: Done): void {
-    if (command.retry?.by === 'key' && this.#options.claims?.claimNow(command, command.retry) !== true) {
-      this.#claimAndWrite(ownCommand(command), command.retry, done);
+    if (command.retry?.by === 'key' && this.#options.claims?.reserveNow(command, command.retry) !== true) {
+      this.#reserveAndWrite(ownCommand(command), command.retry, done);
     } else specOf(command).submit(command, this.#route, done);
   }
 
   /** Both steps together have the time of one request. */
-  #claimAndWrite(command: Command, retry: KeyedCall, done: Done): void {
+  #reserveAndWrite(command: Command, retry: KeyedCall, done: Done): void {
     const deadlineMs = this.#router.deadlineMs();
     const write = (partition: number, part: Command, partDone: Done): void => {
       if (!this.#map.isAlone) this.#options.onWrite?.(partition);
       this.#router.resume(new RoutedWrite(partition, deadlineMs, part, partDone));
     };
-    const claim = async (): Promise<void> => this.#options.claims?.claim(command, retry, deadlineMs);
-    this.#router.bounded(commandBytes(command), claim).then(
+    const reserve = async (): Promise<void> => this.#options.claims?.reserve(command, retry, deadlineMs);
+    this.#router.bounded(commandBytes(command), reserve).then(
       () => specOf(command).submit(command, { ...this.#route, write }, done),
       (error: unknown) => done(errorOrThrow(error)),
     );

@@ -72,7 +72,7 @@ export class Router {
     return isRead && this.#map.hasReplica(partition) && (!needsLeader || this.#map.isLed(partition));
   }
 
-  /** False if there is no room for the call. It then fails after the caller's step. */
+  /** Returns false if there is no room for the call. It then fails after the caller's step. */
   #admit(call: RoutedCall): boolean {
     const refusal = this.#noRoom(call.bytes);
     if (refusal !== null) {
@@ -83,7 +83,7 @@ export class Router {
     return true;
   }
 
-  /** Counts a claim or a read of several partitions, which may wait for leaders. */
+  /** Admits a reservation or a read of several partitions, which may wait for leaders. */
   async bounded<T>(bytes: number, run: () => Promise<T>): Promise<T> {
     const refusal = this.#noRoom(bytes);
     if (refusal !== null) throw refusal;
@@ -147,7 +147,7 @@ export class Router {
 
   #forward(nodeId: string, call: RoutedCall): void {
     const sentMs = this.#clock.monotonicMs();
-    const timeoutMs = Math.max(1, Math.min(call.deadlineMs - sentMs, call.patienceMs));
+    const timeoutMs = Math.max(1, Math.min(call.deadlineMs - sentMs, call.attemptTimeoutMs));
     this.stats.forwardedCalls++;
     failpoint('server-call-forwarded');
     this.#options.ask(CALL, nodeId, call.encode(), timeoutMs).then(

@@ -1,45 +1,46 @@
 import type { Group } from '../../groups/group.js';
 import { REVISIONS_PER_MS } from '../../groups/revision-clock.js';
 import type { RowWriter } from '../../groups/rows.js';
-import { recordPayloadStart } from '../../lsm/record.js';
 import { RETRIES, type Revision } from '../../lsm/row-key.js';
 import { systemKey, type Key } from '../../commands/key.js';
-import { NOT_HERE, type State, type Version } from '../../commands/state.js';
+import { NOT_HERE, payloadOf, type State } from '../../commands/state.js';
 
 const HOUR = 3_600_000 * REVISIONS_PER_MS;
-const KEPT_HOURS = 24;
+const RETENTION_HOURS = 24;
 /** How long the counted rows are kept. */
-export const DAY: Revision = KEPT_HOURS * HOUR;
+export const DAY: Revision = RETENTION_HOURS * HOUR;
 /** Every so many rows their number is stored, for the next leader. */
 const COUNTED_EVERY = 100;
 
 /** How many rows a partition got in each hour, as its leader knows it. */
 export interface Counts {
   readonly term: number;
-  /** Of the hours before `hour`. */
+  /** The counts of the hours before `hour`. */
   readonly byHour: Map<number, number>;
   /** The hour of the last row, since the Unix epoch. */
   hour: number;
-  /** In that hour. */
+  /** The count of that hour. */
   count: number;
-  /** In the hours before it whose rows still count. */
+  /** The sum of the earlier hours whose rows have not expired. */
   before: number;
 }
 
-/** Counts the rows of one kind that each partition got within a day, so that they can be limited. */
+/**
+ * Counts the rows of one kind that each partition got within a day, so that they can be limited.
+ */
 export class DailyCounts {
   readonly #prefix: string;
-  /** By partition. */
+  /** The key is the partition. */
   readonly #counts = new Map<number, Counts>();
-  /** By hour. Kept, because what was read from disk is found by them. */
+  /** The row key of each hour. Versions that were read from disk are looked up by identity. */
   readonly #keys = new Map<number, Key>();
 
-  /** `prefix`: so begin the keys of the rows that store the numbers. */
+  /** The keys of the rows that store the counts begin with `prefix`. */
   constructor(prefix: string) {
     this.#prefix = prefix;
   }
 
-  /** Null: the numbers of the last leader must be read from disk first. */
+  /** Returns null if the counts of the last leader must be read from disk first. */
   of({ partition, raft }: Group, revision: Revision, state: State): Counts | null {
     const hour = Math.floor(revision / HOUR);
     const known = this.#counts.get(partition);
@@ -49,10 +50,10 @@ export class DailyCounts {
     }
     const byHour = new Map<number, number>();
     let isWhole = true;
-    for (let each = hour - KEPT_HOURS + 1; each <= hour; each++) {
+    for (let each = hour - RETENTION_HOURS + 1; each <= hour; each++) {
       const version = state.read(this.#keyOf(each), RETRIES);
       if (version === NOT_HERE) isWhole = false;
-      else if (version !== null) byHour.set(each, countIn(version));
+      else if (version !== null) byHour.set(each, Number(Buffer.from(payloadOf(version)).toString('latin1')));
     }
     if (!isWhole) return null;
     const counts = { term: raft.term, byHour, hour: 0, count: 0, before: 0 };
@@ -70,7 +71,7 @@ export class DailyCounts {
   #keyOf(hour: number): Key {
     let key = this.#keys.get(hour);
     if (key === undefined) {
-      if (this.#keys.size > 4 * KEPT_HOURS) this.#keys.clear();
+      if (this.#keys.size > 4 * RETENTION_HOURS) this.#keys.clear();
       this.#keys.set(hour, (key = systemKey(Buffer.from(`${this.#prefix}${hour}`))));
     }
     return key;
@@ -85,13 +86,7 @@ function beginHour(counts: Counts, hour: number): void {
   byHour.delete(hour);
   counts.before = 0;
   for (const [each, count] of byHour) {
-    if (each > hour - KEPT_HOURS) counts.before += count;
+    if (each > hour - RETENTION_HOURS) counts.before += count;
     else byHour.delete(each);
   }
-}
-
-function countIn({ bytes, recordStart, recordLength }: Version): number {
-  const start = recordPayloadStart(bytes, recordStart, recordLength);
-  const length = recordStart + recordLength - start;
-  return Number(Buffer.from(bytes.buffer, bytes.byteOffset + start, length).toString('latin1'));
 }

@@ -11,27 +11,27 @@ import { encodeCommandFrame } from '../../commands/command-codec.js';
 import { isPlainPut, plainPut } from '../../commands/put.js';
 import { hasOneKey, type Command, type KeyedCall, type Outcome } from '../../commands/command.js';
 import { systemKey, type Key } from '../../commands/key.js';
-import { NOT_HERE, type NeedsFetch, type State, type Version } from '../../commands/state.js';
+import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../../commands/state.js';
 import { tooLarge } from '../../commands/write-limits.js';
 import { DailyCounts, DAY } from './daily-counts.js';
 import { answerBytes, recordedOutcome } from './recorded-answer.js';
-import type { Evaluation } from './idempotency.js';
+import type { Evaluation } from '../step.js';
 
-/** In one partition, within 24 hours. A record takes some 100 bytes. */
+/** The limit for one partition within 24 hours. A record takes some 100 bytes. */
 const MAX_RECORDS = 1_000_000;
 /**
- * The same for claims, which are counted apart. Hashes spread them evenly, and a request has a record for
- * its claim. So the limit of records is reached first.
+ * Reservations are counted apart. Hashes spread them evenly, and each request also has a record, so
+ * the limit of records is reached first.
  */
-const MAX_CLAIMS = 2 * MAX_RECORDS;
+const MAX_RESERVATIONS = 2 * MAX_RECORDS;
 const MAX_NAME_LENGTH = 255;
-/** So begin the keys of the rows with answers. */
+/** The prefix of the keys of records. */
 const ROW_PREFIX = Buffer.from('key/');
-/** So begin the keys of the rows with claims. The key of the request's record follows. */
-const CLAIM_PREFIX = Buffer.from('claim/');
-/** Two hashes in hexadecimal. */
+/** The prefix of the keys of reservations. The key of the request's record follows. */
+const RESERVATION_PREFIX = Buffer.from('claim/');
+/** A fingerprint is two hashes in hexadecimal. */
 export const FINGERPRINT_BYTES = 16;
-/** A transaction may have read much. */
+/** The answer of a transaction contains the values that it has read. */
 const MAX_ANSWER_BYTES = 1 << 20;
 
 /**
@@ -55,7 +55,7 @@ export function withRetry<T extends Command>(command: T, name: string, fingerpri
   return { retry, ...command };
 }
 
-/** Null for a name that can't be used. */
+/** Returns null for a name that can't be used. */
 function rowKeyOf(name: string, user: string): Key | null {
   if (name.length > MAX_NAME_LENGTH || name.startsWith(' ') || name.endsWith(' ')) return null;
   // No name has a zero byte.
@@ -70,7 +70,7 @@ function rowKeyOf(name: string, user: string): Key | null {
   return systemKey(bytes);
 }
 
-/** The same for the same request, whatever node and protocol it comes through. */
+/** Equal requests get equal fingerprints, whatever node and protocol they come through. */
 function fingerprintOf(command: Command): Uint8Array {
   if (command.kind === 'put' && isPlainPut(command)) {
     const { key, value } = command;
@@ -90,25 +90,27 @@ function digitsOf(first: number, second: number): Uint8Array {
   return digits;
 }
 
-/** The partition that has the claim of an idempotency key. `rowKey`: that of its record. */
-export function claimPartitionOf(rowKey: Key, partitionCount: number): number {
+/** The partition that has the reservation of an idempotency key. `rowKey` is that of its record. */
+export function reservationPartitionOf(rowKey: Key, partitionCount: number): number {
   return rowKey.hash % partitionCount;
 }
 
-/** The key of the row with the claim. `recordKey`: that of the record. */
-export function claimKeyOf(recordKey: Uint8Array): Key {
-  const bytes = new Uint8Array(CLAIM_PREFIX.length + recordKey.length);
-  copyInto(bytes, 0, CLAIM_PREFIX);
-  copyInto(bytes, CLAIM_PREFIX.length, recordKey);
+/** The key of the reservation that belongs to a record. */
+export function reservationKeyOf(recordKey: Uint8Array): Key {
+  const bytes = new Uint8Array(RESERVATION_PREFIX.length + recordKey.length);
+  copyInto(bytes, 0, RESERVATION_PREFIX);
+  copyInto(bytes, RESERVATION_PREFIX.length, recordKey);
   return systemKey(bytes);
 }
 
-/** Whether the command is a write of one key in the partition of its claim. Its entry then has the claim too. */
-export function bringsOwnClaim(command: Command, { rowKey }: KeyedCall, partitionCount: number): boolean {
-  return hasOneKey(command) && command.key.partition === claimPartitionOf(rowKey, partitionCount);
+/**
+ * Whether the command's only key is in the partition of its reservation, so both share an entry.
+ */
+export function bringsOwnReservation(command: Command, { rowKey }: KeyedCall, partitionCount: number): boolean {
+  return hasOneKey(command) && command.key.partition === reservationPartitionOf(rowKey, partitionCount);
 }
 
-/** Whether a record or claim is that of the request with this fingerprint. */
+/** Whether a record or reservation is that of the request with this fingerprint. */
 export function hasFingerprint({ bytes, recordStart, recordLength }: Version, fingerprint: Uint8Array): boolean {
   return equalRanges(bytes, recordPayloadStart(bytes, recordStart, recordLength), fingerprint, 0, FINGERPRINT_BYTES);
 }
@@ -120,52 +122,50 @@ export function keyReused(): CairnError {
 
 /**
  * Remembers writes by the idempotency key that a user gave them: a row with the fingerprint of the
- * request and its answer (recorded-answer.ts). Answers that write nothing, such as 412, are recorded
- * too. A claim (key-claims.ts) is such a row under another key.
+ * request and its answer (recorded-answer.ts). Answers that write nothing, such as 412, are
+ * recorded too. A reservation (reservations.ts) is such a row under another key.
  */
 export class IdempotencyKeys {
   readonly #partitionCount: number;
   readonly #features: Features;
   readonly #records = new DailyCounts('count/');
-  readonly #claims = new DailyCounts('claims/');
-  /** Kept, because what was read from disk is found by them. */
-  readonly #ownClaimKeys = new WeakMap<KeyedCall, Key>();
+  readonly #reservations = new DailyCounts('claims/');
+  /** The keys are cached, because versions that were read from disk are looked up by identity. */
+  readonly #ownReservationKeys = new WeakMap<KeyedCall, Key>();
 
   constructor(partitionCount: number, features: Features) {
     this.#features = features;
     this.#partitionCount = partitionCount;
   }
 
-  /** As `Retries.answerOf`. */
+  /** Returns the recorded answer, or null for a request that is new. */
   answerOf(command: Command, retry: KeyedCall, state: State): Outcome | NeedsFetch | null {
     if (bugPlanted('idempotency-key-not-asked')) return null;
     const version = state.read(retry.rowKey, RETRIES);
-    const claimKey = this.#ownClaimKey(command, retry);
+    const reservationKey = this.#ownReservationKey(command, retry);
     if (version === null || version === NOT_HERE) {
-      const claim = claimKey === null ? null : state.read(claimKey, RETRIES);
-      if (version === NOT_HERE || claim === NOT_HERE) return 'needs-fetch';
-      return claim === null || hasFingerprint(claim, retry.fingerprint) ? null : keyReused();
+      const reservation = reservationKey === null ? null : state.read(reservationKey, RETRIES);
+      if (version === NOT_HERE || reservation === NOT_HERE) return 'needs-fetch';
+      return reservation === null || hasFingerprint(reservation, retry.fingerprint) ? null : keyReused();
     }
     if (!hasFingerprint(version, retry.fingerprint)) return keyReused();
-    const { bytes, recordStart, recordLength, revision } = version;
-    const answerStart = recordPayloadStart(bytes, recordStart, recordLength) + FINGERPRINT_BYTES;
-    return recordedOutcome(command, bytes, answerStart, recordStart + recordLength - answerStart, revision);
+    return recordedOutcome(command, payloadOf(version).subarray(FINGERPRINT_BYTES), version.revision);
   }
 
-  /** As `Retries.record`. */
+  /** Adds the record to `rows`. If it returns an error, `rows` is empty. */
   record(
     command: Command,
     retry: KeyedCall,
     outcome: Outcome,
     { group, state, limits, revision, rows }: Evaluation,
   ): CairnError | NeedsFetch | null {
-    // Without the feature, a claim is stored and counted as any record.
-    const isClaim = retry.isClaim === true && this.#features.has('write-claims');
-    const counted = isClaim ? this.#claims : this.#records;
+    // Without the feature, a reservation is stored and counted as any record.
+    const isClaim = retry.isReservation === true && this.#features.has('write-claims');
+    const counted = isClaim ? this.#reservations : this.#records;
     const counts = counted.of(group, revision, state);
     if (counts === null) return 'needs-fetch';
     const total = counts.before + counts.count;
-    if (total >= (isClaim ? MAX_CLAIMS : MAX_RECORDS)) {
+    if (total >= (isClaim ? MAX_RESERVATIONS : MAX_RECORDS)) {
       rows.clear();
       const what = isClaim ? 'claims of' : 'writes with';
       const found = `${total} ${what} an Idempotency-Key in partition ${group.partition} within a day`;
@@ -178,9 +178,9 @@ export class IdempotencyKeys {
       return new CairnError('too_large', `${expected}, found ${answer.length}`);
     }
     const expiresAt = revision + state.clockLag + DAY;
-    // The limit of records bounds these claims too.
-    const claimKey = this.#ownClaimKey(command, retry);
-    if (claimKey !== null) rows.put(RETRIES, claimKey, retry.fingerprint, expiresAt, '');
+    // The limit of records bounds these reservations too.
+    const reservationKey = this.#ownReservationKey(command, retry);
+    if (reservationKey !== null) rows.put(RETRIES, reservationKey, retry.fingerprint, expiresAt, '');
     const record = answer.length === 0 ? retry.fingerprint : Buffer.concat([retry.fingerprint, answer]);
     const length = rows.length + record.length + ROW_OVERHEAD_BYTES + retry.rowKey.bytes.length;
     if (length > limits.maxEntryBytes) {
@@ -192,11 +192,11 @@ export class IdempotencyKeys {
     return null;
   }
 
-  /** Null unless the entry of the command has to claim the key. */
-  #ownClaimKey(command: Command, retry: KeyedCall): Key | null {
-    if (!this.#features.has('write-claims') || !bringsOwnClaim(command, retry, this.#partitionCount)) return null;
-    let key = this.#ownClaimKeys.get(retry);
-    if (key === undefined) this.#ownClaimKeys.set(retry, (key = claimKeyOf(retry.rowKey.bytes)));
+  /** Returns null unless the entry of the command has to reserve the key. */
+  #ownReservationKey(command: Command, retry: KeyedCall): Key | null {
+    if (!this.#features.has('write-claims') || !bringsOwnReservation(command, retry, this.#partitionCount)) return null;
+    let key = this.#ownReservationKeys.get(retry);
+    if (key === undefined) this.#ownReservationKeys.set(retry, (key = reservationKeyOf(retry.rowKey.bytes)));
     return key;
   }
 }

@@ -1,48 +1,43 @@
+// A client that gets no answer can't know whether its write took effect, and a second increment
+// would count twice. Idempotency makes it safe to retry: each write carries a name, either a user's
+// Idempotency-Key or a slot and sequence number of a client's session.
+//
+// The answer is stored under that name, as a row in the entry of the write itself. So both are
+// replicated or neither is, and every later leader returns the first answer in place of executing
+// the write again (rule retries-meet-their-record).
+
 import { CairnError } from '../../base/errors.js';
-import { featuresOf, HIGHEST_VERSION, type Features } from '../../base/versions.js';
+import type { Features } from '../../base/versions.js';
 import type { Group } from '../../groups/group.js';
-import type { RowWriter } from '../../groups/rows.js';
-import type { Revision } from '../../lsm/row-key.js';
 import { specOf } from '../../commands/command-table.js';
 import type { Command, Outcome, Retry } from '../../commands/command.js';
 import type { NeedsFetch, State } from '../../commands/state.js';
-import { tooLarge, type WriteLimits } from '../../commands/write-limits.js';
+import { tooLarge } from '../../commands/write-limits.js';
+import type { Evaluation } from '../step.js';
 import { IdempotencyKeys } from './idempotency-keys.js';
 import { withFewViolations } from './recorded-answer.js';
 import { Sessions } from './sessions.js';
 
-/** The rows of most writes and their records have no more beside the key and the value. */
+/**
+ * The rows of most writes and their records need no more than this beside the key and the value.
+ */
 const RECORD_BYTES = 128;
 
-/** What an answer is recorded with. */
-export interface Evaluation {
-  readonly group: Group;
-  readonly state: State;
-  readonly limits: WriteLimits;
-  /** Of the entry. */
-  readonly revision: Revision;
-  readonly rows: RowWriter;
-}
-
-/**
- * Makes repeated writes take effect once. The answer of a write is a row in the entry of the write, so
- * both are there or neither is (rule retries-meet-their-record).
- */
 export class Idempotency {
   readonly #keys: IdempotencyKeys;
   readonly #sessions = new Sessions();
 
-  constructor(partitionCount: number, features: Features = featuresOf(HIGHEST_VERSION)) {
+  constructor(partitionCount: number, features: Features) {
     this.#keys = new IdempotencyKeys(partitionCount, features);
   }
 
-  /** As `evaluate` for a command. */
+  /** Returns the recorded answer, or evaluates the command and records its answer. */
   evaluate(command: Command, retry: Retry, evaluation: Evaluation): Outcome | NeedsFetch {
     const { state, limits, revision, rows, group } = evaluation;
     const before = this.answerOf(command, retry, group, state);
     if (before !== null) return before;
     const spec = specOf(command);
-    // Room for the record too, so that a large value is not copied once more.
+    // The record gets room too, so that a large value is not copied once more.
     if (command.kind === 'put') rows.reserve(spec.bytes(command) + command.contentType.length + RECORD_BYTES);
     const evaluated = spec.evaluate(command, state, limits, revision, rows);
     if (evaluated === 'needs-fetch') return evaluated;
@@ -52,7 +47,7 @@ export class Idempotency {
     return this.record(command, retry, outcome, evaluation);
   }
 
-  /** What was answered before, or null for a request that is new. */
+  /** Returns the recorded answer, or null for a request that is new. */
   answerOf(command: Command, retry: Retry, group: Group, state: State): Outcome | NeedsFetch | null {
     return retry.by === 'session'
       ? this.#sessions.answerOf(command, retry, group, state)
@@ -60,8 +55,8 @@ export class Idempotency {
   }
 
   /**
-   * Adds the row for an outcome, and returns what to answer: the same as later. It may be another error.
-   * Then `rows` is empty.
+   * Adds the row for an outcome, and returns what to answer: the same as later. It may be another
+   * error. Then `rows` is empty.
    */
   record(command: Command, retry: Retry, outcome: Outcome, evaluation: Evaluation): Outcome | NeedsFetch {
     if (retry.by === 'key') {

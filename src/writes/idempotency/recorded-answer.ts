@@ -10,8 +10,9 @@ const NO_BYTES = new Uint8Array(0);
 const MAX_VIOLATIONS = 10;
 
 /**
- * An outcome as a record keeps it: a Response of proto/client.proto, or nothing if the revision of the
- * record tells it, as for nearly all writes. `isChange`: the entry of the record changes users' data.
+ * Encodes an outcome for a record: as a Response of proto/client.proto, or as nothing if the
+ * revision of the record implies it, as for nearly all writes. `isChange` says that the entry of
+ * the record changes users' data.
  */
 export function answerBytes(command: Command, outcome: Outcome, isChange: boolean): Uint8Array {
   if (outcome instanceof CairnError)
@@ -22,17 +23,11 @@ export function answerBytes(command: Command, outcome: Outcome, isChange: boolea
     : wire.Response.encode(spec.encodeAnswer(outcome, 0)).finish();
 }
 
-/** Reads such bytes from a record with this revision. Null if they answer another kind of command. */
-export function recordedOutcome(
-  command: Command,
-  bytes: Uint8Array,
-  start: number,
-  length: number,
-  revision: Revision,
-): Outcome | null {
-  if (length === 0) return specOf(command).plainAnswer(command, revision);
-  // A copy, as the answer lives longer than the version.
-  return outcomeOf(command, decodeResponse(copyBytes(bytes, start, length), 0, length));
+/** Decodes the outcome in a record. Returns null if it answers another kind of command. */
+export function recordedOutcome(command: Command, bytes: Uint8Array, revision: Revision): Outcome | null {
+  if (bytes.length === 0) return specOf(command).plainAnswer(command, revision);
+  // The bytes are copied, as the answer lives longer than the version.
+  return outcomeOf(command, decodeResponse(copyBytes(bytes), 0, bytes.length));
 }
 
 /** The record lives for a day on every replica, so it keeps the first violations only. */

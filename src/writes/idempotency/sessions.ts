@@ -5,29 +5,28 @@ import { failpoint } from '../../base/failpoints.js';
 import { errorToWire, wire } from '../../codec/client-protocol.js';
 import type { Group } from '../../groups/group.js';
 import { REVISIONS_PER_MS } from '../../groups/revision-clock.js';
-import { recordPayloadStart } from '../../lsm/record.js';
 import { RETRIES } from '../../lsm/row-key.js';
 import type { Command, Outcome, SessionCall } from '../../commands/command.js';
 import { systemKey, type Key } from '../../commands/key.js';
-import { NOT_HERE, type NeedsFetch, type State } from '../../commands/state.js';
+import { NOT_HERE, payloadOf, type NeedsFetch, type State } from '../../commands/state.js';
 import { answerBytes, recordedOutcome } from './recorded-answer.js';
-import type { Evaluation } from './idempotency.js';
+import type { Evaluation } from '../step.js';
 
 /**
- * A slot is forgotten so long after its last write. Clients end their calls within an hour. The day is
- * for a node alone whose clock jumps.
+ * A slot is forgotten so long after its last write. Clients end their calls within an hour. The day
+ * is for a node alone whose clock jumps.
  */
-const KEPT = 25 * 3_600_000 * REVISIONS_PER_MS;
-/** A transaction may have read much. Such an answer is not kept. */
+const RETENTION = 25 * 3_600_000 * REVISIONS_PER_MS;
+/** The answer of a transaction contains the values that it has read. A larger one is not kept. */
 const MAX_ANSWER_BYTES = 64 << 10;
 const SEQUENCE_BYTES = 8;
 /** The keys of other rows begin with another letter. */
 const PREFIX = 's';
 const SLOT_BYTES = 2;
-/** So much is remembered without a look at the rows: slots, in all partitions together. */
+/** How many slots are cached in memory, for all partitions together. */
 const MAX_KNOWN = 200_000;
 
-/** What a leader knows of a client's writes in a partition and term: the number of the last one, by slot. */
+/** The last sequence number of each of a client's slots, as a leader knows it in one term. */
 interface Known {
   readonly term: number;
   readonly sequences: number[];
@@ -35,33 +34,33 @@ interface Known {
 
 interface Client {
   readonly name: string;
-  /** By partition. */
+  /** The index is the partition. */
   readonly known: Known[];
-  /** The keys of its rows, by slot. They are kept because what was read from disk is found by them. */
+  /** The keys of its rows, by slot. Versions that were read from disk are looked up by identity. */
   readonly keys: Key[];
 }
 
 /**
  * Remembers the writes that clients repeat by themselves. Each of a client's writes under way has
- * another slot, and each slot has one row in a partition. A row is written in the entry of its write,
- * over that of the slot's last write, so it costs little:
+ * another slot, and each slot has one row in a partition. A row is written in the entry of its
+ * write, over that of the slot's last write, so it costs little:
  *
  *   sequence   u64, little endian
  *   answer     recorded-answer.ts
  *
- * The first attempt of a write that changes nothing leaves no row, as it may be evaluated again. The
- * answer to a later attempt is always recorded: the first one may still arrive, and must not take
- * effect after the client was told that it was refused.
+ * The first attempt of a write that changes nothing leaves no row, as it may be evaluated again.
+ * The answer to a later attempt is always recorded: the first one may still arrive, and must not
+ * take effect after the client was told that it was refused.
  */
 export class Sessions {
   readonly #clients = new Map<string, Client>();
   /** The client of the last call: each write asks for it several times. */
   #last: Client | null = null;
-  /** Numbers and keys of all clients. */
+  /** How many sequence numbers and keys are cached. */
   #size = 0;
   readonly #sequenceBytes = new Uint8Array(SEQUENCE_BYTES);
 
-  /** As `Retries.answerOf`. */
+  /** Returns the recorded answer, or null for a write that is new. */
   answerOf(command: Command, call: SessionCall, group: Group, state: State): Outcome | NeedsFetch | null {
     if (bugPlanted('session-not-asked')) return null;
     const client = this.#clientOf(call);
@@ -70,17 +69,15 @@ export class Sessions {
     const version = state.read(this.#keyOf(client, call.slot), RETRIES);
     if (version === NOT_HERE) return 'needs-fetch';
     if (version === null) return null;
-    const { bytes, recordStart, recordLength, revision } = version;
-    const start = recordPayloadStart(bytes, recordStart, recordLength);
-    const sequence = readUint53(bytes, start);
+    const payload = payloadOf(version);
+    const sequence = readUint53(payload, 0);
     if (sequence < call.sequence) return null;
     if (sequence > call.sequence) {
       if (bugPlanted('session-late-write-taken')) return null;
       return new CairnError('deadline_exceeded', 'the client has given up this write');
     }
     failpoint('store-write-repeated');
-    const answerStart = start + SEQUENCE_BYTES;
-    return recordedOutcome(command, bytes, answerStart, recordStart + recordLength - answerStart, revision);
+    return recordedOutcome(command, payload.subarray(SEQUENCE_BYTES), version.revision);
   }
 
   /** Adds the row for an outcome. */
@@ -93,10 +90,10 @@ export class Sessions {
     writeUint53(payload, 0, call.sequence);
     payload.set(answer, SEQUENCE_BYTES);
     const client = this.#clientOf(call);
-    rows.put(RETRIES, this.#keyOf(client, call.slot), payload, revision + state.clockLag + KEPT, '');
+    rows.put(RETRIES, this.#keyOf(client, call.slot), payload, revision + state.clockLag + RETENTION, '');
     const sequences = sequencesOf(client, group);
     if (sequences[call.slot] === undefined) this.#grows();
-    // Also right if the entry is not appended after all: then the row is looked at once more.
+    // This is also right if the entry is not appended after all: then the row is read once more.
     sequences[call.slot] = call.sequence;
   }
 

@@ -7,8 +7,8 @@ import { REVISIONS_PER_MS } from '../../../src/groups/revision-clock.js';
 import { RETRIES } from '../../../src/lsm/row-key.js';
 import type { Answer, Command, KeyedCall, Outcome } from '../../../src/commands/command.js';
 import { systemKey } from '../../../src/commands/key.js';
-import { claimPartitionOf, withRetry } from '../../../src/writes/idempotency/idempotency-keys.js';
-import type { Step } from '../../../src/writes/step.js';
+import { reservationPartitionOf, withRetry } from '../../../src/writes/idempotency/idempotency-keys.js';
+import { Step, type Evaluation } from '../../../src/writes/step.js';
 import type { Host } from '../../sim/cluster/sim-cluster.js';
 import { PARTITIONS, txnOf, TxnWorld } from '../../transactions/txn-world.js';
 import { deletionOf, putOf, write, type PutOptions } from '../../sim/writing.js';
@@ -164,11 +164,11 @@ function requestsFor(key: string): Command[] {
   ];
 }
 
-/** An idempotency key whose claim is in the partition. */
+/** An idempotency key whose reservation is in the partition. */
 function nameIn(partition: number, begin = 'k'): string {
   for (let i = 0; ; i++) {
     const { rowKey } = once(putting('a', ''), `${begin}-${i}`).retry as KeyedCall;
-    if (claimPartitionOf(rowKey, PARTITIONS) === partition) return `${begin}-${i}`;
+    if (reservationPartitionOf(rowKey, PARTITIONS) === partition) return `${begin}-${i}`;
   }
 }
 
@@ -178,7 +178,7 @@ for (const nodes of [1, 3] as const) {
     const [a, b] = world.keysApart(2) as [string, string];
     const other = world.nodes.at(-1)!;
     let count = 0;
-    // The claim is in the partition of the first request, of the second, or of neither.
+    // The reservation is in the partition of the first request, of the second, or of neither.
     for (const partition of [0, 1, 2]) {
       for (const first of requestsFor(a)) {
         for (const second of requestsFor(b)) {
@@ -198,14 +198,14 @@ for (const nodes of [1, 3] as const) {
   });
 }
 
-test('Rule one-request-for-a-key: on a node alone a claim precedes its write in one record of the log', async (t) => {
+test('Rule one-request-for-a-key: on a node alone a reservation precedes its write in one record of the log', async (t) => {
   const { world, node } = await started(13, 1);
   const [key] = world.keysApart(1) as [string];
   const { log, host } = node.running!.node;
   const reserved = t.mock.method(log, 'reserveEntry');
   const service = world.serviceOf(node);
   const sealed = log.statistics.records;
-  // The first write has the partition of the second one scheduled before that of the claim.
+  // The first write schedules the partition of the second before that of the reservation.
   await world.run(Promise.all([write(service, putting(key, '1')), write(service, once(putting(key, '2'), nameIn(1)))]));
   const groupIds = (...partitions: number[]): number[] => partitions.map((each) => host.groups[each]!.groupId);
   const written = (): number[] => reserved.mock.calls.map((call) => call.arguments[0]);
@@ -217,7 +217,7 @@ test('Rule one-request-for-a-key: on a node alone a claim precedes its write in 
   world.cluster.stopAll();
 });
 
-test('writes that an earlier version stored without claims keep their answers', async () => {
+test('writes that an earlier version stored without reservations keep their answers', async () => {
   const { world, node } = await started(14);
   const [a, b, c] = world.keysApart(3) as [string, string, string];
   const send = (key: string, value: string): Promise<Outcome> =>
@@ -232,24 +232,17 @@ test('writes that an earlier version stored without claims keep their answers', 
   world.cluster.stopAll();
 });
 
-test('claims do not count among the million records of a partition, and have a limit of their own', async () => {
+test('reservations do not count among the million records of a partition, and have a limit of their own', async () => {
   const { world, node } = await started(15, 1);
   const setCount = (partition: number, prefix: string, count: number): Promise<Outcome> => {
-    const step: Step = {
-      kind: 'step',
-      above: 0,
-      keys: [],
-      age: null,
-      patienceMs: 0,
-      refusal: () => null,
-      evaluate: (_state, _limits, revision, rows) => {
+    class SetCount extends Step {
+      evaluate({ revision, rows }: Evaluation): Outcome {
         const hour = Math.floor(revision / REVISIONS_PER_MS / 3_600_000);
         rows.put(RETRIES, systemKey(Buffer.from(`${prefix}${hour}`)), Buffer.from(String(count)), 0, '');
         return { revision };
-      },
-      appended: () => undefined,
-    };
-    return world.run(new Promise((done) => node.running!.node.transactions.writer.write(partition, step, done)));
+      }
+    }
+    return world.run(node.running!.node.writer.execute(partition, new SetCount()));
   };
   await setCount(0, 'count/', 999_999);
   await setCount(2, 'claims/', 2_000_000);
@@ -263,7 +256,7 @@ test('claims do not count among the million records of a partition, and have a l
   world.cluster.stopAll();
 });
 
-test('a claim that is lost with its leader is sent to the next one', async () => {
+test('a reservation that is lost with its leader is sent to the next one', async () => {
   const { world, node } = await started(11);
   const [key] = world.keysApart(1) as [string];
   const leadersOf = (name: string): (Host | undefined)[] =>

@@ -2,10 +2,10 @@ import { CairnError } from '../base/errors.js';
 import { KeyTurns, type Turn } from '../base/key-turns.js';
 import type { Clock } from '../ports/clock.js';
 import { keyName } from '../commands/key.js';
-import { workSpecOf, type Work } from '../writes/step.js';
-import { keyLocked } from '../transactions/leader-locks.js';
+import { workSpecOf, type Work } from './step.js';
+import { keyLocked } from './lock-table.js';
 
-/** Of all partitions together. More writes are refused. */
+/** The limits hold for all partitions together. More writes are refused. */
 const MAX_WAITING = 16_384;
 const MAX_WAITING_BYTES = 64 << 20;
 
@@ -17,27 +17,31 @@ export interface CheckTurn {
 }
 
 /**
- * Keeps a key as it is while a worker checks its next value. The result of a patch or increment depends on
- * the value before it. If another write came first, the check would be of no use: of 30 patches at once, one
- * would be stored and 29 checked again. So writes of such a key take turns, in the order in which they came.
+ * Keeps a key as it is while a worker checks its next value. The result of a patch or increment
+ * depends on the value before it. If another write came first, the check would be of no use: of 30
+ * patches at once, one would be stored and 29 checked again. So writes of such a key take turns, in
+ * the order in which they came.
  *
- * Turns only save work, as a value is stored only if these very bytes were checked. A write gives its turn up
- * before it waits for a transaction's lock, so that nobody waits in a circle.
+ * Turns only save work, as a value is stored only if these very bytes were checked. A write gives
+ * its turn up before it waits for a transaction's lock, so that nobody waits in a circle.
  */
 export class CheckTurns {
   readonly #turns = new KeyTurns();
   readonly #clock: Pick<Clock, 'setTimer'>;
-  readonly #patienceMs: number;
+  readonly #maxWaitMs: number;
   #waiting = 0;
   #waitingBytes = 0;
 
-  /** `patienceMs`: how long a client's write may wait. */
-  constructor(clock: Pick<Clock, 'setTimer'>, patienceMs: number) {
+  /** `maxWaitMs` is how long a client's write may wait. */
+  constructor(clock: Pick<Clock, 'setTimer'>, maxWaitMs: number) {
     this.#clock = clock;
-    this.#patienceMs = patienceMs;
+    this.#maxWaitMs = maxWaitMs;
   }
 
-  /** Whether the work names a key for which others take turns. Allocates nothing while no value is checked. */
+  /**
+   * Whether the work names a key for which others take turns. Allocates nothing while no value is
+   * checked.
+   */
   isInDemand(work: Work): boolean {
     return !this.#turns.isEmpty && this.keysInDemand(work).length > 0;
   }
@@ -74,10 +78,10 @@ export class CheckTurns {
     }
     this.#waiting++;
     this.#waitingBytes += bytes;
-    const patienceMs = work.kind === 'step' ? work.patienceMs : this.#patienceMs;
+    const maxWaitMs = work.kind === 'step' ? work.maxWaitMs : this.#maxWaitMs;
     try {
       await new Promise<void>((resolve, reject) => {
-        const timer = this.#clock.setTimer(Math.max(0, patienceMs), () => reject(tooLate(work, patienceMs)));
+        const timer = this.#clock.setTimer(Math.max(0, maxWaitMs), () => reject(tooLate(work, maxWaitMs)));
         void begun.then(() => {
           timer.cancel();
           resolve();
