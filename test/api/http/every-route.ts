@@ -80,6 +80,7 @@ export async function startApi(
     backups: { set: () => change('backup'), status: backupStatus },
     members: { map: null, moves: null, request: () => change('request'), lead: () => change('lead') },
     compact: () => change('compact'),
+    settings: { restore: () => change('setting') },
   });
   // The management port also has the calls for data.
   const ports = { data: [data.port, management.port], management: [management.port] };

@@ -1,12 +1,12 @@
 import { described, inPath, integer, object, problem } from '../openapi-parts.js';
-import { IDEMPOTENT, jsonRoute, managementOperation } from './json-route.js';
+import { jsonRoute, managementOperation } from './json-route.js';
 
 const MAX_BODY_BYTES = 1 << 20;
 
 /** Puts back a cluster setting that a backup has as a whole. `cairn restore` calls it. */
 export const SETTINGS = managementOperation(
   jsonRoute({
-    ...IDEMPOTENT,
+    right: 'admin',
     method: 'put',
     path: '/api/v1/settings/{name}',
     parameters: [inPath('name')],
