@@ -80,8 +80,8 @@ export function jsonRpc<Request extends { readonly kind: string }, Response exte
     Object.hasOwn(kinds, request.kind) && kinds[request.kind as Request['kind']](request);
   return {
     number,
-    question: jsonCodec(`a request about ${subject}`, isRequest),
-    answer: jsonCodec(`a response about ${subject}`, isResponse),
+    request: jsonCodec(`a request about ${subject}`, isRequest),
+    response: jsonCodec(`a response about ${subject}`, isResponse),
   };
 }
 

@@ -150,7 +150,7 @@ function contextOf(options: NodeOptions, local: LocalNode, links: PeerLinks): No
     engine,
     features: version,
     others: () => known.others,
-    ask: peers.ask.bind(peers),
+    ask: peers.call.bind(peers),
     serve: peers.serve.bind(peers),
   };
   const map = partitionMap(options.nodeId, host, directory);

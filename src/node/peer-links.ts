@@ -54,7 +54,7 @@ export function openPeerLinks(options: NodeOptions, identity: NodeIdentity): Pee
   const directory = new LeaderCache({
     clock,
     others: () => known.others,
-    ask: (nodeId, timeoutMs) => peers.ask(REPORT, nodeId, null, timeoutMs),
+    ask: (nodeId, timeoutMs) => peers.call(REPORT, nodeId, null, timeoutMs),
   });
   return { peers, version, known, directory, address };
 }

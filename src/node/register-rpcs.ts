@@ -51,7 +51,7 @@ export function registerRpcs(handlers: RpcHandlers): void {
     if (refusal !== null) throw refusal;
     return partServer.handle(part);
   });
-  serve(CHANGES, (request) => watches.elsewhere.answer(request));
+  serve(CHANGES, (request) => watches.elsewhere.handle(request));
   const { participants, coordinator } = transactions;
   serve(LOCK, (request, _from, timeoutMs) => participants.answerLock(request, timeoutMs));
   serve(END_LOCK, (request) => participants.answerEnd(request));

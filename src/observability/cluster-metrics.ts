@@ -178,7 +178,7 @@ export function observeWatches(
   metrics.counterOf(
     'cairn_watch_events_total',
     'Changes delivered to clients of this node, counted for each watch',
-    () => watches.changesTold,
+    () => watches.deliveredChanges,
   );
   metrics.counterOf(
     'cairn_watch_rounds_total',

@@ -48,8 +48,8 @@ export interface NodeHistory {
 
 export const HISTORY: Rpc<null, NodeHistory> = {
   number: peerWire.Rpc.HISTORY,
-  question: NOTHING,
-  answer: jsonCodec('the history of a node', ({ samples }) => Array.isArray(samples)),
+  request: NOTHING,
+  response: jsonCodec('the history of a node', ({ samples }) => Array.isArray(samples)),
 };
 
 export interface MetricsHistoryOptions {

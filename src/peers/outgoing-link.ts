@@ -249,7 +249,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
   /** Sends a request, and rejects as a `PeerCall` does. */
   call<Request, Response>(rpc: Rpc<Request, Response>, request: Request, timeoutMs: number): Promise<Response> {
     const { clock, counters } = this.#host;
-    const body = rpc.question.encode(request);
+    const body = rpc.request.encode(request);
     const problem = this.#problemOf(body.length + MAX_REQUEST_FIELDS_BYTES);
     if (problem !== null) {
       counters.refusedRequests++;
@@ -259,7 +259,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
       const deadlineMs = clock.monotonicMs() + timeoutMs;
       const onResponse = (response: Uint8Array): void => {
         try {
-          resolve(rpc.answer.decode(response));
+          resolve(rpc.response.decode(response));
         } catch (error) {
           reject(error);
         }

@@ -13,8 +13,8 @@ export interface Codec<T> {
 export interface Rpc<Request, Response> {
   /** Its number in the enum Rpc of proto/peer.proto. */
   readonly number: number;
-  readonly question: Codec<Request>;
-  readonly answer: Codec<Response>;
+  readonly request: Codec<Request>;
+  readonly response: Codec<Response>;
 }
 
 /**
@@ -82,8 +82,8 @@ export class PeerRequests<From = string> {
   serve<Request, Response>(rpc: Rpc<Request, Response>, handler: Handler<Request, Response, From>): void {
     this.#handlers.set(rpc.number, async ({ body, timeoutMs }, from) => {
       try {
-        const response = await handler(rpc.question.decode(body), from, timeoutMs);
-        return { body: rpc.answer.encode(response), status: peerWire.AnswerStatus.ANSWERED };
+        const response = await handler(rpc.request.decode(body), from, timeoutMs);
+        return { body: rpc.response.encode(response), status: peerWire.AnswerStatus.ANSWERED };
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
         return failed(error);

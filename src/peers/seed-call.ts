@@ -42,7 +42,7 @@ export async function callSeed<Request, Response>(
       if (response) {
         const body = (response.body ?? new Uint8Array(0)).slice();
         if (response.status === peerWire.AnswerStatus.FAILED) reject(decodeError(body));
-        else resolve(rpc.answer.decode(body));
+        else resolve(rpc.response.decode(body));
         socket.destroy('answered');
       }
       if (isGreeted || !hello) return;
@@ -50,7 +50,7 @@ export async function callSeed<Request, Response>(
       const checked = checkHello(hello, self, socket.certifiedNodes);
       if ('code' in checked) socket.refuse(checked);
       else {
-        const body = rpc.question.encode(request);
+        const body = rpc.request.encode(request);
         socket.writeFields({ requests: [{ id: 1, body, timeoutMs, rpc: rpc.number }] });
       }
     };

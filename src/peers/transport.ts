@@ -184,7 +184,7 @@ export class PeerTransport implements IncomingHost {
    * Sends a request, and rejects as a `PeerCall` does. Time-outs are looked at every `sweepMs`, so
    * they come up to twice that later.
    */
-  ask<Request, Response>(
+  call<Request, Response>(
     rpc: Rpc<Request, Response>,
     nodeId: string,
     request: Request,
@@ -205,7 +205,7 @@ export class PeerTransport implements IncomingHost {
    * Does what `serve` does, for nodes that belong to no cluster yet. `admit` has not seen their
    * hello, so the handler gets it.
    */
-  serveStrangers<Request, Response>(
+  serveJoining<Request, Response>(
     rpc: Rpc<Request, Response>,
     handler: Handler<Request, Response, PeerIdentity>,
   ): void {

@@ -34,7 +34,7 @@ export interface Confirmed {
   /** In this node's monotonic time. All that was answered before is applied. */
   readonly asOfMs: number;
   /** Reads judge expiry at this timestamp: the leader's clock in that round. */
-  readonly instant: Revision;
+  readonly timestamp: Revision;
 }
 
 /** The part of `GroupHost` that this needs. */
@@ -120,7 +120,7 @@ export class Freshness<G extends Replica> {
     // The wall clock may have been set back since then.
     const minAgeMs = nowMs - sinceMs;
     const ageMs = Math.max(minAgeMs, this.#clock.wallMs() - revisionToMs(revision)) + CLOCK_ERROR_MS;
-    return { asOfMs: nowMs - ageMs, instant: revision };
+    return { asOfMs: nowMs - ageMs, timestamp: revision };
   }
 
   /** Begins anew if the group has another replica here, which begins empty. */
@@ -163,12 +163,12 @@ export class Freshness<G extends Replica> {
     const instant = await this.#host.linearize(group);
     const asOfMs = bugPlanted('server-stale-bound-late') ? this.#clock.monotonicMs() : beganMs;
     // The replica that was confirmed is gone.
-    if (state !== this.#stateOf(group)) return { asOfMs, instant };
+    if (state !== this.#stateOf(group)) return { asOfMs, timestamp: instant };
     const known = state.confirmed;
     if (known === null || asOfMs >= known.asOfMs) {
       // Rounds of two leaders may end in any order, and what has expired must stay expired.
-      state.confirmed = { asOfMs, instant: Math.max(instant, known?.instant ?? 0) };
+      state.confirmed = { asOfMs, timestamp: Math.max(instant, known?.timestamp ?? 0) };
     }
-    return { asOfMs, instant };
+    return { asOfMs, timestamp: instant };
   }
 }

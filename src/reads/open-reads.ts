@@ -9,7 +9,7 @@ import { RunServer, type RunServerOptions } from './runs/run-server.js';
 import { TIMEOUT_MS } from './timestamps/all-reached.js';
 import { CommitFences } from './timestamps/commit-fences.js';
 import { ReadTimestamps } from './timestamps/read-timestamps.js';
-import { INSTANT } from './timestamps/timestamp-round.js';
+import { TIMESTAMP } from './timestamps/timestamp-round.js';
 
 export interface ReadsOptions extends ClusterContext, Pick<RunServerOptions, 'executor'> {
   readonly directory: LeaderCache;
@@ -33,8 +33,8 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
   const instants = new ReadTimestamps({
     ...options,
     holds,
-    ask: (nodeId, request, timeoutMs) => ask(INSTANT, nodeId, request, timeoutMs),
-    patienceMs: TIMEOUT_MS,
+    ask: (nodeId, request, timeoutMs) => ask(TIMESTAMP, nodeId, request, timeoutMs),
+    replicaTimeoutMs: TIMEOUT_MS,
   });
   const partServer = new PartServer({ ...options, gate });
   const parts = new PartReads({
@@ -51,7 +51,7 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
     server: runServer,
     ask: (nodeId, request, timeoutMs) => ask(RUN, nodeId, request, timeoutMs),
   });
-  serve(INSTANT, (request) => holds.handle(request));
+  serve(TIMESTAMP, (request) => holds.handle(request));
   serve(RUN, (request) => runServer.handle(request));
   return { holds, instants, parts, partServer, runs };
 }

@@ -176,7 +176,7 @@ export class NodeService implements LocalService {
     const alone = this.#host.readsAlone(group);
     const isStale = options.consistency === 'stale';
     const confirmed = alone ? null : isStale ? await this.#freshness.last(group) : await this.#freshness.pass(group);
-    const now = confirmed === null ? this.#host.now() : confirmed.instant;
+    const now = confirmed === null ? this.#host.now() : confirmed.timestamp;
     const passLocks = (): Promise<void> | null =>
       isStale
         ? null
@@ -223,7 +223,7 @@ export class NodeService implements LocalService {
 
   /** What was read from a locked key was current when the intent was written. */
   #stateBefore({ revision, sinceMs }: Since, isAlone: boolean): Confirmed {
-    return isAlone ? { asOfMs: sinceMs, instant: revision } : this.#freshness.byWallClock(revision, sinceMs);
+    return isAlone ? { asOfMs: sinceMs, timestamp: revision } : this.#freshness.byWallClock(revision, sinceMs);
   }
 
   write(partition: number, command: Command, done: Done): CairnError | null {

@@ -49,7 +49,7 @@ export interface ResolveRequest {
 /** The results travel without the kinds of their operations, which the caller knows (`typed`). */
 export const LOCK: Rpc<PrepareRequest, PreparedPart> = {
   number: peerWire.Rpc.LOCK,
-  question: {
+  request: {
     encode: ({ partition, attempt, age, txn }) =>
       peerWire.LockRequest.encode({
         partition,
@@ -63,7 +63,7 @@ export const LOCK: Rpc<PrepareRequest, PreparedPart> = {
       return { partition, attempt: attemptOf(attempt), age: ageOf(age), txn: decodeTxnFields(Buffer.from(txn)) };
     },
   },
-  answer: {
+  response: {
     encode: ({ revision, holds, ends, schemaEpoch, success, failure }) =>
       peerWire.LockAnswer.encode({
         revision,
@@ -89,7 +89,7 @@ export const LOCK: Rpc<PrepareRequest, PreparedPart> = {
 
 export const OUTCOMES: Rpc<OutcomesRequest, readonly AttemptOutcome[]> = {
   number: peerWire.Rpc.OUTCOMES,
-  question: {
+  request: {
     encode: ({ attempts, readTimestamp: instant }) =>
       peerWire.OutcomesRequest.encode({ attempts: attempts.map(attemptFields), instant }).finish(),
     decode: (bytes) => {
@@ -97,7 +97,7 @@ export const OUTCOMES: Rpc<OutcomesRequest, readonly AttemptOutcome[]> = {
       return { attempts: attempts.map(attemptOf), readTimestamp: instant };
     },
   },
-  answer: {
+  response: {
     encode: (outcomes) =>
       peerWire.OutcomesAnswer.encode({
         outcomes: outcomes.map((outcome) =>
@@ -124,7 +124,7 @@ const STATES = {
 
 export const END_LOCK: Rpc<ResolveRequest, null> = {
   number: peerWire.Rpc.END_LOCK,
-  question: {
+  request: {
     encode: ({ partition, attempt, committed, canWait }) =>
       peerWire.EndRequest.encode({
         partition,
@@ -139,7 +139,7 @@ export const END_LOCK: Rpc<ResolveRequest, null> = {
       return { partition, attempt: attemptOf(attempt), committed, canWait };
     },
   },
-  answer: NOTHING,
+  response: NOTHING,
 };
 
 function attemptFields(attempt: Attempt): AttemptFields {

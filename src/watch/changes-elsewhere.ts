@@ -96,7 +96,7 @@ export class ChangesElsewhere {
       const own = { ...request, partitions, indexes: partitions.map(indexOf) };
       return {
         partitions,
-        response: await (nodeId === self ? this.answer(own) : ask(CHANGES, nodeId, own, RESPONSE_MS)),
+        response: await (nodeId === self ? this.handle(own) : ask(CHANGES, nodeId, own, RESPONSE_MS)),
       };
     };
     const timestamp = { revision: request.upTo, indexes: { get: indexOf } };
@@ -109,7 +109,7 @@ export class ChangesElsewhere {
    * Rejects with `not_leader` if a partition has no replica here, with `not_ready` if it is behind,
    * and with `history_gone`.
    */
-  async answer({ indexes, keysOnly, ...request }: ChangesPoll): Promise<ChangesResponse> {
+  async handle({ indexes, keysOnly, ...request }: ChangesPoll): Promise<ChangesResponse> {
     const { partitions, after } = request;
     const groups = presentGroups(this.#options.host.groups, partitions);
     await allReached(this.#options, groups, indexes, LATEST, TIMEOUT_MS);

@@ -26,8 +26,8 @@ const NO_BYTES = new Uint8Array(0);
 /** Requests the changes that the replicas of a node have applied. */
 export const CHANGES: Rpc<ChangesPoll, ChangesResponse> = {
   number: peerWire.Rpc.CHANGES,
-  question: { encode: encodeRequest, decode: decodeRequest },
-  answer: { encode: encodeResponse, decode: decodeResponse },
+  request: { encode: encodeRequest, decode: decodeRequest },
+  response: { encode: encodeResponse, decode: decodeResponse },
 };
 
 function encodeRequest({ withPrevious: previous, needsAllPrevious, within, ...request }: ChangesPoll): Uint8Array {

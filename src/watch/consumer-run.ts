@@ -93,19 +93,19 @@ export class ConsumerRun {
     while (!this.#isStopped) {
       const event = await watch.next();
       if (event === null) return;
-      if (watch.told > delivered) [delivered, this.advancedMs] = [watch.told, clock.monotonicMs()];
+      if (watch.deliveredRevision > delivered) [delivered, this.advancedMs] = [watch.deliveredRevision, clock.monotonicMs()];
       if (event.kind === 'changes') {
         for (const change of event.changes) sink.add(change);
         last = event.changes.at(-1)!.revision;
       }
       const bytes = sink.bytes();
-      if (bytes === 0) this.seenUpTo = Math.max(this.seenUpTo, watch.told);
+      if (bytes === 0) this.seenUpTo = Math.max(this.seenUpTo, watch.deliveredRevision);
       const maxAgeMs = bytes === 0 ? sink.idleBatchMs : sink.maxBatchMs;
       const isDue = bytes >= sink.maxBatchBytes || clock.monotonicMs() - batchMs >= maxAgeMs;
       // More changes of the last revision may follow.
-      const isWhole = watch.told >= last || bugPlanted('backup-revision-torn');
+      const isWhole = watch.deliveredRevision >= last || bugPlanted('backup-revision-torn');
       if (!isDue || !isWhole) continue;
-      await this.#commit(watch.told);
+      await this.#commit(watch.deliveredRevision);
       batchMs = clock.monotonicMs();
     }
   }

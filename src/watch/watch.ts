@@ -94,7 +94,7 @@ export class Watch implements Waiting {
   }
 
   /** A watch that begins behind this revision gets everything that this one has not delivered. */
-  get told(): Revision {
+  get deliveredRevision(): Revision {
     return this.#delivered;
   }
 

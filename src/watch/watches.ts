@@ -107,7 +107,7 @@ export class Watches implements WatchHost {
   /** Watches that wait until the feed has reached their begin. */
   readonly #beginning = new Set<() => void>();
   /** Changes that were delivered, each counted for each watch. */
-  changesTold = 0;
+  deliveredChanges = 0;
   #count = 0;
   #sweeps = 0;
   #timer: Timer | null = null;
@@ -293,7 +293,7 @@ export class Watches implements WatchHost {
   }
 
   delivered(changes: number): void {
-    this.changesTold += changes;
+    this.deliveredChanges += changes;
   }
 
   stalled(topic: Topic): readonly number[] {

@@ -108,7 +108,7 @@ test('reads over several partitions tell their attempts and how long they held c
 
 test('watches tell how many there are and what they were told', async () => {
   const metrics = new Metrics();
-  observeWatches(metrics, { count: 3, changesTold: 70, feed: { rounds: 5 } });
+  observeWatches(metrics, { count: 3, deliveredChanges: 70, feed: { rounds: 5 } });
   const text = await metrics.text();
   for (const sample of ['watches 3', 'watch_events_total 70', 'watch_rounds_total 5']) {
     assert.ok(text.includes(`\ncairn_${sample}\n`), sample);

@@ -66,7 +66,7 @@ test('what was not handed to the network when the connection ended was certainly
   world.clocks.get('a')!.stop();
   a.transport.send(at('b'), append(1));
   a.transport.send(at('b'), heartbeat(1));
-  const request = a.transport.ask(ECHO, 'b', Buffer.from('x'), 1000);
+  const request = a.transport.call(ECHO, 'b', Buffer.from('x'), 1000);
   request.catch(() => {});
   world.network.breakConnections('a', 'b');
   world.network.resumeHost('b');
@@ -161,7 +161,7 @@ test('memory is bounded when a peer stands still: messages are dropped, requests
   assert.ok(most <= 64 << 10, String(most));
   const dropped = a.transport.stats().overflowedMessages;
   assert.ok(dropped > 400, String(dropped));
-  await assert.rejects(world.settle(a.transport.ask(ECHO, 'b', Buffer.alloc(3000), 1000)), { code: 'unavailable' });
+  await assert.rejects(world.settle(a.transport.call(ECHO, 'b', Buffer.alloc(3000), 1000)), { code: 'unavailable' });
   for (let group = 0; group < 64; group++) a.transport.send(at('b'), heartbeat(group));
   assert.equal(a.transport.stats().overflowedMessages, dropped, 'heartbeats find room');
   assert.deepEqual(a.warnings.length, 1);
@@ -199,7 +199,7 @@ test('answers that would not fit are lost, which the asker hears; requests beyon
   b.onRequest = (_from, _body, answer) => answer(new Uint8Array(30_000));
   const outcomes: string[] = [];
   const requests = Array.from({ length: 10 }, () =>
-    a.transport.ask(ECHO, 'b', new Uint8Array(10), 60_000).then(
+    a.transport.call(ECHO, 'b', new Uint8Array(10), 60_000).then(
       (body) => outcomes.push(`${body.length}`),
       (error: unknown) => outcomes.push((error as CairnError).code),
     ),
@@ -216,7 +216,7 @@ test('Rule sockets-before-timers: a node that stood still reads its sockets befo
   const a = await world.start('a', { limits: { silentMs: 500, pingIntervalMs: 100 } });
   const b = await world.start('b', { limits: { silentMs: 60_000 } });
   await allUp(world, a, b);
-  const request = a.transport.ask(ECHO, 'b', Buffer.from('x'), 1000);
+  const request = a.transport.call(ECHO, 'b', Buffer.from('x'), 1000);
   a.transport.flush();
   for (let i = 0; i < 5; i++) {
     await world.scheduler.runFor(1);
@@ -448,7 +448,7 @@ async function storm(seed: number): Promise<StormResult> {
       if (prng.chance(0.3)) from.transport.send(at(to), heartbeat(prng.below(5)));
       if (!prng.chance(0.2)) continue;
       const id = `${++lastRequest}`;
-      void from.transport.ask(ECHO, to, Buffer.from(id), 2000).then(
+      void from.transport.call(ECHO, to, Buffer.from(id), 2000).then(
         (body) => {
           assert.equal(Buffer.from(body).toString(), id);
           outcomes.push({ id, code: 'ok' });

@@ -19,7 +19,7 @@ import { SimRandom } from '../sim/ports/sim-random.js';
 export const PEER_PORT = 9091;
 
 /** Tests ask it whatever they like. */
-export const ECHO: Rpc<Uint8Array, Uint8Array> = { number: 99, question: BYTES, answer: BYTES };
+export const ECHO: Rpc<Uint8Array, Uint8Array> = { number: 99, request: BYTES, response: BYTES };
 
 /** The data directory of the node, as `TestNode` names it. */
 export function at(nodeId: string): DataDirectory {

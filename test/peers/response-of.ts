@@ -5,5 +5,5 @@ import type { Rpc, WireResponse } from '../../src/peers/rpc.js';
 /** What the node that asked gets of it. */
 export function answerOf<Answer>(rpc: Rpc<unknown, Answer>, { body, status }: WireResponse): Answer {
   if (status === peerWire.AnswerStatus.FAILED) throw decodeError(body);
-  return rpc.answer.decode(body);
+  return rpc.response.decode(body);
 }

@@ -69,7 +69,7 @@ both('requests are answered out of order, each with its own answer', async (worl
     const copy = Buffer.from(body);
     waiting.push(() => answer(Buffer.concat([copy, Buffer.from('!')])));
   };
-  const requests = ['one', '', 'three'].map((text) => a.transport.ask(ECHO, 'b', Buffer.from(text), 5000));
+  const requests = ['one', '', 'three'].map((text) => a.transport.call(ECHO, 'b', Buffer.from(text), 5000));
   await world.until(() => waiting.length === 3);
   for (const answer of waiting.reverse()) answer();
   const answers = await world.settle(Promise.all(requests));
@@ -81,7 +81,7 @@ both('requests are answered out of order, each with its own answer', async (worl
 
 both('a request to a node that is not connected is unavailable: it was not executed', async (world) => {
   const a = await world.start('a');
-  await assert.rejects(world.settle(a.transport.ask(ECHO, 'b', Buffer.from('x'), 1000)), { code: 'unavailable' });
+  await assert.rejects(world.settle(a.transport.call(ECHO, 'b', Buffer.from('x'), 1000)), { code: 'unavailable' });
   a.transport.send(at('b'), append(1));
   assert.equal(a.transport.stats().droppedMessages, 1);
   assert.equal(a.transport.isUp('b'), false);
@@ -91,7 +91,7 @@ both('a request to a node that is not connected is unavailable: it was not execu
 both('a request without an answer in time may have been executed', async (world) => {
   const { a, b } = await pair(world);
   b.onRequest = () => {};
-  const request = a.transport.ask(ECHO, 'b', Buffer.from('x'), 20);
+  const request = a.transport.call(ECHO, 'b', Buffer.from('x'), 20);
   await assert.rejects(world.settle(request), { code: 'deadline_exceeded', extra: { outcome: 'unknown' } });
   assert.ok(b.transport.stats().receivedRequests === 1);
 });
@@ -100,14 +100,14 @@ both('a request whose connection ends may have been executed; one that was not s
   const { a, b } = await pair(world);
   const seen: string[] = [];
   b.onRequest = (_, body) => void seen.push(Buffer.from(body).toString());
-  const first = a.transport.ask(ECHO, 'b', Buffer.from('sent'), 60_000);
+  const first = a.transport.call(ECHO, 'b', Buffer.from('sent'), 60_000);
   first.catch(() => {});
   await world.until(() => seen.length === 1);
   await world.settle(b.transport.close());
   await assert.rejects(world.settle(first), { code: 'deadline_exceeded', extra: { outcome: 'unknown' } });
   await world.until(() => !a.transport.isUp('b'));
   assert.deepEqual(a.changes, ['+b', '-b']);
-  await assert.rejects(world.settle(a.transport.ask(ECHO, 'b', Buffer.from('x'), 1000)), { code: 'unavailable' });
+  await assert.rejects(world.settle(a.transport.call(ECHO, 'b', Buffer.from('x'), 1000)), { code: 'unavailable' });
 });
 
 both('a request that a closing node has not taken was not executed', async (world) => {
@@ -117,8 +117,8 @@ both('a request that a closing node has not taken was not executed', async (worl
     seen.push(Buffer.from(body).toString());
     answer(body);
   };
-  await world.settle(a.transport.ask(ECHO, 'b', Buffer.from('taken'), 60_000));
-  const request = a.transport.ask(ECHO, 'b', Buffer.from('late'), 60_000);
+  await world.settle(a.transport.call(ECHO, 'b', Buffer.from('taken'), 60_000));
+  const request = a.transport.call(ECHO, 'b', Buffer.from('late'), 60_000);
   const closed = b.transport.close();
   await assert.rejects(world.settle(request), { code: 'unavailable' });
   await world.settle(closed);
@@ -234,7 +234,7 @@ both('closing ends everything that is under way', async (world) => {
   const b = await world.start('b', { onBulk: () => {} });
   await allUp(world, a, b);
   b.onRequest = () => {};
-  const request = a.transport.ask(ECHO, 'b', Buffer.from('x'), 60_000);
+  const request = a.transport.call(ECHO, 'b', Buffer.from('x'), 60_000);
   request.catch(() => {});
   const sender = await world.settle(a.transport.openBulk(at('b'), new Uint8Array(0)));
   const opening = a.transport.openBulk(at('b'), new Uint8Array(0));

@@ -130,7 +130,7 @@ test('without a round since the start, data is as old as its newest entry, and a
   await world.wait(3_600_000);
   const { stalenessMs, tookMs, confirmed } = await world.read();
   assert.deepEqual([stalenessMs, tookMs], [3_600_000 + 60_000 + 10, 10]);
-  assert.equal(confirmed.instant, group!.appliedRevision, 'what had expired by then is absent, nothing else');
+  assert.equal(confirmed.timestamp, group!.appliedRevision, 'what had expired by then is absent, nothing else');
   // A read waits only a moment for a round without an answer.
   await world.wait(1000);
   world.roundMs = Infinity;

@@ -179,6 +179,6 @@ test('other nodes send the previous values of one revision in parts, but all at 
   const fields = { partitions: [0], indexes: [0], ranges: [...EVERYTHING], after: revision - 1, upTo: revision };
   const bytes = peerWire.ChangesRequest.encode({ ...fields, previous: true, maxBytes: 1_000 }).finish();
   const { elsewhere } = staged.cluster.leaderOf(0)!.running!.node.watches;
-  const { changes } = await staged.run(elsewhere.answer(CHANGES.question.decode(bytes)));
+  const { changes } = await staged.run(elsewhere.handle(CHANGES.request.decode(bytes)));
   assert.equal(changes.filter(({ previous }) => previous).length, keys.length);
 });

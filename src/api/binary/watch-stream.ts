@@ -75,14 +75,14 @@ export class WatchStream extends PageStream {
 
   protected override async sendPage(): Promise<boolean> {
     const watch = this.#watch!;
-    const before = watch.told;
+    const before = watch.deliveredRevision;
     const event = await watch.next();
     if (event === null || this.isStopped) return false;
     const owner = this.#watchOwner;
     if (owner.isDraining) throw new CairnError('shutting_down', 'the node is shutting down; watch at another one');
     if (event.kind === 'stalled') owner.sendPart(this.id, { revision: before, stalled: [...event.partitions] });
     else if (event.kind === 'progress') owner.sendProgress(this.id, event.revision);
-    else this.#sendChanges(event.changes, watch.told);
+    else this.#sendChanges(event.changes, watch.deliveredRevision);
     return false;
   }
 

@@ -61,8 +61,8 @@ export interface PartitionEntry {
 
 export const STATUS: Rpc<null, ClusterStatus> = {
   number: peerWire.Rpc.STATUS,
-  question: NOTHING,
-  answer: jsonCodec('the status of a node'),
+  request: NOTHING,
+  response: jsonCodec('the status of a node'),
 };
 
 export function clusterStatus(status: NodeStatus, isReady: boolean, members: MembersStatus | null): ClusterStatus {

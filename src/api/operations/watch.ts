@@ -223,7 +223,7 @@ class EventStream {
     if (!isLagging) reportUnexpected(this.#exchange, error);
     const { writer } = this.#exchange.context;
     writer.reset();
-    if (isLagging) writeMark(writer, 'lagging', { revision: this.#watch.told, ...known.extra }, 0);
+    if (isLagging) writeMark(writer, 'lagging', { revision: this.#watch.deliveredRevision, ...known.extra }, 0);
     else writeMark(writer, 'error', { ...problemObject(known), requestId: this.#exchange.requestId }, 0);
     return this.#stream.end(copyBytes(writer.view()));
   }

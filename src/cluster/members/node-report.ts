@@ -11,8 +11,8 @@ import { NOTHING, type Rpc } from '../../peers/rpc.js';
 
 export const REPORT: Rpc<null, NodeReport> = {
   number: peerWire.Rpc.REPORT,
-  question: NOTHING,
-  answer: { encode: encodeNodeReport, decode: decodeNodeReport },
+  request: NOTHING,
+  response: { encode: encodeNodeReport, decode: decodeNodeReport },
 };
 
 /** What this node tells other nodes about itself. */

@@ -59,7 +59,7 @@ export async function openMembers(
   });
   peers.serve(REPORT, async () => nodeReport(host.groups));
   // A node that wants to join calls any node, which passes the request on to the leader.
-  peers.serveStrangers(MEMBERSHIP, async (request, { highestVersion }) => {
+  peers.serveJoining(MEMBERSHIP, async (request, { highestVersion }) => {
     if (request.kind !== 'join') {
       throw new CairnError('protocol_error', `expected a request to join, found ${request.kind}`);
     }

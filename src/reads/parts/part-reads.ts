@@ -23,8 +23,8 @@ import type { PartServer } from './part-server.js';
 
 export const PART: Rpc<PartRequest, PartResponse> = {
   number: peerWire.Rpc.PART,
-  question: { encode: encodePartRequest, decode: decodePartRequest },
-  answer: { encode: encodePartResponse, decode: decodePartResponse },
+  request: { encode: encodePartRequest, decode: decodePartRequest },
+  response: { encode: encodePartResponse, decode: decodePartResponse },
 };
 
 /** Reads a part from another node. Rejects with a CairnError. */

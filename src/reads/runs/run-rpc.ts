@@ -28,7 +28,7 @@ const NO_BYTES = new Uint8Array(0);
 
 export const RUN: Rpc<RunRequest, SortedRun> = {
   number: peerWire.Rpc.RUN,
-  question: {
+  request: {
     encode: (request) =>
       peerWire.RunRequest.encode({
         ...request,
@@ -41,7 +41,7 @@ export const RUN: Rpc<RunRequest, SortedRun> = {
       return { ...fields, startKey: startKey ?? NO_BYTES };
     },
   },
-  answer: {
+  response: {
     encode: (run) => peerWire.SortedRun.encode(run).finish(),
     decode(bytes) {
       const { keys, lines, next } = decodePeerMessage(peerWire.SortedRun, bytes);

@@ -72,7 +72,7 @@ export interface ReadTimestampsOptions {
    * How long to wait for the replicas here, if other nodes can serve the read too. By default there
    * is no limit.
    */
-  readonly patienceMs?: number;
+  readonly replicaTimeoutMs?: number;
   /** After a failure the leaders are looked up again. */
   readonly directory: Pick<LeaderCache, 'hurry'>;
 }
@@ -303,7 +303,7 @@ export class ReadTimestamps {
       here.map((partition) => groups[partition]!),
       here.map(needed),
       revision,
-      this.#options.patienceMs ?? Infinity,
+      this.#options.replicaTimeoutMs ?? Infinity,
     );
     // Mostly there is nothing to wait for.
     if (reached !== null) {

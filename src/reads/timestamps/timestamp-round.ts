@@ -16,10 +16,10 @@ import type { Rpc } from '../../peers/rpc.js';
 /** The code of the error when a fence has ended by itself before it was confirmed. */
 export const FENCE_ENDED = 'deadline_exceeded';
 
-export const INSTANT: Rpc<TimestampRequest, TimestampResponse> = {
+export const TIMESTAMP: Rpc<TimestampRequest, TimestampResponse> = {
   number: peerWire.Rpc.INSTANT,
-  question: { encode: encodeTimestampRequest, decode: decodeTimestampRequest },
-  answer: { encode: encodeTimestampResponse, decode: decodeTimestampResponse },
+  request: { encode: encodeTimestampRequest, decode: decodeTimestampRequest },
+  response: { encode: encodeTimestampResponse, decode: decodeTimestampResponse },
 };
 
 /** Calls the leaders on a node, which may be this one. Rejects with a CairnError. */

@@ -6,7 +6,7 @@ import type { Timer } from '../../ports/clock.js';
 import type { LocalService } from '../service.js';
 
 /** A call that is forwarded to another node: the bytes of a Request and of its Response. */
-export const CALL: Rpc<Uint8Array, Uint8Array> = { number: peerWire.Rpc.CALL, question: BYTES, answer: BYTES };
+export const CALL: Rpc<Uint8Array, Uint8Array> = { number: peerWire.Rpc.CALL, request: BYTES, response: BYTES };
 /** Each body has one Request, with this id. */
 export const ONLY_ID = 1;
 

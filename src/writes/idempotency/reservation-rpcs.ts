@@ -29,18 +29,18 @@ const REQUEST: Codec<Reservation> = {
  * Reserves the key for a transaction or batch. Fails with `idempotency_key_reused` if another
  * request has it.
  */
-export const CLAIM: Rpc<Reservation, null> = { number: peerWire.Rpc.CLAIM, question: REQUEST, answer: NOTHING };
+export const CLAIM: Rpc<Reservation, null> = { number: peerWire.Rpc.CLAIM, request: REQUEST, response: NOTHING };
 
 /** Reserves the key for a write of one key, from cluster version 6 on. */
 export const WRITE_CLAIM: Rpc<Reservation, null> = {
   number: peerWire.Rpc.WRITE_CLAIM,
-  question: REQUEST,
-  answer: NOTHING,
+  request: REQUEST,
+  response: NOTHING,
 };
 
 /** Fails with `idempotency_key_reused` unless the partition has the record of this very request. */
 export const FIND_RECORD: Rpc<Reservation, null> = {
   number: peerWire.Rpc.FIND_RECORD,
-  question: REQUEST,
-  answer: NOTHING,
+  request: REQUEST,
+  response: NOTHING,
 };

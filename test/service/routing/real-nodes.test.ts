@@ -53,7 +53,7 @@ async function threeNodes(machine: SimMachine): Promise<Member[]> {
     (from: number): PeerCall =>
     async (rpc, to, question, timeoutMs) => {
       await machine.scheduler.sleep(1);
-      const received = { rpc: rpc.number, body: rpc.question.encode(question), timeoutMs };
+      const received = { rpc: rpc.number, body: rpc.request.encode(question), timeoutMs };
       return answerOf(rpc, await questions[Number(to)]!.handle(received, String(from)));
     };
   return nodes.map((node, i) => ({

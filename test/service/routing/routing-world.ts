@@ -92,7 +92,7 @@ export class RoutingWorld {
     question: Question,
     timeoutMs: number,
   ): Promise<Answer> {
-    const body = rpc.question.encode(question);
+    const body = rpc.request.encode(question);
     this.requests.push({ from, to, body });
     const fate = this.nodes.has(to) ? this.fate(from, to) : ({ kind: 'unreachable', afterMs: 0 } as const);
     // The receiver gets a copy, as from a socket.
@@ -121,7 +121,7 @@ export class RoutingWorld {
       case 'garbled':
         void deliver();
         await this.scheduler.sleep(1);
-        return rpc.answer.decode(fate.bytes);
+        return rpc.response.decode(fate.bytes);
     }
   }
 

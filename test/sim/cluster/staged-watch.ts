@@ -61,7 +61,7 @@ export class StagedWatch {
         const news = await this.#watch.next();
         if (news === null) return;
         if (news.kind === 'changes') this.lists.push(news.changes.map((change) => eventOf(change, this.told)));
-        this.told = this.#watch.told;
+        this.told = this.#watch.deliveredRevision;
       }
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
