@@ -16,7 +16,7 @@ export function revisionAtMs(wallMs: number): number {
 }
 
 /**
- * The instant that a time names, wherever a user gives one: the last revision of its millisecond.
+ * The timestamp that a time names, wherever a user gives one: the last revision of its millisecond.
  * So it includes every write that is printed with this time. 0 before the epoch.
  */
 export function instantOfTime(wallMs: number): number {

@@ -479,7 +479,7 @@ export class Engine {
    */
   scan(range: ScanRange): Cursor {
     if (range.spaces.some(isShortLived)) this.#shortLived.moveToMemtable();
-    // A stretch has one instant from which its keys are deleted or expired.
+    // A stretch has one timestamp from which its keys are deleted or expired.
     if (range.expiryAt !== undefined || !range.spaces.every(isUserData)) {
       return new ScanCursor(this.#memtables, this.#versions, range, null);
     }

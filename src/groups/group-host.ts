@@ -375,8 +375,8 @@ export class GroupHost {
   }
 
   /** Resolves when no fence lies below the timestamp; null if none does. */
-  whenNotHeld(group: Group, timestamp: Revision): Promise<void> | null {
-    return this.#fences.whenNotHeld(group, timestamp);
+  whenNotFenced(group: Group, timestamp: Revision): Promise<void> | null {
+    return this.#fences.whenNotFenced(group, timestamp);
   }
 
   /** Resolves when everything appended so far is applied. Rejects after the request timeout. */

@@ -294,7 +294,7 @@ function openRepairs({ dataDir, disk, logger }: LocalNodeOptions, recovered: rea
   return repairs;
 }
 
-/** The clock begins above all instants that an earlier process of this node may have given. */
+/** The clock begins above all timestamps that an earlier process of this node may have given. */
 function openClock(
   { clock }: LocalNodeOptions,
   parts: Parts,

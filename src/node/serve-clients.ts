@@ -244,9 +244,9 @@ function historyOf(
 
 function observe(node: Node, { metrics, audit, loopDelay, clock, startedAtMs, diskSpace }: ClientOptions): void {
   observePeers(metrics, () => node.peers.stats());
-  observeInstants(metrics, node.instants, node.holds);
+  observeInstants(metrics, node.timestamps, node.fences);
   observeParts(metrics, node.parts);
-  observeTransactions(metrics, node.transactions, node.instants);
+  observeTransactions(metrics, node.transactions, node.timestamps);
   observeWatches(metrics, node.watches);
   observeSchemas(metrics, node.schemas.known);
   if (node.backups !== null) observeBackup(metrics, node.identity.clusterId, node.backups);

@@ -89,30 +89,30 @@ export function observeVersion(metrics: Metrics, version: Pick<ClusterVersion, '
  */
 export function observeInstants(
   metrics: Metrics,
-  instants: Pick<ReadTimestamps, 'rounds' | 'failedRounds' | 'endedHolds'>,
-  holds: Pick<CommitFences, 'count' | 'heldMs'>,
+  timestamps: Pick<ReadTimestamps, 'rounds' | 'failedRounds' | 'endedFences'>,
+  fences: Pick<CommitFences, 'count' | 'fencedMs'>,
 ): void {
   metrics.counterOf(
     'cairn_instant_rounds_total',
     'Rounds in which this node asked the leaders for a read timestamp',
-    () => instants.rounds,
+    () => timestamps.rounds,
   );
   metrics.counterOf(
     'cairn_instant_rounds_failed_total',
     'Read timestamp rounds that failed and were repeated',
-    () => instants.failedRounds,
+    () => timestamps.failedRounds,
   );
   metrics.counterOf(
     'cairn_instant_holds_ended_total',
     'Read timestamp rounds that failed because a commit fence ended too early',
-    () => instants.endedHolds,
+    () => timestamps.endedFences,
   );
   metrics.counterOf(
     'cairn_instant_held_seconds_total',
     'Time for which leaders here held commits back for read timestamp rounds',
-    () => holds.heldMs / 1000,
+    () => fences.fencedMs / 1000,
   );
-  metrics.gaugeOf('cairn_instant_holds', 'Snapshot reads for which leaders here hold commits back', () => holds.count);
+  metrics.gaugeOf('cairn_instant_holds', 'Snapshot reads for which leaders here hold commits back', () => fences.count);
 }
 
 /**
@@ -121,7 +121,7 @@ export function observeInstants(
 export function observeTransactions(
   metrics: Metrics,
   { coordinator, locks, records, outcomes }: Pick<Transactions, 'coordinator' | 'locks' | 'records' | 'outcomes'>,
-  instants: Pick<ReadTimestamps, 'repeatedRounds'>,
+  timestamps: Pick<ReadTimestamps, 'repeatedRounds'>,
 ): void {
   const byLabel = (name: string, counts: Readonly<Record<string, number>>): Sample[] =>
     Object.entries(counts).map(([label, value]) => ({ labels: { [name]: label }, value }));
@@ -165,14 +165,14 @@ export function observeTransactions(
   metrics.counterOf(
     'cairn_instants_repeated_total',
     'Read timestamp rounds that were repeated because of a transaction',
-    () => instants.repeatedRounds,
+    () => timestamps.repeatedRounds,
   );
 }
 
 /** Adds the watches of this node's clients, and the events that they have delivered. */
 export function observeWatches(
   metrics: Metrics,
-  watches: Pick<Watches, 'count' | 'changesTold'> & { readonly feed: Pick<Watches['feed'], 'rounds'> },
+  watches: Pick<Watches, 'count' | 'deliveredChanges'> & { readonly feed: Pick<Watches['feed'], 'rounds'> },
 ): void {
   metrics.gaugeOf('cairn_watches', 'Watches of clients of this node', () => watches.count);
   metrics.counterOf(

@@ -26,7 +26,7 @@ export class Follower implements Role {
   #repairTicks = 0;
   /** Reads that wait for the leader's answer: token to age in ticks. */
   readonly #reads = new Map<number, number>();
-  /** Answered reads that wait until this node's durable clock bound reaches their instant. */
+  /** Answered reads that wait until this node's durable clock bound reaches their timestamp. */
   readonly #unboundReads = new Fifo<{ readonly durableAt: number; readonly read: ReadState }>();
 
   constructor(core: Core, transitions: Transitions) {
@@ -146,8 +146,8 @@ export class Follower implements Role {
       core.send(reply);
       return;
     }
-    // A reader will rely on this instant. Even after a restart this node must not vote with a lower
-    // clock.
+    // A reader will rely on this timestamp. Even after a restart this node must not vote with a
+    // lower clock.
     core.requestClockBound(message.clock);
     core.sendWhenDurable(reply);
   }
@@ -269,7 +269,7 @@ export class Follower implements Role {
 
   /**
    * The leader may answer without a round. Then the read waits until this node's clock can't fall
-   * below the read's instant, even after a restart.
+   * below the read's timestamp, even after a restart.
    */
   #onReadReply({ token, refused, index, clock }: ReadReply): void {
     const core = this.#core;

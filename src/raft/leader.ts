@@ -36,7 +36,7 @@ export class Leader implements Role {
   #transfereeTold = false;
   /** Entries above this revision don't commit. Infinity if there is no hold. */
   #heldAbove = Infinity;
-  /** The latest instant that a read of this term was given. */
+  /** The latest timestamp that a read of this term was given. */
   #readClock = 0;
   /** A field, so that counting creates no closure. */
   readonly #matchOf = (id: MemberId): number => {
@@ -289,8 +289,8 @@ export class Leader implements Role {
   #addRead(from: MemberId, token: number): void {
     const { environment, commit, committedInTerm } = this.#core;
     const index = committedInTerm || bugPlanted('raft-read-before-own-commit') ? commit : -1;
-    // During a hold no read may judge expiry above the held instant. Else it could find a key
-    // expired that the scan at that instant still shows.
+    // During a commit fence no read may judge expiry above the fence. Else it could find a key
+    // expired that the scan at that timestamp still shows.
     const clock = Math.max(Math.min(environment.clock(), this.#heldAbove), this.#readClock, this.electionClock);
     if (clock > this.#readClock) this.#readClock = clock;
     environment.raiseClock(clock);

@@ -110,7 +110,7 @@ export interface VoteReply extends Envelope {
   readonly pre: boolean;
   readonly granted: boolean;
   /**
-   * At or above every instant that the sender confirmed to a leader or gave to an entry. This is
+   * At or above every timestamp that the sender confirmed to a leader or gave to an entry. This is
    * not its wall clock.
    */
   readonly clock: number;

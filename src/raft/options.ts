@@ -12,13 +12,13 @@ export interface RaftEnvironment {
   /** This node's idea of now. Never goes back while the node runs. */
   clock(): number;
   /**
-   * The highest instant that a read relies on (`raiseClock`) or an entry has. Later revisions are
+   * The highest timestamp that a read relies on (`raiseClock`) or an entry has. Later revisions are
    * above.
    */
   promisedClock(): number;
   /** This node's wall clock, which may be wrong. Leaders use it to find clocks that are far off. */
   wallClock(): number;
-  /** The highest instant that the clock can't fall below after a restart. */
+  /** The highest timestamp that the clock can't fall below after a restart. */
   durableClock(): number;
   /** Somebody relies on `instant`: the clock never shows less from now on. */
   raiseClock(instant: number): void;

@@ -130,7 +130,7 @@ export class Raft implements Transitions {
 
   /**
    * Keeps this leader from committing entries above `revision`, and from giving reads a later
-   * instant. The hold lasts until the next call or the end of the term; Infinity ends it.
+   * timestamp. The fence lasts until the next call or the end of the term; Infinity ends it.
    * `revision` must be at least `latestInstant`, or that of the current hold. False unless an entry
    * of this term is committed.
    */
@@ -374,7 +374,7 @@ export class Raft implements Transitions {
   }
 
   /**
-   * On a leader: no entry of the log and no read of this group has a later instant. 0 otherwise.
+   * On a leader: no entry of the log and no read of this group has a later timestamp. 0 otherwise.
    */
   get latestInstant(): number {
     return this.#role.name === 'leader' ? this.#role.latestInstant : 0;
@@ -385,7 +385,7 @@ export class Raft implements Transitions {
     return this.#role.name === 'leader' ? this.#role.lastIndexUpTo(revision) : this.#core.log.lastIndex;
   }
 
-  /** The highest instant that a quorum is known to have confirmed. */
+  /** The highest timestamp that a quorum is known to have confirmed. */
   get confirmedClock(): number {
     return this.#core.confirmedClock;
   }

@@ -41,7 +41,7 @@ export interface PersistRequest {
   readonly truncateFrom: number;
   /** The entries to append: see `Raft.entry`. */
   readonly entries: IndexRange | null;
-  /** The durable bound of this node's clock must reach this instant. 0 if it need not move. */
+  /** The durable bound of this node's clock must reach this timestamp. 0 if it need not move. */
   readonly clockBound: number;
 }
 

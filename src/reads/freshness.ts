@@ -160,15 +160,15 @@ export class Freshness<G extends Replica> {
   async #round(group: G): Promise<Confirmed> {
     const state = this.#stateOf(group);
     const beganMs = this.#clock.monotonicMs();
-    const instant = await this.#host.linearize(group);
+    const timestamp = await this.#host.linearize(group);
     const asOfMs = bugPlanted('server-stale-bound-late') ? this.#clock.monotonicMs() : beganMs;
     // The replica that was confirmed is gone.
-    if (state !== this.#stateOf(group)) return { asOfMs, timestamp: instant };
+    if (state !== this.#stateOf(group)) return { asOfMs, timestamp };
     const known = state.confirmed;
     if (known === null || asOfMs >= known.asOfMs) {
       // Rounds of two leaders may end in any order, and what has expired must stay expired.
-      state.confirmed = { asOfMs, timestamp: Math.max(instant, known?.timestamp ?? 0) };
+      state.confirmed = { asOfMs, timestamp: Math.max(timestamp, known?.timestamp ?? 0) };
     }
-    return { asOfMs, timestamp: instant };
+    return { asOfMs, timestamp };
   }
 }

@@ -17,8 +17,8 @@ export interface ReadsOptions extends ClusterContext, Pick<RunServerOptions, 'ex
 }
 
 export interface Reads {
-  readonly holds: CommitFences;
-  readonly instants: ReadTimestamps;
+  readonly fences: CommitFences;
+  readonly timestamps: ReadTimestamps;
   readonly parts: PartReads;
   /** The caller serves PART with it, after a check of the reader's rights. */
   readonly partServer: PartServer;
@@ -29,10 +29,10 @@ export interface Reads {
 export function openReads(options: ReadsOptions, transactions: Transactions): Reads {
   const { host, clock, ask, serve } = options;
   const { gate } = transactions;
-  const holds = new CommitFences(host, clock, (groups, revision) => transactions.primariesOf(groups, revision));
-  const instants = new ReadTimestamps({
+  const fences = new CommitFences(host, clock, (groups, revision) => transactions.primariesOf(groups, revision));
+  const timestamps = new ReadTimestamps({
     ...options,
-    holds,
+    fences,
     ask: (nodeId, request, timeoutMs) => ask(TIMESTAMP, nodeId, request, timeoutMs),
     replicaTimeoutMs: TIMEOUT_MS,
   });
@@ -51,7 +51,7 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
     server: runServer,
     ask: (nodeId, request, timeoutMs) => ask(RUN, nodeId, request, timeoutMs),
   });
-  serve(TIMESTAMP, (request) => holds.handle(request));
+  serve(TIMESTAMP, (request) => fences.handle(request));
   serve(RUN, (request) => runServer.handle(request));
-  return { holds, instants, parts, partServer, runs };
+  return { fences, timestamps, parts, partServer, runs };
 }

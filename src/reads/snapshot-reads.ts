@@ -30,7 +30,7 @@ export interface SnapshotReadsOptions {
   readonly groups: readonly Group[];
   readonly engine: Engine;
   readonly clock: Clock;
-  readonly instants: TimestampPins;
+  readonly timestamps: TimestampPins;
   /** Reads partitions from other nodes. Without it, this node must have all partitions. */
   readonly parts: PartReads | null;
   /** Reads large pieces for a full backup. */
@@ -108,7 +108,7 @@ export class SnapshotReads {
 
   /** All keys at a read timestamp during this call. The caller must `close` it. */
   async openTables(): Promise<TableReads> {
-    return new TableReads(this.#options, await this.#options.instants.pin(0, this.#allPartitions));
+    return new TableReads(this.#options, await this.#options.timestamps.pin(0, this.#allPartitions));
   }
 
   /**
@@ -162,10 +162,10 @@ export class SnapshotReads {
     partitions: readonly number[],
     read: (timestamp: PinnedTimestamp) => Promise<T>,
   ): Promise<T> {
-    const { clock, instants, parts } = this.#options;
+    const { clock, timestamps, parts } = this.#options;
     const deadlineMs = parts?.deadlineMs() ?? 0;
     for (;;) {
-      const timestamp = await instants.pin(at, partitions);
+      const timestamp = await timestamps.pin(at, partitions);
       try {
         return await read(timestamp);
       } catch (error) {

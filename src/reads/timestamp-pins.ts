@@ -16,7 +16,7 @@ export interface TimestampPinsOptions {
   readonly engine: Engine;
   readonly clock: Clock;
   /** Calls the leaders on other nodes. Without it, this node must lead all partitions. */
-  readonly instants?: ReadTimestamps;
+  readonly timestamps?: ReadTimestamps;
   /** Without it the history reaches back to the floor. */
   readonly historyBegin?: HistoryBegin;
 }
@@ -37,11 +37,11 @@ export class TimestampPins {
   readonly #timestamps: ReadTimestamps | null;
   readonly #historyBegin: HistoryBegin | null;
 
-  constructor({ host, engine, clock, instants, historyBegin }: TimestampPinsOptions) {
+  constructor({ host, engine, clock, timestamps, historyBegin }: TimestampPinsOptions) {
     this.#host = host;
     this.#engine = engine;
     this.#clock = clock;
-    this.#timestamps = instants ?? null;
+    this.#timestamps = timestamps ?? null;
     this.#historyBegin = historyBegin ?? null;
   }
 
@@ -53,14 +53,14 @@ export class TimestampPins {
    */
   async pin(at: Revision, partitions: readonly number[]): Promise<PinnedTimestamp> {
     if (at !== 0 && this.#historyBegin !== null) await this.#historyBegin.check(at);
-    const instants = this.#leadsAlone(partitions) ? null : this.#othersNeeded(partitions);
-    if (at === 0 && instants !== null) return instants.take(partitions);
+    const timestamps = this.#leadsAlone(partitions) ? null : this.#othersNeeded(partitions);
+    if (at === 0 && timestamps !== null) return timestamps.take(partitions);
     const now = this.#host.now();
     if (at > now) await this.untilPast('at', at, partitions);
     const revision = at === 0 ? now : at;
     const pin = pinHistory(this.#engine, revision);
     try {
-      const indexes = await (instants?.closeTimestamp(revision, partitions) ?? this.#closeAlone(revision));
+      const indexes = await (timestamps?.closeTimestamp(revision, partitions) ?? this.#closeAlone(revision));
       return { revision, release: () => pin.release(), indexes };
     } catch (error) {
       pin.release();

@@ -40,7 +40,7 @@ export interface NodeServiceOptions {
   readonly engine: Engine;
   readonly revisionClock: RevisionClock;
   /** `openNode` sets this, `parts` and `runs`, also on a node alone. */
-  readonly instants?: ReadTimestamps;
+  readonly timestamps?: ReadTimestamps;
   readonly parts?: PartReads;
   readonly runs?: RunReads;
   /** Without it, the history reaches back to the compaction floor. */
@@ -106,7 +106,7 @@ export class NodeService implements LocalService {
       groups: this.#groups,
       engine: options.engine,
       clock: options.clock,
-      instants: this.#pins,
+      timestamps: this.#pins,
       parts: options.parts ?? null,
       runs: options.runs ?? null,
       gate: options.transactions.gate,

@@ -93,7 +93,8 @@ export class ConsumerRun {
     while (!this.#isStopped) {
       const event = await watch.next();
       if (event === null) return;
-      if (watch.deliveredRevision > delivered) [delivered, this.advancedMs] = [watch.deliveredRevision, clock.monotonicMs()];
+      if (watch.deliveredRevision > delivered)
+        [delivered, this.advancedMs] = [watch.deliveredRevision, clock.monotonicMs()];
       if (event.kind === 'changes') {
         for (const change of event.changes) sink.add(change);
         last = event.changes.at(-1)!.revision;

@@ -34,7 +34,7 @@ export interface PolledPart {
 export type OnPolled = (part: PolledPart, isUnknown: boolean, newest: Revision) => void;
 
 export interface ResolverOptions extends ExpiryScanOptions {
-  readonly instants: Pick<ReadTimestamps, 'closeTimestamp' | 'completeUpTo'>;
+  readonly timestamps: Pick<ReadTimestamps, 'closeTimestamp' | 'completeUpTo'>;
   readonly records: Pick<OpenRecords, 'of' | 'isRead'>;
   readonly elsewhere: {
     /** Reports the keys that changed on other nodes above the resolved revision of each part. */
@@ -82,11 +82,11 @@ export class Resolver {
    * than fit into their responses.
    */
   async resolve(part: readonly Followed[], upTo: Revision): Promise<boolean> {
-    const { instants, clock } = this.#options;
+    const { timestamps, clock } = this.#options;
     if (bugPlanted('watch-unconfirmed')) return this.#resolveHere(part, upTo).then(() => false);
     const partitions = part.map(({ group }) => group.partition);
-    const indexes = await instants.closeTimestamp(upTo, partitions);
-    const isHere = ({ group }: Followed): boolean => instants.completeUpTo(group.partition) >= upTo;
+    const indexes = await timestamps.closeTimestamp(upTo, partitions);
+    const isHere = ({ group }: Followed): boolean => timestamps.completeUpTo(group.partition) >= upTo;
     await this.#resolveHere(part.filter(isHere), upTo);
     const others = part.filter((followed) => !isHere(followed));
     // A response goes only as far as the slowest of its partitions.

@@ -56,7 +56,7 @@ export interface WatchesOptions {
   readonly host: GroupHost;
   readonly engine: Engine;
   readonly nodeId: string;
-  readonly instants: ReadTimestamps;
+  readonly timestamps: ReadTimestamps;
   readonly records: OpenRecords;
   /** Knows which nodes have a partition. */
   readonly parts: PartReads;

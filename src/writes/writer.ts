@@ -281,7 +281,7 @@ export class Writer {
       const settled = async (): Promise<CairnError | null> => {
         await bound;
         while ((await host.linearize(group)) < timestamp && group.raft.term === term) {
-          await host.whenNotHeld(group, timestamp);
+          await host.whenNotFenced(group, timestamp);
         }
         if (isUnapplied && !bugPlanted('server-refusal-before-commit')) await host.whenApplied(group);
         return group.raft.term === term ? null : host.notServing(group);

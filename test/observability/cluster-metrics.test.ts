@@ -71,8 +71,8 @@ test('transactions tell their results, and the keys that they have locked', asyn
   await world.start();
   const [first] = world.nodes;
   const metrics = new Metrics();
-  const { transactions, instants } = first!.running!.node;
-  observeTransactions(metrics, transactions, instants);
+  const { transactions, timestamps } = first!.running!.node;
+  observeTransactions(metrics, transactions, timestamps);
   const keys = world.keysApart(3);
   const put = Object.fromEntries(keys.map((key) => [key, 1]));
   await world.run(world.txn(first!, { put }));
@@ -93,7 +93,7 @@ test('transactions tell their results, and the keys that they have locked', asyn
 
 test('reads over several partitions tell their attempts and how long they held commits', async () => {
   const metrics = new Metrics();
-  observeInstants(metrics, { rounds: 5, failedRounds: 2, endedHolds: 1 }, { count: 3, heldMs: 250 });
+  observeInstants(metrics, { rounds: 5, failedRounds: 2, endedFences: 1 }, { count: 3, fencedMs: 250 });
   const text = await metrics.text();
   for (const sample of [
     'rounds_total 5',

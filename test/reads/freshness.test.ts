@@ -15,15 +15,15 @@ class World {
   readonly rounds: number[] = [];
   roundMs = 10;
   hasQuorum = true;
-  instant = 1000;
+  timestamp = 1000;
   readonly freshness = new Freshness(this, this.clock);
 
   async linearize({ partition }: { readonly partition: number }): Promise<number> {
     this.rounds.push(partition);
-    const instant = this.instant++;
+    const timestamp = this.timestamp++;
     await this.scheduler.sleep(this.roundMs);
     if (!this.hasQuorum) throw new CairnError('not_leader', 'nobody leads');
-    return instant;
+    return timestamp;
   }
 
   /** One stale read: the age of its answer at most, and how long it took. */

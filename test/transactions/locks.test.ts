@@ -332,7 +332,7 @@ test('Rule instants-hold-homes: a read of one partition repeats its round with t
   at('txn-committed', () => void (reading = world.read(other, [keys[1]])));
   answered(await world.run(world.txn(primary, { put: { [keys[0]]: 'new', [keys[1]]: 'new' } })));
   assert.deepEqual(await world.run(reading!), ['new']);
-  assert.equal(other.running!.node.instants.repeatedRounds, 1);
+  assert.equal(other.running!.node.timestamps.repeatedRounds, 1);
   world.cluster.stopAll();
 });
 

@@ -38,7 +38,7 @@ class World {
     this.feed = new ChangeFeed({
       host: { groups: this.groups as unknown as Group[], now: () => this.now, leaderOf: () => 'n2' },
       engine: { historyFloor: 0, pinRevision: (revision) => ({ revision, release: () => undefined }) },
-      instants: {
+      timestamps: {
         closeTimestamp: () => Promise.resolve({ get: () => 1 }),
         completeUpTo: () => (isHere ? LATEST : 0),
       },

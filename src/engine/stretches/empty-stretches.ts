@@ -8,7 +8,7 @@
  * That stays true (rule stretches-hide-nothing), because only three things change the tree:
  *
  * - A value is inserted. It cuts each stretch that it falls into, in the same step and whatever its
- *   revision is: a follower that is behind and the end of a lock both insert below instants that
+ *   revision is: a follower that is behind and the end of a lock both insert below timestamps that
  *   were read already. A tombstone makes nothing visible.
  * - A flush or compaction rewrites versions. It uncovers none, and a stretch is not used below the
  *   history floor at which it was found.
@@ -26,7 +26,7 @@ const MAX_STRETCHES = 64;
 /** Each running survey costs a write one or two comparisons. */
 const MAX_DRAFTS = 8;
 /**
- * Readers at slightly older instants can't use a stretch that has just grown, so they get its
+ * Readers at slightly older timestamps can't use a stretch that has just grown, so they get its
  * predecessors.
  */
 const KEPT_PREDECESSORS = 3;

@@ -27,7 +27,7 @@ export interface SurveyContext {
 /**
  * Finds out how far the empty stretch goes into which a scan has run.
  *
- * The scan's own cursor can't tell. It ignores versions above its instant, and it may have missed
+ * The scan's own cursor can't tell. It ignores versions above its timestamp, and it may have missed
  * what was inserted since it was opened. So a survey has a cursor of its own, which looks at the
  * newest version of each key. It is opened in the step in which the draft is begun: each value is
  * either there for the cursor to find, or is noted in the draft.
@@ -35,7 +35,7 @@ export interface SurveyContext {
 export class Survey implements AbsentRows {
   /**
    * Null while it runs. Then no key between the origin and this one is visible at the scan's
-   * instant.
+   * timestamp.
    */
   end: Uint8Array | null = null;
   /** The absent keys up to `end`. */

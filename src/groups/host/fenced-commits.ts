@@ -6,7 +6,7 @@ import type { TurnSchedule } from './turn-schedule.js';
 
 interface Fence {
   above: Revision;
-  /** Callers of `whenNotHeld`. */
+  /** Callers of `whenNotFenced`. */
   readonly waiters: Waiters;
 }
 
@@ -44,7 +44,7 @@ export class FencedCommits {
    * Resolves when no commit at or below `timestamp` is fenced; null if none is. That is soon, as
    * fences end by themselves.
    */
-  whenNotHeld(group: Group, timestamp: Revision): Promise<void> | null {
+  whenNotFenced(group: Group, timestamp: Revision): Promise<void> | null {
     const fence = this.#fences.get(group);
     if (fence === undefined || fence.above >= timestamp) return null;
     return new Promise((resolve, reject) => {

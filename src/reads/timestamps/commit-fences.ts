@@ -41,7 +41,7 @@ export type FencingHost = Pick<
   | 'rely'
   | 'notServing'
   | 'fenceCommits'
-  | 'whenNotHeld'
+  | 'whenNotFenced'
   | 'whenReached'
   | 'linearize'
 >;
@@ -79,7 +79,7 @@ export class CommitFences {
   /** Begins above all ids from before a restart, so an old id never names a new fence. */
   #lastId: number;
   /** Total duration of the fences that have ended. */
-  heldMs = 0;
+  fencedMs = 0;
 
   /**
    * `primariesOf` returns the primary partitions of transactions with intents in these groups at or
@@ -190,7 +190,7 @@ export class CommitFences {
     if (revision > this.#shown[partition]!) this.#shown[partition] = revision;
     let [clock] = await Promise.all([this.#host.linearize(group), bound]);
     while (clock < revision && raft.term === term && !bugPlanted('cluster-instant-expiry-back')) {
-      await this.#host.whenNotHeld(group, revision);
+      await this.#host.whenNotFenced(group, revision);
       clock = await this.#host.linearize(group);
     }
   }
@@ -256,7 +256,7 @@ export class CommitFences {
   #end(fence: Fence, why: CairnError): void {
     if (!this.#fences.delete(fence.id)) return;
     fence.timer?.cancel();
-    this.heldMs += this.#clock.monotonicMs() - fence.sinceMs;
+    this.fencedMs += this.#clock.monotonicMs() - fence.sinceMs;
     this.#letGo(fence);
     fence.onEnd(why);
   }

@@ -62,7 +62,7 @@ export interface ReadTimestampsOptions {
   readonly host: Pick<GroupHost, 'groups' | 'now' | 'leaderOf' | 'notServing' | 'whenReached'>;
   readonly engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
   /** Serves the requests to leaders on this node. */
-  readonly holds: Pick<CommitFences, 'handle'>;
+  readonly fences: Pick<CommitFences, 'handle'>;
   /** Calls another node. */
   readonly ask: CallNode;
   readonly clock: Clock;
@@ -104,7 +104,7 @@ export class ReadTimestamps {
   rounds = 0;
   failedRounds = 0;
   /** Rounds that failed because a fence was too short. */
-  endedHolds = 0;
+  endedFences = 0;
   /** Rounds that were repeated with the primary partitions of transactions. */
   repeatedRounds = 0;
 
@@ -253,7 +253,7 @@ export class ReadTimestamps {
     } catch (error) {
       this.failedRounds++;
       if (error instanceof CairnError && error.code === FENCE_ENDED) {
-        this.endedHolds++;
+        this.endedFences++;
         this.#fenceMs = Math.max(this.#fenceMs, Math.min(2 * holdMs, MAX_FENCE_MS));
         this.#restUntilMs = this.#clock.monotonicMs() + holdMs;
       }
@@ -354,9 +354,9 @@ export class ReadTimestamps {
   }
 
   #call(nodeId: string, request: TimestampRequest, timeoutMs: number): Promise<TimestampResponse> {
-    const { nodeId: self, holds, ask } = this.#options;
+    const { nodeId: self, fences, ask } = this.#options;
     failpoint('cluster-instant-asked');
-    const response = nodeId === self ? holds.handle(request) : ask(nodeId, request, timeoutMs).catch(lost);
+    const response = nodeId === self ? fences.handle(request) : ask(nodeId, request, timeoutMs).catch(lost);
     return new Promise((resolve, reject) => {
       const timer = this.#clock.setTimer(timeoutMs, () =>
         reject(new CairnError('unavailable', `node "${nodeId}" did not respond to a scan within ${timeoutMs} ms`)),

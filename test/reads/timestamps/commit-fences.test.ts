@@ -53,7 +53,7 @@ class World {
   relied = 0;
   now = 5000;
   elapsedMs = 0;
-  readonly holds: CommitFences;
+  readonly fences: CommitFences;
 
   constructor(readToken = 0) {
     const clock = {
@@ -65,7 +65,7 @@ class World {
       },
     } as unknown as Clock;
     const fake = (group: Group): FakeGroup => group as unknown as FakeGroup;
-    this.holds = new CommitFences(
+    this.fences = new CommitFences(
       {
         groups: this.groups as unknown as Group[],
         now: () => this.now,
@@ -79,7 +79,7 @@ class World {
         },
         notServing: () => new CairnError('not_leader', 'another node leads'),
         fenceCommits: (group, revision) => void (fake(group).held = revision),
-        whenNotHeld: () => null,
+        whenNotFenced: () => null,
         whenReached: (group, index) =>
           fake(group).commitIndex >= index
             ? null
@@ -95,7 +95,7 @@ class World {
   }
 
   ask(fields: Partial<TimestampRequest> & Pick<TimestampRequest, 'step'>): Promise<TimestampResponse> {
-    return this.holds.handle({ ...NO_FIELDS, ...fields });
+    return this.fences.handle({ ...NO_FIELDS, ...fields });
   }
 
   raise(revision: number, partitions = [0, 1]): Promise<TimestampResponse> {
@@ -164,8 +164,8 @@ test('a confirmed fence is let go, and tells where the timestamp lies in each lo
   const { indexes } = await world.confirm(hold);
   assert.deepEqual(indexes, [2, 2]);
   assert.deepEqual(world.held, [Infinity, Infinity]);
-  assert.equal(world.holds.count, 0);
-  assert.equal(world.holds.heldMs, 3);
+  assert.equal(world.fences.count, 0);
+  assert.equal(world.fences.fencedMs, 3);
 });
 
 test('Rule scans-hold-later-commits: a fence that has ended by itself is not confirmed', async () => {
@@ -183,7 +183,7 @@ test('a request that waits for a commit which does not come ends with its fence'
   const answer = world.raise(400);
   world.timeIsOver();
   await assert.rejects(answer, { code: FENCE_ENDED });
-  assert.equal(world.holds.count, 0);
+  assert.equal(world.fences.count, 0);
 });
 
 test('Rule scans-hold-later-commits: a fence of an earlier term is not confirmed, and fences nothing in a later one', async () => {
@@ -229,7 +229,7 @@ test('a node that does not lead all of the partitions fences none', async () => 
   await assert.rejects(world.raise(400), { code: 'not_leader' });
   await assert.rejects(world.raise(400, [7]), { code: 'protocol_error' });
   await assert.rejects(world.raise(400, []), { code: 'protocol_error' });
-  assert.deepEqual([world.held, world.holds.count], [[Infinity, Infinity], 0]);
+  assert.deepEqual([world.held, world.fences.count], [[Infinity, Infinity], 0]);
 });
 
 test('a read of the past waits for what is written below it, and binds the clock, without a fence', async () => {

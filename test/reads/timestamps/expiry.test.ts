@@ -22,7 +22,7 @@ const CLOCK = {
 class World {
   readonly hosts: readonly MemoryHost[];
   readonly group: Group;
-  readonly holds: CommitFences;
+  readonly fences: CommitFences;
   readonly #commitHolds = new FencedCommits(CLOCK, { schedule: () => undefined } as never);
   readonly #reads = new Map<number, (clock: number) => void>();
   #token = 0;
@@ -51,7 +51,7 @@ class World {
     this.start = leader.raft.latestInstant;
     leader.clock = this.start + 500;
     this.group = { partition: 0, raft: leader.raft, isServing: true } as unknown as Group;
-    this.holds = new CommitFences(
+    this.fences = new CommitFences(
       {
         groups: [this.group],
         now: () => leader.clock,
@@ -63,7 +63,7 @@ class World {
         },
         notServing: () => new CairnError('not_leader', 'another node leads'),
         fenceCommits: (group, revision) => this.#commitHolds.fence(group, revision),
-        whenNotHeld: (group, instant) => this.#commitHolds.whenNotHeld(group, instant),
+        whenNotFenced: (group, instant) => this.#commitHolds.whenNotFenced(group, instant),
         whenReached: () => null,
         linearize: () => this.read(),
       },
@@ -105,7 +105,7 @@ class World {
   }
 
   ask(fields: Partial<TimestampRequest> & Pick<TimestampRequest, 'step'>): Promise<TimestampResponse> {
-    return this.holds.handle({ ...NO_FIELDS, holdMs: 50, partitions: [0], ...fields });
+    return this.fences.handle({ ...NO_FIELDS, holdMs: 50, partitions: [0], ...fields });
   }
 
   async judged(): Promise<number> {

@@ -35,22 +35,22 @@ class World {
   answer: (asked: Asked) => TimestampResponse | CairnError | null | undefined = () => undefined;
   historyFloor = 0;
   /** How long a healthy leader was held in all. */
-  heldMs = 0;
+  fencedMs = 0;
   readonly #holds = new Map<number, Asked>();
-  readonly instants: ReadTimestamps;
+  readonly timestamps: ReadTimestamps;
   readonly groups = PARTITIONS.map((partition) => ({ partition, isCurrent: true, appliedIndex: 1 }));
 
   constructor() {
     const clock = new SimClock(this.scheduler);
     const floor = (): number => this.historyFloor;
     const ask = (nodeId: string, request: TimestampRequest): Promise<TimestampResponse> => this.#ask(nodeId, request);
-    this.instants = new ReadTimestamps({
+    this.timestamps = new ReadTimestamps({
       nodeId: 'n1',
       clock,
       random: { uint32: () => 2 ** 31, fill: () => undefined },
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
       directory: { hurry: () => {} },
-      holds: { handle: (request) => ask('n1', request) },
+      fences: { handle: (request) => ask('n1', request) },
       ask,
       engine: {
         pinRevision: (revision: number) => ({ revision, release: () => undefined }),
@@ -85,12 +85,12 @@ class World {
       this.#holds.set(id, asked);
       return { ...EMPTY_TIMESTAMP_RESPONSE, hold: id, revision, settled: true };
     }
-    const raised = this.#holds.get(hold);
-    if ((step === 'release' || step === 'confirm') && raised !== undefined) {
+    const fence = this.#holds.get(hold);
+    if ((step === 'release' || step === 'confirm') && fence !== undefined) {
       this.#holds.delete(hold);
-      if (nodeId === 'n1') this.heldMs += Math.min(raised.holdMs, this.scheduler.nowMs - raised.atMs);
+      if (nodeId === 'n1') this.fencedMs += Math.min(fence.holdMs, this.scheduler.nowMs - fence.atMs);
     }
-    const { partitions } = raised ?? asked;
+    const { partitions } = fence ?? asked;
     return { ...EMPTY_TIMESTAMP_RESPONSE, settled: true, indexes: partitions.map(() => 1) };
   }
 
@@ -99,7 +99,7 @@ class World {
     return this.scheduler.run(promise, 2 * REQUEST_TIMEOUT_MS);
   }
 
-  raises(nodeId = 'n1'): Asked[] {
+  fenceRequests(nodeId = 'n1'): Asked[] {
     return this.asked.filter((asked) => asked.step === 'fence' && asked.nodeId === nodeId);
   }
 }
@@ -109,14 +109,14 @@ const TOO_SHORT = new CairnError(FENCE_ENDED, 'the hold has ended');
 test('a partition without a leader keeps nobody from committing, and is no reason to fence the others longer later', async () => {
   const world = new World();
   world.leaderless.add(3);
-  const scan = world.instants.take(PARTITIONS);
+  const scan = world.timestamps.take(PARTITIONS);
   await world.scheduler.runFor(600);
   assert.equal(world.asked.length, 0);
-  await world.run(world.instants.take([0, 1]));
+  await world.run(world.timestamps.take([0, 1]));
   world.leaderless.clear();
   await world.run(scan);
   assert.deepEqual(
-    world.raises().map(({ holdMs }) => holdMs),
+    world.fenceRequests().map(({ holdMs }) => holdMs),
     [50, 50],
   );
 });
@@ -124,45 +124,45 @@ test('a partition without a leader keeps nobody from committing, and is no reaso
 test('reads of several keys whose shared attempt failed go on together', async () => {
   const world = new World();
   world.answer = () => new CairnError('unavailable', 'lost once');
-  const reads = Array.from({ length: 100 }, () => world.instants.take([0, 1, 2]));
+  const reads = Array.from({ length: 100 }, () => world.timestamps.take([0, 1, 2]));
   await world.scheduler.runFor(0.5);
   world.answer = () => undefined;
   await world.run(Promise.all(reads));
-  assert.ok(world.raises().length <= 4, `${world.raises().length} raises`);
+  assert.ok(world.fenceRequests().length <= 4, `${world.fenceRequests().length} fenceRequests`);
 });
 
 test('a leader that says nothing fences the others once, and reads that do not need it go on', async () => {
   const world = new World();
   world.answer = ({ nodeId }) => (nodeId === 'n2' ? null : undefined);
-  const scan = world.instants.take(PARTITIONS).catch((error: CairnError) => error);
+  const scan = world.timestamps.take(PARTITIONS).catch((error: CairnError) => error);
   await world.scheduler.runFor(3000);
-  await world.run(world.instants.take([0, 2]));
+  await world.run(world.timestamps.take([0, 2]));
   assert.equal(((await world.run(scan)) as CairnError).code, 'unavailable');
-  assert.ok(world.heldMs <= 60, `${world.heldMs} ms`);
-  assert.ok(world.raises().every(({ holdMs }) => holdMs === 50));
+  assert.ok(world.fencedMs <= 60, `${world.fencedMs} ms`);
+  assert.ok(world.fenceRequests().every(({ holdMs }) => holdMs === 50));
 });
 
 test('a fence that was too short is asked for twice as long, half as long after success, and writes rest as long in between', async () => {
   const world = new World();
   world.answer = ({ step, holdMs }) => (step === 'fence' && holdMs < 800 ? TOO_SHORT : undefined);
-  await world.run(world.instants.take(PARTITIONS));
-  await world.run(world.instants.take(PARTITIONS).catch(() => null));
-  const raises = world.raises();
+  await world.run(world.timestamps.take(PARTITIONS));
+  await world.run(world.timestamps.take(PARTITIONS).catch(() => null));
+  const fenceRequests = world.fenceRequests();
   assert.deepEqual(
-    raises.map(({ holdMs }) => holdMs),
+    fenceRequests.map(({ holdMs }) => holdMs),
     [50, 100, 200, 400, 800, 400, 800],
   );
-  raises.slice(1).forEach(({ atMs }, i) => {
-    const before = raises[i]!;
+  fenceRequests.slice(1).forEach(({ atMs }, i) => {
+    const before = fenceRequests[i]!;
     if (before.holdMs < 800) assert.ok(atMs - before.atMs >= before.holdMs, `${before.atMs} to ${atMs}`);
   });
-  assert.equal(world.instants.endedHolds, 5);
+  assert.equal(world.timestamps.endedFences, 5);
 });
 
 test('attempts that fail side by side count once', async () => {
   const world = new World();
   world.answer = ({ step }) => (step === 'confirm' ? TOO_SHORT : undefined);
-  const reads = [[0], [1], [2], [0, 1], [0, 2], [1, 2]].map((partitions) => world.instants.take(partitions));
+  const reads = [[0], [1], [2], [0, 1], [0, 2], [1, 2]].map((partitions) => world.timestamps.take(partitions));
   await world.scheduler.runFor(12);
   world.answer = () => undefined;
   await world.run(Promise.all(reads));
@@ -172,14 +172,14 @@ test('attempts that fail side by side count once', async () => {
 test('an answer that makes no sense ends the read at once', async () => {
   const world = new World();
   world.answer = () => new CairnError('protocol_error', 'of another version');
-  await assert.rejects(world.run(world.instants.take(PARTITIONS)), { code: 'protocol_error' });
+  await assert.rejects(world.run(world.timestamps.take(PARTITIONS)), { code: 'protocol_error' });
   assert.ok(world.scheduler.nowMs < 10);
 });
 
 test('an attempt whose leaders refuse is repeated until the time of a request is over', async () => {
   const world = new World();
   world.answer = () => new CairnError('not_leader', 'another node leads');
-  await assert.rejects(world.run(world.instants.take(PARTITIONS)), { code: 'unavailable' });
+  await assert.rejects(world.run(world.timestamps.take(PARTITIONS)), { code: 'unavailable' });
   assert.ok(world.scheduler.nowMs > 0.9 * REQUEST_TIMEOUT_MS && world.scheduler.nowMs <= REQUEST_TIMEOUT_MS + 1);
 });
 
@@ -189,31 +189,31 @@ test('a read timestamp below what a snapshot of another node has left is not rea
     if (step === 'confirm') world.historyFloor = 5000;
     return undefined;
   };
-  const { revision } = await world.run(world.instants.take(PARTITIONS));
-  assert.equal(world.raises().length, 2);
-  assert.ok(world.raises()[0]!.revision < 5000);
+  const { revision } = await world.run(world.timestamps.take(PARTITIONS));
+  assert.equal(world.fenceRequests().length, 2);
+  assert.ok(world.fenceRequests()[0]!.revision < 5000);
   assert.equal(revision, 5000);
 });
 
 test('reads that meet expired versions at a time ask once, and later ones of what had expired by then not at all', async () => {
   const world = new World();
-  const { instants } = world;
-  assert.equal(instants.completeUpTo(1), 0);
-  await world.run(Promise.all([instants.complete(1, 900, 950), instants.complete(1, 940, 960)]));
+  const { timestamps } = world;
+  assert.equal(timestamps.completeUpTo(1), 0);
+  await world.run(Promise.all([timestamps.complete(1, 900, 950), timestamps.complete(1, 940, 960)]));
   assert.deepEqual(
     world.asked.map(({ nodeId, step, revision }) => [nodeId, step, revision]),
     [['n2', 'close', 950]],
   );
-  assert.equal(instants.completeUpTo(1), 950);
-  await world.run(Promise.all([instants.complete(1, 955, 956), instants.complete(1, 958, 959)]));
+  assert.equal(timestamps.completeUpTo(1), 950);
+  await world.run(Promise.all([timestamps.complete(1, 955, 956), timestamps.complete(1, 958, 959)]));
   assert.equal(world.asked.length, 3, 'what expired after the first of them is not settled by it');
 });
 
 test('Rule reads-are-linearizable: what other replicas have is not taken to be here while this one is far behind', async () => {
   const world = new World();
   Object.assign(world.groups[1]!, { isCurrent: false, appliedIndex: 0 });
-  await world.run(world.instants.closeTimestamp(950, [1]));
-  assert.equal(world.instants.completeUpTo(1), 0);
-  await world.run(world.instants.closeTimestamp(950, [1]));
+  await world.run(world.timestamps.closeTimestamp(950, [1]));
+  assert.equal(world.timestamps.completeUpTo(1), 0);
+  await world.run(world.timestamps.closeTimestamp(950, [1]));
   assert.equal(world.asked.length, 1, 'a read elsewhere needs to know it once');
 });

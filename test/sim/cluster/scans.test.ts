@@ -100,7 +100,7 @@ test('scans through all nodes at once, beside writes, find their instants and ne
   const scanners = cluster.names.flatMap((name) => [scanner(name), scanner(name)]);
   const writers = Array.from({ length: 6 }, (_, number) => writer(number));
   await scheduler.run(Promise.all([...scanners, ...writers]), LIMIT_MS);
-  const failed = cluster.hosts.reduce((sum, { running }) => sum + running!.node.instants.failedRounds, 0);
+  const failed = cluster.hosts.reduce((sum, { running }) => sum + running!.node.timestamps.failedRounds, 0);
   cluster.stopAll();
   assert.ok(scans > 60 && writes > 60, `${scans} scans and ${writes} writes in 400 ms`);
   assert.ok(failed < scans / 20, `${failed} attempts failed`);

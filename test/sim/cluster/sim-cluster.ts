@@ -545,13 +545,13 @@ export class SimCluster {
   }
 
   /** Adds up what the node has done. */
-  #count({ node: { engine, host, instants, parts, peers, service } }: Running): void {
+  #count({ node: { engine, host, timestamps, parts, peers, service } }: Running): void {
     const { flushedTables, compactions } = engine.stats();
     const { counters } = peers;
     const { forwardedCalls, retries } = service.routing;
     const done: Readonly<Record<string, number>> = {
-      instants: instants.rounds - instants.failedRounds,
-      'instants given up': instants.failedRounds,
+      instants: timestamps.rounds - timestamps.failedRounds,
+      'instants given up': timestamps.failedRounds,
       'tables flushed': flushedTables,
       compactions,
       'snapshots sent': host.snapshots.sent,
