@@ -1,5 +1,6 @@
 import { compareBytes, compareRanges } from '../base/bytes.js';
-import { keyAfter, successorOfPrefix } from '../reads/user-keys.js';
+import { successorOfPrefix } from '../base/key-ranges.js';
+import { keyAfter } from '../reads/user-keys.js';
 import { RateLimit } from './rate-limits.js';
 import type { ClusterRight, KeyRight, Role } from './roles.js';
 

@@ -1,9 +1,8 @@
 import { CairnError } from '../base/errors.js';
 import { compareBytes } from '../base/bytes.js';
-import type { KeyRange as KeyBounds } from '../base/key-ranges.js';
+import { successorOfPrefix, type KeyRange as KeyBounds } from '../base/key-ranges.js';
 import { bugPlanted } from '../base/mutations.js';
 import { principalOf, type Principal } from '../base/principal.js';
-import { successorOfPrefix } from '../reads/user-keys.js';
 import type { Service } from '../service/service.js';
 import type { Watch } from '../watch/watch.js';
 import type { Grants, KeyRange } from './grants.js';

@@ -1,8 +1,5 @@
-import { SESSION_CLIENT_BYTES, type WriteName } from '../codec/client-hot-codec.js';
+import { MAX_SESSION_SLOTS, SESSION_CLIENT_BYTES, type WriteName } from '../codec/client-hot-codec.js';
 import type { Random } from '../ports/random.js';
-
-/** A node knows so many slots. Writes beyond them have no name. */
-const MAX_SLOTS = 0x1_0000;
 
 /** One slot of a client: the name of the write that has it. */
 export interface NamedWrite extends WriteName {
@@ -30,7 +27,7 @@ export class SessionSlots {
   take(): NamedWrite | null {
     let name = this.#free.pop();
     if (name === undefined) {
-      if (this.#slots >= MAX_SLOTS) return null;
+      if (this.#slots >= MAX_SESSION_SLOTS) return null;
       name = { client: this.#client, slot: this.#slots++, sequence: 0, repeated: false };
     }
     name.sequence++;

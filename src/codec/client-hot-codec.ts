@@ -23,6 +23,8 @@ const TAG_SESSION_SLOT = 0x10;
 const TAG_SESSION_SEQUENCE = 0x19;
 const TAG_SESSION_REPEATED = 0x20;
 export const SESSION_CLIENT_BYTES = 16;
+/** A slot takes two bytes of a row's key. A client gives no name to writes beyond these slots. */
+export const MAX_SESSION_SLOTS = 0x1_0000;
 const TAG_KEY = 0x0a;
 const TAG_PUT_VALUE = 0x12;
 const TAG_ANSWER_VALUE = 0x0a;

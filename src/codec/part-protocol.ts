@@ -18,7 +18,7 @@ export interface PartRange {
    * value. Others may come too.
    */
   readonly groups?: KeyGroups;
-  /** With authentication: for whom the range is read. */
+  /** The user for whom the range is read, if authentication is on. */
   readonly user?: Principal;
 }
 
@@ -119,7 +119,9 @@ export function decodePartResponse(bytes: Uint8Array): PartResponse {
   };
 }
 
-/** Every read from the replicas of another node names partitions, and the log index that each needs. */
+/**
+ * Every read from the replicas of another node names partitions, and the log index that each needs.
+ */
 export function checkIndexes(partitions: readonly number[], indexes: readonly number[]): void {
   if (partitions.length > 0 && indexes.length === partitions.length) return;
   const found = `${partitions.length} and ${indexes.length}`;

@@ -1,6 +1,7 @@
 import { compareBytes, copyBytes } from '../base/bytes.js';
 import { CairnError } from '../base/errors.js';
 import { groupOf } from '../base/key-groups.js';
+import { successorOfPrefix } from '../base/key-ranges.js';
 import type { PartRange } from '../codec/part-protocol.js';
 import type { Engine } from '../engine/engine.js';
 import type { Cursor } from '../lsm/cursor.js';
@@ -12,7 +13,7 @@ import { CursorItem } from './cursor-item.js';
 import type { Scan, TakeItem } from './scan.js';
 import type { Gate } from '../transactions/lock-gate.js';
 import { Slice } from '../ports/slice.js';
-import { keyAfter, rangeBehind, successorOfPrefix } from './user-keys.js';
+import { keyAfter, rangeBehind } from './user-keys.js';
 
 /** A reader that asks for nothing for this long is slow. */
 const IDLE_MS = 1_000;

@@ -1,5 +1,6 @@
 import { compareBytes, copyBytes } from '../base/bytes.js';
 import { groupOf } from '../base/key-groups.js';
+import { keyBehind, successorOfPrefix } from '../base/key-ranges.js';
 import type { PartRange } from '../codec/part-protocol.js';
 import { MAX_USER_KEY_BYTES } from '../lsm/row-key.js';
 
@@ -14,23 +15,9 @@ export function shortBound(bound: Uint8Array): Uint8Array {
   return bound.length <= MAX_BOUND_BYTES ? bound : copyBytes(bound, 0, MAX_BOUND_BYTES);
 }
 
-/** The least key above all keys with the prefix, or null if there is none. */
-export function successorOfPrefix(prefix: Uint8Array): Uint8Array | null {
-  let length = prefix.length;
-  while (length > 0 && prefix[length - 1] === 0xff) length--;
-  if (length === 0) return null;
-  const successor = copyBytes(prefix, 0, length);
-  successor[length - 1]!++;
-  return successor;
-}
-
 /** The least possible key above `key`. */
 export function keyAfter(key: Uint8Array): Uint8Array {
-  if (key.length < MAX_USER_KEY_BYTES) {
-    const after = new Uint8Array(key.length + 1);
-    after.set(key);
-    return after;
-  }
+  if (key.length < MAX_USER_KEY_BYTES) return keyBehind(key);
   return successorOfPrefix(key) ?? key;
 }
 

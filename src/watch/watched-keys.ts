@@ -1,7 +1,7 @@
 import { compareBytes, equalRanges } from '../base/bytes.js';
 import { xxHash32 } from '../base/hash.js';
-import type { KeyRange } from '../base/key-ranges.js';
-import { keyAfter, successorOfPrefix } from '../reads/user-keys.js';
+import { successorOfPrefix, type KeyRange } from '../base/key-ranges.js';
+import { keyAfter } from '../reads/user-keys.js';
 import { RangeIndex, type HasRanges } from './range-index.js';
 
 /** Ranges that are neither a key nor a prefix. They are sorted anew after one has come or gone. */

@@ -4,7 +4,7 @@ import { gzipSync } from 'node:zlib';
 import { differences, type PresentKey } from '../../src/backup/restore/differences.js';
 import { PastState, type KeySpan, type PastItem } from '../../src/backup/restore/past-state.js';
 import { planRestore } from '../../src/backup/restore/restore-plan.js';
-import { successorOfPrefix } from '../../src/reads/user-keys.js';
+import { successorOfPrefix } from '../../src/base/key-ranges.js';
 import { compressor, deletion, MemoryBackup, put } from './backup-fixture.js';
 
 const ALL: KeySpan = { start: Buffer.alloc(0), end: null };

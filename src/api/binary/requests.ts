@@ -1,6 +1,6 @@
 import { copyBytes, equalRanges } from '../../base/bytes.js';
 import type { CairnError } from '../../base/errors.js';
-import { SESSION_CLIENT_BYTES } from '../../codec/client-hot-codec.js';
+import { MAX_SESSION_SLOTS, SESSION_CLIENT_BYTES } from '../../codec/client-hot-codec.js';
 import { wire, type ResponseFields } from '../../codec/client-protocol.js';
 import type { StoredVersion } from '../../codec/versions.js';
 import type { CommandFields } from '../../commands/command-codec.js';
@@ -18,8 +18,6 @@ export type JsonCheck = (bytes: Uint8Array, start: number, length: number) => Ca
 type ConditionFields = NonNullable<FieldsOf<'put'>['condition']>;
 
 export const NO_BYTES = new Uint8Array(0);
-/** The slot of a session takes two bytes of a row's key. */
-const MAX_SLOTS = 0x1_0000;
 /** The most revisions that one condition may list. */
 const MAX_REVISIONS = 1000;
 export const LATEST_READ: ReadOptions = { at: 0 };
@@ -107,8 +105,8 @@ function sessionCallOf({ client, slot, sequence, repeated }: NonNullable<Command
 }
 
 export function slotProblem(slot: number): CairnError | null {
-  if (slot < MAX_SLOTS) return null;
-  return invalidRequest(`session.slot: expected less than ${MAX_SLOTS}, found ${slot}`);
+  if (slot < MAX_SESSION_SLOTS) return null;
+  return invalidRequest(`session.slot: expected less than ${MAX_SESSION_SLOTS}, found ${slot}`);
 }
 
 interface ClientName {

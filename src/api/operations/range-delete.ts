@@ -1,6 +1,6 @@
 import { compareBytes } from '../../base/bytes.js';
-import { ALL_KEYS } from '../../base/key-ranges.js';
-import { keyAfter, successorOfPrefix } from '../../reads/user-keys.js';
+import { ALL_KEYS, successorOfPrefix } from '../../base/key-ranges.js';
+import { keyAfter } from '../../reads/user-keys.js';
 import { deleteStep, type RangeDeletion } from '../../service/range-deletion.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';

@@ -1,7 +1,7 @@
 import { CairnError } from '../../base/errors.js';
+import { successorOfPrefix } from '../../base/key-ranges.js';
 import { JsonText } from '../../json/json-text.js';
 import type { HttpRequest } from '../../ports/http.js';
-import { successorOfPrefix } from '../../reads/user-keys.js';
 import { MAX_PREFIX_BYTES, SCHEMA_MODES, type PrefixSchema, type SchemaMode } from '../../schemas/schema-set.js';
 import type { Schemas } from '../../schemas/schemas.js';
 import type { Misfit } from '../../schemas/trial.js';

@@ -1,4 +1,5 @@
 import { syntaxProblem } from '../json/syntax.js';
+import { exactText } from '../json/text.js';
 import { FileError } from './file-text.js';
 
 /** One key of a file. */
@@ -21,7 +22,6 @@ const MEMBERS = ['key', 'keyBase64', 'value', 'valueBase64', 'contentType', 'ttl
 /** With these types a node expects `{"value": ...}` in a PUT. */
 const JSON_BODY = /^\s*(?:application\/(?:json|x-www-form-urlencoded)\s*)?(?:;|$)/i;
 const TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/i;
-const UTF_8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** A line as docs/guides/import.md describes it. Throws a FileError. */
 export function entryOf(line: number, members: Members): Entry {
@@ -43,7 +43,7 @@ export function onlyByCommand(what: string): string {
 
 function keyOf(members: Members): string {
   if (members.has('key') === members.has('keyBase64')) throw new Error('expected one of "key" and "keyBase64"');
-  const key = textOf(members, 'key') ?? utf8(bytesOf(members, 'keyBase64'));
+  const key = textOf(members, 'key') ?? exactText(bytesOf(members, 'keyBase64'));
   if (key === null) throw new Error(onlyByCommand('a key that is not UTF-8'));
   return key;
 }
@@ -58,7 +58,7 @@ function valueOf(members: Members): Pick<Entry, 'value' | 'contentType'> {
   const bytes = bytesOf(members, 'valueBase64');
   const contentType = textOf(members, 'contentType') ?? 'application/octet-stream';
   if (contentType === 'application/json') {
-    const text = utf8(bytes);
+    const text = exactText(bytes);
     if (text === null || syntaxProblem(text) !== null) throw new Error('expected JSON in "valueBase64"');
     return { value: text, contentType: '' };
   }
@@ -92,14 +92,6 @@ function bytesOf(members: Members, name: string): Uint8Array<ArrayBuffer> {
     return Uint8Array.from(atob(text), (byte) => byte.charCodeAt(0));
   } catch {
     throw new Error(`expected base64 in "${name}", found "${clip(text)}"`);
-  }
-}
-
-function utf8(bytes: Uint8Array): string | null {
-  try {
-    return UTF_8.decode(bytes);
-  } catch {
-    return null;
   }
 }
 

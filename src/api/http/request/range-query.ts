@@ -1,7 +1,8 @@
 import { compareBytes } from '../../../base/bytes.js';
+import { successorOfPrefix } from '../../../base/key-ranges.js';
 import { MAX_USER_KEY_BYTES } from '../../../lsm/row-key.js';
 import type { ScanOptions } from '../../../reads/scan.js';
-import { rangeBehind, shortBound, successorOfPrefix } from '../../../reads/user-keys.js';
+import { rangeBehind, shortBound } from '../../../reads/user-keys.js';
 import { invalidRequest } from '../../problem.js';
 import { decodeCursor } from './cursor-token.js';
 import { keyBytes } from './key.js';

@@ -1,5 +1,5 @@
-import type { KeyRange } from '../../../base/key-ranges.js';
-import { keyAfter, successorOfPrefix } from '../../../reads/user-keys.js';
+import { successorOfPrefix, type KeyRange } from '../../../base/key-ranges.js';
+import { keyAfter } from '../../../reads/user-keys.js';
 import type { WatchOptions } from '../../../watch/watches.js';
 import { invalidRequest } from '../../problem.js';
 import { checkedKeyLength, keyBytes } from './key.js';

@@ -1,6 +1,6 @@
 import { CLUSTER_RIGHTS, KEY_RIGHTS, type ClusterRight, type KeyRight } from '../../../access/roles.js';
 import { CairnError } from '../../../base/errors.js';
-import { successorOfPrefix } from '../../../reads/user-keys.js';
+import { successorOfPrefix } from '../../../base/key-ranges.js';
 import { tokenOf } from '../../http/authentication.js';
 import { keyBytes } from '../../http/request/key.js';
 import type { AnswerTarget } from '../../http/response/answer.js';

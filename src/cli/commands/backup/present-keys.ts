@@ -1,7 +1,8 @@
 import type { PresentKey } from '../../../backup/restore/differences.js';
 import type { KeySpan } from '../../../backup/restore/past-state.js';
+import { successorOfPrefix } from '../../../base/key-ranges.js';
 import type { CairnClient, CountOptions } from '../../../client/index.js';
-import { keyAfter, successorOfPrefix } from '../../../reads/user-keys.js';
+import { keyAfter } from '../../../reads/user-keys.js';
 
 const KEYS_AT_ONCE = 10_000;
 
