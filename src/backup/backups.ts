@@ -1,8 +1,8 @@
 import { CairnError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import type { ClusterContext } from '../cluster/context.js';
 import { RpcEndpoint } from '../cluster/leader-rpc.js';
 import type { Setting } from '../cluster/settings.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { BackupTarget, Compressor } from '../ports/backup-target.js';
 import type { Timer } from '../ports/clock.js';
 import type { Executor } from '../ports/executor.js';

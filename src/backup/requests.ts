@@ -1,7 +1,7 @@
+import type { Revision } from '../base/times.js';
 import { jsonRpc } from '../cluster/leader-rpc.js';
 import { peerWire } from '../codec/peer-protocol.js';
 import type { Rpc } from '../peers/rpc.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { BackupProgress } from './write/backup-run.js';
 import type { BackupOptions } from './plan.js';
 

@@ -1,4 +1,11 @@
 /**
+ * A timestamp of the cluster's hybrid clock (groups/revision-clock.ts), an integer in [0, 2^53).
+ * Each entry of a log has one, and so has each version of a key that the entry writes. An *instant*
+ * is a revision that a read uses: it sees the newest versions at or below it.
+ */
+export type Revision = number;
+
+/**
  * 2025-01-01T00:00:00Z: revisions count milliseconds from here, so that they stay exact until 2094.
  */
 export const REVISION_EPOCH_MS = 1_735_689_600_000;

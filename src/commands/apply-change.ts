@@ -4,9 +4,10 @@
 // from the new value and deletes those derived from the old one. The derived rows are those of the
 // expiry index (expiry-rows.ts).
 
+import type { Revision } from '../base/times.js';
 import { ROW_OVERHEAD_BYTES, type RowWriter } from '../groups/rows.js';
 import { recordExpiresAt } from '../lsm/record.js';
-import { EXPIRIES, USER_DATA, type Revision } from '../lsm/row-key.js';
+import { EXPIRIES, USER_DATA } from '../lsm/row-key.js';
 import { EXPIRY_KEY_BYTES, writeExpiryKey } from './expiry-rows.js';
 import type { Key } from './key.js';
 import { NOT_HERE, type ValueToStore, type Version } from './state.js';

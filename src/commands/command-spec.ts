@@ -1,7 +1,7 @@
 import type { CairnError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import type { RequestFields, ResponseFields } from '../codec/client-protocol.js';
 import type { RowWriter } from '../groups/rows.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { Answer, Command, Done, Outcome } from './command.js';
 import type { Key } from './key.js';
 import type { NeedsFetch, State } from './state.js';

@@ -1,6 +1,6 @@
 import type { CairnError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import type { StoredVersion } from '../codec/versions.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { Batch } from './batch.js';
 import type { Delete } from './delete.js';
 import type { Key } from './key.js';

@@ -1,4 +1,5 @@
 import { compareBytes } from '../base/bytes.js';
+import type { Revision } from '../base/times.js';
 import { compareNumbers } from '../json/decimal.js';
 import { TextValue } from '../json/draft.js';
 import { equalValues } from '../json/equal.js';
@@ -6,7 +7,6 @@ import { findValue } from '../json/find.js';
 import { JsonText } from '../json/json-text.js';
 import { parsePointer } from '../json/pointer.js';
 import type { RequestFields } from '../codec/client-protocol.js';
-import type { Revision } from '../lsm/row-key.js';
 import { needsRead, type OperationSpec } from './command-spec.js';
 import { copyValue } from './content.js';
 import { copyKey, type Key } from './key.js';

@@ -1,6 +1,6 @@
 import { CairnError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import type { RequestFields } from '../codec/client-protocol.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { State, Version } from './state.js';
 
 /** Makes a write a compare-and-swap. All members that are set must hold. */

@@ -1,9 +1,9 @@
 import { CairnError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import { MAX_REVISION, REVISIONS_PER_MS, revisionAtMs } from '../groups/revision-clock.js';
 import { JsonPatch } from '../json/json-patch.js';
 import { MergePatch } from '../json/merge-patch.js';
 import { recordContentType, recordExpiresAt, recordPayloadStart } from '../lsm/record.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { Expiry } from './command.js';
 import type { Patch } from './patch.js';
 import type { Version } from './state.js';

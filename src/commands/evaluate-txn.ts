@@ -1,6 +1,6 @@
 import { compareBytes } from '../base/bytes.js';
 import { CairnError, errorOrThrow } from '../base/errors.js';
-import type { Revision } from '../lsm/row-key.js';
+import type { Revision } from '../base/times.js';
 import type { RowWriter } from '../groups/rows.js';
 import type { Outcome } from './command.js';
 import type { Txn } from './txn.js';

@@ -1,5 +1,6 @@
+import type { Revision } from '../base/times.js';
 import { crc32c } from '../codec/crc32c.js';
-import { readSpace, writeSpace, type Revision } from '../lsm/row-key.js';
+import { readSpace, writeSpace } from '../lsm/row-key.js';
 import type { Key } from './key.js';
 
 // Nothing is written at the moment when a value expires, yet watches must report it. So such a

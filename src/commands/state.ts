@@ -1,6 +1,6 @@
 import type { CairnError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import { recordPayloadStart } from '../lsm/record.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { Key } from './key.js';
 
 /** The latest state of one partition, unapplied writes included, at the time of the evaluation. */

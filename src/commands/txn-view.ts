@@ -1,7 +1,8 @@
 import type { CairnError } from '../base/errors.js';
 import { copyBytes } from '../base/bytes.js';
 import { SmallMap } from '../base/small-map.js';
-import { LATEST, type Revision } from '../lsm/row-key.js';
+import type { Revision } from '../base/times.js';
+import { LATEST } from '../lsm/row-key.js';
 import { revisionToMs } from '../groups/revision-clock.js';
 import type { RowWriter } from '../groups/rows.js';
 import { isNever, type Answer } from './command.js';

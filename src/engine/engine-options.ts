@@ -1,5 +1,5 @@
 import type { Logger } from '../base/logger.js';
-import type { Revision } from '../lsm/row-key.js';
+import type { Revision } from '../base/times.js';
 import type { TableOptions } from '../lsm/table/table-builder.js';
 import type { GroupState } from '../lsm/version/version-edit.js';
 import type { BlockReaderThread } from '../ports/block-reader-thread.js';

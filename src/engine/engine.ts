@@ -8,6 +8,7 @@ import { assert, AssertionFailure } from '../base/assert.js';
 import { copyBytes, equalRanges } from '../base/bytes.js';
 import { SILENT_LOGGER } from '../base/logger.js';
 import { bugPlanted } from '../base/mutations.js';
+import type { Revision } from '../base/times.js';
 import type { Cursor } from '../lsm/cursor.js';
 import { isTombstone } from '../lsm/record.js';
 import {
@@ -18,7 +19,6 @@ import {
   readSpace,
   SPACE_BYTES,
   writeSpace,
-  type Revision,
 } from '../lsm/row-key.js';
 import { ABSENT, BLOCKED, FOUND, type FindResult } from '../lsm/table/table-reader.js';
 import { emptyGroupState, type GroupState, type VersionEdit } from '../lsm/version/version-edit.js';

@@ -1,8 +1,8 @@
 import { assert } from '../base/assert.js';
 import { compareRanges, copyBytes } from '../base/bytes.js';
+import type { Revision } from '../base/times.js';
 import type { Block } from '../lsm/table/block.js';
 import { ABSENT, FOUND, type FindResult, type TableReader } from '../lsm/table/table-reader.js';
-import type { Revision } from '../lsm/row-key.js';
 import { findTable } from '../lsm/version/version.js';
 import { ANSWER_ABSENT, ANSWER_BEFORE, type BlockWaiter } from './block-reader/block-reader.js';
 import type { TableStore } from './tree/table-store.js';

@@ -1,9 +1,10 @@
 import { compareBytes } from '../base/bytes.js';
+import type { Revision } from '../base/times.js';
 import type { Cursor } from '../lsm/cursor.js';
 import { LevelCursor } from '../lsm/cursors/level-cursor.js';
 import { TableCursor } from '../lsm/cursors/table-cursor.js';
 import { UserKeyMerge } from '../lsm/cursors/user-key-merge.js';
-import { makeRowKey, writeSpace, type Revision } from '../lsm/row-key.js';
+import { makeRowKey, writeSpace } from '../lsm/row-key.js';
 import type { OpenTable } from './tree/table-store.js';
 
 /** Rows in [lower, upper). Without a bound the range is open on that side. */

@@ -1,6 +1,7 @@
 import { xxHash32 } from '../base/hash.js';
+import type { Revision } from '../base/times.js';
 import type { Engine } from '../engine/engine.js';
-import { spaceOf, TRANSACTIONS, type Revision } from '../lsm/row-key.js';
+import { spaceOf, TRANSACTIONS } from '../lsm/row-key.js';
 import { MANY_KEYS, RowReader } from './rows.js';
 
 const rows = new RowReader();

@@ -9,10 +9,10 @@
 import type { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { bugPlanted } from '../base/mutations.js';
+import type { Revision } from '../base/times.js';
 import type { Engine } from '../engine/engine.js';
 import type { Log } from '../log/log.js';
 import type { ReplicaRange } from '../log/segment.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
 import { isDirectoryOf, type ConfigChange, type DataDirectory } from '../raft/configuration.js';
 import type { MemberId } from '../raft/entry.js';

@@ -4,7 +4,7 @@ import { CairnError } from '../base/errors.js';
 import { Fifo } from '../base/fifo.js';
 import { xxHash32 } from '../base/hash.js';
 import { bugPlanted } from '../base/mutations.js';
-import type { Revision } from '../lsm/row-key.js';
+import type { Revision } from '../base/times.js';
 import { NO_MEMBER, type Entry, type MemberId } from '../raft/entry.js';
 import type { Raft } from '../raft/raft.js';
 import type { RoleName } from '../raft/ready.js';

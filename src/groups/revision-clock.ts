@@ -1,8 +1,7 @@
 import { assert } from '../base/assert.js';
-import { REVISIONS_PER_MS, revisionAtMs } from '../base/times.js';
+import { revisionAtMs, REVISIONS_PER_MS, type Revision } from '../base/times.js';
 import { MAX_PEER_REVISION } from '../codec/peer-protocol.js';
 import type { Clock } from '../ports/clock.js';
-import type { Revision } from '../lsm/row-key.js';
 
 export { REVISION_EPOCH_MS, REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../base/times.js';
 

@@ -1,7 +1,8 @@
 import { copyInto, readUint32, readUint53, writeUint32, writeUint53 } from '../base/bytes.js';
 import { CorruptionError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import { recordHeaderBytes, TOMBSTONE_RECORD, writeRecordHeader } from '../lsm/record.js';
-import { MAX_USER_KEY_BYTES, type Revision } from '../lsm/row-key.js';
+import { MAX_USER_KEY_BYTES } from '../lsm/row-key.js';
 import { PayloadSlabs } from '../base/payload-slabs.js';
 
 /**

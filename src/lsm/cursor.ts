@@ -1,4 +1,4 @@
-import type { Revision } from './row-key.js';
+import type { Revision } from '../base/times.js';
 
 /**
  * A position in an ordered run of versions: a memtable, a table, a level, or a merge of several.

@@ -1,7 +1,7 @@
 import { readUint53, writeUint53 } from '../base/bytes.js';
 import { assert } from '../base/assert.js';
 import { CorruptionError } from '../base/errors.js';
-import type { Revision } from './row-key.js';
+import type { Revision } from '../base/times.js';
 
 /**
  * A record is the content of one version of a key. Log entries, memtables and tables hold the same

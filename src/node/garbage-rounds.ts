@@ -10,10 +10,9 @@
  * Each replica does this for itself, leader or not. None of the three causes another write, so the node
  * comes to rest (rule idle-nodes-come-to-rest).
  */
-import { REVISIONS_PER_MS } from '../base/times.js';
+import { REVISIONS_PER_MS, type Revision } from '../base/times.js';
 import type { Engine } from '../engine/engine.js';
 import type { GroupHost } from '../groups/group-host.js';
-import type { Revision } from '../lsm/row-key.js';
 
 export const GARBAGE_INTERVAL_MS = 10_000;
 /**

@@ -1,13 +1,13 @@
 import { CorruptionError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { bugPlanted } from '../base/mutations.js';
+import type { Revision } from '../base/times.js';
 import { Engine } from '../engine/engine.js';
 import type { EngineOptions } from '../engine/engine-options.js';
 import { Log } from '../log/log.js';
 import type { LogOptions } from '../log/log-options.js';
 import type { BlockReaderThread } from '../ports/block-reader-thread.js';
 import type { Clock, Timer } from '../ports/clock.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { Disk } from '../ports/disk.js';
 import type { Executor } from '../ports/executor.js';
 import type { LogWriter } from '../ports/log-writer.js';

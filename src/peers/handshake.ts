@@ -1,6 +1,6 @@
+import type { Revision } from '../base/times.js';
 import { LOWEST_VERSION } from '../base/versions.js';
 import { PEER_MAGIC, PEER_MAJOR, type HelloFields } from '../codec/peer-protocol.js';
-import type { Revision } from '../lsm/row-key.js';
 import { FORMAT_1_MAJOR, format1Problem } from './format-1-peer.js';
 import type { PeerAddress } from './host.js';
 import type { Refusal } from './refusal.js';

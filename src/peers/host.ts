@@ -1,4 +1,4 @@
-import type { Revision } from '../lsm/row-key.js';
+import type { Revision } from '../base/times.js';
 import type { DataDirectory } from '../raft/configuration.js';
 import type { Message } from '../raft/message.js';
 import type { Clock } from '../ports/clock.js';

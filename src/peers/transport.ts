@@ -9,8 +9,8 @@
 import { assert } from '../base/assert.js';
 import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
+import type { Revision } from '../base/times.js';
 import { HIGHEST_VERSION } from '../base/versions.js';
-import type { Revision } from '../lsm/row-key.js';
 import { isDirectoryOf, type DataDirectory } from '../raft/configuration.js';
 import type { Message } from '../raft/message.js';
 import type { Clock, Timer } from '../ports/clock.js';

@@ -1,5 +1,5 @@
 import { bugPlanted } from '../base/mutations.js';
-import type { Revision } from '../lsm/row-key.js';
+import type { Revision } from '../base/times.js';
 import { succeedsWithin } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import { revisionToMs } from '../groups/revision-clock.js';

@@ -1,8 +1,8 @@
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
+import type { Revision } from '../base/times.js';
 import type { Engine } from '../engine/engine.js';
 import type { GroupHost } from '../groups/group-host.js';
-import type { Revision } from '../lsm/row-key.js';
 import { storeBegin } from '../cluster/members/bootstrap.js';
 import type { ClusterMap } from '../cluster/members/cluster-map.js';
 import type { NodeIdentity } from '../cluster/members/node-identity.js';

@@ -1,7 +1,7 @@
 import { CairnError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import type { Engine } from '../engine/engine.js';
 import type { RevisionPin } from '../engine/tree/history.js';
-import type { Revision } from '../lsm/row-key.js';
 
 export function historyGone(revision: Revision, floor: Revision): CairnError {
   return new CairnError('history_gone', `revision ${revision} is below the history floor ${floor}`, {

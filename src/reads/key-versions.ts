@@ -1,9 +1,10 @@
 import { copyBytes, equalRanges } from '../base/bytes.js';
+import type { Revision } from '../base/times.js';
 import type { PastVersion } from '../codec/versions.js';
 import type { Engine } from '../engine/engine.js';
 import type { Cursor } from '../lsm/cursor.js';
 import { isAbsentAt, isTombstone, recordExpiresAt } from '../lsm/record.js';
-import { makeRowKey, type Revision } from '../lsm/row-key.js';
+import { makeRowKey } from '../lsm/row-key.js';
 import type { VersionsOptions, VersionsPage } from './scan.js';
 import { storedVersion } from './record-view.js';
 import { keyAfter } from './user-keys.js';

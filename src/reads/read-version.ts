@@ -1,8 +1,9 @@
 import { xxHash32 } from '../base/hash.js';
+import type { Revision } from '../base/times.js';
 import type { Engine } from '../engine/engine.js';
 import type { FoundRecord } from '../engine/point-read.js';
 import { isAbsentAt } from '../lsm/record.js';
-import { spaceOf, USER_DATA, type Revision } from '../lsm/row-key.js';
+import { spaceOf, USER_DATA } from '../lsm/row-key.js';
 import type { Group } from '../groups/group.js';
 import { mustBeKept } from './history-gone.js';
 import type { StoredVersion } from '../codec/versions.js';

@@ -1,5 +1,5 @@
+import type { Revision } from '../base/times.js';
 import { recordContentType, recordExpiresAt, recordPayloadStart } from '../lsm/record.js';
-import type { Revision } from '../lsm/row-key.js';
 import { revisionToMs } from '../groups/revision-clock.js';
 import type { StoredVersion, VersionView } from '../codec/versions.js';
 

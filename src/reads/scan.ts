@@ -1,7 +1,7 @@
 // The options and results of reads, which the service and every layer below it share.
+import type { Revision } from '../base/times.js';
 import type { PartRange } from '../codec/part-protocol.js';
 import type { ItemView, PastVersion, StoredVersion } from '../codec/versions.js';
-import type { Revision } from '../lsm/row-key.js';
 
 /** The client that waits for the answer. */
 export interface Caller {

@@ -7,11 +7,11 @@
 
 import { copyBytes } from '../base/bytes.js';
 import { CairnError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import type { PinnedTimestamp } from './timestamps/read-timestamps.js';
 import { partitionOfRange } from '../base/placement.js';
 import type { PartRange } from '../codec/part-protocol.js';
 import type { Engine } from '../engine/engine.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
 import type { Group } from '../groups/group.js';
 import type { TimestampPins } from './timestamp-pins.js';

@@ -1,7 +1,8 @@
+import type { Revision } from '../base/times.js';
 import type { Engine } from '../engine/engine.js';
 import type { SharedScan } from '../engine/shared-scan.js';
 import type { Group } from '../groups/group.js';
-import { spaceOf, USER_DATA, type Revision } from '../lsm/row-key.js';
+import { spaceOf, USER_DATA } from '../lsm/row-key.js';
 import type { PinnedTimestamp } from './timestamps/read-timestamps.js';
 import type { Gate } from '../transactions/lock-gate.js';
 import { mustBeKept } from './history-gone.js';

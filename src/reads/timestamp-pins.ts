@@ -1,9 +1,9 @@
 import { CairnError } from '../base/errors.js';
-import { instantOfTime, revisionToMs } from '../base/times.js';
+import { instantOfTime, revisionToMs, type Revision } from '../base/times.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { CompleteIndexes, ReadTimestamps, PinnedTimestamp } from './timestamps/read-timestamps.js';
 import type { Engine } from '../engine/engine.js';
-import { USER_DATA, type Revision } from '../lsm/row-key.js';
+import { USER_DATA } from '../lsm/row-key.js';
 import type { Group } from '../groups/group.js';
 import { sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';

@@ -1,6 +1,6 @@
+import type { Revision } from '../base/times.js';
 import { jsonRpc } from '../cluster/leader-rpc.js';
 import { peerWire } from '../codec/peer-protocol.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { Rpc } from '../peers/rpc.js';
 import { isPrefixSchema, type PrefixSchema } from './schema-set.js';
 

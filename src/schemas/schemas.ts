@@ -5,11 +5,11 @@
 // schemas-never-go-back).
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
+import type { Revision } from '../base/times.js';
 import { barrier } from '../cluster/barrier.js';
 import type { ClusterContext } from '../cluster/context.js';
 import { RpcEndpoint, type LeaderCalls } from '../cluster/leader-rpc.js';
 import type { Setting, Settings } from '../cluster/settings.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { Executor } from '../ports/executor.js';
 import type { Writer } from '../writes/writer.js';
 import { AdoptStep } from './adopt-step.js';

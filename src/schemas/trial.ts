@@ -1,6 +1,6 @@
 import { copyBytes } from '../base/bytes.js';
 import type { Violation } from '../base/errors.js';
-import type { Revision } from '../lsm/row-key.js';
+import type { Revision } from '../base/times.js';
 import type { ItemSource } from '../reads/scan.js';
 import { CheckedValues, type LongCheck, type LongChecks } from './long-checks.js';
 import { ruleFor, type PrefixRule } from './prefix-rule.js';

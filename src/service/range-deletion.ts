@@ -1,7 +1,7 @@
 import { copyBytes } from '../base/bytes.js';
 import { CairnError } from '../base/errors.js';
 import { without, type KeyRange } from '../base/key-ranges.js';
-import type { Revision } from '../lsm/row-key.js';
+import type { Revision } from '../base/times.js';
 import type { Clock } from '../ports/clock.js';
 import { hashKey } from '../commands/key.js';
 import { LastKey } from '../reads/scan-items.js';

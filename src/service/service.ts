@@ -7,8 +7,8 @@
 // serve a call, and `NodeService` serves it from this node's replicas.
 
 import type { CairnError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import type { StoredVersion, VersionView } from '../codec/versions.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { Command, Done } from '../commands/command.js';
 import type { Key } from '../commands/key.js';
 import type { MultiGetResult, ReadOptions, Scan, ScanOptions, VersionsOptions, VersionsPage } from '../reads/scan.js';

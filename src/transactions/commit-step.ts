@@ -1,9 +1,10 @@
 import { CairnError, errorOrThrow } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { failpoint } from '../base/failpoints.js';
+import type { Revision } from '../base/times.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Group } from '../groups/group.js';
-import { TRANSACTIONS, type Revision } from '../lsm/row-key.js';
+import { TRANSACTIONS } from '../lsm/row-key.js';
 import type { Answer, Outcome } from '../commands/command.js';
 import { keysOf, type Txn } from '../commands/txn.js';
 import type { Idempotency } from '../writes/idempotency/idempotency.js';

@@ -10,8 +10,8 @@
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { failpoint } from '../base/failpoints.js';
+import type { Revision } from '../base/times.js';
 import type { Group } from '../groups/group.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
 import type { Attempt } from './attempt.js';
 import type { OpenRecords } from './open-records.js';

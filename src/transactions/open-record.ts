@@ -1,4 +1,4 @@
-import type { Revision } from '../lsm/row-key.js';
+import type { Revision } from '../base/times.js';
 import type { Attempt } from './attempt.js';
 import type { Age } from '../writes/step.js';
 import { decodeCommitRecord, decodeLockClaim, type CommitRecord, type LockClaim } from './records.js';

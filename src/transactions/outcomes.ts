@@ -1,5 +1,5 @@
 import { CairnError } from '../base/errors.js';
-import type { Revision } from '../lsm/row-key.js';
+import type { Revision } from '../base/times.js';
 import type { PeerCall } from '../peers/rpc.js';
 import type { Clock } from '../ports/clock.js';
 import type { PartitionMap } from '../cluster/partition-map.js';

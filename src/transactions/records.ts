@@ -1,3 +1,4 @@
+import type { Revision } from '../base/times.js';
 import {
   decodePeerMessage,
   peerWire,
@@ -6,7 +7,6 @@ import {
   type LockedChangeFields,
 } from '../codec/peer-protocol.js';
 import { MAX_REVISION, revisionAtMs } from '../groups/revision-clock.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { Content } from '../commands/content.js';
 import { hashKey, systemKey, type Key } from '../commands/key.js';
 import type { Attempt } from './attempt.js';

@@ -1,10 +1,11 @@
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { failpoint } from '../base/failpoints.js';
+import type { Revision } from '../base/times.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Group } from '../groups/group.js';
 import type { RowWriter } from '../groups/rows.js';
-import { TRANSACTIONS, type Revision } from '../lsm/row-key.js';
+import { TRANSACTIONS } from '../lsm/row-key.js';
 import type { Outcome } from '../commands/command.js';
 import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../commands/state.js';
 import type { WriteLimits } from '../commands/write-limits.js';

@@ -1,7 +1,8 @@
 import { CairnError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import { decodeError, decodeTxnFields, encodeError, wire } from '../codec/client-protocol.js';
 import { decodePeerMessage, peerWire, type AttemptFields, type FoundBranchFields } from '../codec/peer-protocol.js';
-import { LATEST, type Revision } from '../lsm/row-key.js';
+import { LATEST } from '../lsm/row-key.js';
 import { NOTHING, type Rpc } from '../peers/rpc.js';
 import type { TxnOperation } from '../commands/txn-operation.js';
 import type { Attempt } from './attempt.js';

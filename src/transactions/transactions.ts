@@ -1,6 +1,6 @@
 import { CairnError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import type { Group } from '../groups/group.js';
-import type { Revision } from '../lsm/row-key.js';
 import { Coordinator, type CoordinatorOptions } from './coordinator.js';
 import type { LeaderLocks } from './leader-locks.js';
 import { LockGate } from './lock-gate.js';

@@ -9,13 +9,14 @@
 import { CairnError } from '../base/errors.js';
 import { groupBy } from '../base/group-by.js';
 import { bugPlanted } from '../base/mutations.js';
+import type { Revision } from '../base/times.js';
 import type { Engine } from '../engine/engine.js';
 import type { RevisionPin } from '../engine/tree/history.js';
 import type { Group } from '../groups/group.js';
 import type { GroupHost } from '../groups/group-host.js';
 import { REVISIONS_PER_MS } from '../groups/revision-clock.js';
 import { RowReader } from '../groups/rows.js';
-import { EXPIRIES, TRANSACTIONS, USER_DATA, type Revision } from '../lsm/row-key.js';
+import { EXPIRIES, TRANSACTIONS, USER_DATA } from '../lsm/row-key.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Entry } from '../raft/entry.js';
 import { readExpiryKey } from '../commands/expiry-rows.js';

@@ -1,8 +1,8 @@
 import { compareBytes } from '../base/bytes.js';
 import { CairnError } from '../base/errors.js';
 import { disjoint, type KeyRange } from '../base/key-ranges.js';
+import type { Revision } from '../base/times.js';
 import type { Group } from '../groups/group.js';
-import type { Revision } from '../lsm/row-key.js';
 import { keyAfter } from '../reads/user-keys.js';
 import { keyOf, LIST_BYTES, mergeLists, type Change, type ChangeList } from './change.js';
 import type { RecentChanges } from './recent-changes.js';

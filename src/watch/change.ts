@@ -1,9 +1,9 @@
 import { compareBytes } from '../base/bytes.js';
 import type { KeyRange } from '../base/key-ranges.js';
 import { bugPlanted } from '../base/mutations.js';
+import type { Revision } from '../base/times.js';
 import type { StoredVersion } from '../codec/versions.js';
 import { isAbsentAt, isTombstone } from '../lsm/record.js';
-import type { Revision } from '../lsm/row-key.js';
 
 /** A list ends after about so many bytes, but has whole revisions. */
 export const LIST_BYTES = 1 << 20;

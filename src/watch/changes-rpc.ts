@@ -1,7 +1,7 @@
 import type { KeyRange } from '../base/key-ranges.js';
+import type { Revision } from '../base/times.js';
 import { decodePeerMessage, peerWire } from '../codec/peer-protocol.js';
 import type { StoredVersion } from '../codec/versions.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { Rpc } from '../peers/rpc.js';
 import { checkIndexes } from '../codec/part-protocol.js';
 import { kindOfRecord, type Change, type ChangeList } from './change.js';

@@ -1,8 +1,7 @@
 import { CairnError } from '../base/errors.js';
 import { ALL_KEYS } from '../base/key-ranges.js';
 import { bugPlanted } from '../base/mutations.js';
-import { revisionAtMs } from '../base/times.js';
-import type { Revision } from '../lsm/row-key.js';
+import { revisionAtMs, type Revision } from '../base/times.js';
 import { sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import type { Change } from './change.js';

@@ -6,8 +6,9 @@
 // that is still to come is remembered, so most rounds scan nothing.
 
 import { bugPlanted } from '../base/mutations.js';
+import type { Revision } from '../base/times.js';
 import type { Engine } from '../engine/engine.js';
-import { LATEST, type Revision } from '../lsm/row-key.js';
+import { LATEST } from '../lsm/row-key.js';
 import type { ChangeListener } from './change.js';
 import type { StoredChanges } from './stored-changes.js';
 

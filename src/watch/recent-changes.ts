@@ -1,7 +1,7 @@
 import { readUint32, writeUint32 } from '../base/bytes.js';
 import { PayloadSlabs } from '../base/payload-slabs.js';
+import type { Revision } from '../base/times.js';
 import type { RowReader } from '../groups/rows.js';
-import type { Revision } from '../lsm/row-key.js';
 import { kindOfRecord, MAX_LOOKED_AT, type Change, type ChangeList, type ListRequest } from './change.js';
 import { isInRanges } from './range-index.js';
 import { firstAbove, RevisionMerge } from './revision-merge.js';

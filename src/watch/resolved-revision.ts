@@ -8,8 +8,9 @@
 
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
+import type { Revision } from '../base/times.js';
 import type { Group } from '../groups/group.js';
-import { LATEST, type Revision } from '../lsm/row-key.js';
+import { LATEST } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
 import type { CompleteIndexes, ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
 import type { OpenRecords } from '../transactions/open-records.js';

@@ -1,4 +1,4 @@
-import type { Revision } from '../lsm/row-key.js';
+import type { Revision } from '../base/times.js';
 
 /**
  * Goes through several sorted lists of revisions in one order. Of equal ones, those of an earlier

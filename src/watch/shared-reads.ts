@@ -1,6 +1,6 @@
 import { CairnError } from '../base/errors.js';
 import { Fifo } from '../base/fifo.js';
-import type { Revision } from '../lsm/row-key.js';
+import type { Revision } from '../base/times.js';
 import type { Clock } from '../ports/clock.js';
 import { nextTurn, SLICE_MS } from '../ports/slice.js';
 import { bytesOf, LIST_BYTES, type Change, type ChangeList } from './change.js';

@@ -1,6 +1,6 @@
 import type { CairnError } from '../base/errors.js';
 import type { KeyRange } from '../base/key-ranges.js';
-import type { Revision } from '../lsm/row-key.js';
+import type { Revision } from '../base/times.js';
 import type { ItemSource, Scan, ScanOptions, TakeItem } from '../reads/scan.js';
 
 type OpenScan = (options: ScanOptions) => Promise<Scan>;

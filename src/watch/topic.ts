@@ -1,5 +1,5 @@
 import type { KeyRange } from '../base/key-ranges.js';
-import type { Revision } from '../lsm/row-key.js';
+import type { Revision } from '../base/times.js';
 import type { Clock } from '../ports/clock.js';
 import type { ChangeList } from './change.js';
 

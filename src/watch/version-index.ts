@@ -1,7 +1,8 @@
 import { readUint32, writeUint32 } from '../base/bytes.js';
 import type { KeyRange } from '../base/key-ranges.js';
+import type { Revision } from '../base/times.js';
 import type { Cursor } from '../lsm/cursor.js';
-import { SPACE_BYTES, type Revision } from '../lsm/row-key.js';
+import { SPACE_BYTES } from '../lsm/row-key.js';
 import { MAX_LOOKED_AT, type ListRequest } from './change.js';
 import { coversRanges, isInRanges } from './range-index.js';
 import { firstAbove, RevisionMerge } from './revision-merge.js';

@@ -1,6 +1,6 @@
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
-import type { Revision } from '../lsm/row-key.js';
+import type { Revision } from '../base/times.js';
 import { sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import type { Change, ChangeList } from './change.js';

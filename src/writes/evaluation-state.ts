@@ -1,8 +1,9 @@
 import type { CairnError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import { ABSENT, BLOCKED, type Engine } from '../engine/engine.js';
 import type { FoundRecord } from '../engine/point-read.js';
 import { isAbsentAt, isTombstone } from '../lsm/record.js';
-import { LATEST, spaceOf, USER_DATA, type Revision } from '../lsm/row-key.js';
+import { LATEST, spaceOf, USER_DATA } from '../lsm/row-key.js';
 import type { Group } from '../groups/group.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { ValueToStore } from '../commands/state.js';

@@ -1,7 +1,7 @@
 import type { CairnError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import type { Group } from '../groups/group.js';
 import type { RowWriter } from '../groups/rows.js';
-import type { Revision } from '../lsm/row-key.js';
 import type { CommandSpec } from '../commands/command-spec.js';
 import { specOf } from '../commands/command-table.js';
 import { TXN, type Txn } from '../commands/txn.js';

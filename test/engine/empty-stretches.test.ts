@@ -2,11 +2,12 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../src/base/mutations.js';
 import { Prng } from '../../src/base/prng.js';
+import type { Revision } from '../../src/base/times.js';
 import type { Engine } from '../../src/engine/engine.js';
 import { EmptyStretches } from '../../src/engine/stretches/empty-stretches.js';
 import type { Cursor } from '../../src/lsm/cursor.js';
 import { isAbsentAt, TOMBSTONE_RECORD, writeRecordHeader } from '../../src/lsm/record.js';
-import { LATEST, spaceOf, USER_DATA, type Revision } from '../../src/lsm/row-key.js';
+import { LATEST, spaceOf, USER_DATA } from '../../src/lsm/row-key.js';
 import { bytesOf, newDisk, openHarness, putRecord, write, type Harness } from './engine-harness.js';
 import { addChunks, readChunks, stateOf } from './snapshot/transfer-harness.js';
 

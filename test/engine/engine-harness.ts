@@ -1,10 +1,11 @@
 import { xxHash32 } from '../../src/base/hash.js';
 import { Prng } from '../../src/base/prng.js';
+import type { Revision } from '../../src/base/times.js';
 import type { CapturedState, EngineOptions } from '../../src/engine/engine-options.js';
 import { Engine } from '../../src/engine/engine.js';
 import { createEngineJobs, type EngineJobs } from '../../src/engine/jobs/jobs.js';
 import { isAbsentAt } from '../../src/lsm/record.js';
-import { type Revision, spaceOf, USER_DATA } from '../../src/lsm/row-key.js';
+import { spaceOf, USER_DATA } from '../../src/lsm/row-key.js';
 import type { Clock, Timer } from '../../src/ports/clock.js';
 import type { SyncDisk } from '../../src/ports/disk.js';
 import type { Executor, JobPriority } from '../../src/ports/executor.js';

@@ -3,9 +3,10 @@ import { afterEach, test } from 'node:test';
 import { xxHash32 } from '../../src/base/hash.js';
 import { plantMutations } from '../../src/base/mutations.js';
 import { Prng } from '../../src/base/prng.js';
+import type { Revision } from '../../src/base/times.js';
 import type { Engine } from '../../src/engine/engine.js';
 import { isTombstone, TOMBSTONE_RECORD } from '../../src/lsm/record.js';
-import { LATEST, spaceOf, TRANSACTIONS, type Revision } from '../../src/lsm/row-key.js';
+import { LATEST, spaceOf, TRANSACTIONS } from '../../src/lsm/row-key.js';
 import { bytesOf, newDisk, openHarness, putRecord, write } from './engine-harness.js';
 import { addChunks, readChunks, stateOf } from './snapshot/transfer-harness.js';
 

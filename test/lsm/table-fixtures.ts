@@ -1,8 +1,9 @@
 import fc from 'fast-check';
 import { compareBytes } from '../../src/base/bytes.js';
 import { xxHash32 } from '../../src/base/hash.js';
+import type { Revision } from '../../src/base/times.js';
 import type { Cursor } from '../../src/lsm/cursor.js';
-import { makeRowKey, SPACE_BYTES, type Revision } from '../../src/lsm/row-key.js';
+import { makeRowKey, SPACE_BYTES } from '../../src/lsm/row-key.js';
 import { Block } from '../../src/lsm/table/block.js';
 import { BlockDirectory } from '../../src/lsm/table/block-directory.js';
 import type { BlockSource } from '../../src/lsm/table/block-source.js';

@@ -1,8 +1,8 @@
 // A new cluster has no leader that could say where the replicas go. So its bootstrap needs no
 // messages: each initial member computes the same first Raft configurations from the list in
 // `--cluster`.
+import type { Revision } from '../../base/times.js';
 import type { GroupHost } from '../../groups/group-host.js';
-import type { Revision } from '../../lsm/row-key.js';
 import { groupIds } from '../../groups/group-ids.js';
 import type { NodeIdentity } from './node-identity.js';
 import { placePartitions } from './ring.js';

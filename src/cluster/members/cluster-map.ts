@@ -1,6 +1,6 @@
 import { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
 import { LOWEST_VERSION } from '../../base/versions.js';
-import type { Revision } from '../../lsm/row-key.js';
 import type { PeerAddress } from '../../peers/host.js';
 import { defineSetting, type SettingDefinition } from '../settings.js';
 

@@ -1,5 +1,5 @@
 import type { Logger } from '../../base/logger.js';
-import type { Revision } from '../../lsm/row-key.js';
+import type { Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
 import type { LeaderCache } from './leader-cache.js';
 import type { GroupHost } from '../../groups/group-host.js';

@@ -4,8 +4,8 @@
 // handles requests that change the map, and runs the reconciliation loops of this node.
 import { bugPlanted } from '../../base/mutations.js';
 import { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
 import { LOWEST_VERSION } from '../../base/versions.js';
-import type { Revision } from '../../lsm/row-key.js';
 import type { Timer } from '../../ports/clock.js';
 import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.js';
 import type { Group } from '../../groups/group.js';

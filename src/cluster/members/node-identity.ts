@@ -1,8 +1,7 @@
 import { CairnError, CorruptionError } from '../../base/errors.js';
-import { revisionAtMs } from '../../base/times.js';
+import { revisionAtMs, type Revision } from '../../base/times.js';
 import { formatOfVersion, HIGHEST_VERSION, LOWEST_VERSION, versionOfFormat } from '../../base/versions.js';
 import { readCheckedJson, replaceCheckedJson } from '../../codec/checked-json.js';
-import type { Revision } from '../../lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
 import type { SyncDisk } from '../../ports/disk.js';

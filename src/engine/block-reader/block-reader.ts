@@ -1,5 +1,5 @@
 import { copyBytes } from '../../base/bytes.js';
-import type { Revision } from '../../lsm/row-key.js';
+import type { Revision } from '../../base/times.js';
 import type { BlockHandle } from '../../lsm/table/format.js';
 import type { BlockReaderThread } from '../../ports/block-reader-thread.js';
 import {

@@ -1,6 +1,7 @@
 import { compareRanges } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
-import { MAX_ROW_KEY_BYTES, REPLICA_ID_BYTES, replicaStart, type Revision } from '../../lsm/row-key.js';
+import type { Revision } from '../../base/times.js';
+import { MAX_ROW_KEY_BYTES, REPLICA_ID_BYTES, replicaStart } from '../../lsm/row-key.js';
 import type { TableOptions } from '../../lsm/table/table-builder.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import type { SyncDisk } from '../../ports/disk.js';

@@ -1,11 +1,12 @@
 import { detour } from '../../base/failpoints.js';
+import type { Revision } from '../../base/times.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { LevelCursor } from '../../lsm/cursors/level-cursor.js';
 import { MergingCursor } from '../../lsm/cursors/merging-cursor.js';
 import { TableCursor } from '../../lsm/cursors/table-cursor.js';
 import { mergeInto } from '../../lsm/compaction/merge.js';
 import { OlderTables, type RowRange } from '../../lsm/compaction/older-rows.js';
-import { LATEST, type Revision } from '../../lsm/row-key.js';
+import { LATEST } from '../../lsm/row-key.js';
 import type { TableBuilder, TableOptions } from '../../lsm/table/table-builder.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import type { SyncDisk } from '../../ports/disk.js';

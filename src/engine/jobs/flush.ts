@@ -1,7 +1,7 @@
+import type { Revision } from '../../base/times.js';
 import { ANY_ROW_MAY_BE_OLDER } from '../../lsm/compaction/older-rows.js';
 import { mergeInto } from '../../lsm/compaction/merge.js';
 import { Memtable } from '../../lsm/memtable/memtable.js';
-import type { Revision } from '../../lsm/row-key.js';
 import type { TableBuilder, TableOptions } from '../../lsm/table/table-builder.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import type { SyncDisk } from '../../ports/disk.js';

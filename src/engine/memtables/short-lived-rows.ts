@@ -1,8 +1,9 @@
 import { assert } from '../../base/assert.js';
 import { equalRanges } from '../../base/bytes.js';
 import { PayloadSlabs } from '../../base/payload-slabs.js';
+import type { Revision } from '../../base/times.js';
 import { isTombstone } from '../../lsm/record.js';
-import { LATEST, type Revision } from '../../lsm/row-key.js';
+import { LATEST } from '../../lsm/row-key.js';
 import { ABSENT, type FindResult } from '../../lsm/table/table-reader.js';
 import type { Hit } from '../point-read.js';
 import type { MemtableSet } from './memtable-set.js';

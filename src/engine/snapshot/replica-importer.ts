@@ -1,8 +1,8 @@
 import { AssertionFailure } from '../../base/assert.js';
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError, CorruptionError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
 import type { CompactionLimits } from '../../lsm/compaction/picker.js';
-import type { Revision } from '../../lsm/row-key.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import type { Version } from '../../lsm/version/version.js';
 import type { GroupState, VersionEdit } from '../../lsm/version/version-edit.js';

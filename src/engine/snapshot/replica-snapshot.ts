@@ -1,8 +1,9 @@
 import { assert } from '../../base/assert.js';
 import { equalRanges } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
 import { DropRules } from '../../lsm/compaction/drop-rules.js';
-import { hasHistory, MAX_ROW_KEY_BYTES, REPLICA_ID_BYTES, replicaStart, type Revision } from '../../lsm/row-key.js';
+import { hasHistory, MAX_ROW_KEY_BYTES, REPLICA_ID_BYTES, replicaStart } from '../../lsm/row-key.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { EngineCursor } from '../engine-cursor.js';
 import type { MemtableSet } from '../memtables/memtable-set.js';

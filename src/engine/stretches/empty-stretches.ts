@@ -18,7 +18,7 @@
  */
 import { compareBytes, compareRanges, copyBytes } from '../../base/bytes.js';
 import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../lsm/row-key.js';
+import type { Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
 
 /** Beyond this the shortest stretch is forgotten. */

@@ -1,6 +1,6 @@
 import { copyBytes } from '../../base/bytes.js';
+import type { Revision } from '../../base/times.js';
 import type { AbsentRows, Shortcut } from '../../lsm/cursors/visible-cursor.js';
-import type { Revision } from '../../lsm/row-key.js';
 import type { ScanRange } from '../range-cursors.js';
 import { farEnd, isBeyond } from './empty-stretches.js';
 import { Survey, type SurveyContext } from './survey.js';

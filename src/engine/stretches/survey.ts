@@ -1,7 +1,8 @@
 import { copyBytes } from '../../base/bytes.js';
+import type { Revision } from '../../base/times.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import type { AbsentRows, Shortcut } from '../../lsm/cursors/visible-cursor.js';
-import { LATEST, MAX_USER_KEY_BYTES, replicaOf, type Revision } from '../../lsm/row-key.js';
+import { LATEST, MAX_USER_KEY_BYTES, replicaOf } from '../../lsm/row-key.js';
 import type { ScanRange } from '../range-cursors.js';
 import type { VersionSet } from '../tree/version-set.js';
 import { farEnd, type Draft, type EmptyStretches } from './empty-stretches.js';

@@ -1,4 +1,4 @@
-import { REVISIONS_PER_MS } from '../../base/times.js';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import type { TableOptions } from '../../lsm/table/table-builder.js';
 import type { Compaction, CompactionLimits } from '../../lsm/compaction/picker.js';
 import { pickGarbage, type GarbageLimits } from '../../lsm/compaction/garbage.js';
@@ -7,7 +7,6 @@ import { rangesOf } from '../../lsm/compaction/older-rows.js';
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
-import type { Revision } from '../../lsm/row-key.js';
 import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
 import { MAX_LEVELS, overlapping } from '../../lsm/version/version.js';
 import type { Disk } from '../../ports/disk.js';

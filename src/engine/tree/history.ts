@@ -1,7 +1,6 @@
 import { AssertionFailure } from '../../base/assert.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { REVISIONS_PER_MS } from '../../base/times.js';
-import type { Revision } from '../../lsm/row-key.js';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import type { EngineOptions } from '../engine-options.js';
 import type { Clock } from '../../ports/clock.js';
 import type { VersionSet } from './version-set.js';

@@ -1,10 +1,10 @@
 import { AssertionFailure } from '../../base/assert.js';
 import { CorruptionError } from '../../base/errors.js';
 import { SILENT_LOGGER, type Logger } from '../../base/logger.js';
+import type { Revision } from '../../base/times.js';
 import { Block } from '../../lsm/table/block.js';
 import { BlockDirectory } from '../../lsm/table/block-directory.js';
 import type { BlockSource } from '../../lsm/table/block-source.js';
-import type { Revision } from '../../lsm/row-key.js';
 import { blockName, type BlockHandle } from '../../lsm/table/format.js';
 import { footerRange, metaRanges, parseMeta } from '../../lsm/table/table-meta.js';
 import { readBlock, TableReader } from '../../lsm/table/table-reader.js';

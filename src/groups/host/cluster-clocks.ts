@@ -1,5 +1,5 @@
 import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../lsm/row-key.js';
+import type { Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
 import { quorumValue } from '../../raft/quorum.js';
 import type { Raft } from '../../raft/raft.js';

@@ -1,4 +1,4 @@
-import type { Revision } from '../../lsm/row-key.js';
+import type { Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Group } from '../group.js';
 import { settling, Waiters } from '../waiters.js';

@@ -1,8 +1,8 @@
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
 import type { Engine } from '../../engine/engine.js';
 import type { Log } from '../../log/log.js';
-import type { Revision } from '../../lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
 import type { ProposalRefusal } from '../../raft/ready.js';
 import type { EntryDone, Group } from '../group.js';

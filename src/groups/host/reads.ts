@@ -1,7 +1,7 @@
 import type { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
-import type { Revision } from '../../lsm/row-key.js';
+import type { Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
 import type { ReadState } from '../../raft/ready.js';
 import type { Group } from '../group.js';

@@ -1,9 +1,9 @@
 import { CorruptionError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
 import type { Engine } from '../../engine/engine.js';
 import type { LoggedEntry } from '../../log/entry-reader.js';
 import type { LogRecoverySink } from '../../log/recovery.js';
-import type { Revision } from '../../lsm/row-key.js';
 import type { GroupState } from '../../lsm/version/version-edit.js';
 import { decodeConfiguration } from '../../raft/configuration-codec.js';
 import type { Configuration } from '../../raft/configuration.js';

@@ -1,4 +1,4 @@
-import type { Revision } from '../row-key.js';
+import type { Revision } from '../../base/times.js';
 import type { TableProperties } from '../table/properties.js';
 import { tablesOverlap, type TableFile } from '../version/table-file.js';
 import { MAX_LEVELS, overlapping, type Version } from '../version/version.js';

@@ -1,6 +1,7 @@
 import { compareRanges } from '../../base/bytes.js';
+import type { Revision } from '../../base/times.js';
 import type { Cursor } from '../cursor.js';
-import { hasHistory, LATEST, MAX_ROW_KEY_BYTES, readReplicaId, SPACE_BYTES, type Revision } from '../row-key.js';
+import { hasHistory, LATEST, MAX_ROW_KEY_BYTES, readReplicaId, SPACE_BYTES } from '../row-key.js';
 import { DropRules } from './drop-rules.js';
 import type { OlderRows } from './older-rows.js';
 

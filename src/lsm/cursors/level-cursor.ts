@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.js';
 import { compareRanges } from '../../base/bytes.js';
+import type { Revision } from '../../base/times.js';
 import type { Cursor } from '../cursor.js';
-import type { Revision } from '../row-key.js';
 import type { TableReader } from '../table/table-reader.js';
 import { TableCursor } from './table-cursor.js';
 

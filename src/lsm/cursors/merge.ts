@@ -1,8 +1,8 @@
 import { assert } from '../../base/assert.js';
 import { compareRanges, copyBytes } from '../../base/bytes.js';
+import type { Revision } from '../../base/times.js';
 import type { Cursor } from '../cursor.js';
 import { keyHead } from '../key-head.js';
-import type { Revision } from '../row-key.js';
 
 const EMPTY = new Uint8Array(0);
 export const FORWARD = 1;

@@ -1,5 +1,5 @@
+import type { Revision } from '../../base/times.js';
 import type { Cursor } from '../cursor.js';
-import type { Revision } from '../row-key.js';
 import { Merge, type SeekKind } from './merge.js';
 
 /**

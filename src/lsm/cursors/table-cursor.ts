@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.js';
+import type { Revision } from '../../base/times.js';
 import type { Cursor } from '../cursor.js';
-import type { Revision } from '../row-key.js';
 import type { Block } from '../table/block.js';
 import { BlockCursor } from '../table/block-cursor.js';
 import type { TableReader } from '../table/table-reader.js';

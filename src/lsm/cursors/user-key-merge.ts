@@ -1,6 +1,7 @@
 import { compareRanges } from '../../base/bytes.js';
+import type { Revision } from '../../base/times.js';
 import type { Cursor } from '../cursor.js';
-import { LATEST, readSpace, SPACE_BYTES, writeSpace, type Revision } from '../row-key.js';
+import { LATEST, readSpace, SPACE_BYTES, writeSpace } from '../row-key.js';
 import { FORWARD, Merge, type Direction, type SeekKind } from './merge.js';
 
 const EMPTY = new Uint8Array(0);

@@ -1,8 +1,9 @@
 import { assert } from '../../base/assert.js';
 import { compareRanges, copyBytes } from '../../base/bytes.js';
+import type { Revision } from '../../base/times.js';
 import type { Cursor } from '../cursor.js';
 import { isAbsentAt, recordExpiresAt } from '../record.js';
-import { LATEST, MAX_ROW_KEY_BYTES, type Revision } from '../row-key.js';
+import { LATEST, MAX_ROW_KEY_BYTES } from '../row-key.js';
 import type { SeekKind } from './merge.js';
 
 export interface VisibleOptions {

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.js';
+import type { Revision } from '../../base/times.js';
 import type { Cursor } from '../cursor.js';
-import type { Revision } from '../row-key.js';
 import type { Arena } from './arena.js';
 import { ROW_HEADER_WORDS, WORD_BYTES } from './layout.js';
 import type { RowTree } from './row-tree.js';

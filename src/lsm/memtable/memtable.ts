@@ -1,5 +1,6 @@
 import { assert, AssertionFailure } from '../../base/assert.js';
-import { MAX_USER_KEY_BYTES, SPACE_BYTES, spaceHasHistory, type Revision } from '../row-key.js';
+import type { Revision } from '../../base/times.js';
+import { MAX_USER_KEY_BYTES, SPACE_BYTES, spaceHasHistory } from '../row-key.js';
 import { Arena } from './arena.js';
 import { HashIndex } from './hash-index.js';
 import {

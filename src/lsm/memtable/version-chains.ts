@@ -1,4 +1,4 @@
-import type { Revision } from '../row-key.js';
+import type { Revision } from '../../base/times.js';
 import { FIRST_VERSION_WORDS, HAS_OLDER, LATER_VERSION_WORDS, ROW_HEADER_WORDS } from './layout.js';
 
 /** The word at which a version's record starts. */

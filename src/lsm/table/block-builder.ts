@@ -1,8 +1,8 @@
 import { assert, AssertionFailure } from '../../base/assert.js';
 import { writeUint32 } from '../../base/bytes.js';
+import type { Revision } from '../../base/times.js';
 import { writeVarint } from '../../codec/varint.js';
 import { ENTRY_REVISION_BYTES, MAX_ENTRY_HEADER_BYTES, RESTART_BYTES } from './format.js';
-import type { Revision } from '../row-key.js';
 
 /** Lays entries out as FORMAT.md "Data block" says. Reused for every block of a table. */
 export class BlockBuilder {

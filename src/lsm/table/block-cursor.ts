@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.js';
 import { compareRanges } from '../../base/bytes.js';
-import type { Revision } from '../row-key.js';
+import type { Revision } from '../../base/times.js';
 import type { Block } from './block.js';
 import { BlockRun } from './block-run.js';
 import { BlockSearch, lastRestartBefore } from './block-search.js';

@@ -1,5 +1,5 @@
 import { compareRanges } from '../../base/bytes.js';
-import type { Revision } from '../row-key.js';
+import type { Revision } from '../../base/times.js';
 import type { Block } from './block.js';
 import { EntryHeader } from './entry-header.js';
 

@@ -1,5 +1,5 @@
 import { CorruptionError } from '../../base/errors.js';
-import type { Revision } from '../row-key.js';
+import type { Revision } from '../../base/times.js';
 import { ENTRY_REVISION_BYTES } from './format.js';
 import type { Block } from './block.js';
 

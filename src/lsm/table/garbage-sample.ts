@@ -1,4 +1,5 @@
-import { LATEST, type Revision } from '../row-key.js';
+import type { Revision } from '../../base/times.js';
+import { LATEST } from '../row-key.js';
 
 /** With 128 to 256 samples, the share is right to about 4 points. */
 const MAX_SAMPLES = 256;

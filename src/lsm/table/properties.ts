@@ -1,7 +1,8 @@
 import { copyBytes } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
 import { varintBytes, VarintReader, writeVarint } from '../../codec/varint.js';
-import { LATEST, MAX_INTERNAL_KEY_BYTES, REVISION_TRAILER_BYTES, type Revision } from '../row-key.js';
+import { LATEST, MAX_INTERNAL_KEY_BYTES, REVISION_TRAILER_BYTES } from '../row-key.js';
 
 /** What a table says about itself. */
 export interface TableProperties {

@@ -1,6 +1,7 @@
 import { assert, AssertionFailure } from '../../base/assert.js';
 import { compareRanges, copyBytes } from '../../base/bytes.js';
 import { xxHash32 } from '../../base/hash.js';
+import type { Revision } from '../../base/times.js';
 import { FLAG_TOMBSTONE, recordExpiresAt } from '../record.js';
 import {
   LATEST,
@@ -9,7 +10,6 @@ import {
   SPACE_BYTES,
   REVISION_TRAILER_BYTES,
   writeRevisionTrailer,
-  type Revision,
 } from '../row-key.js';
 import { BlockBuilder } from './block-builder.js';
 import { encodeBlock } from './block-codec.js';

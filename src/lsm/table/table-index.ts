@@ -1,8 +1,9 @@
 import { AssertionFailure } from '../../base/assert.js';
 import { compareRanges } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
 import { VarintReader, writeVarint, MAX_VARINT_BYTES } from '../../codec/varint.js';
-import { LATEST, MAX_ROW_KEY_BYTES, type Revision } from '../row-key.js';
+import { LATEST, MAX_ROW_KEY_BYTES } from '../row-key.js';
 import { BLOCK_TRAILER_BYTES, type BlockHandle } from './format.js';
 
 /**

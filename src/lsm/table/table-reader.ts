@@ -1,7 +1,8 @@
 import { compareRanges } from '../../base/bytes.js';
 import { assert } from '../../base/assert.js';
 import { CorruptionError } from '../../base/errors.js';
-import { readSpace, readRevisionTrailer, REVISION_TRAILER_BYTES, type Revision } from '../row-key.js';
+import type { Revision } from '../../base/times.js';
+import { readSpace, readRevisionTrailer, REVISION_TRAILER_BYTES } from '../row-key.js';
 import { Block } from './block.js';
 import { decodeBlock } from './block-codec.js';
 import { BlockSearch } from './block-search.js';

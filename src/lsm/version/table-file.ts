@@ -1,5 +1,5 @@
 import { compareBytes } from '../../base/bytes.js';
-import type { Revision } from '../row-key.js';
+import type { Revision } from '../../base/times.js';
 
 /** What the tree knows about a table without opening its file. */
 export interface TableFile {

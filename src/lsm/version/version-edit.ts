@@ -1,4 +1,4 @@
-import type { Revision } from '../row-key.js';
+import type { Revision } from '../../base/times.js';
 import type { TableFile } from './table-file.js';
 
 /**

@@ -1,6 +1,7 @@
 import { assert, AssertionFailure } from '../../base/assert.js';
 import { compareBytes, compareRanges } from '../../base/bytes.js';
-import { REPLICA_ID_LIMIT, type Revision } from '../row-key.js';
+import type { Revision } from '../../base/times.js';
+import { REPLICA_ID_LIMIT } from '../row-key.js';
 import type { TableFile } from './table-file.js';
 import type { AddedTable, GroupState, RemovedTable, VersionEdit } from './version-edit.js';
 

@@ -1,11 +1,12 @@
 import { compareBytes, equalRanges } from '../../base/bytes.js';
+import type { Revision } from '../../base/times.js';
 import { DEFAULT_ENGINE_TABLE_OPTIONS, MAX_TARGET_TABLE_SIZE_BYTES } from '../../engine/engine-options.js';
 import { SyncBlockSource } from '../../engine/jobs/sync-block-source.js';
 import type { TableWriter } from '../../engine/jobs/table-writer.js';
 import { MergingCursor } from '../../lsm/cursors/merging-cursor.js';
 import { TableCursor } from '../../lsm/cursors/table-cursor.js';
 import { recordHeaderBytes, writeRecordHeader } from '../../lsm/record.js';
-import { EXPIRIES, readSpace, SPACE_BYTES, spaceOf, writeSpace, type Revision } from '../../lsm/row-key.js';
+import { EXPIRIES, readSpace, SPACE_BYTES, spaceOf, writeSpace } from '../../lsm/row-key.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import { EXPIRY_KEY_BYTES, readExpiryKey, writeExpiryKey } from '../../commands/expiry-rows.js';
 import { hashKey } from '../../commands/key.js';

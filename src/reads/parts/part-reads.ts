@@ -1,5 +1,6 @@
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import { detour } from '../../base/failpoints.js';
+import type { Revision } from '../../base/times.js';
 import type { LeaderCache } from '../../cluster/members/leader-cache.js';
 import type { GroupHost } from '../../groups/group-host.js';
 import type { CompleteIndexes } from '../timestamps/read-timestamps.js';
@@ -13,7 +14,6 @@ import {
 } from '../../codec/part-protocol.js';
 import { peerWire } from '../../codec/peer-protocol.js';
 import type { Engine } from '../../engine/engine.js';
-import type { Revision } from '../../lsm/row-key.js';
 import type { Rpc } from '../../peers/rpc.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';

@@ -1,5 +1,5 @@
+import type { Revision } from '../../base/times.js';
 import type { PinnedTimestamp } from '../timestamps/read-timestamps.js';
-import type { Revision } from '../../lsm/row-key.js';
 import { collectItems, giveItem } from '../scan-items.js';
 import type { StoredItem } from '../../codec/versions.js';
 import type { ItemSource, Scan, TakeItem } from '../scan.js';

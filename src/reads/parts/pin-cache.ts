@@ -1,6 +1,6 @@
+import type { Revision } from '../../base/times.js';
 import type { Engine } from '../../engine/engine.js';
 import type { RevisionPin } from '../../engine/tree/history.js';
-import type { Revision } from '../../lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
 
 /** A reader that asks for its next page later than this is too slow, or gone. */

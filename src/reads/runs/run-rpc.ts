@@ -1,6 +1,6 @@
+import type { Revision } from '../../base/times.js';
 import { checkIndexes } from '../../codec/part-protocol.js';
 import { decodePeerMessage, peerWire } from '../../codec/peer-protocol.js';
-import type { Revision } from '../../lsm/row-key.js';
 import type { Rpc } from '../../peers/rpc.js';
 
 export interface RunRequest {

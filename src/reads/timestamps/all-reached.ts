@@ -1,6 +1,6 @@
 import { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
 import type { Engine } from '../../engine/engine.js';
-import type { Revision } from '../../lsm/row-key.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Group } from '../../groups/group.js';
 import type { GroupHost } from '../../groups/group-host.js';

@@ -9,12 +9,12 @@
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
+import type { Revision } from '../../base/times.js';
 import {
   type TimestampResponse,
   type TimestampRequest,
   EMPTY_TIMESTAMP_RESPONSE,
 } from '../../codec/timestamp-protocol.js';
-import type { Revision } from '../../lsm/row-key.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Group } from '../../groups/group.js';
 import { REVISIONS_PER_MS } from '../../groups/revision-clock.js';

@@ -10,10 +10,10 @@
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
+import type { Revision } from '../../base/times.js';
 import type { TimestampResponse, TimestampRequest } from '../../codec/timestamp-protocol.js';
 import type { Engine } from '../../engine/engine.js';
 import type { RevisionPin } from '../../engine/tree/history.js';
-import type { Revision } from '../../lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
 import type { LeaderCache } from '../../cluster/members/leader-cache.js';

@@ -1,6 +1,7 @@
 import { AssertionFailure } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
 import {
   decodeTimestampResponse,
   decodeTimestampRequest,
@@ -10,7 +11,6 @@ import {
   type TimestampRequest,
 } from '../../codec/timestamp-protocol.js';
 import { peerWire } from '../../codec/peer-protocol.js';
-import type { Revision } from '../../lsm/row-key.js';
 import type { Rpc } from '../../peers/rpc.js';
 
 /** The code of the error when a fence has ended by itself before it was confirmed. */

@@ -1,7 +1,8 @@
+import type { Revision } from '../../base/times.js';
 import type { Group } from '../../groups/group.js';
 import { REVISIONS_PER_MS } from '../../groups/revision-clock.js';
 import type { RowWriter } from '../../groups/rows.js';
-import { RETRIES, type Revision } from '../../lsm/row-key.js';
+import { RETRIES } from '../../lsm/row-key.js';
 import { systemKey, type Key } from '../../commands/key.js';
 import { NOT_HERE, payloadOf, type State } from '../../commands/state.js';
 

@@ -1,7 +1,7 @@
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
 import { decodeResponse, errorToWire, wire } from '../../codec/client-protocol.js';
-import type { Revision } from '../../lsm/row-key.js';
 import { outcomeOf } from '../../commands/command-codec.js';
 import { specOf } from '../../commands/command-table.js';
 import type { Command, Outcome } from '../../commands/command.js';

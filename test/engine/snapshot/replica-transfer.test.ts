@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { AssertionFailure } from '../../../src/base/assert.js';
 import { CairnError, CorruptionError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
+import type { Revision } from '../../../src/base/times.js';
 import type { Engine } from '../../../src/engine/engine.js';
-import type { Revision } from '../../../src/lsm/row-key.js';
 import { DiskError } from '../../../src/ports/disk.js';
 import {
   bytesOf,

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { compareBytes } from '../../../src/base/bytes.js';
 import type { Prng } from '../../../src/base/prng.js';
+import type { Revision } from '../../../src/base/times.js';
 import type { Engine } from '../../../src/engine/engine.js';
 import type { ReplicaImporter } from '../../../src/engine/snapshot/replica-importer.js';
 import type { ReplicaSnapshot } from '../../../src/engine/snapshot/replica-snapshot.js';
 import { FLAG_EXPIRY, isAbsentAt, TOMBSTONE_RECORD, writeRecordHeader } from '../../../src/lsm/record.js';
-import { type Revision, spaceOf, USER_DATA } from '../../../src/lsm/row-key.js';
+import { spaceOf, USER_DATA } from '../../../src/lsm/row-key.js';
 import { emptyGroupState, type GroupState } from '../../../src/lsm/version/version-edit.js';
 import { readAt, write } from '../engine-harness.js';
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { compareBytes } from '../../../src/base/bytes.js';
+import type { Revision } from '../../../src/base/times.js';
 import type { Cursor } from '../../../src/lsm/cursor.js';
 import { LevelCursor } from '../../../src/lsm/cursors/level-cursor.js';
 import { MergingCursor } from '../../../src/lsm/cursors/merging-cursor.js';
@@ -9,7 +10,7 @@ import { TableCursor } from '../../../src/lsm/cursors/table-cursor.js';
 import { UserKeyMerge } from '../../../src/lsm/cursors/user-key-merge.js';
 import { VisibleCursor } from '../../../src/lsm/cursors/visible-cursor.js';
 import { isAbsentAt } from '../../../src/lsm/record.js';
-import { LATEST, makeRowKey, type Revision } from '../../../src/lsm/row-key.js';
+import { LATEST, makeRowKey } from '../../../src/lsm/row-key.js';
 import type { TableOptions } from '../../../src/lsm/table/table-builder.js';
 import { checkCursor } from '../cursor-check.js';
 import {

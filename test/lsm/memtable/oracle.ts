@@ -1,6 +1,7 @@
 import { compareBytes } from '../../../src/base/bytes.js';
+import type { Revision } from '../../../src/base/times.js';
 import type { Cursor } from '../../../src/lsm/cursor.js';
-import { makeRowKey, type Revision } from '../../../src/lsm/row-key.js';
+import { makeRowKey } from '../../../src/lsm/row-key.js';
 
 export interface Version {
   readonly rowKey: Uint8Array;

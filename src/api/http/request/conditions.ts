@@ -1,5 +1,5 @@
+import type { Revision } from '../../../base/times.js';
 import type { Condition } from '../../../commands/condition.js';
-import type { Revision } from '../../../lsm/row-key.js';
 import { invalidRequest } from '../../problem.js';
 import type { AnswerTarget } from '../response/answer.js';
 

@@ -1,7 +1,8 @@
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
-import { MAX_USER_KEY_BYTES, type Revision } from '../../../lsm/row-key.js';
+import type { Revision } from '../../../base/times.js';
+import { MAX_USER_KEY_BYTES } from '../../../lsm/row-key.js';
 
 /** Where the next page of a range begins. */
 export interface CursorPosition {

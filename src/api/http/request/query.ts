@@ -1,5 +1,4 @@
-import { instantOfTime, timeToMs } from '../../../base/times.js';
-import type { Revision } from '../../../lsm/row-key.js';
+import { instantOfTime, timeToMs, type Revision } from '../../../base/times.js';
 import { invalidRequest } from '../../problem.js';
 import { decodePercent } from './key.js';
 

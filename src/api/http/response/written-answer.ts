@@ -1,9 +1,9 @@
 import { CairnError } from '../../../base/errors.js';
+import type { Revision } from '../../../base/times.js';
 import { writeVersionMembers } from '../../../codec/items/list-item.js';
 import { viewOf, type StoredVersion } from '../../../codec/versions.js';
 import type { Outcome } from '../../../commands/command.js';
 import type { Key } from '../../../commands/key.js';
-import type { Revision } from '../../../lsm/row-key.js';
 import type { Exchange } from '../exchange.js';
 import { reportUnexpected } from './answer.js';
 
