@@ -1,0 +1,173 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { PassThrough, Readable } from 'node:stream';
+import { test, type TestContext } from 'node:test';
+import { localPort } from '../../../../bench/runner/loopback.js';
+import { clusterStatus } from '../../../../src/api/management/cluster-status.js';
+import type { Overview } from '../../../../src/cli/commands/admin/cluster/overview.js';
+import { run } from '../../../../src/cli/program.js';
+import { MemoryService } from '../../../service/memory-service.js';
+import { runCli, type Ran } from '../../run-cli.js';
+
+/** The highest version of a node. Release 21ecdda reports none. */
+type Runs = number | '21ecdda' | 'silent';
+
+interface Cluster {
+  readonly management: string;
+  /** How often POST /api/v1/cluster/upgrade has come. */
+  readonly upgrades: () => number;
+  cairn(...commandLine: readonly string[]): Promise<Ran>;
+}
+
+/** The management port of a cluster of n1, n2 and so on, with releases that no build of today can stand for. */
+async function cluster(
+  t: TestContext,
+  clusterVersion: number,
+  nodes: readonly Runs[],
+  raisedTo = Math.min(...nodes.map(Number)),
+): Promise<Cluster> {
+  const ids = nodes.map((_, i) => `n${i + 1}`);
+  const items = nodes.flatMap((runs, i) => {
+    if (runs === 'silent') return [];
+    const peers = ids.toSpliced(i, 1).map((nodeId) => ({ nodeId, isUp: true, roundTripMs: 1 }));
+    const status = clusterStatus({ ...new MemoryService().status(), nodeId: ids[i]!, peers }, true, null);
+    const isOld = runs === '21ecdda';
+    const own = { ...status.nodes[0], version: isOld ? '0.1.0' : '0.2.0', highestVersion: isOld ? undefined : runs };
+    return { ...status, clusterVersion: isOld ? undefined : clusterVersion, nodes: [own, ...status.nodes.slice(1)] };
+  });
+  const unreachable = ids.filter((_, i) => nodes[i] === 'silent').map((id) => ({ id, reason: 'no connection' }));
+  let upgrades = 0;
+  const answerTo = (request: string): [status: number, body: object] => {
+    if (request === 'GET /api/v1/cluster/nodes') return [200, { items, unreachable }];
+    if (request !== 'POST /api/v1/cluster/upgrade') return [404, {}];
+    upgrades++;
+    if (unreachable.length > 0) return [409, { code: 'upgrade_refused', detail: 'a node does not answer' }];
+    return [200, { version: raisedTo }];
+  };
+  const server = createServer(({ method, url }, response) => {
+    const [status, body] = answerTo(`${method} ${url}`);
+    response.writeHead(status, { 'content-type': 'application/json', connection: 'close' }).end(JSON.stringify(body));
+  });
+  t.after(() => server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const management = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return { management, upgrades: () => upgrades, cairn: (...words) => runCli([...words, '--management', management]) };
+}
+
+test('the status says how far an upgrade has come', async (t) => {
+  const steps: [number, Runs[], string][] = [
+    [5, ['21ecdda', '21ecdda'], ''],
+    [5, ['21ecdda', 6, '21ecdda'], 'cluster version 5; for version 6, restart n1, n3 with the new release'],
+    [5, [6, 'silent'], 'cluster version 5; the nodes that answer can run 6: see `cairn cluster upgrade`'],
+    [5, [7, 6], 'cluster version 5; all nodes can run 6: see `cairn cluster upgrade`'],
+    [6, [6, 'silent'], 'cluster version 6'],
+  ];
+  for (const [version, nodes, line] of steps) {
+    const { code, out } = await (await cluster(t, version, nodes)).cairn('cluster', 'status');
+    const lines = out.split('\n');
+    assert.deepEqual([code, lines[lines.findIndex((each) => each.includes(', revision ')) + 1]], [0, line]);
+  }
+});
+
+test('the status has the release and the highest version of each node', async (t) => {
+  const { cairn } = await cluster(t, 5, ['21ecdda', 6, 'silent']);
+  assert.match((await cairn('cluster', 'status')).out, /VERSION +CAN RUN .*\nn1 .* 0\.1\.0 +5 .*\nn2 .* 0\.2\.0 +6 /);
+  const { clusterVersion, nodes } = JSON.parse((await cairn('cluster', 'status', '--json')).out) as Overview;
+  assert.deepEqual([clusterVersion, ...nodes.map(({ highestVersion }) => highestVersion)], [5, 5, 6, undefined]);
+});
+
+test('a person is asked before the way back ends', async (t) => {
+  const { management, upgrades } = await cluster(t, 5, [6, 6]);
+  const asked = async (answer: string): Promise<number> => {
+    const stdin = Object.assign(Readable.from([Buffer.from(answer)]), { isTTY: true });
+    const terminal = { stdin, stderr: new PassThrough(), stdout: new PassThrough(), environment: {} };
+    const code = await run(['cluster', 'upgrade', '--management', management], terminal);
+    assert.match(String(terminal.stderr.read()), /^No node can go back .*\nRaise .* from version 5 to 6\? \[y\/N\] /);
+    return code;
+  };
+  assert.deepEqual([await asked('n\n'), await asked(''), upgrades()], [1, 1, 0]);
+  assert.deepEqual([await asked('y\n'), upgrades()], [0, 1]);
+});
+
+test('a script needs --yes', async (t) => {
+  const { cairn, upgrades } = await cluster(t, 5, [6, 6]);
+  const refused = await cairn('cluster', 'upgrade');
+  assert.deepEqual([refused.code, upgrades()], [2, 0]);
+  assert.match(refused.err, /expected --yes/);
+  const { code, out } = await cairn('cluster', 'upgrade', '--yes', '-o', 'json');
+  assert.deepEqual([code, out, upgrades()], [0, '{"version":6}\n', 1]);
+});
+
+test('a user who may not read the status is told that an upgrade needs an administrator', async (t) => {
+  const server = createServer((_, response) => {
+    response.writeHead(403, { 'content-type': 'application/json', connection: 'close' });
+    response.end(JSON.stringify({ code: 'forbidden', detail: 'none of its roles has the right "metrics"' }));
+  });
+  t.after(() => server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const management = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const { code, err } = await runCli(['cluster', 'upgrade', '--yes', '--management', management]);
+  assert.equal(code, 5);
+  assert.match(err, /forbidden: an upgrade needs the right "admin"/);
+});
+
+test('an upgrade that is done may be repeated', async (t) => {
+  const { cairn, upgrades } = await cluster(t, 6, [6, 6]);
+  const { code, out, err } = await cairn('cluster', 'upgrade', '--yes', '-o', 'raw');
+  assert.deepEqual([code, out, upgrades()], [0, '6\n', 0]);
+  assert.match(err, /^Nothing was changed/);
+});
+
+test('a node of the old release, or a silent one, ends the upgrade with exit code 4', async (t) => {
+  const cases: [Runs[], RegExp][] = [
+    [['21ecdda', '21ecdda'], /an earlier release; first restart them/],
+    [[6, '21ecdda'], /restart n2 with the new release/],
+    [[6, 'silent'], /a node does not answer/],
+  ];
+  for (const [nodes, reason] of cases) {
+    const { code, out, err } = await (await cluster(t, 5, nodes)).cairn('cluster', 'upgrade', '--yes');
+    assert.deepEqual([code, out], [4, '']);
+    assert.match(err, reason);
+  }
+});
+
+test('an old release that appears behind the status ends the upgrade with exit code 4', async (t) => {
+  const { code, out, err } = await (await cluster(t, 5, [6, 6], 5)).cairn('cluster', 'upgrade', '--yes');
+  assert.deepEqual([code, out], [4, '']);
+  assert.match(err, /expected cluster version 6 after the upgrade, found 5/);
+});
+
+test('doctor warns of an upgrade that is not finished', async (t) => {
+  const cases: [number, Runs[], RegExp][] = [
+    [5, ['21ecdda'], /^warn\tcluster version\tthe nodes run an earlier release/m],
+    [5, [6, 6], /^warn\tcluster version\t.*all nodes can run 6: see `cairn cluster upgrade`$/m],
+    [6, [6, 6], /^ok\tcluster version\tcluster version 6$/m],
+  ];
+  for (const [version, nodes, finding] of cases) {
+    const { cairn } = await cluster(t, version, nodes);
+    const { code, out } = await cairn(
+      'doctor',
+      '--data-dir',
+      tmpdir(),
+      '--syncs',
+      '1',
+      '--ports',
+      String(await localPort()),
+      '-o',
+      'raw',
+    );
+    assert.equal(code, 0);
+    assert.match(out, finding);
+  }
+});
+
+test('without --management, doctor needs neither a cluster nor a token', async () => {
+  const commandLine = ['doctor', '--data-dir', tmpdir(), '--syncs', '1', '--ports', String(await localPort())];
+  const { code, out } = await runCli([...commandLine, '--token-file', join(tmpdir(), 'cairn-absent-token')]);
+  assert.equal(code, 0);
+  assert.doesNotMatch(out, /cluster version/);
+});

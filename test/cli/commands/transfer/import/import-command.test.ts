@@ -1,0 +1,173 @@
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { CairnError } from '../../../../../src/base/errors.js';
+import { startServer } from '../../../../api/binary/harness.js';
+import { temporaryDirectory } from '../../../../integration/data-directory.js';
+import { runCli, type Ran } from '../../../run-cli.js';
+
+async function node(t: TestContext) {
+  const { server, service } = await startServer(t);
+  const cairn = (words: readonly string[], input?: string): Promise<Ran> =>
+    runCli([...words, '--endpoints', `127.0.0.1:${server.port}`], input);
+  const content = async (): Promise<string[]> =>
+    (await cairn(['range'])).out
+      .replaceAll(/,"revision":\d+/g, '')
+      .split('\n')
+      .slice(0, -1);
+  return { service, cairn, content };
+}
+
+function dryRun(input: string | Buffer, ...words: string[]): Promise<Ran> {
+  return runCli(['import', '--dry-run', ...words], input);
+}
+
+const bytesLine = (key: string, base64: string): string =>
+  `{${key},"valueBase64":"${base64}","contentType":"application/octet-stream"}`;
+
+const ETCD =
+  '{"header":{"cluster_id":14841639068965178418,"member_id":10276657743932975437,"revision":6,"raft_term":2},"kvs":[' +
+  '{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1,"value":"eyJuIjogMTIzNDU2Nzg5MDEyMzQ1Njc4OTB9"},' +
+  '{"key":"Yg==","create_revision":4,"mod_revision":4,"version":1},' +
+  '{"key":"Y/8=","create_revision":6,"mod_revision":6,"version":1,"value":"bWU=","lease":7587899832749170186}],"count":3}\n';
+
+test('a hand-made file needs no last line', async (t) => {
+  const { cairn, content } = await node(t);
+  const file = path.join(temporaryDirectory(t), 'keys.ndjson');
+  writeFileSync(file, '{"key":"a","value":{"revision":1}}\n\u00a0\n{\n  "value": [\n 2 ],\n  "key": "b"\n}');
+  const { code, out, err } = await cairn(['import', file]);
+  assert.deepEqual([code, out, err], [0, '{"written":2,"failed":0}\n', '']);
+  assert.deepEqual(await content(), ['{"key":"a","value":{"revision":1}}', '{"key":"b","value":[2]}']);
+});
+
+test('keys from etcd may be binary, empty or leased', async (t) => {
+  const { cairn, content } = await node(t);
+  const expected = ['{"key":"a","value":{"n": 12345678901234567890}}', bytesLine('"key":"b"', '')];
+  assert.doesNotMatch((await cairn(['import', '--leased', 'skip'], ETCD)).err, /lease/);
+  assert.deepEqual(await content(), expected);
+  const { code, err } = await cairn(['import'], ETCD);
+  assert.equal(code, 0);
+  assert.match(err, /--format etcd.*\n.*item 2: a key without a value.*\n.*item 3: a key with a lease never expires/);
+  assert.deepEqual(await content(), [...expected, bytesLine('"keyBase64":"Y/8="', 'bWU=')]);
+});
+
+test('a range that etcdctl has limited is a part, unless its next page follows', async () => {
+  const limited = ETCD.replace('"count"', '"more":true,"count"');
+  assert.match((await dryRun(limited)).err, /found "more":true/);
+  assert.equal((await dryRun(limited, '--partial')).code, 0);
+  assert.match((await dryRun(limited + ETCD)).err, /would write 6 keys/);
+});
+
+test('folders and flags of Consul are dropped with a warning', async () => {
+  const items = [
+    { key: 'app/', flags: 0, value: '' },
+    { key: 'app/a', flags: 42, value: 'QW5u' },
+    { key: 'app/b/', flags: 1, value: 'MQ==' },
+  ];
+  const { out, err } = await dryRun(JSON.stringify(items, null, '\t'));
+  assert.equal(out, `${bytesLine('"key":"app/a"', 'QW5u')}\n{"key":"app/b/","value":1}\n`);
+  assert.match(
+    err,
+    /line 2, item 1: the folder "app\/" is left out.*\n.*line 7, item 2: the flags of "app\/a".*\ndry run/,
+  );
+});
+
+test('both forms of mongoexport give the same key', async () => {
+  const uuid = '"u":{"$binary":{"base64":"ASNFZ4mrTe+BI0VniavN7w==","subType":"04"}}';
+  for (const rest of [
+    '"n":9007199254740993,"at":{"$date":"2024-01-31T12:00:00Z"}',
+    '"n":{"$numberLong":"9007199254740993"},"at":{"$date":{"$numberLong":"1706702400000"}}',
+  ]) {
+    const record = `{"_id":{"$oid":"65a1b2c3d4e5f60718293a4b"},${uuid},${rest}}`;
+    const key =
+      '65a1b2c3d4e5f60718293a4b 9007199254740993 2024-01-31T12:00:00.000Z 01234567-89ab-4def-8123-456789abcdef';
+    assert.equal((await dryRun(record, '--key', '{_id} {n} {at} {u}')).out, `{"key":"${key}","value":${record}}\n`);
+  }
+});
+
+test('a mistake is named with its place and its remedy', async () => {
+  const one = '{"key":"a","value":1}';
+  const key = ['--key', 'u:{id}'];
+  for (const [input, words, expected] of [
+    ['{"id":1}\n{"id":2}\n', [], /line 2: .* --key 'user:\{id\}'.* --format object/],
+    ['[{"id":1}]', [], /line 1, item 1: unknown member "id".* --key/],
+    ['{"key":"k","name":"Ann"}', [], /line 1: unknown member "name".* --format object/],
+    [`{"items":[${one}],"revision":7}`, [], /`jq .items`.* --format object/],
+    ['{"Key":"a","Value":1}', [], /line 1: unknown member "Key"/],
+    ['{"kye":"a","value":1}', [], /line 1: unknown member "kye"/],
+    ['{"id":1.0}\n{"id":{"$numberDouble":"1.0"}}', key, /found "u:1" of line 1 again/],
+    ['', [], /the input is empty/],
+    [`${one}\r\n{"key":"b","value":2\r\n${one}\r\n`, [], /line 2: .* found '\{' \(0x7b\) in line 3$/m],
+    [`${one}\r{"key":"b,"value":2}\r${one}`, [], /line 2: not a JSON object/],
+    [`[\n${one},\n{\n"key":"b",\n"value":02}]`, [], /line 3, item 2: .* in line 5$/m],
+    [`[${one}\n${one}]`, [], /line 2: expected ',' or '\]' after item 1, found '\{'/],
+    [`[${one},]`, [], /line 1: expected an item after ',', found '\]'/],
+    [`[${one}] x`, [], /line 1: expected an array, found 'x'/],
+    ['{"a":1,\n"b":tru}', [], /line 2, item 2: .* the literal true/],
+    ['{"\\ud800":1}', [], /line 1, item 1: expected a key of Unicode characters/],
+    ['{"":1}', [], /line 1, item 1: expected a key of 1 to 4096 bytes, found 0/],
+    ['[{"key":"a","flags":0,"value":"!"}]', [], /line 1, item 1: expected base64 in "value", found "!"/],
+    [Buffer.from('[{"key":"a",\n"value":"\xe9"}]', 'latin1'), [], /line 2: expected UTF-8/],
+    ['{"id":1}\n{"ID":2,"a":3}', key, /line 2: expected "id" for --key, found only "ID", "a"/],
+    ['{"id":null}', key, /line 1: expected a string, a number or a boolean in "id" for --key, found null/],
+    ['{"id":{"$date":"2024-01-31T12:00:00"}}', key, /line 1: expected a string/],
+    ['{"id":1}\n\n{"id":"1"}', key, /line 3: expected each key once, found "u:1" of line 1 again.* --duplicates last/],
+    [`${one}\n${one}`, ['--duplicates', 'error'], /line 2: expected each key once/],
+    [one, ['--leased', 'skip'], /--leased has no effect on JSON lines/],
+    ['{"id":1}', [...key, '--format', 'object'], /--key has no effect on a JSON object/],
+    [`${one.slice(0, -1)},"revision":7}\n`, ['--from-line', '2'], /the export was cut off/],
+  ] as const) {
+    const { code, err } = await dryRun(input, ...words);
+    assert.match(err, expected);
+    assert.equal(code, 2, err);
+  }
+});
+
+test('--format overrides the guess', async () => {
+  const { out } = await dryRun('{"key":"a","value":1}\n{"b":2}', '--format', 'object');
+  assert.equal(out, '{"key":"key","value":"a"}\n{"key":"value","value":1}\n{"key":"b","value":2}\n');
+});
+
+test('the lines before --from-line may be anything', async () => {
+  for (const first of ['# caf\xe9', '{"id":1}', '{"k']) {
+    const { out } = await dryRun(Buffer.from(`${first}\n{"key":"a","value":1}\n`, 'latin1'), '--from-line', '2');
+    assert.equal(out, '{"key":"a","value":1}\n');
+  }
+});
+
+test('the items before a mistake are written and counted', async (t) => {
+  const { cairn, content } = await node(t);
+  const records = '[{"id":1,"n":1},{"id":2},{"id":1,"n":2}]';
+  const { code, out, err } = await cairn(['import', '--key', 'u:{id}'], records);
+  assert.deepEqual([code, out], [2, '{"written":2,"failed":0}\n']);
+  assert.match(err, /line 1, item 3: .* 2 keys before it were written/);
+  assert.equal((await cairn(['import', '--key', 'u:{id}', '--duplicates', 'last'], records)).code, 0);
+  assert.deepEqual(await content(), ['{"key":"u:1","value":{"id":1,"n":2}}', '{"key":"u:2","value":{"id":2}}']);
+});
+
+test('a dry run shows ten keys, counts all, and writes nothing', async (t) => {
+  const { cairn, content } = await node(t);
+  const lines = Array.from({ length: 12 }, (_, i) => `{"key":"k${i}","value":${i},"ttl":60}\n`);
+  const { code, out, err } = await cairn(['import', '--dry-run'], lines.join(''));
+  assert.deepEqual([code, out, err], [0, lines.slice(0, 10).join(''), 'dry run: an import would write 12 keys\n']);
+  assert.deepEqual(await content(), []);
+});
+
+test('the command that goes on with an array has its options, and loses no item of a line', async (t) => {
+  const { cairn, service, content } = await node(t);
+  const input = '[{"id":1},\n{"id":2},{"id":3},\n{"id":4}]';
+  const write = service.write.bind(service);
+  service.write = (command, done) => {
+    const isLate = command.kind === 'batch' && command.operations.some(({ key }) => key.bytes.at(-1) === 0x33);
+    if (isLate) done(new CairnError('unavailable', 'no leader'));
+    else write(command, done);
+  };
+  const words = ['import', '--key', 'u:{id}', '--batch-size', '2', '--parallel', '1', '--timeout-ms', '1000'];
+  const stopped = await cairn(words, input);
+  service.write = write;
+  assert.match(stopped.err, /go on with `cairn import --key 'u:\{id\}' --from-line [12]`/);
+  const line = /--from-line (\d)/.exec(stopped.err)![1]!;
+  assert.equal((await cairn(['import', '--key', 'u:{id}', '--from-line', line], input)).code, 0);
+  assert.equal((await content()).length, 4);
+});

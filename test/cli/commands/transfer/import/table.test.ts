@@ -1,0 +1,177 @@
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { Readable } from 'node:stream';
+import test from 'node:test';
+import { gzipSync } from 'node:zlib';
+import fc from 'fast-check';
+import { readTable } from '../../../../../src/cli/commands/transfer/import/table.js';
+import { temporaryDirectory } from '../../../../integration/data-directory.js';
+import { runCli, type Ran } from '../../../run-cli.js';
+
+const KEY = ['--key', 'u:{id}'];
+
+function dryRun(input: string | Uint8Array, ...words: string[]): Promise<Ran> {
+  return runCli(['import', '--dry-run', ...words], input);
+}
+
+/** Each key, a blank, and the text of its value. */
+function pairsOf({ code, out, err }: Ran): string[] {
+  assert.equal(code, 0, err);
+  return [...out.matchAll(/^\{"key":"(.*?)","value":(.*)\}$/gm)].map(([, key, value]) => `${key} ${value}`);
+}
+
+/** What the cells become, in a column of their own. */
+async function columnOf(cells: readonly string[], ...words: string[]): Promise<string> {
+  const text = `id\tn\n${cells.map((cell, i) => `${i}\t${cell}\n`).join('')}`;
+  const pairs = pairsOf(await dryRun(text, ...KEY, ...words));
+  return pairs.map((pair) => /"n":(.*)\}$/.exec(pair)![1]).join(' ');
+}
+
+async function refusalOf(input: string, ...words: string[]): Promise<string> {
+  const { code, out, err } = await dryRun(input, ...words);
+  assert.deepEqual([code, out], [2, ''], err);
+  return err;
+}
+
+test('a table reads the same however it was saved', async () => {
+  const forms = [
+    'id,name\n1,"Lee, Ann"\n2,Zoë\n',
+    'id;name\r\n1;Lee, Ann\r\n2;Zoë',
+    'id\tname\r1\tLee, Ann\r2\tZoë\r',
+    '\ufeff"id","name"\n"1","Lee, Ann"\n"2","Zoë"\n',
+    '```csv\nid;name\n1;Lee, Ann\n2;Zoë\n```\n',
+    'sep=:\nid:name\n1:Lee, Ann\n2:Zoë\n',
+    'Users, by id; all of them\n\nid;name;;\n1;Lee, Ann;;\n;;;\n\n2;Zoë\n',
+    'id\nExported:,today\nid,name\n1,"Lee, Ann"\nid,name\n2,Zoë\n',
+    'id, name\n1, "Lee, Ann"\n2, Zoë \n',
+  ];
+  const packed = [gzipSync(forms[0]!), Buffer.from(`\ufeff${forms[2]}`, 'utf16le')];
+  const expected = ['u:1 {"id":1,"name":"Lee, Ann"}', 'u:2 {"id":2,"name":"Zoë"}'];
+  for (const form of [...forms, ...packed])
+    assert.deepEqual(pairsOf(await dryRun(form, ...KEY)), expected, String(form));
+  assert.deepEqual(pairsOf(await dryRun('1;Lee, Ann\n2;Zoë\n', ...KEY, '--columns', 'id,name')), expected);
+  assert.match(await refusalOf('1;Lee, Ann\n', ...KEY, '--columns', 'id,name'), /found "," and ";".*--delimiter/);
+});
+
+test('a table with key and value needs no --key, and other tables are told of it', async () => {
+  assert.deepEqual(pairsOf(await dryRun('key,value\nm:1,Ann\nm:2,Bob\n')), ['m:1 "Ann"', 'm:2 "Bob"']);
+  assert.deepEqual(pairsOf(await dryRun('Value;Key\n"{""a"":1}";a\n[2];b\n')), ['a {"a":1}', 'b [2]']);
+  const { out, err } = await dryRun('key,value,ttl,note\na,1,60,x\n');
+  assert.equal(out, '{"key":"a","value":1,"ttl":60}\n');
+  assert.match(err, /left out: "note"/);
+  assert.match(await refusalOf('id,name\n1,Ann\n'), /found "id", "name" in line 1\. .*--key/);
+  assert.match(await refusalOf('no;name\n1;Ann\n', ...KEY), /columns of --key, "id"; found "no", "name" in line 1/);
+});
+
+test('a column becomes numbers only if every cell survives that', async () => {
+  assert.equal(
+    await columnOf(['1', '-2.50', '', '1.5e-7', '9007199254740991']),
+    '1 -2.50 null 1.5e-7 9007199254740991',
+  );
+  for (const cell of ['01067', '+49', '12E3', '1.', '9007199254740993', '0.1234567890123456789', '1e+400', '1e-400']) {
+    assert.equal(await columnOf(['10115', cell, '']), `"10115" "${cell}" ""`);
+  }
+  assert.equal(await columnOf(['1.10'], '--text', 'n'), '"1.10"');
+});
+
+test('decimal commas and thousands separators are read only when an option says how', async () => {
+  const both = /line 3: "1,234" in the column "n" is ambiguous: .*comma reads it as 1.234, .*point reads it as 1234/;
+  assert.match(await refusalOf('id;n\n1;7\n2;1,234\n', ...KEY), both);
+  assert.match(await refusalOf('id;n\n1;1.234\n', ...KEY), /line 2: "1.234" .* ambiguous/);
+  assert.match(await refusalOf('id,n\n1,"1,5"\n', ...KEY), /--decimal comma reads it as 1.5, and --text "n"/);
+  assert.equal(await columnOf(['1,5', '1.234', '-1 234,50'], '--decimal', 'comma'), '1.5 1234 -1234.50');
+  assert.equal(await columnOf(['1.5', '1,234', "1'234.50"], '--decimal', 'point'), '1.5 1234 1234.50');
+  assert.equal(await columnOf(['1,5', '1.5'], '--decimal', 'comma'), '"1,5" "1.5"');
+});
+
+test('repeated and empty names get names of their own, and __proto__ is a name like others', async () => {
+  const ran = await dryRun('id,a,a,,__proto__,a_2\n1,b,c,d,e,f\n2,b\n', ...KEY);
+  assert.deepEqual(pairsOf(ran), [
+    'u:1 {"id":1,"a":"b","a_3":"c","column4":"d","__proto__":"e","a_2":"f"}',
+    'u:2 {"id":2,"a":"b","a_3":"","column4":"","__proto__":"","a_2":""}',
+  ]);
+  assert.match(
+    ran.err,
+    /line 3: expected 6 cells.*\n.*column 3 has the name of an earlier one.*\n.*column 4 has no name/,
+  );
+});
+
+test('a mistake is named with its line, before any key comes', async () => {
+  const head = 'Title\r\n\r\nid,name\r\n1,"two\r\nlines"\r\n';
+  assert.match(await refusalOf(`${head}2,Lee, Ann\r\n`, ...KEY), /line 6: expected 2 cells, as in the header, found 3/);
+  assert.match(await refusalOf(`${head},Ann\r\n`, ...KEY), /line 6: expected "id" for --key/);
+  assert.match(await refusalOf(`${head}2,"Ann\r\n3,Bob\r\n`, ...KEY), /line 6: expected a quote at the end/);
+  assert.match(await refusalOf(`${head}2,"Ann\r\n3,"Bob"\r\n`, ...KEY), /line 6: expected a quote at the end/);
+  assert.match(await refusalOf('"id,name\n1,Ann\n', ...KEY), /line 1: expected a quote at the end/);
+  assert.equal(await columnOf(['5" disk', '"Al" Lee']), String.raw`"5\" disk" "\"Al\" Lee"`);
+  assert.equal(await columnOf(['"a'], '--literal-quotes'), String.raw`"\"a"`);
+});
+
+test('the last row of a long table decides a type, from a file and a pipe, also with --from-line', async (t) => {
+  const rows = Array.from({ length: 6000 }, (_, i) => `${i},10115,${'x'.repeat(100)}\n`);
+  const text = `id,zip,note\n${rows.join('')}last,01067,\n`;
+  const file = path.join(temporaryDirectory(t), 'long.csv.gz');
+  writeFileSync(file, gzipSync(text));
+  for (const ran of [await dryRun(text, ...KEY), await dryRun('', file, ...KEY)]) {
+    assert.match(pairsOf(ran)[0]!, /^u:0 \{"id":"0","zip":"10115"/);
+    assert.match(ran.err, /line 6002: "01067" in the column "zip" .* stays text\n.*would write 6001 keys/);
+  }
+  assert.deepEqual(pairsOf(await dryRun('id\n01\n2\n', ...KEY, '--from-line', '3')), ['u:2 {"id":"2"}']);
+});
+
+test('any table is read back with its lines, however its bytes are cut', async () => {
+  const unit = fc.constantFrom('a', 'é', '😀', '0', ',', ';', '\t', '"', ' ', '\n', '\r\n', '\r', '\\');
+  const row = fc.record({
+    text: fc.string({ unit, maxLength: 8 }).map((text) => `${text}x`),
+    number: fc.double({ min: -1e15, max: 1e15, noNaN: true }).map((number) => number + 0),
+    gap: fc.nat(2),
+  });
+  const table = fc.record({
+    rows: fc.array(row, { minLength: 1, maxLength: 6 }),
+    delimiter: fc.constantFrom(',', ';', '\t'),
+    end: fc.constantFrom('\n', '\r\n', '\r'),
+    title: fc.constantFrom('', 'Prices, net; 2026'),
+    chunkBytes: fc.integer({ min: 1, max: 40 }),
+  });
+  const property = fc.asyncProperty(table, async ({ rows, delimiter, end, title, chunkBytes }) => {
+    const quoted = (cell: string): string =>
+      cell.includes(delimiter) || /["\r\n]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell;
+    let file = (title && title + end) + ['text', 'id', 'number'].join(delimiter);
+    const expected = rows.map(({ text, number, gap }, id) => {
+      file += end.repeat(gap + 1);
+      const line = file.split(/\r\n?|\n/).length;
+      file += [quoted(text), id, number].join(delimiter);
+      return [line, `u:${id}`, JSON.stringify({ text, id, number })];
+    });
+    const bytes = Buffer.from(file);
+    const chunks = Array.from({ length: Math.ceil(bytes.length / chunkBytes) }, (_, i) =>
+      bytes.subarray(i * chunkBytes, (i + 1) * chunkBytes),
+    );
+    const source = { name: 'test', chunks: Readable.from(chunks), again: null, warn: () => undefined };
+    const found = [];
+    for await (const { number, operation } of readTable(source, { key: 'u:{id}', decimal: 'point', fromLine: 1 })) {
+      assert.ok('bytes' in operation);
+      found.push([number, operation.put, Buffer.from(operation.bytes).toString()]);
+    }
+    assert.deepEqual(found, expected);
+  });
+  await fc.assert(property, { seed: 33, numRuns: 100 });
+});
+
+test('a ttl is any duration, in JSON and in tables', async () => {
+  const inputs = ['{"key":"a","value":1,"ttl":"10m"}', 'key,value,ttl\na,1,10m', 'key,value,ttl,revision\na,1,10m,7'];
+  for (const input of inputs) assert.equal((await dryRun(input)).out, '{"key":"a","value":1,"ttl":600}\n', input);
+});
+
+test('a ttl that a node would refuse is found before the first key', async () => {
+  const { code, out, err } = await dryRun('key,value,ttl\na,1,5\nb,2,1767225600000\n');
+  assert.deepEqual([code, out], [2, '']);
+  assert.match(err, /line 3: expected seconds from 0.001 to 1000000000 in ttl/);
+});
+
+test('an export that ends within a value is refused', async () => {
+  const { code, out, err } = await dryRun('key,value,revision\na,1,\nb,123');
+  assert.deepEqual([code, out], [2, '']);
+  assert.match(err, /line 3: .* the export was cut off/);
+});
