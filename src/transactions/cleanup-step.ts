@@ -1,4 +1,3 @@
-import type { Revision } from '../base/times.js';
 import type { RowWriter } from '../groups/rows.js';
 import { TRANSACTIONS } from '../lsm/row-key.js';
 import type { Outcome } from '../commands/command.js';
