@@ -170,12 +170,12 @@ test('a directory of something else is refused', async (t) => {
 
 test('a line of a log reads as level, message and the rest; anything else is trouble as it stands', () => {
   assert.deepEqual(readLogLine('{"level":30,"time":"2026-11-22T10:00:00.123Z","peer":"n2","msg":"peer connected"}'), {
-    isTrouble: false,
+    isWarning: false,
     text: '10:00:00.123 info peer connected {"peer":"n2"}',
   });
   assert.deepEqual(readLogLine('{"level":60,"msg":"the node ends","err":{"message":"EIO"}}'), {
-    isTrouble: true,
+    isWarning: true,
     text: 'fatal the node ends: EIO',
   });
-  assert.deepEqual(readLogLine('Segmentation fault'), { isTrouble: true, text: 'Segmentation fault' });
+  assert.deepEqual(readLogLine('Segmentation fault'), { isWarning: true, text: 'Segmentation fault' });
 });
