@@ -3,10 +3,10 @@ import type { Revision } from '../base/times.js';
 import { MAX_REVISION, REVISIONS_PER_MS, revisionAtMs } from '../groups/revision-clock.js';
 import { JsonPatch } from '../json/json-patch.js';
 import { MergePatch } from '../json/merge-patch.js';
-import { recordContentType, recordExpiresAt, recordPayloadStart } from '../lsm/record.js';
+import { recordContentType, recordExpiresAt } from '../lsm/record.js';
 import type { Expiry } from './command.js';
 import type { Patch } from './patch.js';
-import type { Version } from './state.js';
+import { payloadOf, type Version } from './state.js';
 
 /** What a key holds, or what a write puts there. */
 export interface Content {
@@ -27,13 +27,10 @@ export function copyValue(value: Uint8Array): Uint8Array {
 }
 
 /** The value is a view, valid as long as the version. */
-export function contentOf({ bytes, recordStart, recordLength }: Version): Content {
-  return {
-    value: bytes.subarray(recordPayloadStart(bytes, recordStart, recordLength), recordStart + recordLength),
-    contentType: recordContentType(bytes, recordStart),
-    expiry: null,
-    expiresAt: recordExpiresAt(bytes, recordStart),
-  };
+export function contentOf(version: Version): Content {
+  const contentType = recordContentType(version.bytes, version.recordStart);
+  const expiresAt = recordExpiresAt(version.bytes, version.recordStart);
+  return { value: payloadOf(version), contentType, expiry: null, expiresAt };
 }
 
 /** Returns when the content expires if `revision` writes it, or 0 for never. */

@@ -11,7 +11,7 @@ import type { TxnOperation } from './txn-operation.js';
 import { contentOf, expiryOf, patchedContent, type Content } from './content.js';
 import { applyChange, maxChangeBytes, staleRowsOf } from './apply-change.js';
 import { tooLarge, type WriteLimits } from './write-limits.js';
-import type { State, ValueToStore } from './state.js';
+import type { State } from './state.js';
 import { KEY_BYTES, type Key } from './key.js';
 import { holds } from './compare.js';
 import { Effort } from './effort.js';
@@ -47,23 +47,11 @@ export interface Stored {
   readonly violation: State['violation'];
 }
 
-class StoredInState implements Stored {
-  readonly #state: State;
-
-  constructor(state: State) {
-    this.#state = state;
-  }
-
-  find(key: Key): FoundContent | null {
-    const version = this.#state.read(key);
-    if (version === null) return null;
-    const { value, contentType, expiry, expiresAt } = contentOf(version);
-    return { value, contentType, expiry, expiresAt, revision: version.revision };
-  }
-
-  violation(key: Key, value: ValueToStore): CairnError | null {
-    return this.#state.violation(key, value);
-  }
+function foundIn(state: State, key: Key): FoundContent | null {
+  const version = state.read(key);
+  if (version === null) return null;
+  const { value, contentType, expiry, expiresAt } = contentOf(version);
+  return { value, contentType, expiry, expiresAt, revision: version.revision };
 }
 
 export const WRITTEN: OperationResult = { kind: 'written' };
@@ -85,7 +73,11 @@ export class TxnView {
 
   /** Creates a view of a partition's state. All keys that it reads must be in memory. */
   static over(state: State, { maxValueBytes }: WriteLimits, effort?: Effort): TxnView {
-    return new TxnView(new StoredInState(state), maxValueBytes, effort);
+    const stored: Stored = {
+      find: (key) => foundIn(state, key),
+      violation: (key, value) => state.violation(key, value),
+    };
+    return new TxnView(stored, maxValueBytes, effort);
   }
 
   get changes(): readonly Change[] {

@@ -3,11 +3,10 @@ import type { Logger } from '../base/logger.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { Group } from '../groups/group.js';
 import type { RowWriter } from '../groups/rows.js';
-import { recordPayloadStart } from '../lsm/record.js';
 import { CLUSTER_DATA } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
 import { systemKey, type Key } from '../commands/key.js';
-import { NOT_HERE, type NeedsFetch, type State, type Version } from '../commands/state.js';
+import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../commands/state.js';
 import type { LongChecks } from './long-checks.js';
 import { loggedViolation } from './logged-violation.js';
 import { ruleFor, rulesOf, type PrefixRule } from './prefix-rule.js';
@@ -100,9 +99,8 @@ export class SchemaCache {
   }
 }
 
-function epochOf({ bytes, recordStart, recordLength }: Version): number {
-  const start = recordPayloadStart(bytes, recordStart, recordLength);
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset + start, recordStart + recordLength - start).toString();
+function epochOf(version: Version): number {
+  const text = Buffer.from(payloadOf(version)).toString();
   if (/^\d{1,15}$/.test(text)) return Number(text);
   throw new CorruptionError('schemas', 'an epoch', text.slice(0, 40));
 }

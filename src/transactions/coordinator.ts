@@ -27,7 +27,6 @@ import { AnswerStep, NOT_ANSWERED } from './answer-step.js';
 import { isSameAttempt, type Attempt } from './attempt.js';
 import type { Age } from '../writes/step.js';
 import { CommitStep, type PreparedTxnPart } from './commit-step.js';
-import type { Committed } from './resolve-step.js';
 import { LiveAttempt } from './live-attempt.js';
 import { keyLocked } from '../writes/lock-table.js';
 import type { OpenRecords } from './open-records.js';
@@ -166,7 +165,7 @@ export class Coordinator {
     age: Age,
     deadlineMs: number,
   ): Promise<Outcome> {
-    const { host, records } = this.#options;
+    const { host, records, participants } = this.#options;
     const refusal = host.refusalFor(group) ?? records.refusal(group.partition);
     if (refusal !== null) return refusal;
     this.attempts++;
@@ -188,9 +187,9 @@ export class Coordinator {
       if (!(outcome instanceof CairnError) && live.commitRecord !== null) {
         failpoint('txn-committed');
         const { revision, succeeded = false } = outcome;
-        this.#resolveAll(attempt, { revision, succeeded }, others);
+        participants.resolveAll(attempt, { revision, succeeded }, others);
       } else if (!(prepared instanceof CairnError) && !(outcome instanceof CairnError && isUnknown(outcome))) {
-        this.#resolveAll(attempt, null, others);
+        participants.resolveAll(attempt, null, others);
       }
       // If the outcome is unknown, the participants ask for it later.
       return outcome;
@@ -220,10 +219,10 @@ export class Coordinator {
         }
         // The attempt must be unable to commit before any participant aborts it.
         live.end();
-        if (isUnknown(error)) this.#resolveAll(live.attempt, null, [part]);
+        if (isUnknown(error)) participants.resolveAll(live.attempt, null, [part]);
         if (hasFailed) return;
         hasFailed = true;
-        all.forEach((each) => this.#resolveAll(live.attempt, null, [each.part]));
+        all.forEach((each) => participants.resolveAll(live.attempt, null, [each.part]));
         const hasNoAnswer = isUnknown(error) || error.code === 'unavailable';
         resolve(hasNoAnswer ? keyLocked(`a partition of the transaction did not answer (${error.message})`) : error);
       };
@@ -231,7 +230,7 @@ export class Coordinator {
         participants.prepare(live, part, untilMs).then(
           (prepared) => {
             all[i] = { part, prepared };
-            if (hasFailed) this.#resolveAll(live.attempt, null, [part]);
+            if (hasFailed) participants.resolveAll(live.attempt, null, [part]);
             else if (--missing === 0) resolve(all);
           },
           (error: unknown) => refused(part, error),
@@ -265,11 +264,6 @@ export class Coordinator {
     const { cleanupQueue } = participants;
     const options = { txn, live, primary, others, maxWaitMs, host, cleanupQueue, idempotency: writer.idempotency };
     return writer.execute(group.partition, new CommitStep(options));
-  }
-
-  #resolveAll(attempt: Attempt, committed: Committed | null, parts: readonly TxnPart[]): void {
-    const partitions = parts.map(({ partition }) => partition);
-    this.#options.participants.resolveAll(attempt, committed, partitions);
   }
 }
 

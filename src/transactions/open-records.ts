@@ -17,15 +17,8 @@ import { ATTEMPTS, type Attempt } from './attempt.js';
 import { OpenCommitRecord, OpenIntent } from './open-record.js';
 import { attemptOfRecord, kindOfRecord, type RecordKind } from './records.js';
 
-type ByAttempt<T> = Pick<SmallMap<Attempt, T>, 'size' | 'values' | 'has' | 'get'>;
-
 /** The intents and commit records of one partition. */
-export interface PartitionRecords {
-  readonly intents: ByAttempt<OpenIntent>;
-  readonly commitRecords: ByAttempt<OpenCommitRecord>;
-}
-
-interface Records extends PartitionRecords {
+interface Records {
   readonly intents: SmallMap<Attempt, OpenIntent>;
   readonly byKey: SmallMap<Uint8Array, OpenIntent>;
   /** How many intents are not in `byKey` yet. On followers nearly all are resolved unread. */
@@ -106,7 +99,7 @@ export class OpenRecords {
     this.#isClosed = true;
   }
 
-  of(partition: number): PartitionRecords {
+  of(partition: number): Pick<Records, 'intents' | 'commitRecords'> {
     return this.#records[partition]!;
   }
 

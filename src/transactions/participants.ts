@@ -97,11 +97,11 @@ export class Participants {
   }
 
   /** Has partitions resolve the intents of an attempt. `committed` is null if it is aborted. */
-  resolveAll(attempt: Attempt, committed: Committed | null, partitions: readonly number[]): void {
+  resolveAll(attempt: Attempt, committed: Committed | null, parts: readonly Pick<TxnPart, 'partition'>[]): void {
     const { records, clock } = this.#options;
     const commitRecord = committed === null ? undefined : records.of(attempt.primary).commitRecords.get(attempt);
     if (commitRecord !== undefined) commitRecord.notifiedMs = Infinity;
-    let waiting = partitions.length;
+    let waiting = parts.length;
     let isNeeded = false;
     const notified = (isResolved: boolean): void => {
       isNeeded ||= !isResolved && !bugPlanted('txn-forgotten-early');
@@ -110,7 +110,7 @@ export class Participants {
       if (commitRecord !== undefined) commitRecord.notifiedMs = nowMs;
       if (!isNeeded) this.cleanupQueue.add(attempt, nowMs);
     };
-    for (const partition of partitions)
+    for (const { partition } of parts)
       void this.resolve({ partition, attempt, committed, canWait: true }).then(notified);
   }
 
@@ -248,7 +248,8 @@ export class Participants {
   #resolveAgain(commitRecord: OpenCommitRecord): void {
     const { attempt, revision } = commitRecord;
     const { succeeded, partitions } = commitRecord.read();
-    this.resolveAll(attempt, { revision, succeeded }, partitions);
+    const parts = partitions.map((partition) => ({ partition }));
+    this.resolveAll(attempt, { revision, succeeded }, parts);
   }
 
   /** One entry deletes all commit records that no intent needs. */

@@ -1,5 +1,5 @@
-import { CairnError } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
+import { firstProblem } from '../commands/write-limits.js';
 import type { Group } from '../groups/group.js';
 import { Coordinator, type CoordinatorOptions } from './coordinator.js';
 import type { LeaderLocks } from './leader-locks.js';
@@ -37,9 +37,8 @@ export class Transactions {
 
   /** The primary partitions of the intents that these groups have at or below `revision`. */
   primariesOf(groups: readonly Group[], revision: Revision): readonly number[] {
-    if (groups.some(({ partition }) => !this.records.isRead(partition))) {
-      throw new CairnError('not_ready', 'the locks of a partition are being read');
-    }
+    const refusal = firstProblem(groups, ({ partition }) => this.records.refusal(partition));
+    if (refusal !== null) throw refusal;
     if (this.records.intentCount === 0) return [];
     const primaries = groups.flatMap(({ partition }) =>
       this.records

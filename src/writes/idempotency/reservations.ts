@@ -20,7 +20,6 @@ import { RecordStep } from './record-step.js';
 /** A leader that is silent for so long may be gone. Then the next one is asked. */
 const ATTEMPT_MS = 1000;
 const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [5, 50];
-const NO_OPERATIONS: Batch['operations'] = [];
 
 export interface IdempotencyReservationsOptions extends WriteLimits {
   readonly partitionCount: number;
@@ -146,5 +145,5 @@ function reservationBatch(recordKey: Uint8Array, fingerprint: Uint8Array): Batch
     fingerprint,
     isReservation: true,
   };
-  return { kind: 'batch', operations: NO_OPERATIONS, retry };
+  return { kind: 'batch', operations: [], retry };
 }
