@@ -10,13 +10,7 @@
  *   endian. So versions of one row are ordered newest first. Internal keys are compared as (row
  *   key, trailer), never as one run of bytes, because one row key may be a prefix of another.
  */
-
-/**
- * A timestamp of the cluster's hybrid clock (groups/revision-clock.ts), an integer in [0, 2^53).
- * Each entry of a log has one, and so has each version of a key that the entry writes. A *read
- * timestamp* is a revision that a read uses: it sees the newest versions at or below it.
- */
-export type Revision = number;
+import type { Revision } from '../base/times.js';
 
 export const SPACE_BYTES = 4;
 const NAMESPACES = 256;
