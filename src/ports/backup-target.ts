@@ -1,9 +1,9 @@
 /**
- * Where a backup is kept: a folder, or a bucket of an S3-compatible store. Calls reject with `disk_full`, or with
- * `unavailable` for all else that an operator or time can mend, such as a missing mount or wrong credentials.
+ * A backup target is a folder, or a bucket of an S3-compatible store. Calls reject with `disk_full`, or with
+ * `unavailable` for all else that an operator or time can repair, such as a missing mount or wrong credentials.
  */
 export interface BackupTarget {
-  /** For people: without credentials. */
+  /** Names the target in messages, without credentials. */
   readonly address: string;
   /** The URL of the store that has the bucket. A folder has none. */
   readonly endpoint?: string;
@@ -13,14 +13,31 @@ export interface BackupTarget {
   read(name: string): Promise<Uint8Array | null>;
   /** Others see the whole file or none. It is on disk when this resolves. */
   write(name: string, bytes: Uint8Array): Promise<void>;
-  /** As `write`, but false if there is a file with this name. Of two that try at once, one gets true. */
+  /** Writes a new file, or resolves with false if the name is taken. Of two that try at once, one gets true. */
   create(name: string, bytes: Uint8Array): Promise<boolean>;
   /** Has no effect without the file. */
   remove(name: string): Promise<void>;
 }
 
+/** How to reach an S3-compatible store. What is missing comes from the environment. */
+export interface TargetSettings {
+  /** Such as `https://minio.example:9000`. Without it the bucket is Amazon's. */
+  readonly endpoint?: string | undefined;
+  readonly region?: string | undefined;
+  /** `path` or `virtual`: whether the path or the host name of a request names the bucket. */
+  readonly addressing?: string | undefined;
+  readonly accessKeyId?: string | undefined;
+  readonly secretAccessKey?: string | undefined;
+  readonly sessionToken?: string | undefined;
+  /**
+   * Only the profile's keys, `region` and the `endpoint_url` in `~/.aws/config` count. This is not
+   * stored: it follows from the `version` of the backup plan.
+   */
+  readonly hasBasicProfile?: boolean | undefined;
+}
+
 export interface BackupFile {
-  /** With slashes, such as `base/0255019799048213/000001.ndjson.gz`. */
+  /** The name has slashes, such as `base/0255019799048213/000001.ndjson.gz`. */
   readonly name: string;
   readonly bytes: number;
 }

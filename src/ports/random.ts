@@ -5,3 +5,9 @@ export interface Random {
   /** Fills the whole array. */
   fill(target: Uint8Array): void;
 }
+
+export function randomHex(random: Random, byteCount: number): string {
+  const bytes = new Uint8Array(byteCount);
+  random.fill(bytes);
+  return Buffer.from(bytes).toString('hex');
+}

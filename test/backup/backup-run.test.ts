@@ -20,7 +20,7 @@ import { SimMachine } from '../sim/sim-machine.js';
 import { putOperation } from '../sim/writing.js';
 import { MemoryTarget, type PlaceFault } from '../sim/ports/memory-target.js';
 
-const EVERYTHING = { start: new Uint8Array(0), end: null };
+const EVERYTHING = { startKey: new Uint8Array(0), endKey: null };
 const PLAN = { address: '/backup', settings: {}, keep: '7d', baseEveryMs: 3_600_000 };
 
 afterEach(() => plantMutations([]));
@@ -327,7 +327,7 @@ async function restoredOfLongBatch(): Promise<number> {
   assert.deepEqual(new Set((await node.run(node.batch(operations))).map(({ code }) => code)), new Set(['ok']));
   await pass(3000);
   const options = { place, compressor: INLINE_COMPRESSOR };
-  const all = { start: new Uint8Array(0), end: null };
+  const all = { startKey: new Uint8Array(0), endKey: null };
   return (await PastState.open(await planRestore(place, 'newest'), options, all)).changed.size;
 }
 

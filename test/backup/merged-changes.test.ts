@@ -52,7 +52,7 @@ test('a merged file restores the same, and the others go after a day', async () 
     .changes(20, 30, put('c', '3', 30));
   const restored = async (): Promise<unknown> => {
     const plan = await planRestore(place, 25);
-    const state = await PastState.open(plan, { place, compressor }, { start: new Uint8Array(0), end: null });
+    const state = await PastState.open(plan, { place, compressor }, { startKey: new Uint8Array(0), endKey: null });
     return [plan.changes.length, [...state.changed]];
   };
   const changed = [

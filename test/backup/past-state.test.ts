@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { differences, type PresentKey } from '../../src/backup/restore/differences.js';
-import { PastState, type KeySpan, type PastItem } from '../../src/backup/restore/past-state.js';
+import { PastState, type PastItem } from '../../src/backup/restore/past-state.js';
 import { planRestore } from '../../src/backup/restore/restore-plan.js';
-import { successorOfPrefix } from '../../src/base/key-ranges.js';
+import { successorOfPrefix, type KeyRange } from '../../src/base/key-ranges.js';
 import { compressor, deletion, MemoryBackup, put } from './backup-fixture.js';
 
-const ALL: KeySpan = { start: Buffer.alloc(0), end: null };
+const ALL: KeyRange = { startKey: Buffer.alloc(0), endKey: null };
 
-function spanOf(prefix: string): KeySpan {
-  return { start: Buffer.from(prefix), end: successorOfPrefix(Buffer.from(prefix)) };
+function spanOf(prefix: string): KeyRange {
+  return { startKey: Buffer.from(prefix), endKey: successorOfPrefix(Buffer.from(prefix)) };
 }
 
 async function open(place: MemoryBackup, target: number | 'newest' = 'newest', span = ALL): Promise<PastState> {

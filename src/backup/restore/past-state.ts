@@ -4,6 +4,7 @@
 // the incremental files are streamed again for their last changes.
 import { compareBytes } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
+import type { KeyRange } from '../../base/key-ranges.js';
 import type { BackupFile } from '../../ports/backup-target.js';
 import { readFiles, type ReaderOptions } from '../format/file-reader.js';
 import type { OperationLine } from '../format/line-reader.js';
@@ -15,12 +16,6 @@ const CHANGES_AHEAD = 16;
 /** So many changed keys take some 500 MB. A Map has room for 16.7 million. */
 const MAX_CHANGED = 5_000_000;
 const SAMPLES = 1000;
-
-/** All keys from `start` up to `end`, which is not one of them. Null: no end. */
-export interface KeySpan {
-  readonly start: Uint8Array;
-  readonly end: Uint8Array | null;
-}
 
 export interface PastItem {
   readonly key: Buffer;
@@ -57,23 +52,23 @@ export class PastState {
   /** Keys that have changed since the base, and the revision of the last change. */
   readonly changed: Changed;
   readonly plan: RestorePlan;
-  readonly span: KeySpan;
+  readonly span: KeyRange;
   readonly #options: PastOptions;
-  readonly #wanted: KeySpan;
+  readonly #wanted: KeyRange;
 
-  private constructor(plan: RestorePlan, options: PastOptions, wanted: KeySpan, end: KeySpan['end'], changed: Changed) {
+  private constructor(plan: RestorePlan, options: PastOptions, wanted: KeyRange, endKey: Uint8Array | null, changed: Changed) {
     this.plan = plan;
     this.#options = options;
     this.#wanted = wanted;
-    this.span = { start: wanted.start, end };
+    this.span = { startKey: wanted.startKey, endKey };
     this.changed = changed;
   }
 
   /** Reads the changes once. Throws `corruption` for a damaged file. */
-  static async open(plan: RestorePlan, options: PastOptions, wanted: KeySpan): Promise<PastState> {
+  static async open(plan: RestorePlan, options: PastOptions, wanted: KeyRange): Promise<PastState> {
     const { mostChanged = MAX_CHANGED } = options;
     const changed = new Map<string, number>();
-    let { end } = wanted;
+    let end = wanted.endKey;
     for await (const { key, revision } of changesWithin(plan, options, wanted)) {
       if (end !== null && compareBytes(key, end) >= 0) continue;
       const name = nameOf(key);
@@ -85,15 +80,15 @@ export class PastState {
 
   /** The state of the keys after this span; null if it ends where it was wanted. */
   async rest(): Promise<PastState | null> {
-    const { end } = this.span;
-    if (end === null || end === this.#wanted.end) return null;
-    return PastState.open(this.plan, this.#options, { start: end, end: this.#wanted.end });
+    const { endKey } = this.span;
+    if (endKey === null || endKey === this.#wanted.endKey) return null;
+    return PastState.open(this.plan, this.#options, { ...this.#wanted, startKey: endKey });
   }
 
   /** What has not changed since the base, in the order of the keys. */
   async *unchanged(): AsyncGenerator<PastItem, void, undefined> {
     const { parts, baseCount, uncounted } = this.plan;
-    const { start, end } = this.span;
+    const { startKey: start, endKey: end } = this.span;
     const first = start.length === 0 ? 0 : await this.#partWith(start);
     let [count, last]: [number, Buffer | null] = [0, null];
     let part = first;
@@ -169,7 +164,7 @@ function removeUpperHalf(changed: Map<string, number>): Buffer {
 async function* changesWithin(
   { changes, baseRevision, revision }: RestorePlan,
   options: ReaderOptions,
-  { start, end }: KeySpan,
+  { startKey: start, endKey: end }: KeyRange,
 ): AsyncGenerator<PastItem, void, undefined> {
   let known = baseRevision;
   let next = 0;

@@ -6,10 +6,11 @@ const BUCKET_MS = 60_000;
 const SUM_LIMIT = 2 ** 48;
 const SUM_BYTES = 6;
 
-interface Sum {
-  count: number;
-  low: number;
-  high: number;
+const ZERO = { count: 0, low: 0, high: 0 };
+type Sum = typeof ZERO;
+
+function plus(a: Sum, b: Sum): Sum {
+  return { count: a.count + b.count, low: (a.low + b.low) % SUM_LIMIT, high: (a.high + b.high) % SUM_LIMIT };
 }
 
 /**
@@ -24,23 +25,14 @@ export class Tally {
     const head = `${key.length} ${contentType} ${endMs} `;
     const hash = createHash('sha1').update(head).update(key).update(bytes).digest();
     const bucket = Math.floor(endMs / BUCKET_MS);
-    let sum = this.#sums.get(bucket);
-    if (sum === undefined) this.#sums.set(bucket, (sum = { count: 0, low: 0, high: 0 }));
-    sum.count++;
-    sum.low = (sum.low + hash.readUIntBE(0, SUM_BYTES)) % SUM_LIMIT;
-    sum.high = (sum.high + hash.readUIntBE(SUM_BYTES, SUM_BYTES)) % SUM_LIMIT;
+    const sum = { count: 1, low: hash.readUIntBE(0, SUM_BYTES), high: hash.readUIntBE(SUM_BYTES, SUM_BYTES) };
+    this.#sums.set(bucket, plus(this.#sums.get(bucket) ?? ZERO, sum));
   }
 
   /** Sums up the keys that are still there a minute after `nowMs`. */
   at(nowMs: number): { readonly count: number; readonly checksum: string } {
     const first = Math.floor(nowMs / BUCKET_MS) + 2;
-    const total: Sum = { count: 0, low: 0, high: 0 };
-    for (const [bucket, { count, low, high }] of this.#sums) {
-      if (bucket < first) continue;
-      total.count += count;
-      total.low = (total.low + low) % SUM_LIMIT;
-      total.high = (total.high + high) % SUM_LIMIT;
-    }
+    const total = [...this.#sums].reduce((all, [bucket, sum]) => (bucket < first ? all : plus(all, sum)), ZERO);
     const checksum = [total.high, total.low].map((sum) => sum.toString(16).padStart(2 * SUM_BYTES, '0')).join('');
     return { count: total.count, checksum };
   }

@@ -80,7 +80,7 @@ export class BackupRun {
   /** The backup needs no version that was replaced at or below this revision. Null: not known. */
   get neededFrom(): number | null {
     const { changes } = this.#integrity;
-    return changes === null ? null : Math.min(changes.checkpoint, this.#full?.revision ?? Infinity);
+    return changes === null ? null : Math.min(changes.checkpoint, this.#full?.instants.revision ?? Infinity);
   }
 
   /** Resolves after `stop`. Rejects with `backup_refused` if another cluster uses the target. */
@@ -204,7 +204,7 @@ export class BackupRun {
     this.#full = full;
     try {
       if (!(await full.run(gentleMs))) return;
-      this.#integrity.fullRevision ??= full.revision;
+      this.#integrity.fullRevision ??= full.instants.revision;
       logger.info({ keys: full.count, place: place.address }, 'a new full backup is complete');
     } finally {
       this.#full = null;

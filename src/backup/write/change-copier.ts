@@ -18,12 +18,10 @@ export interface CopierOptions {
   readonly place: BackupTarget;
   readonly compressor: Compressor;
   readonly service: CopiedService;
-  readonly consumer: Pick<Consumer, 'follow'>;
+  readonly consumer: Pick<Consumer, 'follow' | 'hasRoom'>;
   readonly executor: Executor<BackupJobs>;
   readonly clock: Clock;
   readonly tuning: BackupTuning;
-  /** Whether this node can keep old versions for a full backup. */
-  readonly hasRoom: () => boolean;
   /** A file could not be written. It is tried again. */
   readonly onTrouble: (error: Error) => void;
 }

@@ -64,10 +64,6 @@ export class FullBackupCopier {
     }
   }
 
-  get revision(): number {
-    return this.#tables.revision;
-  }
-
   /**
    * Resolves with whether the full backup is complete. Rejects with the errors of a scan. For `gentleMs` it pauses
    * between parts.
@@ -77,7 +73,7 @@ export class FullBackupCopier {
       if (this.#before !== null) await this.#nameEarlier(this.#before);
       await this.#copyParts(this.#begunMs + gentleMs);
       if (!bugPlanted('backup-base-whole-early')) await this.#writing;
-      return !this.#isStopped && (await this.#finish(this.#parts, this.count));
+      return !this.#isStopped && (await this.#finish());
     } finally {
       this.close();
     }
@@ -109,8 +105,8 @@ export class FullBackupCopier {
 
   /** Does not pause while the disk is nearly full, as old versions are kept until the copy ends. */
   async #pauseUntil(untilMs: number): Promise<void> {
-    const { clock, hasRoom } = this.#options;
-    while (!this.#isStopped && hasRoom() && untilMs - clock.monotonicMs() >= 1) {
+    const { clock, consumer } = this.#options;
+    while (!this.#isStopped && consumer.hasRoom && untilMs - clock.monotonicMs() >= 1) {
       await sleep(clock, Math.min(PAUSE_STEP_MS, untilMs - clock.monotonicMs()));
     }
   }
@@ -138,7 +134,7 @@ export class FullBackupCopier {
   async #scanPart(startKey: Uint8Array): Promise<CopyKeysOutput> {
     const { clock, service, tuning, compressor } = this.#options;
     const range = { startKey, endKey: null, reverse: false, keysOnly: false };
-    const scan = await service.openScan({ ...range, at: this.revision });
+    const scan = await service.openScan({ ...range, at: this.instants.revision });
     const lines = new LineWriter();
     let last: Uint8Array = startKey;
     const take = (item: ItemView): void => {
@@ -158,11 +154,11 @@ export class FullBackupCopier {
     }
   }
 
-  #finish(parts: number, count: number): Promise<boolean> {
+  #finish(): Promise<boolean> {
     const { clock, place } = this.#options;
-    const { revision } = this;
+    const { revision } = this.instants;
     const finishedAt = new Date(clock.wallMs()).toISOString();
-    const whole = Buffer.from(JSON.stringify({ revision, parts, count, finishedAt }));
+    const whole = Buffer.from(JSON.stringify({ revision, parts: this.#parts, count: this.count, finishedAt }));
     return this.#untilWritten(() => place.write(wholeName(this.instants), whole));
   }
 
@@ -179,13 +175,13 @@ export class FullBackupCopier {
 
   /** Rejects when old versions can't be kept for the base any longer. */
   async #untilWritten(write: () => Promise<void>): Promise<boolean> {
-    const { clock, tuning, hasRoom } = this.#options;
+    const { clock, tuning, consumer } = this.#options;
     for (let isFirst = true; !this.#isStopped; isFirst = false) {
       try {
         await write();
         return true;
       } catch (error) {
-        if (!hasRoom() || clock.monotonicMs() - this.#begunMs > tuning.historyMs) throw error;
+        if (!consumer.hasRoom || clock.monotonicMs() - this.#begunMs > tuning.historyMs) throw error;
         this.#options.onTrouble(error as Error);
         // The place may still read the memory, and write it when it can.
         if (isFirst) this.#rooms = newRooms();

@@ -87,7 +87,7 @@ export class LeasedTarget implements BackupTarget {
    */
   async take(isOver: () => boolean): Promise<void> {
     const { writer, next, heard, clock, tuning } = this.#options;
-    const found = await this.#read();
+    const found = await readLease(this);
     this.#before = found === null || bugPlanted('backup-copy-unnoticed') ? null : await this.#still(found, isOver);
     this.isLost = false;
     this.#isThere = this.#before !== null;
@@ -128,7 +128,7 @@ export class LeasedTarget implements BackupTarget {
 
   async #check(): Promise<void> {
     const { writer, place } = this.#options;
-    const found = this.isLost ? null : await this.#read();
+    const found = this.isLost ? null : await readLease(this);
     if (found !== null) {
       const isOwn = found.writer === writer && found.beat <= (this.#own?.beat ?? 0);
       this.isLost = !isOwn && !isSame(found, this.#before);
@@ -167,15 +167,11 @@ export class LeasedTarget implements BackupTarget {
       if (isOver())
         throw new CairnError('unavailable', `${place.address}: the backup was stopped while it waited for the lease`);
       askedMs = clock.monotonicMs();
-      const next = await this.#read();
+      const next = await readLease(this);
       if (next === null) return null;
       if (!isSame(next, last)) sameSinceMs = clock.monotonicMs();
       last = next;
     }
-  }
-
-  #read(): Promise<Lease | null> {
-    return readLease(this.#options.place);
   }
 }
 

@@ -3,7 +3,7 @@ import { revisionAtMs, type Revision } from '../../base/times.js';
 import { formatOfVersion, HIGHEST_VERSION, LOWEST_VERSION, versionOfFormat } from '../../base/versions.js';
 import { readCheckedJson, replaceCheckedJson } from '../../codec/checked-json.js';
 import type { Clock } from '../../ports/clock.js';
-import type { Random } from '../../ports/random.js';
+import { randomHex, type Random } from '../../ports/random.js';
 import type { SyncDisk } from '../../ports/disk.js';
 import type { Member } from './members.js';
 
@@ -114,8 +114,8 @@ export function createIdentity(wishes: IdentityOptions, random: Random, clock: P
   const identity = {
     format: DATA_FORMAT,
     nodeId: wishes.nodeId,
-    clusterId: wishes.clusterId ?? randomId(random),
-    incarnation: randomId(random),
+    clusterId: wishes.clusterId ?? randomHex(random, 16),
+    incarnation: randomHex(random, 16),
     createdAt: revisionAtMs(clock.wallMs()),
     partitions: wishes.partitions === 0 ? DEFAULT_PARTITIONS : wishes.partitions,
     replicationFactor: wishes.replicationFactor === 0 ? DEFAULT_REPLICATION_FACTOR : wishes.replicationFactor,
@@ -160,10 +160,4 @@ export function changeIdentity(
  */
 export function forgetFormat1(disk: SyncDisk, directory: string): void {
   changeIdentity(disk, directory, ({ upgradedFrom: _, ...identity }) => identity);
-}
-
-function randomId(random: Random): string {
-  const bytes = new Uint8Array(16);
-  random.fill(bytes);
-  return Buffer.from(bytes).toString('hex');
 }

@@ -2,23 +2,10 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { CairnError } from '../../base/errors.js';
+import type { TargetSettings } from '../../ports/backup-target.js';
 import { decodeAsciiFormat } from '../user-text.js';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
-
-/** How to reach an S3-compatible store. */
-export interface S3Settings {
-  /** Such as `https://minio.example:9000`. Without it the bucket is Amazon's. */
-  readonly endpoint?: string | undefined;
-  readonly region?: string | undefined;
-  /** `path` or `virtual`: whether the path or the host name of a request names the bucket. */
-  readonly addressing?: string | undefined;
-  readonly accessKeyId?: string | undefined;
-  readonly secretAccessKey?: string | undefined;
-  readonly sessionToken?: string | undefined;
-  /** Only the profile's keys, `region` and the `endpoint_url` in `~/.aws/config` count. */
-  readonly hasBasicProfile?: boolean | undefined;
-}
 
 const BASIC_SETTING = /^(?:aws_\w+|region|endpoint_url)\s*=/;
 /** A value may begin with these signs, as a secret may. */
@@ -39,7 +26,7 @@ export class AwsProfile {
   readonly #isBasic: boolean;
 
   /** Reads the files. Throws `configuration` if one is there and can't be read. */
-  constructor(environment: Environment, { hasBasicProfile = false }: S3Settings = {}) {
+  constructor(environment: Environment, { hasBasicProfile = false }: TargetSettings = {}) {
     const home = environment.HOME || os.homedir();
     const fileOf = (named: string | undefined, name: string): string =>
       named ? named.replace(/^~(?=\/)/, () => home) : path.join(home, '.aws', name);
@@ -81,7 +68,7 @@ export class AwsProfile {
   }
 
   /** The keys in the variables, then those in the files. */
-  get keys(): readonly [S3Settings, S3Settings] {
+  get keys(): readonly [TargetSettings, TargetSettings] {
     const { AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN } = this.#environment;
     const section = this.#credentials.has('aws_access_key_id') ? this.#credentials : this.#config;
     return [

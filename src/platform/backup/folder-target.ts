@@ -69,7 +69,7 @@ export class FolderTarget implements BackupTarget {
   async read(name: string): Promise<Uint8Array | null> {
     checkFileName(name);
     return await this.#run(async (progress) => {
-      const file = await unlessMissing(this.#locate(await this.#root(), name));
+      const file = await unlessMissing(this.#locate(await fs.realpath(this.address), name));
       return file === null ? null : await unlessMissing(readWhole(file, progress));
     });
   }
@@ -82,7 +82,7 @@ export class FolderTarget implements BackupTarget {
   async create(name: string, bytes: Uint8Array): Promise<boolean> {
     checkFileName(name);
     return await this.#run(async (progress) => {
-      const file = await unlessMissing(this.#locate(await this.#root(), name));
+      const file = await unlessMissing(this.#locate(await fs.realpath(this.address), name));
       if (file !== null && (await unlessMissing(fs.lstat(file))) !== null) return false;
       return await this.#store(name, bytes, linkNew, progress);
     });
@@ -91,7 +91,7 @@ export class FolderTarget implements BackupTarget {
   async remove(name: string): Promise<void> {
     checkFileName(name);
     await this.#run(async () => {
-      const root = await this.#root();
+      const root = await fs.realpath(this.address);
       const file = await unlessMissing(this.#locate(root, name));
       if (file === null) return;
       await unlessMissing(fs.unlink(file));
@@ -105,10 +105,6 @@ export class FolderTarget implements BackupTarget {
     } catch (error) {
       throw folderError(this.address, error);
     }
-  }
-
-  #root(): Promise<string> {
-    return fs.realpath(this.address);
   }
 
   /** The path of a file. Rejects with ENOENT without its folder, and if a link would lead elsewhere. */
@@ -137,7 +133,7 @@ export class FolderTarget implements BackupTarget {
     give: (from: string, to: string) => Promise<T>,
     progress: () => void,
   ): Promise<T> {
-    const root = await this.#root();
+    const root = await fs.realpath(this.address);
     const temporary = path.join(root, `${TEMPORARY}${randomUUID()}`);
     try {
       const writtenMs = await writeWhole(temporary, bytes, progress);

@@ -1,10 +1,10 @@
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { BackupTarget } from '../../ports/backup-target.js';
+import type { BackupTarget, TargetSettings } from '../../ports/backup-target.js';
 import type { Clock } from '../../ports/clock.js';
 import { NodeClock } from '../node-clock.js';
 import { NodeRandom } from '../node-random.js';
-import { AwsProfile, type Environment, type S3Settings } from './aws-profile.js';
+import { AwsProfile, type Environment } from './aws-profile.js';
 import { FolderTarget } from './folder-target.js';
 import { locate, shown, wrongTarget } from './s3-address.js';
 import { AwsCredentials } from './s3-credentials.js';
@@ -19,7 +19,7 @@ const SETTINGS = ['endpoint', 'region', 'addressing', 'accessKeyId', 'secretAcce
  */
 export function openTarget(
   address: string,
-  settings: S3Settings = {},
+  settings: TargetSettings = {},
   environment: Environment = process.env,
   clock: Clock = new NodeClock(),
 ): BackupTarget {
@@ -41,7 +41,7 @@ function folderOf(address: string): string {
   }
 }
 
-function openBucket(address: string, settings: S3Settings, environment: Environment, clock: Clock): S3Target {
+function openBucket(address: string, settings: TargetSettings, environment: Environment, clock: Clock): S3Target {
   const [, bucket, rest] = /^s3:\/\/([a-z0-9][a-z0-9._-]{1,61}[a-z0-9])(?:\/([^?#]*))?$/i.exec(address) ?? [];
   if (bucket === undefined) throw wrongTarget('s3://bucket/prefix, with credentials and options apart', shown(address));
   const prefix = (rest ?? '').replaceAll(/^\/+|\/+$/g, '');

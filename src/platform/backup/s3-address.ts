@@ -1,9 +1,10 @@
 import { isIP } from 'node:net';
 import { CairnError } from '../../base/errors.js';
-import type { AwsProfile, S3Settings } from './aws-profile.js';
+import type { TargetSettings } from '../../ports/backup-target.js';
+import type { AwsProfile } from './aws-profile.js';
 
 /** Where a store is. */
-export type S3Location = Pick<S3Settings, 'endpoint' | 'region' | 'addressing'>;
+export type S3Location = Pick<TargetSettings, 'endpoint' | 'region' | 'addressing'>;
 
 export const DEFAULT_REGION = 'us-east-1';
 

@@ -1,8 +1,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import { CairnError } from '../../base/errors.js';
 import { succeedsWithin } from '../../ports/backoff.js';
+import type { TargetSettings } from '../../ports/backup-target.js';
 import type { Clock } from '../../ports/clock.js';
-import { AwsProfile, type Environment, type S3Settings } from './aws-profile.js';
+import { AwsProfile, type Environment } from './aws-profile.js';
 import { DEFAULT_REGION, wrongTarget } from './s3-address.js';
 
 export interface S3Credentials {
@@ -33,7 +34,7 @@ const SILENT = { debug(): void {}, info(): void {}, warn(): void {}, error(): vo
  * expire. They are loaded when the first request needs them, and read their own variables from `process.env`.
  */
 export class AwsCredentials implements CredentialSource {
-  readonly #settings: S3Settings;
+  readonly #settings: TargetSettings;
   readonly #environment: Environment;
   readonly #clock: Clock;
   #keys: S3Credentials | null;
@@ -43,7 +44,7 @@ export class AwsCredentials implements CredentialSource {
   #renewedMs = -Infinity;
 
   /** Throws `configuration`. */
-  constructor(settings: S3Settings, environment: Environment, clock: Clock) {
+  constructor(settings: TargetSettings, environment: Environment, clock: Clock) {
     this.#settings = settings;
     this.#environment = environment;
     this.#clock = clock;
@@ -123,7 +124,7 @@ export class AwsCredentials implements CredentialSource {
 }
 
 /** Null if there is no key id. A secret and a token belong to the key id of their source, or to any if it has none. */
-function keysOf(settings: S3Settings, profile: AwsProfile): S3Credentials | null {
+function keysOf(settings: TargetSettings, profile: AwsProfile): S3Credentials | null {
   const [variables, files] = profile.keys;
   const sources = [settings, variables, files];
   const accessKeyId = first(profile.hasRole ? [settings, variables] : sources, 'accessKeyId');
@@ -142,6 +143,6 @@ function keysOf(settings: S3Settings, profile: AwsProfile): S3Credentials | null
   );
 }
 
-function first(sources: readonly S3Settings[], name: keyof S3Credentials): string | undefined {
+function first(sources: readonly TargetSettings[], name: keyof S3Credentials): string | undefined {
   return sources.map((source) => source[name]).find((value) => value !== undefined && value !== '');
 }

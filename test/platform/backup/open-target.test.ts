@@ -3,7 +3,8 @@ import fs from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
-import type { Environment, S3Settings } from '../../../src/platform/backup/aws-profile.js';
+import type { Environment } from '../../../src/platform/backup/aws-profile.js';
+import type { TargetSettings } from '../../../src/ports/backup-target.js';
 import { openTarget } from '../../../src/platform/backup/open-target.js';
 import { BUCKET, CREDENTIALS, REGION, S3Server } from './s3-server.js';
 
@@ -22,7 +23,7 @@ test('an address of S3 opens a bucket', () => {
   assert.equal(open('s3://bucket/a/b/'), 's3://bucket/a/b');
 });
 
-const WRONG: readonly (readonly [string, S3Settings, RegExp])[] = [
+const WRONG: readonly (readonly [string, TargetSettings, RegExp])[] = [
   ['', {}, /expected s3:\/\/bucket\/prefix or a folder, found ""/],
   ['gs://bucket/a', {}, /expected s3:\/\/bucket\/prefix or a folder, found "gs:\/\/bucket\/a"/],
   ['https://store.example/bucket', {}, /or a folder/],
@@ -62,7 +63,7 @@ test('credentials in an address or an endpoint are refused and not shown', () =>
 
 /** Opens the place in a home with these files, and uses it. */
 async function tryPlace(
-  settings: S3Settings,
+  settings: TargetSettings,
   environment: Environment,
   files: Readonly<Record<string, string>> = {},
 ): Promise<void> {

@@ -33,7 +33,7 @@ const LAG_MS = 1500;
 const BASES_EVERY_MS = [300, 2500, 3_600_000];
 /** Revisions that are restored from the files of each moment. */
 const RESTORES = 3;
-const EVERYTHING = { start: new Uint8Array(0), end: null };
+const EVERYTHING = { startKey: new Uint8Array(0), endKey: null };
 
 export interface BackingUpOptions {
   readonly cluster: SimCluster;
@@ -108,7 +108,6 @@ export class BackingUp {
           id: plan.id,
           lease: null,
           consumer: node.backups!.consumer,
-          hasRoom: () => true,
           keep: parseKeep(KEEP)!,
           baseEveryMs,
           settings: () => ({ text: '{}', revision: node.host.now() }),

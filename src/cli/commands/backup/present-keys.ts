@@ -1,14 +1,9 @@
 import type { PresentKey } from '../../../backup/restore/differences.js';
-import type { KeySpan } from '../../../backup/restore/past-state.js';
-import { successorOfPrefix } from '../../../base/key-ranges.js';
-import type { CairnClient, CountOptions } from '../../../client/index.js';
+import { successorOfPrefix, type KeyRange } from '../../../base/key-ranges.js';
+import type { CairnClient } from '../../../client/index.js';
 import { keyAfter } from '../../../reads/user-keys.js';
 
 const KEYS_AT_ONCE = 10_000;
-
-function rangeOf({ start, end }: KeySpan): Pick<CountOptions, 'startKey' | 'endKey'> {
-  return { ...(start.length === 0 ? {} : { startKey: start }), ...(end === null ? {} : { endKey: end }) };
-}
 
 /**
  * The keys of a cluster in their order. Each page has its own read timestamp, as a restore may take longer
@@ -16,16 +11,15 @@ function rangeOf({ start, end }: KeySpan): Pick<CountOptions, 'startKey' | 'endK
  */
 export async function* presentKeys(
   client: Pick<CairnClient, 'rangeKeys'>,
-  span: KeySpan,
+  { startKey, endKey }: KeyRange,
 ): AsyncGenerator<PresentKey, void, undefined> {
-  let { start } = span;
   for (;;) {
     const keys: PresentKey[] = [];
-    const part = client.rangeKeys({ ...rangeOf({ start, end: span.end }), limit: KEYS_AT_ONCE });
-    for await (const key of part) keys.push(key);
+    const range = { ...(startKey.length > 0 && { startKey }), ...(endKey !== null && { endKey }) };
+    for await (const key of client.rangeKeys({ ...range, limit: KEYS_AT_ONCE })) keys.push(key);
     yield* keys;
     if (keys.length < KEYS_AT_ONCE) return;
-    start = keyAfter(keys.at(-1)!.keyBytes);
+    startKey = keyAfter(keys.at(-1)!.keyBytes);
   }
 }
 
@@ -35,7 +29,7 @@ export async function revisionNow(client: CairnClient, key: Uint8Array): Promise
   return revision;
 }
 
-export function spanOf(prefix = ''): KeySpan {
-  const start = Buffer.from(prefix);
-  return { start, end: successorOfPrefix(start) };
+export function spanOf(prefix = ''): KeyRange {
+  const startKey = Buffer.from(prefix);
+  return { startKey, endKey: successorOfPrefix(startKey) };
 }

@@ -2,7 +2,7 @@
 // clients. It needs nothing but the client protocol: the command reads the files itself, compares
 // them with the keys that are there now, and writes each difference as a compare-and-swap, so that
 // it never overwrites what a client has written meanwhile. Running it again continues it.
-import { PastState, type KeySpan } from '../../../backup/restore/past-state.js';
+import { PastState } from '../../../backup/restore/past-state.js';
 import { settingsAt, type PastSettings } from '../../../backup/restore/past-settings.js';
 import { clusterOf } from '../../../backup/ownership.js';
 import { planRestore, type RestoreTarget } from '../../../backup/restore/restore-plan.js';
@@ -17,7 +17,7 @@ import { startProgress } from '../../terminal/progress.js';
 import { openBackup, targetText, type BackupTargetOptions } from './backup-target.js';
 import { mayComeBack, retryingTarget } from './retrying-target.js';
 import { revisionNow, spanOf } from './present-keys.js';
-import { report } from './restore-report.js';
+import { report, sayIfNoKeys } from './restore-report.js';
 import { checkRestoreRights } from './restore-rights.js';
 import {
   checkSchemaPort,
@@ -72,13 +72,13 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     if (withUsers && !isDry) await checkUsersPort(options);
     tell(`restoring ${targetText(source.place)} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`);
     const span = spanOf(prefix);
-    const beganAt = isNew ? null : await revisionNow(client, span.start);
+    const beganAt = isNew ? null : await revisionNow(client, span.startKey);
     const place = retryingTarget(source.place, new NodeClock({ keepsAlive: true }), tell);
-    const open = (keys: KeySpan): Promise<PastState> => PastState.open(plan, { ...source, place }, keys);
+    const open = (keys: typeof span): Promise<PastState> => PastState.open(plan, { ...source, place }, keys);
     const isSameCluster = (await client.connect()).clusterId === backupCluster;
     if (!isDry) await checkRestoreRights(client, { span, beganAt, isSameCluster, setsSchemas: hasSchemas, open });
     const past = await open(span);
-    const total = past.span.end === null ? plan.baseCount + past.changed.size : 0;
+    const total = past.span.endKey === null ? plan.baseCount + past.changed.size : 0;
     const progress = startProgress(terminal, 'restore', total);
     const command =
       prefix === undefined ? `the same command with --all${hasSchemas ? '' : ' --no-schemas'}` : 'the same command';
@@ -119,10 +119,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       if (hasSchemas) tell(`would ${change}`);
       if (withUsers) tell('would make the users and roles that are missing, and leave authentication as it is');
     }
-    const { written, deleted, same, changed, failed } = result;
-    if (prefix !== undefined && written.count + deleted.count + same.count + changed.count + failed === 0) {
-      tell(`no key begins with ${JSON.stringify(prefix)}, at that time or now`);
-    }
+    if (prefix !== undefined) sayIfNoKeys(terminal, prefix, result);
     await report(terminal, result, isDry, plan.revision);
   });
 }

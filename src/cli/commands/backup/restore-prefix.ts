@@ -11,7 +11,7 @@ import { covers, without } from '../../../base/key-ranges.js';
 import { HistoryGoneError, type CairnClient } from '../../../client/index.js';
 import { KeyCount } from './careful-writes.js';
 import { presentKeys, revisionNow, spanOf } from './present-keys.js';
-import { report, sayChanges, sayKeys } from './restore-report.js';
+import { report, sayChanges, sayIfNoKeys, sayKeys } from './restore-report.js';
 import { bytesOf, writeDifferences, type Written } from './write-past.js';
 import { commandName } from '../../command-name.js';
 import { withClient } from '../../connect/connection.js';
@@ -38,12 +38,8 @@ export async function restorePrefix(terminal: Terminal, options: RestorePrefixOp
     try {
       await restore.look();
       const plan = await restore.write(true);
-      const { written, deleted, same, changed } = plan;
-      const hasWork = written.count + deleted.count > 0;
-      if (!hasWork && same.count + changed.count === 0) {
-        say(terminal, `no key begins with ${JSON.stringify(prefix)}, at that time or now`);
-      }
-      if (isDry || !hasWork) return await report(terminal, plan, isDry, at);
+      sayIfNoKeys(terminal, prefix, plan);
+      if (isDry || plan.written.count + plan.deleted.count === 0) return await report(terminal, plan, isDry, at);
       sayChanges(terminal, 'will', plan);
       if (terminal.stdin.isTTY === true && options.yes !== true && !(await agrees(terminal, 'Restore them?'))) {
         say(terminal, 'Nothing was changed.');
@@ -80,7 +76,7 @@ class PrefixRestore {
     const { prefix, at, dryRun } = this.#options;
     const span = spanOf(prefix);
     const { write } = await this.#client.rights();
-    const forbidden = dryRun === true ? [] : without({ startKey: span.start, endKey: span.end }, write);
+    const forbidden = dryRun === true ? [] : without(span, write);
     const nowMs = Date.now();
     const expired = new KeyCount();
     const past = { changed: new Map(), unchanged: () => this.#pastItems(nowMs, expired), async *lastChanges() {} };

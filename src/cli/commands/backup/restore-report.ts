@@ -14,6 +14,11 @@ export async function report(terminal: Terminal, result: Written, isDry: boolean
   if (changed.count > 0) throw new SaidError(EXIT_CODES.conflict);
 }
 
+export function sayIfNoKeys(terminal: Terminal, prefix: string, { written, deleted, same, changed, failed }: Written): void {
+  if (written.count + deleted.count + same.count + changed.count + failed > 0) return;
+  say(terminal, `no key begins with ${JSON.stringify(prefix)}, at that time or now`);
+}
+
 export function sayChanges(terminal: Terminal, verb: 'would' | 'will', { written, deleted }: Written): void {
   sayKeys(terminal, `${verb} write`, written);
   sayKeys(terminal, `${verb} delete`, deleted);

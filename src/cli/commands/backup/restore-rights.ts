@@ -1,14 +1,13 @@
-import type { KeySpan } from '../../../backup/restore/past-state.js';
-import { without } from '../../../base/key-ranges.js';
+import { without, type KeyRange } from '../../../base/key-ranges.js';
 import type { CairnClient } from '../../../client/index.js';
 import { missingRight } from '../../connect/missing-right.js';
 import { keyCell } from '../../terminal/output.js';
 import { firstToWrite, type Past, type WriteOptions } from './write-past.js';
 
 export interface RestoreNeeds extends Pick<WriteOptions, 'beganAt' | 'isSameCluster'> {
-  readonly span: KeySpan;
+  readonly span: KeyRange;
   readonly setsSchemas: boolean;
-  readonly open: (span: KeySpan) => Promise<Past>;
+  readonly open: (span: KeyRange) => Promise<Past>;
 }
 
 /**
@@ -18,8 +17,8 @@ export interface RestoreNeeds extends Pick<WriteOptions, 'beganAt' | 'isSameClus
 export async function checkRestoreRights(client: CairnClient, needs: RestoreNeeds): Promise<void> {
   const { write, isAdmin } = await client.rights();
   if (needs.setsSchemas && !isAdmin) throw missingRight('admin', 'set schemas (--no-schemas leaves them out)');
-  for (const { startKey, endKey } of without({ startKey: needs.span.start, endKey: needs.span.end }, write)) {
-    const key = await firstToWrite(client, await needs.open({ start: startKey, end: endKey }), needs);
+  for (const forbidden of without(needs.span, write)) {
+    const key = await firstToWrite(client, await needs.open(forbidden), needs);
     if (key !== null) throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))}`);
   }
 }

@@ -59,7 +59,7 @@ async function restoreAndCompare(
       return rest && source(rest);
     },
   });
-  const total = past.span.end === null ? past.plan.baseCount + past.changed.size : 0;
+  const total = past.span.endKey === null ? past.plan.baseCount + past.changed.size : 0;
   const progress = startProgress(terminal, 'verify', total);
   try {
     const kind = { beganAt: null, isSameCluster: false, isDry: false };
