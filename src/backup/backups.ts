@@ -16,7 +16,7 @@ import { DEFAULT_KEEP, parseKeep } from './write/retention.js';
 import { LeasedTarget, refuseCopy } from './write/leased-target.js';
 import { TargetReach } from './write/target-reach.js';
 import { planAt, type BackupPlan, type BackupOptions, type TargetSettings } from './plan.js';
-import { BACKUP, type BackupAnswer, type BackupRequest } from './requests.js';
+import { BACKUP, type BackupResponse, type BackupRequest } from './requests.js';
 import { isOurs, nextLease, type BackupWriters } from './write/writers.js';
 
 export interface BackupsOptions extends ClusterContext, Pick<BackupRunOptions, 'settings' | 'clusterId' | 'tuning'> {
@@ -45,10 +45,10 @@ const AGAIN_MS = 30_000;
 /** The backup of the cluster. The leader of the meta group keeps it up to date, so another node takes over. */
 export class Backups {
   readonly #options: BackupsOptions;
-  readonly #rpc: RpcEndpoint<BackupRequest, BackupAnswer>;
+  readonly #rpc: RpcEndpoint<BackupRequest, BackupResponse>;
   /** Of this process. */
   readonly #id: string;
-  #run: { readonly epoch: number; readonly run: BackupRun; readonly place: LeasedTarget } | null = null;
+  #run: { readonly epoch: number; readonly run: BackupRun; readonly target: LeasedTarget } | null = null;
   /** The last process that was said to write. */
   #heardWriter: string | null = null;
   #isAskingForWriter = false;
@@ -57,7 +57,7 @@ export class Backups {
   #knownEndpoint: { readonly epoch: number; readonly url: string | null } | null = null;
   readonly consumer: Consumer;
   readonly #reach: TargetReach;
-  /** Infinity while this node looks for a better keeper. */
+  /** Infinity while this node looks for a better owner. */
   #nextHandOverMs = -Infinity;
   #timer: Timer | null = null;
   #isClosed = false;
@@ -71,9 +71,9 @@ export class Backups {
       name: 'backup',
       isOn: () => this.#isOn,
       fetchCheckpoint: () => this.#copiedUpTo(),
-      pollIntervalMs: options.tuning.historyLookMs,
+      pollIntervalMs: options.tuning.historyPollMs,
       maxHistoryMs: options.tuning.historyMs,
-      minFreeBytes: options.tuning.leastFreeBytes,
+      minFreeBytes: options.tuning.minFreeBytes,
     });
   }
 
@@ -101,9 +101,9 @@ export class Backups {
     return this.#run !== null && this.#run.epoch === this.plan?.epoch ? this.#run.run.progress : null;
   }
 
-  /** Resolves when the place was reached and the plan is stored. `address` '' ends the backup. */
-  async set(wishes: BackupOptions): Promise<void> {
-    const plan = planAt(this.#options.features, wishes);
+  /** Resolves when the target was reached and the plan is stored. `address` '' ends the backup. */
+  async set(options: BackupOptions): Promise<void> {
+    const plan = planAt(this.#options.features, options);
     await this.#options.document.submit(this.#rpc, (epoch): BackupRequest => ({ kind: 'set', epoch, plan }));
   }
 
@@ -140,7 +140,7 @@ export class Backups {
   }
 
   /** Answers another node, or this one. */
-  async handle(request: BackupRequest): Promise<BackupAnswer> {
+  async handle(request: BackupRequest): Promise<BackupResponse> {
     if (request.kind === 'progress') {
       const { nodeId, host, document } = this.#options;
       if (!host.meta.isServing) throw host.notServing(host.meta);
@@ -148,7 +148,7 @@ export class Backups {
         epoch: document.current?.epoch ?? 0,
         progress: this.#shownProgress(),
         copiedUpTo: this.#run?.run.neededFrom ?? null,
-        writer: this.#run?.place.isHeld === true ? this.#id : null,
+        writer: this.#run?.target.isHeld === true ? this.#id : null,
         node: nodeId,
         endpoint: this.#endpoint(),
       };
@@ -158,24 +158,24 @@ export class Backups {
       await this.#reach.find(plan, request.id);
       return { epoch: 0, progress: null };
     }
-    const place = plan.address === '' ? null : this.#open(plan);
+    const target = plan.address === '' ? null : this.#open(plan);
     const { id, epoch } = await this.#withId(request.epoch);
-    if (place !== null) {
-      // Whoever begins a backup should hear at once that its place can't be used.
+    if (target !== null) {
+      // Whoever begins a backup should hear at once that its target can't be used.
       try {
-        await claim(place, { clusterId: this.#options.clusterId, id });
-        await refuseCopy(place, (lease) => isOurs(this.#options.writers, lease));
+        await claim(target, { clusterId: this.#options.clusterId, id });
+        await refuseCopy(target, (lease) => isOurs(this.#options.writers, lease));
       } catch (error) {
         throw this.#reach.asRefusal(error);
       }
       await this.#reach.mustBeFoundByOthers(plan, id);
     }
-    const wanted = { ...plan, id, address: place?.address ?? '' };
+    const wanted = { ...plan, id, address: target?.address ?? '' };
     const next = await this.#options.document.compareAndSwap(epoch, () => wanted);
     return { epoch: next!.epoch, progress: null };
   }
 
-  /** The id is stored before it is written to a place, so that the place stays that of this cluster. */
+  /** The id is stored before it is written to a target, so that the target stays that of this cluster. */
   async #withId(epoch: number): Promise<BackupPlan> {
     const first = {
       id: randomId(this.#options.random),
@@ -255,8 +255,8 @@ export class Backups {
     };
     try {
       const opened = this.#open(plan);
-      const place = new LeasedTarget({
-        place: opened,
+      const target = new LeasedTarget({
+        target: opened,
         writer: this.#id,
         isOurs: (lease) => isOurs(writers, lease),
         next: (before) => nextLease(writers, this.#id, opened.address, before),
@@ -267,14 +267,14 @@ export class Backups {
       const run = new BackupRun({
         ...this.#options,
         id,
-        place,
-        lease: place,
+        target,
+        lease: target,
         keep: parseKeep(keep)!,
         baseEveryMs,
         consumer: this.consumer,
         hasRoom: () => this.consumer.hasRoom,
       });
-      this.#run = { epoch, run, place };
+      this.#run = { epoch, run, target };
       run.run().catch((error: unknown) => {
         // An earlier run may end when the next one has begun.
         if (this.#run?.run === run) failed(error);

@@ -1,7 +1,7 @@
 import { requireFeature, type Features } from '../base/versions.js';
 import { defineSetting, type SettingDefinition } from '../cluster/settings.js';
 
-/** How to reach a place. What is missing comes from the environment of the node. */
+/** How to reach a target. What is missing comes from the environment of the node. */
 export interface TargetSettings {
   readonly endpoint?: string;
   readonly region?: string;
@@ -17,7 +17,7 @@ export interface TargetSettings {
 export interface BackupPlan {
   /** Rises by one with each change. */
   readonly epoch: number;
-  /** Random; '' of an earlier version. Clusters that were set up alike have the same cluster id, and must not share a place. */
+  /** Random; '' of an earlier version. Clusters that were set up alike have the same cluster id, and must not share a target. */
   readonly id: string;
   /** '': there is no backup. */
   readonly address: string;
@@ -35,14 +35,14 @@ export interface BackupPlan {
 /** What an operator chooses. */
 export type BackupOptions = Omit<BackupPlan, 'epoch' | 'id'>;
 
-/** The wishes as the cluster version lets them be stored. Throws `not_implemented`. */
-export function planAt(features: Features, wishes: BackupOptions): BackupOptions {
-  if (features.has('backup-profiles')) return { ...wishes, version: 2 };
-  const { addressing, ...settings } = wishes.settings;
+/** The options as the cluster version lets them be stored. Throws `not_implemented`. */
+export function planAt(features: Features, options: BackupOptions): BackupOptions {
+  if (features.has('backup-profiles')) return { ...options, version: 2 };
+  const { addressing, ...settings } = options.settings;
   // The command passes the style of a profile on, also if it is the one that every release uses with an endpoint.
   const isUsual = addressing === undefined || (addressing === 'path' && settings.endpoint !== undefined);
   if (!isUsual) requireFeature(features, 'backup-profiles', `the addressing style ${addressing}`);
-  return { ...wishes, settings };
+  return { ...options, settings };
 }
 
 export const BACKUP_PLAN: SettingDefinition<BackupPlan> = defineSetting<BackupPlan>({

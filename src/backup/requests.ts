@@ -16,7 +16,7 @@ export type BackupRequest =
    */
   | { readonly kind: 'find'; readonly id: string; readonly plan: BackupOptions };
 
-export interface BackupAnswer {
+export interface BackupResponse {
   readonly epoch: number;
   /** Null without a backup. */
   readonly progress: BackupProgress | null;
@@ -30,7 +30,7 @@ export interface BackupAnswer {
   readonly endpoint?: string | null;
 }
 
-export const BACKUP: Rpc<BackupRequest, BackupAnswer> = jsonRpc(
+export const BACKUP: Rpc<BackupRequest, BackupResponse> = jsonRpc(
   peerWire.Rpc.BACKUP,
   'the backup',
   {

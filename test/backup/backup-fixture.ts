@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { TestContext } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { changesName, earlierName, MARKER, partName, settingsName, wholeName } from '../../src/backup/format/names.js';
+import { changesName, earlierName, MARKER, partName, settingsName, completeName } from '../../src/backup/format/names.js';
 import { GzipCompressor } from '../../src/platform/backup/compressor.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
 import { MemoryTarget } from '../sim/ports/memory-target.js';
@@ -24,10 +24,10 @@ export class MemoryBackup extends MemoryTarget {
 
   /** Each part is a list of lines. */
   base(revision: number, ...parts: readonly (readonly string[])[]): this {
-    const instants = { begun: revision, revision };
-    parts.forEach((lines, i) => this.lines(partName(instants, i + 1), lines));
+    const revisions = { begun: revision, revision };
+    parts.forEach((lines, i) => this.lines(partName(revisions, i + 1), lines));
     const count = parts.reduce((sum, { length }) => sum + length, 0);
-    return this.#json(wholeName(instants), { revision, parts: parts.length, count });
+    return this.#json(completeName(revisions), { revision, parts: parts.length, count });
   }
 
   /** The first part was read at `begun` and the second one at `revision`. */
@@ -38,7 +38,7 @@ export class MemoryBackup extends MemoryTarget {
     ];
     this.lines(partName(before, 1), first).lines(partName(after, 2), second);
     this.#json(earlierName(after), { parts: [partName(before, 1)] });
-    return this.#json(wholeName(after), { revision, parts: 2, count: second.length });
+    return this.#json(completeName(after), { revision, parts: 2, count: second.length });
   }
 
   changes(from: number, to: number, ...lines: readonly string[]): this {

@@ -4,12 +4,12 @@ import { LeasedTarget } from '../../src/backup/write/leased-target.js';
 import { DEFAULT_TUNING } from '../../src/backup/write/tuning.js';
 import { isOurs, nextLease, type BackupWriters } from '../../src/backup/write/writers.js';
 import { Prng } from '../../src/base/prng.js';
-import { MemoryTarget, type PlaceFault } from '../sim/ports/memory-target.js';
+import { MemoryTarget, type TargetFault } from '../sim/ports/memory-target.js';
 import { SimMachine } from '../sim/sim-machine.js';
 
 const SECOND = 1000;
 
-/** A place, and clusters that write to it. */
+/** A target, and clusters that write to it. */
 class World {
   readonly machine = SimMachine.first(new Prng(1));
   readonly files = new Map<string, Uint8Array>();
@@ -18,13 +18,13 @@ class World {
   writer(
     writer: string,
     cluster: Cluster,
-    fault: () => PlaceFault | null = () => null,
+    fault: () => TargetFault | null = () => null,
     files = this.files,
   ): LeasedTarget {
     const { clock } = this.machine;
     const address = files === this.files ? 'first' : 'second';
     return new LeasedTarget({
-      place: new MemoryTarget({ files, clock, fault }),
+      target: new MemoryTarget({ files, clock, fault }),
       writer,
       isOurs: (lease) => isOurs(cluster, lease),
       next: (before) => nextLease(cluster, writer, address, before),
@@ -78,21 +78,21 @@ test('the next leader writes at once if it has heard of the one before, else whe
   assert.ok(world.nowMs > 5 * SECOND && world.nowMs < 8 * SECOND, `${world.nowMs}`);
 });
 
-test('a place that always answers slowly is taken over too', async () => {
+test('a target that always answers slowly is taken over too', async () => {
   const [world, cluster] = [new World(), new Cluster()];
   await world.run(world.writer('a', cluster).take(() => false));
   await world.run(world.writer('b', cluster, () => ({ slowMs: 3000 })).take(() => false));
   assert.ok(world.nowMs < 30 * SECOND, `${world.nowMs}`);
 });
 
-test('who does not lead any more stops waiting for a place', async () => {
+test('who does not lead any more stops waiting for a target', async () => {
   const [world, cluster] = [new World(), new Cluster()];
   await world.run(world.writer('a', cluster).take(() => false));
   await assert.rejects(world.run(world.writer('b', cluster).take(() => true)), { code: 'unavailable' });
   assert.ok(world.nowMs < SECOND, `${world.nowMs}`);
 });
 
-test('a leader that was replaced writes nothing until it takes the place again', async () => {
+test('a leader that was replaced writes nothing until it takes the target again', async () => {
   const [world, cluster] = [new World(), new Cluster()];
   const [a, b] = [world.writer('a', cluster), world.writer('b', cluster)];
   await world.run(a.take(() => false));
@@ -108,7 +108,7 @@ test('a leader that was replaced writes nothing until it takes the place again',
   assert.deepEqual([...world.files.keys()], ['lease.json', 'x', 'y']);
 });
 
-test('a copy is refused for good, also when the original is silent or its place slow', async () => {
+test('a copy is refused for good, also when the original is silent or its target slow', async () => {
   for (const slowMs of [0, 2000]) {
     const [world, cluster] = [new World(), new Cluster()];
     const original = world.writer('a', cluster);
@@ -137,9 +137,9 @@ test('of two clusters with the same data that begin at once, one goes on', async
   assert.equal(taken.filter(({ status }) => status === 'fulfilled').length, 1);
 });
 
-test('a cluster knows its last lease in a place after many other leaders, which wrote elsewhere or could not', async () => {
+test('a cluster knows its last lease in a target after many other leaders, which wrote elsewhere or could not', async () => {
   const [world, cluster, elsewhere] = [new World(), new Cluster(), new Map<string, Uint8Array>()];
-  const lead = async (name: string, fault: PlaceFault | null, files = world.files): Promise<void> => {
+  const lead = async (name: string, fault: TargetFault | null, files = world.files): Promise<void> => {
     await world.run(world.writer(name, cluster, () => fault, files).take(() => false));
     cluster.heard = name;
   };
@@ -153,9 +153,9 @@ test('a cluster knows its last lease in a place after many other leaders, which 
   assert.ok((await cluster.latest())!.leases.length <= 100);
 });
 
-test('files can be removed from a full place', async () => {
+test('files can be removed from a full target', async () => {
   const [world, cluster] = [new World(), new Cluster()];
-  let fault: PlaceFault | null = null;
+  let fault: TargetFault | null = null;
   const [a, b] = [world.writer('a', cluster, () => fault), world.writer('b', cluster, () => fault)];
   await world.run(a.take(() => false));
   await world.run(a.write('x', new Uint8Array(1)));

@@ -45,14 +45,14 @@ test('files of an hour become one, without a gap between them and not above a si
 });
 
 test('a merged file restores the same, and the others go after a day', async () => {
-  const place = new MemoryBackup().base(5, [put('a', '1', 3), put('b', '1', 4)]);
-  place
+  const target = new MemoryBackup().base(5, [put('a', '1', 3), put('b', '1', 4)]);
+  target
     .changes(5, 10, put('a', '2', 7))
     .changes(10, 20, deletion('b', 12))
     .changes(20, 30, put('c', '3', 30));
   const restored = async (): Promise<unknown> => {
-    const plan = await planRestore(place, 25);
-    const state = await PastState.open(plan, { place, compressor }, { startKey: new Uint8Array(0), endKey: null });
+    const plan = await planRestore(target, 25);
+    const state = await PastState.open(plan, { target, compressor }, { startKey: new Uint8Array(0), endKey: null });
     return [plan.changes.length, [...state.changed]];
   };
   const changed = [
@@ -60,17 +60,17 @@ test('a merged file restores the same, and the others go after a day', async () 
     ['b', 12],
   ];
   assert.deepEqual(await restored(), [3, changed]);
-  await mergeChanges({ place, compressor, clock: new PromptClock(), tuning: TUNING }, 2 * HOUR, () => false);
+  await mergeChanges({ target, compressor, clock: new PromptClock(), tuning: TUNING }, 2 * HOUR, () => false);
   assert.deepEqual(await restored(), [1, changed]);
   // Nothing is left to do.
-  const writes = place.files.size;
-  await mergeChanges({ place, compressor, clock: new PromptClock(), tuning: TUNING }, 2 * HOUR, () => false);
-  assert.equal(place.files.size, writes);
+  const writes = target.files.size;
+  await mergeChanges({ target, compressor, clock: new PromptClock(), tuning: TUNING }, 2 * HOUR, () => false);
+  assert.equal(target.files.size, writes);
 
-  const changes = changesOf(await place.list('changes/'));
+  const changes = changesOf(await target.list('changes/'));
   const old = (days: number): string[] =>
     outdated(
-      [{ begun: 5, revision: 5, isWhole: true, parts: [], lists: [] }],
+      [{ begun: 5, revision: 5, isComplete: true, parts: [], lists: [] }],
       changes,
       parseKeep('7d')!,
       revisionToMs(30) + days * 86_400_000,
@@ -80,40 +80,40 @@ test('a merged file restores the same, and the others go after a day', async () 
 });
 
 test('a merged file does not need more memory than others, however well its lines are compressed', async () => {
-  const place = new MemoryBackup();
-  for (let i = 0; i < 10; i++) place.changes(i, i + 1, put('a', `"${'x'.repeat(60)}"`, i + 1));
-  await mergeChanges({ place, compressor, clock: new PromptClock(), tuning: TUNING }, 2 * HOUR, () => false);
+  const target = new MemoryBackup();
+  for (let i = 0; i < 10; i++) target.changes(i, i + 1, put('a', `"${'x'.repeat(60)}"`, i + 1));
+  await mergeChanges({ target, compressor, clock: new PromptClock(), tuning: TUNING }, 2 * HOUR, () => false);
   assert.deepEqual(
-    withoutParts(changesOf(await place.list('changes/'))).map(({ from, to }) => to - from),
+    withoutParts(changesOf(await target.list('changes/'))).map(({ from, to }) => to - from),
     [2, 2, 2, 2, 2],
   );
 });
 
 test('damaged files are not merged, and do not keep others from it', async () => {
-  const place = new MemoryBackup().changes(5, 10, put('a', '2', 7)).changes(10, 20, deletion('b', 12));
-  place.changes(21, 25, put('a', '3', 22)).changes(25, 30, put('a', '4', 26));
-  place.files.set(changesName(5, 10), Buffer.from('damage'));
+  const target = new MemoryBackup().changes(5, 10, put('a', '2', 7)).changes(10, 20, deletion('b', 12));
+  target.changes(21, 25, put('a', '3', 22)).changes(25, 30, put('a', '4', 26));
+  target.files.set(changesName(5, 10), Buffer.from('damage'));
   const damage = await mergeChanges(
-    { place, compressor, clock: new PromptClock(), tuning: TUNING },
+    { target, compressor, clock: new PromptClock(), tuning: TUNING },
     2 * HOUR,
     () => false,
   );
   assert.deepEqual([damage?.file.name, damage?.error.code], [changesName(5, 10), 'corruption']);
-  assert.equal(changesOf(await place.list('changes/')).length, 5);
+  assert.equal(changesOf(await target.list('changes/')).length, 5);
 });
 
-test('a file that the place lacks for a moment is no damage', async () => {
-  const place = new MemoryBackup().changes(5, 10, put('a', '2', 7)).changes(10, 20, deletion('b', 12));
-  const read = place.read.bind(place);
+test('a file that the target lacks for a moment is no damage', async () => {
+  const target = new MemoryBackup().changes(5, 10, put('a', '2', 7)).changes(10, 20, deletion('b', 12));
+  const read = target.read.bind(target);
   let isFirst = true;
-  place.read = async (name) => {
+  target.read = async (name) => {
     if (!isFirst) return read(name);
     isFirst = false;
     return null;
   };
-  const options = { place, compressor, clock: new PromptClock(), tuning: TUNING };
+  const options = { target, compressor, clock: new PromptClock(), tuning: TUNING };
   assert.equal(await mergeChanges(options, 2 * HOUR, () => false), null);
   // They are merged at the next look.
   await mergeChanges(options, 2 * HOUR, () => false);
-  assert.equal(changesOf(await place.list('changes/')).length, 3);
+  assert.equal(changesOf(await target.list('changes/')).length, 3);
 });

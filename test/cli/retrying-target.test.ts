@@ -5,7 +5,7 @@ import { retryingTarget } from '../../src/cli/commands/backup/retrying-target.js
 import type { Clock } from '../../src/ports/clock.js';
 import { MemoryTarget } from '../sim/ports/memory-target.js';
 
-/** Reads a file of a place that fails until `backMs`. Each timer fires at once, and moves the time. */
+/** Reads a file of a target that fails until `backMs`. Each timer fires at once, and moves the time. */
 async function read(backMs: number, mayPass: boolean): Promise<{ found: string; said: number; tookMs: number }> {
   let [nowMs, said] = [0, 0];
   const clock: Clock = {
@@ -18,12 +18,12 @@ async function read(backMs: number, mayPass: boolean): Promise<{ found: string; 
       return { cancel: () => undefined };
     },
   };
-  const place = new MemoryTarget();
-  place.read = async () => {
+  const target = new MemoryTarget();
+  target.read = async () => {
     if (nowMs < backMs) throw new CairnError('unavailable', 'away', { extra: { mayPass } });
     return Buffer.from('bytes');
   };
-  const found = await retryingTarget(place, clock, () => said++)
+  const found = await retryingTarget(target, clock, () => said++)
     .read('a')
     .then(String, ({ message }: Error) => message);
   return { found, said, tookMs: nowMs };

@@ -8,13 +8,13 @@ import { startServer } from '../api/binary/harness.js';
 import { compressor, deletion, MemoryBackup, put } from '../backup/backup-fixture.js';
 
 test('a state of several spans is written whole, to a new cluster and to one with keys', async (t) => {
-  const place = new MemoryBackup()
+  const target = new MemoryBackup()
     .base(10, [put('a', '1', 5), put('c', '1', 5), put('e', '1', 5), put('g', '1', 5)])
     .changes(10, 20, put('g', '2', 11), put('b', '2', 12), deletion('e', 13), put('f', '2', 14), put('a', '2', 15));
-  const plan = await planRestore(place, 'newest');
+  const plan = await planRestore(target, 'newest');
   const span = { startKey: new Uint8Array(0), endKey: null };
   for (const isNew of [true, false]) {
-    const past = await PastState.open(plan, { place, compressor, mostChanged: 2 }, span);
+    const past = await PastState.open(plan, { target, compressor, maxChanged: 2 }, span);
     assert.notEqual(past.span.endKey, null);
     const { server } = await startServer(t);
     const client = new CairnClient({ endpoints: [`127.0.0.1:${server.port}`] });

@@ -5,7 +5,7 @@ import { parseLine, type OperationLine } from './line-reader.js';
 const LINE_FEED = 0x0a;
 
 export interface ReaderOptions {
-  readonly place: Pick<BackupTarget, 'read'>;
+  readonly target: Pick<BackupTarget, 'read'>;
   readonly compressor: Pick<Compressor, 'gunzip'>;
 }
 
@@ -37,8 +37,8 @@ export async function lastKeyOf(name: string, options: ReaderOptions): Promise<U
   return Buffer.from('delete' in operation ? operation.delete : operation.put);
 }
 
-export async function readFile(name: string, { place }: Pick<ReaderOptions, 'place'>): Promise<Uint8Array> {
-  return (await place.read(name)) ?? missing(name);
+export async function readFile(name: string, { target }: Pick<ReaderOptions, 'target'>): Promise<Uint8Array> {
+  return (await target.read(name)) ?? missing(name);
 }
 
 export function missing(name: string): never {

@@ -5,7 +5,7 @@ import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
 export const MARKER = 'cairn-backup.json';
 /** This file names the process that writes. */
 export const LEASE = 'lease.json';
-export const BASES = 'base/';
+export const FULL_BACKUPS = 'base/';
 export const CHANGES = 'changes/';
 export const SETTINGS = 'settings/';
 const LINES = '.ndjson.gz';
@@ -29,7 +29,7 @@ export interface FullBackupRevisions {
 }
 
 export interface FullBackup extends FullBackupRevisions {
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
   /** The parts are in the order of their names. */
   readonly parts: readonly BackupFile[];
   /** The other files. The one that marks the backup as complete is the first. */
@@ -40,22 +40,22 @@ function digits(value: number, count: number): string {
   return String(value).padStart(count, '0');
 }
 
-function baseFile({ begun, revision }: FullBackupRevisions, name: string, ending: string): string {
+function fullBackupFile({ begun, revision }: FullBackupRevisions, name: string, ending: string): string {
   const suffix = revision === begun ? '' : `-${digits(revision, REVISION_DIGITS)}`;
-  return `${BASES}${digits(begun, REVISION_DIGITS)}/${name}${suffix}${ending}`;
+  return `${FULL_BACKUPS}${digits(begun, REVISION_DIGITS)}/${name}${suffix}${ending}`;
 }
 
-export function partName(base: FullBackupRevisions, part: number): string {
-  return baseFile(base, digits(part, PART_DIGITS), LINES);
+export function partName(full: FullBackupRevisions, part: number): string {
+  return fullBackupFile(full, digits(part, PART_DIGITS), LINES);
 }
 
-/** Names the parts that an interrupted base had when it went on at `revision`. */
-export function earlierName(base: FullBackupRevisions): string {
-  return baseFile(base, 'earlier', '.json');
+/** Names the parts that an interrupted full backup had when it went on at `revision`. */
+export function earlierName(full: FullBackupRevisions): string {
+  return fullBackupFile(full, 'earlier', '.json');
 }
 
-export function wholeName(base: FullBackupRevisions): string {
-  return baseFile(base, 'whole', '.json');
+export function completeName(full: FullBackupRevisions): string {
+  return fullBackupFile(full, 'whole', '.json');
 }
 
 export function changesName(from: number, to: number): string {
@@ -78,21 +78,21 @@ export function fullBackupsOf(files: readonly BackupFile[]): FullBackup[] {
     const [, begun, kind, later = begun] =
       /^base\/(\d{16})\/(\d{6}|earlier|whole)(?:-(\d{16}))?\.(?:ndjson\.gz|json)$/.exec(file.name) ?? [];
     if (begun === undefined) continue;
-    let base = found.get(Number(begun));
-    if (base === undefined) found.set(Number(begun), (base = { whole: [], last: 0, parts: [], earlier: [] }));
-    base.last = Math.max(base.last, Number(later));
-    if (kind === 'whole') base.whole.push(Number(later));
-    else if (kind === 'earlier') base.earlier.push(file.name);
-    else base.parts.push(file);
+    let full = found.get(Number(begun));
+    if (full === undefined) found.set(Number(begun), (full = { whole: [], last: 0, parts: [], earlier: [] }));
+    full.last = Math.max(full.last, Number(later));
+    if (kind === 'whole') full.whole.push(Number(later));
+    else if (kind === 'earlier') full.earlier.push(file.name);
+    else full.parts.push(file);
   }
-  const bases = Array.from(found, ([begun, { whole, last, parts, earlier }]): FullBackup => {
-    const isWhole = whole.length > 0;
+  const fullBackups = Array.from(found, ([begun, { whole, last, parts, earlier }]): FullBackup => {
+    const isComplete = whole.length > 0;
     // Two nodes may have gone on with it.
-    const revision = isWhole ? Math.min(...whole) : last;
-    const lists = [...whole.map((each) => wholeName({ begun, revision: each })), ...earlier];
-    return { begun, revision, isWhole, parts, lists };
+    const revision = isComplete ? Math.min(...whole) : last;
+    const lists = [...whole.map((each) => completeName({ begun, revision: each })), ...earlier];
+    return { begun, revision, isComplete, parts, lists };
   });
-  return bases.sort((a, b) => a.revision - b.revision);
+  return fullBackups.sort((a, b) => a.revision - b.revision);
 }
 
 /** Returns the incremental files in the order in which they begin, and ignores other files. */
@@ -132,11 +132,11 @@ export interface Restorable {
 }
 
 /** Returns the spans in order. A full backup without later changes is a single revision. */
-export function restorable(bases: readonly FullBackup[], changes: readonly ChangesFile[]): Restorable[] {
+export function restorable(fullBackups: readonly FullBackup[], changes: readonly ChangesFile[]): Restorable[] {
   const spans: { from: number; to: number }[] = [];
-  for (const base of bases) {
-    if (!canBeRestored(base, changes)) continue;
-    const { begun, revision } = base;
+  for (const full of fullBackups) {
+    if (!canBeRestored(full, changes)) continue;
+    const { begun, revision } = full;
     const to = reachOf(changes, begun);
     const last = spans.at(-1);
     if (last !== undefined && revision <= last.to) last.to = Math.max(last.to, to);
@@ -146,15 +146,15 @@ export function restorable(bases: readonly FullBackup[], changes: readonly Chang
 }
 
 /** An interrupted full backup is worth nothing without all changes since it was begun. */
-export function canBeRestored({ isWhole, begun, revision }: FullBackup, changes: readonly ChangesFile[]): boolean {
-  return isWhole && (begun === revision || reachOf(changes, begun) >= revision);
+export function canBeRestored({ isComplete, begun, revision }: FullBackup, changes: readonly ChangesFile[]): boolean {
+  return isComplete && (begun === revision || reachOf(changes, begun) >= revision);
 }
 
 /** Lists the full backups and incremental files of a target, and what they can restore. */
 export async function listBackup(
   target: BackupTarget,
 ): Promise<{ fullBackups: FullBackup[]; changes: ChangesFile[]; spans: Restorable[] }> {
-  const [fullBackups, changes] = [fullBackupsOf(await target.list(BASES)), changesOf(await target.list(CHANGES))];
+  const [fullBackups, changes] = [fullBackupsOf(await target.list(FULL_BACKUPS)), changesOf(await target.list(CHANGES))];
   return { fullBackups, changes, spans: restorable(fullBackups, changes) };
 }
 

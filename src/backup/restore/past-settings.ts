@@ -20,13 +20,13 @@ const MEMBERS = {
 
 /**
  * As they were at a revision. The first file also counts for the time before it, as it is written soon after
- * the first base. Throws `corruption`.
+ * the first full backup. Throws `corruption`.
  */
-export async function settingsAt(place: BackupTarget, revision: number): Promise<PastSettings> {
+export async function settingsAt(target: BackupTarget, revision: number): Promise<PastSettings> {
   const none = { isKnown: false, schemas: [], users: [], roles: [] };
-  const files = await place.list(SETTINGS);
+  const files = await target.list(SETTINGS);
   const file = files.findLast(({ name }) => settingsRevision(name) <= revision) ?? files[0];
-  const bytes = file === undefined ? null : await place.read(file.name);
+  const bytes = file === undefined ? null : await target.read(file.name);
   if (file === undefined || bytes === null) return none;
   const settings = { ...none, ...jsonOf(bytes, file.name), isKnown: true } as Readonly<
     Record<keyof PastSettings, unknown>

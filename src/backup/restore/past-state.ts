@@ -33,7 +33,7 @@ export interface PastValue {
 
 export interface PastOptions extends ReaderOptions {
   /** Limits the keys in `changed`; at least 1. */
-  readonly mostChanged?: number;
+  readonly maxChanged?: number;
 }
 
 type Changed = ReadonlyMap<string, number>;
@@ -45,11 +45,11 @@ export function nameOf(key: Buffer): string {
 
 /**
  * The keys and values of a backup at one revision. It keeps in memory only the keys that have changed
- * since the base, about 100 bytes for each. If too many have changed, its span ends earlier than wanted,
+ * since the full backup, about 100 bytes for each. If too many have changed, its span ends earlier than wanted,
  * and `rest` has the others.
  */
 export class PastState {
-  /** Keys that have changed since the base, and the revision of the last change. */
+  /** Keys that have changed since the full backup, and the revision of the last change. */
   readonly changed: Changed;
   readonly plan: RestorePlan;
   readonly span: KeyRange;
@@ -66,14 +66,14 @@ export class PastState {
 
   /** Reads the changes once. Throws `corruption` for a damaged file. */
   static async open(plan: RestorePlan, options: PastOptions, wanted: KeyRange): Promise<PastState> {
-    const { mostChanged = MAX_CHANGED } = options;
+    const { maxChanged = MAX_CHANGED } = options;
     const changed = new Map<string, number>();
     let end = wanted.endKey;
     for await (const { key, revision } of changesWithin(plan, options, wanted)) {
       if (end !== null && compareBytes(key, end) >= 0) continue;
       const name = nameOf(key);
       if (revision > (changed.get(name) ?? 0)) changed.set(name, revision);
-      if (changed.size > mostChanged) end = removeUpperHalf(changed);
+      if (changed.size > maxChanged) end = removeUpperHalf(changed);
     }
     return new PastState(plan, options, wanted, end, changed);
   }
@@ -85,9 +85,9 @@ export class PastState {
     return PastState.open(this.plan, this.#options, { ...this.#wanted, startKey: endKey });
   }
 
-  /** What has not changed since the base, in the order of the keys. */
+  /** What has not changed since the full backup, in the order of the keys. */
   async *unchanged(): AsyncGenerator<PastItem, void, undefined> {
-    const { parts, baseCount, uncounted } = this.plan;
+    const { parts, fullCount, uncounted } = this.plan;
     const { startKey: start, endKey: end } = this.span;
     const first = start.length === 0 ? 0 : await this.#partWith(start);
     let [count, last]: [number, Buffer | null] = [0, null];
@@ -96,7 +96,7 @@ export class PastState {
       const isCounted = part++ >= uncounted;
       for (const line of lines) {
         const item = itemOf(line);
-        if (item.value === null) throw new CorruptionError(name, 'no delete in a base', `one of ${shown(item.key)}`);
+        if (item.value === null) throw new CorruptionError(name, 'no delete in a full backup', `one of ${shown(item.key)}`);
         if (last !== null && compareBytes(last, item.key) >= 0) {
           throw new CorruptionError(name, `a key above ${shown(last)}`, shown(item.key));
         }
@@ -106,11 +106,11 @@ export class PastState {
         if (compareBytes(item.key, start) >= 0 && !this.#hasChanged(item.key)) yield item;
       }
     }
-    if (first <= uncounted && count !== baseCount) {
-      const where = parts.at(-1)?.name ?? `the base at revision ${this.plan.baseRevision}`;
+    if (first <= uncounted && count !== fullCount) {
+      const where = parts.at(-1)?.name ?? `the full backup at revision ${this.plan.fullRevision}`;
       throw new CorruptionError(
         where,
-        `${baseCount} keys in ${uncounted === 0 ? 'all' : `the last ${parts.length - uncounted}`} parts`,
+        `${fullCount} keys in ${uncounted === 0 ? 'all' : `the last ${parts.length - uncounted}`} parts`,
         String(count),
       );
     }
@@ -120,7 +120,7 @@ export class PastState {
     return this.changed.size > 0 && this.changed.has(nameOf(key));
   }
 
-  /** The last change of each key that has changed since the base, in the order of the revisions. */
+  /** The last change of each key that has changed since the full backup, in the order of the revisions. */
   async *lastChanges(): AsyncGenerator<PastItem, void, undefined> {
     for await (const item of changesWithin(this.plan, this.#options, this.span)) {
       if (this.changed.get(nameOf(item.key)) === item.revision) yield item;
@@ -162,11 +162,11 @@ function removeUpperHalf(changed: Map<string, number>): Buffer {
 
 /** Yields each change after the full backup once, also if two writers have written it. */
 async function* changesWithin(
-  { changes, baseRevision, revision }: RestorePlan,
+  { changes, fullRevision, revision }: RestorePlan,
   options: ReaderOptions,
   { startKey: start, endKey: end }: KeyRange,
 ): AsyncGenerator<PastItem, void, undefined> {
-  let known = baseRevision;
+  let known = fullRevision;
   let next = 0;
   for await (const { name, lines } of readFiles(changes, options, CHANGES_AHEAD)) {
     const { from, to } = changes[next++]!;

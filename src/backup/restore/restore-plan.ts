@@ -3,7 +3,7 @@ import { bugPlanted } from '../../base/mutations.js';
 import { instantOfTime, revisionAtMs, revisionToMs } from '../../base/times.js';
 import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
 import { jsonOf, missing, readFile } from '../format/file-reader.js';
-import { earlierName, listBackup, partName, reachOf, wholeName } from '../format/names.js';
+import { earlierName, listBackup, partName, reachOf, completeName } from '../format/names.js';
 import type { ChangesFile, FullBackup, FullBackupRevisions, Restorable } from '../format/names.js';
 
 /** A revision, or a time. That means all changes within its millisecond too, as times in a list are cut off. */
@@ -13,35 +13,35 @@ export type RestoreTarget = number | 'newest' | { readonly timeMs: number };
 export interface RestorePlan {
   /** The state to restore is that after all changes up to this revision. */
   readonly revision: number;
-  /** Changes up to this one are in the base. */
-  readonly baseRevision: number;
+  /** Changes up to this one are in the full backup. */
+  readonly fullRevision: number;
   /** The number of keys in the full backup, without those of the first `uncounted` parts. */
-  readonly baseCount: number;
+  readonly fullCount: number;
   readonly uncounted: number;
   readonly parts: readonly BackupFile[];
-  /** Together they have every change in (baseRevision, revision], some of them perhaps twice. */
+  /** Together they have every change in (fullRevision, revision], some of them perhaps twice. */
   readonly changes: readonly ChangesFile[];
 }
 
 /**
- * Chooses the newest base at or below the target, and the changes from there on. Throws
+ * Chooses the newest full backup at or below `when`, and the changes from there on. Throws
  * `history_gone` if the backup does not have the revision, and `corruption` for a missing file.
  */
-export async function planRestore(place: BackupTarget, target: RestoreTarget): Promise<RestorePlan> {
-  const { fullBackups, changes, spans } = await listBackup(place);
-  const revision = revisionOf(target, spans);
+export async function planRestore(target: BackupTarget, when: RestoreTarget): Promise<RestorePlan> {
+  const { fullBackups, changes, spans } = await listBackup(target);
+  const revision = revisionOf(when, spans);
   if (revision === undefined || !spans.some(({ from, to }) => from <= revision && revision <= to)) {
     throw notCovered(revision, spans);
   }
-  const possible = fullBackups.filter((base) => base.isWhole && base.revision <= revision).reverse();
+  const possible = fullBackups.filter((full) => full.isComplete && full.revision <= revision).reverse();
   let problem: CairnError | null = null;
-  for (const base of possible) {
-    // The changes may begin after an earlier base.
-    if (reachOf(changes, base.begun) < revision) break;
+  for (const full of possible) {
+    // The changes may begin after an earlier full backup.
+    if (reachOf(changes, full.begun) < revision) break;
     try {
-      return await planFrom(place, base, changes, revision);
+      return await planFrom(target, full, changes, revision);
     } catch (error) {
-      // An earlier base and the changes after it have the same.
+      // An earlier full backup and the changes after it have the same.
       if (!(error instanceof CairnError) || error.code !== 'corruption') throw error;
       problem ??= error;
     }
@@ -50,46 +50,46 @@ export async function planRestore(place: BackupTarget, target: RestoreTarget): P
 }
 
 /** Returns undefined if nothing can be restored. */
-function revisionOf(target: RestoreTarget, spans: readonly Restorable[]): number | undefined {
-  if (target === 'newest') return spans.at(-1)?.to;
-  if (typeof target === 'number') return target;
-  const first = revisionAtMs(target.timeMs);
-  const last = instantOfTime(target.timeMs);
+function revisionOf(when: RestoreTarget, spans: readonly Restorable[]): number | undefined {
+  if (when === 'newest') return spans.at(-1)?.to;
+  if (typeof when === 'number') return when;
+  const first = revisionAtMs(when.timeMs);
+  const last = instantOfTime(when.timeMs);
   const span = spans.findLast(({ from, to }) => from <= last && to >= first);
   return span === undefined ? first : Math.min(span.to, last);
 }
 
 async function planFrom(
-  place: BackupTarget,
-  base: FullBackup,
+  target: BackupTarget,
+  full: FullBackup,
   changes: readonly ChangesFile[],
   revision: number,
 ): Promise<RestorePlan> {
-  const whole = wholeName(base);
-  const { parts, count } = jsonOf(await readFile(whole, { place }), whole);
+  const whole = completeName(full);
+  const { parts, count } = jsonOf(await readFile(whole, { target }), whole);
   if (typeof parts !== 'number' || typeof count !== 'number') {
     throw new CorruptionError(whole, 'numbers in "parts" and "count"', `${String(parts)} and ${String(count)}`);
   }
-  const earlier = base.begun === base.revision ? [] : await readEarlier(place, base);
-  const own = Array.from({ length: parts - earlier.length }, (_, i) => partName(base, earlier.length + i + 1));
-  const baseRevision = bugPlanted('backup-interruption-forgotten') ? base.revision : base.begun;
+  const earlier = full.begun === full.revision ? [] : await readEarlier(target, full);
+  const own = Array.from({ length: parts - earlier.length }, (_, i) => partName(full, earlier.length + i + 1));
+  const fullRevision = bugPlanted('backup-interruption-forgotten') ? full.revision : full.begun;
   return {
     revision,
-    baseRevision,
-    baseCount: count,
+    fullRevision,
+    fullCount: count,
     uncounted: earlier.length,
-    parts: [...earlier, ...own].map((name) => base.parts.find((part) => part.name === name) ?? missing(name)),
-    changes: covering(changes, baseRevision, revision),
+    parts: [...earlier, ...own].map((name) => full.parts.find((part) => part.name === name) ?? missing(name)),
+    changes: covering(changes, fullRevision, revision),
   };
 }
 
-/** The names of the parts that an interrupted base had when it went on. Throws `corruption`. */
+/** The names of the parts that an interrupted full backup had when it went on. Throws `corruption`. */
 export async function readEarlier(
-  place: Pick<BackupTarget, 'read'>,
-  base: FullBackupRevisions,
+  target: Pick<BackupTarget, 'read'>,
+  full: FullBackupRevisions,
 ): Promise<readonly string[]> {
-  const name = earlierName(base);
-  const { parts } = jsonOf(await readFile(name, { place }), name);
+  const name = earlierName(full);
+  const { parts } = jsonOf(await readFile(name, { target }), name);
   if (Array.isArray(parts) && parts.every((part) => typeof part === 'string')) return parts;
   throw new CorruptionError(name, 'names in "parts"', JSON.stringify(parts)?.slice(0, 100) ?? 'nothing');
 }

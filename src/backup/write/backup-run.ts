@@ -20,7 +20,7 @@ import type { LeasedTarget } from './leased-target.js';
 import { prune, pruningMs, type Keep } from './retention.js';
 import { SettingsCopier, type Settings } from './settings-copier.js';
 
-export interface BackupRunOptions extends Omit<CopierOptions, 'onTrouble'>, Owner {
+export interface BackupRunOptions extends Omit<CopierOptions, 'onError'>, Owner {
   readonly keep: Keep;
   /** The time between two full backups. */
   readonly baseEveryMs: number;
@@ -59,9 +59,9 @@ export class BackupRun {
   #isStopped = false;
 
   constructor(options: BackupRunOptions) {
-    this.#options = { ...options, onTrouble: (error) => this.#noteError(error) };
+    this.#options = { ...options, onError: (error) => this.#noteError(error) };
     this.#startedMs = options.clock.monotonicMs();
-    this.#settings = new SettingsCopier(options.place, options.settings);
+    this.#settings = new SettingsCopier(options.target, options.settings);
     this.#integrity = new Integrity(this.#options);
   }
 
@@ -80,7 +80,7 @@ export class BackupRun {
   /** The backup needs no version that was replaced at or below this revision. Null: not known. */
   get neededFrom(): number | null {
     const { changes } = this.#integrity;
-    return changes === null ? null : Math.min(changes.checkpoint, this.#full?.instants.revision ?? Infinity);
+    return changes === null ? null : Math.min(changes.checkpoint, this.#full?.revisions.revision ?? Infinity);
   }
 
   /** Resolves after `stop`. Rejects with `backup_refused` if another cluster uses the target. */
@@ -109,13 +109,13 @@ export class BackupRun {
   }
 
   async #attempt(): Promise<void> {
-    const { lease, clock, place, keep, tuning, onTrouble } = this.#options;
+    const { lease, clock, target, keep, tuning, onError } = this.#options;
     const { changes, first, last } = await this.#resume();
     let isOver = false;
     const mustEnd = (): boolean => isOver || this.#isStopped || lease?.isLost === true;
     // Retention is a task of its own, because a full backup may be waiting for room in the target.
     const removeOld = this.#atMostEvery(tuning.tidyMs, () =>
-      prune(place, keep, pruningMs(revisionToMs(changes.seenUpTo), clock.wallMs()), mustEnd),
+      prune(target, keep, pruningMs(revisionToMs(changes.seenUpTo), clock.wallMs()), mustEnd),
     );
     const restoreDeleted = this.#atMostEvery(tuning.onceMs, () => this.#rewriteDeleted(), clock.monotonicMs());
     const renew = async (): Promise<void> => {
@@ -125,8 +125,8 @@ export class BackupRun {
     };
     const tasks = [
       this.#followChanges(changes),
-      this.#repeat(mustEnd, () => renew().catch(onTrouble)),
-      this.#repeat(mustEnd, () => removeOld().catch(onTrouble)),
+      this.#repeat(mustEnd, () => renew().catch(onError)),
+      this.#repeat(mustEnd, () => removeOld().catch(onError)),
       this.#copyFullBackups(changes, first, last, mustEnd),
     ];
     try {
@@ -141,19 +141,19 @@ export class BackupRun {
 
   /** Takes the lease, and finds where the files end. `first` is a full backup that is due now. */
   async #resume(): Promise<{ changes: ConsumerRun; first: FullBackupCopier | null; last: FullBackupRevisions }> {
-    const { place, lease, settings } = this.#options;
+    const { target, lease, settings } = this.#options;
     const integrity = this.#integrity;
-    const marker = await place.read(MARKER);
+    const marker = await target.read(MARKER);
     // The target was emptied or is not mounted, so nobody knows what can be restored.
     if (marker === null) [integrity.changes, integrity.earlierReach] = [null, null];
-    checkOwner(place, marker, this.#options);
+    checkOwner(target, marker, this.#options);
     await lease?.take(() => this.#isStopped);
-    const files = await listBackup(place);
+    const files = await listBackup(target);
     integrity.earlierReach = files.spans.at(-1)?.to ?? null;
     const rest = continuationOf(files.fullBackups, files.changes, this.#lostAt);
     // After a gap, the time before it can still be restored, and so can that after a full backup.
     const first = rest?.whole ? null : await FullBackupCopier.begin(this.#options, rest === null ? Infinity : 0);
-    const last = first?.instants ?? rest!.whole!;
+    const last = first?.revisions ?? rest!.whole!;
     const isComplete = first === null || (integrity.earlierReach !== null && bugPlanted('backup-gap-unsaid'));
     integrity.fullRevision = isComplete ? last.revision : null;
     const ownPosition = bugPlanted('backup-leader-own-position') ? settings().revision : null;
@@ -189,7 +189,7 @@ export class BackupRun {
       const isDue = revisionToMs(changes.seenUpTo) - revisionToMs(last.revision) >= baseEveryMs;
       if (isDue) next ??= await FullBackupCopier.begin(this.#options, 0);
       if (next !== null && !mustEnd()) {
-        last = next.instants;
+        last = next.revisions;
         await this.#copyFullBackup(next);
         next = null;
       }
@@ -198,14 +198,14 @@ export class BackupRun {
   }
 
   async #copyFullBackup(full: FullBackupCopier): Promise<void> {
-    const { logger, place, tuning, baseEveryMs } = this.#options;
+    const { logger, target, tuning, baseEveryMs } = this.#options;
     // Without an earlier full backup nothing new can be restored, so then speed counts most.
     const gentleMs = this.#integrity.fullRevision === null ? 0 : Math.min(tuning.gentleMs, baseEveryMs / 2);
     this.#full = full;
     try {
       if (!(await full.run(gentleMs))) return;
-      this.#integrity.fullRevision ??= full.instants.revision;
-      logger.info({ keys: full.count, place: place.address }, 'a new full backup is complete');
+      this.#integrity.fullRevision ??= full.revisions.revision;
+      logger.info({ keys: full.count, place: target.address }, 'a new full backup is complete');
     } finally {
       this.#full = null;
     }
@@ -214,8 +214,8 @@ export class BackupRun {
   /** A bucket may have a rule that deletes old files, and these two are written only once. */
   async #rewriteDeleted(): Promise<void> {
     // Without the lease file it may be another folder, because a mount is missing.
-    if ((await this.#options.place.read(LEASE)) === null) return;
-    await claim(this.#options.place, this.#options);
+    if ((await this.#options.target.read(LEASE)) === null) return;
+    await claim(this.#options.target, this.#options);
     await this.#settings.keep();
   }
 
@@ -237,9 +237,9 @@ export class BackupRun {
   }
 
   #noteError({ message }: Error): void {
-    const { clock, logger, place } = this.#options;
+    const { clock, logger, target } = this.#options;
     const isNew = message !== this.#lastError?.message;
-    if (isNew) logger.warn({ reason: message, place: place.address }, 'the backup has trouble');
+    if (isNew) logger.warn({ reason: message, place: target.address }, 'the backup has trouble');
     this.#lastError = { message, atMs: clock.monotonicMs() };
   }
 

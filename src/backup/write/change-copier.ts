@@ -15,7 +15,7 @@ import type { BackupTuning } from './tuning.js';
 export type CopiedService = Pick<NodeService, 'openScan' | 'openTables'>;
 
 export interface CopierOptions {
-  readonly place: BackupTarget;
+  readonly target: BackupTarget;
   readonly compressor: Compressor;
   readonly service: CopiedService;
   readonly consumer: Pick<Consumer, 'follow' | 'hasRoom'>;
@@ -23,7 +23,7 @@ export interface CopierOptions {
   readonly clock: Clock;
   readonly tuning: BackupTuning;
   /** A file could not be written. It is tried again. */
-  readonly onTrouble: (error: Error) => void;
+  readonly onError: (error: Error) => void;
 }
 
 /** Size of the line buffer that is reused between files. A new one costs the main thread 1 ms per MB. */
@@ -31,7 +31,7 @@ const KEPT_BYTES = 8 << 20;
 
 /** The incremental backup: each batch of the changes above `checkpoint` becomes one file. */
 export function copyChanges(
-  { place, compressor, consumer, tuning, onTrouble }: CopierOptions,
+  { target, compressor, consumer, tuning, onError }: CopierOptions,
   checkpoint: number,
 ): ConsumerRun {
   const lines = new LineWriter(KEPT_BYTES);
@@ -54,8 +54,8 @@ export function copyChanges(
         lines.reset();
         failpoint('backup-changes-due');
       }
-      await place.write(changesName(bugPlanted('backup-gap-between-files') ? from + 1 : from, to), packed);
+      await target.write(changesName(bugPlanted('backup-gap-between-files') ? from + 1 : from, to), packed);
     },
-    onError: onTrouble,
+    onError: onError,
   });
 }

@@ -20,7 +20,7 @@ export interface CopyKeysInput {
   readonly room: SharedArrayBuffer;
 }
 
-/** A part of a base (FORMAT.md). */
+/** A part of a full backup (FORMAT.md). */
 export interface CopyKeysOutput {
   /** The compressed part is in `room`, or in memory of its own. */
   readonly packed: Uint8Array;

@@ -10,7 +10,7 @@ import type { CopierOptions } from './change-copier.js';
 import type { CopyKeysOutput } from './copy-job.js';
 import { findInterruption, type Interruption } from './interrupted-full-backup.js';
 import { LineWriter } from '../format/line-writer.js';
-import { earlierName, partName, wholeName, type FullBackupRevisions } from '../format/names.js';
+import { earlierName, partName, completeName, type FullBackupRevisions } from '../format/names.js';
 
 const PAGE_BYTES = 256 << 10;
 /** Most parts are smaller when they are compressed. */
@@ -30,7 +30,7 @@ const PAUSE_STEP_MS = 200;
  */
 export class FullBackupCopier {
   count = 0;
-  readonly instants: FullBackupRevisions;
+  readonly revisions: FullBackupRevisions;
   readonly #options: CopierOptions;
   readonly #tables: TableReads;
   readonly #before: Interruption | null;
@@ -48,7 +48,7 @@ export class FullBackupCopier {
     this.#tables = tables;
     this.#before = before;
     this.#parts = before?.parts.length ?? 0;
-    this.instants = { begun: before?.begun ?? tables.revision, revision: tables.revision };
+    this.revisions = { begun: before?.begun ?? tables.revision, revision: tables.revision };
   }
 
   /** Resumes an interrupted full backup, if it was begun at `since` or later. Earlier changes may be lost. */
@@ -86,8 +86,8 @@ export class FullBackupCopier {
 
   /** Lists the earlier parts before the first new one, so that the copy can be resumed again. */
   async #nameEarlier({ parts }: Interruption): Promise<void> {
-    const { place } = this.#options;
-    await this.#untilWritten(() => place.write(earlierName(this.instants), Buffer.from(JSON.stringify({ parts }))));
+    const { target } = this.#options;
+    await this.#untilWritten(() => target.write(earlierName(this.revisions), Buffer.from(JSON.stringify({ parts }))));
   }
 
   async #copyParts(gentleUntilMs: number): Promise<void> {
@@ -134,7 +134,7 @@ export class FullBackupCopier {
   async #scanPart(startKey: Uint8Array): Promise<CopyKeysOutput> {
     const { clock, service, tuning, compressor } = this.#options;
     const range = { startKey, endKey: null, reverse: false, keysOnly: false };
-    const scan = await service.openScan({ ...range, at: this.instants.revision });
+    const scan = await service.openScan({ ...range, at: this.revisions.revision });
     const lines = new LineWriter();
     let last: Uint8Array = startKey;
     const take = (item: ItemView): void => {
@@ -155,25 +155,25 @@ export class FullBackupCopier {
   }
 
   #finish(): Promise<boolean> {
-    const { clock, place } = this.#options;
-    const { revision } = this.instants;
+    const { clock, target } = this.#options;
+    const { revision } = this.revisions;
     const finishedAt = new Date(clock.wallMs()).toISOString();
     const whole = Buffer.from(JSON.stringify({ revision, parts: this.#parts, count: this.count, finishedAt }));
-    return this.#untilWritten(() => place.write(wholeName(this.instants), whole));
+    return this.#untilWritten(() => target.write(completeName(this.revisions), whole));
   }
 
   /** Resolves when the part before is written. */
   async #writePart({ packed, count }: Pick<CopyKeysOutput, 'packed' | 'count'>): Promise<void> {
-    const { place } = this.#options;
+    const { target } = this.#options;
     await this.#writing;
-    const name = partName(this.instants, ++this.#parts);
+    const name = partName(this.revisions, ++this.#parts);
     this.count += count;
-    this.#writing = this.#untilWritten(() => place.write(name, packed));
+    this.#writing = this.#untilWritten(() => target.write(name, packed));
     // It is awaited later. Until then its error must not count as unhandled.
     this.#writing.catch(() => undefined);
   }
 
-  /** Rejects when old versions can't be kept for the base any longer. */
+  /** Rejects when old versions can't be kept for the full backup any longer. */
   async #untilWritten(write: () => Promise<void>): Promise<boolean> {
     const { clock, tuning, consumer } = this.#options;
     for (let isFirst = true; !this.#isStopped; isFirst = false) {
@@ -182,8 +182,8 @@ export class FullBackupCopier {
         return true;
       } catch (error) {
         if (!consumer.hasRoom || clock.monotonicMs() - this.#begunMs > tuning.historyMs) throw error;
-        this.#options.onTrouble(error as Error);
-        // The place may still read the memory, and write it when it can.
+        this.#options.onError(error as Error);
+        // The target may still read the memory, and write it when it can.
         if (isFirst) this.#rooms = newRooms();
         await sleep(clock, tuning.pauseMs);
       }

@@ -42,17 +42,17 @@ export class Integrity {
    */
   async check(last: FullBackupRevisions, mustEnd: () => boolean): Promise<number | null> {
     const since = (await this.#checkChanges(last, mustEnd)) ?? (await this.#checkParts());
-    const { place, onTrouble } = this.#options;
+    const { target, onError } = this.#options;
     const reach = this.reach ?? 0;
-    const files = await listBackup(place).catch(onTrouble);
+    const files = await listBackup(target).catch(onError);
     if (!files || (files.spans.at(-1)?.to ?? 0) >= reach) return since;
-    throw new CairnError('unavailable', `${place.address}: files of the backup were deleted`);
+    throw new CairnError('unavailable', `${target.address}: files of the backup were deleted`);
   }
 
   async #checkChanges(last: FullBackupRevisions, mustEnd: () => boolean): Promise<number | null> {
-    const { onTrouble } = this.#options;
-    const damage = await mergeChanges(this.#options, this.changes!.seenUpTo, mustEnd).catch(onTrouble);
-    if (damage) onTrouble(damage.error);
+    const { onError } = this.#options;
+    const damage = await mergeChanges(this.#options, this.changes!.seenUpTo, mustEnd).catch(onError);
+    if (damage) onError(damage.error);
     if (!damage || damage.file.to <= last.begun) return null;
     [this.fullRevision, this.earlierReach] = [null, damage.file.from];
     return damage.file.to;
@@ -60,12 +60,12 @@ export class Integrity {
 
   /** Looks for a missing part of the last full backup that no earlier one can replace. */
   async #checkParts(): Promise<number | null> {
-    const { clock, tuning, baseEveryMs, onTrouble } = this.#options;
+    const { clock, tuning, baseEveryMs, onError } = this.#options;
     if ((await this.#missingPart()) === null) return null;
     await sleep(clock, tuning.doubtMs);
     const damage = await this.#missingPart();
     if (damage === null) return null;
-    onTrouble(damage);
+    onError(damage);
     [this.fullRevision, this.earlierReach] = [null, null];
     // A target that loses the same part of each full backup must not be filled with them.
     if (clock.monotonicMs() - this.#replacedMs < baseEveryMs) return null;
@@ -76,7 +76,7 @@ export class Integrity {
   /** Resolves with null also if the target does not answer. */
   async #missingPart(): Promise<CairnError | null> {
     try {
-      if (this.reach !== null) await planRestore(this.#options.place, this.reach);
+      if (this.reach !== null) await planRestore(this.#options.target, this.reach);
     } catch (error) {
       if (error instanceof CairnError && error.code === 'corruption') return error;
     }

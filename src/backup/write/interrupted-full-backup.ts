@@ -1,7 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import { REVISIONS_PER_MS } from '../../base/times.js';
 import { lastKeyOf, type ReaderOptions } from '../format/file-reader.js';
-import { BASES, earlierName, fullBackupsOf, partName, reachOf } from '../format/names.js';
+import { FULL_BACKUPS, earlierName, fullBackupsOf, partName, reachOf } from '../format/names.js';
 import type { ChangesFile, FullBackup } from '../format/names.js';
 import { readEarlier } from '../restore/restore-plan.js';
 import type { BackupTarget } from '../../ports/backup-target.js';
@@ -18,28 +18,28 @@ export interface Interruption {
   readonly lastKey: Uint8Array;
 }
 
-/** The newest base that somebody began to copy after the last complete one. */
-export function interruptedOf(bases: readonly FullBackup[]): FullBackup | null {
-  const whole = bases.findLast(({ isWhole }) => isWhole);
-  const last = bases.findLast(({ isWhole, parts }) => !isWhole && parts.length > 0);
+/** The newest full backup that somebody began to copy after the last complete one. */
+export function interruptedOf(fullBackups: readonly FullBackup[]): FullBackup | null {
+  const whole = fullBackups.findLast(({ isComplete }) => isComplete);
+  const last = fullBackups.findLast(({ isComplete, parts }) => !isComplete && parts.length > 0);
   return last !== undefined && last.begun > (whole?.begun ?? 0) ? last : null;
 }
 
-/** Null if a new base must begin. The changes after `since` must be there, or still come. */
+/** Null if a new full backup must begin. The changes after `since` must be there, or still come. */
 export async function findInterruption(
-  options: ReaderOptions & { readonly place: Pick<BackupTarget, 'list'> },
+  options: ReaderOptions & { readonly target: Pick<BackupTarget, 'list'> },
   now: number,
   since: number,
 ): Promise<Interruption | null> {
-  const { place } = options;
-  const base = interruptedOf(fullBackupsOf(await place.list(BASES)));
-  if (base === null || base.begun < since) return null;
+  const { target } = options;
+  const full = interruptedOf(fullBackupsOf(await target.list(FULL_BACKUPS)));
+  if (full === null || full.begun < since) return null;
   // A node that was behind has read its keys at an earlier read timestamp, and can't go on with later ones.
-  if (now <= base.revision || now - base.revision > LATEST) return null;
+  if (now <= full.revision || now - full.revision > LATEST) return null;
   try {
-    const parts = await partsOf(base, options);
+    const parts = await partsOf(full, options);
     const last = parts.at(-1);
-    return last === undefined ? null : { begun: base.begun, parts, lastKey: await lastKeyOf(last, options) };
+    return last === undefined ? null : { begun: full.begun, parts, lastKey: await lastKeyOf(last, options) };
   } catch (error) {
     if (error instanceof CairnError && error.code === 'corruption') return null;
     throw error;
@@ -47,11 +47,11 @@ export async function findInterruption(
 }
 
 /** Leaves out the parts of another node that has resumed the same full backup. */
-async function partsOf(base: FullBackup, { place }: ReaderOptions): Promise<readonly string[]> {
-  const parts = base.lists.includes(earlierName(base)) ? [...(await readEarlier(place, base))] : [];
-  const written = new Set(base.parts.map(({ name }) => name));
+async function partsOf(full: FullBackup, { target }: ReaderOptions): Promise<readonly string[]> {
+  const parts = full.lists.includes(earlierName(full)) ? [...(await readEarlier(target, full))] : [];
+  const written = new Set(full.parts.map(({ name }) => name));
   for (;;) {
-    const next = partName(base, parts.length + 1);
+    const next = partName(full, parts.length + 1);
     if (!written.has(next)) return parts;
     parts.push(next);
   }
@@ -59,23 +59,23 @@ async function partsOf(base: FullBackup, { place }: ReaderOptions): Promise<read
 
 /**
  * Returns the revision from which changes are to be copied, so that they follow on a complete full backup, or else on one that was
- * interrupted. Null if a new base must begin. The nodes no longer have the changes after `lostAt`.
+ * interrupted. Null if a new full backup must begin. The nodes no longer have the changes after `lostAt`.
  */
 export function continuationOf(
-  bases: readonly FullBackup[],
+  fullBackups: readonly FullBackup[],
   changes: readonly ChangesFile[],
   lostAt: number,
 ): { readonly from: number; readonly whole: FullBackup | null } | null {
-  const whole = bases.findLast(({ isWhole }) => isWhole) ?? null;
+  const whole = fullBackups.findLast(({ isComplete }) => isComplete) ?? null;
   if (whole !== null) {
-    // The changes may not have reached the last base yet. The nodes keep them for a day.
-    const before = bases.findLast(({ isWhole, begun }) => isWhole && begun < whole.begun);
+    // The changes may not have reached the last full backup yet. The nodes keep them for a day.
+    const before = fullBackups.findLast(({ isComplete, begun }) => isComplete && begun < whole.begun);
     const reach = before === undefined ? 0 : reachOf(changes, before.begun);
     const isKept = reach < whole.begun && reach > lostAt && whole.begun - reach < LATEST;
     const from = isKept ? reach : reachOf(changes, whole.begun);
     if (from > lostAt) return { from, whole };
   }
-  const interrupted = interruptedOf(bases);
+  const interrupted = interruptedOf(fullBackups);
   const from = interrupted === null ? -1 : reachOf(changes, interrupted.begun);
   return from > lostAt ? { from, whole: null } : null;
 }

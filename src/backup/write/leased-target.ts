@@ -15,7 +15,7 @@ import type { BackupTuning } from './tuning.js';
 import { isLease, type Lease } from './writers.js';
 
 export interface LeaseOptions {
-  readonly place: BackupTarget;
+  readonly target: BackupTarget;
   /** The random id of this process. */
   readonly writer: string;
   /** Whether a process of this cluster has written the lease, as a quorum knows it. */
@@ -33,7 +33,7 @@ const NO_ROOM: ReadonlySet<string> = new Set(['disk_full', 'overloaded']);
 /** A backup target that renews its lease before it writes or deletes a file. */
 export class LeasedTarget implements BackupTarget {
   readonly address: string;
-  /** Another process has written meanwhile, or files were deleted: the place must be read again, after `take`. */
+  /** Another process has written meanwhile, or files were deleted: the target must be read again, after `take`. */
   isLost = false;
   readonly #options: LeaseOptions;
   #heldMs = -Infinity;
@@ -41,13 +41,13 @@ export class LeasedTarget implements BackupTarget {
   #own: Lease | null = null;
   /** The lease that this process has taken over, until its own one is in the target. */
   #before: Lease | null = null;
-  /** The place had a lease when this process last looked or wrote. */
+  /** The target had a lease when this process last looked or wrote. */
   #isThere = false;
   #renewing: Promise<void> | null = null;
 
   constructor(options: LeaseOptions) {
     this.#options = options;
-    this.address = options.place.address;
+    this.address = options.target.address;
   }
 
   /** Whether this process was the last writer a moment ago. */
@@ -56,29 +56,29 @@ export class LeasedTarget implements BackupTarget {
   }
 
   list(prefix: string): Promise<readonly BackupFile[]> {
-    return this.#options.place.list(prefix);
+    return this.#options.target.list(prefix);
   }
 
   read(name: string): Promise<Uint8Array | null> {
-    return this.#options.place.read(name);
+    return this.#options.target.read(name);
   }
 
   async write(name: string, bytes: Uint8Array): Promise<void> {
     await this.keep();
-    await this.#options.place.write(name, bytes);
+    await this.#options.target.write(name, bytes);
   }
 
   async create(name: string, bytes: Uint8Array): Promise<boolean> {
     await this.keep();
-    return this.#options.place.create(name, bytes);
+    return this.#options.target.create(name, bytes);
   }
 
   async remove(name: string): Promise<void> {
     await this.keep().catch((error: unknown) => {
-      // Otherwise a full place could never get room again.
+      // Otherwise a full target could never get room again.
       if (this.isLost || !(error instanceof CairnError) || error.code !== 'disk_full') throw error;
     });
-    await this.#options.place.remove(name);
+    await this.#options.target.remove(name);
   }
 
   /**
@@ -95,7 +95,7 @@ export class LeasedTarget implements BackupTarget {
     try {
       await this.#write();
     } catch (error) {
-      // The place is full. Files can be removed all the same.
+      // The target is full. Files can be removed all the same.
       if (error instanceof CairnError && error.code === 'disk_full') return;
       throw error;
     }
@@ -127,7 +127,7 @@ export class LeasedTarget implements BackupTarget {
   }
 
   async #check(): Promise<void> {
-    const { writer, place } = this.#options;
+    const { writer, target } = this.#options;
     const found = this.isLost ? null : await readLease(this);
     if (found !== null) {
       const isOwn = found.writer === writer && found.beat <= (this.#own?.beat ?? 0);
@@ -138,13 +138,13 @@ export class LeasedTarget implements BackupTarget {
     }
     if (!this.isLost) return;
     const text = `expected ${LEASE} of this process, found none or that of another process`;
-    throw new CairnError('unavailable', `${place.address}: ${text}`);
+    throw new CairnError('unavailable', `${target.address}: ${text}`);
   }
 
   async #write(): Promise<void> {
-    const { place, clock } = this.#options;
+    const { target, clock } = this.#options;
     const startedMs = clock.monotonicMs();
-    await place.write(LEASE, Buffer.from(JSON.stringify(this.#own)));
+    await target.write(LEASE, Buffer.from(JSON.stringify(this.#own)));
     this.#before = null;
     this.#isThere = true;
     this.#heldMs = startedMs;
@@ -155,17 +155,17 @@ export class LeasedTarget implements BackupTarget {
    * the original, which must get the time to renew it.
    */
   async #still(found: Lease, isOver: () => boolean): Promise<Lease | null> {
-    const { place, writer, isOurs, heard, clock, tuning } = this.#options;
+    const { target, writer, isOurs, heard, clock, tuning } = this.#options;
     let sameSinceMs = clock.monotonicMs();
     let askedMs = sameSinceMs;
     for (let last = found; ;) {
-      if (!(await isOurs(last))) throw isCopy(place);
+      if (!(await isOurs(last))) throw isCopy(target);
       if (last.writer === writer || last.writer === heard()) return last;
       // Measure up to the start of the last read: the lease may have been renewed while it ran.
       if (askedMs - sameSinceMs >= tuning.stillMs) return last;
       await sleep(clock, tuning.beatMs / 10);
       if (isOver())
-        throw new CairnError('unavailable', `${place.address}: the backup was stopped while it waited for the lease`);
+        throw new CairnError('unavailable', `${target.address}: the backup was stopped while it waited for the lease`);
       askedMs = clock.monotonicMs();
       const next = await readLease(this);
       if (next === null) return null;
@@ -175,19 +175,19 @@ export class LeasedTarget implements BackupTarget {
   }
 }
 
-/** Rejects with `backup_refused` if another cluster with the same data has written to the place. */
-export async function refuseCopy(place: BackupTarget, isOurs: LeaseOptions['isOurs']): Promise<void> {
-  const found = await readLease(place);
-  if (found !== null && !(await isOurs(found))) throw isCopy(place);
+/** Rejects with `backup_refused` if another cluster with the same data has written to the target. */
+export async function refuseCopy(target: BackupTarget, isOurs: LeaseOptions['isOurs']): Promise<void> {
+  const found = await readLease(target);
+  if (found !== null && !(await isOurs(found))) throw isCopy(target);
 }
 
-async function readLease(place: BackupTarget): Promise<Lease | null> {
-  const bytes = await place.read(LEASE);
+async function readLease(target: BackupTarget): Promise<Lease | null> {
+  const bytes = await target.read(LEASE);
   if (bytes === null) return null;
   const lease: unknown = objectIn(bytes);
   if (isLease(lease)) return lease;
   const text = `expected ${LEASE} to name who writes, found ${excerpt(bytes)}`;
-  throw new CairnError('backup_refused', `${place.address}: ${text}`);
+  throw new CairnError('backup_refused', `${target.address}: ${text}`);
 }
 
 function isCopy({ address }: BackupTarget): CairnError {

@@ -9,7 +9,7 @@ import { CHANGES, changesName, changesOf, withoutParts, type ChangesFile } from 
 import type { BackupTuning } from './tuning.js';
 
 export interface MergeOptions {
-  readonly place: BackupTarget;
+  readonly target: BackupTarget;
   readonly compressor: Compressor;
   readonly clock: Clock;
   readonly tuning: Pick<BackupTuning, 'mergeMs' | 'mergedBytes' | 'fileBytes' | 'doubtMs'>;
@@ -31,9 +31,9 @@ export interface Damage {
  * reading them (retention.ts). `now` is a revision. Resolves with the last damage that it has found twice.
  */
 export async function mergeChanges(options: MergeOptions, now: number, mustEnd: () => boolean): Promise<Damage | null> {
-  const { place, clock, tuning } = options;
+  const { target, clock, tuning } = options;
   const found: Damage[] = [];
-  for (const group of mergeable(changesOf(await place.list(CHANGES)), now, tuning)) {
+  for (const group of mergeable(changesOf(await target.list(CHANGES)), now, tuning)) {
     const damage = await merge(options, group, mustEnd);
     if (damage !== null) found.push(damage);
     if (mustEnd()) return null;
@@ -61,14 +61,14 @@ async function merge(
   group: readonly ChangesFile[],
   mustEnd: () => boolean,
 ): Promise<Damage | null> {
-  const { place, compressor, tuning } = options;
+  const { target, compressor, tuning } = options;
   let merged: ChangesFile[] = [];
   let lines: Uint8Array[] = [];
   let bytes = 0;
   const write = async (): Promise<void> => {
     if (merged.length > 1) {
       const name = changesName(merged[0]!.from, merged.at(-1)!.to);
-      await place.write(name, await compressor.gzip(Buffer.concat(lines)));
+      await target.write(name, await compressor.gzip(Buffer.concat(lines)));
     }
     [merged, lines, bytes] = [[], [], 0];
   };

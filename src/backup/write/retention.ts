@@ -21,7 +21,7 @@ const LONGEST_COPY_MS = 2 * DAY_MS;
 const LONGEST_RESTORE_MS = DAY_MS;
 const UNITS: Readonly<Record<string, number>> = { d: DAY_MS, w: 7 * DAY_MS, m: 30 * DAY_MS };
 
-/** What of a backup is kept: every second for `everythingMs`, then one base for each step. */
+/** What of a backup is kept: every second for `everythingMs`, then one full backup for each step. */
 export interface Keep {
   readonly everythingMs: number;
   /** For example one a week, four of them. */
@@ -30,7 +30,7 @@ export interface Keep {
 
 export const DEFAULT_KEEP = '7d,4w,12m';
 
-/** "7d,4w,12m": every second of 7 days, then a base for each of 4 weeks and 12 months. Null for other text. */
+/** "7d,4w,12m": every second of 7 days, then a full backup for each of 4 weeks and 12 months. Null for other text. */
 export function parseKeep(text: string): Keep | null {
   const [first = '', ...rest] = text.split(',').map((part) => part.trim());
   const everythingMs = durationToMs(first);
@@ -44,41 +44,41 @@ export function parseKeep(text: string): Keep | null {
 
 /** Returns the full backups and incremental files that can be deleted. */
 export function outdated(
-  bases: readonly FullBackup[],
+  fullBackups: readonly FullBackup[],
   changes: readonly ChangesFile[],
   { everythingMs, steps }: Keep,
   nowMs: number,
-): { readonly bases: readonly FullBackup[]; readonly changes: readonly ChangesFile[] } {
-  const whole = bases.filter((base) => canBeRestored(base, changes));
+): { readonly fullBackups: readonly FullBackup[]; readonly changes: readonly ChangesFile[] } {
+  const whole = fullBackups.filter((full) => canBeRestored(full, changes));
   // A restore may have begun when the time to keep was still an earlier one.
   const fromMs = nowMs - everythingMs - LONGEST_RESTORE_MS;
   // The changes need the last full backup before the time of which everything is kept.
   const first = whole.findLast(({ revision }) => revisionToMs(revision) <= fromMs) ?? whole[0];
-  if (first === undefined) return { bases: [], changes: [] };
+  if (first === undefined) return { fullBackups: [], changes: [] };
   const kept = new Set(whole.filter(({ revision }) => revision >= first.revision));
   for (const { everyMs, count } of steps) {
-    // Steps begin at fixed times. If they moved with `nowMs`, a base could get into a step that has an older one.
+    // Steps begin at fixed times. If they moved with `nowMs`, a full backup could get into a step that has an older one.
     const begun = new Set<number>();
-    for (const base of whole) {
-      const ms = revisionToMs(base.revision);
+    for (const full of whole) {
+      const ms = revisionToMs(full.revision);
       const step = Math.floor(ms / everyMs);
-      if (!begun.has(step) && ms > fromMs - count * everyMs) kept.add(base);
+      if (!begun.has(step) && ms > fromMs - count * everyMs) kept.add(full);
       begun.add(step);
     }
   }
-  const old = bases.filter((base) => {
-    const isYoung = revisionToMs(base.revision) > nowMs - LONGEST_COPY_MS;
-    const mayBeCopied = !base.isWhole && isYoung && !bugPlanted('backup-unfinished-removed');
-    return !kept.has(base) && !mayBeCopied && base.revision < first.revision;
+  const old = fullBackups.filter((full) => {
+    const isYoung = revisionToMs(full.revision) > nowMs - LONGEST_COPY_MS;
+    const mayBeCopied = !full.isComplete && isYoung && !bugPlanted('backup-unfinished-removed');
+    return !kept.has(full) && !mayBeCopied && full.revision < first.revision;
   });
-  const interrupted = bases.filter((base) => base.begun < base.revision && !old.includes(base));
+  const interrupted = fullBackups.filter((full) => full.begun < full.revision && !old.includes(full));
   const isNeeded = ({ from, to }: ChangesFile): boolean =>
-    interrupted.some(({ begun, revision, isWhole }) => to > begun && (from < revision || !isWhole));
+    interrupted.some(({ begun, revision, isComplete }) => to > begun && (from < revision || !isComplete));
   const merged = new Set(withoutParts(changes));
   const isOld = (file: ChangesFile): boolean =>
     (file.to <= first.revision && !isNeeded(file)) ||
     (!merged.has(file) && revisionToMs(file.to) <= nowMs - LONGEST_RESTORE_MS);
-  return { bases: old, changes: changes.filter(isOld) };
+  return { fullBackups: old, changes: changes.filter(isOld) };
 }
 
 /**
@@ -99,8 +99,8 @@ export async function prune(
   const { fullBackups, changes } = await listBackup(target);
   const old = outdated(fullBackups, changes, keep, nowMs);
   // The file that marks a full backup as complete goes before its parts.
-  const full = old.bases.flatMap(({ lists, parts }) => [...lists, ...parts.map(({ name }) => name)]);
+  const full = old.fullBackups.flatMap(({ lists, parts }) => [...lists, ...parts.map(({ name }) => name)]);
   const names = [...full, ...old.changes.map(({ name }) => name)];
   for (const name of names) if (!mustEnd()) await target.remove(name);
-  return { files: names.length, bytes: bytesIn([...old.bases.flatMap(({ parts }) => parts), ...old.changes]) };
+  return { files: names.length, bytes: bytesIn([...old.fullBackups.flatMap(({ parts }) => parts), ...old.changes]) };
 }

@@ -8,21 +8,21 @@ export interface Settings {
   readonly revision: number;
 }
 
-/** A script may change users all the time while the place is away. */
+/** A script may change users all the time while the target is away. */
 const MAX_WAITING = 20;
 
 /** Copies schemas, users and roles when they change. */
 export class SettingsCopier {
-  readonly #place: BackupTarget;
+  readonly #target: BackupTarget;
   readonly #now: () => Settings;
-  /** The last file in the place; null before the first copy. */
+  /** The last file in the target; null before the first copy. */
   #copied: { readonly name: string; readonly text: string } | null = null;
-  /** What the place does not have yet. The oldest come first. */
+  /** What the target does not have yet. The oldest come first. */
   readonly #waiting: Settings[] = [];
 
   /** `now`: the settings as they are at each call. */
-  constructor(place: BackupTarget, now: () => Settings) {
-    this.#place = place;
+  constructor(target: BackupTarget, now: () => Settings) {
+    this.#target = target;
     this.#now = now;
   }
 
@@ -43,7 +43,7 @@ export class SettingsCopier {
         this.#copied = last;
       } else {
         const name = settingsName(revision);
-        await this.#place.write(name, Buffer.from(text));
+        await this.#target.write(name, Buffer.from(text));
         this.#copied = { name, text };
       }
       this.#waiting.shift();
@@ -52,13 +52,13 @@ export class SettingsCopier {
 
   /** Writes the last file again if somebody has deleted it. */
   async keep(): Promise<void> {
-    if (this.#copied !== null) await this.#place.create(this.#copied.name, Buffer.from(this.#copied.text));
+    if (this.#copied !== null) await this.#target.create(this.#copied.name, Buffer.from(this.#copied.text));
   }
 
   /** By another process, or before the last start. */
   async #lastCopied(): Promise<{ readonly name: string; readonly text: string } | null> {
-    const last = (await this.#place.list(SETTINGS)).at(-1);
-    const bytes = last === undefined ? null : await this.#place.read(last.name);
+    const last = (await this.#target.list(SETTINGS)).at(-1);
+    const bytes = last === undefined ? null : await this.#target.read(last.name);
     return bytes === null ? null : { name: last!.name, text: Buffer.from(bytes).toString() };
   }
 }

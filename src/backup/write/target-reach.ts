@@ -29,42 +29,42 @@ interface Finding {
 /** Well below the time for which a node waits for the answer to `backup start`. */
 const FIND_MS = 3000;
 
-/** Finds out which nodes can read the place of a backup. Each has its own mounts, credentials and network. */
+/** Finds out which nodes can read the target of a backup. Each has its own mounts, credentials and network. */
 export class TargetReach {
   readonly #options: TargetReachOptions;
-  #last: { readonly name: string; readonly place: BackupTarget } | null = null;
+  #last: { readonly name: string; readonly target: BackupTarget } | null = null;
 
   constructor(options: TargetReachOptions) {
     this.#options = options;
   }
 
   /**
-   * Returns the same object for the same place. On a dead mount, the calls of each object block
+   * Returns the same object for the same target. On a dead mount, the calls of each object block
    * threads, so new objects would use up all threads. Throws `configuration`.
    */
   open(plan: Pick<BackupOptions, 'address' | 'settings' | 'version'>): BackupTarget {
     const { address } = plan;
     const settings = { ...plan.settings, hasBasicProfile: plan.version === undefined };
     const name = JSON.stringify([address, settings]);
-    if (this.#last?.name !== name) this.#last = { name, place: this.#options.openTarget(address, settings) };
-    return this.#last.place;
+    if (this.#last?.name !== name) this.#last = { name, target: this.#options.openTarget(address, settings) };
+    return this.#last.target;
   }
 
   /** Rejects with `backup_refused` if this node does not find the backup with this id. */
   async find(plan: BackupOptions, id: string): Promise<void> {
     try {
-      const place = this.open(plan);
-      const marker = await place.read(MARKER);
+      const target = this.open(plan);
+      const marker = await target.read(MARKER);
       if (marker !== null && ownerIn(marker).id === id) return;
       const found = marker === null ? 'none' : 'another';
       const text = `expected the ${MARKER} that another node has written, found ${found}`;
-      throw new CairnError('backup_refused', `${place.address}: ${text}. Is it the same folder or store on each node?`);
+      throw new CairnError('backup_refused', `${target.address}: ${text}. Is it the same folder or store on each node?`);
     } catch (error) {
       throw this.asRefusal(error);
     }
   }
 
-  /** An error of this node with a place. In a cluster it names the node, as the user may have asked another one. */
+  /** An error of this node with a target. In a cluster it names the node, as the user may have asked another one. */
   asRefusal(error: unknown): unknown {
     if (!(error instanceof CairnError)) return error;
     const where = this.#others.length === 0 ? '' : `node ${this.#options.nodeId}: `;
@@ -81,15 +81,15 @@ export class TargetReach {
       else logger.warn({ peer, reason: error.message }, 'it is not known whether a node can reach the backup');
     }
     if (reasons.length === 0) return;
-    throw new CairnError('backup_refused', `expected a place that all nodes can use; ${reasons.join('; ')}`);
+    throw new CairnError('backup_refused', `expected a target that all nodes can use; ${reasons.join('; ')}`);
   }
 
-  /** Hands the meta group, and so the backup, to a node that can read the place, if this one can't. */
+  /** Hands the meta group, and so the backup, to a node that can read the target, if this one can't. */
   async handOverIfCutOff(plan: BackupOptions, id: string): Promise<void> {
     const { host, logger } = this.#options;
     if (this.#others.length === 0 || (await this.#findsInTime(plan, id))) return;
     const heirs = (await this.#askOthers(plan, id)).filter(({ error }) => error === null);
-    // The place may just have come back for all nodes.
+    // The target may just have come back for all nodes.
     if (heirs.length === 0 || (await this.#findsInTime(plan, id)) || !host.meta.isServing) return;
     for (const { nodeId: peer } of heirs) {
       try {

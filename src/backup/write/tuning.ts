@@ -15,9 +15,9 @@ export interface BackupTuning {
   /** Old versions that are not in the backup yet are kept for at most so long. */
   readonly historyMs: number;
   /** They are kept only while so much of the disk is free. */
-  readonly leastFreeBytes: number;
+  readonly minFreeBytes: number;
   /** Each node asks the job owner so often how far the backup has got. */
-  readonly historyLookMs: number;
+  readonly historyPollMs: number;
   /** A failed write to the target is retried after this pause. */
   readonly pauseMs: number;
   /** A backup that has not read further for so long is failing. */
@@ -48,8 +48,8 @@ export const DEFAULT_TUNING: BackupTuning = {
   pageItems: 1000,
   gentleMs: 3_600_000,
   historyMs: 86_400_000,
-  leastFreeBytes: 5e9,
-  historyLookMs: 10_000,
+  minFreeBytes: 5e9,
+  historyPollMs: 10_000,
   pauseMs: 1000,
   stalledMs: 30_000,
   againMs: 5000,

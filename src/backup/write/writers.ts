@@ -1,6 +1,6 @@
 import { defineSetting, type Setting, type SettingDefinition } from '../../cluster/settings.js';
 
-/** Who writes to a place. The number rises all the time, and never begins anew for another place. */
+/** Who writes to a target. The number rises all the time, and never begins anew for another target. */
 export interface Lease {
   /** The random id of a process. */
   readonly writer: string;
@@ -25,9 +25,9 @@ interface KnownLease extends Lease {
 
 /** Some of the newest ones may still come to write. */
 const RECENT_WRITERS = 50;
-/** The last one may have ended before it could write. Then the place still has the lease of the one before. */
-const KEPT_OF_PLACE = 2;
-/** The oldest places are forgotten. A cluster that returns to them needs another place. */
+/** The last one may have ended before it could write. Then the target still has the lease of the one before. */
+const KEPT_PER_TARGET = 2;
+/** The oldest targets are forgotten. A cluster that returns to them needs another target. */
 const MAX_LEASES = 100;
 
 export const BACKUP_WRITERS: SettingDefinition<BackupWriters> = defineSetting({
@@ -52,7 +52,7 @@ export async function isOurs(
 }
 
 /**
- * The next lease of this process for a place. Resolves when a quorum knows it. `before`: the lease that the place has
+ * The next lease of this process for a target. Resolves when a quorum knows it. `before`: the lease that the target has
  * now, if it is that of another process.
  */
 export async function nextLease(
@@ -77,6 +77,6 @@ function keptOf(leases: readonly KnownLease[]): KnownLease[] {
   const isKept = ({ place }: KnownLease, i: number): boolean =>
     place === undefined ||
     i >= leases.length - RECENT_WRITERS ||
-    leases.slice(i + 1).filter((later) => later.place === place).length < KEPT_OF_PLACE;
+    leases.slice(i + 1).filter((later) => later.place === place).length < KEPT_PER_TARGET;
   return leases.filter(isKept).slice(-MAX_LEASES);
 }

@@ -61,7 +61,7 @@ test('credentials in an address or an endpoint are refused and not shown', () =>
   }
 });
 
-/** Opens the place in a home with these files, and uses it. */
+/** Opens the target in a home with these files, and uses it. */
 async function tryPlace(
   settings: TargetSettings,
   environment: Environment,
@@ -77,8 +77,8 @@ async function tryPlace(
       name,
       value?.replace('ENDPOINT', server.endpoint),
     ]);
-    const place = openTarget(`s3://${BUCKET}/p`, settings, { HOME: home, ...Object.fromEntries(variables) });
-    await place.write('a', Buffer.from('x'));
+    const target = openTarget(`s3://${BUCKET}/p`, settings, { HOME: home, ...Object.fromEntries(variables) });
+    await target.write('a', Buffer.from('x'));
     assert.deepEqual([...server.objects.keys()], ['p/a']);
   } finally {
     await server.close();
@@ -121,7 +121,7 @@ test('keys that are renewed in a file are read again when the old ones are refus
     const file = path.join(folder, 'keys');
     const [old, renewed] = [`[default]\n${KEYS}`.replace(accessKeyId, 'EXPIRED'), `[default]\n${KEYS}`];
     await fs.writeFile(file, old);
-    const place = openTarget(
+    const target = openTarget(
       `s3://${BUCKET}/p`,
       { endpoint: server.endpoint, region: REGION },
       {
@@ -129,11 +129,11 @@ test('keys that are renewed in a file are read again when the old ones are refus
         AWS_SHARED_CREDENTIALS_FILE: file,
       },
     );
-    await assert.rejects(place.write('a', Buffer.from('x')), /expected an access key id that this store knows/);
+    await assert.rejects(target.write('a', Buffer.from('x')), /expected an access key id that this store knows/);
     await fs.writeFile(file, '[default]');
-    await assert.rejects(place.write('a', Buffer.from('x')), { code: 'unavailable' });
+    await assert.rejects(target.write('a', Buffer.from('x')), { code: 'unavailable' });
     await fs.writeFile(file, renewed);
-    await place.write('a', Buffer.from('x'));
+    await target.write('a', Buffer.from('x'));
     assert.deepEqual([...server.objects.keys()], ['p/a']);
   } finally {
     await server.close();

@@ -21,7 +21,7 @@ interface Machine {
 interface World {
   readonly store: S3Server;
   readonly services: AwsServices;
-  readonly place: BackupTarget;
+  readonly target: BackupTarget;
   readonly home: string;
 }
 
@@ -47,7 +47,7 @@ async function worldOf(t: TestContext, { variables = {}, files = {} }: Machine):
     ...Object.fromEntries(Object.entries(variables).map(([name, value]) => [name, filled(value)])),
   });
   const location = { endpoint: store.endpoint, region: REGION };
-  return { store, services, home, place: openTarget(`s3://${BUCKET}`, location, process.env, new PromptClock()) };
+  return { store, services, home, target: openTarget(`s3://${BUCKET}`, location, process.env, new PromptClock()) };
 }
 
 function isLoaded(): boolean {
@@ -55,10 +55,10 @@ function isLoaded(): boolean {
 }
 
 test("AWS's packages are loaded by the first request that needs them", async (t) => {
-  await (await worldOf(t, { files: { config: `[default]\n${KEYS}` } })).place.list('');
-  const { place } = await worldOf(t, CONTAINER);
+  await (await worldOf(t, { files: { config: `[default]\n${KEYS}` } })).target.list('');
+  const { target } = await worldOf(t, CONTAINER);
   assert.equal(isLoaded(), false);
-  await place.list('');
+  await target.list('');
   assert.equal(isLoaded(), true);
 });
 
@@ -92,51 +92,51 @@ const PROVIDERS: Readonly<Record<string, Machine>> = {
 };
 for (const [name, machine] of Object.entries(PROVIDERS)) {
   test(`requests share the credentials of the provider ${name}`, async (t) => {
-    const { store, place } = await worldOf(t, machine);
-    await Promise.all([place.list(''), place.list('')]);
-    await place.write('a', Buffer.from('x'));
+    const { store, target } = await worldOf(t, machine);
+    await Promise.all([target.list(''), target.list('')]);
+    await target.write('a', Buffer.from('x'));
     assert.deepEqual(store.tokens, Array(3).fill(`${name}-1`));
   });
 }
 
 test('keys in the variables count more than a role', async (t) => {
   const variables = { AWS_ACCESS_KEY_ID: AccessKeyId, AWS_SECRET_ACCESS_KEY: SecretAccessKey };
-  const { services, place } = await worldOf(t, { ...WITH_ROLE, variables });
-  await place.list('');
+  const { services, target } = await worldOf(t, { ...WITH_ROLE, variables });
+  await target.list('');
   assert.deepEqual(services.given, []);
 });
 
 test('credentials that are about to expire are replaced before the store refuses them', async (t) => {
-  const { store, services, place } = await worldOf(t, WITH_ROLE);
+  const { store, services, target } = await worldOf(t, WITH_ROLE);
   services.lifeMs = 30_000;
-  await place.list('');
+  await target.list('');
   services.lifeMs = 3_600_000;
-  await place.list('');
-  await place.list('');
+  await target.list('');
+  await target.list('');
   assert.deepEqual(store.tokens, ['AssumeRole-1', 'AssumeRole-2', 'AssumeRole-2']);
 });
 
 test('a store that refuses all credentials does not cause new ones for each request', async (t) => {
-  const { services, place } = await worldOf(t, CONTAINER);
+  const { services, target } = await worldOf(t, CONTAINER);
   services.revoked = Infinity;
-  for (let i = 0; i < 3; i++) await assert.rejects(place.list(''), /expected an access key id that this store knows/);
+  for (let i = 0; i < 3; i++) await assert.rejects(target.list(''), /expected an access key id that this store knows/);
   assert.equal(services.given.length, 2);
 });
 
 test('a request goes on with new credentials when the old ones were revoked', async (t) => {
-  const { store, services, place } = await worldOf(t, CONTAINER);
+  const { store, services, target } = await worldOf(t, CONTAINER);
   services.revoked = 1;
-  await place.list('');
+  await target.list('');
   assert.deepEqual(store.tokens, ['container-1', 'container-2']);
 });
 
 test('without credentials nothing is sent, the error says why, and keys that come later are found', async (t) => {
   const refused = await worldOf(t, WITH_ROLE);
   refused.services.isRefusing = true;
-  await assert.rejects(refused.place.list(''), { code: 'unavailable', message: /found none: not this role$/ });
-  const { store, place, home } = await worldOf(t, {});
-  await assert.rejects(place.list(''), { code: 'unavailable', message: /^expected credentials for S3 in the options/ });
+  await assert.rejects(refused.target.list(''), { code: 'unavailable', message: /found none: not this role$/ });
+  const { store, target, home } = await worldOf(t, {});
+  await assert.rejects(target.list(''), { code: 'unavailable', message: /^expected credentials for S3 in the options/ });
   assert.deepEqual([store.requests, refused.store.requests], [[], []]);
   fs.writeFileSync(path.join(home, 'config'), `[default]\n${KEYS}`);
-  await place.list('');
+  await target.list('');
 });

@@ -9,7 +9,7 @@ import { always, BUCKET, CREDENTIALS, REGION, S3Server, type S3Fault } from './s
 interface World {
   readonly server: S3Server;
   readonly clock: PromptClock;
-  readonly place: S3Target;
+  readonly target: S3Target;
   open(options: Partial<S3TargetOptions>): S3Target;
 }
 
@@ -22,7 +22,7 @@ async function withStore(body: (world: World) => Promise<void>): Promise<void> {
     new S3Target({ ...common, clock, random: new NodeRandom(), ...options });
   server.onHanging = () => clock.exceedLimits();
   try {
-    await body({ server, clock, place: open({}), open });
+    await body({ server, clock, target: open({}), open });
   } finally {
     await server.close();
   }
@@ -33,49 +33,49 @@ const PASSING: readonly S3Fault[] = ['hangs', 'answers-500', 'answers-429', 'cut
 
 for (const fault of PASSING) {
   test(`each call succeeds behind a request that the store ${fault.replaceAll('-', ' ')}`, () =>
-    withStore(async ({ server, place }) => {
+    withStore(async ({ server, target }) => {
       const fail = (): void => void server.faults.push(fault, fault);
       fail();
-      await place.write('a', BYTES);
+      await target.write('a', BYTES);
       fail();
-      assert.deepEqual(Buffer.from((await place.read('a'))!), BYTES);
+      assert.deepEqual(Buffer.from((await target.read('a'))!), BYTES);
       fail();
-      assert.deepEqual(await place.list(''), [{ name: 'a', bytes: BYTES.length }]);
+      assert.deepEqual(await target.list(''), [{ name: 'a', bytes: BYTES.length }]);
       fail();
-      await place.remove('a');
+      await target.remove('a');
       assert.equal(server.objects.size, 0);
       assert.deepEqual(server.faults, []);
     }));
 }
 
 test('create knows whose file it is when answers were lost', () =>
-  withStore(async ({ server, place, open }) => {
+  withStore(async ({ server, target, open }) => {
     server.faultyMethod = 'PUT';
     server.faults.push('answers-500', 'loses-its-answer');
-    assert.equal(await place.create('a', BYTES), true);
+    assert.equal(await target.create('a', BYTES), true);
     server.faults.push('loses-its-answer', 'loses-its-answer');
-    const created = await Promise.all([place.create('b', BYTES), open({}).create('b', BYTES)]);
+    const created = await Promise.all([target.create('b', BYTES), open({}).create('b', BYTES)]);
     assert.deepEqual(created.sort(), [false, true]);
     assert.deepEqual(server.faults, []);
   }));
 
 test('create works with a store that knows no conditions', () =>
-  withStore(async ({ server, place }) => {
+  withStore(async ({ server, target }) => {
     server.refusesConditions = true;
-    assert.deepEqual([await place.create('a', BYTES), await place.create('a', Buffer.from('x'))], [true, false]);
-    assert.deepEqual(Buffer.from((await place.read('a'))!), BYTES);
+    assert.deepEqual([await target.create('a', BYTES), await target.create('a', Buffer.from('x'))], [true, false]);
+    assert.deepEqual(Buffer.from((await target.read('a'))!), BYTES);
   }));
 
 test('a store that stays broken is an error after five attempts with growing pauses', () =>
-  withStore(async ({ server, clock, place }) => {
+  withStore(async ({ server, clock, target }) => {
     server.faults.push(...Array.from({ length: 5 }, (): S3Fault => 'answers-500'));
-    await assert.rejects(place.read('a'), { code: 'unavailable', message: /^s3:\/\/cairn-test\/p: .*status 500/ });
+    await assert.rejects(target.read('a'), { code: 'unavailable', message: /^s3:\/\/cairn-test\/p: .*status 500/ });
     assert.equal(server.requests.length, 5);
     assert.equal(clock.pausesMs.length, 4);
     for (const [i, pauseMs] of clock.pausesMs.entries())
       assert.ok(pauseMs >= 100 * 2 ** i && pauseMs <= 200 * 2 ** i, `pause ${i}: ${pauseMs} ms`);
     server.faults.push(...Array.from({ length: 5 }, (): S3Fault => 'hangs'));
-    await assert.rejects(place.read('a'), {
+    await assert.rejects(target.read('a'), {
       code: 'unavailable',
       message: /expected an answer from 127.*none in time$/,
     });
@@ -99,13 +99,13 @@ const REFUSALS: readonly (readonly [string, Partial<S3TargetOptions>, RegExp])[]
 for (const [name, options, message] of REFUSALS) {
   test(`${name} is refused at once, with what to do`, () =>
     withStore(async ({ server, open }) => {
-      const place = open(options);
+      const target = open(options);
       const calls: readonly (() => Promise<unknown>)[] = [
-        () => place.list(''),
-        () => place.read('a'),
-        () => place.write('a', BYTES),
-        () => place.create('a', BYTES),
-        () => place.remove('a'),
+        () => target.list(''),
+        () => target.read('a'),
+        () => target.write('a', BYTES),
+        () => target.create('a', BYTES),
+        () => target.remove('a'),
       ];
       for (const call of calls) await assert.rejects(call, { code: 'unavailable', message });
       assert.equal(server.requests.length, calls.length);
@@ -124,45 +124,45 @@ test('a clock that is wrong is named with its difference', () =>
   }));
 
 test('a full store is told apart', () =>
-  withStore(async ({ server, place }) => {
+  withStore(async ({ server, target }) => {
     server.faults.push('is-full');
-    await assert.rejects(place.write('a', BYTES), {
+    await assert.rejects(target.write('a', BYTES), {
       code: 'disk_full',
       message: /expected free space, found status 507/,
     });
   }));
 
 test('an endpoint that is no store is an error, not an empty backup', () =>
-  withStore(async ({ server, place }) => {
+  withStore(async ({ server, target }) => {
     server.faults.push('answers-html');
-    await assert.rejects(place.list(''), { code: 'unavailable', message: /found other text \(text\/html\)/ });
+    await assert.rejects(target.list(''), { code: 'unavailable', message: /found other text \(text\/html\)/ });
   }));
 
 test('a proxy that answers 404 says nothing about a file', () =>
-  withStore(async ({ server, place }) => {
-    await place.write('a', BYTES);
+  withStore(async ({ server, target }) => {
+    await target.write('a', BYTES);
     server.faults.push('answers-404', 'answers-404');
     const expected = { code: 'unavailable', message: /found status 404/ };
-    await assert.rejects(place.read('a'), expected);
-    await assert.rejects(place.create('a', BYTES), expected);
-    assert.deepEqual(Buffer.from((await place.read('a'))!), BYTES);
-    assert.equal(await place.read('b'), null);
+    await assert.rejects(target.read('a'), expected);
+    await assert.rejects(target.create('a', BYTES), expected);
+    assert.deepEqual(Buffer.from((await target.read('a'))!), BYTES);
+    assert.equal(await target.read('b'), null);
   }));
 
 test('a store that can not be reached is named with the reason', () =>
   withStore(async ({ open }) => {
     const gone = await S3Server.start();
-    const place = open({ endpoint: gone.endpoint });
+    const target = open({ endpoint: gone.endpoint });
     await gone.close();
     const message = /^s3:\/\/cairn-test\/p: expected an answer from 127.0.0.1:\d+, found .*ECONNREFUSED/;
-    await assert.rejects(place.list(''), { code: 'unavailable', message });
+    await assert.rejects(target.list(''), { code: 'unavailable', message });
   }));
 
 test('no error and no log shows credentials, even if the store sends them back', () =>
-  withStore(async ({ server, place, open }) => {
+  withStore(async ({ server, target, open }) => {
     const other = { ...CREDENTIALS, sessionToken: 'tokenofthetest' };
     const places = [
-      place,
+      target,
       open({ bucket: 'nothing-here', credentials: always(other) }),
       open({ endpoint: 'http://127.0.0.1:1' }),
     ];

@@ -12,7 +12,7 @@ import { always, BUCKET, CREDENTIALS, REGION, S3Server } from './s3-server.js';
 placeConformance('a folder', async () => {
   const folder = await fs.mkdtemp(path.join(os.tmpdir(), 'cairn-backup-'));
   return {
-    place: new FolderTarget(folder, new NodeClock()),
+    target: new FolderTarget(folder, new NodeClock()),
     other: new FolderTarget(folder, new NodeClock()),
     close: () => fs.rm(folder, { recursive: true }),
   };
@@ -29,11 +29,11 @@ for (const prefix of ['', 'Kopien & mehr/50% (a+b)!*/é']) {
       credentials: always(CREDENTIALS),
     };
     const open = (): S3Target => new S3Target({ ...options, clock: new NodeClock(), random: new NodeRandom() });
-    return { place: open(), other: open(), close: () => server.close() };
+    return { target: open(), other: open(), close: () => server.close() };
   });
 }
 
 placeConformance('memory', async () => {
-  const place = new MemoryTarget();
-  return { place, other: new MemoryTarget({ files: place.files }), close: async () => {} };
+  const target = new MemoryTarget();
+  return { target, other: new MemoryTarget({ files: target.files }), close: async () => {} };
 });

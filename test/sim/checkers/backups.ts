@@ -70,7 +70,7 @@ function findMissing({ at, items }: Restored, writes: KnownWrites): string | nul
     const newest = writes.newest(key, at);
     if (newest === undefined) continue;
     const item = found.get(key);
-    // A base leaves out what had expired before it.
+    // A full backup leaves out what had expired before it.
     const mayBeAbsent = newest.value === null || expiryOf(newest) <= at || writes.mayBeGone(newest, Infinity);
     const isRight = item === undefined ? mayBeAbsent : item.revision === newest.revision && newest.value !== null;
     if (!isRight) return `expected ${describeWrite(newest)}, found ${item === undefined ? 'nothing' : describe(item)}`;

@@ -25,19 +25,19 @@ const LATEST_BEGIN_MS = 3000;
 const LONGEST_BREAK_MS = 1500;
 const LONGEST_TWIN_MS = 4000;
 const RETRY_MS = 50;
-/** A new base is whole soon, and until then a node may say too much. */
+/** A new full backup is complete soon, and until then a node may say too much. */
 const LISTEN_MS = 10;
 /** A second consumer stays at its checkpoint for so long. */
 const LAG_MS = 1500;
-/** With the last one there is no second base unless changes were lost. */
-const BASES_EVERY_MS = [300, 2500, 3_600_000];
+/** With the last one there is no second full backup unless changes were lost. */
+const FULL_EVERY_MS = [300, 2500, 3_600_000];
 /** Revisions that are restored from the files of each moment. */
 const RESTORES = 3;
 const EVERYTHING = { startKey: new Uint8Array(0), endKey: null };
 
 export interface BackingUpOptions {
   readonly cluster: SimCluster;
-  readonly place: SharedTarget;
+  readonly target: SharedTarget;
   readonly scheduler: Scheduler;
   readonly prng: Prng;
   readonly history: ClientHistory;
@@ -60,9 +60,9 @@ export class BackingUp {
     void this.#lagBehind();
   }
 
-  /** The place works from now on. */
+  /** The target works from now on. */
   heal(): void {
-    this.#options.place.heal();
+    this.#options.target.heal();
   }
 
   /** Resolves when the cluster keeps its backup for good. */
@@ -73,12 +73,12 @@ export class BackingUp {
 
   /** Everything up to this revision can be restored. */
   get reach(): number {
-    return this.#options.place.spans.at(-1)?.to ?? 0;
+    return this.#options.target.spans.at(-1)?.to ?? 0;
   }
 
   async #run(): Promise<void> {
     const { scheduler, prng, reached } = this.#options;
-    const baseEveryMs = prng.pick(BASES_EVERY_MS);
+    const baseEveryMs = prng.pick(FULL_EVERY_MS);
     const hasBreaks = prng.chance(0.3);
     const hasTwins = prng.chance(0.3);
     await scheduler.sleep(prng.unit() * LATEST_BEGIN_MS);
@@ -95,15 +95,15 @@ export class BackingUp {
 
   /** Other nodes write too, as one does that has not heard that it leads no longer. */
   async #runTwins(baseEveryMs: number): Promise<void> {
-    const { cluster, place, scheduler, prng } = this.#options;
+    const { cluster, target, scheduler, prng } = this.#options;
     while (!this.#isStopped) {
       const { running } = prng.pick([...cluster.hosts]);
       const plan = running?.node.backups?.plan ?? null;
       if (running !== null && plan !== null) {
         const { machine, node } = running;
         const run = new BackupRun({
-          ...place.of(machine),
-          place: place.of(machine).openTarget('', {}),
+          ...target.of(machine),
+          target: target.of(machine).openTarget('', {}),
           clusterId: node.identity.clusterId,
           id: plan.id,
           lease: null,
@@ -196,18 +196,18 @@ export class BackingUp {
 
   /** Restores some revisions, from the files of the end and of moments before. */
   async restore(): Promise<void> {
-    const { cluster, place, scheduler, history, reached } = this.#options;
-    for (const files of [...place.moments, place.files]) {
+    const { cluster, target, scheduler, history, reached } = this.#options;
+    for (const files of [...target.moments, target.files]) {
       const spans = spansOf(files);
       if (spans.length === 0) continue;
       reached.count('backups restored');
       if (spans.length > 1) reached.count('backups with a gap');
       for (let i = 0; i < RESTORES; i++) history.restored.push(await this.#restoreAt(files, this.#anyRevision(spans)));
     }
-    const hasGoneOn = [...place.files.keys()].some((name) => name.includes('/whole-'));
+    const hasGoneOn = [...target.files.keys()].some((name) => name.includes('/whole-'));
     if (hasGoneOn) reached.count('interrupted bases that became whole');
-    if (hasTwoWriters(place.files)) reached.count('backups of two writers');
-    if (hasMerged(place.files)) reached.count('backups with merged changes');
+    if (hasTwoWriters(target.files)) reached.count('backups of two writers');
+    if (hasMerged(target.files)) reached.count('backups with merged changes');
     // Their history may be gone.
     for (const { at } of history.restored) {
       const range = { startKey: '', endKey: null, at, pageLimit: 100 };
@@ -237,11 +237,11 @@ export class BackingUp {
   }
 
   async #restoreAt(files: ReadonlyMap<string, Uint8Array>, at: number): Promise<Restored> {
-    const place = new MemoryTarget({ files: new Map(files) });
-    const options = { place, compressor: INLINE_COMPRESSOR };
+    const target = new MemoryTarget({ files: new Map(files) });
+    const options = { target, compressor: INLINE_COMPRESSOR };
     const items: RestoredItem[] = [];
     try {
-      const state = await PastState.open(await planRestore(place, at), options, EVERYTHING);
+      const state = await PastState.open(await planRestore(target, at), options, EVERYTHING);
       for await (const item of state.unchanged()) items.push(...shown(item));
       for await (const item of state.lastChanges()) items.push(...shown(item));
     } catch (error) {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { DEFAULT_TUNING } from '../../../src/backup/write/tuning.js';
 import { Prng } from '../../../src/base/prng.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
-import { MemoryTarget, type PlaceFault } from '../ports/memory-target.js';
+import { MemoryTarget, type TargetFault } from '../ports/memory-target.js';
 import { Scheduler } from '../ports/scheduler.js';
 import { Reached } from './reached.js';
 import { spansOf } from './shared-target.js';
@@ -13,14 +13,14 @@ import { drawSwarm } from './swarm.js';
 const LIMIT_MS = 60_000;
 const PLAN = { address: '/backup', settings: {}, keep: '7d', baseEveryMs: 86_400_000 };
 
-function keeperOf({ hosts }: SimCluster): SimCluster['hosts'][number] | undefined {
+function ownerOf({ hosts }: SimCluster): SimCluster['hosts'][number] | undefined {
   return hosts.find(({ running }) => running?.node.host.meta.isServing);
 }
 
-/** Three nodes. `filesOf`: the place as the node with this name sees it. */
+/** Three nodes. `filesOf`: the target as the node with this name sees it. */
 async function start(
   filesOf: (name: string) => Map<string, Uint8Array>,
-  faultOf: (name: string) => PlaceFault | null = () => null,
+  faultOf: (name: string) => TargetFault | null = () => null,
 ): Promise<[SimCluster, Scheduler]> {
   const prng = new Prng(1);
   const scheduler = new Scheduler(prng);
@@ -41,15 +41,15 @@ async function start(
     backupTuning: DEFAULT_TUNING,
   });
   await scheduler.run(cluster.startAll(), LIMIT_MS);
-  assert.ok(await scheduler.runUntil(() => cluster.isWhole && keeperOf(cluster) !== undefined, LIMIT_MS));
+  assert.ok(await scheduler.runUntil(() => cluster.isWhole && ownerOf(cluster) !== undefined, LIMIT_MS));
   return [cluster, scheduler];
 }
 
-test('a place that one node does not share is refused, unless that node is down', async () => {
+test('a target that one node does not share is refused, unless that node is down', async () => {
   const files = new Map<string, Uint8Array>();
   let oddName = '';
   const [cluster, scheduler] = await start((name) => (name === oddName ? new Map<string, Uint8Array>() : files));
-  const leader = keeperOf(cluster)!;
+  const leader = ownerOf(cluster)!;
   const odd = cluster.hosts.find((host) => host !== leader)!;
   oddName = odd.name;
   const backups = leader.running!.node.backups!;
@@ -64,7 +64,7 @@ test('a place that one node does not share is refused, unless that node is down'
   cluster.stopAll();
 });
 
-test('a keeper that alone is cut off from the place hands the backup over, and stays if all are', async () => {
+test('an owner that alone is cut off from the target hands the backup over, and stays if all are', async () => {
   for (const [fault, limitMs] of [
     ['fails', 10_000],
     [{ slowMs: 600_000 }, 50_000],
@@ -75,14 +75,14 @@ test('a keeper that alone is cut off from the place hands the backup over, and s
       () => files,
       (name) => (isCutOff(name) ? fault : null),
     );
-    const keeper = keeperOf(cluster)!;
-    await scheduler.run(keeper.running!.node.backups!.set(PLAN), LIMIT_MS);
+    const owner = ownerOf(cluster)!;
+    await scheduler.run(owner.running!.node.backups!.set(PLAN), LIMIT_MS);
     await scheduler.runFor(3000);
-    isCutOff = (name) => name === keeper.name;
-    const answer = await scheduler.run(cluster.client(keeper.name).put('key', 'value', null), LIMIT_MS);
+    isCutOff = (name) => name === owner.name;
+    const answer = await scheduler.run(cluster.client(owner.name).put('key', 'value', null), LIMIT_MS);
     assert.ok(answer.kind === 'written');
     assert.ok(await scheduler.runUntil(() => spansOf(files).at(-1)!.to >= answer.revision, limitMs));
-    const { raft } = keeper.running!.node.host.meta;
+    const { raft } = owner.running!.node.host.meta;
     const { term } = raft;
     isCutOff = () => true;
     await scheduler.runFor(45_000);
@@ -91,7 +91,7 @@ test('a keeper that alone is cut off from the place hands the backup over, and s
   }
 });
 
-test('with the usual times, a backup goes on within seconds when its keeper dies, and when all nodes restart', async () => {
+test('with the usual times, a backup goes on within seconds when its owner dies, and when all nodes restart', async () => {
   const files = new Map<string, Uint8Array>();
   const [cluster, scheduler] = await start(() => files);
   /** Writes through this node, and resolves with the time until the write can be restored. */
@@ -106,15 +106,15 @@ test('with the usual times, a backup goes on within seconds when its keeper dies
   await scheduler.run(cluster.hosts[0]!.running!.node.backups!.set(PLAN), LIMIT_MS);
   await scheduler.runFor(3000);
 
-  const keeper = keeperOf(cluster)!;
-  const others = cluster.hosts.filter((host) => host !== keeper);
-  cluster.kill(keeper, 'exit');
+  const owner = ownerOf(cluster)!;
+  const others = cluster.hosts.filter((host) => host !== owner);
+  cluster.kill(owner, 'exit');
   const afterDeathMs = await lagMs(others[0]!.name);
   assert.ok(afterDeathMs < DEFAULT_TUNING.stillMs, `${afterDeathMs} ms`);
 
   for (const host of others) cluster.kill(host, 'exit');
   await scheduler.run(cluster.startAll(), LIMIT_MS);
-  const afterRestartMs = await lagMs(keeper.name);
+  const afterRestartMs = await lagMs(owner.name);
   assert.ok(afterRestartMs < 10_000, `${afterRestartMs} ms`);
   cluster.stopAll();
 });

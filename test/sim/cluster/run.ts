@@ -116,14 +116,14 @@ export async function runCluster({ seed, only, untilMs = FAULTS_MS }: RunOptions
   const reached = new Reached();
   const history = new ClientHistory(() => scheduler.nowMs);
   const backupDice = new Prng(BACKUP_SEEDS + seed);
-  const place = keepsBackup(seed) ? new SharedTarget({ scheduler, prng: backupDice.fork(), reached }) : null;
-  const backups = place === null ? {} : { backups: (machine: SimMachine) => place.of(machine) };
+  const target = keepsBackup(seed) ? new SharedTarget({ scheduler, prng: backupDice.fork(), reached }) : null;
+  const backups = target === null ? {} : { backups: (machine: SimMachine) => target.of(machine) };
   const ring = seed % SMALLEST_RING_EVERY === 0 ? ({ ringBytes: 'smallest' } as const) : {};
   const cluster = new SimCluster({ scheduler, prng: prng.fork(), swarm, reached, ...ring, ...backups });
   // A key belongs to its user, so it does not last when authentication is turned on.
   cluster.usesIdempotencyKeys = seed % IDEMPOTENCY_KEYS_EVERY === 4 && !changesAccess(seed);
   const backingUp =
-    place === null ? null : new BackingUp({ cluster, place, scheduler, prng: backupDice, history, reached });
+    target === null ? null : new BackingUp({ cluster, target, scheduler, prng: backupDice, history, reached });
   const { workload: shape } = swarm;
   const workload = new Workload({
     prng: prng.fork(),

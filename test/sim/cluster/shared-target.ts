@@ -7,7 +7,7 @@ import type { NodeOptions } from '../../../src/node/node.js';
 import type { BackupFile } from '../../../src/ports/backup-target.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
-import { MemoryTarget, type PlaceFault } from '../ports/memory-target.js';
+import { MemoryTarget, type TargetFault } from '../ports/memory-target.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import type { SimMachine } from '../sim-machine.js';
 import type { Reached } from './reached.js';
@@ -23,7 +23,7 @@ const DEFAULT_MS = 20;
 const MOMENT_EVERY = 5;
 const MAX_MOMENTS = 4;
 
-/** So small that a run has many files, and a base several parts. */
+/** So small that a run has many files, and a full backup several parts. */
 export const BACKUP_TUNING: BackupTuning = {
   fileMs: 300,
   quietMs: 1500,
@@ -32,8 +32,8 @@ export const BACKUP_TUNING: BackupTuning = {
   pageItems: 3,
   gentleMs: 300,
   historyMs: 1000,
-  leastFreeBytes: 0,
-  historyLookMs: 50,
+  minFreeBytes: 0,
+  historyPollMs: 50,
   pauseMs: 50,
   stalledMs: 3000,
   againMs: 100,
@@ -75,7 +75,7 @@ export function hasTwoWriters(files: ReadonlyMap<string, Uint8Array>): boolean {
   return withoutParts(changesOf(listed(files))).some(({ from }, i, all) => i > 0 && from < all[i - 1]!.to);
 }
 
-/** Whether files of changes have become one. */
+/** Whether incremental files have become one. */
 export function hasMerged(files: ReadonlyMap<string, Uint8Array>): boolean {
   const changes = changesOf(listed(files));
   return !hasTwoWriters(files) && withoutParts(changes).length < changes.length;
@@ -85,7 +85,7 @@ function listed(files: ReadonlyMap<string, Uint8Array>): BackupFile[] {
   return [...files.keys()].sort().map((name) => ({ name, bytes: files.get(name)!.length }));
 }
 
-export interface SharedPlaceOptions {
+export interface SharedTargetOptions {
   readonly scheduler: Scheduler;
   readonly prng: Prng;
   readonly reached: Reached;
@@ -95,14 +95,14 @@ export interface SharedPlaceOptions {
 export class SharedTarget {
   /** What there was at some moments. If everything burns then, only this is left. */
   readonly moments: ReadonlyMap<string, Uint8Array>[] = [];
-  readonly #options: SharedPlaceOptions;
+  readonly #options: SharedTargetOptions;
   readonly #files = new SharedFiles();
   #spans: readonly Restorable[] | null = null;
   #trouble: (typeof TROUBLES)[number] = 'none';
   #troubleEndsMs = 0;
   #isHealed = false;
 
-  constructor(options: SharedPlaceOptions) {
+  constructor(options: SharedTargetOptions) {
     this.#options = options;
     const { prng, scheduler } = options;
     this.#files.onWrite = () => {
@@ -137,7 +137,7 @@ export class SharedTarget {
     this.#isHealed = true;
   }
 
-  #fault(): PlaceFault {
+  #fault(): TargetFault {
     const { prng, scheduler, reached } = this.#options;
     const slowMs = prng.unit() * DEFAULT_MS;
     if (this.#isHealed) return { slowMs };

@@ -4,9 +4,9 @@ import { sleep } from '../../../src/ports/backoff.js';
 import type { BackupFile, BackupTarget } from '../../../src/ports/backup-target.js';
 import type { Clock } from '../../../src/ports/clock.js';
 
-export type PlaceCall = 'list' | 'read' | 'write' | 'create' | 'remove';
+export type TargetCall = 'list' | 'read' | 'write' | 'create' | 'remove';
 
-export type PlaceFault =
+export type TargetFault =
   /** Nothing was done. */
   | 'fails'
   /** It was done, and the caller gets an error. */
@@ -16,11 +16,11 @@ export type PlaceFault =
   /** Half of the time passes before the call has its effect, the other half behind it. */
   | { readonly slowMs: number };
 
-export interface MemoryPlaceOptions {
-  /** Several places with the same files are one place, as several nodes see it. */
+export interface MemoryTargetOptions {
+  /** Several targets with the same files are one target, as several nodes see it. */
   readonly files?: Map<string, Uint8Array>;
   /** Asked at each call; null for one that goes well. `name` is the prefix of a list. */
-  readonly fault?: (call: PlaceCall, name: string) => PlaceFault | null;
+  readonly fault?: (call: TargetCall, name: string) => TargetFault | null;
   /** For slow calls. */
   readonly clock?: Clock;
 }
@@ -29,9 +29,9 @@ export interface MemoryPlaceOptions {
 export class MemoryTarget implements BackupTarget {
   readonly address = 'memory';
   readonly files: Map<string, Uint8Array>;
-  readonly #options: MemoryPlaceOptions;
+  readonly #options: MemoryTargetOptions;
 
-  constructor(options: MemoryPlaceOptions = {}) {
+  constructor(options: MemoryTargetOptions = {}) {
     this.#options = options;
     this.files = options.files ?? new Map<string, Uint8Array>();
   }
@@ -69,7 +69,7 @@ export class MemoryTarget implements BackupTarget {
     await this.#call('remove', name, () => this.files.delete(name));
   }
 
-  async #call<T>(call: PlaceCall, name: string, work: () => T): Promise<T> {
+  async #call<T>(call: TargetCall, name: string, work: () => T): Promise<T> {
     const fault = this.#options.fault?.(call, name) ?? null;
     const pauseMs = fault !== null && typeof fault === 'object' ? fault.slowMs / 2 : 0;
     const text = `memory: expected to ${call} ${name}`;

@@ -47,12 +47,12 @@ Examples:
 }
 
 async function list(terminal: Terminal, name: string, options: ListOptions): Promise<void> {
-  const { place } = openBackup(terminal, name, options);
-  const clusterId = await clusterOf(place);
-  const { fullBackups, changes, spans } = await listBackup(place);
+  const { target } = openBackup(terminal, name, options);
+  const clusterId = await clusterOf(target);
+  const { fullBackups, changes, spans } = await listBackup(target);
   const restorable = spans.map(({ from, to }) => ({ from: timeOf(from), to: timeOf(to) }));
-  const bases = fullBackups.map(({ revision, isWhole, parts }) => {
-    return { time: timeOf(revision), revision, whole: isWhole, bytes: bytesIn(parts) };
+  const bases = fullBackups.map(({ revision, isComplete, parts }) => {
+    return { time: timeOf(revision), revision, whole: isComplete, bytes: bytesIn(parts) };
   });
   if (options.output === 'json') {
     const answer = { clusterId, restorable, bases, changes: { files: changes.length, bytes: bytesIn(changes) } };
@@ -60,23 +60,23 @@ async function list(terminal: Terminal, name: string, options: ListOptions): Pro
   }
   const spanRows = restorable.map(({ from, to }) => [from, to]);
   if (options.output === 'raw') return write(terminal, spanRows.map((row) => `${row.join('\t')}\n`).join(''));
-  const baseRows = bases.map(({ time, revision, whole, bytes }) => {
+  const fullRows = bases.map(({ time, revision, whole, bytes }) => {
     return [time, String(revision), sizeText(bytes), whole ? '' : 'not whole'];
   });
   await write(terminal, table(['RESTORABLE FROM', 'TO'], spanRows));
-  await write(terminal, `\n${table(['BASE', 'REVISION', 'SIZE', ''], baseRows)}`);
+  await write(terminal, `\n${table(['BASE', 'REVISION', 'SIZE', ''], fullRows)}`);
   await write(terminal, `\n${changes.length} files of changes, ${sizeText(bytesIn(changes))}\n`);
   if (spans.length === 0) say(terminal, 'nothing can be restored yet: no full backup is complete');
 }
 
 async function runPrune(terminal: Terminal, name: string, options: PruneOptions): Promise<void> {
   const keep = keepOf(options.keep);
-  const { place } = openBackup(terminal, name, options);
-  await clusterOf(place);
-  const { spans } = await listBackup(place);
+  const { target } = openBackup(terminal, name, options);
+  await clusterOf(target);
+  const { spans } = await listBackup(target);
   const nowMs = pruningMs(revisionToMs(spans.at(-1)?.to ?? 0), Date.now());
   const isDry = options.dryRun === true;
-  const answer = { ...(isDry && { dryRun: true }), ...(await prune(place, keep, nowMs, () => isDry)) };
+  const answer = { ...(isDry && { dryRun: true }), ...(await prune(target, keep, nowMs, () => isDry)) };
   await write(terminal, `${JSON.stringify(answer)}\n`);
 }
 

@@ -38,11 +38,11 @@ export function openBackup(
   { environment }: Terminal,
   address: string,
   options: BackupTargetOptions,
-): { readonly place: BackupTarget; readonly compressor: Compressor } {
+): { readonly target: BackupTarget; readonly compressor: Compressor } {
   // While a request waits to be tried again, nothing else keeps the command running.
   const clock = new NodeClock({ keepsAlive: true });
-  const place = asUsage(() => openTarget(address, givenLocation(options), environment, clock));
-  return { place, compressor: new GzipCompressor() };
+  const target = asUsage(() => openTarget(address, givenLocation(options), environment, clock));
+  return { target, compressor: new GzipCompressor() };
 }
 
 /**

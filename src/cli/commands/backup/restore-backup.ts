@@ -53,9 +53,9 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
   if (prefix !== undefined && withUsers) throw new UsageError('expected no --with-users with --prefix');
   const tell = (text: string): void => say(terminal, text);
   const source = openBackup(terminal, name, options);
-  const backupCluster = await clusterOf(source.place);
-  const plan = await planRestore(source.place, options.to);
-  const settings = await settingsAt(source.place, plan.revision);
+  const backupCluster = await clusterOf(source.target);
+  const plan = await planRestore(source.target, options.to);
+  const settings = await settingsAt(source.target, plan.revision);
   // Today's schemas may refuse the values of a time without schemas.
   const removesAll = options.all === true && settings.isKnown && settings.schemas.length === 0;
   const hasSchemas = prefix === undefined && options.schemas && (settings.schemas.length > 0 || removesAll);
@@ -70,15 +70,15 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     }
     if (hasSchemas && !isDry) await checkSchemaPort(options);
     if (withUsers && !isDry) await checkUsersPort(options);
-    tell(`restoring ${targetText(source.place)} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`);
+    tell(`restoring ${targetText(source.target)} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`);
     const span = spanOf(prefix);
     const beganAt = isNew ? null : await revisionNow(client, span.startKey);
-    const place = retryingTarget(source.place, new NodeClock({ keepsAlive: true }), tell);
-    const open = (keys: typeof span): Promise<PastState> => PastState.open(plan, { ...source, place }, keys);
+    const target = retryingTarget(source.target, new NodeClock({ keepsAlive: true }), tell);
+    const open = (keys: typeof span): Promise<PastState> => PastState.open(plan, { ...source, target }, keys);
     const isSameCluster = (await client.connect()).clusterId === backupCluster;
     if (!isDry) await checkRestoreRights(client, { span, beganAt, isSameCluster, setsSchemas: hasSchemas, open });
     const past = await open(span);
-    const total = past.span.endKey === null ? plan.baseCount + past.changed.size : 0;
+    const total = past.span.endKey === null ? plan.fullCount + past.changed.size : 0;
     const progress = startProgress(terminal, 'restore', total);
     const command =
       prefix === undefined ? `the same command with --all${hasSchemas ? '' : ' --no-schemas'}` : 'the same command';

@@ -14,7 +14,7 @@ export function mayComeBack(error: unknown): error is CairnError {
 
 /** Returns a reader that waits while the target is away. It is for a restore that has begun. */
 export function retryingTarget(
-  place: BackupTarget,
+  target: BackupTarget,
   clock: Clock,
   say: (text: string) => void,
 ): Pick<BackupTarget, 'read'> {
@@ -22,7 +22,7 @@ export function retryingTarget(
     let attempts: Backoff | null = null;
     for (;;) {
       try {
-        return await place.read(name);
+        return await target.read(name);
       } catch (error) {
         if (!mayComeBack(error) || attempts?.areOver === true) throw error;
         if (attempts === null) say(`${error.message}; trying again for ${TIMEOUT_MS / 1000} s`);

@@ -142,7 +142,7 @@ export class SchemaGate {
     if (!isSame && !isReplaced) return 'it is not the schema of that time';
     if (isDry) return null;
     if (this.#interruption !== null) return 'the restore stops';
-    // A request that gets no answer may still have taken place.
+    // A request that gets no answer may still have taken target.
     this.#relaxed.set(prefix, schema);
     await setSchema({ prefix, mode: 'warn', schema }, http!).catch((error: unknown) => {
       if (error instanceof AuthError) this.#relaxed.delete(prefix);

@@ -18,12 +18,12 @@ export type VerifyOptions = BackupTargetOptions & { readonly to: RestoreTarget; 
 /** Restores a backup into a node of its own, and compares what the node has with the backup. */
 export async function verifyBackup(terminal: Terminal, name: string, options: VerifyOptions): Promise<void> {
   const source = openBackup(terminal, name, options);
-  await clusterOf(source.place);
-  const plan = await planRestore(source.place, options.to);
+  await clusterOf(source.target);
+  const plan = await planRestore(source.target, options.to);
   const past = await PastState.open(plan, source, spanOf());
   const when = `as it was at ${timeOf(plan.revision)}`;
   await withTemporaryNode(terminal, async (endpoints) => {
-    say(terminal, `restoring ${source.place.address}, ${when}, into a temporary node`);
+    say(terminal, `restoring ${source.target.address}, ${when}, into a temporary node`);
     const connection = { endpoints, timeoutMs: options.timeoutMs, isBulk: true };
     const { expected, found } = await withClient(connection, (client) => restoreAndCompare(terminal, client, past));
     const [{ count, checksum }, there] = [expected, found];
@@ -59,7 +59,7 @@ async function restoreAndCompare(
       return rest && source(rest);
     },
   });
-  const total = past.span.endKey === null ? past.plan.baseCount + past.changed.size : 0;
+  const total = past.span.endKey === null ? past.plan.fullCount + past.changed.size : 0;
   const progress = startProgress(terminal, 'verify', total);
   try {
     const kind = { beganAt: null, isSameCluster: false, isDry: false };
