@@ -1,202 +1,220 @@
+// A cluster must back itself up without a second service, and go on when any one node fails. So
+// the backup plan is a cluster setting, and the work is a singleton job: one node, the job owner,
+// runs a `BackupRun`. This file joins the two. It starts and stops the backup, reports its status
+// on any node, and has every node keep old versions until they are in the backup target.
 import { CairnError } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
 import type { ClusterContext } from '../cluster/context.js';
+import { everyWhenIdle, singletonJob, type JobRun, type SingletonJob } from '../cluster/jobs.js';
 import { RpcEndpoint } from '../cluster/leader-rpc.js';
-import type { Setting } from '../cluster/settings.js';
-import type { BackupTarget, Compressor } from '../ports/backup-target.js';
+import type { Setting, Settings } from '../cluster/settings.js';
 import type { Timer } from '../ports/clock.js';
-import type { Executor } from '../ports/executor.js';
-import type { Random } from '../ports/random.js';
+import { randomHex } from '../ports/random.js';
 import type { Consumer, Consumers } from '../watch/consumer.js';
-import { BackupRun, type BackupProgress, type BackupRunOptions } from './write/backup-run.js';
+import { settingsOf } from './format/settings.js';
 import { claim } from './ownership.js';
-import type { CopiedService } from './write/change-copier.js';
-import type { BackupJobs } from './write/copy-job.js';
-import { DEFAULT_KEEP, parseKeep } from './write/retention.js';
+import { BACKUP_PLAN, planAt, type BackupOptions, type BackupPlan } from './plan.js';
+import { BACKUP, type BackupRequest, type BackupResponse } from './requests.js';
+import { BackupRun, type BackupProgress, type BackupRunOptions } from './write/backup-run.js';
 import { LeasedTarget, refuseCopy } from './write/leased-target.js';
-import { TargetReach } from './write/target-reach.js';
-import { planAt, type BackupPlan, type BackupOptions, type TargetSettings } from './plan.js';
-import { BACKUP, type BackupResponse, type BackupRequest } from './requests.js';
-import { isOurs, nextLease, type BackupWriters } from './write/writers.js';
+import { DEFAULT_KEEP, parseKeep } from './write/retention.js';
+import { TargetReach, type TargetReachOptions } from './write/target-reach.js';
+import { DEFAULT_TUNING, type BackupTuning } from './write/tuning.js';
+import { BACKUP_WRITERS, isOurs, nextLease, type BackupWriters, type Lease } from './write/writers.js';
 
-export interface BackupsOptions extends ClusterContext, Pick<BackupRunOptions, 'settings' | 'clusterId' | 'tuning'> {
+export interface BackupsOptions
+  extends
+    ClusterContext,
+    Pick<TargetReachOptions, 'openTarget'>,
+    Pick<BackupRunOptions, 'clusterId' | 'service' | 'executor' | 'compressor'> {
+  readonly settings: Settings;
   readonly consumers: Consumers;
-  readonly document: Setting<BackupPlan>;
-  readonly writers: Setting<BackupWriters>;
-  readonly service: CopiedService;
-  readonly executor: Executor<BackupJobs>;
-  /** Throws `configuration`. */
-  readonly openTarget: (address: string, settings: TargetSettings) => BackupTarget;
-  readonly compressor: Compressor;
+  readonly tuning?: { readonly backups?: Partial<BackupTuning> };
 }
 
 export interface BackupStatus extends Omit<BackupOptions, 'settings' | 'version'> {
   readonly progress: BackupProgress | null;
-  /** The node that keeps the backup. Null if it has an earlier version. */
+  /** The job owner. */
   readonly node: string | null;
-  /** The store that this node writes to. Null for a folder, and if it is not known. */
+  /** The store that the owner writes to. Null for a folder, and if it is not known. */
   readonly endpoint: string | null;
 }
 
+interface LeasedRun extends JobRun {
+  readonly backup: BackupRun;
+  readonly lease: LeasedTarget;
+}
+
 const POLL_INTERVAL_MS = 1000;
-const ASK_MS = 10_000;
-const AGAIN_MS = 30_000;
+const CALL_TIMEOUT_MS = 10_000;
+const ID_BYTES = 12;
+const STARTING = { state: 'starting', restorableUntilMs: null, copiedKeys: 0, trouble: null } as const;
 
-/** The backup of the cluster. The leader of the meta group keeps it up to date, so another node takes over. */
+/** The backup of the cluster, as one node sees it. */
 export class Backups {
-  readonly #options: BackupsOptions;
-  readonly #rpc: RpcEndpoint<BackupRequest, BackupResponse>;
-  /** Of this process. */
-  readonly #id: string;
-  #run: { readonly epoch: number; readonly run: BackupRun; readonly target: LeasedTarget } | null = null;
-  /** The last process that was said to write. */
-  #heardWriter: string | null = null;
-  #isAskingForWriter = false;
-  /** Why the last run could not go on. It is tried again: the next start or leader may be able to. */
-  #failure: { readonly epoch: number; readonly message: string; readonly atMs: number } | null = null;
-  #knownEndpoint: { readonly epoch: number; readonly url: string | null } | null = null;
   readonly consumer: Consumer;
+  job!: SingletonJob<BackupPlan, LeasedRun, BackupResponse>;
+  readonly #options: BackupsOptions;
+  readonly #tuning: BackupTuning;
+  readonly #plan: Setting<BackupPlan>;
+  readonly #writers: Setting<BackupWriters>;
+  readonly #rpc: RpcEndpoint<BackupRequest, BackupResponse>;
   readonly #reach: TargetReach;
-  /** Infinity while this node looks for a better owner. */
-  #nextHandOverMs = -Infinity;
+  /** The random id of this process, for the lease. */
+  readonly #writer: string;
+  /** The last process that an owner has reported as the holder of the lease. */
+  #heardWriter: string | null = null;
+  #knownEndpoint: { readonly epoch: number; readonly url: string | null } | null = null;
   #timer: Timer | null = null;
-  #isClosed = false;
 
-  constructor(options: BackupsOptions) {
+  private constructor(options: BackupsOptions, plan: Setting<BackupPlan>, writers: Setting<BackupWriters>) {
     this.#options = options;
-    this.#rpc = new RpcEndpoint(options, BACKUP, ASK_MS, (request) => this.handle(request));
-    this.#id = randomId(options.random);
+    this.#tuning = { ...DEFAULT_TUNING, ...options.tuning?.backups };
+    this.#plan = plan;
+    this.#writers = writers;
+    this.#rpc = new RpcEndpoint(options, BACKUP, CALL_TIMEOUT_MS, (request, from) => this.handle(request, from));
     this.#reach = new TargetReach(options);
+    this.#writer = randomHex(options.random, ID_BYTES);
     this.consumer = options.consumers.add({
       name: 'backup',
-      isOn: () => this.#isOn,
-      fetchCheckpoint: () => this.#copiedUpTo(),
-      pollIntervalMs: options.tuning.historyPollMs,
-      maxHistoryMs: options.tuning.historyMs,
-      minFreeBytes: options.tuning.minFreeBytes,
+      isOn: () => this.#wanted !== null,
+      fetchCheckpoint: () => this.#fetchCheckpoint(),
+      pollIntervalMs: this.#tuning.historyPollMs,
+      maxHistoryMs: this.#tuning.historyMs,
+      minFreeBytes: this.#tuning.minFreeBytes,
     });
   }
 
+  static async open(options: BackupsOptions): Promise<Backups> {
+    const { settings } = options;
+    const backups = new Backups(options, await settings.open(BACKUP_PLAN), await settings.open(BACKUP_WRITERS));
+    backups.job = await singletonJob<BackupPlan, LeasedRun, BackupResponse>(options, settings, {
+      name: 'backup',
+      wanted: () => backups.#wanted,
+      run: (plan) => backups.#run(plan),
+      canRunHere: (plan) => backups.#reach.find(plan),
+      status: (run, lastError) => backups.#statusHere(run, lastError),
+      isFailing: ({ progress }) => progress?.state === 'trouble',
+      call: (nodeId, request, timeoutMs) =>
+        backups.#rpc.call(nodeId, request.kind === 'find' ? { ...request, id: request.plan.id } : request, timeoutMs),
+      probeIntervalMs: backups.#tuning.againMs,
+      logFields: ({ address }) => ({ place: address }),
+    });
+    return backups;
+  }
+
   start(): void {
-    this.#look();
+    this.job.start();
+    this.#timer = everyWhenIdle(this.#options, POLL_INTERVAL_MS, () => this.#askForNewWriter());
   }
 
   close(): void {
-    this.#isClosed = true;
     this.#timer?.cancel();
-    this.#run?.run.stop();
+    this.job.close();
   }
 
   get plan(): BackupPlan | null {
-    return this.#options.document.current;
+    return this.#plan.current;
   }
 
-  get #isOn(): boolean {
-    return this.plan !== null && this.plan.address !== '';
+  get #wanted(): BackupPlan | null {
+    return this.plan?.address ? this.plan : null;
   }
 
-  /** Of the backup that this node keeps; null if another one does. */
+  /** The progress of this node's run. It is null if another node owns the job. */
   get progress(): BackupProgress | null {
-    // For a moment it is still the run of the plan before.
-    return this.#run !== null && this.#run.epoch === this.plan?.epoch ? this.#run.run.progress : null;
+    return this.job.duty?.run?.backup.progress ?? null;
   }
 
   /** Resolves when the target was reached and the plan is stored. `address` '' ends the backup. */
   async set(options: BackupOptions): Promise<void> {
     const plan = planAt(this.#options.features, options);
-    await this.#options.document.submit(this.#rpc, (epoch): BackupRequest => ({ kind: 'set', epoch, plan }));
+    await this.#plan.submit(this.#rpc, (epoch) => ({ kind: 'set', epoch, plan }) as const);
   }
 
   async status(): Promise<BackupStatus | null> {
-    const plan = await this.#options.document.read();
+    const plan = await this.#plan.read();
     if (plan === null || plan.address === '') return null;
     const { address, keep, baseEveryMs } = plan;
-    const {
-      progress,
-      node = null,
-      endpoint = plan.settings.endpoint ?? null,
-    } = await this.#rpc.callLeader({ kind: 'progress' });
+    const { progress, node = null, endpoint = plan.settings.endpoint ?? null } = await this.job.status();
     return { address, keep, baseEveryMs, progress, node, endpoint };
   }
 
-  async #copiedUpTo(): Promise<Revision | null> {
-    const { writer, copiedUpTo } = await this.#rpc.callLeader({ kind: 'progress' });
-    this.#heardWriter = writer ?? this.#heardWriter;
-    return copiedUpTo ?? null;
+  /** Serves a request of another node, or of this one if `from` is null. */
+  async handle(request: BackupRequest, from: string | null = null): Promise<BackupResponse> {
+    const nothing = { epoch: 0, progress: null };
+    if (request.kind === 'set') return { ...nothing, epoch: await this.#store(request.epoch, request.plan) };
+    if (request.kind === 'lease') {
+      this.job.requireOwner(from ?? this.#options.nodeId);
+      return { ...nothing, lease: await nextLease(this.#writers, request.writer, request.address, request.before) };
+    }
+    if (request.kind === 'progress') return (await this.job.handle(request))!;
+    return (await this.job.handle({ kind: 'find', plan: { ...request.plan, id: request.id, epoch: 0 } })) ?? nothing;
   }
 
-  /** A node that has heard of the last writer can take over from it without waiting (`LeasedTarget.take`). */
-  async #askForNewWriter(): Promise<void> {
-    const last = this.#options.writers.current?.leases.at(-1)?.writer ?? this.#id;
-    if (!this.#isOn || this.#isAskingForWriter || last === this.#id || last === this.#heardWriter) return;
-    this.#isAskingForWriter = true;
-    try {
-      await this.#copiedUpTo();
-    } catch (error) {
-      // The next look asks again.
-      if (!(error instanceof CairnError)) throw error;
-    }
-    this.#isAskingForWriter = false;
-  }
-
-  /** Answers another node, or this one. */
-  async handle(request: BackupRequest): Promise<BackupResponse> {
-    if (request.kind === 'progress') {
-      const { nodeId, host, document } = this.#options;
-      if (!host.meta.isServing) throw host.notServing(host.meta);
-      return {
-        epoch: document.current?.epoch ?? 0,
-        progress: this.#shownProgress(),
-        copiedUpTo: this.#run?.run.neededFrom ?? null,
-        writer: this.#run?.target.isHeld === true ? this.#id : null,
-        node: nodeId,
-        endpoint: this.#endpoint(),
-      };
-    }
-    const { plan } = request;
-    if (request.kind === 'find') {
-      await this.#reach.find(plan, request.id);
-      return { epoch: 0, progress: null };
-    }
-    const target = plan.address === '' ? null : this.#open(plan);
-    const { id, epoch } = await this.#withId(request.epoch);
+  /** Runs on the leader of the meta group. Resolves with the new epoch of the plan. */
+  async #store(knownEpoch: number, plan: BackupOptions): Promise<number> {
+    const { clusterId, random } = this.#options;
+    const refuse = (error: unknown): never => this.#reach.refuse(error);
+    const target = plan.address === '' ? null : this.#reach.open(plan);
+    // The id is stored before it is written to a target, so that the target stays this cluster's.
+    const first = { id: randomHex(random, ID_BYTES), address: '', settings: {}, keep: DEFAULT_KEEP, baseEveryMs: 1 };
+    const { id, epoch } = (await this.#plan.compareAndSwap(knownEpoch, (current) => (current ? null : first)))!;
+    // The operator should hear at once that the target can't be used.
     if (target !== null) {
-      // Whoever begins a backup should hear at once that its target can't be used.
-      try {
-        await claim(target, { clusterId: this.#options.clusterId, id });
-        await refuseCopy(target, (lease) => isOurs(this.#options.writers, lease));
-      } catch (error) {
-        throw this.#reach.asRefusal(error);
-      }
+      await claim(target, { clusterId, id }).catch(refuse);
+      await refuseCopy(target, (lease) => isOurs(this.#writers, lease)).catch(refuse);
       await this.#reach.mustBeFoundByOthers(plan, id);
     }
-    const wanted = { ...plan, id, address: target?.address ?? '' };
-    const next = await this.#options.document.compareAndSwap(epoch, () => wanted);
-    return { epoch: next!.epoch, progress: null };
+    return (await this.#plan.compareAndSwap(epoch, () => ({ ...plan, id, address: target?.address ?? '' })))!.epoch;
   }
 
-  /** The id is stored before it is written to a target, so that the target stays that of this cluster. */
-  async #withId(epoch: number): Promise<BackupPlan> {
-    const first = {
-      id: randomId(this.#options.random),
-      address: '',
-      settings: {},
-      keep: DEFAULT_KEEP,
-      baseEveryMs: 1,
+  #run(plan: BackupPlan): LeasedRun {
+    const { host, clock, settings } = this.#options;
+    const target = this.#reach.open(plan);
+    const lease = new LeasedTarget({
+      target,
+      writer: this.#writer,
+      isOurs: (found) => isOurs(this.#writers, found),
+      next: (before) => this.#nextLease(target.address, before),
+      heard: () => this.#heardWriter,
+      clock,
+      tuning: this.#tuning,
+    });
+    const backup = new BackupRun({
+      ...this.#options,
+      id: plan.id,
+      target: lease,
+      lease,
+      keep: parseKeep(plan.keep)!,
+      baseEveryMs: plan.baseEveryMs,
+      settings: () => ({ text: settingsOf(settings), revision: host.now() }),
+      consumer: this.consumer,
+      tuning: this.#tuning,
+    });
+    return { backup, lease, done: backup.run(), stop: () => backup.stop() };
+  }
+
+  /** Only a named owner sends this request to another node, so release 21ecdda never gets it. */
+  async #nextLease(address: string, before: Lease | null): Promise<Lease> {
+    const request = { kind: 'lease', writer: this.#writer, address, before } as const;
+    return (await (this.job.namedOwner === null ? this.handle(request) : this.#rpc.callLeader(request))).lease!;
+  }
+
+  #statusHere(run: LeasedRun | null, lastError: string | null): BackupResponse {
+    const progress = run?.backup.progress ?? STARTING;
+    const isFailing = lastError !== null && progress.state === 'starting';
+    return {
+      epoch: this.plan?.epoch ?? 0,
+      progress: isFailing ? { ...progress, state: 'trouble', trouble: lastError } : progress,
+      copiedUpTo: run?.backup.neededFrom ?? null,
+      writer: run?.lease.isHeld === true ? this.#writer : null,
+      node: this.#options.nodeId,
+      endpoint: this.#endpoint(),
     };
-    return (await this.#options.document.compareAndSwap(epoch, (current) => (current === null ? first : null)))!;
   }
 
-  /** Throws `backup_refused`. */
-  #open(plan: Pick<BackupPlan, 'address' | 'settings' | 'version'>): BackupTarget {
-    try {
-      return this.#reach.open(plan);
-    } catch (error) {
-      throw this.#reach.asRefusal(error);
-    }
-  }
-
-  /** The plan may leave it to the environment of each node. */
+  /** The plan may leave the endpoint to the environment of each node. */
   #endpoint(): string | null {
     const { plan } = this;
     if (plan === null || !plan.address.startsWith('s3://')) return null;
@@ -211,82 +229,17 @@ export class Backups {
     }
   }
 
-  #shownProgress(): BackupProgress {
-    const nothing = { state: 'starting', restorableUntilMs: null, copiedKeys: 0, trouble: null } as const;
-    if (this.#failure !== null && this.#failure.epoch === this.plan?.epoch)
-      return { ...nothing, state: 'trouble', trouble: this.#failure.message };
-    return this.progress ?? nothing;
+  async #fetchCheckpoint(): Promise<Revision | null> {
+    const { writer, copiedUpTo } = await this.job.status();
+    this.#heardWriter = writer ?? this.#heardWriter;
+    return copiedUpTo ?? null;
   }
 
-  /** Begins and ends the run of this node, and tells it of new settings. */
-  #look(): void {
-    if (this.#isClosed) return;
-    const { host, clock } = this.#options;
-    const { plan } = this;
-    void this.#askForNewWriter();
-    const wanted = host.meta.isServing && this.#isOn ? plan!.epoch : 0;
-    if (this.#run !== null && this.#run.epoch !== wanted) {
-      this.#run.run.stop();
-      this.#run = null;
-    }
-    const waitsUntilMs = this.#failure?.epoch === wanted ? this.#failure.atMs + AGAIN_MS : -Infinity;
-    if (this.#run === null && wanted > 0 && clock.monotonicMs() >= waitsUntilMs) this.#begin(plan!);
-    if (wanted > 0 && this.#shownProgress().state === 'trouble') void this.#considerHandOver(plan!);
-    this.#timer = clock.setTimer(POLL_INTERVAL_MS, () => this.#look());
+  /**
+   * A node that has heard of the last writer can take over without waiting (`LeasedTarget.take`).
+   */
+  async #askForNewWriter(): Promise<void> {
+    const last = this.#writers.current?.leases.at(-1)?.writer ?? this.#writer;
+    if (this.#wanted !== null && last !== this.#writer && last !== this.#heardWriter) await this.#fetchCheckpoint();
   }
-
-  async #considerHandOver(plan: BackupPlan): Promise<void> {
-    const { clock, tuning } = this.#options;
-    if (clock.monotonicMs() < this.#nextHandOverMs) return;
-    this.#nextHandOverMs = Infinity;
-    await this.#reach.handOverIfCutOff(plan, plan.id);
-    this.#nextHandOverMs = clock.monotonicMs() + tuning.againMs;
-  }
-
-  #begin(plan: BackupPlan): void {
-    const { id, epoch, address, keep, baseEveryMs } = plan;
-    const { logger, clock, writers, tuning } = this.#options;
-    this.#failure = null;
-    const failed = (error: unknown): void => {
-      if (!(error instanceof CairnError)) throw error;
-      this.#failure = { epoch, message: error.message, atMs: clock.monotonicMs() };
-      this.#run = null;
-      logger.error({ reason: error.message, place: address }, 'the backup can not go on');
-    };
-    try {
-      const opened = this.#open(plan);
-      const target = new LeasedTarget({
-        target: opened,
-        writer: this.#id,
-        isOurs: (lease) => isOurs(writers, lease),
-        next: (before) => nextLease(writers, this.#id, opened.address, before),
-        heard: () => this.#heardWriter,
-        clock,
-        tuning,
-      });
-      const run = new BackupRun({
-        ...this.#options,
-        id,
-        target,
-        lease: target,
-        keep: parseKeep(keep)!,
-        baseEveryMs,
-        consumer: this.consumer,
-        hasRoom: () => this.consumer.hasRoom,
-      });
-      this.#run = { epoch, run, target };
-      run.run().catch((error: unknown) => {
-        // An earlier run may end when the next one has begun.
-        if (this.#run?.run === run) failed(error);
-      });
-    } catch (error) {
-      failed(error);
-    }
-  }
-}
-
-function randomId(random: Random): string {
-  const bytes = new Uint8Array(12);
-  random.fill(bytes);
-  return Buffer.from(bytes).toString('hex');
 }

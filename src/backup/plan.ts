@@ -1,33 +1,25 @@
 import { requireFeature, type Features } from '../base/versions.js';
 import { defineSetting, type SettingDefinition } from '../cluster/settings.js';
+import type { TargetSettings } from '../ports/backup-target.js';
 
-/** How to reach a target. What is missing comes from the environment of the node. */
-export interface TargetSettings {
-  readonly endpoint?: string;
-  readonly region?: string;
-  readonly addressing?: string;
-  readonly accessKeyId?: string;
-  readonly secretAccessKey?: string;
-  readonly sessionToken?: string;
-  /** Not stored: it follows from the `version` of the plan. */
-  readonly hasBasicProfile?: boolean;
-}
-
-/** Where the cluster keeps its backup: a document of the meta group. */
+/** The cluster setting that says where the cluster keeps its backup. */
 export interface BackupPlan {
   /** Rises by one with each change. */
   readonly epoch: number;
-  /** Random; '' of an earlier version. Clusters that were set up alike have the same cluster id, and must not share a target. */
+  /**
+   * A random id, because clusters that were set up alike have the same cluster id and must not
+   * share a target. It is '' in a plan from before release 21ecdda.
+   */
   readonly id: string;
-  /** '': there is no backup. */
+  /** The address of the backup target, or '' if there is no backup. */
   readonly address: string;
   readonly settings: TargetSettings;
-  /** As `parseKeep` reads it. */
+  /** The retention, in the form that `parseKeep` reads. */
   readonly keep: string;
   readonly baseEveryMs: number;
   /**
-   * Absent if the backup was started at cluster version 5. Nodes then read no more of `~/.aws` than release 21ecdda
-   * does, so an upgrade changes neither the store nor the keys.
+   * Absent if the backup was started at cluster version 5. Nodes then read no more of `~/.aws` than
+   * release 21ecdda does, so an upgrade changes neither the store nor the keys.
    */
   readonly version?: 2;
 }
@@ -35,11 +27,12 @@ export interface BackupPlan {
 /** What an operator chooses. */
 export type BackupOptions = Omit<BackupPlan, 'epoch' | 'id'>;
 
-/** The options as the cluster version lets them be stored. Throws `not_implemented`. */
+/** Returns the options as the cluster version lets them be stored. Throws `not_implemented`. */
 export function planAt(features: Features, options: BackupOptions): BackupOptions {
   if (features.has('backup-profiles')) return { ...options, version: 2 };
   const { addressing, ...settings } = options.settings;
-  // The command passes the style of a profile on, also if it is the one that every release uses with an endpoint.
+  // The command passes the style of a profile on, also if it is the one that every release uses
+  // with an endpoint.
   const isUsual = addressing === undefined || (addressing === 'path' && settings.endpoint !== undefined);
   if (!isUsual) requireFeature(features, 'backup-profiles', `the addressing style ${addressing}`);
   return { ...options, settings };

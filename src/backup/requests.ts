@@ -4,30 +4,36 @@ import { peerWire } from '../codec/peer-protocol.js';
 import type { Rpc } from '../peers/rpc.js';
 import type { BackupProgress } from './write/backup-run.js';
 import type { BackupOptions } from './plan.js';
+import { isLease, type Lease } from './write/writers.js';
 
-/** For the leader of the meta group, which keeps the backup up to date; `find` is for any node. JSON, as it is rare. */
 export type BackupRequest =
-  /** Refused with `not_ready` if the plan has another epoch, so that a request that comes late undoes nothing. */
+  /** The leader of the meta group stores the plan, unless the stored one has another epoch. */
   | { readonly kind: 'set'; readonly epoch: number; readonly plan: BackupOptions }
+  /** The job owner reports its status. */
   | { readonly kind: 'progress' }
+  /** Any node looks for the backup with this id, and refuses with `backup_refused` if it can't. */
+  | { readonly kind: 'find'; readonly id: string; readonly plan: BackupOptions }
   /**
-   * Refused with `backup_refused` if the node does not find the backup with this id. Earlier versions
-   * answer `protocol_error`.
+   * The leader of the meta group stores the next lease of the job owner. It needs cluster version
+   * 6.
    */
-  | { readonly kind: 'find'; readonly id: string; readonly plan: BackupOptions };
+  | { readonly kind: 'lease'; readonly writer: string; readonly address: string; readonly before: Lease | null };
 
+/**
+ * `lease` is in the response to that request, and the other optional members in that to `progress`.
+ */
 export interface BackupResponse {
   readonly epoch: number;
-  /** Null without a backup. */
   readonly progress: BackupProgress | null;
-  /** As in RetentionHoldOptions. Earlier versions do not say it. */
+  /** The nodes must keep the versions that were replaced above this revision. Null: not known. */
   readonly copiedUpTo?: Revision | null;
-  /** As in LeaseOptions; null while it does not write. Earlier versions do not say it. */
+  /** The random id of the owner's process, or null while it does not hold the lease. */
   readonly writer?: string | null;
-  /** The id of the node that answers. Earlier versions do not say it. */
+  /** The id of the job owner. */
   readonly node?: string;
-  /** As in BackupStatus. Earlier versions do not say it. */
+  /** The store that the owner writes to. Release 21ecdda does not send it. */
   readonly endpoint?: string | null;
+  readonly lease?: Lease;
 }
 
 export const BACKUP: Rpc<BackupRequest, BackupResponse> = jsonRpc(
@@ -37,6 +43,8 @@ export const BACKUP: Rpc<BackupRequest, BackupResponse> = jsonRpc(
     set: ({ plan, epoch }) => typeof plan.address === 'string' && Number.isSafeInteger(epoch),
     progress: () => true,
     find: ({ plan, id }) => typeof plan.address === 'string' && typeof id === 'string',
+    lease: ({ writer, address, before }) =>
+      typeof writer === 'string' && typeof address === 'string' && (before === null || isLease(before)),
   },
   ({ epoch }) => Number.isSafeInteger(epoch),
 );

@@ -53,6 +53,11 @@ const VERSIONS = {
      * could neither change nor remove them.
      */
     'long-subjects',
+    /**
+     * The settings `job-owner/`, and the request `lease` of a backup. 21ecdda runs the backup whenever it leads the
+     * meta group, so it would compete with a named owner.
+     */
+    'job-owners',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

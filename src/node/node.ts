@@ -4,8 +4,7 @@
 // port opens last, so no request meets a node that is half built.
 import { Access, type AccessConfig } from '../access/access.js';
 import { OpenStreams } from '../access/open-streams.js';
-import type { Backups, BackupsOptions } from '../backup/backups.js';
-import { openBackups } from '../backup/open-backups.js';
+import { Backups, type BackupsOptions } from '../backup/backups.js';
 import type { BackupTuning } from '../backup/write/tuning.js';
 import { CairnError } from '../base/errors.js';
 import type { ClusterContext } from '../cluster/context.js';
@@ -219,7 +218,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   const consumers = new Consumers({ ...context, watches });
   // Not over `service`: that ends what has no user when authentication is turned on.
   const backups =
-    options.backups && (await openBackups({ ...context, ...options.backups, service: localService, consumers }));
+    options.backups && (await Backups.open({ ...context, ...options.backups, service: localService, consumers }));
   const features = { localService, membership, writer, transactions, watches, access, ...reads };
   registerRpcs({ ...context, ...features, claims });
   access.start();

@@ -1,6 +1,7 @@
 /**
- * A backup target is a folder, or a bucket of an S3-compatible store. Calls reject with `disk_full`, or with
- * `unavailable` for all else that an operator or time can repair, such as a missing mount or wrong credentials.
+ * A backup target is a folder, or a bucket of an S3-compatible store. Calls reject with
+ * `disk_full`, or with `unavailable` for all else that an operator or time can repair, such as a
+ * missing mount or wrong credentials.
  */
 export interface BackupTarget {
   /** Names the target in messages, without credentials. */
@@ -13,7 +14,10 @@ export interface BackupTarget {
   read(name: string): Promise<Uint8Array | null>;
   /** Others see the whole file or none. It is on disk when this resolves. */
   write(name: string, bytes: Uint8Array): Promise<void>;
-  /** Writes a new file, or resolves with false if the name is taken. Of two that try at once, one gets true. */
+  /**
+   * Writes a new file, or resolves with false if the name is taken. Of two that try at once, one
+   * gets true.
+   */
   create(name: string, bytes: Uint8Array): Promise<boolean>;
   /** Has no effect without the file. */
   remove(name: string): Promise<void>;

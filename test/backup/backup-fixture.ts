@@ -2,7 +2,14 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { TestContext } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { changesName, earlierName, MARKER, partName, settingsName, completeName } from '../../src/backup/format/names.js';
+import {
+  changesName,
+  earlierName,
+  MARKER,
+  partName,
+  settingsName,
+  completeName,
+} from '../../src/backup/format/names.js';
 import { GzipCompressor } from '../../src/platform/backup/compressor.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
 import { MemoryTarget } from '../sim/ports/memory-target.js';

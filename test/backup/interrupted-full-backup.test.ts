@@ -18,7 +18,13 @@ test('a full backup goes on behind its last key, but only with what is newer tha
 
 test('a new leader copies what the changes lack before the last full backup, if the nodes may still have it', () => {
   const day = 24 * 3_600_000 * REVISIONS_PER_MS;
-  const base = (revision: number): FullBackup => ({ begun: revision, revision, isComplete: true, parts: [], lists: [] });
+  const base = (revision: number): FullBackup => ({
+    begun: revision,
+    revision,
+    isComplete: true,
+    parts: [],
+    lists: [],
+  });
   const changes = [{ name: '', from: 10, to: 50, bytes: 1 }];
   const from = (newest: number, lostAt = -1): number | undefined =>
     continuationOf([base(10), base(newest)], changes, lostAt)?.from;

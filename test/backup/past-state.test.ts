@@ -148,14 +148,23 @@ test('damaged, cut off and missing files are named', async () => {
   const part = 'base/0000000000000010/000002.ndjson.gz';
   const changes = 'changes/0000000000000010-0000000000000020.ndjson.gz';
   const cases: readonly (readonly [(target: MemoryBackup) => unknown, RegExp])[] = [
-    [(target) => target.files.set(part, target.files.get(part)!.subarray(0, 30)), /000002\.ndjson\.gz: .*unexpected end/],
+    [
+      (target) => target.files.set(part, target.files.get(part)!.subarray(0, 30)),
+      /000002\.ndjson\.gz: .*unexpected end/,
+    ],
     [(target) => target.files.set(part, gzipSync(put('b', '1', 6))), /000002.*: expected a line feed after line 1/],
     [(target) => target.lines(part, ['{"key":"b","value":1']), /000002.*, line 1: not a JSON object/],
     [(target) => target.lines(part, ['{"key":"b","value":1}']), /000002.*, line 1: expected a put or delete with its/],
-    [(target) => target.lines(part, [deletion('b', 6)]), /000002.*: expected no delete in a full backup, found one of "b"/],
+    [
+      (target) => target.lines(part, [deletion('b', 6)]),
+      /000002.*: expected no delete in a full backup, found one of "b"/,
+    ],
     [(target) => target.lines(part, [put('a', '1', 6)]), /000002.*: expected a key above "a", found "a"/],
     [(target) => target.lines(part, []), /000002.*: expected 2 keys in all parts, found 1/],
-    [(target) => target.lines(changes, [put('a', '2', 21)]), /changes.*: expected revisions above 10 up to 20, found 21/],
+    [
+      (target) => target.lines(changes, [put('a', '2', 21)]),
+      /changes.*: expected revisions above 10 up to 20, found 21/,
+    ],
     [(target) => target.files.set(changes, Buffer.from('<html>')), /changes.*incorrect header check/],
   ];
   for (const [damage, expected] of cases) {

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planAt, type BackupOptions, type TargetSettings } from '../../src/backup/plan.js';
+import { planAt, type BackupOptions } from '../../src/backup/plan.js';
 import { featuresOf } from '../../src/base/versions.js';
+import type { TargetSettings } from '../../src/ports/backup-target.js';
 
 const endpoint = 'http://store.example';
 

@@ -73,7 +73,8 @@ test('each week and each month has its full backup at any time, also when full b
 test('a full backup that is not complete stays for two days, as another node may still copy it', () => {
   const base = (days: number, isComplete: boolean): FullBackup => baseOf(daysAgo(days), daysAgo(days), isComplete);
   const [abandoned, copied, whole] = [base(2.5, false), base(1.5, false), base(1, true)];
-  const old = (): readonly FullBackup[] => outdated([abandoned, copied, whole], [], parseKeep('1h')!, NOW_MS).fullBackups;
+  const old = (): readonly FullBackup[] =>
+    outdated([abandoned, copied, whole], [], parseKeep('1h')!, NOW_MS).fullBackups;
   assert.deepEqual(old(), [abandoned]);
   plantMutations(['backup-unfinished-removed']);
   assert.deepEqual(old(), [abandoned, copied]);

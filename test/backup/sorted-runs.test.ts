@@ -31,7 +31,7 @@ test('runs of several nodes become one list of all keys in their order, whatever
         assert.ok(round <= keys.length, 'each round has a key');
         const start: Uint8Array = next;
         const part = joinRuns(owns.map((own, node) => runOf(own, start, 1 + ((round + node) % 3))));
-        const lines = Buffer.from(part.joined).toString().split('\n').slice(0, -1);
+        const lines = Buffer.from(part.lines).toString().split('\n').slice(0, -1);
         assert.equal(lines.length, part.count);
         found.push(...lines);
         next = part.next;

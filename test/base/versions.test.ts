@@ -16,7 +16,7 @@ test('each version above the lowest has a feature, and the features of a release
     assert.ok(Object.values(FEATURE_VERSIONS).includes(version), `version ${version}`);
   }
   const ofSix = Object.entries(FEATURE_VERSIONS).flatMap(([feature, version]) => (version === 6 ? [feature] : []));
-  assert.deepEqual(ofSix, ['write-claims', 'store-begin', 'backup-profiles', 'long-subjects']);
+  assert.deepEqual(ofSix, ['write-claims', 'store-begin', 'backup-profiles', 'long-subjects', 'job-owners']);
 });
 
 test('the directories of release 21ecdda and of each later version have a known format (rule old-data-always-opens)', () => {

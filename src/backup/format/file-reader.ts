@@ -9,7 +9,10 @@ export interface ReaderOptions {
   readonly compressor: Pick<Compressor, 'gunzip'>;
 }
 
-/** The lines of files, in their order. Up to `maxAhead` are read at the same time. Each error names its file. */
+/**
+ * The lines of files, in their order. Up to `maxAhead` are read at the same time. Each error names
+ * its file.
+ */
 export async function* readFiles(
   files: readonly { readonly name: string }[],
   options: ReaderOptions,

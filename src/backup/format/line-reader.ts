@@ -27,8 +27,9 @@ export interface ExportEnd {
 /** What a line says. The client takes it as an operation of a batch. */
 type LineOperation = LinePut | { readonly delete: string | Uint8Array };
 
-interface LinePut {
+export interface LinePut {
   readonly put: string | Uint8Array;
+  /** JSON text as it was stored, or other bytes. */
   readonly bytes: Uint8Array;
   readonly contentType: string;
   readonly ttlSeconds?: number;
@@ -43,16 +44,16 @@ export interface OperationLine {
 }
 
 /**
- * Reads a line of a backup, an export, or the input of `cairn batch` (FORMAT.md). Keeps every digit of
- * the value. Throws a CairnError.
+ * Reads a line of a backup, an export, or the input of `cairn batch` (FORMAT.md). Keeps every digit
+ * of the value. Throws a CairnError.
  */
 export function parseLine(line: Buffer): OperationLine | ExportEnd {
   return usualPut(line) ?? parseAnyLine(line);
 }
 
 /**
- * Reads {"key":"a","value":1,"revision":7} with a key of plain ASCII, as nearly all lines of a backup are, without
- * a map of its members. Null for any other line, also for a wrong one.
+ * Reads {"key":"a","value":1,"revision":7} with a key of plain ASCII, as nearly all lines of a
+ * backup are, without a map of its members. Null for any other line, also for a wrong one.
  */
 function usualPut(line: Buffer): OperationLine | null {
   const end = line.length - 1;

@@ -24,7 +24,9 @@ export interface ChangesFile {
 export interface FullBackupRevisions {
   /** The read timestamp of its first part. */
   readonly begun: number;
-  /** This is above `begun` after an interruption. Then each key was read somewhere between the two. */
+  /**
+   * This is above `begun` after an interruption. Then each key was read somewhere between the two.
+   */
   readonly revision: number;
 }
 
@@ -154,7 +156,10 @@ export function canBeRestored({ isComplete, begun, revision }: FullBackup, chang
 export async function listBackup(
   target: BackupTarget,
 ): Promise<{ fullBackups: FullBackup[]; changes: ChangesFile[]; spans: Restorable[] }> {
-  const [fullBackups, changes] = [fullBackupsOf(await target.list(FULL_BACKUPS)), changesOf(await target.list(CHANGES))];
+  const [fullBackups, changes] = [
+    fullBackupsOf(await target.list(FULL_BACKUPS)),
+    changesOf(await target.list(CHANGES)),
+  ];
   return { fullBackups, changes, spans: restorable(fullBackups, changes) };
 }
 

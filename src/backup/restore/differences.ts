@@ -14,8 +14,8 @@ export interface Difference {
 }
 
 /**
- * Compares a past state with the keys that are there now, which come in their order. Yields each key
- * that was there then or is there now, once. What has expired by `nowMs` counts as absent.
+ * Compares a past state with the keys that are there now, which come in their order. Yields each
+ * key that was there then or is there now, once. What has expired by `nowMs` counts as absent.
  */
 export async function* differences(
   state: Pick<PastState, 'changed' | 'unchanged' | 'lastChanges'>,

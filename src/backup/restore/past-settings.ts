@@ -19,8 +19,8 @@ const MEMBERS = {
 } as const;
 
 /**
- * As they were at a revision. The first file also counts for the time before it, as it is written soon after
- * the first full backup. Throws `corruption`.
+ * As they were at a revision. The first file also counts for the time before it, as it is written
+ * soon after the first full backup. Throws `corruption`.
  */
 export async function settingsAt(target: BackupTarget, revision: number): Promise<PastSettings> {
   const none = { isKnown: false, schemas: [], users: [], roles: [] };

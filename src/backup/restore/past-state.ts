@@ -7,11 +7,14 @@ import { CorruptionError } from '../../base/errors.js';
 import type { KeyRange } from '../../base/key-ranges.js';
 import type { BackupFile } from '../../ports/backup-target.js';
 import { readFiles, type ReaderOptions } from '../format/file-reader.js';
-import type { OperationLine } from '../format/line-reader.js';
+import type { LinePut, OperationLine } from '../format/line-reader.js';
 import type { RestorePlan } from './restore-plan.js';
 
 const PARTS_AHEAD = 2;
-/** There is an incremental file for every few seconds, most are small, and a store may take long for each. */
+/**
+ * There is an incremental file for every few seconds, most are small, and a store may take long for
+ * each.
+ */
 const CHANGES_AHEAD = 16;
 /** So many changed keys take some 500 MB. A Map has room for 16.7 million. */
 const MAX_CHANGED = 5_000_000;
@@ -24,12 +27,7 @@ export interface PastItem {
   readonly value: PastValue | null;
 }
 
-export interface PastValue {
-  /** JSON text as it was stored, or other bytes. */
-  readonly bytes: Uint8Array;
-  readonly contentType: string;
-  readonly expiresAt?: Date;
-}
+export type PastValue = Pick<LinePut, 'bytes' | 'contentType' | 'expiresAt'>;
 
 export interface PastOptions extends ReaderOptions {
   /** Limits the keys in `changed`; at least 1. */
@@ -44,9 +42,9 @@ export function nameOf(key: Buffer): string {
 }
 
 /**
- * The keys and values of a backup at one revision. It keeps in memory only the keys that have changed
- * since the full backup, about 100 bytes for each. If too many have changed, its span ends earlier than wanted,
- * and `rest` has the others.
+ * The keys and values of a backup at one revision. It keeps in memory only the keys that have
+ * changed since the full backup, about 100 bytes for each. If too many have changed, its span ends
+ * earlier than wanted, and `rest` has the others.
  */
 export class PastState {
   /** Keys that have changed since the full backup, and the revision of the last change. */
@@ -56,7 +54,13 @@ export class PastState {
   readonly #options: PastOptions;
   readonly #wanted: KeyRange;
 
-  private constructor(plan: RestorePlan, options: PastOptions, wanted: KeyRange, endKey: Uint8Array | null, changed: Changed) {
+  private constructor(
+    plan: RestorePlan,
+    options: PastOptions,
+    wanted: KeyRange,
+    endKey: Uint8Array | null,
+    changed: Changed,
+  ) {
     this.plan = plan;
     this.#options = options;
     this.#wanted = wanted;
@@ -96,7 +100,8 @@ export class PastState {
       const isCounted = part++ >= uncounted;
       for (const line of lines) {
         const item = itemOf(line);
-        if (item.value === null) throw new CorruptionError(name, 'no delete in a full backup', `one of ${shown(item.key)}`);
+        if (item.value === null)
+          throw new CorruptionError(name, 'no delete in a full backup', `one of ${shown(item.key)}`);
         if (last !== null && compareBytes(last, item.key) >= 0) {
           throw new CorruptionError(name, `a key above ${shown(last)}`, shown(item.key));
         }
@@ -120,7 +125,10 @@ export class PastState {
     return this.changed.size > 0 && this.changed.has(nameOf(key));
   }
 
-  /** The last change of each key that has changed since the full backup, in the order of the revisions. */
+  /**
+   * The last change of each key that has changed since the full backup, in the order of the
+   * revisions.
+   */
   async *lastChanges(): AsyncGenerator<PastItem, void, undefined> {
     for await (const item of changesWithin(this.plan, this.#options, this.span)) {
       if (this.changed.get(nameOf(item.key)) === item.revision) yield item;
@@ -147,7 +155,10 @@ export class PastState {
   }
 }
 
-/** Returns the lowest key that it has removed. The lowest key of all stays, so that the rest gets smaller. */
+/**
+ * Returns the lowest key that it has removed. The lowest key of all stays, so that the rest gets
+ * smaller.
+ */
 function removeUpperHalf(changed: Map<string, number>): Buffer {
   const step = Math.ceil(changed.size / SAMPLES);
   const sample: Buffer[] = [];

@@ -6,7 +6,10 @@ import { jsonOf, missing, readFile } from '../format/file-reader.js';
 import { earlierName, listBackup, partName, reachOf, completeName } from '../format/names.js';
 import type { ChangesFile, FullBackup, FullBackupRevisions, Restorable } from '../format/names.js';
 
-/** A revision, or a time. That means all changes within its millisecond too, as times in a list are cut off. */
+/**
+ * A revision, or a time. That means all changes within its millisecond too, as times in a list are
+ * cut off.
+ */
 export type RestoreTarget = number | 'newest' | { readonly timeMs: number };
 
 /** The files that have the state at one revision. */
@@ -83,7 +86,9 @@ async function planFrom(
   };
 }
 
-/** The names of the parts that an interrupted full backup had when it went on. Throws `corruption`. */
+/**
+ * The names of the parts that an interrupted full backup had when it went on. Throws `corruption`.
+ */
 export async function readEarlier(
   target: Pick<BackupTarget, 'read'>,
   full: FullBackupRevisions,

@@ -243,7 +243,9 @@ export class BackupRun {
     this.#lastError = { message, atMs: clock.monotonicMs() };
   }
 
-  /** A target that hangs gives an error only now and then, and a partition without a majority none. */
+  /**
+   * A target that hangs gives an error only now and then, and a partition without a majority none.
+   */
   #shownError(): string | null {
     const { clock, tuning } = this.#options;
     const nowMs = clock.monotonicMs();

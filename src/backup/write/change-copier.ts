@@ -26,7 +26,10 @@ export interface CopierOptions {
   readonly onError: (error: Error) => void;
 }
 
-/** Size of the line buffer that is reused between files. A new one costs the main thread 1 ms per MB. */
+/**
+ * Size of the line buffer that is reused between files. A new one costs the main thread 1 ms per
+ * MB.
+ */
 const KEPT_BYTES = 8 << 20;
 
 /** The incremental backup: each batch of the changes above `checkpoint` becomes one file. */

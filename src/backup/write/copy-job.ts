@@ -16,7 +16,10 @@ export interface CopyKeysInput {
   readonly scan: SharedScan;
   /** A part ends when its lines have this size before compression. */
   readonly partBytes: number;
-  /** Receives the part if it fits. Memory that came with each part would make V8 collect garbage all the time. */
+  /**
+   * Receives the part if it fits. Memory that came with each part would make V8 collect garbage all
+   * the time.
+   */
   readonly room: SharedArrayBuffer;
 }
 
@@ -80,7 +83,7 @@ export function createBackupJobs(
       return { keys: copyBytes(keys.view()), lines: copyBytes(lines.view()), next };
     },
     joinRuns({ runs, room }) {
-      const { joined, count, next } = joinRuns(runs);
+      const { lines: joined, count, next } = joinRuns(runs);
       return { packed: movedTo(room, gzip(joined)), count, next };
     },
   };

@@ -24,9 +24,10 @@ const LONGEST_PAUSE_MS = 20_000;
 const PAUSE_STEP_MS = 200;
 
 /**
- * Copies all keys as they are at one read timestamp, or the rest of them after an interruption. Workers read them from
- * the tables of this node, or if it does not have all partitions, of the nodes that have them. Where that fails, as
- * with a damaged table, the main thread scans the cluster.
+ * Copies all keys as they are at one read timestamp, or the rest of them after an interruption.
+ * Workers read them from the tables of this node, or if it does not have all partitions, of the
+ * nodes that have them. Where that fails, as with a damaged table, the main thread scans the
+ * cluster.
  */
 export class FullBackupCopier {
   count = 0;
@@ -51,7 +52,10 @@ export class FullBackupCopier {
     this.revisions = { begun: before?.begun ?? tables.revision, revision: tables.revision };
   }
 
-  /** Resumes an interrupted full backup, if it was begun at `since` or later. Earlier changes may be lost. */
+  /**
+   * Resumes an interrupted full backup, if it was begun at `since` or later. Earlier changes may be
+   * lost.
+   */
   static async begin(options: CopierOptions, since: number): Promise<FullBackupCopier> {
     const tables = await options.service.openTables();
     failpoint('backup-base-begun');
@@ -65,15 +69,19 @@ export class FullBackupCopier {
   }
 
   /**
-   * Resolves with whether the full backup is complete. Rejects with the errors of a scan. For `gentleMs` it pauses
-   * between parts.
+   * Resolves with whether the full backup is complete. Rejects with the errors of a scan. For
+   * `gentleMs` it pauses between parts.
    */
   async run(gentleMs: number): Promise<boolean> {
     try {
-      if (this.#before !== null) await this.#nameEarlier(this.#before);
+      // The earlier parts are listed before the first new one, so that the copy can be resumed
+      // again.
+      if (this.#before !== null) await this.#writeJson(earlierName(this.revisions), { parts: this.#before.parts });
       await this.#copyParts(this.#begunMs + gentleMs);
       if (!bugPlanted('backup-base-whole-early')) await this.#writing;
-      return !this.#isStopped && (await this.#finish());
+      const finishedAt = new Date(this.#options.clock.wallMs()).toISOString();
+      const summary = { revision: this.revisions.revision, parts: this.#parts, count: this.count, finishedAt };
+      return await this.#writeJson(completeName(this.revisions), summary);
     } finally {
       this.close();
     }
@@ -82,12 +90,6 @@ export class FullBackupCopier {
   /** Old versions need not be kept for it any more. */
   close(): void {
     this.#tables.close();
-  }
-
-  /** Lists the earlier parts before the first new one, so that the copy can be resumed again. */
-  async #nameEarlier({ parts }: Interruption): Promise<void> {
-    const { target } = this.#options;
-    await this.#untilWritten(() => target.write(earlierName(this.revisions), Buffer.from(JSON.stringify({ parts }))));
   }
 
   async #copyParts(gentleUntilMs: number): Promise<void> {
@@ -154,12 +156,8 @@ export class FullBackupCopier {
     }
   }
 
-  #finish(): Promise<boolean> {
-    const { clock, target } = this.#options;
-    const { revision } = this.revisions;
-    const finishedAt = new Date(clock.wallMs()).toISOString();
-    const whole = Buffer.from(JSON.stringify({ revision, parts: this.#parts, count: this.count, finishedAt }));
-    return this.#untilWritten(() => target.write(completeName(this.revisions), whole));
+  #writeJson(name: string, content: object): Promise<boolean> {
+    return this.#untilWritten(() => this.#options.target.write(name, Buffer.from(JSON.stringify(content))));
   }
 
   /** Resolves when the part before is written. */

@@ -34,7 +34,8 @@ export async function findInterruption(
   const { target } = options;
   const full = interruptedOf(fullBackupsOf(await target.list(FULL_BACKUPS)));
   if (full === null || full.begun < since) return null;
-  // A node that was behind has read its keys at an earlier read timestamp, and can't go on with later ones.
+  // A node that was behind has read its keys at an earlier read timestamp, and can't go on with
+  // later ones.
   if (now <= full.revision || now - full.revision > LATEST) return null;
   try {
     const parts = await partsOf(full, options);
@@ -58,8 +59,9 @@ async function partsOf(full: FullBackup, { target }: ReaderOptions): Promise<rea
 }
 
 /**
- * Returns the revision from which changes are to be copied, so that they follow on a complete full backup, or else on one that was
- * interrupted. Null if a new full backup must begin. The nodes no longer have the changes after `lostAt`.
+ * Returns the revision from which changes are to be copied, so that they follow on a complete full
+ * backup, or else on one that was interrupted. Null if a new full backup must begin. The nodes no
+ * longer have the changes after `lostAt`.
  */
 export function continuationOf(
   fullBackups: readonly FullBackup[],

@@ -33,7 +33,10 @@ const NO_ROOM: ReadonlySet<string> = new Set(['disk_full', 'overloaded']);
 /** A backup target that renews its lease before it writes or deletes a file. */
 export class LeasedTarget implements BackupTarget {
   readonly address: string;
-  /** Another process has written meanwhile, or files were deleted: the target must be read again, after `take`. */
+  /**
+   * Another process has written meanwhile, or files were deleted: the target must be read again,
+   * after `take`.
+   */
   isLost = false;
   readonly #options: LeaseOptions;
   #heldMs = -Infinity;
@@ -82,8 +85,8 @@ export class LeasedTarget implements BackupTarget {
   }
 
   /**
-   * Resolves when this process may write. Rejects with `backup_refused` if another cluster has written, and
-   * soon after `isOver` says so.
+   * Resolves when this process may write. Rejects with `backup_refused` if another cluster has
+   * written, and soon after `isOver` says so.
    */
   async take(isOver: () => boolean): Promise<void> {
     const { writer, next, heard, clock, tuning } = this.#options;
@@ -118,7 +121,8 @@ export class LeasedTarget implements BackupTarget {
     try {
       this.#own = await this.#options.next(this.#before);
     } catch (error) {
-      // The cluster has no room for writes. Then its backup matters all the more, and the lease is still there.
+      // The cluster has no room for writes. Then its backup matters all the more, and the lease is
+      // still there.
       if (this.#own === null || !(error instanceof CairnError) || !NO_ROOM.has(error.code)) throw error;
       this.#heldMs = startedMs;
       return;
@@ -151,8 +155,8 @@ export class LeasedTarget implements BackupTarget {
   }
 
   /**
-   * Resolves with the last lease when nobody else writes any more. A copy that was made a moment ago has the lease of
-   * the original, which must get the time to renew it.
+   * Resolves with the last lease when nobody else writes any more. A copy that was made a moment
+   * ago has the lease of the original, which must get the time to renew it.
    */
   async #still(found: Lease, isOver: () => boolean): Promise<Lease | null> {
     const { target, writer, isOurs, heard, clock, tuning } = this.#options;
@@ -175,7 +179,9 @@ export class LeasedTarget implements BackupTarget {
   }
 }
 
-/** Rejects with `backup_refused` if another cluster with the same data has written to the target. */
+/**
+ * Rejects with `backup_refused` if another cluster with the same data has written to the target.
+ */
 export async function refuseCopy(target: BackupTarget, isOurs: LeaseOptions['isOurs']): Promise<void> {
   const found = await readLease(target);
   if (found !== null && !(await isOurs(found))) throw isCopy(target);

@@ -2,16 +2,12 @@ import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { REVISIONS_PER_MS } from '../../base/times.js';
 import { sleep } from '../../ports/backoff.js';
-import type { BackupTarget, Compressor } from '../../ports/backup-target.js';
-import type { Clock } from '../../ports/clock.js';
 import { readFile, unpack } from '../format/file-reader.js';
 import { CHANGES, changesName, changesOf, withoutParts, type ChangesFile } from '../format/names.js';
+import type { CopierOptions } from './change-copier.js';
 import type { BackupTuning } from './tuning.js';
 
-export interface MergeOptions {
-  readonly target: BackupTarget;
-  readonly compressor: Compressor;
-  readonly clock: Clock;
+export interface MergeOptions extends Pick<CopierOptions, 'target' | 'compressor' | 'clock'> {
   readonly tuning: Pick<BackupTuning, 'mergeMs' | 'mergedBytes' | 'fileBytes' | 'doubtMs'>;
 }
 
@@ -27,8 +23,9 @@ export interface Damage {
 }
 
 /**
- * Merges the incremental files of an hour into one, so that a restore reads few. The others stay for a while, as somebody may be
- * reading them (retention.ts). `now` is a revision. Resolves with the last damage that it has found twice.
+ * Merges the incremental files of an hour into one, so that a restore reads few. The others stay
+ * for a while, as somebody may be reading them (retention.ts). `now` is a revision. Resolves with
+ * the last damage that it has found twice.
  */
 export async function mergeChanges(options: MergeOptions, now: number, mustEnd: () => boolean): Promise<Damage | null> {
   const { target, clock, tuning } = options;

@@ -21,7 +21,9 @@ const LONGEST_COPY_MS = 2 * DAY_MS;
 const LONGEST_RESTORE_MS = DAY_MS;
 const UNITS: Readonly<Record<string, number>> = { d: DAY_MS, w: 7 * DAY_MS, m: 30 * DAY_MS };
 
-/** What of a backup is kept: every second for `everythingMs`, then one full backup for each step. */
+/**
+ * What of a backup is kept: every second for `everythingMs`, then one full backup for each step.
+ */
 export interface Keep {
   readonly everythingMs: number;
   /** For example one a week, four of them. */
@@ -30,7 +32,10 @@ export interface Keep {
 
 export const DEFAULT_KEEP = '7d,4w,12m';
 
-/** "7d,4w,12m": every second of 7 days, then a full backup for each of 4 weeks and 12 months. Null for other text. */
+/**
+ * "7d,4w,12m": every second of 7 days, then a full backup for each of 4 weeks and 12 months. Null
+ * for other text.
+ */
 export function parseKeep(text: string): Keep | null {
   const [first = '', ...rest] = text.split(',').map((part) => part.trim());
   const everythingMs = durationToMs(first);
@@ -57,7 +62,8 @@ export function outdated(
   if (first === undefined) return { fullBackups: [], changes: [] };
   const kept = new Set(whole.filter(({ revision }) => revision >= first.revision));
   for (const { everyMs, count } of steps) {
-    // Steps begin at fixed times. If they moved with `nowMs`, a full backup could get into a step that has an older one.
+    // Steps begin at fixed times. If they moved with `nowMs`, a full backup could get into a step
+    // that has an older one.
     const begun = new Set<number>();
     for (const full of whole) {
       const ms = revisionToMs(full.revision);

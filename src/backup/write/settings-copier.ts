@@ -26,7 +26,9 @@ export class SettingsCopier {
     this.#now = now;
   }
 
-  /** Notes the settings if they have changed. The name of their file must say since when they hold. */
+  /**
+   * Notes the settings if they have changed. The name of their file must say since when they hold.
+   */
   note(): void {
     const { text, revision } = this.#now();
     if (text === (this.#waiting.at(-1) ?? this.#copied)?.text) return;

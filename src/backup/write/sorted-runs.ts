@@ -54,14 +54,10 @@ class RunCursor {
 }
 
 /**
- * Merges the lines of runs that begin at one key and have different keys, in the order of the keys. It ends
- * where the first run ends, as that partition may have more keys after it.
+ * Merges the lines of runs that begin at one key and have different keys, in the order of the keys.
+ * It ends where the first run ends, as that partition may have more keys after it.
  */
-export function joinRuns(runs: readonly SortedRun[]): {
-  readonly joined: Uint8Array;
-  readonly count: number;
-  readonly next: Uint8Array | null;
-} {
+export function joinRuns(runs: readonly SortedRun[]): Pick<SortedRun, 'lines' | 'next'> & { readonly count: number } {
   const ends = runs.flatMap(({ next }) => next ?? []).sort(compareBytes);
   const next = (bugPlanted('backup-run-end-ignored') ? ends.at(-1) : ends[0]) ?? null;
   const joined = new Uint8Array(runs.reduce((sum, { lines }) => sum + lines.length, 0));
@@ -75,7 +71,7 @@ export function joinRuns(runs: readonly SortedRun[]): {
     count++;
     first.next();
   }
-  return { joined: joined.subarray(0, length), count, next };
+  return { lines: joined.subarray(0, length), count, next };
 }
 
 function compare(a: RunCursor, b: RunCursor): number {

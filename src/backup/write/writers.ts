@@ -1,6 +1,8 @@
 import { defineSetting, type Setting, type SettingDefinition } from '../../cluster/settings.js';
 
-/** Who writes to a target. The number rises all the time, and never begins anew for another target. */
+/**
+ * Who writes to a target. The number rises all the time, and never begins anew for another target.
+ */
 export interface Lease {
   /** The random id of a process. */
   readonly writer: string;
@@ -8,24 +10,27 @@ export interface Lease {
 }
 
 /**
- * Which processes of this cluster have written backups, with their last beats: a document of the meta group. A copy
- * of the cluster's data lacks what came later, and so knows that it is a copy.
+ * This setting lists the processes of this cluster that have written backups, with their last
+ * beats. A copy of the cluster's data lacks what came later, and so knows that it is a copy.
  */
 export interface BackupWriters {
   /** Rises by one with each change. */
   readonly epoch: number;
-  /** The newest writer last. */
+  /** The newest writer comes last. */
   readonly leases: readonly KnownLease[];
 }
 
 interface KnownLease extends Lease {
-  /** The address. Earlier versions did not store it. */
+  /** The address of the target. Leases from before release 21ecdda lack it. */
   readonly place?: string;
 }
 
 /** Some of the newest ones may still come to write. */
 const RECENT_WRITERS = 50;
-/** The last one may have ended before it could write. Then the target still has the lease of the one before. */
+/**
+ * The last one may have ended before it could write. Then the target still has the lease of the one
+ * before.
+ */
 const KEPT_PER_TARGET = 2;
 /** The oldest targets are forgotten. A cluster that returns to them needs another target. */
 const MAX_LEASES = 100;
@@ -52,8 +57,8 @@ export async function isOurs(
 }
 
 /**
- * The next lease of this process for a target. Resolves when a quorum knows it. `before`: the lease that the target has
- * now, if it is that of another process.
+ * The next lease of this process for a target. Resolves when a quorum knows it. `before` is the
+ * lease that the target has now, if it is that of another process.
  */
 export async function nextLease(
   document: Pick<Setting<BackupWriters>, 'change'>,

@@ -14,7 +14,10 @@ const COMMENT = /^\s*[#;].*|(?<=[^\s=])\s+[#;].*/;
 /** A setting that is indented below another one has both names: `s3.endpoint_url`. */
 type Section = ReadonlyMap<string, string>;
 
-/** The profile of AWS's tools that the environment names: its sections in `~/.aws/credentials` and `~/.aws/config`. */
+/**
+ * The profile of AWS's tools that the environment names: its sections in `~/.aws/credentials` and
+ * `~/.aws/config`.
+ */
 export class AwsProfile {
   readonly name: string;
   readonly credentialsFile: string;
@@ -42,7 +45,10 @@ export class AwsProfile {
     this.#config = parseSection(this.#configText, titles);
   }
 
-  /** Looks in the same order as AWS's tools. Throws `configuration` instead of falling back to Amazon. */
+  /**
+   * Looks in the same order as AWS's tools. Throws `configuration` instead of falling back to
+   * Amazon.
+   */
   endpoint(): string | undefined {
     const { AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, AWS_IGNORE_CONFIGURED_ENDPOINT_URLS } = this.#environment;
     if (this.#isBasic) return AWS_ENDPOINT_URL_S3 || AWS_ENDPOINT_URL || this.#config.get('endpoint_url');

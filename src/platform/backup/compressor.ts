@@ -6,9 +6,14 @@ import type { Compressor } from '../../ports/backup-target.js';
 const gzip = promisify<Uint8Array, zlib.ZlibOptions, Uint8Array>(zlib.gzip);
 const gunzip = promisify<Uint8Array, zlib.ZlibOptions, Uint8Array>(zlib.gunzip);
 
-/** A file of a backup has at most some 32 MiB. A few crafted bytes could unpack to many gigabytes. */
+/**
+ * A file of a backup has at most some 32 MiB. A few crafted bytes could unpack to many gigabytes.
+ */
 const LARGEST_BYTES = 1 << 30;
-/** The event loop turns for each chunk of the result. Node's default of 16 KiB is several times slower. */
+/**
+ * The event loop turns for each chunk of the result. Node's default of 16 KiB is several times
+ * slower.
+ */
 const CHUNK_BYTES = 256 << 10;
 
 /** Blocks, so it is for workers only. The result has memory of its own, in one piece. */

@@ -5,9 +5,10 @@ const AT_ONCE = 2;
 const LIMIT_MS = 60_000;
 
 /**
- * Calls on a mounted folder. They may hang for as long as the folder's server is gone, and each keeps a thread
- * of libuv's pool, which the node needs for other work. So at most two run at a time, and each caller gets an
- * error after a minute without progress. While a call waits for its turn, the progress of the others counts.
+ * Calls on a mounted folder. They may hang for as long as the folder's server is gone, and each
+ * keeps a thread of libuv's pool, which the node needs for other work. So at most two run at a
+ * time, and each caller gets an error after a minute without progress. While a call waits for its
+ * turn, the progress of the others counts.
  */
 export class FolderCalls {
   readonly #folder: string;
@@ -21,7 +22,10 @@ export class FolderCalls {
     this.#clock = clock;
   }
 
-  /** `call` reports progress with its argument. A call that has waited too long for its turn never starts. */
+  /**
+   * `call` reports progress with its argument. A call that has waited too long for its turn never
+   * starts.
+   */
   run<T>(call: (progress: () => void) => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       let timer: Timer | null = null;

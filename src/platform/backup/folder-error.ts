@@ -1,6 +1,9 @@
 import { CairnError } from '../../base/errors.js';
 
-/** Says what is wrong with a folder. `disk_full` or `unavailable`; other errors of Cairn stay as they are. */
+/**
+ * Says what is wrong with a folder. `disk_full` or `unavailable`; other errors of Cairn stay as
+ * they are.
+ */
 export function folderError(folder: string, error: unknown): CairnError {
   if (error instanceof CairnError) return error;
   const { code, message, path } = error as NodeJS.ErrnoException;

@@ -107,7 +107,9 @@ export class FolderTarget implements BackupTarget {
     }
   }
 
-  /** The path of a file. Rejects with ENOENT without its folder, and if a link would lead elsewhere. */
+  /**
+   * The path of a file. Rejects with ENOENT without its folder, and if a link would lead elsewhere.
+   */
   async #locate(root: string, name: string): Promise<string> {
     const expected = path.join(root, path.dirname(name));
     const found = await fs.realpath(expected);
@@ -160,8 +162,8 @@ export class FolderTarget implements BackupTarget {
   }
 
   /**
-   * Finds a missing mount, and removes old temporary files. `nowMs` is by the clock that gives files their
-   * times, which may be that of a server. Resolves with the identity of the folder.
+   * Finds a missing mount, and removes old temporary files. `nowMs` is by the clock that gives
+   * files their times, which may be that of a server. Resolves with the identity of the folder.
    */
   async #checkMount(root: string, nowMs: number): Promise<string> {
     const { dev, ino } = await fs.stat(root, { bigint: true });
@@ -233,12 +235,15 @@ async function linkNew(from: string, to: string): Promise<boolean> {
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code !== 'EEXIST') throw error;
-    // An NFS client that gets no answer sends the call again, and then finds its own link: open(2), O_EXCL.
+    // An NFS client that gets no answer sends the call again, and then finds its own link: open(2),
+    // O_EXCL.
     return (await fs.lstat(from)).nlink === 2;
   }
 }
 
-/** Syncs all folders up to the root: another node may have made them and crashed before its sync. */
+/**
+ * Syncs all folders up to the root: another node may have made them and crashed before its sync.
+ */
 async function syncFolders(root: string, file: string): Promise<void> {
   for (let folder = path.dirname(file); ; folder = path.dirname(folder)) {
     await syncFolder(folder);

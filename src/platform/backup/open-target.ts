@@ -13,9 +13,10 @@ import { S3Target } from './s3-target.js';
 const SETTINGS = ['endpoint', 'region', 'addressing', 'accessKeyId', 'secretAccessKey', 'sessionToken'] as const;
 
 /**
- * Opens `s3://bucket/prefix`, `/folder` or `file:///folder`. A relative folder is one below the process's own;
- * `address` of the result is absolute. What `settings` lack comes from the environment, then from `~/.aws`,
- * and credentials at last from AWS's providers. Throws `configuration`. It sends nothing and touches no folder.
+ * Opens `s3://bucket/prefix`, `/folder` or `file:///folder`. A relative folder is one below the
+ * process's own; `address` of the result is absolute. What `settings` lack comes from the
+ * environment, then from `~/.aws`, and credentials at last from AWS's providers. Throws
+ * `configuration`. It sends nothing and touches no folder.
  */
 export function openTarget(
   address: string,

@@ -58,8 +58,8 @@ export class S3Client {
   }
 
   /**
-   * Resolves with the last answer, which may be a refusal: see `error`. Rejects with `unavailable` if the store
-   * can't be reached, or if there are no credentials.
+   * Resolves with the last answer, which may be a refusal: see `error`. Rejects with `unavailable`
+   * if the store can't be reached, or if there are no credentials.
    */
   async send({ body, ...rest }: S3Request): Promise<S3Answer> {
     const { clock, random, credentials } = this.#options;
@@ -81,7 +81,10 @@ export class S3Client {
     }
   }
 
-  /** Keeps the credentials out of error texts. Those of roles change every hour, so the oldest are forgotten. */
+  /**
+   * Keeps the credentials out of error texts. Those of roles change every hour, so the oldest are
+   * forgotten.
+   */
   #hide(credentials: S3Credentials): void {
     const { secrets } = this.#target;
     const fresh = secretsOf(credentials).filter((secret) => !secrets.includes(secret));
@@ -104,7 +107,8 @@ export class S3Client {
     try {
       const { method, body } = request;
       const { url, headers } = await this.#sign(request, credentials);
-      // By default fetch asks for gzip, and MinIO then compresses lists. Not signed, as proxies may change it.
+      // By default fetch asks for gzip, and MinIO then compresses lists. Not signed, as proxies may
+      // change it.
       headers.set('accept-encoding', 'identity');
       const { signal } = controller;
       const response = await fetch(url, { method, headers, body: body ?? null, redirect: 'manual', signal });
@@ -134,7 +138,8 @@ export class S3Client {
     const { clock } = this.#options;
     const region = this.#region;
     const hash = await sha256(body ?? new Uint8Array(0));
-    // A bucket of Amazon with Object Lock takes no object without such a checksum. Not all other stores know it.
+    // A bucket of Amazon with Object Lock takes no object without such a checksum. Not all other
+    // stores know it.
     const checksum = this.#isAmazon && body !== undefined ? { 'x-amz-checksum-sha256': hash.toString('base64') } : {};
     const path = key === '' ? '' : `/${key.split('/').map(encodeURIComponent).join('/')}`;
     const search = Object.entries(query).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);

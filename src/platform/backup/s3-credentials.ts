@@ -16,7 +16,9 @@ export interface S3Credentials {
 export interface CredentialSource {
   /** Resolves with the credentials for the next request. */
   current(): Promise<S3Credentials>;
-  /** Is called after the store has refused `used`. Resolves with whether there are new credentials. */
+  /**
+   * Is called after the store has refused `used`. Resolves with whether there are new credentials.
+   */
   renew(used: S3Credentials): Promise<boolean>;
 }
 
@@ -25,13 +27,17 @@ type Provider = () => Promise<S3Credentials>;
 const ANSWER_MS = 30_000;
 /** A store that refuses everything must not cause a request for credentials each time. */
 const RENEWAL_PAUSE_MS = 10_000;
-/** The providers would write to the console, between the lines of the log. Their errors are thrown too. */
+/**
+ * The providers would write to the console, between the lines of the log. Their errors are thrown
+ * too.
+ */
 const SILENT = { debug(): void {}, info(): void {}, warn(): void {}, error(): void {} };
 
 /**
- * The credentials of a backup target: keys from its settings, the variables or `~/.aws`, or else what AWS's providers find.
- * These know roles, single sign-on, `credential_process`, containers and EC2, and renew credentials before they
- * expire. They are loaded when the first request needs them, and read their own variables from `process.env`.
+ * The credentials of a backup target: keys from its settings, the variables or `~/.aws`, or else
+ * what AWS's providers find. These know roles, single sign-on, `credential_process`, containers and
+ * EC2, and renew credentials before they expire. They are loaded when the first request needs them,
+ * and read their own variables from `process.env`.
  */
 export class AwsCredentials implements CredentialSource {
   readonly #settings: TargetSettings;
@@ -123,7 +129,10 @@ export class AwsCredentials implements CredentialSource {
   }
 }
 
-/** Null if there is no key id. A secret and a token belong to the key id of their source, or to any if it has none. */
+/**
+ * Null if there is no key id. A secret and a token belong to the key id of their source, or to any
+ * if it has none.
+ */
 function keysOf(settings: TargetSettings, profile: AwsProfile): S3Credentials | null {
   const [variables, files] = profile.keys;
   const sources = [settings, variables, files];

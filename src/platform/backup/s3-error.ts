@@ -30,8 +30,8 @@ export function isTransient(answer: S3Answer): boolean {
 }
 
 /**
- * `disk_full` or `unavailable`, with what the operator can do about it. `nowMs` is by the clock of this node.
- * The extra `mayPass` says whether it is worth trying again.
+ * `disk_full` or `unavailable`, with what the operator can do about it. `nowMs` is by the clock of
+ * this node. The extra `mayPass` says whether it is worth trying again.
  */
 export function s3Error(target: S3ErrorContext, answer: S3Answer, nowMs: number): CairnError {
   const { status, body } = answer;

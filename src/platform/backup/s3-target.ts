@@ -17,7 +17,9 @@ export interface S3TargetOptions extends Omit<S3ClientOptions, 'address'> {
   readonly prefix: string;
 }
 
-/** A prefix in a bucket of any S3-compatible store. Needs no multipart uploads, as files are small. */
+/**
+ * A prefix in a bucket of any S3-compatible store. Needs no multipart uploads, as files are small.
+ */
 export class S3Target implements BackupTarget {
   readonly address: string;
   readonly endpoint: string;
@@ -77,7 +79,8 @@ export class S3Target implements BackupTarget {
   }
 
   async create(name: string, bytes: Uint8Array): Promise<boolean> {
-    // Stores that ignore or refuse the condition are right at least for a file that was there before.
+    // Stores that ignore or refuse the condition are right at least for a file that was there
+    // before.
     if ((await this.#get(name)) !== null) return false;
     const writer = randomUUID();
     const headers = { 'if-none-match': '*', [WRITER]: writer };

@@ -135,7 +135,10 @@ test('without credentials nothing is sent, the error says why, and keys that com
   refused.services.isRefusing = true;
   await assert.rejects(refused.target.list(''), { code: 'unavailable', message: /found none: not this role$/ });
   const { store, target, home } = await worldOf(t, {});
-  await assert.rejects(target.list(''), { code: 'unavailable', message: /^expected credentials for S3 in the options/ });
+  await assert.rejects(target.list(''), {
+    code: 'unavailable',
+    message: /^expected credentials for S3 in the options/,
+  });
   assert.deepEqual([store.requests, refused.store.requests], [[], []]);
   fs.writeFileSync(path.join(home, 'config'), `[default]\n${KEYS}`);
   await target.list('');

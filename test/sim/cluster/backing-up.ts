@@ -12,6 +12,7 @@ import { createNodeJobs, type NodeJobs } from '../../../src/node/node-jobs.js';
 import type { Restored, RestoredItem } from '../checkers/backups.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
 import { checkRetention } from '../checkers/retention.js';
+import { JobOwners } from '../checkers/job-owners.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
 import { MemoryTarget } from '../ports/memory-target.js';
 import type { Scheduler } from '../ports/scheduler.js';
@@ -24,6 +25,7 @@ const CLIENT = 3000;
 const LATEST_BEGIN_MS = 3000;
 const LONGEST_BREAK_MS = 1500;
 const LONGEST_TWIN_MS = 4000;
+const LONGEST_CUT_OFF_MS = 4000;
 const RETRY_MS = 50;
 /** A new full backup is complete soon, and until then a node may say too much. */
 const LISTEN_MS = 10;
@@ -56,7 +58,7 @@ export class BackingUp {
 
   start(): void {
     this.#running = this.#run();
-    void this.#listen();
+    this.#listen().catch((error: unknown) => this.#options.scheduler.fail(error));
     void this.#lagBehind();
   }
 
@@ -84,12 +86,26 @@ export class BackingUp {
     await scheduler.sleep(prng.unit() * LATEST_BEGIN_MS);
     await this.#set('backup', baseEveryMs);
     if (hasTwins) void this.#runTwins(baseEveryMs);
+    if (prng.chance(0.5)) void this.#cutOffOwners();
     while (hasBreaks && !this.#isStopped) {
       await scheduler.sleep(prng.unit() * LATEST_BEGIN_MS);
       await this.#set('', baseEveryMs);
       reached.count('breaks of a backup');
       await scheduler.sleep(prng.unit() * LONGEST_BREAK_MS);
       await this.#set('backup', baseEveryMs);
+    }
+  }
+
+  /** Cuts the job owner off from the target now and then, so that the job is handed over. */
+  async #cutOffOwners(): Promise<void> {
+    const { cluster, target, scheduler, prng, reached } = this.#options;
+    while (!this.#isStopped) {
+      await scheduler.sleep(prng.unit() * LATEST_BEGIN_MS);
+      const owner = cluster.hosts.find(({ running }) => running?.node.backups?.job.duty)?.running;
+      target.cutOff = owner?.machine ?? null;
+      await scheduler.sleep(prng.unit() * LONGEST_CUT_OFF_MS);
+      target.cutOff = null;
+      if (owner?.node.backups!.job.namedOwner) reached.count('backups with a named owner');
     }
   }
 
@@ -159,12 +175,14 @@ export class BackingUp {
     return answer === true;
   }
 
-  /** Notes whenever a node says that more can be restored than the files have. */
+  /** Notes whenever a node says that more can be restored than the files have, and who owns the job. */
   async #listen(): Promise<void> {
     const { cluster, scheduler, history } = this.#options;
+    const owners = new JobOwners();
     while (!this.#isStopped) {
       const { reach } = this;
-      for (const { running } of cluster.hosts) {
+      for (const { name, running } of cluster.hosts) {
+        owners.see(name, running?.node.backups?.job.duty ?? null);
         const untilMs = running?.node.backups?.progress?.restorableUntilMs ?? 0;
         if (untilMs > revisionToMs(reach)) history.backupClaims.push({ untilMs, reach });
       }

@@ -13,7 +13,7 @@ import { drawSwarm } from './swarm.js';
 const LIMIT_MS = 60_000;
 const PLAN = { address: '/backup', settings: {}, keep: '7d', baseEveryMs: 86_400_000 };
 
-function ownerOf({ hosts }: SimCluster): SimCluster['hosts'][number] | undefined {
+function leaderOf({ hosts }: SimCluster): SimCluster['hosts'][number] | undefined {
   return hosts.find(({ running }) => running?.node.host.meta.isServing);
 }
 
@@ -41,7 +41,7 @@ async function start(
     backupTuning: DEFAULT_TUNING,
   });
   await scheduler.run(cluster.startAll(), LIMIT_MS);
-  assert.ok(await scheduler.runUntil(() => cluster.isWhole && ownerOf(cluster) !== undefined, LIMIT_MS));
+  assert.ok(await scheduler.runUntil(() => cluster.isWhole && leaderOf(cluster) !== undefined, LIMIT_MS));
   return [cluster, scheduler];
 }
 
@@ -49,7 +49,7 @@ test('a target that one node does not share is refused, unless that node is down
   const files = new Map<string, Uint8Array>();
   let oddName = '';
   const [cluster, scheduler] = await start((name) => (name === oddName ? new Map<string, Uint8Array>() : files));
-  const leader = ownerOf(cluster)!;
+  const leader = leaderOf(cluster)!;
   const odd = cluster.hosts.find((host) => host !== leader)!;
   oddName = odd.name;
   const backups = leader.running!.node.backups!;
@@ -64,7 +64,7 @@ test('a target that one node does not share is refused, unless that node is down
   cluster.stopAll();
 });
 
-test('an owner that alone is cut off from the target hands the backup over, and stays if all are', async () => {
+test('an owner that alone is cut off from the target hands the backup over; the next one keeps it if all are, until it dies', async () => {
   for (const [fault, limitMs] of [
     ['fails', 10_000],
     [{ slowMs: 600_000 }, 50_000],
@@ -75,18 +75,30 @@ test('an owner that alone is cut off from the target hands the backup over, and 
       () => files,
       (name) => (isCutOff(name) ? fault : null),
     );
-    const owner = ownerOf(cluster)!;
+    const owner = leaderOf(cluster)!;
     await scheduler.run(owner.running!.node.backups!.set(PLAN), LIMIT_MS);
     await scheduler.runFor(3000);
     isCutOff = (name) => name === owner.name;
     const answer = await scheduler.run(cluster.client(owner.name).put('key', 'value', null), LIMIT_MS);
     assert.ok(answer.kind === 'written');
     assert.ok(await scheduler.runUntil(() => spansOf(files).at(-1)!.to >= answer.revision, limitMs));
-    const { raft } = owner.running!.node.host.meta;
-    const { term } = raft;
+    const backups = owner.running!.node.backups!;
+    const heir = (await scheduler.run(backups.status(), LIMIT_MS))?.node;
+    assert.deepEqual([backups.job.namedOwner, leaderOf(cluster)], [heir, owner]);
     isCutOff = () => true;
     await scheduler.runFor(45_000);
-    assert.equal(raft.term, term);
+    assert.equal(backups.job.namedOwner, heir);
+    if (fault === 'fails') {
+      isCutOff = () => false;
+      cluster.kill(
+        cluster.hosts.find(({ name }) => name === heir)!,
+        'exit',
+      );
+      assert.ok(await scheduler.runUntil(() => [0, 1, 2].every((partition) => cluster.leaderOf(partition)), LIMIT_MS));
+      const last = await scheduler.run(cluster.client(owner.name).put('key', 'last', null), LIMIT_MS);
+      assert.ok(last.kind === 'written');
+      assert.ok(await scheduler.runUntil(() => spansOf(files).at(-1)!.to >= last.revision, 15_000));
+    }
     cluster.stopAll();
   }
 });
@@ -106,7 +118,7 @@ test('with the usual times, a backup goes on within seconds when its owner dies,
   await scheduler.run(cluster.hosts[0]!.running!.node.backups!.set(PLAN), LIMIT_MS);
   await scheduler.runFor(3000);
 
-  const owner = ownerOf(cluster)!;
+  const owner = leaderOf(cluster)!;
   const others = cluster.hosts.filter((host) => host !== owner);
   cluster.kill(owner, 'exit');
   const afterDeathMs = await lagMs(others[0]!.name);

@@ -95,6 +95,8 @@ export interface SharedTargetOptions {
 export class SharedTarget {
   /** What there was at some moments. If everything burns then, only this is left. */
   readonly moments: ReadonlyMap<string, Uint8Array>[] = [];
+  /** The processes of this machine alone can't reach the target. */
+  cutOff: SimMachine | null = null;
   readonly #options: SharedTargetOptions;
   readonly #files = new SharedFiles();
   #spans: readonly Restorable[] | null = null;
@@ -127,9 +129,10 @@ export class SharedTarget {
   }
 
   /** How the processes on a machine reach it. */
-  of({ clock }: SimMachine): NonNullable<NodeOptions['backups']> {
+  of(machine: SimMachine): NonNullable<NodeOptions['backups']> {
     const files = this.#files;
-    const openTarget = (): MemoryTarget => new MemoryTarget({ files, clock, fault: () => this.#fault() });
+    const openTarget = (): MemoryTarget =>
+      new MemoryTarget({ files, clock: machine.clock, fault: () => this.#fault(machine) });
     return { openTarget, compressor: INLINE_COMPRESSOR };
   }
 
@@ -137,10 +140,11 @@ export class SharedTarget {
     this.#isHealed = true;
   }
 
-  #fault(): TargetFault {
+  #fault(machine: SimMachine): TargetFault {
     const { prng, scheduler, reached } = this.#options;
     const slowMs = prng.unit() * DEFAULT_MS;
     if (this.#isHealed) return { slowMs };
+    if (machine === this.cutOff) return 'fails';
     if (scheduler.nowMs >= this.#troubleEndsMs) {
       this.#trouble = prng.pick([...TROUBLES]);
       this.#troubleEndsMs = scheduler.nowMs + prng.unit() * LONGEST_TROUBLE_MS;

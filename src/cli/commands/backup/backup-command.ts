@@ -1,7 +1,6 @@
 import type { Command } from 'commander';
 import { bytesIn, listBackup } from '../../../backup/format/names.js';
-import { clusterOf } from '../../../backup/ownership.js';
-import { DEFAULT_KEEP, parseKeep, prune, pruningMs, type Keep } from '../../../backup/write/retention.js';
+import { DEFAULT_KEEP, parseKeep, prune, pruningMs } from '../../../backup/write/retention.js';
 import { revisionToMs } from '../../../base/times.js';
 import { addTargetOptions, openBackup, type BackupTargetOptions } from './backup-target.js';
 import { addClusterBackup } from './cluster-backup.js';
@@ -47,8 +46,7 @@ Examples:
 }
 
 async function list(terminal: Terminal, name: string, options: ListOptions): Promise<void> {
-  const { target } = openBackup(terminal, name, options);
-  const clusterId = await clusterOf(target);
+  const { target, clusterId } = await openBackup(terminal, name, options);
   const { fullBackups, changes, spans } = await listBackup(target);
   const restorable = spans.map(({ from, to }) => ({ from: timeOf(from), to: timeOf(to) }));
   const bases = fullBackups.map(({ revision, isComplete, parts }) => {
@@ -70,20 +68,15 @@ async function list(terminal: Terminal, name: string, options: ListOptions): Pro
 }
 
 async function runPrune(terminal: Terminal, name: string, options: PruneOptions): Promise<void> {
-  const keep = keepOf(options.keep);
-  const { target } = openBackup(terminal, name, options);
-  await clusterOf(target);
+  const keep = parseKeep(options.keep);
+  const expected = `times such as ${DEFAULT_KEEP}, the first at least 1h`;
+  if (keep === null) throw new UsageError(`--keep: expected ${expected}; found "${options.keep}"`);
+  const { target } = await openBackup(terminal, name, options);
   const { spans } = await listBackup(target);
   const nowMs = pruningMs(revisionToMs(spans.at(-1)?.to ?? 0), Date.now());
   const isDry = options.dryRun === true;
   const answer = { ...(isDry && { dryRun: true }), ...(await prune(target, keep, nowMs, () => isDry)) };
   await write(terminal, `${JSON.stringify(answer)}\n`);
-}
-
-function keepOf(text: string): Keep {
-  const keep = parseKeep(text);
-  if (keep !== null) return keep;
-  throw new UsageError(`--keep: expected times such as ${DEFAULT_KEEP}, the first at least 1h; found "${text}"`);
 }
 
 function sizeText(bytes: number): string {

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { Option, type Command } from 'commander';
 import { MARKER } from '../../../backup/format/names.js';
+import { clusterOf } from '../../../backup/ownership.js';
 import { AwsProfile } from '../../../platform/backup/aws-profile.js';
 import { GzipCompressor } from '../../../platform/backup/compressor.js';
 import { openTarget } from '../../../platform/backup/open-target.js';
@@ -33,21 +34,21 @@ export function targetNamed(text: string): boolean {
   return /^(s3|file):\/\//i.test(text) || existsSync(path.join(text, MARKER));
 }
 
-/** Throws a UsageError for an address or settings that can't be right. */
-export function openBackup(
+/** Rejects with a UsageError for wrong options, and with `configuration` if there is no backup. */
+export async function openBackup(
   { environment }: Terminal,
   address: string,
   options: BackupTargetOptions,
-): { readonly target: BackupTarget; readonly compressor: Compressor } {
+): Promise<{ readonly target: BackupTarget; readonly compressor: Compressor; readonly clusterId: string }> {
   // While a request waits to be tried again, nothing else keeps the command running.
   const clock = new NodeClock({ keepsAlive: true });
   const target = asUsage(() => openTarget(address, givenLocation(options), environment, clock));
-  return { target, compressor: new GzipCompressor() };
+  return { target, compressor: new GzipCompressor(), clusterId: await clusterOf(target) };
 }
 
 /**
- * What the nodes are told of the store. If this shell names one, its region and addressing go with it. What is
- * missing comes from the environment of each node. Throws a UsageError.
+ * What the nodes are told of the store. If this shell names one, its region and addressing go with
+ * it. What is missing comes from the environment of each node. Throws a UsageError.
  */
 export function locationForNodes({ environment }: Terminal, address: string, options: BackupTargetOptions): S3Location {
   const given = givenLocation(options);

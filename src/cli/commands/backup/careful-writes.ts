@@ -50,7 +50,9 @@ export class CarefulWrites implements Pick<CairnClient, 'batch'> {
     this.#options = options;
   }
 
-  /** Must be called before `batch`, with the key's revision in the cluster, or 0 if it is absent. */
+  /**
+   * Must be called before `batch`, with the key's revision in the cluster, or 0 if it is absent.
+   */
   expect(operation: BatchOperation, nowRevision: number): void {
     this.#nowRevisions.set(operation, nowRevision);
   }
@@ -94,7 +96,10 @@ export class CarefulWrites implements Pick<CairnClient, 'batch'> {
     return 'written';
   }
 
-  /** The newest version of an absent key says whether somebody has deleted it since the restore began. */
+  /**
+   * The newest version of an absent key says whether somebody has deleted it since the restore
+   * began.
+   */
   async #hasChanged(key: Key): Promise<boolean> {
     for await (const { revision } of this.#client.versionsRaw(key, { limit: 1 })) {
       return revision > this.#options.beganAt;

@@ -88,7 +88,10 @@ function blameNodes(error: unknown): never {
   throw error;
 }
 
-/** Cluster version 5 has no addressing style. There the profile's is left out, so that the command is not refused. */
+/**
+ * Cluster version 5 has no addressing style. There the profile's is left out, so that the command
+ * is not refused.
+ */
 async function styleOfProfile(
   terminal: Terminal,
   call: ManagementOptions,

@@ -6,8 +6,8 @@ import { keyAfter } from '../../../reads/user-keys.js';
 const KEYS_AT_ONCE = 10_000;
 
 /**
- * The keys of a cluster in their order. Each page has its own read timestamp, as a restore may take longer
- * than nodes keep old versions.
+ * The keys of a cluster in their order. Each page has its own read timestamp, as a restore may take
+ * longer than nodes keep old versions.
  */
 export async function* presentKeys(
   client: Pick<CairnClient, 'rangeKeys'>,

@@ -4,7 +4,6 @@
 // it never overwrites what a client has written meanwhile. Running it again continues it.
 import { PastState } from '../../../backup/restore/past-state.js';
 import { settingsAt, type PastSettings } from '../../../backup/restore/past-settings.js';
-import { clusterOf } from '../../../backup/ownership.js';
 import { planRestore, type RestoreTarget } from '../../../backup/restore/restore-plan.js';
 import type { CairnClient } from '../../../client/index.js';
 import { NodeClock } from '../../../platform/node-clock.js';
@@ -52,8 +51,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
   if (prefix === '') throw new UsageError('expected a prefix, found an empty one; --all restores everything');
   if (prefix !== undefined && withUsers) throw new UsageError('expected no --with-users with --prefix');
   const tell = (text: string): void => say(terminal, text);
-  const source = openBackup(terminal, name, options);
-  const backupCluster = await clusterOf(source.target);
+  const source = await openBackup(terminal, name, options);
   const plan = await planRestore(source.target, options.to);
   const settings = await settingsAt(source.target, plan.revision);
   // Today's schemas may refuse the values of a time without schemas.
@@ -62,7 +60,8 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
   if (hasSchemas) mustBeNamed(options, 'http', 'for schemas; or --no-schemas');
   if (withUsers) mustBeNamed(options, 'management', 'for users');
   await withClient({ ...options, isBulk: true }, async (client) => {
-    // Without --prefix and --all nobody else uses the cluster yet. An emptied one may still have clients.
+    // Without --prefix and --all nobody else uses the cluster yet. An emptied one may still have
+    // clients.
     const isNew = prefix === undefined && options.all !== true;
     if (isNew && !(await hasNoKeys(client))) {
       const expected = 'expected --prefix, or --all, which also deletes the keys that did not exist then';
@@ -75,7 +74,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     const beganAt = isNew ? null : await revisionNow(client, span.startKey);
     const target = retryingTarget(source.target, new NodeClock({ keepsAlive: true }), tell);
     const open = (keys: typeof span): Promise<PastState> => PastState.open(plan, { ...source, target }, keys);
-    const isSameCluster = (await client.connect()).clusterId === backupCluster;
+    const isSameCluster = (await client.connect()).clusterId === source.clusterId;
     if (!isDry) await checkRestoreRights(client, { span, beganAt, isSameCluster, setsSchemas: hasSchemas, open });
     const past = await open(span);
     const total = past.span.endKey === null ? plan.fullCount + past.changed.size : 0;

@@ -1,9 +1,9 @@
 /**
  * Makes the keys with a prefix what they were, from the history of the nodes.
  *
- * The history moves on while the command runs, and the moment may drop out of it. So all old values that are needed
- * are copied before the first write: a restore either finds the whole past or changes nothing. Each write has the
- * condition that the key is as it was seen then.
+ * The history moves on while the command runs, and the moment may drop out of it. So all old values
+ * that are needed are copied before the first write: a restore either finds the whole past or
+ * changes nothing. Each write has the condition that the key is as it was seen then.
  */
 import { differences, type Difference } from '../../../backup/restore/differences.js';
 import type { PastItem } from '../../../backup/restore/past-state.js';
@@ -71,7 +71,10 @@ class PrefixRestore {
     this.beganAt = beganAt;
   }
 
-  /** Compares the past with the present. Throws if the history is too short, or the user may not write a key. */
+  /**
+   * Compares the past with the present. Throws if the history is too short, or the user may not
+   * write a key.
+   */
   async look(): Promise<void> {
     const { prefix, at, dryRun } = this.#options;
     const span = spanOf(prefix);

@@ -3,7 +3,10 @@ import { keyCell, say, write, type Terminal } from '../../terminal/output.js';
 import type { KeyCount } from './careful-writes.js';
 import type { Written } from './write-past.js';
 
-/** Prints the counts of a restore to `revision`. Throws if keys have failed, or were left because of others. */
+/**
+ * Prints the counts of a restore to `revision`. Throws if keys have failed, or were left because of
+ * others.
+ */
 export async function report(terminal: Terminal, result: Written, isDry: boolean, revision: number): Promise<void> {
   const { written, deleted, same, changed, failed } = result;
   if (isDry) sayChanges(terminal, 'would', result);
@@ -14,7 +17,11 @@ export async function report(terminal: Terminal, result: Written, isDry: boolean
   if (changed.count > 0) throw new SaidError(EXIT_CODES.conflict);
 }
 
-export function sayIfNoKeys(terminal: Terminal, prefix: string, { written, deleted, same, changed, failed }: Written): void {
+export function sayIfNoKeys(
+  terminal: Terminal,
+  prefix: string,
+  { written, deleted, same, changed, failed }: Written,
+): void {
   if (written.count + deleted.count + same.count + changed.count + failed > 0) return;
   say(terminal, `no key begins with ${JSON.stringify(prefix)}, at that time or now`);
 }

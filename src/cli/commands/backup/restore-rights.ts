@@ -11,8 +11,8 @@ export interface RestoreNeeds extends Pick<WriteOptions, 'beganAt' | 'isSameClus
 }
 
 /**
- * Throws if a step of the restore would be refused for its user. The span may be wider than what the user may
- * write, as long as nothing differs out there.
+ * Throws if a step of the restore would be refused for its user. The span may be wider than what
+ * the user may write, as long as nothing differs out there.
  */
 export async function checkRestoreRights(client: CairnClient, needs: RestoreNeeds): Promise<void> {
   const { write, isAdmin } = await client.rights();

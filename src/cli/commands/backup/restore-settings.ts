@@ -19,7 +19,10 @@ interface Named {
 const SCHEMAS = '/api/v1/schemas';
 const AUTH = '/api/v1/auth';
 
-/** Rejects if the HTTP port that sets schemas does not answer: better before the restore than after it. */
+/**
+ * Rejects if the HTTP port that sets schemas does not answer: better before the restore than after
+ * it.
+ */
 export async function checkSchemaPort(options: SettingsOptions): Promise<void> {
   await callHttp(
     httpCall(options),
@@ -30,8 +33,8 @@ export async function checkSchemaPort(options: SettingsOptions): Promise<void> {
 }
 
 /**
- * Lets today's schemas that were not the same then accept every value, as they could refuse values of the past. They
- * are still there if the restore is interrupted.
+ * Lets today's schemas that were not the same then accept every value, as they could refuse values
+ * of the past. They are still there if the restore is interrupted.
  */
 export async function relaxOtherSchemas(
   { schemas }: PastSettings,

@@ -27,9 +27,10 @@ export interface SchemaGateOptions {
 /**
  * Lets values of a backup pass schemas that they don't fit.
  *
- * A schema does not check what was stored before it, so a backup can have both a schema and values that it refuses.
- * When that happens, the schema only warns until `close`. It is not relaxed earlier, as it also guards the writes of
- * clients. A schema that the restore neither finds in the backup nor replaces keeps refusing.
+ * A schema does not check what was stored before it, so a backup can have both a schema and values
+ * that it refuses. When that happens, the schema only warns until `close`. It is not relaxed
+ * earlier, as it also guards the writes of clients. A schema that the restore neither finds in the
+ * backup nor replaces keeps refusing.
  */
 export class SchemaGate {
   readonly #options: SchemaGateOptions;
@@ -83,7 +84,10 @@ export class SchemaGate {
     return clientError(violationError(today.prefix, violations, violations.length));
   }
 
-  /** Names the schemas around a prefix that enforced then and only warn now, as after a restore that was killed. */
+  /**
+   * Names the schemas around a prefix that enforced then and only warn now, as after a restore that
+   * was killed.
+   */
   async sayWhichWarn(keys: string): Promise<void> {
     const { past, http, say } = this.#options;
     const near = past.filter(

@@ -1,5 +1,4 @@
 import { PastState, type PastItem } from '../../../backup/restore/past-state.js';
-import { clusterOf } from '../../../backup/ownership.js';
 import { planRestore, type RestoreTarget } from '../../../backup/restore/restore-plan.js';
 import { Tally } from '../../../backup/restore/tally.js';
 import type { CairnClient } from '../../../client/index.js';
@@ -17,8 +16,7 @@ export type VerifyOptions = BackupTargetOptions & { readonly to: RestoreTarget; 
 
 /** Restores a backup into a node of its own, and compares what the node has with the backup. */
 export async function verifyBackup(terminal: Terminal, name: string, options: VerifyOptions): Promise<void> {
-  const source = openBackup(terminal, name, options);
-  await clusterOf(source.target);
+  const source = await openBackup(terminal, name, options);
   const plan = await planRestore(source.target, options.to);
   const past = await PastState.open(plan, source, spanOf());
   const when = `as it was at ${timeOf(plan.revision)}`;
@@ -73,14 +71,18 @@ async function restoreAndCompare(
   return { expected: expected.at(nowMs), found: found.at(nowMs) };
 }
 
-/** Runs a node with any free ports in a temporary directory. Both are gone at the end, whatever happens. */
+/**
+ * Runs a node with any free ports in a temporary directory. Both are gone at the end, whatever
+ * happens.
+ */
 async function withTemporaryNode(terminal: Terminal, work: (endpoints: string) => Promise<void>): Promise<void> {
   const home = await openHome({ directory: null, keep: false, nodes: 1, defaultNodes: 1, firstPort: 0 });
   // Variables with this prefix are meant for the real nodes on this machine.
   const environment = Object.entries(terminal.environment).filter(([name]) => !name.startsWith('CAIRN_'));
   const playground = new Playground({
     home,
-    // Nobody knows how large the values of the backup may be, so it takes the largest ones that a node can have.
+    // Nobody knows how large the values of the backup may be, so it takes the largest ones that a
+    // node can have.
     serveFlags: ['--slow-request-ms', '0', '--max-value-mb', '16'],
     environment: Object.fromEntries(environment),
     verbose: false,

@@ -5,7 +5,7 @@ import { NotServingError } from '../../exit-code.js';
 import { OperationSender, type Line } from '../transfer/operation-sender.js';
 import { keyCell } from '../../terminal/output.js';
 import type { Progress } from '../../terminal/progress.js';
-import { CarefulWrites, KeyCount } from './careful-writes.js';
+import { CarefulWrites } from './careful-writes.js';
 import { presentKeys } from './present-keys.js';
 import type { SchemaGate } from './schema-gate.js';
 
@@ -15,8 +15,8 @@ const KEY_BYTES = 100;
 
 export interface WriteOptions {
   /**
-   * What has a higher revision was written by others since the restore began. Null: the cluster is new. It
-   * has no keys and nobody else writes, so no write needs a condition.
+   * What has a higher revision was written by others since the restore began. Null: the cluster is
+   * new. It has no keys and nobody else writes, so no write needs a condition.
    */
   readonly beganAt: number | null;
   /** The revisions of the backup are those of this cluster. */
@@ -32,15 +32,12 @@ export interface Past extends Pick<PastState, 'changed' | 'span' | 'unchanged' |
   readonly rest: () => Promise<Past | null>;
 }
 
-export interface Written {
-  readonly written: KeyCount;
-  readonly deleted: KeyCount;
-  readonly same: KeyCount;
-  readonly changed: KeyCount;
-  readonly failed: number;
-}
+export type Written = Pick<CarefulWrites, 'written' | 'deleted' | 'same' | 'changed'> & { readonly failed: number };
 
-/** Makes the keys of a cluster what they were. Rejects with a NotServingError when the cluster can't serve. */
+/**
+ * Makes the keys of a cluster what they were. Rejects with a NotServingError when the cluster can't
+ * serve.
+ */
 export function writePast(client: CairnClient, first: Past, options: WriteOptions): Promise<Written> {
   return writeDifferences(client, allDifferences(client, first, options.beganAt), options);
 }
