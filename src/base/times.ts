@@ -1,7 +1,7 @@
 /**
  * A timestamp of the cluster's hybrid clock (groups/revision-clock.ts), an integer in [0, 2^53).
- * Each entry of a log has one, and so has each version of a key that the entry writes. An *instant*
- * is a revision that a read uses: it sees the newest versions at or below it.
+ * Each entry of a log has one, and so has each version of a key that the entry writes. A *read
+ * timestamp* is a revision that a read uses: it sees the newest versions at or below it.
  */
 export type Revision = number;
 
