@@ -274,7 +274,7 @@ export class NodeService implements LocalService {
     const accessProblem = this.#accessProblem();
     const leaders =
       missingMembers.length > 0
-        ? `a new data directory takes part when it has met every member once: waits for ${missingMembers.join(', ')}`
+        ? `a new node starts only after it has connected to each initial member: it waits for ${missingMembers.join(', ')}`
         : leaderless > 0
           ? `${leaderless} partitions have no leader`
           : `leads ${led} of ${this.#groups.length} partitions`;

@@ -10,6 +10,8 @@ export interface PastSettings {
   readonly schemas: readonly { readonly prefix: string; readonly mode: string; readonly schema: string }[];
   readonly users: readonly { readonly name: string; readonly password: string; readonly roles: readonly string[] }[];
   readonly roles: readonly { readonly name: string; readonly allow: readonly unknown[] }[];
+  /** The documents of the other cluster settings, by name. */
+  readonly others: Readonly<Record<string, unknown>>;
 }
 
 const MEMBERS = {
@@ -23,7 +25,7 @@ const MEMBERS = {
  * soon after the first full backup. Throws `corruption`.
  */
 export async function settingsAt(target: BackupTarget, revision: number): Promise<PastSettings> {
-  const none = { isKnown: false, schemas: [], users: [], roles: [] };
+  const none = { isKnown: false, schemas: [], users: [], roles: [], others: {} };
   const files = await target.list(SETTINGS);
   const file = files.findLast(({ name }) => settingsRevision(name) <= revision) ?? files[0];
   const bytes = file === undefined ? null : await target.read(file.name);
@@ -38,5 +40,7 @@ export async function settingsAt(target: BackupTarget, revision: number): Promis
     if (Array.isArray(list) && list.every(isWhole)) continue;
     throw new CorruptionError(file.name, `a list of ${kind}, each with ${MEMBERS[kind].join(', ')}`, typeof list);
   }
-  return settings as PastSettings;
+  const { others } = settings;
+  if (typeof others === 'object' && others !== null && !Array.isArray(others)) return settings as PastSettings;
+  throw new CorruptionError(file.name, 'an object of other settings', JSON.stringify(others).slice(0, 40));
 }

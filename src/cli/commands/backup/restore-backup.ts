@@ -24,6 +24,7 @@ import {
   isAuthenticationOn,
   relaxOtherSchemas,
   removeLaterSchemas,
+  setOtherSettings,
   setSchemas,
   setUsers,
   type SettingsOptions,
@@ -58,6 +59,8 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
   const removesAll = options.all === true && settings.isKnown && settings.schemas.length === 0;
   const hasSchemas = prefix === undefined && options.schemas && (settings.schemas.length > 0 || removesAll);
   if (hasSchemas) mustBeNamed(options, 'http', 'for schemas; or --no-schemas');
+  const others = prefix === undefined ? Object.keys(settings.others) : [];
+  if (others.length > 0) mustBeNamed(options, 'management', `for the settings ${others.join(', ')}`);
   if (withUsers) mustBeNamed(options, 'management', 'for users');
   await withClient({ ...options, isBulk: true }, async (client) => {
     // Without --prefix and --all nobody else uses the cluster yet. An emptied one may still have
@@ -75,7 +78,8 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     const target = retryingTarget(source.target, new NodeClock({ keepsAlive: true }), tell);
     const open = (keys: typeof span): Promise<PastState> => PastState.open(plan, { ...source, target }, keys);
     const isSameCluster = (await client.connect()).clusterId === source.clusterId;
-    if (!isDry) await checkRestoreRights(client, { span, beganAt, isSameCluster, setsSchemas: hasSchemas, open });
+    if (!isDry)
+      await checkRestoreRights(client, { span, beganAt, isSameCluster, setsSchemas: hasSchemas, others, open });
     const past = await open(span);
     const total = past.span.endKey === null ? plan.fullCount + past.changed.size : 0;
     const progress = startProgress(terminal, 'restore', total);
@@ -96,6 +100,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       await gate.close();
       if (hasSchemas && !isDry) await setSchemas(settings, options);
       if (hasSchemas && !isDry && !isNew) await removeLaterSchemas(settings, options, tell);
+      if (others.length > 0 && !isDry) await setOtherSettings(settings, options);
       if (withUsers && !isDry) await setUsers(settings, options);
     } catch (error) {
       // Clients go on, and must not write what fits no schema.
@@ -116,6 +121,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       const prefixes = settings.schemas.map(({ prefix }) => prefix).join(', ');
       const change = removesAll ? 'remove all schemas' : `set the schemas of that time, and remove others: ${prefixes}`;
       if (hasSchemas) tell(`would ${change}`);
+      if (others.length > 0) tell(`would replace the settings ${others.join(', ')}`);
       if (withUsers) tell('would make the users and roles that are missing, and leave authentication as it is');
     }
     if (prefix !== undefined) sayIfNoKeys(terminal, prefix, result);

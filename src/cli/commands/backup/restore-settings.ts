@@ -129,6 +129,13 @@ export async function isAuthenticationOn(options: SettingsOptions): Promise<bool
   return (await callManagement<{ readonly enabled: boolean }>(callOf(options), 'GET', AUTH)).enabled;
 }
 
+/** Puts back the settings that the backup has as whole documents. */
+export async function setOtherSettings({ others }: PastSettings, options: SettingsOptions): Promise<void> {
+  for (const [name, document] of Object.entries(others)) {
+    await callManagement(callOf(options), 'PUT', `/api/v1/settings/${encodeURIComponent(name)}`, { document });
+  }
+}
+
 function callOf({ management, timeoutMs, token, ...tls }: SettingsOptions): ManagementCall {
   return { management, timeoutMs, ...tlsOptionsOf(tls), ...(token !== undefined && { token }) };
 }
