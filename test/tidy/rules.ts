@@ -272,7 +272,7 @@ export function unevenTests(tree: SourceTree): string[] {
 
 const TOP_LEVEL = new Set(
   (
-    'package.json package-lock.json tsconfig.json Dockerfile README.md LICENSE compose.yaml bin ' +
+    'package.json package-lock.json tsconfig.json Dockerfile README.md CONTRIBUTING.md LICENSE compose.yaml bin ' +
     'src workers proto bench test deploy docs scripts'
   ).split(' '),
 );

@@ -323,7 +323,7 @@ export class RaftWatch {
 
   /**
    * A leader that is elected late, in a term that is already over, commits nothing. So reads of
-   * later terms don't bind it (seed 19).
+   * later terms don't bind it.
    */
   #readBefore(group: number, term: number): number {
     let latest = 0;
@@ -350,7 +350,7 @@ export class RaftWatch {
         this.#invariants.acknowledged(group, name, message.index);
     }
     for (const message of messages) {
-      // An answer of an earlier term may tell of entries that were replaced before it left (seed 534).
+      // An answer of an earlier term may tell of entries that were replaced before it left.
       if (message.term === raft.term && (message.type === 'append_reply' || message.type === 'heartbeat_reply')) {
         mustBeOnDisk(seen, 'Rule sync-before-answer', 'acknowledges', message.index);
       }

@@ -8,7 +8,7 @@ export function isMajorityWithout({ hosts, groups }: SimCluster, names: readonly
   const up = hosts.flatMap(({ name, running }) => {
     return running === null || names.includes(name) ? [] : [running.node.host.allGroups];
   });
-  // Founders vote when they have met all others (seed 634).
+  // Founders vote when they have met all others.
   if (hosts.some(({ running }) => running !== null && running.node.host.missingMembers.length > 0)) return false;
   // The cluster map has a group too.
   for (let groupId = 0; groupId <= groups; groupId++) {
