@@ -8,7 +8,7 @@ import { DELETE, type Delete } from './delete.js';
 import { keyName } from './key.js';
 import { PUT, type Put } from './put.js';
 import { NOT_HERE } from './state.js';
-import { firstProblem, tooLarge } from './write-limits.js';
+import { firstProblem, MAX_BATCH_KEYS, tooManyKeys, tooLarge } from './write-limits.js';
 
 /**
  * The operations on one partition become one entry, so readers see all of them or none (rule
@@ -24,9 +24,6 @@ export type BatchOperation = (Put | Delete) & { readonly condition: null };
 
 type OperationFields = Pick<RequestFields, BatchOperation['kind']>;
 type ResultFields = NonNullable<NonNullable<ResponseFields['batch']>['results']>[number];
-
-/** Keeps one batch from blocking the loop for long: 10,000 inserts take some 20 ms. */
-const MAX_BATCH_OPERATIONS = 10_000;
 
 function specOf({ kind }: BatchOperation): CommandSpec<BatchOperation, OperationFields> {
   return (kind === 'put' ? PUT : DELETE) as CommandSpec<BatchOperation, OperationFields>;
@@ -47,10 +44,7 @@ export const BATCH: CommandSpec<Batch> = {
   },
 
   validate({ operations }, limits) {
-    if (operations.length > MAX_BATCH_OPERATIONS) {
-      const expected = `expected at most ${MAX_BATCH_OPERATIONS} keys in a batch`;
-      return new CairnError('too_large', `${expected}, found ${operations.length}`);
-    }
+    if (operations.length > MAX_BATCH_KEYS) return tooManyKeys(operations.length);
     const problem = firstProblem(operations, (each) => specOf(each).validate(each, limits));
     if (problem !== null) return problem;
     if (new Set(operations.map(({ key }) => keyName(key.bytes))).size === operations.length) return null;

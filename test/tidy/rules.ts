@@ -100,15 +100,10 @@ export function arrowViolations(tree: SourceTree): string[] {
   });
 }
 
-/** Files whose imports still point upward. */
-const PENDING =
-  /^src\/(?:writes\/(?:writer|step|evaluation-state)|commands\/needed-record|transactions\/transactions)\.ts$/;
-
 function arrowViolation({ from, target, kind, isTypeOnly }: Import): string | null {
   if (target === null || kind === 'path') return null;
   const [importer, imported] = [layerOf(from), layerOf(target)];
   if (importer === 'test') return null;
-  if (PENDING.test(from)) return null;
   if (imported === 'test') return 'only tests import from test/';
   if (importer === 'bench') return null;
   if (imported === 'bench') return 'only benchmarks and tests import from bench/';
