@@ -1,42 +1,11 @@
 import path from 'node:path';
 import { importsOf } from './imports.js';
 import type { Import } from './imports.js';
+import { LAYERS } from './layers.js';
 import { lineOf, scan } from './scan.js';
 import type { SourceTree } from './source-tree.js';
 
 // Each rule takes the sources and returns one sentence for each violation.
-
-/**
- * From the top down; a module imports only its own layer and those below. Siblings of one row don't
- * see each other.
- */
-const LAYERS: readonly (readonly string[])[] = [
-  ['cli'],
-  ['main'],
-  ['node'],
-  ['config'],
-  ['api'],
-  ['observability'],
-  ['backup'],
-  ['access'],
-  ['service'],
-  ['schemas'],
-  ['watch'],
-  ['reads'],
-  ['transactions'],
-  ['writes'],
-  ['commands'],
-  ['cluster'],
-  ['groups'],
-  ['peers'],
-  ['engine', 'log'],
-  ['raft', 'lsm'],
-  ['client'],
-  ['json'],
-  ['codec'],
-  ['ports'],
-  ['base'],
-];
 
 /**
  * What lies outside of the order. The client is published alone, so it stands on codec, ports and
@@ -79,8 +48,7 @@ const PLATFORM_IMPORTERS = [
 ];
 
 /**
- * The layer of a module: the folder below src/, `main` and `config` for the two files there, else
- * the top folder.
+ * The layer of a module: the folder below src/, `main` for src/main.ts, else the top folder.
  */
 export function layerOf(file: string): string {
   const parts = file.split('/');
@@ -241,7 +209,7 @@ function isBannedModule(specifier: string, allowed: readonly string[]): boolean 
   return BANNED_MODULES.includes(name) && !allowed.includes(name);
 }
 
-const VAGUE_NAMES = /(?:^|-)(?:utils?|helpers?|managers?|misc|common|stuff)(?:-|\.|$)/;
+const VAGUE_NAMES = /(?:^|-)(?:utils?|helpers?|managers?|misc|common|stuff|wishes|caretaker|news)(?:-|\.|$)/;
 
 /** File and folder names that are not kebab-case or say nothing. */
 export function badNames(tree: SourceTree): string[] {

@@ -53,7 +53,7 @@ const EMPTY = new Uint8Array(0);
  * thread only copies the result. One message tells it of all answers that are ready.
  *
  * Through libuv each read costs the main thread a queue operation, a wake-up and the decompression.
- * Measured in bench/micro/engine.ts, see src/ARCHITECTURE.md.
+ * bench/micro/engine.ts measures this.
  */
 export class BlockReader {
   readonly #slots = new SharedSlots();
