@@ -1,6 +1,8 @@
 /**
  * Memory for the payloads of entries. Small payloads share slabs, so they cost no allocation of
- * their own. A slab is freed when no payload in it is referenced.
+ * their own. A slab is freed when no payload in it is referenced. Payloads can't stay in the log's
+ * ring, because the ring reuses their room once the record is durable, and followers may need them
+ * much longer.
  */
 export class PayloadSlabs {
   /** The memory of the last `reserve`. */

@@ -54,7 +54,10 @@ export function openTables(levels: readonly (readonly OpenTable[])[], bounds: Ro
   }
 }
 
-/** Merges what `open` gives for each space of the range. */
+/**
+ * Merges what `open` gives for each space of the range. The sources of all spaces share one heap,
+ * because a merge and a visible cursor for each partition would make short scans slower.
+ */
 export function mergeSpaces(
   { spaces, startKey, endKey }: ScanRange,
   open: (bounds: RowBounds, cursors: Cursor[]) => void,

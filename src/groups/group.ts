@@ -110,6 +110,10 @@ export class Group {
    * and neither manifest nor log records the state of the group.
    */
   isInstalling = false;
+  /**
+   * The overlay is this queue of unapplied entries itself, so a write that reads nothing has no
+   * second structure to keep in step.
+   */
   readonly #pending = new Fifo<PendingEntry>();
   /** The number of rows in all pending entries. */
   #pendingRows = 0;

@@ -6,7 +6,10 @@ import { Durations, type FinishedSample, type Sample } from './durations.js';
 import { RequestMetrics } from './request-metrics.js';
 import { Traffic } from './traffic.js';
 
-/** How often the event loop's delay is sampled. */
+/**
+ * How often the event loop's delay is sampled. Each sample wakes the process, so a shorter interval
+ * costs an idle node noticeable CPU time.
+ */
 export const LOOP_DELAY_RESOLUTION_MS = 20;
 
 export interface ObservedNode {

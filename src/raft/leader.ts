@@ -23,7 +23,8 @@ export class Leader implements Role {
   readonly #reads = new ReadRounds();
   /**
    * The voter that answered the last heartbeat first, if it and this leader are a quorum. Rounds
-   * ask only this voter.
+   * ask only this voter. Its answer is enough, and asking the other one too would cost CPU time on
+   * both nodes.
    */
   #helper: MemberId = NO_MEMBER;
   #heartbeatDue = false;

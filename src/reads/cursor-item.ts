@@ -4,7 +4,10 @@ import { RecordView } from './record-view.js';
 
 const EMPTY = new Uint8Array(0);
 
-/** The item that a cursor stands at. */
+/**
+ * The item that a cursor stands at. One view serves all items of a scan, because an object and
+ * buffers for each item would take much of the time of a range read.
+ */
 export class CursorItem extends RecordView implements ItemView {
   key: Uint8Array = EMPTY;
   keyStart = 0;

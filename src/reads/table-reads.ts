@@ -53,6 +53,7 @@ export class TableReads {
       // it.
       const passing = gate?.pass(groups, revision, () => true) ?? null;
       if (passing !== null) await passing;
+      // The worker reads only tables, so the memtables are flushed first.
       await engine.flush();
       this.#flushed = replicas;
     }

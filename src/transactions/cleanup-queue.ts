@@ -11,7 +11,8 @@ const NONE: readonly Attempt[] = [];
 /**
  * Commit records that no participant needs any more, until an entry of their primary partition
  * deletes them. If that entry is lost, the participants are notified again, and they come back
- * here.
+ * here. They wait for the next commit in that partition, because an entry of their own costs more
+ * than the deletions in it.
  */
 export class CleanupQueue {
   readonly #byPrimary: (OfPrimary | undefined)[] = [];

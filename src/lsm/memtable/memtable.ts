@@ -120,7 +120,7 @@ export class Memtable {
    * Adds a version. False when it does not fit; nothing has changed then. `key` is the user's key
    * and `hash` its xxHash32. A row's revisions must ascend; a version that is already there is a
    * replay and stays as it is. Rows without a history keep their newest version, and mostly
-   * overwrite it in place.
+   * overwrite it in place, so that the row of a session slot takes no new room with each write.
    */
   insert(
     space: number,

@@ -4,7 +4,8 @@ import { commonRowPrefix, rowHead, type SearchKey } from './search-key.js';
 
 /**
  * A B+-tree of rows in the arena, for scans and flushes. Rows are only added, and nodes never move,
- * so a (leaf, slot) that still names its row is still right.
+ * so a (leaf, slot) that still names its row is still right. Each insert keeps the tree sorted,
+ * because sorting all rows of a memtable at its flush would take about a second.
  *
  *   node   count, prefix (low 16 bits) | slot of the last insert << 16, previous leaf, next leaf,
  *          heads[62], rows[62]

@@ -43,7 +43,10 @@ export class BlockCursor {
   #keyBuffer = EMPTY;
   #keyAt = 0;
   #keyRoom = 0;
-  /** Null until the cursor goes backward. */
+  /**
+   * Null until the cursor goes backward. A run takes more than 1 KB, and a scan makes hundreds of
+   * cursors that mostly go forward.
+   */
   #run: BlockRun | null = null;
   /** The place of the position in `#run` while going backward; -1 while going forward. */
   #runPosition = -1;

@@ -52,7 +52,7 @@ export class TableBuilder {
   readonly #options: TableOptions;
   readonly #sink: (bytes: Uint8Array) => void;
   readonly #block: BlockBuilder;
-  /** Holds a block in its stored form. */
+  /** Holds a block in its stored form. All data blocks share it, so that they leave no garbage. */
   readonly #stored: Uint8Array;
   readonly #index = new TableIndexBuilder();
   #offset = 0;
