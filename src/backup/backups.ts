@@ -66,6 +66,7 @@ export class Backups {
   #heardWriter: string | null = null;
   #knownEndpoint: { readonly epoch: number; readonly url: string | null } | null = null;
   #timer: Timer | null = null;
+  #hasJob = false;
 
   private constructor(options: BackupsOptions, plan: Setting<BackupPlan>, writers: Setting<BackupWriters>) {
     this.#options = options;
@@ -100,6 +101,7 @@ export class Backups {
       probeIntervalMs: backups.#tuning.againMs,
       logFields: ({ address }) => ({ place: address }),
     });
+    backups.#hasJob = true;
     return backups;
   }
 
@@ -230,6 +232,8 @@ export class Backups {
   }
 
   async #fetchCheckpoint(): Promise<Revision | null> {
+    // The consumer's first poll can come while the job still reads its owner from the disk.
+    if (!this.#hasJob) return null;
     const { writer, copiedUpTo } = await this.job.status();
     this.#heardWriter = writer ?? this.#heardWriter;
     return copiedUpTo ?? null;

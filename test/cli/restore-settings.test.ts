@@ -74,3 +74,12 @@ test('a change of a setting makes a node parse no other one, and a read parses n
   assert.equal((await counted.read())?.epoch, 1);
   assert.equal(parsed, before);
 });
+
+test('the name of a setting is percent-decoded', async () => {
+  const nested = await running.settings.open({ ...MOTTO, name: 'motto/de' });
+  const url = `http://127.0.0.1:${running.managementPort}/api/v1/settings/motto%2Fde`;
+  const headers = { 'content-type': 'application/json' };
+  const response = await fetch(url, { method: 'PUT', headers, body: '{"document":{"text":"damals"}}' });
+  assert.equal(response.status, 200, await response.text());
+  assert.equal(nested.current?.text, 'damals');
+});

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DEFAULT_TUNING } from '../../../src/backup/write/tuning.js';
 import { Prng } from '../../../src/base/prng.js';
+import { Settings } from '../../../src/cluster/settings.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
 import { MemoryTarget, type TargetFault } from '../ports/memory-target.js';
 import { Scheduler } from '../ports/scheduler.js';
@@ -128,5 +129,29 @@ test('with the usual times, a backup goes on within seconds when its owner dies,
   await scheduler.run(cluster.startAll(), LIMIT_MS);
   const afterRestartMs = await lagMs(owner.name);
   assert.ok(afterRestartMs < 10_000, `${afterRestartMs} ms`);
+  cluster.stopAll();
+});
+
+test('a node with a backup starts although the owner of the job is slow to read', async (t) => {
+  const files = new Map<string, Uint8Array>();
+  const [cluster, scheduler] = await start(() => files);
+  const leader = leaderOf(cluster)!;
+  await scheduler.run(leader.running!.node.backups!.set(PLAN), LIMIT_MS);
+  // By then the log records that the plan is committed, so a start applies it.
+  await scheduler.runUntil(() => false, 3000);
+  const { clock } = cluster.hosts.find((host) => host !== leader)!.running!.machine;
+  const { open } = Settings.prototype;
+  let isDelayed = false;
+  t.mock.method(Settings.prototype, 'open', async function (this: Settings, ...given: Parameters<typeof open>) {
+    if (given[0].name === 'job-owner/backup') {
+      await new Promise<void>((resolve) => clock.setTimer(100, resolve));
+      isDelayed = true;
+    }
+    return await open.apply(this, given);
+  });
+  cluster.kill(leader, 'exit');
+  await scheduler.run(cluster.start(leader), LIMIT_MS);
+  assert.ok(isDelayed);
+  assert.equal(leader.running?.node.backups?.plan?.address, PLAN.address);
   cluster.stopAll();
 });

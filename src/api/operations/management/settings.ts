@@ -1,3 +1,4 @@
+import { decodePercent } from '../../http/request/key.js';
 import { described, inPath, integer, object, problem } from '../openapi-parts.js';
 import { jsonRoute, managementOperation } from './json-route.js';
 
@@ -10,6 +11,7 @@ export const SETTINGS = managementOperation(
     method: 'put',
     path: '/api/v1/settings/{name}',
     parameters: [inPath('name')],
+    argument: (request) => decodePercent(request.getParameter(0) ?? '', 'the name', 'invalid_request'),
     operationId: 'restoreSetting',
     description: 'Replaces a cluster setting by its document from a backup. Schemas and users have their own calls.',
     body: { schema: object({ document: { type: 'object' } }), maxBytes: MAX_BODY_BYTES },
