@@ -23,9 +23,9 @@ async function inFolder(body: (folder: string, target: FolderTarget) => Promise<
 function startWriter(folder: string, script: string): ChildProcess {
   const url = (file: string): string => JSON.stringify(new URL(`../../../src/platform/${file}`, import.meta.url).href);
   const setup = `
-    const { FolderPlace } = await import(${url('backup/folder-target.js')});
+    const { FolderTarget } = await import(${url('backup/folder-target.js')});
     const { NodeClock } = await import(${url('node-clock.js')});
-    const target = new FolderPlace(${JSON.stringify(folder)}, new NodeClock());`;
+    const target = new FolderTarget(${JSON.stringify(folder)}, new NodeClock());`;
   const args = ['--input-type=module', '--eval', setup + script];
   return spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
 }

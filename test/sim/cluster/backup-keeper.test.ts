@@ -152,6 +152,6 @@ test('a node with a backup starts although the owner of the job is slow to read'
   cluster.kill(leader, 'exit');
   await scheduler.run(cluster.start(leader), LIMIT_MS);
   assert.ok(isDelayed);
-  assert.equal(leader.running?.node.backups?.plan?.address, PLAN.address);
+  assert.equal(leader.running?.node.backups?.plan?.keep, PLAN.keep);
   cluster.stopAll();
 });

@@ -11,7 +11,7 @@ import { StagedCluster } from './staged-cluster.js';
  * own, and that this one is committed. Then its power fails.
  */
 async function replaceEntryOfPausedLeader(): Promise<void> {
-  const world = new StagedCluster(1, { nodes: 3, groups: 1 });
+  const world = new StagedCluster(3, { nodes: 3, groups: 1 });
   await world.start();
   const { cluster, scheduler } = world;
   const paused = cluster.leaderOf(0)!;
