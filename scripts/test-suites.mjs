@@ -20,7 +20,7 @@ const SYSTEM_TESTS = [
 ];
 
 /** These wait for real processes, or change what all tests of a process have in common. */
-const ALONE_BY_PATH = /^(?:integration|chaos|deploy|surface|docs|client)\/|^console\/[^/]+$/;
+const ALONE_BY_PATH = /^(?:surface|docs|client)\//;
 const ALONE_BY_CODE = [
   // A hook that only takes planted bugs out again is right after every test.
   /^(?:before|after|beforeEach|afterEach)\((?!\(\) => plantMutations\(\[\]\))/m,
@@ -39,7 +39,7 @@ export function suiteOf(file) {
 }
 
 /** Returns the files for node:test. It sorts them by path, so the shared processes start first. */
-export function shareProcesses(files, suite) {
+export function shareProcesses(files) {
   const alone = [];
   const byFolder = new Map();
   for (const file of files) {
@@ -47,7 +47,7 @@ export function shareProcesses(files, suite) {
     if (runsAlone(file)) alone.push(file);
     else byFolder.set(folder, [...(byFolder.get(folder) ?? []), file]);
   }
-  const output = `dist/test-processes/${suite}`;
+  const output = 'dist/test-processes';
   fs.rmSync(path.join(root, output), { recursive: true, force: true });
   fs.mkdirSync(path.join(root, output), { recursive: true });
   const shared = [...byFolder].flatMap(([folder, members]) => {

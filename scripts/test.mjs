@@ -18,7 +18,8 @@ const words = given.filter((word) => !word.startsWith('-'));
 const all = list('dist/test', (name) => name.endsWith('.test.js'));
 const isChosen = (file) => (words.length === 0 ? suiteOf(file) === suite : words.some((word) => file.includes(word)));
 const chosen = all.filter(isChosen);
-const files = words.length === 0 ? shareProcesses(chosen, suite) : chosen;
+// System tests are long, so sharing would save little and come near the time limit of a process.
+const files = words.length === 0 && suite === 'plain' ? shareProcesses(chosen) : chosen;
 if (files.length === 0) {
   process.stderr.write(`cairn: no test file matches ${words.length === 0 ? 'test/**/*.test.ts' : words.join(', ')}\n`);
   process.exit(1);
