@@ -20,7 +20,7 @@ const SYSTEM_TESTS = [
 ];
 
 /** These wait for real processes, or change what all tests of a process have in common. */
-const ALONE_BY_PATH = /^(?:surface|docs|client)\//;
+const ALONE_BY_PATH = /^(?:surface|docs|client|platform)\//;
 const ALONE_BY_CODE = [
   // A hook that only takes planted bugs out again is right after every test.
   /^(?:before|after|beforeEach|afterEach)\((?!\(\) => plantMutations\(\[\]\))/m,
