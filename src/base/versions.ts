@@ -32,7 +32,7 @@ const VERSIONS = {
    */
   5: [],
   /**
-   * Release 0.2.0. It stores the cluster version: in the map, in identity.json and in the hello.
+   * The cluster version is stored: in the map, in identity.json and in the hello.
    */
   6: [
     /**
@@ -59,6 +59,7 @@ const VERSIONS = {
      */
     'job-owners',
   ],
+  7: [],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];
