@@ -21,8 +21,8 @@ export interface ItemView extends VersionView {
   readonly keyStart: number;
   readonly keyLength: number;
   /**
-   * Of a range that only counts: for how many keys it stands, the last of which it shows. Default:
-   * 1.
+   * Of a range with `countOnly` or `lines`: for how many keys it stands, the last of which it
+   * shows. Default: 1.
    */
   readonly count?: number;
 }

@@ -62,6 +62,11 @@ export interface ScanOptions extends PartRange {
   readonly everywhere?: boolean;
   /** About how many items the caller will read first. As many are read ahead from other nodes. */
   readonly expectedItems?: number;
+  /**
+   * The caller writes the whole range as JSON lines. An item with a `count` may stand for so many
+   * keys, and has their finished lines as its value.
+   */
+  readonly lines?: true;
 }
 
 /** Items in the order of their keys, or in reverse. */

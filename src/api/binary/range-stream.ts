@@ -1,19 +1,21 @@
 import { maxPageItemBytes, writePageItem } from '../../codec/client-hot-codec.js';
 import type { Request } from '../../codec/client-protocol.js';
 import type { ByteWriter } from '../../codec/items/byte-writer.js';
-import type { ItemView } from '../../codec/versions.js';
+import type { ItemView, StoredItem } from '../../codec/versions.js';
 import { countItems, giveItem } from '../../reads/scan-items.js';
 import type { Scan } from '../../reads/scan.js';
 import { shortBound } from '../../reads/user-keys.js';
 import type { Service } from '../../service/service.js';
+import { invalidRequest } from '../problem.js';
 import type { TcpLimits } from './limits.js';
+import { PageLines } from './page-lines.js';
 import { PageStream, type StreamOwner } from './page-stream.js';
 import { checkBounds, readOptionsOf } from './requests.js';
 
 export type RangeFields = NonNullable<Request['range']>;
 
 export interface RangePage {
-  /** Written by `writePageItem`. Valid only during the call. */
+  /** Written by `writePageItem` or `PageLines`. Valid only during the call. */
   readonly items: Uint8Array;
   readonly revision: number;
   readonly done: boolean;
@@ -30,6 +32,10 @@ export class RangeStream extends PageStream {
   readonly #pageItems: number;
   readonly #pageBytes: number;
   readonly #countOnly: boolean;
+  /** Null: the range sends items. */
+  readonly #lines: { readonly keysOnly: boolean } | null;
+  /** An item that is too large for a line, and is the next page. */
+  #large: StoredItem | null = null;
   #scan: Scan | null = null;
   #remaining: number;
 
@@ -39,6 +45,7 @@ export class RangeStream extends PageStream {
     this.#pageItems = Math.min(fields.pageItems || limits.rangePageItems, limits.rangePageItems);
     this.#pageBytes = limits.rangePageBytes;
     this.#countOnly = fields.countOnly ?? false;
+    this.#lines = fields.lines ? { keysOnly: fields.keysOnly ?? false } : null;
     this.#remaining = fields.limit && !this.#countOnly ? fields.limit : Number.MAX_SAFE_INTEGER;
   }
 
@@ -46,6 +53,9 @@ export class RangeStream extends PageStream {
     this.begin(async () => {
       const options = readOptionsOf(fields);
       checkBounds(fields.delimiter);
+      if (fields.lines && (fields.countOnly || fields.delimiter?.length)) {
+        throw invalidRequest('expected no count_only or delimiter in a range with lines, found one');
+      }
       this.#scan = await service.openScan({
         startKey: shortBound(fields.startKey ?? new Uint8Array(0)),
         endKey: fields.endKey ? shortBound(fields.endKey) : null,
@@ -53,6 +63,7 @@ export class RangeStream extends PageStream {
         keysOnly: this.#countOnly || (fields.keysOnly ?? false),
         ...(this.#countOnly && { countOnly: true }),
         ...(fields.delimiter?.length && { groups: { delimiter: fields.delimiter, from: fields.groupFrom ?? 0 } }),
+        ...(fields.lines && !fields.limit && !fields.pageItems && { lines: true }),
         expectedItems: Math.min(this.#remaining, this.#pageItems),
         ...options,
       });
@@ -70,12 +81,21 @@ export class RangeStream extends PageStream {
       writer.length = writePageItem(target, writer.length, item);
       this.#remaining--;
     };
+    const limit = Math.min(this.#remaining, this.#pageItems);
+    let lines: PageLines | null = null;
     if (this.#countOnly) for (const item of await countItems(scan)) giveItem(item, take);
-    else await scan.read(Math.min(this.#remaining, this.#pageItems), this.#pageBytes, take);
+    else if (this.#lines === null) await scan.read(limit, this.#pageBytes, take);
+    else if (this.#large !== null) giveItem(this.#large, take);
+    else {
+      lines = new PageLines(writer, this.#lines.keysOnly);
+      await scan.read(limit, this.#pageBytes, lines.take);
+      this.#remaining -= lines.count;
+    }
     if (this.isStopped) return false;
+    this.#large = lines?.large ?? null;
     const { revision, stalenessMs = 0 } = scan;
-    const done = scan.done || this.#remaining <= 0;
-    this.#rangeOwner.sendPage(this.id, { items: writer.view(), revision, done, stalenessMs });
+    const done = (scan.done && this.#large === null) || this.#remaining <= 0;
+    this.#rangeOwner.sendPage(this.id, { items: lines?.end() ?? writer.view(), revision, done, stalenessMs });
     return done;
   }
 

@@ -123,8 +123,9 @@ function handleRange(target: AnswerTarget, request: HttpRequest, query: Query): 
   const range = readRangeQuery(query, target.context.storeBegin());
   const isStream = !target.headOnly && (range.isDownload || acceptsNdjson(request.getHeader('accept')));
   const answer = range.scan.countOnly ? answerCount : isStream ? streamRange : answerPage;
+  const isLines = answer === streamRange && !range.hasLimit;
   answerLater(target, async (exchange) => {
-    const scan = await exchange.service.openScan(range.scan);
+    const scan = await exchange.service.openScan(isLines ? { ...range.scan, lines: true } : range.scan);
     try {
       if (exchange.isOpen) await exchange.context.writers.use((writer) => answer(exchange, range, scan, writer));
     } finally {

@@ -4,8 +4,8 @@ import type { Scan } from '../../../reads/scan.js';
 import type { ByteWriter } from '../../../codec/items/byte-writer.js';
 import type { Exchange } from '../exchange.js';
 import { CHUNK_BYTES, streamLines } from './line-stream.js';
-import { groupObject, writeListItem } from '../../../codec/items/list-item.js';
-import { makeOneLine } from '../../../codec/items/one-line.js';
+import { writeItemLines } from '../../../codec/items/item-line.js';
+import { groupObject } from '../../../codec/items/list-item.js';
 import { stalenessHeader } from '../request/query.js';
 import type { RangeRequest } from '../request/range-query.js';
 
@@ -20,12 +20,11 @@ export function streamRange(exchange: Exchange, range: RangeRequest, scan: Scan,
     const { key, keyStart, keyLength } = item;
     const group = groups?.next(key.subarray(keyStart, keyStart + keyLength)) ?? null;
     if (group === 'again') return;
-    const start = writer.length;
-    if (group === null) writeListItem(writer, item, range.scan.keysOnly);
-    else writer.utf8(groupObject(group));
-    makeOneLine(writer, start);
-    writer.ascii('\n');
-    count++;
+    if (group === null) count += writeItemLines(writer, item, range.scan.keysOnly);
+    else {
+      writer.utf8(`${groupObject(group)}\n`);
+      count++;
+    }
   };
   const staleness = stalenessHeader(range.isStale, scan.stalenessMs);
   const disposition = range.isDownload ? '\r\nContent-Disposition: attachment' : '';
