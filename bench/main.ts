@@ -1,27 +1,36 @@
+import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
-import { parseArgs } from 'node:util';
+import { inspect, parseArgs } from 'node:util';
+import { chart } from './runner/chart.js';
 import { root, stopAll } from './runner/child.js';
 import { json, table, type RowResult } from './runner/report.js';
 import { Unavailable, type Bench, type Row } from './runner/row.js';
+import { againstCommit } from './server/against-commit.js';
 import { rows } from './server/rows.js';
 
 const FILL_GB = 5;
 const QUICK_FILL_GB = 0.05;
-const USAGE = `npm run bench [-- --only NAME[,NAME]] [--json FILE] [--list] [--quick]
+const USAGE = `npm run bench [-- --only NAME[,NAME]] [--against COMMIT] [--json FILE] [--list] [--quick]
 
-  --only NAME   only rows whose name contains NAME; separate several by commas
-  --long        also long rows, which otherwise run only when --only names them
-  --fill-gb N   GB that the row write-amplification writes (5; with --quick 0.05)
-  --json FILE   write every round of every figure as JSON
-  --list        print the names of the rows
-  --quick       one short round with little data, to check that everything runs; ignore its figures
+  --only NAME       only rows whose name contains NAME; separate several by commas
+  --against COMMIT  run that commit and today's build at the same time, and compare their CPU time
+                    for a GET, a range, a PUT and a batch; other rows run only with --only
+  --long            also long rows, which otherwise run only when --only names them
+  --fill-gb N       GB that the row write-amplification writes (5; with --quick 0.05)
+  --json FILE       write every round of every figure as JSON
+  --chart FILE      draw the comparisons with etcd as SVG
+  --list            print the names of the rows
+  --quick           one short round with little data, to check that everything runs; ignore its figures
 
 The data is in .build/bench, or in CAIRN_BENCH_DIR to measure another disk.`;
 
 interface Options {
   readonly only: readonly string[];
+  /** A full hash. */
+  readonly against: string | undefined;
   readonly json: string | undefined;
+  readonly chart: string | undefined;
   readonly list: boolean;
   readonly long: boolean;
   readonly quick: boolean;
@@ -33,7 +42,9 @@ function options(): Options {
     const { values } = parseArgs({
       options: {
         only: { type: 'string' },
+        against: { type: 'string' },
         json: { type: 'string' },
+        chart: { type: 'string' },
         list: { type: 'boolean', default: false },
         long: { type: 'boolean', default: false },
         'fill-gb': { type: 'string' },
@@ -47,11 +58,29 @@ function options(): Options {
     }
     const fillGigabytes = Number(values['fill-gb'] ?? (values.quick ? QUICK_FILL_GB : FILL_GB));
     if (!(fillGigabytes > 0)) throw new Error(`--fill-gb: expected a number above 0, found "${values['fill-gb']}"`);
-    return { ...values, json: values.json, only: values.only?.split(',') ?? [], fillGigabytes };
+    for (const file of [values.json, values.chart]) {
+      if (file !== undefined) fs.accessSync(path.dirname(file), fs.constants.W_OK);
+    }
+    const against = values.against === undefined ? undefined : hashOf(values.against);
+    return {
+      ...values,
+      against,
+      json: values.json,
+      chart: values.chart,
+      only: values.only?.split(',') ?? [],
+      fillGigabytes,
+    };
   } catch (error) {
     process.stderr.write(`${(error as Error).message}\n\n${USAGE}\n`);
     process.exit(2);
   }
+}
+
+function hashOf(commit: string): string {
+  const args = ['rev-parse', '--verify', '--quiet', '--end-of-options', `${commit}^{commit}`];
+  const { status, stdout } = spawnSync('git', args, { cwd: root, encoding: 'utf8' });
+  if (status !== 0) throw new Error(`--against: expected a commit of this clone, found "${commit}"`);
+  return stdout.trim();
 }
 
 function say(text: string): void {
@@ -64,11 +93,12 @@ async function runRow(row: Row, { quick, fillGigabytes }: Options, index: number
   fs.mkdirSync(folder, { recursive: true });
   const bench: Bench = { quick, rounds: quick ? 1 : 3, seconds: quick ? 1 : 4, fillGigabytes, folder, say };
   process.stderr.write(`${row.name}: ${row.title}\n`);
+  const start = performance.now();
   try {
     return { name: row.name, figures: await row.run(bench), skipped: null, failed: null };
   } catch (error) {
     if (error instanceof Unavailable) return { name: row.name, figures: [], skipped: error.message, failed: null };
-    process.stderr.write(`${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`);
+    process.stderr.write(`${inspect(error)}\n`);
     return {
       name: row.name,
       figures: [],
@@ -78,23 +108,25 @@ async function runRow(row: Row, { quick, fillGigabytes }: Options, index: number
   } finally {
     await stopAll();
     fs.rmSync(folder, { recursive: true, force: true });
+    say(`took ${Math.round((performance.now() - start) / 1000)} s`);
   }
 }
 
 const chosenOptions = options();
-const { only, json: jsonFile, list, long, quick } = chosenOptions;
+const { only, against, json: jsonFile, chart: chartFile, list, long, quick } = chosenOptions;
 const chosen = rows.filter(({ name, isLong }) =>
-  only.length === 0 ? long || isLong !== true : only.some((word) => name.includes(word)),
+  only.length === 0 ? against === undefined && (long || isLong !== true) : only.some((word) => name.includes(word)),
 );
 if (list) {
   for (const { name, title, isLong } of rows)
     process.stdout.write(`${name.padEnd(24)} ${title}${isLong === true ? ' (long)' : ''}\n`);
   process.exit(0);
 }
-if (chosen.length === 0) {
+if (only.length > 0 && chosen.length === 0) {
   process.stderr.write(`no row matches ${only.join(', ')}; --list prints the names\n`);
   process.exit(2);
 }
+if (against !== undefined) chosen.push(againstCommit(against));
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => {
     void stopAll().then(() => process.exit(130));
@@ -104,5 +136,10 @@ const results: RowResult[] = [];
 for (const [index, row] of chosen.entries()) results.push(await runRow(row, chosenOptions, index));
 process.stdout.write(`${table(results)}\n`);
 if (jsonFile !== undefined) fs.writeFileSync(jsonFile, json(results, quick));
+if (chartFile !== undefined) {
+  const image = chart(results.flatMap(({ figures }) => figures));
+  if (image === null) say(`${chartFile} is not written, as no row of the chart has run`);
+  else fs.writeFileSync(chartFile, image);
+}
 // A figure below its bar is no error: it depends on the machine. A row that could not run is one.
 process.exit(results.some(({ failed }) => failed !== null) ? 1 : 0);

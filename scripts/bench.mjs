@@ -1,5 +1,4 @@
-// `npm run bench [-- --only NAME] [--json FILE] [--list] [--quick]`: prepares what is missing, then
-// runs the benchmarks.
+// `npm run bench`: prepares what is missing, then runs the benchmarks. `-- --help` lists the options.
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { prepare, root } from './prepare.mjs';

@@ -1,5 +1,5 @@
 import path from 'node:path';
-import { Child, root } from './child.js';
+import { Child, root, runTool } from './child.js';
 import { localPort } from './loopback.js';
 
 /** One node, started with `cairn serve`. */
@@ -11,12 +11,15 @@ export interface CairnNode {
   readonly startedInMs: number;
 }
 
-export async function startCairn(folder: string, flags: readonly string[] = []): Promise<CairnNode> {
+const COMMAND = 'dist/src/cli/cairn.js';
+
+/** `build` is the folder with the dist/ to run. */
+export async function startCairn(folder: string, flags: readonly string[] = [], build = root): Promise<CairnNode> {
   const http = await localPort(4);
   const [management, client, peer] = [http + 1, http + 2, http + 3];
   const start = performance.now();
   const child = new Child('cairn', process.execPath, [
-    path.join(root, 'dist/src/cli/cairn.js'),
+    path.join(build, COMMAND),
     'serve',
     `--data-dir=${path.join(folder, 'cairn')}`,
     `--http-port=${http}`,
@@ -33,6 +36,11 @@ export async function startCairn(folder: string, flags: readonly string[] = []):
     clientPort: client,
     startedInMs: performance.now() - start,
   };
+}
+
+/** Runs the `cairn` command against the node, and resolves with its output. */
+export function runCommand({ clientPort }: CairnNode, ...args: readonly string[]): Promise<string> {
+  return runTool(process.execPath, [path.join(root, COMMAND), ...args, `--endpoints=127.0.0.1:${clientPort}`]);
 }
 
 /** Reads one sample of /metrics, for example `cairn_x{quantile="0.99"}`. */

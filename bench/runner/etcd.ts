@@ -121,26 +121,16 @@ export class Etcd {
     return (await this.#load('Range', clients, 1, ['-D', String(seconds)])).perSecond;
   }
 
-  /** Median time in microseconds of puts that run one after the other. */
-  async putP50Us(seconds: number): Promise<number> {
-    return percentile(await this.#timesUs('Put', seconds), 0.5);
-  }
-
-  /** The same for transactions, with the 99th percentile. */
+  /** The time in microseconds of transactions that run one after the other. */
   async txnUs(txn: EtcdTxn, seconds: number): Promise<{ readonly p50: number; readonly p99: number }> {
     fs.writeFileSync(path.join(this.#folder, 'Txn'), grpcFrame(txnRequest(txn)));
-    const times = await this.#timesUs('Txn', seconds);
-    return { p50: percentile(times, 0.5), p99: percentile(times, 0.99) };
-  }
-
-  /** The time of each request, one after the other. */
-  async #timesUs(call: 'Put' | 'Txn', seconds: number): Promise<number[]> {
     const log = path.join(this.#folder, 'latencies');
     fs.rmSync(log, { force: true });
-    await this.#load(call, 1, 1, ['-D', String(seconds), `--log-file=${log}`]);
+    await this.#load('Txn', 1, 1, ['-D', String(seconds), `--log-file=${log}`]);
     // Start in microseconds, status, microseconds until the end of the answer.
     const lines = fs.readFileSync(log, 'utf8').trim().split('\n');
-    return lines.map((line) => Number(line.split('\t')[2]));
+    const times = lines.map((line) => Number(line.split('\t')[2]));
+    return { p50: percentile(times, 0.5), p99: percentile(times, 0.99) };
   }
 
   async stop(): Promise<void> {

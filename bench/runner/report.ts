@@ -1,6 +1,6 @@
 import os from 'node:os';
 import type { Figure, Series } from './row.js';
-import { median, verdict } from './statistics.js';
+import { median, spread, verdict } from './statistics.js';
 
 /** How a row ended: with figures, or with the reason why there are none. */
 export interface RowResult {
@@ -11,11 +11,11 @@ export interface RowResult {
 }
 
 export function table(results: readonly RowResult[]): string {
-  const head = ['figure', 'ours', 'against', 'value', 'reach / aim', ''];
+  const head = ['figure', 'ours', 'against', 'value', 'rounds', 'reach / aim', ''];
   const rows = results.flatMap(({ name, figures, skipped, failed }) => [
     ...figures.map(lineOf),
-    ...(skipped === null ? [] : [[name, '', '', '', '', `skipped: ${skipped}`]]),
-    ...(failed === null ? [] : [[name, '', '', '', '', `FAILED: ${failed.split('\n')[0] ?? ''}`]]),
+    ...(skipped === null ? [] : [[name, '', '', '', '', '', `skipped: ${skipped}`]]),
+    ...(failed === null ? [] : [[name, '', '', '', '', '', `FAILED: ${failed.split('\n')[0] ?? ''}`]]),
   ]);
   const widths = head.map((_, column) => Math.max(...[head, ...rows].map((row) => row[column]?.length ?? 0)));
   const line = (row: readonly string[]): string =>
@@ -28,25 +28,24 @@ export function table(results: readonly RowResult[]): string {
 
 function lineOf(figure: Figure): string[] {
   const { title, against, value, unit, bar, ours, reference } = figure;
-  const judged = { aim: 'pass (aim)', reach: 'pass', short: bar.stretch === true ? 'stretch' : 'SHORT' }[
-    verdict(figure)
-  ];
-  const sign = bar.better === 'higher' ? '>=' : '<=';
+  const { lowest, highest } = spread(figure);
+  const words = { aim: 'pass (aim)', reach: 'pass', short: bar?.stretch === true ? 'stretch' : 'SHORT', none: '' };
   return [
     title,
     seriesText(ours),
     reference === null ? against : `${against}: ${seriesText(reference)}`,
-    `${number(value)} ${unit}`,
-    `${sign} ${number(bar.reach)} / ${number(bar.aim)}`,
-    judged,
+    `${numberText(value)} ${unit}`,
+    ours.rounds.length > 1 ? `${numberText(lowest)} to ${numberText(highest)}` : '',
+    bar === null ? '' : `${bar.better === 'higher' ? '>=' : '<='} ${numberText(bar.reach)} / ${numberText(bar.aim)}`,
+    words[verdict(figure) ?? 'none'],
   ];
 }
 
 function seriesText({ rounds, unit }: Series): string {
-  return `${number(median(rounds))} ${unit}`;
+  return `${numberText(median(rounds))} ${unit}`;
 }
 
-function number(value: number): string {
+export function numberText(value: number): string {
   if (Math.abs(value) >= 1000) return Math.round(value).toLocaleString('en');
   return value.toFixed(Math.abs(value) >= 10 ? 1 : 2);
 }

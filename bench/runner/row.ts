@@ -7,7 +7,8 @@ export interface Figure {
   /** The result: a ratio to the reference, or a figure of its own. */
   readonly value: number;
   readonly unit: 'x' | 'ms' | 's' | 'MB' | '/s';
-  readonly bar: Bar;
+  /** Null for a figure that is only reported. */
+  readonly bar: Bar | null;
   readonly ours: Series;
   readonly reference: Series | null;
 }

@@ -20,8 +20,21 @@ export function ratioFigure(name: string, title: string, bar: Bar, ours: Series,
   return { name, title, against: reference.name, value, unit: 'x', bar, ours, reference };
 }
 
+/** The median of the rounds, without a reference or a bar. */
+export function plainFigure(name: string, title: string, unit: Figure['unit'], rounds: readonly number[]): Figure {
+  const ours = { name: 'Cairn', unit, rounds };
+  return { name, title, against: '', value: median(rounds), unit, bar: null, ours, reference: null };
+}
+
+/** The range of single rounds: of their ratios if the figure has a reference. */
+export function spread({ ours, reference }: Figure): { readonly lowest: number; readonly highest: number } {
+  const values = ours.rounds.map((value, round) => value / (reference?.rounds[round] ?? 1));
+  return { lowest: Math.min(...values), highest: Math.max(...values) };
+}
+
 /** 'aim', 'reach' or 'short': the best bar that the value clears. */
-export function verdict({ value, bar }: Pick<Figure, 'value' | 'bar'>): 'aim' | 'reach' | 'short' {
+export function verdict({ value, bar }: Pick<Figure, 'value' | 'bar'>): 'aim' | 'reach' | 'short' | null {
+  if (bar === null) return null;
   const clears = (limit: number): boolean => (bar.better === 'higher' ? value >= limit : value <= limit);
   return clears(bar.aim) ? 'aim' : clears(bar.reach) ? 'reach' : 'short';
 }
@@ -34,7 +47,8 @@ export interface Contestant {
 
 /**
  * Runs the rounds of all contestants in turn, after a short round each to warm up. So other work on
- * the machine slows all of them alike. Returns one array per contestant, in their order.
+ * the machine slows all of them alike. Returns one array per contestant, in their order. A single
+ * round only checks that everything runs, and needs no warm-up.
  */
 export async function interleave(
   rounds: number,
@@ -42,7 +56,7 @@ export async function interleave(
   contestants: readonly Contestant[],
   say: (text: string) => void,
 ): Promise<number[][]> {
-  for (const { run } of contestants) await run(Math.min(seconds, 2));
+  if (rounds > 1) for (const { run } of contestants) await run(Math.min(seconds, 2));
   const results: number[][] = contestants.map(() => []);
   for (let round = 0; round < rounds; round++) {
     for (const [index, { name, run }] of contestants.entries()) {

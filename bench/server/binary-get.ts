@@ -32,11 +32,11 @@ async function againstRedis({ folder, quick, rounds, seconds, say }: Bench): Pro
   await redisBenchmark(redis, 'set', 16, 16, 3 * keys);
   const figures: Figure[] = [];
   for (const { connections, pipeline, bar, requests } of [
-    { connections: 50, pipeline: 1, bar: { reach: 0.8, aim: 1, better: 'higher' }, requests: 150_000 },
+    { connections: 50, pipeline: 1, bar: { reach: 0.85, aim: 1, better: 'higher' }, requests: 150_000 },
     {
       connections: 16,
       pipeline: 16,
-      bar: { reach: 0.5, aim: 0.5, better: 'higher', stretch: true },
+      bar: { reach: 0.6, aim: 1, better: 'higher' },
       requests: 1_000_000,
     },
   ] as const) {

@@ -13,8 +13,8 @@ async function run({ folder, quick, rounds, seconds, say }: Bench): Promise<read
   const node = await startCairn(folder);
   const figures: Figure[] = [];
   for (const { pipeline, reach, aim, requests } of [
-    { pipeline: 1, reach: 0.7, aim: 1, requests: 80_000 },
-    { pipeline: 16, reach: 0.3, aim: 0.6, requests: 300_000 },
+    { pipeline: 1, reach: 0.85, aim: 1.2, requests: 80_000 },
+    { pipeline: 16, reach: 0.6, aim: 1, requests: 300_000 },
   ]) {
     const load = { op: 'put', port: node.clientPort, connections: CLIENTS, pipeline, keys: KEY_COUNT } as const;
     const [ours = [], theirs = []] = await interleave(

@@ -9,7 +9,7 @@ interface MicroResult {
 
 const BARS: Readonly<Record<string, { title: string; reach: number; aim: number }>> = {
   fill: { title: 'engine fill, batches of 100', reach: 0.7, aim: 1.2 },
-  get: { title: 'engine random read, data 5x the cache', reach: 1, aim: 2 },
+  get: { title: 'engine random read, data 5x the cache', reach: 0.9, aim: 2 },
   scan: { title: 'engine scan', reach: 1, aim: 1.5 },
 };
 

@@ -34,7 +34,7 @@ async function run({ folder, rounds, seconds, say }: Bench): Promise<readonly Fi
     ratioFigure(
       'http-get-64',
       `HTTP GET, ${CONNECTIONS} connections (${httpLoadTool()})`,
-      { reach: 0.8, aim: 0.92, better: 'higher' },
+      { reach: 0.8, aim: 0.95, better: 'higher' },
       { name: 'Cairn', unit: '/s', rounds: ours },
       { name: 'bare uWS GET', unit: '/s', rounds: bare },
     ),

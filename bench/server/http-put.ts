@@ -34,7 +34,7 @@ async function run({ folder, quick, rounds, seconds, say }: Bench): Promise<read
       ratioFigure(
         `http-put-${connections}`,
         `HTTP PUT, ${connections} connections (${httpLoadTool()})`,
-        { reach: 0.7, aim: 0.9, better: 'higher' },
+        { reach: 0.8, aim: 0.95, better: 'higher' },
         { name: 'Cairn', unit: '/s', rounds: ours },
         { name: 'bare uWS durable PUT', unit: '/s', rounds: bare },
       ),

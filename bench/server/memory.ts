@@ -37,7 +37,7 @@ async function run({ folder, quick, say }: Bench): Promise<readonly Figure[]> {
       against: `memtables ${Math.round(memtables)} MB, block cache ${Math.round(cache)} MB`,
       value: rest,
       unit: 'MB',
-      bar: { reach: ALLOWANCE_MB, aim: ALLOWANCE_MB, better: 'lower' },
+      bar: { reach: ALLOWANCE_MB, aim: 200, better: 'lower' },
       ours: { name: 'resident', unit: 'MB', rounds: [resident] },
       reference: null,
     },

@@ -1,6 +1,6 @@
 import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.js';
 import { startCairn, type CairnNode } from '../runner/cairn-node.js';
-import { KEY_COUNT } from '../runner/data-set.js';
+import { compact, KEY_COUNT, rangeKeyOf } from '../runner/data-set.js';
 import { Etcd } from '../runner/etcd.js';
 import { httpLoad, httpLoadTool } from '../runner/http-load.js';
 import type { Bar, Bench, Figure, Row } from '../runner/row.js';
@@ -9,28 +9,42 @@ import { fillBinary } from './binary-get.js';
 
 const CONNECTIONS = 8;
 const ITEMS = 100;
-const BAR: Bar = { reach: 1, aim: 3, better: 'higher' };
+/** Where etcd's range begins. */
+const FIRST = 42_000;
+const BAR: Bar = { reach: 1.5, aim: 3, better: 'higher' };
+
+/** The states of the data, each made from the one before. Both stores keep the old versions. */
+const STATES = [
+  { name: 'memory', title: 'from memory', writes: 0, compacts: false },
+  { name: 'tables', title: 'from tables', writes: 0, compacts: true },
+  { name: 'overwritten', title: 'from tables, with 3 newer versions in memory', writes: 3, compacts: false },
+  { name: 'versions', title: 'from tables, each key written 4 times', writes: 0, compacts: true },
+] as const;
 
 /** Measures one node of Cairn and one of etcd with the same items. */
-async function run({ folder, rounds, seconds, say }: Bench): Promise<readonly Figure[]> {
+async function run({ folder, quick, rounds, seconds, say }: Bench): Promise<readonly Figure[]> {
   buildBinaryLoad();
   const etcd = await Etcd.start(folder, 1);
   const node = await startCairn(folder);
   await fillBinary(node.clientPort, KEY_COUNT);
-  await etcd.fill(await itemsOf(node));
+  const items = await itemsOf(node);
+  // In a quick run etcd gets only the items that it is asked for.
+  const fillEtcd = (): Promise<void> => etcd.fill(quick ? items.slice(FIRST, FIRST + ITEMS) : items);
+  await fillEtcd();
   const figures: Figure[] = [];
-  for (const place of ['memory', 'tables']) {
-    if (place === 'tables') await compact(node);
+  for (const { name, title, writes, compacts } of quick ? STATES.slice(1, 2) : STATES) {
+    for (let i = 0; i < writes; i++) await Promise.all([fillBinary(node.clientPort, KEY_COUNT), fillEtcd()]);
+    if (compacts) await compact(node);
     const [http = [], binary = [], theirs = []] = await interleave(
       rounds,
       seconds,
       [
         {
-          name: `Cairn HTTP, from ${place}`,
+          name: `Cairn HTTP, ${title}`,
           run: (duration) => httpLoad('RANGE', node.httpUrl, CONNECTIONS, duration),
         },
         {
-          name: `Cairn binary, from ${place}`,
+          name: `Cairn binary, ${title}`,
           run: async (duration) => {
             const load = { op: 'range', port: node.clientPort, connections: CONNECTIONS, pipeline: 1 } as const;
             return (await binaryLoad({ ...load, keys: KEY_COUNT, seconds: duration })).perSecond;
@@ -38,7 +52,7 @@ async function run({ folder, rounds, seconds, say }: Bench): Promise<readonly Fi
         },
         {
           name: 'etcd',
-          run: (duration) => etcd.rangesPerSecond('key:000000042000', 'key:000000042100', CONNECTIONS, duration),
+          run: (duration) => etcd.rangesPerSecond(rangeKeyOf(FIRST), rangeKeyOf(FIRST + ITEMS), CONNECTIONS, duration),
         },
       ],
       say,
@@ -46,8 +60,8 @@ async function run({ folder, rounds, seconds, say }: Bench): Promise<readonly Fi
     for (const [protocol, ours] of Object.entries({ [`HTTP (${httpLoadTool()})`]: http, 'binary protocol': binary })) {
       figures.push(
         ratioFigure(
-          `range-${ours === http ? 'http' : 'binary'}-${place}`,
-          `range of ${ITEMS} items from ${place}, ${CONNECTIONS} connections, ${protocol}`,
+          `range-${ours === http ? 'http' : 'binary'}-${name}`,
+          `range of ${ITEMS} items ${title}, ${CONNECTIONS} connections, ${protocol}`,
           BAR,
           { name: 'Cairn', unit: '/s', rounds: ours },
           { name: 'etcd over gRPC', unit: '/s', rounds: theirs },
@@ -68,12 +82,6 @@ async function itemsOf({ httpUrl }: CairnNode): Promise<[string, string][]> {
     const { key, value } = JSON.parse(line) as { key: string; value: unknown };
     return [key, JSON.stringify(value)];
   });
-}
-
-async function compact({ managementUrl }: CairnNode): Promise<void> {
-  const answer = await fetch(`${managementUrl}/api/v1/compact`, { method: 'POST' });
-  if (answer.status !== 200) throw new Error(`compaction: ${answer.status} ${await answer.text()}`);
-  await answer.arrayBuffer();
 }
 
 export const range: Row = {

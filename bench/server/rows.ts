@@ -1,11 +1,15 @@
 import type { Row } from '../runner/row.js';
+import { autocannon } from './autocannon.js';
 import { backup } from './backup.js';
+import { batch, deletion } from './batch.js';
 import { binaryGetPlain, binaryGetRedis } from './binary-get.js';
 import { binaryPut } from './binary-put.js';
 import { engine } from './engine.js';
 import { httpGet } from './http-get.js';
 import { httpPut } from './http-put.js';
+import { importExport } from './import-export.js';
 import { logSync } from './log-sync.js';
+import { longScans } from './long-scans.js';
 import { loopDelay } from './loop-delay.js';
 import { memory } from './memory.js';
 import { range } from './range.js';
@@ -26,6 +30,10 @@ export const rows: readonly Row[] = [
   binaryGetPlain,
   binaryPut,
   range,
+  batch,
+  deletion,
+  importExport,
+  longScans,
   engine,
   logSync,
   loopDelay,
@@ -34,6 +42,7 @@ export const rows: readonly Row[] = [
   memory,
   ...threeNodes,
   ...transactions,
+  ...autocannon,
   ...retries,
   ...watch,
   backup,

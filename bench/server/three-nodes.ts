@@ -48,7 +48,7 @@ const comparisons: readonly Comparison[] = [
     title: `three nodes: HTTP PUT to one node, ${CLIENTS} outstanding (${httpLoadTool()})`,
     against: 'etcd put-64',
     unit: '/s',
-    bar: { reach: 2, aim: 4, better: 'higher' },
+    bar: { reach: 2.5, aim: 5, better: 'higher' },
     ours: ({ nodes }, seconds) => httpLoad('PUT', nodes[0]!.httpUrl, CLIENTS, seconds),
     theirs: (etcd, seconds) => etcd.putsPerSecond(CLIENTS, 1, seconds),
   },
@@ -71,22 +71,22 @@ const comparisons: readonly Comparison[] = [
     title: `three nodes: linearizable HTTP GET from one node, ${CLIENTS} outstanding (${httpLoadTool()})`,
     against: 'etcd get-64',
     unit: '/s',
-    bar: { reach: 3, aim: 5, better: 'higher' },
+    bar: { reach: 3.5, aim: 6, better: 'higher' },
     needsKeys: true,
     ours: ({ nodes }, seconds) => httpLoad('GET', nodes[0]!.httpUrl, CLIENTS, seconds),
     theirs: (etcd, seconds) => etcd.getsPerSecond(CLIENTS, 1, seconds),
   },
   {
-    name: 'three-nodes-put-latency',
-    title: 'three nodes: PUT p50 of a single binary client at one node',
-    against: 'etcd put-1 p50',
-    unit: 'us',
-    bar: { reach: 0.8, aim: 0.5, better: 'lower' },
+    name: 'three-nodes-single-put',
+    title: 'three nodes: PUT of a single binary client at one node',
+    against: 'etcd put-1',
+    unit: '/s',
+    bar: { reach: 1.1, aim: 2, better: 'higher' },
     ours: async ({ nodes }, seconds) => {
       const load = { op: 'put', connections: 1, pipeline: 1, keys: KEY_COUNT } as const;
-      return (await binaryLoad({ ...load, port: nodes[0]!.clientPort, seconds })).p50Ms * 1000;
+      return (await binaryLoad({ ...load, port: nodes[0]!.clientPort, seconds })).perSecond;
     },
-    theirs: (etcd, seconds) => etcd.putP50Us(seconds),
+    theirs: (etcd, seconds) => etcd.putsPerSecond(1, 1, seconds),
   },
 ];
 

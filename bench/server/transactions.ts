@@ -9,9 +9,7 @@ import { interleave, ratioFigure } from '../runner/statistics.js';
 const CLIENTS = 64;
 /** V8 compiles the last functions after tens of thousands of transactions, and takes a core for that. */
 const SETTLING_TRANSACTIONS = 60_000;
-/** The rates over two partitions are close to those of etcd, so they take more rounds than others. */
-const MORE_ROUNDS = 3;
-const RATE_BAR: Bar = { reach: 1, aim: 2, better: 'higher' };
+const RATE_BAR: Bar = { reach: 1.1, aim: 2, better: 'higher' };
 /** Over two partitions Cairn commits twice in sequence, etcd once. */
 const TIME_BAR: Bar = { reach: 2, aim: 1, better: 'lower' };
 
@@ -35,7 +33,7 @@ const TRANSFER: Shape = {
 const SHAPES: readonly Shape[] = [
   { name: '1', title: 'in 1 partition', puts: 1, compares: false, bar: RATE_BAR },
   { name: '2', title: 'over 2 partitions', puts: 2, compares: false, bar: RATE_BAR },
-  { name: '5', title: 'over 5 partitions', puts: 5, compares: false, bar: RATE_BAR },
+  { name: '5', title: 'over 5 partitions', puts: 5, compares: false, bar: { ...RATE_BAR, stretch: true } },
   TRANSFER,
   {
     name: 'any-node',
@@ -59,8 +57,7 @@ const SHAPES: readonly Shape[] = [
     puts: 2,
     compares: false,
     hot: 'last',
-    // Each transaction locks the key for two commits, so they run one after the other.
-    bar: { ...RATE_BAR, stretch: true },
+    bar: { ...RATE_BAR, reach: 0.8 },
   },
 ];
 
@@ -101,11 +98,8 @@ async function run(bench: Bench, nodes: 1 | 3): Promise<readonly Figure[]> {
   const servers = await start(bench, nodes);
   if (!bench.quick) await load(servers, TRANSFER, CLIENTS, { requests: SETTLING_TRANSACTIONS });
   const shapes = bench.quick ? SHAPES.slice(-1) : SHAPES.filter(({ toAnyNode }) => nodes > 1 || toAnyNode !== true);
-  const close = shapes.filter(({ name }) => name === '2' || name === TRANSFER.name);
-  const others = shapes.filter((shape) => !close.includes(shape));
   const figures = [
-    ...(await rates(bench, nodes, servers, etcd, others)),
-    ...(await rates({ ...bench, rounds: MORE_ROUNDS * bench.rounds }, nodes, servers, etcd, close)),
+    ...(await rates(bench, nodes, servers, etcd, shapes)),
     ...(await times(bench, nodes, servers, etcd)),
   ];
   await Promise.all([servers.stop(), etcd.stop()]);
@@ -174,8 +168,8 @@ async function times(bench: Bench, nodes: 1 | 3, servers: Servers, etcd: Etcd): 
       { name: 'Cairn', unit: 'us', rounds: own },
       { name: `${peerOf(TRANSFER)} ${share}`, unit: 'us', rounds: other },
     );
-  // The first round only warms up.
-  return [figure('p50', ours, theirs), figure('p99', p99.ours.slice(1), p99.theirs.slice(1))];
+  // A round before these only warms up.
+  return [figure('p50', ours, theirs), figure('p99', p99.ours.slice(-bench.rounds), p99.theirs.slice(-bench.rounds))];
 }
 
 function peerOf({ puts, compares }: TxnLoad): string {

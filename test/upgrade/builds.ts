@@ -1,10 +1,6 @@
-// A release is built from the git history, with the dependencies and the compiler of its own lock
-// file. The result stays in .build/releases/<commit>, so only the first run pays for it.
-import { execFile } from 'node:child_process';
-import fs from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { promisify } from 'node:util';
+import { buildCommit } from '../../bench/runner/commit-build.js';
 import { HIGHEST_VERSION } from '../../src/base/versions.js';
 import { CairnClient } from '../../src/client/index.js';
 import { projectRoot } from '../tidy/source-tree.js';
@@ -20,82 +16,20 @@ export interface Build {
   readonly Client: typeof CairnClient;
 }
 
-const ROOT = projectRoot();
-export const TODAY: Build = { name: "today's build", root: ROOT, version: HIGHEST_VERSION, Client: CairnClient };
+export const TODAY: Build = {
+  name: "today's build",
+  root: projectRoot(),
+  version: HIGHEST_VERSION,
+  Client: CairnClient,
+};
 
-const SOURCES = ['.ci', '.npmrc', 'package.json', 'package-lock.json', 'tsconfig.json', 'proto', 'src', 'workers'];
-/** The other development dependencies are for tests, linters and the console. */
-const BUILD_TOOLS = ['esbuild', 'protobufjs-cli', 'typescript'];
-/** A registry that does not answer must not use up the time of the tests. */
-const STEP_LIMIT_MS = 240_000;
-
-/** The release can't be built on this machine. */
-export class NoBuildError extends Error {}
-
+/** Throws NoBuildError if the release can't be built on this machine. */
 export async function buildOf(release: Release): Promise<Build> {
-  const root = join(ROOT, '.build/releases', release.commit);
-  if (!fs.existsSync(root)) await buildInto(root, release.commit);
+  const root = await buildCommit(release.commit);
   const client = (await import(clientUrl(root))) as { CairnClient: typeof CairnClient };
   return { name: nameOf(release), root, version: release.version, Client: client.CairnClient };
 }
 
 export function clientUrl(root: string): string {
   return pathToFileURL(join(root, 'dist/src/client/index.js')).href;
-}
-
-/** The folder gets its name last, so an interrupted build is never taken for a whole one. */
-async function buildInto(root: string, commit: string): Promise<void> {
-  fs.mkdirSync(join(root, '..'), { recursive: true });
-  const folder = fs.mkdtempSync(`${root}-`);
-  try {
-    await checkOut(commit, folder);
-    await install(folder);
-    await compile(folder);
-    // Another run may have been faster.
-    if (!fs.existsSync(root)) fs.renameSync(folder, root);
-  } finally {
-    fs.rmSync(folder, { recursive: true, force: true });
-  }
-}
-
-async function checkOut(commit: string, folder: string): Promise<void> {
-  const archive = join(folder, 'sources.tar');
-  const problem = 'this clone does not have its commit; `git fetch --unshallow` brings the history';
-  await step(problem, ROOT, 'git', 'archive', `--output=${archive}`, commit, ...SOURCES);
-  await step('its sources could not be unpacked', folder, 'tar', '-xf', archive);
-  fs.rmSync(archive);
-}
-
-async function install(folder: string): Promise<void> {
-  const file = join(folder, 'package.json');
-  const manifest = JSON.parse(fs.readFileSync(file, 'utf8')) as { devDependencies: Record<string, string> };
-  const tools = Object.entries(manifest.devDependencies).filter(([name]) => BUILD_TOOLS.includes(name));
-  fs.writeFileSync(file, JSON.stringify({ ...manifest, devDependencies: Object.fromEntries(tools) }));
-  const flags = ['--include=dev', '--prefer-offline', '--ignore-scripts', '--loglevel=error'];
-  await step('its dependencies could not be installed', folder, 'npm', 'ci', ...flags);
-}
-
-/** As the release's .ci/prepare.mjs does, without types and without the console. */
-async function compile(folder: string): Promise<void> {
-  const node = (...args: string[]): Promise<void> =>
-    step('it could not be compiled', folder, process.execPath, ...args);
-  const onlyCode = ['--noCheck', '--declaration', 'false', '--sourceMap', 'false', '--incremental', 'false'];
-  // The types of the protobuf messages would take longer than all the rest.
-  const generator = join(folder, 'proto/generate.mjs');
-  fs.writeFileSync(
-    generator,
-    fs.readFileSync(generator, 'utf8').replaceAll(/^ *(?:await run\(pbts|edit\(types),.*;$/gm, ''),
-  );
-  await node(generator, 'dist');
-  await node('node_modules/typescript/lib/tsc.js', '-p', '.', ...onlyCode);
-  if (fs.existsSync(join(folder, '.ci/bundle.mjs'))) await node('.ci/bundle.mjs');
-}
-
-async function step(problem: string, cwd: string, command: string, ...args: string[]): Promise<void> {
-  try {
-    await promisify(execFile)(command, args, { cwd, timeout: STEP_LIMIT_MS });
-  } catch (error) {
-    const { message, stdout = '' } = error as Error & { stdout?: string };
-    throw new NoBuildError(`${problem}.\n${message}${stdout}`.trim());
-  }
 }

@@ -1,0 +1,83 @@
+import { startCairn, type CairnNode } from '../runner/cairn-node.js';
+import { KEY_COUNT, post, preload } from '../runner/data-set.js';
+import { Etcd } from '../runner/etcd.js';
+import { httpLoad, httpLoadTool, PUTS_PER_BATCH } from '../runner/http-load.js';
+import type { Bench, Figure, Row } from '../runner/row.js';
+import { interleave, ratioFigure, type Contestant } from '../runner/statistics.js';
+
+const CONNECTIONS = 8;
+
+function batches(node: CairnNode): Contestant {
+  return {
+    name: 'Cairn, keys a second in batches',
+    run: async (seconds) => PUTS_PER_BATCH * (await httpLoad('BATCH', node.httpUrl, CONNECTIONS, seconds)),
+  };
+}
+
+async function againstEtcd({ folder, rounds, seconds, say }: Bench): Promise<readonly Figure[]> {
+  const etcd = await Etcd.start(folder, 1);
+  const node = await startCairn(folder);
+  const txn = { puts: PUTS_PER_BATCH, compares: false };
+  const transactions: Contestant = {
+    name: 'etcd, keys a second in transactions',
+    run: async (duration) => PUTS_PER_BATCH * (await etcd.txnsPerSecond(txn, CONNECTIONS, duration)),
+  };
+  const [ours = [], theirs = []] = await interleave(rounds, seconds, [batches(node), transactions], say);
+  await Promise.all([node.child.stop(), etcd.stop()]);
+  return [
+    ratioFigure(
+      'batch',
+      `HTTP batch of ${PUTS_PER_BATCH} puts, ${CONNECTIONS} connections (${httpLoadTool()})`,
+      { reach: 2, aim: 4, better: 'higher' },
+      { name: 'Cairn', unit: 'keys/s', rounds: ours },
+      { name: `etcd txn of ${PUTS_PER_BATCH} puts`, unit: 'keys/s', rounds: theirs },
+    ),
+  ];
+}
+
+async function againstBatches({ folder, quick, rounds, seconds, say }: Bench): Promise<readonly Figure[]> {
+  const node = await startCairn(folder);
+  const keys = quick ? 15_000 : 2 * KEY_COUNT;
+  let round = 0;
+  const deletions: Contestant = {
+    name: 'Cairn, deleted keys a second',
+    async run() {
+      const prefix = `old${round++}:`;
+      await preload(node, keys, (number) => `${prefix}${number}`);
+      const start = performance.now();
+      const deleted = await deletePrefix(node, prefix);
+      if (deleted !== keys) throw new Error(`expected ${keys} deleted keys, found ${deleted}`);
+      return keys / ((performance.now() - start) / 1000);
+    },
+  };
+  const [ours = [], puts = []] = await interleave(rounds, seconds, [deletions, batches(node)], say);
+  await node.child.stop();
+  return [
+    ratioFigure(
+      'delete-prefix',
+      `deleting a prefix of ${keys.toLocaleString('en')} keys over HTTP`,
+      { reach: 0.7, aim: 2, better: 'higher' },
+      { name: 'Cairn', unit: 'keys/s', rounds: ours },
+      { name: 'batches of puts', unit: 'keys/s', rounds: puts },
+    ),
+  ];
+}
+
+async function deletePrefix({ httpUrl }: CairnNode, prefix: string): Promise<number> {
+  let total = 0;
+  let cursor: string | undefined;
+  do {
+    const text = await post(`${httpUrl}/api/v1/kv/range/delete`, { prefix, cursor });
+    const answer = JSON.parse(text) as { deleted: number; cursor?: string };
+    total += answer.deleted;
+    cursor = answer.cursor;
+  } while (cursor !== undefined);
+  return total;
+}
+
+export const batch: Row = { name: 'batch', title: 'batches of puts against transactions of etcd', run: againstEtcd };
+export const deletion: Row = {
+  name: 'delete-prefix',
+  title: 'deleting a prefix against batches of puts',
+  run: againstBatches,
+};
