@@ -141,6 +141,7 @@ export const MUTATIONS = {
   'watch-passes-lock': 'a watch passes the open lock of a transaction',
   'watch-entry-revision': 'a watch shows what a transaction wrote at the revision of the entry that ended its lock',
   'watch-begins-late': 'a watch misses changes that were applied but not complete when it began',
+  'batch-shared-results-mixed': 'all operations of a shared entry get the result of the first one',
   'watch-unsorted': 'changes of several partitions are told one partition after the other',
   'watch-snapshot-unnoticed': 'a watch goes on as if a snapshot had skipped nothing',
   'watch-progress-ahead': 'a watch that is behind says that it has told everything up to now',

@@ -59,7 +59,13 @@ const VERSIONS = {
      */
     'job-owners',
   ],
-  7: [],
+  7: [
+    /**
+     * A forwarded batch may have keys of several partitions. Earlier releases answer it with
+     * `protocol_error`.
+     */
+    'batches-by-node',
+  ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];

@@ -1,14 +1,17 @@
 import { CairnError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import { errorFromWire, errorToWire, type RequestFields, type ResponseFields } from '../codec/client-protocol.js';
+import type { RowWriter } from '../groups/rows.js';
 import { applyChange, maxChangeBytes, staleRowsOf, type StaleRows } from './apply-change.js';
 import type { CommandRoute, CommandSpec } from './command-spec.js';
 import { isNever, type Answer, type Done, type Idempotent, type Outcome } from './command.js';
 import { endOf } from './content.js';
 import { DELETE, type Delete } from './delete.js';
-import { keyName } from './key.js';
+import { partsOf, withSender } from './parts.js';
 import { PUT, type Put } from './put.js';
-import { NOT_HERE } from './state.js';
-import { firstProblem, MAX_BATCH_KEYS, tooManyKeys, tooLarge } from './write-limits.js';
+import { repeatedKeys } from './repeated-keys.js';
+import { NOT_HERE, type State } from './state.js';
+import { firstProblem, MAX_BATCH_KEYS, tooManyKeys, tooLarge, type WriteLimits } from './write-limits.js';
 
 /**
  * The operations on one partition become one entry, so readers see all of them or none (rule
@@ -18,6 +21,11 @@ export interface Batch extends Idempotent {
   readonly kind: 'batch';
   /** No two operations have the same key. */
   readonly operations: readonly BatchOperation[];
+  /**
+   * Its bytes stay valid, and its order among other writes does not matter. So it may wait for the
+   * end of the loop turn, and share entries with other batches.
+   */
+  readonly mayShare?: boolean;
 }
 
 export type BatchOperation = (Put | Delete) & { readonly condition: null };
@@ -45,13 +53,16 @@ export const BATCH: CommandSpec<Batch> = {
 
   validate({ operations }, limits) {
     if (operations.length > MAX_BATCH_KEYS) return tooManyKeys(operations.length);
-    const problem = firstProblem(operations, (each) => specOf(each).validate(each, limits));
-    if (problem !== null) return problem;
-    if (new Set(operations.map(({ key }) => keyName(key.bytes))).size === operations.length) return null;
+    for (const each of operations) {
+      const problem = specOf(each).validate(each, limits);
+      if (problem !== null) return problem;
+    }
+    if (repeatedKeys(operations).length === 0) return null;
     return new CairnError('invalid_request', 'expected each key once in a batch, found one twice');
   },
 
   evaluate({ operations }, state, limits, revision, rows) {
+    if (operations.every(isBlindPut)) return evaluateBlindPuts(operations, state, limits, revision, rows);
     let isKnown = true;
     let bytes = 0;
     const stale: StaleRows[] = [];
@@ -96,33 +107,56 @@ export const BATCH: CommandSpec<Batch> = {
   isPlainAnswer: ({ results }) => results!.every((each) => !(each instanceof CairnError) && each.deleted !== false),
 };
 
-/** Splits a batch into one for each partition, and answers when all of them are answered. */
-function writeParts({ operations, retry, user }: Batch, route: CommandRoute, done: Done): void {
-  const results: Outcome[] = [];
-  const parts = new Map<number, { readonly operations: BatchOperation[]; readonly positions: number[] }>();
-  for (const [position, operation] of operations.entries()) {
-    const { partition } = operation.key;
-    let part = parts.get(partition);
-    if (part === undefined) parts.set(partition, (part = { operations: [], positions: [] }));
-    part.operations.push(operation);
-    part.positions.push(position);
+function isBlindPut(operation: BatchOperation): operation is BatchOperation & Put {
+  return operation.kind === 'put' && isNever(operation.expiry);
+}
+
+/** The hot path: puts without an expiry read no key, and all that are stored have one answer. */
+function evaluateBlindPuts(
+  puts: readonly Put[],
+  state: State,
+  { maxEntryBytes }: WriteLimits,
+  revision: Revision,
+  rows: RowWriter,
+): Outcome {
+  let bytes = 0;
+  for (const put of puts) bytes += maxChangeBytes(put.key, put, false);
+  if (bytes > maxEntryBytes) return tooLarge(bytes, maxEntryBytes);
+  rows.reserve(bytes);
+  const stored: Answer = { revision };
+  const results = puts.map((): Outcome => stored);
+  let isChange = false;
+  for (let i = 0; i < puts.length; i++) {
+    const put = puts[i]!;
+    const violation = state.violation(put.key, put);
+    if (violation === null) applyChange(rows, put.key, put, 0, null, revision);
+    else results[i] = violation;
+    isChange ||= violation === null;
   }
-  let waiting = parts.size;
+  return { revision: isChange ? revision : state.revision, results };
+}
+
+/** Splits a batch into one for each partition, and answers when all of them are answered. */
+export function writeParts({ operations, retry, user }: Batch, route: Pick<CommandRoute, 'write'>, done: Done): void {
+  const results = roomForResults(operations);
+  const parts = partsOf(operations, ({ key }) => key.partition);
+  let waiting = parts.length;
   if (waiting === 0) queueMicrotask(() => done(batchAnswer(results)));
-  for (const [partition, part] of parts) {
-    const command: Batch = {
-      kind: 'batch',
-      operations: part.operations,
-      ...(retry && { retry }),
-      ...(user && { user }),
-    };
-    route.write(partition, command, (outcome) => {
-      part.positions.forEach((position, i) => {
-        results[position] = outcome instanceof CairnError ? outcome : outcome.results![i]!;
-      });
+  for (const { partition, items, positions } of parts) {
+    route.write(partition, withSender<Batch>({ kind: 'batch', operations: items }, retry, user), (outcome) => {
+      for (let i = 0; i < positions.length; i++) {
+        results[positions[i]!] = outcome instanceof CairnError ? outcome : outcome.results![i]!;
+      }
       if (--waiting === 0) done(batchAnswer(results));
     });
   }
+}
+
+const NO_RESULT: Outcome = { revision: 0 };
+
+/** Results come in any order. An array that is filled beyond its end would be slow. */
+export function roomForResults(operations: readonly BatchOperation[]): Outcome[] {
+  return operations.map(() => NO_RESULT);
 }
 
 export function batchAnswer(results: readonly Outcome[]): Answer {

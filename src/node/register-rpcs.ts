@@ -39,6 +39,7 @@ export function registerRpcs(handlers: RpcHandlers): void {
     access: access.known,
     clock,
     logger,
+    requestTimeoutMs: handlers.requestTimeoutMs,
     onWrite: (partition, through) => host.writeOrigins.cameThrough(partition, through),
     limits: { maxValueBytes },
   });

@@ -92,8 +92,12 @@ export function remove(target: WriteTarget, name: Bytes, condition: Condition | 
   return write(target, { kind: 'delete', key, condition }).then(written);
 }
 
-export async function batch(target: WriteTarget, operations: readonly BatchOperation[]): Promise<readonly Written[]> {
-  const outcome = await write(target, { kind: 'batch', operations });
+export async function batch(
+  target: WriteTarget,
+  operations: readonly BatchOperation[],
+  mayShare = false,
+): Promise<readonly Written[]> {
+  const outcome = await write(target, { kind: 'batch', operations, ...(mayShare && { mayShare }) });
   if (outcome instanceof CairnError) throw outcome;
   return outcome.results!.map(written);
 }

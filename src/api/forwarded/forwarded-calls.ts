@@ -38,6 +38,7 @@ export interface ForwardedCallsOptions {
   readonly access?: Authenticator;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly requestTimeoutMs: number;
   /** A write was taken that came in through another node. */
   readonly onWrite?: (partition: number, nodeId: string) => void;
   readonly maxCalls?: number;
@@ -65,12 +66,28 @@ export class ForwardedCalls {
   #calls = 0;
   #bytes = 0;
 
-  constructor({ local, map, access, clock, logger, onWrite, limits, ...bounds }: ForwardedCallsOptions) {
+  constructor({
+    local,
+    map,
+    access,
+    clock,
+    logger,
+    requestTimeoutMs,
+    onWrite,
+    limits,
+    ...bounds
+  }: ForwardedCallsOptions) {
     this.#maxCalls = bounds.maxCalls ?? DEFAULT_MAX_CALLS;
     this.#maxBytes = bounds.maxBytes ?? DEFAULT_MAX_BYTES;
     this.#access = access;
     this.#requestsFrom = (nodeId, user, isChecked) => {
-      const service = new NeverForwards(local, map, (partition) => onWrite?.(partition, nodeId));
+      const service = new NeverForwards({
+        local,
+        map,
+        clock,
+        requestTimeoutMs,
+        onWrite: (partition) => onWrite?.(partition, nodeId),
+      });
       return new UnaryRequests({
         service: access !== undefined && isChecked ? new GuardedCalls(service, access.ofUser(user)) : service,
         user: userField(user)!,

@@ -1,5 +1,8 @@
 import { CairnError } from '../../base/errors.js';
-import type { Command, Done } from '../../commands/command.js';
+import type { Clock } from '../../ports/clock.js';
+import { writeParts, type Batch } from '../../commands/batch.js';
+import { unknownOutcome } from '../../service/routing/routed-call.js';
+import type { Command, Done, Outcome } from '../../commands/command.js';
 import { primaryPartitionOf } from '../../commands/command-table.js';
 import type { Key } from '../../commands/key.js';
 import type { StoredVersion } from '../../codec/versions.js';
@@ -8,20 +11,36 @@ import type { MultiGetResult, ReadOptions, VersionsOptions, VersionsPage } from 
 import type { KeyCalls } from '../../access/guarded-service.js';
 import type { PartitionMap } from '../../cluster/partition-map.js';
 
+export interface NeverForwardsOptions {
+  readonly local: LocalService;
+  readonly map: PartitionMap;
+  readonly clock: Pick<Clock, 'setTimer'>;
+  /** How long nodes wait for the answer to a call. */
+  readonly requestTimeoutMs: number;
+  /** Called for each write; for a batch once for each partition. */
+  readonly onWrite: (partition: number) => void;
+}
+
+/**
+ * A batch of several partitions is answered after this share of its time at the latest. Otherwise
+ * one partition without a quorum would hide the results of the others. Writes stop waiting for
+ * locks before that.
+ */
+const TIMEOUT_SHARE = 0.9;
+
 /**
  * The local service for forwarded requests. It refuses a partition that this node can't serve, and
  * never forwards a request again.
  */
 export class NeverForwards implements KeyCalls {
+  readonly #options: NeverForwardsOptions;
   readonly #local: LocalService;
   readonly #map: PartitionMap;
-  readonly #onWrite: (partition: number) => void;
 
-  /** `onWrite` is called for each write, once for a batch. */
-  constructor(local: LocalService, map: PartitionMap, onWrite: (partition: number) => void) {
-    this.#local = local;
-    this.#map = map;
-    this.#onWrite = onWrite;
+  constructor(options: NeverForwardsOptions) {
+    this.#options = options;
+    this.#local = options.local;
+    this.#map = options.map;
   }
 
   get partitionCount(): number {
@@ -29,18 +48,47 @@ export class NeverForwards implements KeyCalls {
   }
 
   write(command: Command, done: Done): void {
-    const refusal = this.#take(command, done);
+    const partition = primaryPartitionOf(command);
+    if (partition === -1 && command.kind === 'batch' && command.operations.length > 0) this.#writeParts(command, done);
+    else this.#write(partition, command, done);
+  }
+
+  #write(partition: number, command: Command, done: Done): void {
+    const refusal = this.#take(partition, command, done);
     if (refusal !== null) queueMicrotask(() => done(refusal));
   }
 
-  #take(command: Command, done: Done): CairnError | null {
-    const partition = primaryPartitionOf(command);
+  #writeParts(batch: Batch, done: Done): void {
+    const { clock, requestTimeoutMs } = this.#options;
+    const unanswered = new Map<number, Done>();
+    const waitMs = Math.round(requestTimeoutMs * TIMEOUT_SHARE);
+    const answer = (partition: number, outcome: Outcome): void => {
+      const partDone = unanswered.get(partition);
+      unanswered.delete(partition);
+      partDone?.(outcome);
+    };
+    const timer = clock.setTimer(waitMs, () => {
+      for (const partition of unanswered.keys()) {
+        answer(partition, unknownOutcome(`partition ${partition} gave no answer within ${waitMs} ms`));
+      }
+    });
+    const write = (partition: number, part: Command, partDone: Done): void => {
+      unanswered.set(partition, partDone);
+      this.#write(partition, part, (outcome) => answer(partition, outcome));
+    };
+    writeParts(batch, { write }, (outcome) => {
+      timer.cancel();
+      done(outcome);
+    });
+  }
+
+  #take(partition: number, command: Command, done: Done): CairnError | null {
     if (partition === -1) {
-      return new CairnError('protocol_error', 'expected a batch of keys in one partition, found none or several');
+      return new CairnError('protocol_error', 'expected keys of one partition, found none or several');
     }
     const leader = this.#map.leaderOf(partition);
     if (leader?.isLocal !== true) return notLeader(partition, leader?.nodeId);
-    this.#onWrite(partition);
+    this.#options.onWrite(partition);
     return this.#local.write(partition, command, done);
   }
 

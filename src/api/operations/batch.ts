@@ -1,19 +1,20 @@
-import { nameKey } from '../../base/chosen-names.js';
 import { CairnError } from '../../base/errors.js';
 import type { BatchOperation } from '../../commands/batch.js';
-import type { Answer, Command, Outcome } from '../../commands/command.js';
+import type { Command } from '../../commands/command.js';
 import { hashKey } from '../../commands/key.js';
-import { plainPut, putOf } from '../../commands/put.js';
-import { MAX_BATCH_KEYS, tooManyKeys, valueProblem } from '../../commands/write-limits.js';
+import { putOf } from '../../commands/put.js';
+import { repeatedKeys } from '../../commands/repeated-keys.js';
+import { tooManyKeys } from '../../commands/write-limits.js';
 import type { HttpRequest } from '../../ports/http.js';
 import type { CheckedCommand, CommandChecks } from '../binary/requests.js';
 import type { Exchange } from '../http/exchange.js';
+import { readDeletes, readPuts, type BatchBody } from '../http/request/batch-body.js';
 import { receiveJson } from '../http/request/body.js';
-import { errorText, failureOf, readKeys, type RequestedKey } from '../http/request/key-list.js';
-import { checkedKeyLength, clip, keyBytes } from '../http/request/key.js';
+import { clip } from '../http/request/key.js';
 import { booleanParameter, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
-import { invalidRequest, prefixed, throwIf } from '../problem.js';
+import { writeBatchResults } from '../http/response/batch-results.js';
+import { invalidRequest, prefixed } from '../problem.js';
 import { commandRequest, NO_NAMES, type FieldsOf } from './binary-request.js';
 import { deleteProblem } from './delete.js';
 import {
@@ -97,102 +98,42 @@ export const BATCH_DELETE: HttpOperation = {
   ],
 };
 
-/** The body is `{"key1": value1, "key2": value2}`. */
 function handleBatchPut(target: AnswerTarget, _request: HttpRequest, query: Query): void {
   const isAtomic = booleanParameter(query, 'atomic');
-  receiveJson(target, (exchange, body) => {
-    const { context } = exchange;
-    const { scanner, limits } = context;
-    const requested: RequestedKey[] = [];
-    const operations: BatchOperation[] = [];
-    const seen = new Set<string>();
-    scanner.reset(body, 0, body.length);
-    scanner.enterObject();
-    while (scanner.nextMember()) {
-      const key = scanner.name();
-      const id = nameKey(key);
-      if (seen.has(id)) {
-        throw invalidRequest(`expected each key once, found ${JSON.stringify(key)} twice`);
-      }
-      seen.add(id);
-      if (seen.size > MAX_BATCH_KEYS) throw tooManyKeys('more');
-      scanner.value();
-      const { valueStart, valueEnd } = scanner;
-      const error = failureOf(() => {
-        checkedKeyLength(key, 'the key');
-        throwIf(valueProblem(valueEnd - valueStart, limits.maxValueBytes));
-      });
-      requested.push({ key, error });
-      if (error === null) {
-        const hashed = hashKey(keyBytes(key), context.partitionCount);
-        operations.push(plainPut(hashed, body.subarray(valueStart, valueEnd)));
-      }
-    }
-    scanner.finish();
-    scanner.release();
-    const command = commandOf(requested, operations, isAtomic);
-    write(exchange, requested, command, (result) => `{"revision":${result.revision}}`);
-  });
+  receiveJson(target, (exchange, body) => write(exchange, readPuts(exchange.context, body), isAtomic));
 }
 
 function handleBatchDelete(target: AnswerTarget, _request: HttpRequest, query: Query): void {
   const isAtomic = booleanParameter(query, 'atomic');
-  receiveJson(target, (exchange, body) => {
-    const requested = readKeys(exchange.context, body);
-    const operations: BatchOperation[] = [];
-    const { partitionCount } = exchange.context;
-    for (const { key, error } of requested) {
-      if (error !== null) continue;
-      operations.push({ kind: 'delete', key: hashKey(keyBytes(key), partitionCount), condition: null });
-    }
-    const command = commandOf(requested, operations, isAtomic);
-    write(exchange, requested, command, ({ deleted, revision }) => `{"deleted":${deleted},"revision":${revision}}`);
-  });
+  receiveJson(target, (exchange, body) => write(exchange, readDeletes(exchange.context, body), isAtomic));
 }
 
 /** An atomic batch is a transaction. Throws if it has a key that can't be written. */
-function commandOf(
-  requested: readonly RequestedKey[],
-  operations: readonly BatchOperation[],
-  isAtomic: boolean,
-): Command {
-  // A transaction has at least one key.
-  if (!isAtomic || requested.length === 0) return { kind: 'batch', operations };
-  for (const { key, error } of requested) {
-    if (error === null) continue;
-    const name = JSON.stringify(clip(key));
-    throw prefixed(`${name}: `, error);
-  }
+function commandOf({ operations, refused: [first] }: BatchBody, isAtomic: boolean): Command {
+  if (isAtomic && first !== undefined) throw prefixed(`${JSON.stringify(clip(first.key))}: `, first.error);
+  // A transaction has at least one key. Requests of HTTP that are under way together have no order.
+  if (!isAtomic || operations.length === 0) return { kind: 'batch', operations, mayShare: true };
   return { kind: 'txn', compares: [], success: operations, failure: [] };
 }
 
 /** Writes the keys. Answers 207 when one of them failed, else 200. */
-function write(
-  exchange: Exchange,
-  requested: readonly RequestedKey[],
-  command: Command,
-  format: (answer: Answer) => string,
-): void {
-  const isAtomic = command.kind === 'txn';
-  exchange.allowance?.charge(requested.length);
+function write(exchange: Exchange, body: BatchBody, isAtomic: boolean): void {
+  const command = commandOf(body, isAtomic);
+  exchange.allowance?.charge(body.operations.length + body.refused.length);
   exchange.write(command, (outcome) => {
     if (outcome instanceof CairnError) {
       exchange.fail(outcome);
       return;
     }
-    let next = 0;
-    let hasFailed = false;
-    const parts = requested.map(({ key, error }) => {
-      const result: Outcome = error ?? outcome.results![next++]!;
-      const isFailure = result instanceof CairnError;
-      hasFailed ||= isFailure;
-      return `${JSON.stringify(key)}:${isFailure ? errorText(exchange, result) : format(result)}`;
-    });
     const { context } = exchange;
-    const headers = isAtomic
-      ? `${context.jsonHead(-1)}${outcome.revision}"`
-      : `application/json${context.dataHeaders(-1)}`;
-    exchange.answer(hasFailed ? 207 : 200, headers, `{"results":{${parts.join(',')}}}`);
+    const { writer } = context;
+    writer.reset();
+    const hasFailed = writeBatchResults(writer, exchange, body, outcome.results!);
+    const headers =
+      command.kind === 'txn'
+        ? `${context.jsonHead(-1)}${outcome.revision}"`
+        : `application/json${context.dataHeaders(-1)}`;
+    exchange.answer(hasFailed ? 207 : 200, headers, writer.view());
   });
 }
 
@@ -202,18 +143,27 @@ function decodeBatch(batch: FieldsOf<'batch'>, checks: CommandChecks): CheckedCo
   const fields = batch.operations ?? [];
   if (fields.length > checks.limits.maxBatchKeys) throw tooManyKeys(fields.length, checks.limits.maxBatchKeys);
   const operations: BatchOperation[] = [];
+  const positions: number[] = [];
   const refused = new Map<number, CairnError>();
-  const seen = new Set<string>();
-  for (const [i, each] of fields.entries()) {
-    const problem = operationProblem(each, checks) ?? batchProblem(each, seen);
+  for (let position = 0; position < fields.length; position++) {
+    const each = fields[position]!;
+    const problem = operationProblem(each, checks) ?? conditionProblem(each);
     if (problem !== null) {
-      refused.set(i, problem);
+      refused.set(position, problem);
       continue;
     }
     const key = hashKey((each.put ?? each.delete)!.key!, checks.partitionCount);
-    operations.push(each.put ? { ...putOf(key, each.put), condition: null } : { kind: 'delete', key, condition: null });
+    operations.push(each.put ? (putOf(key, each.put) as BatchOperation) : { kind: 'delete', key, condition: null });
+    positions.push(position);
   }
-  return { command: { kind: 'batch', operations }, refused };
+  const repeated = repeatedKeys(operations);
+  if (repeated.length === 0) return { command: { kind: 'batch', operations }, refused };
+  const twice = invalidRequest('expected this key once, found it twice');
+  for (const i of repeated) refused.set(positions[i]!, twice);
+  return {
+    command: { kind: 'batch', operations: operations.filter((_, i) => !refused.has(positions[i]!)) },
+    refused: new Map([...refused].sort(([a], [b]) => a - b)),
+  };
 }
 
 function operationProblem({ put, delete: deletion }: OperationFields, checks: CommandChecks): CairnError | null {
@@ -222,13 +172,7 @@ function operationProblem({ put, delete: deletion }: OperationFields, checks: Co
   return invalidRequest('expected put or delete in a batch operation, found neither');
 }
 
-function batchProblem({ put, delete: deletion }: OperationFields, seen: Set<string>): CairnError | null {
-  const { key, condition } = (put ?? deletion)!;
-  if (condition) {
-    return invalidRequest('expected no condition in a batch, found one: use single requests');
-  }
-  const name = nameKey(Buffer.from(key!.buffer, key!.byteOffset, key!.length).toString('latin1'));
-  if (seen.has(name)) return invalidRequest('expected this key once, found it twice');
-  seen.add(name);
-  return null;
+function conditionProblem({ put, delete: deletion }: OperationFields): CairnError | null {
+  if (!(put ?? deletion)!.condition) return null;
+  return invalidRequest('expected no condition in a batch, found one: use single requests');
 }

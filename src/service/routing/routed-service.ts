@@ -1,8 +1,10 @@
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import { partitionOf } from '../../base/placement.js';
+import type { Features } from '../../base/versions.js';
 import type { PartitionMap } from '../../cluster/partition-map.js';
 import type { StoredVersion, VersionView } from '../../codec/versions.js';
+import { BATCH, type Batch } from '../../commands/batch.js';
 import type { CommandRoute } from '../../commands/command-spec.js';
 import { commandBytes, ownCommand, specOf } from '../../commands/command-table.js';
 import type { Command, Done, KeyedCall } from '../../commands/command.js';
@@ -20,13 +22,16 @@ import type { Watches, WatchOptions } from '../../watch/watches.js';
 import type { IdempotencyReservations } from '../../writes/idempotency/reservations.js';
 import { readTxn } from '../read-txn.js';
 import type { LocalService, NodeStatus, Readiness, Service } from '../service.js';
+import { BatchForwarding } from './batch-forwarding.js';
 import { GET, VERSIONS } from './key-reads.js';
 import { isRefusal } from './routed-call.js';
 import { RoutedRead, type KeyRead, type KeyReadOptions } from './routed-read.js';
 import { RoutedWrite } from './routed-write.js';
 import { Router, type RouterOptions } from './router.js';
+import { SharedEntries } from './shared-entries.js';
 
 export interface RoutedServiceOptions extends RouterOptions {
+  readonly features: Features;
   /** Without it nobody can watch. */
   readonly watches?: Pick<Watches, 'open'>;
   /** Without it an idempotency key is only known in the partitions of its request. */
@@ -54,6 +59,8 @@ export class RoutedService implements Service {
   readonly #local: LocalService;
   readonly #map: PartitionMap;
   readonly #router: Router;
+  readonly #sharedEntries: SharedEntries;
+  readonly #batchForwarding: BatchForwarding;
   readonly #route: CommandRoute = {
     write: (partition, command, done) => this.#writePart(partition, command, done),
     read: (txn, done) => {
@@ -69,6 +76,13 @@ export class RoutedService implements Service {
     this.#local = options.local;
     this.#map = options.map;
     this.#router = new Router(options);
+    const { map, ask, clock, onWrite } = options;
+    this.#batchForwarding = new BatchForwarding({ map, ask, clock, onWrite, router: this.#router, route: this.#route });
+    this.#sharedEntries = new SharedEntries({
+      clock,
+      append: (partition, batch, done) => this.#append(partition, batch, done),
+      write: (batch, done) => this.#writeBatch(batch, done),
+    });
   }
 
   get routing(): Router['stats'] {
@@ -111,7 +125,21 @@ export class RoutedService implements Service {
   write(command: Command, done: Done): void {
     if (command.retry?.by === 'key' && this.#options.claims?.reserveNow(command, command.retry) !== true) {
       this.#reserveAndWrite(ownCommand(command), command.retry, done);
-    } else specOf(command).submit(command, this.#route, done);
+    } else if (command.kind === 'batch') this.#sharedEntries.write(command, done);
+    else specOf(command).submit(command, this.#route, done);
+  }
+
+  #writeBatch(batch: Batch, done: Done): void {
+    if (this.#map.isAlone || !this.#options.features.has('batches-by-node')) BATCH.submit(batch, this.#route, done);
+    else this.#batchForwarding.write(batch, done);
+  }
+
+  #append(partition: number, batch: Batch, done: Done): boolean {
+    const { isAlone } = this.#map;
+    if (!isAlone && this.#map.leaderOf(partition)?.isLocal !== true) return false;
+    if (this.#local.writeNow(partition, batch, done) !== null) return false;
+    if (!isAlone) this.#options.onWrite?.(partition);
+    return true;
   }
 
   /** Both steps together have the time of one request. */

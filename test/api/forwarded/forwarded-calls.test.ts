@@ -103,7 +103,14 @@ test('a body that is cut is refused, and nothing is executed', async () => {
 test('calls of all nodes together are bounded: more are refused, and there is room again later', async () => {
   const at = world();
   const { local } = at.node('n1');
-  const calls = new ForwardedCalls({ local, map: at.node('n1'), clock: at.clock, logger: SILENT_LOGGER, maxCalls: 2 });
+  const calls = new ForwardedCalls({
+    local,
+    map: at.node('n1'),
+    clock: at.clock,
+    logger: SILENT_LOGGER,
+    requestTimeoutMs: 500,
+    maxCalls: 2,
+  });
   const put = bytesOf({ put: { key, value } });
   const first = ['n2', 'n3'].map((from) => calls.handle(put, from, 500));
   await assert.rejects(calls.handle(put, 'n2', 500), { code: 'overloaded' });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
+import { featuresOf, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import { Prng } from '../../../src/base/prng.js';
 import { ForwardedCalls } from '../../../src/api/forwarded/forwarded-calls.js';
 import { PeerRequests, type PeerCall } from '../../../src/peers/rpc.js';
@@ -45,7 +46,13 @@ async function threeNodes(machine: SimMachine): Promise<Member[]> {
   });
   const questions = nodes.map(({ service }, i) => {
     const answered = new PeerRequests();
-    const calls = new ForwardedCalls({ local: service, map: maps[i]!, clock, logger: SILENT_LOGGER });
+    const calls = new ForwardedCalls({
+      local: service,
+      map: maps[i]!,
+      clock,
+      logger: SILENT_LOGGER,
+      requestTimeoutMs: 10_000,
+    });
     answered.serve(CALL, (call, from, timeoutMs) => calls.handle(call, from, timeoutMs));
     return answered;
   });
@@ -64,6 +71,7 @@ async function threeNodes(machine: SimMachine): Promise<Member[]> {
       ask: askFrom(i),
       clock,
       requestTimeoutMs: 10_000,
+      features: featuresOf(HIGHEST_VERSION),
     }),
   }));
 }

@@ -5,6 +5,7 @@ import { encodeResponseFrame } from '../../../src/codec/client-protocol.js';
 import type { StoredVersion } from '../../../src/codec/versions.js';
 import type { Caller, ReadOptions } from '../../../src/reads/scan.js';
 import { NEVER } from '../../../src/commands/command.js';
+import { featuresOf } from '../../../src/base/versions.js';
 import type { BatchOperation } from '../../../src/commands/batch.js';
 import { deletionOf } from '../../sim/writing.js';
 import { type Fate, PARTITIONS, RoutingWorld, TIMEOUT_MS, keyIn, keyOf, putOperation } from './routing-world.js';
@@ -86,6 +87,37 @@ test('a batch is done by the leaders of its keys; the results are in the order o
   });
   assert.deepEqual(new Set(world.appended.map(({ node }) => node)), new Set(THREE));
   assert.equal(world.appended.length, 40);
+  assert.equal(world.requests.length, 2, 'one call for each other node');
+});
+
+const MANY_PUTS = Array.from({ length: 40 }, (_, i) => putOperation(`k${i}`, String(i)));
+
+test('below cluster version 7 each part of a batch is a call of its own', async () => {
+  const world = worldLedBy('n2', { routed: { features: featuresOf(6) } });
+  assert.ok((await world.run(world.node('n1').batch(MANY_PUTS))).every(({ code }) => code === 'ok'));
+  assert.equal(world.requests.length, PARTITIONS);
+});
+
+test('the parts of a batch that the asked node does not lead go on to their leader, and the others are not repeated', async () => {
+  const world = worldLedBy('n2');
+  world.elect('n3', [0, 1]);
+  world.node('n1').known.fill('n2');
+  assert.ok((await world.run(world.node('n1').batch(MANY_PUTS))).every(({ code }) => code === 'ok'));
+  assert.deepEqual(new Set(world.appended.map(({ node }) => node)), new Set(['n2', 'n3']));
+  assert.equal(world.appended.length, MANY_PUTS.length);
+});
+
+test('Rule timeout-means-unknown: the parts of a batch are sent again only if their call certainly did not arrive', async () => {
+  for (const [fate, code] of [
+    [{ kind: 'unreachable', afterMs: 1 }, 'ok'],
+    [{ kind: 'lost', delivered: true, afterMs: 20 }, 'deadline_exceeded'],
+  ] as const) {
+    const world = worldLedBy('n2');
+    fates(world, fate);
+    const outcomes = await world.run(world.node('n1').batch(MANY_PUTS));
+    assert.deepEqual(new Set(outcomes.map((outcome) => outcome.code)), new Set([code]));
+    assert.equal(world.appended.length, MANY_PUTS.length);
+  }
 });
 
 test('an empty batch is answered after the call', async () => {
@@ -262,6 +294,14 @@ test('a partition that is stuck does not keep the answers of others back', async
   for (const { code, tookMs } of await world.run(Promise.all(others)))
     assert.ok(code === 'ok' && tookMs < 10, `${code} after ${tookMs} ms`);
   for (const answer of [blocked, blockedToo!]) assert.equal((await world.run(answer)).code, 'deadline_exceeded');
+});
+
+test('a partition that is stuck does not make the other parts of a batch unknown', async () => {
+  const world = worldLedBy('n2');
+  world.node('n2').local.delayMs = (partition) => (partition === 3 ? 100 * TIMEOUT_MS : 1);
+  const puts = [3, 0, 1].map((partition) => putOperation(keyIn(partition), '1'));
+  const codes = (await world.run(world.node('n1').batch(puts))).map(({ code }) => code);
+  assert.deepEqual(codes, ['deadline_exceeded', 'ok', 'ok']);
 });
 
 test('what waits is bounded: more is refused as overloaded, and there is room again later', async () => {

@@ -1,3 +1,4 @@
+import { featuresOf, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { Prng } from '../../../src/base/prng.js';
@@ -166,9 +167,16 @@ export class RoutingNode implements PartitionMap {
       ask: (rpc, to, question, timeoutMs) => world.ask(name, rpc, to, question, timeoutMs),
       clock,
       requestTimeoutMs: TIMEOUT_MS,
+      features: featuresOf(HIGHEST_VERSION),
       ...options.routed,
     });
-    const calls = new ForwardedCalls({ local: this.local, map: this, clock, logger: SILENT_LOGGER });
+    const calls = new ForwardedCalls({
+      local: this.local,
+      map: this,
+      clock,
+      logger: SILENT_LOGGER,
+      requestTimeoutMs: TIMEOUT_MS,
+    });
     this.questions.serve(CALL, (call, from, timeoutMs) => calls.handle(call, from, timeoutMs));
   }
 

@@ -12,6 +12,7 @@ import {
   put,
   putOperation,
   remove,
+  written,
   type WriteTarget,
   type Written,
 } from '../writing.js';
@@ -117,7 +118,16 @@ export class SimClient implements ClusterClient {
     const done = this.#ask(running, async (service) => {
       const { partitionCount } = service;
       const operations = entries.map(({ key, value }) => putOperation(partitionCount, key, JSON.stringify(value)));
-      const results = await batch(service, operations);
+      // Two batches in one loop turn share entries, as those of HTTP do.
+      const half = operations.length / 2;
+      const halves = Number.isInteger(half) ? [operations.slice(0, half), operations.slice(half)] : [operations];
+      const answers = halves.map((some) =>
+        batch(service, some, halves.length > 1).catch((error: unknown) => {
+          if (!(error instanceof CairnError)) throw error;
+          return some.map(() => written(error));
+        }),
+      );
+      const results = (await Promise.all(answers)).flat();
       return results.map(({ error, revision }): Outcome =>
         error === null ? { kind: 'written', revision } : outcomeOf(error),
       );
