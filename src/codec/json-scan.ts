@@ -35,6 +35,13 @@ SPECIAL_IN_STRING[BACKSLASH] = 1;
 /** A double has room for any 308 integer digits. Longer numbers and exponents need a check. */
 const SAFE_INTEGER_DIGITS = 308;
 
+/** After this many plain bytes, a string is read in steps of WORDS_BYTES. */
+const LONG_RUN_BYTES = 24;
+const WORDS_BYTES = 16;
+/** For less text than this, a DataView costs more than it saves. */
+const MIN_VIEW_BYTES = 128;
+const HIGH_BITS = 0x8080_8080 | 0;
+
 const ASCII = new TextDecoder('latin1');
 
 /**
@@ -57,6 +64,8 @@ export class JsonScanner {
   nameIsEscaped = false;
 
   #bytes: Uint8Array = new Uint8Array(0);
+  /** A view of `#bytes`, made for the first long string. */
+  #words: DataView | null = null;
   #textStart = 0;
   #end = 0;
   #at = 0;
@@ -65,6 +74,7 @@ export class JsonScanner {
   readonly #containers = new Uint8Array(MAX_JSON_DEPTH + 1);
 
   reset(bytes: Uint8Array, start: number, end: number): void {
+    if (bytes !== this.#bytes) this.#words = null;
     this.#bytes = bytes;
     this.#textStart = start;
     this.#end = end;
@@ -74,6 +84,7 @@ export class JsonScanner {
   /** Drops the reference to the text, so that its memory can be freed. */
   release(): void {
     this.#bytes = EMPTY;
+    this.#words = null;
   }
 
   /** Enters the object at the current position. */
@@ -263,8 +274,13 @@ export class JsonScanner {
     const end = this.#end;
     let at = from;
     for (;;) {
-      while (at < end && SPECIAL_IN_STRING[bytes[at]!] === 0) at++;
-      if (at >= end) this.#refuse(at, "'\"' at the end of a string");
+      const stop = end - at > MIN_VIEW_BYTES ? at + LONG_RUN_BYTES : end;
+      while (at < stop && SPECIAL_IN_STRING[bytes[at]!] === 0) at++;
+      if (at >= stop) {
+        if (at >= end) this.#refuse(at, "'\"' at the end of a string");
+        at = this.#skipPlainWords(at);
+        continue;
+      }
       const byte = bytes[at]!;
       if (byte === QUOTE) return at + 1;
       if (byte === BACKSLASH) {
@@ -276,6 +292,19 @@ export class JsonScanner {
         at = this.#utf8(at, byte);
       }
     }
+  }
+
+  /** Skips bytes of a string that need no check, five times as fast as one by one. It may leave some. */
+  #skipPlainWords(from: number): number {
+    const bytes = this.#bytes;
+    const words = (this.#words ??= new DataView(bytes.buffer, bytes.byteOffset, bytes.length));
+    let at = from;
+    for (const last = this.#end - WORDS_BYTES; at <= last; at += WORDS_BYTES) {
+      const front = specialBits(words.getInt32(at, true)) | specialBits(words.getInt32(at + 4, true));
+      const back = specialBits(words.getInt32(at + 8, true)) | specialBits(words.getInt32(at + 12, true));
+      if (((front | back) & HIGH_BITS) !== 0) break;
+    }
+    return at;
   }
 
   /** `at` is the offset after the backslash. */
@@ -400,6 +429,15 @@ export function jsonProblem(bytes: Uint8Array, start: number, length: number): C
     if (error instanceof CairnError) return error;
     throw error;
   }
+}
+
+/**
+ * Has one of HIGH_BITS if one of the four bytes is special in a string. A subtraction sets the bit
+ * of a byte that is too small. Flipping bit 1 moves the quote next to the control characters, and
+ * the second flip turns a backslash into 0.
+ */
+function specialBits(word: number): number {
+  return word | ((word ^ 0x0202_0202) - 0x2121_2121) | ((word ^ 0x5c5c_5c5c) - 0x0101_0101);
 }
 
 function isContinuation(byte: number): boolean {

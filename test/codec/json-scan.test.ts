@@ -255,3 +255,17 @@ test('elements are walked one by one', () => {
   scanner.finish();
   assert.deepEqual(found, ['"a"', '[1]', '{}']);
 });
+
+test('every byte at every place of a long string is judged as in a short one', () => {
+  const text = Buffer.from(` "${'a'.repeat(200)}"`).subarray(1);
+  for (let byte = 0; byte < 256; byte++) {
+    const short = problem(Buffer.of(0x22, byte, 0x61, 0x22));
+    for (const at of [...Array.from({ length: 20 }, (_, i) => 24 + i), 185, 199]) {
+      text[at] = byte;
+      const offset = short === null ? undefined : Number(short.extra!['offset']) - 1 + at;
+      assert.equal(problem(text)?.extra!['offset'], offset, `byte ${byte} at ${at}`);
+      text[at] = 0x61;
+    }
+  }
+  for (let end = 130; end < text.length; end++) assert.equal(jsonProblem(text, 0, end)?.extra!['offset'], end);
+});
