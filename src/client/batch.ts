@@ -3,6 +3,8 @@
 
 import { covers } from '../base/key-ranges.js';
 import { nameKey } from '../base/chosen-names.js';
+import { xxHash32 } from '../base/hash.js';
+import { encodeBatchFrame, type PutSpans, type WriteName } from '../codec/client-hot-codec.js';
 import { encodeRequestFrame, errorFromWire } from '../codec/client-protocol.js';
 import { ClientError, asUncertain, clientError, invalid, withNameOf } from './errors.js';
 import { NO_BYTES, batchFields, listOf, wanted, type BatchFields } from './fields.js';
@@ -12,9 +14,28 @@ import type { BatchResult } from './results.js';
 import { TOLERANCES } from './tolerated-options.js';
 import type { UnaryRequest } from './unary-call.js';
 import { warnOnce } from './warnings.js';
-import type { Calls } from './calls.js';
+import { NO_OPTIONS, type Calls } from './calls.js';
 import { mayHaveUser, readRights } from './rights.js';
 import { sendTxn } from './txn.js';
+
+/** A form that the operations of a batch can have. */
+interface Form<Operation> {
+  keyOf(operation: Operation): Uint8Array;
+  wayTo(calls: Calls, operation: Operation): Channels;
+  encode(id: number, operations: readonly Operation[], session: WriteName | null): Uint8Array;
+}
+
+const FIELDS: Form<BatchFields> = {
+  keyOf: ({ put, delete: deleted }) => (put ?? deleted)?.key ?? NO_BYTES,
+  wayTo: (calls, fields) => calls.wayTo(FIELDS.keyOf(fields)),
+  encode: (id, operations, session) => encodeRequestFrame({ id, batch: { operations: [...operations] }, session }),
+};
+
+const SPANS: Form<PutSpans> = {
+  keyOf: ({ key, keyStart, keyLength }) => key.subarray(keyStart, keyStart + keyLength),
+  wayTo: (calls, { key, keyStart, keyLength }) => calls.wayTo(key, keyStart, keyLength),
+  encode: encodeBatchFrame,
+};
 
 export function sendBatch(
   calls: Calls,
@@ -27,26 +48,42 @@ export function sendBatch(
   const fields = listOf(operations, 'operations').map((operation, i) =>
     batchFields(operation, `operations[${i}]`, isStrict),
   );
-  const keys = fields.map(({ put, delete: deleted }) => (put ?? deleted)?.key ?? NO_BYTES);
-  reportDuplicate(keys, isStrict);
+  reportDuplicate(
+    fields.map((each) => FIELDS.keyOf(each)),
+    isStrict,
+  );
   if (options.atomic === true && fields.length > 0) return sendAtomic(calls, fields, options);
+  const puts = plainPuts(fields);
+  return puts === null ? send(calls, FIELDS, fields, options) : send(calls, SPANS, puts, options);
+}
+
+export function sendPuts(calls: Calls, puts: readonly PutSpans[]): Promise<BatchResult[]> {
+  return send(calls, SPANS, puts, NO_OPTIONS);
+}
+
+function send<Operation>(
+  calls: Calls,
+  form: Form<Operation>,
+  operations: readonly Operation[],
+  options: CallOptions,
+): Promise<BatchResult[]> {
   const parts = new Map<Channels, number[]>();
-  for (const [i, key] of keys.entries()) {
-    const way = calls.wayTo(key);
+  for (let i = 0; i < operations.length; i++) {
+    const way = form.wayTo(calls, operations[i]!);
     const positions = parts.get(way);
     if (positions === undefined) parts.set(way, [i]);
     else positions.push(i);
   }
   if (parts.size <= 1 || calls.isClosed)
-    return sendPart(calls, fields, options, parts.keys().next().value ?? calls.pool);
-  return calls.whileUnderWay(sendParts(calls, fields, keys, parts, options));
+    return sendPart(calls, form, operations, options, parts.keys().next().value ?? calls.pool);
+  return calls.whileUnderWay(sendParts(calls, form, operations, parts, options));
 }
 
 /** Sends each leader its part. `parts`: the positions of their operations. */
-async function sendParts(
+async function sendParts<Operation>(
   calls: Calls,
-  fields: readonly BatchFields[],
-  keys: readonly Uint8Array[],
+  form: Form<Operation>,
+  operations: readonly Operation[],
   parts: ReadonlyMap<Channels, readonly number[]>,
   given: CallOptions,
 ): Promise<BatchResult[]> {
@@ -58,14 +95,15 @@ async function sendParts(
     const { write } = await readRights(calls, given, asked);
     options = { ...given, deadlineMs: Math.max(1, Math.round(dueMs - clock.monotonicMs())) };
     // One node refuses the whole batch. Of several, the others would write their parts.
-    if (!keys.every((key) => covers(write, key))) return sendPart(calls, fields, options, asked, true);
+    const mayWriteAll = operations.every((each) => covers(write, form.keyOf(each)));
+    if (!mayWriteAll) return sendPart(calls, form, operations, options, asked, true);
   }
   const results: BatchResult[] = [];
   await Promise.all(
     Array.from(parts, async ([way, positions]) => {
-      const part = positions.map((i) => fields[i]!);
+      const part = positions.map((i) => operations[i]!);
       // Other parts may have succeeded, so the results tell which part has failed.
-      const answers = await sendPart(calls, part, options, way, true).catch((error: unknown): BatchResult[] => {
+      const answers = await sendPart(calls, form, part, options, way, true).catch((error: unknown): BatchResult[] => {
         if (!(error instanceof ClientError)) throw error;
         return positions.map(() => ({ error }));
       });
@@ -84,17 +122,17 @@ async function sendAtomic(calls: Calls, success: BatchFields[], options: CallOpt
   }
 }
 
-function sendPart(
+function sendPart<Operation>(
   calls: Calls,
-  operations: readonly BatchFields[],
+  form: Form<Operation>,
+  operations: readonly Operation[],
   options: CallOptions,
   way: Channels,
   goesOn = false,
 ): Promise<BatchResult[]> {
-  const batch = { operations: [...operations] };
   const request: UnaryRequest<BatchResult[]> = {
     isRead: false,
-    encode: (id, session) => encodeRequestFrame({ id, batch, session }),
+    encode: (id, session) => form.encode(id, operations, session),
     decode: (response, isUncertain) =>
       (wanted(response.batch, response).results ?? []).map(({ error: fields, revision, deleted }) => {
         if (!fields) return { revision: revision ?? 0, deleted: deleted ?? false };
@@ -105,8 +143,22 @@ function sendPart(
   return calls.unary(options, way, request, goesOn);
 }
 
+/** Null unless all operations are puts of JSON without expiry. */
+function plainPuts(operations: readonly BatchFields[]): PutSpans[] | null {
+  const puts: PutSpans[] = [];
+  for (const { put } of operations) {
+    if (!put?.key?.length || !put.value?.length || put.contentType) return null;
+    if (put.ttlSeconds || put.fractionalTtlSeconds || put.expiresAtMs) return null;
+    const { key, value } = put;
+    puts.push({ key, keyStart: 0, keyLength: key.length, value, valueStart: 0, valueLength: value.length });
+  }
+  return puts;
+}
+
 /** A node carries out the first operation on a key, and answers the others with an error. */
 function reportDuplicate(keys: readonly Uint8Array[], isStrict: boolean): void {
+  // Keys with different hashes differ, which saves a string for each.
+  if (new Set(keys.map((key) => xxHash32(key, 0, key.length) | 0)).size === keys.length) return;
   const seen = new Set<string>();
   for (const [i, key] of keys.entries()) {
     seen.add(nameKey(Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')));

@@ -13,6 +13,8 @@ import { SessionSlots } from './session-slots.js';
 const DEFAULT_DEADLINE_MS = 15_000;
 /** The default of every `options`. A call that has it skips their check. */
 export const NO_OPTIONS = {};
+/** Under this name a client shows its `Calls` to bulk.ts. */
+export const CALLS = Symbol('calls');
 
 /**
  * What all calls of one client share: the connections, the limits, and the calls that are under
@@ -59,8 +61,8 @@ export class Calls {
     this.#leaders = options.routing === false ? null : new Leaders(pool, ports, this.pool);
   }
 
-  wayTo(key: Uint8Array): Channels {
-    return this.#leaders?.of(key) ?? this.pool;
+  wayTo(key: Uint8Array, start = 0, length = key.length): Channels {
+    return this.#leaders?.of(key, start, length) ?? this.pool;
   }
 
   /** Costs nothing for a call without options. */

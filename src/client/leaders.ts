@@ -40,11 +40,11 @@ export class Leaders {
   /**
    * The way to the leader of the key's partition. The same object for all partitions that it leads.
    */
-  of(key: Uint8Array): Channels {
+  of(key: Uint8Array, start: number, keyLength: number): Channels {
     this.#refresh();
     const { length } = this.#leaders;
     if (length === 0) return this.#others;
-    const partition = partitionOf(key, 0, key.length, xxHash32(key, 0, key.length), length);
+    const partition = partitionOf(key, start, keyLength, xxHash32(key, start, keyLength), length);
     return this.#leaders[partition] ?? this.#others;
   }
 

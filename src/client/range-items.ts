@@ -47,7 +47,7 @@ export async function* listEntries(calls: Calls, options: ListOptions): AsyncGen
 export async function* pagesOf(
   calls: Calls,
   options: RangeOptions,
-  fields: Partial<Pick<RangeRequest, 'keysOnly' | 'countOnly' | 'groups' | 'everywhere'>>,
+  fields: Partial<Pick<RangeRequest, 'keysOnly' | 'countOnly' | 'lines' | 'groups' | 'everywhere'>>,
 ): AsyncGenerator<RangePart, void, undefined> {
   if (calls.isClosed) throw closedError();
   const given: [Uint8Array, Uint8Array | null] = [

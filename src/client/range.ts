@@ -4,6 +4,7 @@ import { keyBehind, successorOfPrefix } from '../base/key-ranges.js';
 import { type ResponseFields, encodeRequestFrame, wire } from '../codec/client-protocol.js';
 import type { Channel } from './channel.js';
 import { DeadlineError, UnavailableError, mayHelpToLeave, retryAfterMs } from './errors.js';
+import { NO_BYTES } from './fields.js';
 import type { ClientPorts } from './client-ports.js';
 import type { EndpointPool } from './pool.js';
 import { PageLimit, PageStream, type PagedRequest } from './stream.js';
@@ -16,6 +17,8 @@ export interface RangeRequest {
   readonly keysOnly: boolean;
   /** The node counts the keys and sends none (Range in proto/client.proto). */
   readonly countOnly?: boolean;
+  /** The node sends JSON lines instead of items, unless it is of a release without them. */
+  readonly lines?: boolean;
   readonly groups?: KeyGroups;
   readonly at: number;
   readonly isStale: boolean;
@@ -31,11 +34,15 @@ export type WireItem = NonNullable<Page['items']>[number];
 
 /** Pages that the server may send ahead of the reader. */
 const PAGES_AHEAD = 2;
+/** Lines are read to their end, and by a reader that is as fast as the server. */
+const LINE_PAGES_AHEAD = 8;
 
 export interface RangePart {
   /** The read timestamp that the range shows. */
   readonly revision: number;
   readonly items: readonly WireItem[];
+  readonly lines: Uint8Array;
+  readonly lineCount: number;
 }
 
 /**
@@ -61,9 +68,9 @@ export async function* rangePages(
         limits.signal?.throwIfAborted();
         const page = await stream.next(limit);
         failures = 0;
-        const { items, revision } = { items: page.items ?? [], revision: page.revision ?? 0 };
-        rest = remaining(rest, items, revision);
-        yield { items, revision };
+        const { items, revision, lines, lineCount } = page;
+        rest = remaining(rest, page);
+        yield { items: items ?? [], revision: revision ?? 0, lines: lines ?? NO_BYTES, lineCount: lineCount ?? 0 };
         if (page.done) return;
         stream.consumed();
         limit.startAgain();
@@ -89,7 +96,8 @@ function pagedRange(request: RangeRequest): PagedRequest<Page> {
   const { startKey, endKey, isStale, groups, ...fields } = request;
   const consistency = isStale ? wire.Consistency.STALE : wire.Consistency.LINEARIZABLE;
   const grouping = groups && { delimiter: groups.delimiter, groupFrom: groups.from };
-  const range = { ...fields, ...grouping, startKey, consistency, credits: PAGES_AHEAD };
+  const credits = request.lines === true ? LINE_PAGES_AHEAD : PAGES_AHEAD;
+  const range = { ...fields, ...grouping, startKey, consistency, credits };
   return {
     encode: (id) => encodeRequestFrame({ id, range: endKey === null ? range : { ...range, endKey } }),
     pageOf: ({ rangePage }) => rangePage,
@@ -97,10 +105,11 @@ function pagedRange(request: RangeRequest): PagedRequest<Page> {
   };
 }
 
-function remaining(request: RangeRequest, items: readonly WireItem[], revision: number): RangeRequest {
-  const last = items.at(-1)?.key;
+function remaining(request: RangeRequest, page: Page): RangeRequest {
+  const revision = page.revision ?? 0;
+  const last = page.lineCount ? page.lastKey : page.items?.at(-1)?.key;
   if (!last) return { ...request, at: revision };
-  const limit = request.limit === 0 ? 0 : request.limit - items.length;
+  const limit = request.limit === 0 ? 0 : request.limit - (page.lineCount || page.items!.length);
   if (request.reverse) return { ...request, at: revision, limit, endKey: last.slice() };
   return { ...request, at: revision, limit, startKey: keyBehind(last) };
 }

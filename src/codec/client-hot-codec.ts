@@ -4,7 +4,7 @@ import type { ItemView } from './versions.js';
 
 /**
  * Hand-written encoders and decoders for the most frequent messages of proto/client.proto: plain
- * Gets and Puts, their answers, pages of ranges, and the progress of watches. They make no objects,
+ * Gets and Puts, their answers, batches of Puts, pages of ranges, and the progress of watches. They make no objects,
  * and write the same bytes as the generated code (test/codec/client-hot-codec.test.ts compares
  * them). The readers accept only the usual order of fields; the generated code has to decode
  * anything else.
@@ -12,6 +12,7 @@ import type { ItemView } from './versions.js';
 const TAG_ID = 0x08;
 const TAG_REQUEST_GET = 0x1a;
 const TAG_REQUEST_PUT = 0x22;
+const TAG_REQUEST_BATCH = 0x32;
 const TAG_RESPONSE_GET = 0x22;
 const TAG_RESPONSE_PUT = 0x2a;
 const TAG_RESPONSE_RANGE_PAGE = 0x4a;
@@ -27,6 +28,8 @@ export const SESSION_CLIENT_BYTES = 16;
 export const MAX_SESSION_SLOTS = 0x1_0000;
 const TAG_KEY = 0x0a;
 const TAG_PUT_VALUE = 0x12;
+const TAG_BATCH_OPERATION = 0x0a;
+const TAG_OPERATION_PUT = 0x0a;
 const TAG_ANSWER_VALUE = 0x0a;
 const TAG_ANSWER_REVISION = 0x11;
 const TAG_ANSWER_EXPIRES_AT = 0x19;
@@ -241,7 +244,10 @@ export function requestFrameBytes(
   valueLength: number,
   name: WriteName | null = null,
 ): number {
-  const bodyBytes = bytesFieldBytes(keyLength) + bytesFieldBytes(valueLength);
+  return frameBytesOf(id, bytesFieldBytes(keyLength) + bytesFieldBytes(valueLength), name);
+}
+
+function frameBytesOf(id: number, bodyBytes: number, name: WriteName | null): number {
   const nameBytes = name === null ? 0 : TAG_REQUEST_SESSION.length + 1 + sessionBytes(name);
   return FRAME_HEADER_BYTES + 1 + varintBytes(id) + 1 + varintBytes(bodyBytes) + bodyBytes + nameBytes;
 }
@@ -268,6 +274,40 @@ export function writePutFrame(
   at = writeSession(target, at, name);
   writeUint32(target, offset, at - offset - FRAME_HEADER_BYTES);
   return at;
+}
+
+/** A Put of JSON without conditions and ttl. Neither part is empty. */
+export interface PutSpans {
+  readonly key: Uint8Array;
+  readonly keyStart: number;
+  readonly keyLength: number;
+  readonly value: Uint8Array;
+  readonly valueStart: number;
+  readonly valueLength: number;
+}
+
+/** The frame of a Batch. It copies each value once, and the generated code three times. */
+export function encodeBatchFrame(id: number, puts: readonly PutSpans[], name: WriteName | null): Uint8Array {
+  let bodyBytes = 0;
+  for (const put of puts) bodyBytes += bytesFieldBytes(bytesFieldBytes(putBytes(put)));
+  const frame = Buffer.allocUnsafe(frameBytesOf(id, bodyBytes, name));
+  let at = writeEnvelope(frame, 0, id, TAG_REQUEST_BATCH, bodyBytes);
+  for (const put of puts) {
+    const length = putBytes(put);
+    frame[at] = TAG_BATCH_OPERATION;
+    at = writeVarint(frame, at + 1, bytesFieldBytes(length));
+    frame[at] = TAG_OPERATION_PUT;
+    at = writeVarint(frame, at + 1, length);
+    at = writeBytesField(frame, at, TAG_KEY, put.key, put.keyStart, put.keyLength);
+    at = writeBytesField(frame, at, TAG_PUT_VALUE, put.value, put.valueStart, put.valueLength);
+  }
+  if (name !== null) at = writeSession(frame, at, name);
+  writeUint32(frame, 0, at - FRAME_HEADER_BYTES);
+  return frame;
+}
+
+function putBytes({ keyLength, valueLength }: PutSpans): number {
+  return bytesFieldBytes(keyLength) + bytesFieldBytes(valueLength);
 }
 
 function writeSession(target: Uint8Array, offset: number, name: WriteName): number {

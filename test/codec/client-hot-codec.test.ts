@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import {
+  encodeBatchFrame,
   HotRequestReader,
   HotResponseReader,
   MAX_PROGRESS_FRAME_BYTES,
@@ -114,6 +115,23 @@ test('a Put with a session is written as by the generated code, in the size fore
       assert.deepEqual(frame.slice(valueStart, valueStart + valueLength), value);
       assert.equal(reader.read(frame, FRAME_HEADER_BYTES, frame.length - 1), 'other');
     }),
+  );
+});
+
+test('a Batch of plain Puts is written as by the generated code', () => {
+  const session = { client: new Uint8Array(16).fill(7), slot: 3, sequence: 9, repeated: true };
+  const puts = fc.array(fc.record({ key: keys, value: values }), { maxLength: 4 });
+  fc.assert(
+    fc.property(ids, puts, fc.constantFrom(null, session), (id, all, name) => {
+      const spans = all.map(({ key, value }) => {
+        const bytes = Buffer.concat([Buffer.of(1), key, value, Buffer.of(1)]);
+        const keySpan = { key: bytes, keyStart: 1, keyLength: key.length };
+        return { ...keySpan, value: bytes, valueStart: 1 + key.length, valueLength: value.length };
+      });
+      const expected = encodeRequestFrame({ id, batch: { operations: all.map((put) => ({ put })) }, session: name });
+      assert.deepEqual(new Uint8Array(encodeBatchFrame(id, spans, name)), expected);
+    }),
+    { numRuns: 25 },
   );
 });
 

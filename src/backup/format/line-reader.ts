@@ -1,20 +1,16 @@
-import { equalRanges } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { parseDuration, timeToMs } from '../../base/times.js';
-import { jsonProblem, JsonScanner } from '../../codec/json-scan.js';
+import { JsonScanner } from '../../codec/json-scan.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../commands/command.js';
 import { fromBase64 } from '../../codec/base64.js';
+import { UsualPutReader } from './usual-put.js';
 
 const PUT_MEMBERS = ['key', 'keyBase64', 'value', 'valueBase64', 'contentType', 'ttl', 'expiresAt', 'revision'];
 const DELETE_MEMBERS = ['delete', 'deleteBase64', 'revision'];
 const END_MEMBERS = ['done', 'count', 'revision', 'error'];
 
-const BEFORE_KEY = Buffer.from('{"key":"');
-const BEFORE_VALUE = Buffer.from('","value":');
-const BEFORE_REVISION = Buffer.from(',"revision":');
-const [SPACE, QUOTE, ZERO, NINE, BACKSLASH, CLOSING_BRACE] = [0x20, 0x22, 0x30, 0x39, 0x5c, 0x7d];
-
 const scanner = new JsonScanner();
+const usual = new UsualPutReader();
 
 /**
  * The last line of a range that the HTTP API has streamed: {"done":true,"count":2,"revision":7}.
@@ -51,39 +47,12 @@ export function parseLine(line: Buffer): OperationLine | ExportEnd {
   return usualPut(line) ?? parseAnyLine(line);
 }
 
-/**
- * Reads {"key":"a","value":1,"revision":7} with a key of plain ASCII, as nearly all lines of a
- * backup are, without a map of its members. Null for any other line, also for a wrong one.
- */
 function usualPut(line: Buffer): OperationLine | null {
-  const end = line.length - 1;
-  if (line[end] !== CLOSING_BRACE || !has(line, 0, BEFORE_KEY)) return null;
-  let keyEnd = BEFORE_KEY.length;
-  while (isPlain(line[keyEnd] ?? 0)) keyEnd++;
-  let digits = end;
-  while (line[digits - 1]! >= ZERO && line[digits - 1]! <= NINE) digits--;
-  const [start, valueEnd] = [keyEnd + BEFORE_VALUE.length, digits - BEFORE_REVISION.length];
-  if (digits === end || line[digits] === ZERO || start >= valueEnd) return null;
-  if (!has(line, keyEnd, BEFORE_VALUE) || !has(line, valueEnd, BEFORE_REVISION)) return null;
-  // Other members after the value make this no single value.
-  if (line[start]! <= SPACE || line[valueEnd - 1]! <= SPACE || !isOneValue(line, start, valueEnd)) return null;
-  let revision = 0;
-  for (let at = digits; at < end; at++) revision = 10 * revision + (line[at]! - ZERO);
-  if (!Number.isSafeInteger(revision)) return null;
-  const put = line.toString('latin1', BEFORE_KEY.length, keyEnd);
-  return { operation: { put, bytes: line.subarray(start, valueEnd), contentType: 'application/json' }, revision };
-}
-
-function has(line: Buffer, at: number, text: Buffer): boolean {
-  return equalRanges(line, at, text, 0, text.length);
-}
-
-function isPlain(byte: number): boolean {
-  return byte >= SPACE && byte < 0x7f && byte !== QUOTE && byte !== BACKSLASH;
-}
-
-function isOneValue(line: Buffer, start: number, end: number): boolean {
-  return jsonProblem(line, start, end - start) === null;
+  if (!usual.read(line, 0, line.length)) return null;
+  const { keyStart, keyLength, valueStart, valueLength, revision } = usual;
+  const put = line.toString('latin1', keyStart, keyStart + keyLength);
+  const bytes = line.subarray(valueStart, valueStart + valueLength);
+  return { operation: { put, bytes, contentType: 'application/json' }, revision };
 }
 
 /** Does the work of `parseLine` without its fast path. */

@@ -6,6 +6,8 @@ import { UsageError } from '../exit-code.js';
 import { say, type Terminal } from '../terminal/output.js';
 
 const LINE_FEED = 0x0a;
+/** Each read of a file is a round trip to another thread. */
+const CHUNK_BYTES = 512 << 10;
 const GZIP_MAGIC = Buffer.of(0x1f, 0x8b);
 /** The largest value that a node takes, 16 MiB, in base64, and its key. */
 const MAX_LINE_BYTES = 24 << 20;
@@ -19,12 +21,12 @@ const REASONS: Readonly<Record<string, string>> = {
 /** Reads a file, or stdin for `-`, in chunks. Throws a UsageError that names the file. */
 async function* read(name: string, terminal: Terminal, onRead?: (bytes: number) => void): AsyncGenerator<Buffer> {
   try {
-    const input = name === '-' ? terminal.stdin : createReadStream(name);
+    const input = name === '-' ? terminal.stdin : createReadStream(name, { highWaterMark: CHUNK_BYTES });
     let bytes = 0;
     for await (const chunk of input) {
       bytes += chunk.length;
       onRead?.(bytes);
-      yield Buffer.from(chunk);
+      yield Buffer.isBuffer(chunk) ? chunk : Buffer.from(chunk);
     }
   } catch (error) {
     const { code = '', message } = error as NodeJS.ErrnoException;

@@ -68,12 +68,16 @@ function runPlainBatch(terminal: Terminal, file: string, options: Options): Prom
   sayIfTyped(terminal, file, ONE_PER_LINE);
   return writeLines(terminal, options, {
     file,
-    read: (isAhead) => readOperations(file, terminal, isWholeExport && !isAhead, { isQuiet: isAhead }),
+    read: (isAhead) => oneByOne(readOperations(file, terminal, isWholeExport && !isAhead, { isQuiet: isAhead })),
     positionOf: ({ number }) => `line ${number}`,
     skipsExpired: false,
     startProgress: () => startProgress(terminal, 'line', 0),
     importCommand: isWholeExport ? 'cairn import' : 'cairn import --partial',
   });
+}
+
+async function* oneByOne(lines: AsyncIterable<Line>): AsyncGenerator<Line[]> {
+  for await (const line of lines) yield [line];
 }
 
 async function runAtomicBatch(terminal: Terminal, file: string, options: Options): Promise<void> {

@@ -1,6 +1,7 @@
 import { finished } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { Option, type Command } from 'commander';
+import { exportPages, type ExportPage } from '../../../client/bulk.js';
 import type { RawRangeItem } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import { addConnectionOptions } from '../../connect/connection-options.js';
@@ -9,8 +10,9 @@ import { FileTarget } from './file-target.js';
 import { say, warn, write, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 import { addKeysOptions, itemLine, keysOf, type KeysOptions } from '../data/range-command.js';
-import { printLines } from '../../terminal/streamed-output.js';
 import { printCsv } from './table/export-table.js';
+
+const LINE_FEED = Buffer.from('\n');
 
 type ExportOptions = KeysOptions & {
   readonly format?: 'lines' | 'csv';
@@ -70,7 +72,10 @@ async function runExport(terminal: Terminal, prefix: string | undefined, options
       if (options.format === 'csv') {
         await printCsv(out, counted());
       } else {
-        await printLines(out, counted(), itemLine);
+        for await (const page of exportPages(client, keys)) {
+          progress.update((count += page.count));
+          if (page.count > 0) await write(out, linesOf(page));
+        }
         await write(out, `{"done":true,"count":${count}}\n`);
       }
       if (gzip === null) return;
@@ -89,4 +94,8 @@ async function runExport(terminal: Terminal, prefix: string | undefined, options
     }
     if (file !== undefined) say(terminal, `${count} keys are in ${file}`);
   });
+}
+
+function linesOf({ lines, items }: ExportPage): Uint8Array {
+  return items.length === 0 ? lines : Buffer.concat(items.flatMap((item) => [itemLine(item), LINE_FEED]));
 }

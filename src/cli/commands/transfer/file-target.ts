@@ -7,6 +7,8 @@ import { finished } from 'node:stream/promises';
 import { UsageError } from '../../exit-code.js';
 
 const OWNER_ONLY = 0o600;
+/** Holds several pages, so that the next ones are received while one is written. */
+const BUFFERED_BYTES = 2 << 20;
 
 /**
  * A file that gets its name when it is whole, so that an export that fails leaves the last one.
@@ -23,7 +25,7 @@ export class FileTarget {
   private constructor(file: string, part: string) {
     this.#file = file;
     this.#part = part;
-    this.stream = createWriteStream(part, { mode: OWNER_ONLY });
+    this.stream = createWriteStream(part, { mode: OWNER_ONLY, highWaterMark: BUFFERED_BYTES });
     this.failed = new Promise((_, reject) => {
       this.stream.on('error', (error) => reject(cannotWrite(file, error)));
     });

@@ -1,12 +1,17 @@
+import { xxHash32 } from '../../../base/hash.js';
+import { partitionOf } from '../../../base/placement.js';
 import { ClientError, DeadlineError, UnavailableError } from '../../../client/errors.js';
 import type { BatchOperation, BatchResult, CairnClient } from '../../../client/index.js';
+import type { PutSpans } from '../../../codec/client-hot-codec.js';
 import { messageOf } from '../../exit-code.js';
+import { PlainLine, spansOf } from './plain-line.js';
+import { firstNumberOf, HASH_RANGES, RequestQueue, type Line, type Request } from './request-queue.js';
 
-/** An operation of an input, with the number and the length of its line. */
-export interface Line {
-  readonly number: number;
-  readonly operation: BatchOperation;
-  readonly bytes: number;
+export type { Line };
+
+export interface BatchWriter extends Pick<CairnClient, 'batch'> {
+  /** Works like `batch`, and costs less. */
+  putSpans?(puts: readonly PutSpans[]): Promise<BatchResult[]>;
 }
 
 export interface SenderOptions {
@@ -16,6 +21,8 @@ export interface SenderOptions {
   readonly parallel: number;
   /** No two lines have the same key, so they can be sent in any order. */
   readonly hasEachKeyOnce?: boolean;
+  /** Requests that have to wait may exchange lines (request-queue.ts). */
+  readonly mayRegroup?: boolean;
   /** Names the lines that have failed with the same error. By default by their numbers. */
   readonly name?: (lines: readonly Line[]) => string;
   /** How long nodes may take no writes because they have too much to do. Default: 10 minutes. */
@@ -26,12 +33,12 @@ export interface SenderOptions {
 const RETRYABLE = new Set(['overloaded', 'rate_limited']);
 const TIMEOUT_MS = 600_000;
 const PAUSE_MS = 500;
-/** A request of this size still fits into a frame after a value of the largest size is added. */
-const REQUEST_BYTES = 512 << 10;
+/** So many requests of 500 lines give each of 64 partitions an entry of about 60 rows. */
+const MAX_REGROUPED_REQUESTS = 8;
 
 /**
- * Sends operations in parallel requests. Requests with a common key run one after the other, so
- * that the last line of a key counts. Reports failures through `say`.
+ * Sends operations in parallel requests. A line waits until the one before it with the same key is
+ * answered, so that the last line of a key counts. Reports failures through `say`.
  */
 export class OperationSender {
   written = 0;
@@ -43,80 +50,115 @@ export class OperationSender {
    * again.
    */
   firstLeft = Infinity;
-  readonly #client: Pick<CairnClient, 'batch'>;
+  readonly #client: BatchWriter;
   readonly #options: SenderOptions;
   readonly #say: (text: string) => void;
-  /** Requests under way, and their keys. */
-  readonly #running = new Map<Promise<void>, ReadonlySet<string>>();
-  /** Lines of the next request, which has each key once. */
-  #lines: Line[] = [];
-  #keys = new Set<string>();
-  #bytes = 0;
+  readonly #queue: RequestQueue;
+  readonly #running = new Map<Promise<void>, Request>();
+  /** Of the keys that are queued or under way. Two keys with one hash only wait for each other. */
+  readonly #keyHashes = new Set<number>();
+  /** What a request has thrown, other than an error of the client. */
+  #failure: Error | null = null;
   /**
    * When a node has last taken something, or the first request began after a pause of the input.
    */
   #servedMs = performance.now();
   #hasSaidThatItWaits = false;
-  /**
-   * The first line of each request that waits for its turn or its answer. Several may have the same
-   * number.
-   */
-  readonly #open = new Set<Line>();
 
-  constructor(client: Pick<CairnClient, 'batch'>, options: SenderOptions, say: (text: string) => void) {
+  constructor(client: BatchWriter, options: SenderOptions, say: (text: string) => void) {
     this.#client = client;
     this.#options = options;
     this.#say = say;
+    const maxWaiting = options.mayRegroup === true ? Math.min(options.parallel, MAX_REGROUPED_REQUESTS) : 1;
+    this.#queue = new RequestQueue(options.batchSize, maxWaiting);
   }
 
   /** All added lines before this one are answered. Infinity if every line is. */
   get firstUnanswered(): number {
-    return Math.min(this.firstLeft, this.#lines[0]?.number ?? Infinity, ...[...this.#open].map(({ number }) => number));
+    return Math.min(this.firstLeft, this.#queue.firstNumber, firstNumberOf(this.#running.values()));
   }
 
-  async add(line: Line): Promise<void> {
-    if (this.#options.hasEachKeyOnce !== true) {
-      const key = keyBytesOf(line.operation).toString('latin1');
-      if (this.#keys.has(key)) await this.#flush();
-      this.#keys.add(key);
-    }
-    this.#lines.push(line);
-    this.#bytes += line.bytes;
-    if (this.#lines.length >= this.#options.batchSize || this.#bytes >= REQUEST_BYTES) await this.#flush();
+  /**
+   * The caller must wait for the result before it adds more. That is mostly null, which saves a
+   * promise for each line.
+   */
+  add(line: Line): Promise<void> | null {
+    if (line instanceof PlainLine) return this.#add(line, line.key, line.keyStart, line.keyLength);
+    const key = keyBytesOf(line.operation);
+    return this.#add(line, key, 0, key.length);
+  }
+
+  /** A line that is left out stays in memory with its neighbours, which are views of one chunk. */
+  skip({ bytes }: Line): void {
+    this.#queue.addBytes(bytes);
   }
 
   /** Resolves when everything that was sent is answered. */
   async finish(): Promise<void> {
-    if (this.#lines.length > 0) await this.#flush();
-    await Promise.all(this.#running.keys());
+    this.#queue.close();
+    this.#sendQueued();
+    while (this.#running.size > 0) await this.#nextAnswer();
   }
 
-  async #flush(): Promise<void> {
-    const [lines, keys] = [this.#lines, this.#keys];
-    this.#lines = [];
-    this.#keys = new Set();
-    this.#bytes = 0;
-    const first = lines[0]!;
-    this.#open.add(first);
-    while (this.#running.size >= this.#options.parallel || this.#isUnderWay(keys)) {
-      await Promise.race(this.#running.keys());
+  #add(line: Line, key: Uint8Array, start: number, length: number): Promise<void> | null {
+    const hash = xxHash32(key, start, length);
+    // A set keeps signed 32-bit integers without allocating.
+    const keyHash = hash | 0;
+    if (this.#options.hasEachKeyOnce !== true) {
+      if (this.#keyHashes.has(keyHash)) return this.#addWhenAnswered(line, keyHash);
+      this.#keyHashes.add(keyHash);
     }
-    if (this.isStopped) {
-      this.firstLeft = Math.min(this.firstLeft, first.number);
-      return;
-    }
+    const hasFilledRequest = this.#queue.add(line, keyHash, partitionOf(key, start, length, hash, HASH_RANGES));
+    return hasFilledRequest ? this.#makeRoom() : null;
+  }
+
+  async #makeRoom(): Promise<void> {
+    this.#sendQueued();
+    while (this.#queue.isFull) await this.#nextAnswer();
+  }
+
+  async #addWhenAnswered(line: Line, keyHash: number): Promise<void> {
+    if (this.#queue.isInOpenRequest(keyHash)) this.#queue.close();
+    this.#sendQueued();
+    while (this.#keyHashes.has(keyHash)) await this.#nextAnswer();
+    await this.add(line);
+  }
+
+  async #nextAnswer(): Promise<void> {
+    await Promise.race(this.#running.keys());
+    if (this.#failure !== null) throw this.#failure;
+  }
+
+  #sendQueued(): void {
+    if (this.#failure !== null) throw this.#failure;
     if (this.#running.size === 0) this.#servedMs = performance.now();
-    const request: Promise<void> = this.#send(lines).finally(() => {
-      this.#running.delete(request);
-      this.#open.delete(first);
-    });
-    // `#flush` or `finish` gets its error later. Until then it must not count as unhandled.
-    request.catch(() => undefined);
-    this.#running.set(request, keys);
+    while (this.#running.size < this.#options.parallel) {
+      const request = this.#queue.take();
+      if (request === undefined) return;
+      if (this.isStopped) this.#leave(request);
+      else this.#start(request);
+    }
   }
 
-  #isUnderWay(keys: ReadonlySet<string>): boolean {
-    return [...this.#running.values()].some((others) => [...keys].some((key) => others.has(key)));
+  #leave(request: Request): void {
+    this.firstLeft = Math.min(this.firstLeft, firstNumberOf([request]));
+    this.#forgetKeys(request);
+  }
+
+  /** Its answer starts the next request, as the input may pause while full ones wait. */
+  #start(request: Request): void {
+    const answered: Promise<void> = this.#send(request.map(({ line }) => line))
+      .catch((error: Error) => void (this.#failure ??= error))
+      .then(() => {
+        this.#running.delete(answered);
+        this.#forgetKeys(request);
+        if (this.#failure === null) this.#sendQueued();
+      });
+    this.#running.set(answered, request);
+  }
+
+  #forgetKeys(request: Request): void {
+    for (const { keyHash } of request) this.#keyHashes.delete(keyHash);
   }
 
   async #send(lines: readonly Line[]): Promise<void> {
@@ -129,20 +171,25 @@ export class OperationSender {
     }
   }
 
+  #write(lines: readonly Line[]): Promise<BatchResult[]> {
+    const client = this.#client;
+    const puts = client.putSpans === undefined ? null : spansOf(lines);
+    return puts === null ? client.batch(lines.map(({ operation }) => operation)) : client.putSpans!(puts);
+  }
+
   /** Returns the lines that the nodes refused because they have too much to do. */
   async #try(lines: readonly Line[]): Promise<readonly Line[]> {
-    const results = await this.#client
-      .batch(lines.map(({ operation }) => operation))
-      .catch((error: unknown): BatchResult[] => {
-        if (!(error instanceof ClientError)) throw error;
-        return lines.map(() => ({ error }));
-      });
+    const results = await this.#write(lines).catch((error: unknown): BatchResult[] => {
+      if (!(error instanceof ClientError)) throw error;
+      return lines.map(() => ({ error }));
+    });
     const { name = byNumber, patienceMs = TIMEOUT_MS } = this.#options;
     if (results.some(({ error }) => error === undefined)) this.#servedMs = performance.now();
     const mayWait = !this.isStopped && performance.now() - this.#servedMs < patienceMs;
     const failures = new Map<string, Line[]>();
     const left: Line[] = [];
-    for (const [i, { error }] of results.entries()) {
+    for (let i = 0; i < results.length; i++) {
+      const { error } = results[i]!;
       if (error === undefined) {
         this.written++;
         continue;

@@ -4,6 +4,7 @@
  */
 import { stat } from 'node:fs/promises';
 import { ALL_KEYS, covers, without } from '../../../base/key-ranges.js';
+import { putSpans } from '../../../client/bulk.js';
 import type { CairnClient } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import type { ConnectionOptions } from '../../connect/connection-options.js';
@@ -12,6 +13,7 @@ import { EXIT_CODES, exitCodeOf, NotServingError } from '../../exit-code.js';
 import { isTyped } from '../../input/input.js';
 import { missingRight } from '../../connect/missing-right.js';
 import { keyBytesOf, OperationSender, type Line } from './operation-sender.js';
+import { PlainLine } from './plain-line.js';
 import { keyCell, say, write, type Terminal } from '../../terminal/output.js';
 import type { Progress } from '../../terminal/progress.js';
 
@@ -25,7 +27,7 @@ export interface LineInput {
   /** `-` for stdin. */
   readonly file: string;
   /** `isAhead`: only to check the rights. The lines are read once more then. */
-  read(isAhead: boolean): AsyncIterable<Line>;
+  read(isAhead: boolean): AsyncIterable<readonly Line[]>;
   /** What messages call a line. */
   positionOf(this: void, line: Line): string;
   /** Otherwise they leave their keys absent. */
@@ -43,7 +45,8 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
   await withClient({ ...options, isBulk: true }, async (client) => {
     await checkRights(client, input);
     const progress = input.startProgress();
-    const sender = new OperationSender(client, { ...options, name }, (text) => say(terminal, text));
+    const writer = { batch: client.batch.bind(client), putSpans: putSpans.bind(null, client) };
+    const sender = new OperationSender(writer, { ...options, name, mayRegroup: true }, (text) => say(terminal, text));
     let problem: Error | null = null;
     let expired = 0;
     /** The sender has all lines before this one. More operations may follow in this line. */
@@ -54,13 +57,24 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
       // Nobody can go on with lines that were typed.
       if (!isTyped(terminal, input.file)) say(terminal, `stopped before the end. Go on with ${goOn(line)}`);
     });
-    try {
-      for await (const line of input.read(false)) {
+    const add = async (lines: readonly Line[]): Promise<void> => {
+      for (const line of lines) {
         ({ number } = line);
-        if (input.skipsExpired && hasExpired(line)) expired++;
-        else await sender.add(line);
-        if (sender.isStopped) break;
+        if (input.skipsExpired && hasExpired(line)) {
+          expired++;
+          sender.skip(line);
+        } else {
+          const room = sender.add(line);
+          if (room !== null) await room;
+        }
+        if (sender.isStopped) return;
         progress.update(number);
+      }
+    };
+    try {
+      for await (const lines of input.read(false)) {
+        await add(lines);
+        if (sender.isStopped) break;
       }
     } catch (error) {
       problem = error as Error;
@@ -105,10 +119,12 @@ async function checkRights(client: CairnClient, input: LineInput): Promise<void>
   const { write: writable } = await client.rights();
   if (without(ALL_KEYS, writable).length === 0) return;
   try {
-    for await (const line of input.read(true)) {
-      const key = keyBytesOf(line.operation);
-      if (covers(writable, key) || (input.skipsExpired && hasExpired(line))) continue;
-      throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))} of ${input.positionOf(line)}`);
+    for await (const lines of input.read(true)) {
+      for (const line of lines) {
+        const key = keyBytesOf(line.operation);
+        if (covers(writable, key) || (input.skipsExpired && hasExpired(line))) continue;
+        throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))} of ${input.positionOf(line)}`);
+      }
     }
   } catch (error) {
     // The lines before a wrong one are written, and it is reported then.
@@ -116,6 +132,8 @@ async function checkRights(client: CairnClient, input: LineInput): Promise<void>
   }
 }
 
-export function hasExpired({ operation }: Line): boolean {
+export function hasExpired(line: Line): boolean {
+  if (line instanceof PlainLine) return false;
+  const { operation } = line;
   return 'put' in operation && operation.expiresAt !== undefined && operation.expiresAt.getTime() <= Date.now();
 }

@@ -210,8 +210,9 @@ test('a later line of a key waits for the request with an earlier one', async ()
       }),
   };
   const sender = new OperationSender(client, { batchSize: 1, parallel: 8 }, assert.fail);
-  const put = (number: number, key: string): Promise<void> =>
-    sender.add({ number, bytes: 1, operation: { put: key, value: number } });
+  const put = async (number: number, key: string): Promise<void> => {
+    await sender.add({ number, bytes: 1, operation: { put: key, value: number } });
+  };
   await put(1, 'a');
   await put(2, 'b');
   const third = put(3, 'a');

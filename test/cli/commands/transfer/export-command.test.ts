@@ -2,12 +2,15 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import net from 'node:net';
 import path from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { CairnError } from '../../../../src/base/errors.js';
+import { decodeRequest, DEFAULT_MAX_FRAME_BYTES, encodeRequestFrame } from '../../../../src/codec/client-protocol.js';
+import { FrameSplitter } from '../../../../src/codec/frame.js';
 import { startServer } from '../../../api/binary/harness.js';
 import { temporaryDirectory } from '../../../integration/data-directory.js';
 import type { MemoryService } from '../../../service/memory-service.js';
@@ -200,5 +203,55 @@ test('a new export is for its owner only, and one that replaces a file has its m
   for (const mode of [0o640, 0o400]) {
     chmodSync(file, mode);
     assert.equal(await modeOfExport(), mode);
+  }
+});
+
+/**
+ * Relays to a node. Its first connection breaks after a megabyte of answers. On the connections
+ * that `isRelease` names, the node does not hear that it may send lines.
+ */
+async function breakingProxy(t: TestContext, port: number, isRelease: readonly boolean[]): Promise<number> {
+  let connections = 0;
+  const server = net.createServer((socket) => {
+    const connection = connections++;
+    const upstream = net.connect(port, '127.0.0.1');
+    const splitter = new FrameSplitter(DEFAULT_MAX_FRAME_BYTES);
+    socket.on('data', (chunk: Buffer) => {
+      for (splitter.push(chunk); splitter.next();) {
+        const request = decodeRequest(splitter.bytes, splitter.start, splitter.end);
+        if (request.range && isRelease[connection]!) request.range.lines = false;
+        upstream.write(encodeRequestFrame(request));
+      }
+    });
+    upstream.on('data', (chunk: Buffer) => {
+      if (connection > 0 || socket.bytesWritten < 1 << 20) socket.write(chunk);
+      else socket.end();
+    });
+    socket.on('error', () => undefined).on('close', () => upstream.destroy());
+    upstream.on('error', () => socket.destroy());
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close());
+  return (server.address() as net.AddressInfo).port;
+}
+
+test('an export has the lines of `cairn range`, also if a node of a release sends a part of it', async (t) => {
+  const { port } = (await startServer(t)).server;
+  const cairn = (at: number, word: string, input?: string): Promise<Ran> =>
+    runCli([word, '--endpoints', `127.0.0.1:${at}`], input);
+  const many = Array.from({ length: 300 }, (_, i) => `{"key":"k${i}","value":"${'x'.repeat(8000)}"}\n`);
+  const odd = [
+    { key: 'line ends', valueBase64: btoa('{\r\n"a":\t1}'), contentType: 'application/json' },
+    { key: 'é"\\\n\x7f\u2028😀', value: 'é\u2028' },
+    { key: 'empty', valueBase64: '', contentType: 'text/plain; name="a\\b"' },
+  ].map((item) => `${JSON.stringify(item)}\n`);
+  assert.equal((await cairn(port, 'import', [...LINES, ...odd, ...many].join(''))).code, 0);
+  const expected = `${(await cairn(port, 'range')).out}{"done":true,"count":306}\n`;
+  for (const isRelease of [
+    [false, true],
+    [true, false],
+  ]) {
+    const { out, err } = await cairn(await breakingProxy(t, port, isRelease), 'export');
+    assert.ok(out === expected, `${err} ${out.length} bytes instead of ${expected.length}`);
   }
 });

@@ -12,16 +12,22 @@ const MAX_SHOWN_VALUE_BYTES = 2_000;
 /**
  * Reads and checks all items, and prints the first ones as lines of an export. It needs no node.
  */
-export async function dryRun(terminal: Terminal, items: AsyncIterable<Item>, progress: Progress): Promise<void> {
+export async function dryRun(
+  terminal: Terminal,
+  pages: AsyncIterable<readonly Item[]>,
+  progress: Progress,
+): Promise<void> {
   const shown: string[] = [];
   let count = 0;
   let expired = 0;
   try {
-    for await (const item of items) {
-      checkKey(item);
-      if (hasExpired(item)) expired++;
-      else if (++count <= SHOWN_KEYS) shown.push(`${lineOf(item)}\n`);
-      progress.update(item.number);
+    for await (const items of pages) {
+      for (const item of items) {
+        checkKey(item);
+        if (hasExpired(item)) expired++;
+        else if (++count <= SHOWN_KEYS) shown.push(`${lineOf(item)}\n`);
+        progress.update(item.number);
+      }
     }
   } finally {
     progress.stop();

@@ -45,9 +45,9 @@ export interface Format {
   readonly options: readonly (keyof ReadOptions)[];
   /**
    * Takes bounded memory. Yields the items before a mistake, then throws a UsageError that names
-   * its line.
+   * its line. Items that are at hand together may come as an array, which saves a promise for each.
    */
-  readonly read: (source: Source, options: ReadOptions) => AsyncIterable<Item>;
+  readonly read: (source: Source, options: ReadOptions) => AsyncIterable<Item | Item[]>;
 }
 
 /** "line 7", or "line 1, item 5031". */

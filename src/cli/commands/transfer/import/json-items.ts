@@ -56,7 +56,8 @@ export function itemOf(piece: Piece, operation: BatchOperation): Item {
   const { number, ordinal, text, hasLineEnds } = piece;
   const isLaidOut = hasLineEnds && 'bytes' in operation && isJson(operation);
   const stored = isLaidOut ? { ...operation, bytes: withoutLayout(operation.bytes, piece) } : operation;
-  return { number, operation: stored, bytes: text.length, ...(ordinal !== undefined && { ordinal }) };
+  const bytes = text.length;
+  return ordinal === undefined ? { number, operation: stored, bytes } : { number, operation: stored, bytes, ordinal };
 }
 
 /**

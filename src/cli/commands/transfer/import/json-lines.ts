@@ -1,9 +1,11 @@
 /**
  * JSON objects one after the other, each in one line or pretty-printed. An export is such a file.
  */
+import { UsualPutReader } from '../../../../backup/format/usual-put.js';
 import { UsageError } from '../../../exit-code.js';
+import { PlainLine } from '../plain-line.js';
 import type { Item, ReadOptions, Source } from './format.js';
-import { itemOf, itemParser } from './json-items.js';
+import { itemOf, itemParser, type ParseItem } from './json-items.js';
 import { END, JsonStream, OPEN_BRACE, type Piece } from './json-stream.js';
 
 /** How the last line of an export begins. No operation has this member. */
@@ -12,7 +14,7 @@ const EXPORT_END = Buffer.from('{"done":');
 const EXPORTED = /,"revision":\d+(?:,"expiresAt":"[^"]*")?\}\s*$/;
 const EXPORTED_BYTES = 100;
 
-export async function* readJsonLines(source: Source, options: ReadOptions): AsyncGenerator<Item> {
+export async function* readJsonLines(source: Source, options: ReadOptions): AsyncGenerator<Item | Item[]> {
   const json = new JsonStream(source.chunks);
   const parse = itemParser(source, options);
   const exports = new ExportCheck();
@@ -22,7 +24,13 @@ export async function* readJsonLines(source: Source, options: ReadOptions): Asyn
     if (options.key === undefined && !isBlank(line)) exports.skipped(line.text);
     else exports.isEmpty = false;
   }
+  const whole = new WholeLines(json, parse, exports, options);
   for (let first = await json.peek(); first !== END; first = await json.peek()) {
+    const items = whole.read();
+    if (items.length > 0) {
+      yield items;
+      continue;
+    }
     const piece = first === OPEN_BRACE ? await json.piece() : await json.restOfLine();
     if (first !== OPEN_BRACE && isBlank(piece)) continue;
     const parsed = parse(piece);
@@ -33,6 +41,61 @@ export async function* readJsonLines(source: Source, options: ReadOptions): Asyn
     }
   }
   if (options.partial !== true) exports.finish();
+}
+
+/**
+ * The fast path for items in a line of their own. A line that parses is one object, which saves the
+ * search for its end. All else, and every mistake, stays unread for the general path.
+ */
+class WholeLines {
+  readonly #json: JsonStream;
+  readonly #parse: ParseItem;
+  readonly #exports: ExportCheck;
+  /** Null with `--key`: all members belong to the value then. */
+  readonly #usual: UsualPutReader | null;
+  /** After a line that does not parse, the file has another layout, and each attempt would throw. */
+  #hasFailed = false;
+  #items: Item[] = [];
+
+  constructor(json: JsonStream, parse: ParseItem, exports: ExportCheck, { key }: ReadOptions) {
+    this.#json = json;
+    this.#parse = parse;
+    this.#exports = exports;
+    this.#usual = key === undefined ? new UsualPutReader() : null;
+  }
+
+  /** The next items, as far as they have arrived. */
+  read(): Item[] {
+    this.#items = [];
+    if (!this.#hasFailed) this.#json.readBracedLines(this.#take);
+    return this.#items;
+  }
+
+  readonly #take = (chunk: Buffer, start: number, end: number): boolean => {
+    const number = this.#json.line;
+    const usual = this.#usual;
+    if (usual?.read(chunk, start, end) === true) {
+      this.#exports.added(usual.revision !== 0);
+      this.#items.push(new PlainLine(number, end - start, chunk, usual));
+      return true;
+    }
+    const piece = { text: chunk.subarray(start, end), number, hasLineEnds: false, isCut: false };
+    const parsed = this.#tryParse(piece);
+    if (parsed === null || 'count' in parsed) return false;
+    this.#exports.added(parsed.revision !== 0);
+    this.#items.push(itemOf(piece, parsed.operation));
+    return true;
+  };
+
+  #tryParse(piece: Piece): ReturnType<ParseItem> | null {
+    try {
+      return this.#parse(piece);
+    } catch (error) {
+      if (!(error instanceof UsageError)) throw error;
+      this.#hasFailed = true;
+      return null;
+    }
+  }
 }
 
 /** White space beyond ASCII counts as blank too. */

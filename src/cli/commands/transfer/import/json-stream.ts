@@ -46,6 +46,9 @@ export class JsonStream {
   #at = 0;
   /** The last byte of the chunk before. */
   #byteBefore = 0;
+  /** The next of each line end in the chunk, or its length. Outdated when below `#at`. */
+  #lineFeedAt = -1;
+  #returnAt = -1;
   /** Where the search for the end of a value stands between two chunks. */
   #depth = 0;
   #isInString = false;
@@ -58,12 +61,27 @@ export class JsonStream {
   /** Skips white space. Returns the next byte, which stays unread, or END. */
   async peek(): Promise<number> {
     do {
-      for (const chunk = this.#chunk; this.#at < chunk.length; this.#at++) {
-        if (chunk[this.#at]! > SPACE) return chunk[this.#at]!;
-        this.#countLineEnd(this.#at);
-      }
+      if (this.#skipSpace()) return this.#chunk[this.#at]!;
     } while (await this.#refill());
     return END;
+  }
+
+  /**
+   * Reads lines that begin and end with a brace, as long as they have arrived whole and `take`
+   * returns true. Unlike `piece`, this neither waits nor looks at each byte, so a line may hold more
+   * or less than one object.
+   */
+  readBracedLines(take: (chunk: Buffer, start: number, end: number) => boolean): void {
+    const chunk = this.#chunk;
+    while (this.#skipSpace() && chunk[this.#at] === OPEN_BRACE) {
+      const start = this.#at;
+      if (this.#lineFeedAt < start) this.#lineFeedAt = indexOrEnd(chunk, LINE_FEED, start);
+      if (this.#returnAt < start) this.#returnAt = indexOrEnd(chunk, CARRIAGE_RETURN, start);
+      const end = Math.min(this.#lineFeedAt, this.#returnAt);
+      if (end === chunk.length || chunk[end - 1] !== CLOSE_BRACE || end - start > MAX_PIECE_BYTES) return;
+      if (!take(chunk, start, end)) return;
+      this.#at = end;
+    }
   }
 
   /** The value that begins with the byte that `peek` has returned. */
@@ -154,6 +172,15 @@ export class JsonStream {
     }
   }
 
+  /** False at the end of the chunk. */
+  #skipSpace(): boolean {
+    for (const chunk = this.#chunk; this.#at < chunk.length; this.#at++) {
+      if (chunk[this.#at]! > SPACE) return true;
+      this.#countLineEnd(this.#at);
+    }
+    return false;
+  }
+
   /** A number, a literal, or a mistake. */
   #passWord(): boolean {
     return this.#passUntil((byte) => byte <= SPACE || !beginsValue(byte));
@@ -209,8 +236,14 @@ export class JsonStream {
     this.#byteBefore = this.#chunk.at(-1) ?? this.#byteBefore;
     this.#chunk = next.value;
     this.#at = 0;
+    this.#lineFeedAt = this.#returnAt = -1;
     return true;
   }
+}
+
+function indexOrEnd(chunk: Buffer, byte: number, from: number): number {
+  const at = chunk.indexOf(byte, from);
+  return at === -1 ? chunk.length : at;
 }
 
 function isLineEnd(byte: number): boolean {

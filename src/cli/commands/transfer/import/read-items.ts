@@ -28,13 +28,13 @@ export interface Reading {
 /** The options that only some formats have. */
 export const FORMAT_OPTIONS = [...new Set(Object.values<Format>(FORMATS).flatMap(({ options }) => options))];
 
-/** Yields the items before a mistake, then throws. `file`: `-` for stdin. */
+/** Yields the items before a mistake, some at a time, then throws. `file`: `-` for stdin. */
 export async function* readItems(
   terminal: Terminal,
   file: string,
   options: ItemOptions,
   { isQuiet = false, progress }: Reading = {},
-): AsyncGenerator<Item> {
+): AsyncGenerator<readonly Item[]> {
   const name = sourceName(file);
   const text = uncheckedUtf8Chunks(unpacked(file, terminal, progress?.onRead), name);
   try {
@@ -61,10 +61,10 @@ export async function* readItems(
     };
     const { duplicates = options.key === undefined ? 'last' : 'error' } = options;
     const seen = duplicates === 'error' ? new SeenKeys() : null;
-    for await (const item of format.read(source, options)) {
-      if (item.number < options.fromLine) continue;
-      if (seen !== null) refuseDuplicate(seen, item, source);
-      yield item;
+    for await (const read of format.read(source, options)) {
+      const items = (Array.isArray(read) ? read : [read]).filter(({ number }) => number >= options.fromLine);
+      if (seen === null) yield items;
+      else yield* untilDuplicate(seen, items, source);
     }
   } finally {
     await text.return(undefined);
@@ -102,6 +102,17 @@ function refuseOtherOptions(format: Format, options: ReadOptions): void {
   if (other === undefined) return;
   const flag = other.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
   throw new UsageError(`--${flag} has no effect on ${format.title}. Leave it out, or name another --format`);
+}
+
+function* untilDuplicate(seen: SeenKeys, items: readonly Item[], source: Source): Generator<readonly Item[]> {
+  let count = 0;
+  try {
+    for (; count < items.length; count++) refuseDuplicate(seen, items[count]!, source);
+  } catch (error) {
+    yield items.slice(0, count);
+    throw error;
+  }
+  yield items;
 }
 
 function refuseDuplicate(seen: SeenKeys, item: Item, source: Source): void {

@@ -93,9 +93,11 @@ async function read(file: Buffer, chunkBytes: number, options: Partial<ItemOptio
     environment: {},
   };
   const found: Stored[] = [];
-  for await (const { operation } of readItems(terminal, '-', { fromLine: 1, ...options })) {
-    assert.ok('bytes' in operation);
-    found.push(stored(keyBytesOf(operation), operation.bytes, operation.contentType));
+  for await (const items of readItems(terminal, '-', { fromLine: 1, ...options })) {
+    for (const { operation } of items) {
+      assert.ok('bytes' in operation);
+      found.push(stored(keyBytesOf(operation), operation.bytes, operation.contentType));
+    }
   }
   return found;
 }

@@ -1,0 +1,31 @@
+// The calls of `cairn import` and `cairn export`, which pass bytes between a file and a connection
+// without making objects of them. They are no part of the published client.
+
+import type { PutSpans } from '../codec/client-hot-codec.js';
+import { sendPuts } from './batch.js';
+import { CALLS } from './calls.js';
+import type { BinaryClient } from './client.js';
+import { rangeItem } from './fields.js';
+import type { CountOptions } from './options.js';
+import { pagesOf } from './range-items.js';
+import type { BatchResult, RawRangeItem } from './results.js';
+
+/** Has either lines or items. A node of a release sends items, and may take over at any page. */
+export interface ExportPage {
+  /** Whole lines of an export, each with its line feed. */
+  readonly lines: Uint8Array;
+  readonly items: readonly RawRangeItem[];
+  readonly count: number;
+}
+
+/** Works like `rangeRaw`. */
+export async function* exportPages(client: BinaryClient, keys: CountOptions): AsyncGenerator<ExportPage> {
+  for await (const { lines, lineCount, items } of pagesOf(client[CALLS], keys, { lines: true })) {
+    yield { lines, items: items.map(rangeItem), count: lineCount + items.length };
+  }
+}
+
+/** Works like `batch`. The values must be JSON, and the keys must differ. */
+export async function putSpans(client: BinaryClient, puts: readonly PutSpans[]): Promise<BatchResult[]> {
+  return sendPuts(client[CALLS], puts);
+}
