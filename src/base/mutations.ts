@@ -121,6 +121,8 @@ export const MUTATIONS = {
   'txn-home-not-held': 'an instant is taken without the homes of open locks',
   'txn-forgotten-early': 'a decision is deleted while a partition has its lock',
   'txn-waits-in-a-circle': 'transactions wait for older ones too',
+  'txn-queues-with-locks': 'an attempt that has or asks for other locks waits for older transactions',
+  'txn-record-only-in-primary': 'only the home of an attempt looks for the record of an earlier request',
   'txn-orphan-lock-stays': 'nobody asks about a lock whose coordinator is gone',
   'txn-locks-not-read': 'a start does not read the locks on its disk',
   'txn-lock-after-snapshot-lost': 'a replica does not read the locks that came with a snapshot',

@@ -27,6 +27,8 @@ const VERSIONS = {
    * - `endpoint` in the progress of a backup, and `highestVersion` in a request to join: it ignores
    *   both members.
    * - The question UPGRADE: it answers `not_implemented`, which means version 5.
+   * - `retry` and `may_queue` of a LockRequest: it skips both, and refuses where it could wait. No
+   *   partition but the home has a record below version 7.
    * - `createdAt` in identity.json: it keeps members that it does not know.
    * - Table property 12: it skips ids that it does not know, and its own tables get a default.
    */
@@ -65,6 +67,12 @@ const VERSIONS = {
      * `protocol_error`.
      */
     'batches-by-node',
+    /**
+     * The question COORDINATE: any partition of a transaction may decide it, and then has its
+     * idempotency record. 21ecdda looks for the record in one partition, so it would repeat the
+     * transaction.
+     */
+    'busiest-key-decides',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

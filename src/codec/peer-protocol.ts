@@ -30,6 +30,7 @@ export type ContentFields = cairn.peer.v1.Content.$Properties;
 export type LockedChangeFields = cairn.peer.v1.LockedChange.$Properties;
 export type FoundBranchFields = cairn.peer.v1.FoundBranch.$Properties;
 export type AttemptFields = cairn.peer.v1.Attempt.$Properties;
+export type RetryFields = cairn.peer.v1.Retry.$Properties;
 export type AgeFields = cairn.peer.v1.Age.$Properties;
 
 /**

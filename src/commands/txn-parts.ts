@@ -1,7 +1,7 @@
 import { CairnError } from '../base/errors.js';
 import type { Compare } from './compare.js';
 import type { TxnOperation } from './txn-operation.js';
-import { TXN, type Txn } from './txn.js';
+import type { Txn } from './txn.js';
 
 /** What a transaction does in one partition. */
 export interface TxnPart {
@@ -19,8 +19,8 @@ interface GrowingPart extends TxnPart {
 type List = 'success' | 'failure';
 
 /** Splits a transaction by partition. The first part is that of the primary partition. */
-export function partsOf(whole: Txn): readonly TxnPart[] {
-  const parts = [emptyPart(TXN.partition(whole))];
+export function partsOf(whole: Txn, primary: number): readonly TxnPart[] {
+  const parts = [emptyPart(primary)];
   for (const compare of whole.compares) partIn(parts, compare.key.partition).txn.compares.push(compare);
   addOperations(parts, 'success', whole.success);
   addOperations(parts, 'failure', whole.failure);

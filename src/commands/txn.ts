@@ -33,7 +33,7 @@ export const TXN: CommandSpec<Txn> = {
   keys: keysOf,
   evaluate: evaluateTxn,
 
-  /** The primary partition, whose leader coordinates the transaction. */
+  /** Its leader coordinates the transaction, or hands it over to the leader of a busy key. */
   partition(txn) {
     // A repeated request must meet its idempotency record, also if it names its keys in another
     // order.

@@ -12,7 +12,7 @@ import { CLAIM, FIND_RECORD, WRITE_CLAIM } from '../writes/idempotency/reservati
 import type { IdempotencyReservations } from '../writes/idempotency/reservations.js';
 import type { PartitionMap } from '../cluster/partition-map.js';
 import { CALL } from '../service/routing/routed-call.js';
-import { END_LOCK, LOCK, OUTCOMES } from '../transactions/rpcs.js';
+import { COORDINATE, END_LOCK, LOCK, OUTCOMES } from '../transactions/rpcs.js';
 import type { Transactions } from '../transactions/transactions.js';
 import { CHANGES } from '../watch/changes-rpc.js';
 import type { Watches } from '../watch/watches.js';
@@ -54,6 +54,7 @@ export function registerRpcs(handlers: RpcHandlers): void {
   });
   serve(CHANGES, (request) => watches.elsewhere.handle(request));
   const { participants, coordinator } = transactions;
+  serve(COORDINATE, (request, _from, timeoutMs) => coordinator.takeOver(request, timeoutMs));
   serve(LOCK, (request, _from, timeoutMs) => participants.answerLock(request, timeoutMs));
   serve(END_LOCK, (request) => participants.answerEnd(request));
   serve(OUTCOMES, ({ attempts, readTimestamp }) =>

@@ -137,6 +137,11 @@ export function observeTransactions(
     'Attempts of transactions over several partitions',
     () => coordinator.attempts,
   );
+  metrics.counterOf(
+    'cairn_transaction_handovers_total',
+    'Transactions that were given to the partition of a busy key',
+    () => coordinator.handovers,
+  );
   metrics.histogram('cairn_transaction_duration_seconds', 'Time of a transaction over several partitions', () => [
     [{}, durations],
   ]);

@@ -16,7 +16,7 @@ export interface AnswerStepOptions {
   readonly refusal: CairnError | null;
 }
 
-/** Finds the recorded answer to a repeated transaction, in its primary partition. */
+/** Finds the recorded answer to a repeated transaction, in one of its partitions. */
 export class AnswerStep extends Step {
   readonly #options: AnswerStepOptions;
 

@@ -6,13 +6,19 @@
 // Then one entry in the primary partition stores its own changes and the commit record. That entry
 // is the commit point, and its revision is the MVCC timestamp of all changes. The intents are
 // resolved after the client has its answer. An attempt that has no commit record and no live
-// coordinator is aborted (presumed abort). Wait-die prevents deadlocks. README.md has the details.
+// coordinator is aborted (presumed abort). Wait-die prevents deadlocks.
+//
+// Any partition of the transaction can be the primary one. Its keys are never locked, so a leader
+// that gets a transaction with a busy key hands it over to that key's leader. README.md has the
+// details.
 
 import { assert } from '../base/assert.js';
-import { CairnError, isVerdict } from '../base/errors.js';
+import { CairnError, errorOrThrow, isVerdict } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { failpoint } from '../base/failpoints.js';
 import type { Revision } from '../base/times.js';
+import type { Features } from '../base/versions.js';
+import type { LeaderCalls } from '../cluster/leader-rpc.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Group } from '../groups/group.js';
 import { TRANSACTIONS } from '../lsm/row-key.js';
@@ -21,18 +27,21 @@ import type { Clock } from '../ports/clock.js';
 import type { Random } from '../ports/random.js';
 import type { Done, Outcome, Retry } from '../commands/command.js';
 import { commandBytes } from '../commands/command-table.js';
-import type { Txn } from '../commands/txn.js';
+import { keysOf, TXN, type Txn } from '../commands/txn.js';
+import { txnAnswerFields, txnAnswerOf, txnFields, txnOf, type TxnAnswerFields } from '../commands/txn-codec.js';
+import { recordedOutcome } from '../writes/idempotency/recorded-answer.js';
 import type { Writer } from '../writes/writer.js';
 import { AnswerStep, NOT_ANSWERED } from './answer-step.js';
 import { isSameAttempt, type Attempt } from './attempt.js';
 import type { Age } from '../writes/step.js';
+import { BusyKeys } from './busy-keys.js';
 import { CommitStep, type PreparedTxnPart } from './commit-step.js';
 import { LiveAttempt } from './live-attempt.js';
-import { keyLocked } from '../writes/lock-table.js';
 import type { OpenRecords } from './open-records.js';
 import type { Participants } from './participants.js';
+import { isUnknown, prepareAll, type NotPrepared } from './prepare-all.js';
 import { recordKey } from './records.js';
-import type { AttemptOutcome } from './rpcs.js';
+import { COORDINATE, type AttemptOutcome, type CoordinateRequest } from './rpcs.js';
 import { partsOf, type TxnPart } from '../commands/txn-parts.js';
 
 /** The longest pause before a transaction is retried. It doubles each time. */
@@ -52,20 +61,41 @@ export interface CoordinatorOptions {
   readonly writer: Writer;
   readonly records: OpenRecords;
   readonly participants: Participants;
+  readonly calls: LeaderCalls;
+  readonly features: Features;
   readonly clock: Clock;
   readonly random: Random;
   readonly requestTimeoutMs: number;
 }
+
+/** What the attempts of one transaction have in common. */
+interface Run {
+  readonly group: Group;
+  readonly txn: Txn;
+  readonly primary: TxnPart;
+  readonly others: readonly TxnPart[];
+  readonly age: Age;
+  readonly deadlineMs: number;
+  /** The leader of another partition has handed it over. */
+  readonly isHandedOver: boolean;
+  /** The part at which the last attempt failed. The next one queues there before it locks others. */
+  contended: TxnPart | null;
+}
+
+const NO_PARTS: readonly PreparedTxnPart[] = [];
 
 /** Runs two-phase commit on the leader of the primary partition. */
 export class Coordinator {
   readonly #options: CoordinatorOptions;
   /** The attempts that are running, by their numbers. */
   readonly #live = new Map<number, LiveAttempt>();
+  readonly #busyKeys = new BusyKeys();
   #lastNumber = 0;
   #runningBytes = 0;
   /** The number of attempts since the node started. */
   attempts = 0;
+  /** The number of transactions that were given to the partition of a busy key. */
+  handovers = 0;
   readonly results = { committed: 0, refused: 0, failed: 0, unknown: 0 };
   /** Gets how long each transaction took. */
   onEnded: (durationMs: number) => void = () => undefined;
@@ -75,25 +105,50 @@ export class Coordinator {
   }
 
   /**
-   * Takes a transaction whose primary partition this node leads. Returns null if `done` will be
-   * called, otherwise why nothing was executed.
+   * Takes a client's transaction, for a partition that this node leads. Returns null if `done` will
+   * be called, otherwise why nothing was executed.
    */
   begin(group: Group, txn: Txn, done: Done): CairnError | null {
     const bytes = commandBytes(txn);
-    if (this.#runningBytes + bytes > MAX_RUNNING_BYTES) {
-      const expected = `expected transactions of at most ${MAX_RUNNING_BYTES} bytes together to wait for their partitions`;
-      return new CairnError('overloaded', `${expected}, found more; retry`);
-    }
-    this.#runningBytes += bytes;
-    const { clock } = this.#options;
+    const refusal = this.#admit(bytes);
+    if (refusal !== null) return refusal;
+    const { clock, features, requestTimeoutMs } = this.#options;
     const startedMs = clock.monotonicMs();
-    void this.#run(group, txn).then((outcome) => {
+    const deadlineMs = startedMs + requestTimeoutMs * TIME_SHARE;
+    const mayHandOver = features.has('busiest-key-decides');
+    const busiest = (mayHandOver ? this.#busyKeys.count(keysOf(txn), startedMs) : null) ?? group.partition;
+    const running =
+      busiest === group.partition
+        ? this.#run(group, txn, deadlineMs, false)
+        : this.#handOver(group, busiest, txn, deadlineMs);
+    void running.then((outcome) => {
       this.#runningBytes -= bytes;
       this.results[resultOf(outcome)]++;
       this.onEnded(clock.monotonicMs() - startedMs);
       done(outcome);
     });
     return null;
+  }
+
+  /** Runs a transaction that another node has handed over. It is never handed on. */
+  async takeOver(request: CoordinateRequest, timeoutMs: number): Promise<TxnAnswerFields> {
+    const { host, writer, clock } = this.#options;
+    const { partition, retry } = request;
+    const decoded = txnOf(request.txn, host.groups.length);
+    const txn = retry === undefined ? decoded : { retry, ...decoded };
+    const partitions = new Set(keysOf(txn).map((key) => key.partition));
+    if (!partitions.has(partition) || partitions.size === 1) {
+      const expected = `expected a transaction with keys in partition ${partition} and in others`;
+      throw new CairnError('protocol_error', `${expected}, found ${partitions.size} partitions`);
+    }
+    const bytes = commandBytes(txn);
+    const refusal = TXN.validate(txn, writer.limits) ?? this.#admit(bytes);
+    if (refusal !== null) throw refusal;
+    try {
+      return await this.#runHandedOver(partition, txn, clock.monotonicMs() + timeoutMs * TIME_SHARE);
+    } finally {
+      this.#runningBytes -= bytes;
+    }
   }
 
   /**
@@ -130,19 +185,51 @@ export class Coordinator {
     }
   }
 
-  async #run(group: Group, txn: Txn): Promise<Outcome> {
-    const { clock, random, requestTimeoutMs, host } = this.#options;
-    const deadlineMs = clock.monotonicMs() + requestTimeoutMs * TIME_SHARE;
+  #admit(bytes: number): CairnError | null {
+    if (this.#runningBytes + bytes > MAX_RUNNING_BYTES) {
+      const expected = `expected transactions of at most ${MAX_RUNNING_BYTES} bytes together to wait for their partitions`;
+      return new CairnError('overloaded', `${expected}, found more; retry`);
+    }
+    this.#runningBytes += bytes;
+    return null;
+  }
+
+  /** Has the leader of `partition` coordinate the transaction in place of that of `group`. */
+  async #handOver(group: Group, partition: number, txn: Txn, deadlineMs: number): Promise<Outcome> {
+    this.handovers++;
+    const request = { partition, txn: txnFields(txn), retry: txn.retry };
+    const runHere = (): Promise<TxnAnswerFields> => this.#runHandedOver(partition, txn, deadlineMs);
+    try {
+      const answer = await this.#options.calls.ask(partition, COORDINATE, request, runHere, deadlineMs);
+      return txnAnswerOf(txn, answer) ?? answerOfAnother();
+    } catch (thrown) {
+      const error = errorOrThrow(thrown);
+      // The keys here may be too much for an intent, or the busy partition may have as many
+      // idempotency records as it can keep.
+      const mayFitHere = (error.code === 'too_large' || error.code === 'overloaded') && !isUnknown(error);
+      return mayFitHere ? this.#run(group, txn, deadlineMs, false) : error;
+    }
+  }
+
+  async #runHandedOver(partition: number, txn: Txn, deadlineMs: number): Promise<TxnAnswerFields> {
+    const outcome = await this.#run(this.#options.host.groups[partition]!, txn, deadlineMs, true);
+    if (outcome instanceof CairnError) throw outcome;
+    return txnAnswerFields(outcome);
+  }
+
+  async #run(group: Group, txn: Txn, deadlineMs: number, isHandedOver: boolean): Promise<Outcome> {
+    const { clock, random, host } = this.#options;
     if (txn.retry?.by === 'session' && txn.retry.isRepeated) {
       const before = await this.#answerOf(group, txn, txn.retry, null);
       if (before !== NOT_ANSWERED) return before;
     }
-    const parts = partsOf(txn);
+    const parts = partsOf(txn, group.partition);
     const others = parts.slice(1);
     assert(others.length > 0, 'a coordinated transaction has keys outside of its primary partition');
     const age = { timestamp: host.now(), primary: group.partition, number: ++this.#lastNumber };
+    const run: Run = { group, txn, primary: parts[0]!, others, age, deadlineMs, isHandedOver, contended: null };
     for (let longestMs = FIRST_PAUSE_MS; ; longestMs = Math.min(2 * longestMs, LAST_PAUSE_MS)) {
-      const outcome = await this.#attempt(group, txn, parts[0]!, others, age, deadlineMs);
+      const outcome = await this.#attempt(run);
       if (!(outcome instanceof CairnError) || isVerdict(outcome.code) || isUnknown(outcome)) return outcome;
       // Nothing was written now, but perhaps by an earlier request with the same key.
       if (txn.retry?.by === 'key') {
@@ -157,28 +244,22 @@ export class Coordinator {
   }
 
   /** After the error `key_locked` nothing was written, and another attempt may succeed. */
-  async #attempt(
-    group: Group,
-    txn: Txn,
-    primary: TxnPart,
-    others: readonly TxnPart[],
-    age: Age,
-    deadlineMs: number,
-  ): Promise<Outcome> {
+  async #attempt(run: Run): Promise<Outcome> {
     const { host, records, participants } = this.#options;
+    const { group, others, contended } = run;
     const refusal = host.refusalFor(group) ?? records.refusal(group.partition);
     if (refusal !== null) return refusal;
     this.attempts++;
     const attempt = { primary: group.partition, term: group.raft.term, number: ++this.#lastNumber };
-    const live = new LiveAttempt(attempt, age);
+    const live = new LiveAttempt(attempt, run.age);
     this.#live.set(attempt.number, live);
     try {
-      const prepared = await this.#prepareAll(live, others, deadlineMs);
+      const prepared = await (contended === null || others.length === 1
+        ? this.#prepare(run, live, others, NO_PARTS)
+        : this.#prepareAfter(run, live, contended));
       failpoint('txn-locked');
-      const outcome =
-        prepared instanceof CairnError
-          ? await this.#refused(group, txn, prepared)
-          : await this.#commit(group, txn, live, primary, prepared, deadlineMs);
+      if ('reason' in prepared) return await this.#notPrepared(run, prepared);
+      const outcome = (run.isHandedOver ? tooLargeIn(prepared) : null) ?? (await this.#commit(run, live, prepared));
       // The attempt can't commit any more, so the participants may learn its outcome.
       live.end();
       this.#live.delete(attempt.number);
@@ -188,7 +269,7 @@ export class Coordinator {
         failpoint('txn-committed');
         const { revision, succeeded = false } = outcome;
         participants.resolveAll(attempt, { revision, succeeded }, others);
-      } else if (!(prepared instanceof CairnError) && !(outcome instanceof CairnError && isUnknown(outcome))) {
+      } else if (!(outcome instanceof CairnError && isUnknown(outcome))) {
         participants.resolveAll(attempt, null, others);
       }
       // If the outcome is unknown, the participants ask for it later.
@@ -199,51 +280,35 @@ export class Coordinator {
     }
   }
 
-  /** Prepares all other partitions, or returns the first error. */
-  #prepareAll(
+  #prepare(
+    run: Run,
     live: LiveAttempt,
-    others: readonly TxnPart[],
-    deadlineMs: number,
-  ): Promise<readonly PreparedTxnPart[] | CairnError> {
+    parts: readonly TxnPart[],
+    held: readonly PreparedTxnPart[],
+  ): Promise<readonly PreparedTxnPart[] | NotPrepared> {
     const { participants, clock } = this.#options;
     // The request has to end in time, also when all partitions wait for other transactions.
-    const untilMs = Math.min(deadlineMs, clock.monotonicMs() + PREPARE_TIMEOUT_MS);
-    return new Promise((resolve, reject) => {
-      const all: PreparedTxnPart[] = [];
-      let missing = others.length;
-      let hasFailed = false;
-      const refused = (part: TxnPart, error: unknown): void => {
-        if (!(error instanceof CairnError)) {
-          reject(error);
-          return;
-        }
-        // The attempt must be unable to commit before any participant aborts it.
-        live.end();
-        if (isUnknown(error)) participants.resolveAll(live.attempt, null, [part]);
-        if (hasFailed) return;
-        hasFailed = true;
-        all.forEach((each) => participants.resolveAll(live.attempt, null, [each.part]));
-        const hasNoAnswer = isUnknown(error) || error.code === 'unavailable';
-        resolve(hasNoAnswer ? keyLocked(`a partition of the transaction did not answer (${error.message})`) : error);
-      };
-      others.forEach((part, i) => {
-        participants.prepare(live, part, untilMs).then(
-          (prepared) => {
-            all[i] = { part, prepared };
-            if (hasFailed) participants.resolveAll(live.attempt, null, [part]);
-            else if (--missing === 0) resolve(all);
-          },
-          (error: unknown) => refused(part, error),
-        );
-      });
-    });
+    const deadlineMs = Math.min(run.deadlineMs, clock.monotonicMs() + PREPARE_TIMEOUT_MS);
+    return prepareAll(parts, { participants, live, retry: run.txn.retry, held, deadlineMs });
   }
 
-  /** A participant has refused the transaction. If it is a repeat, its recorded answer counts. */
-  async #refused(group: Group, txn: Txn, refusal: CairnError): Promise<Outcome> {
+  /** Prepares one part alone, which lets it queue, and then the rest. */
+  async #prepareAfter(run: Run, live: LiveAttempt, first: TxnPart): Promise<readonly PreparedTxnPart[] | NotPrepared> {
+    const held = await this.#prepare(run, live, [first], NO_PARTS);
+    if ('reason' in held) return held;
+    const rest = run.others.filter((part) => part !== first);
+    return this.#prepare(run, live, rest, held);
+  }
+
+  async #notPrepared(run: Run, { part, reason }: NotPrepared): Promise<Outcome> {
+    const { group, txn } = run;
+    if (!(reason instanceof CairnError)) return recordedOutcome(txn, reason) ?? answerOfAnother();
+    run.contended = part;
+    // Only a node of release 21ecdda refuses a request that may be repeated without an intent. In
+    // its cluster nothing is handed over, so this partition alone can have the record.
     const { retry } = txn;
     const mayBeRepeated = retry?.by === 'key' || retry?.isRepeated === true;
-    return mayBeRepeated && isVerdict(refusal.code) ? this.#answerOf(group, txn, retry, refusal) : refusal;
+    return mayBeRepeated && isVerdict(reason.code) ? this.#answerOf(group, txn, retry, reason) : reason;
   }
 
   #answerOf(group: Group, txn: Txn, retry: Retry, refusal: CairnError | null): Promise<Outcome> {
@@ -252,12 +317,9 @@ export class Coordinator {
   }
 
   #commit(
-    group: Group,
-    txn: Txn,
+    { group, txn, primary, deadlineMs }: Run,
     live: LiveAttempt,
-    primary: TxnPart,
     others: readonly PreparedTxnPart[],
-    deadlineMs: number,
   ): Promise<Outcome> {
     const { writer, clock, host, participants } = this.#options;
     const maxWaitMs = Math.max(0, deadlineMs - clock.monotonicMs());
@@ -272,6 +334,15 @@ function resultOf(outcome: Outcome): keyof Coordinator['results'] {
   return isUnknown(outcome) ? 'unknown' : 'failed';
 }
 
-function isUnknown({ extra }: CairnError): boolean {
-  return extra?.['outcome'] === 'unknown';
+/** Such a refusal is not recorded, as the transaction goes back to the partition that it came from. */
+function tooLargeIn(parts: readonly PreparedTxnPart[]): CairnError | null {
+  for (const { prepared } of parts) {
+    for (const { problem } of [prepared.success, prepared.failure]) if (problem?.code === 'too_large') return problem;
+  }
+  return null;
+}
+
+function answerOfAnother(): CairnError {
+  const found = 'found the recorded answer of another request';
+  return new CairnError('invalid_request', `expected a new sequence number for each write of a session, ${found}`);
 }

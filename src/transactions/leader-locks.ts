@@ -4,8 +4,9 @@
 //
 // This is the lock table of the partitions that this node leads, with the wait-die rule: a
 // transaction waits only for younger ones, and is refused and retried if an older one has a key.
-// Other writes hold no locks, so they always wait. The table also knows intents that are not
-// committed yet. When one is resolved, the waiting writes are judged again in the order of arrival.
+// Work that holds no lock anywhere always waits: other writes, and the first intent of an attempt
+// that asks for no other meanwhile. The table also knows intents that are not committed yet. When
+// one is resolved, the waiting writes are judged again in the order of arrival, new intents last.
 
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
@@ -223,7 +224,8 @@ export class LeaderLocks implements LockTable {
     const waiting = own.waiting.filter(({ isOver }) => !isOver);
     own.waiting = waiting;
     let resumed = 0;
-    for (const each of waiting) {
+    // An intent closes its keys again, so all work that only passes through goes first.
+    for (const each of [...waiting.filter((one) => !locksKeys(one)), ...waiting.filter(locksKeys)]) {
       // A resumed write can resolve intents, which calls this again.
       if (each.isOver) continue;
       const { work, done, sinceMs } = each;
@@ -248,6 +250,10 @@ export class LeaderLocks implements LockTable {
     own.isUsed = true;
     return own;
   }
+}
+
+function locksKeys({ work }: Waiting): boolean {
+  return work.kind === 'step' && work.locksKeys;
 }
 
 /** Whether this leader has the resolve in its log. That of an earlier leader may be lost. */

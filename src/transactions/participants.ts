@@ -12,7 +12,7 @@ import type { Logger } from '../base/logger.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Group } from '../groups/group.js';
 import type { Clock, Timer } from '../ports/clock.js';
-import type { Done } from '../commands/command.js';
+import type { Done, Retry } from '../commands/command.js';
 import type { Txn } from '../commands/txn.js';
 import type { Writer } from '../writes/writer.js';
 import type { Attempt } from './attempt.js';
@@ -22,7 +22,7 @@ import { CleanupQueue } from './cleanup-queue.js';
 import type { LeaderCalls } from '../cluster/leader-rpc.js';
 import { TIMEOUT_SHARE, type LeaderLocks } from './leader-locks.js';
 import type { LiveAttempt } from './live-attempt.js';
-import { PrepareStep, type PreparedPart } from './prepare-step.js';
+import { PrepareStep, type Vote } from './prepare-step.js';
 import type { OpenCommitRecord, OpenIntent } from './open-record.js';
 import type { OpenRecords } from './open-records.js';
 import type { Outcomes } from './outcomes.js';
@@ -87,12 +87,19 @@ export class Participants {
   // --- Calls of the coordinator.
 
   /**
-   * Has a partition write its intent. Rejects with `key_locked` if an older transaction has a key.
+   * Has a partition write its intent. Rejects with `key_locked` if an older transaction has a key,
+   * unless it may queue.
    */
-  prepare({ attempt, age }: LiveAttempt, { partition, txn }: TxnPart, deadlineMs: number): Promise<PreparedPart> {
+  prepare(
+    { attempt, age }: LiveAttempt,
+    { partition, txn }: TxnPart,
+    retry: Retry | undefined,
+    mayQueue: boolean,
+    deadlineMs: number,
+  ): Promise<Vote> {
     const { calls, clock } = this.#options;
-    const request = { partition, attempt, age, txn: txnFields(txn) };
-    const prepareHere = (): Promise<PreparedPart> => this.#prepareHere(request, txn, deadlineMs - clock.monotonicMs());
+    const request = { partition, attempt, age, txn: txnFields(txn), retry, mayQueue };
+    const prepareHere = (): Promise<Vote> => this.#prepareHere(request, txn, deadlineMs - clock.monotonicMs());
     return calls.ask(partition, LOCK, request, prepareHere, deadlineMs);
   }
 
@@ -134,18 +141,34 @@ export class Participants {
   // --- Requests from this node and from others.
 
   /** Fails with `key_locked`, or with what is wrong with this part of the transaction. */
-  answerLock(request: PrepareRequest, timeoutMs: number): Promise<PreparedPart> {
+  answerLock(request: PrepareRequest, timeoutMs: number): Promise<Vote> {
     return this.#prepareHere(request, txnOf(request.txn, this.#options.host.groups.length), timeoutMs);
   }
 
-  #prepareHere({ partition, attempt, age }: PrepareRequest, txn: Txn, timeoutMs: number): Promise<PreparedPart> {
+  #prepareHere(
+    { partition, attempt, age, retry, mayQueue }: PrepareRequest,
+    txn: Txn,
+    timeoutMs: number,
+  ): Promise<Vote> {
     return new Promise((resolve, reject) => {
       const { records, locks, writer } = this.#options;
       const group = this.#groupOf(partition);
       const maxWaitMs = Math.max(0, timeoutMs * TIMEOUT_SHARE);
-      const step = new PrepareStep({ group, attempt, age, txn, maxWaitMs, records, locks });
-      if (bugPlanted('txn-lock-counts-early')) step.onAppended = () => resolve(step.found!);
-      const done: Done = (outcome) => (outcome instanceof CairnError ? reject(outcome) : resolve(step.found!));
+      const { idempotency } = writer;
+      const step = new PrepareStep({
+        group,
+        attempt,
+        age,
+        txn,
+        retry,
+        mayQueue,
+        maxWaitMs,
+        idempotency,
+        records,
+        locks,
+      });
+      if (bugPlanted('txn-lock-counts-early')) step.onAppended = () => resolve(step.vote!);
+      const done: Done = (outcome) => (outcome instanceof CairnError ? reject(outcome) : resolve(step.vote!));
       const refusal = writer.write(partition, step, done);
       if (refusal !== null) reject(refusal);
     });

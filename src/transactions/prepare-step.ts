@@ -6,12 +6,14 @@ import type { Revision } from '../base/times.js';
 import type { Group } from '../groups/group.js';
 import { ROW_OVERHEAD_BYTES } from '../groups/rows.js';
 import { LATEST, TRANSACTIONS } from '../lsm/row-key.js';
-import type { Outcome } from '../commands/command.js';
+import type { Outcome, Retry } from '../commands/command.js';
 import { keysOf, type Txn } from '../commands/txn.js';
 import { expiryOf } from '../commands/content.js';
 import { tooLarge, type WriteLimits } from '../commands/write-limits.js';
 import type { NeedsFetch, State } from '../commands/state.js';
 import { KEY_BYTES, type Key } from '../commands/key.js';
+import type { Idempotency } from '../writes/idempotency/idempotency.js';
+import type { RecordedAnswer } from '../writes/idempotency/recorded-answer.js';
 import { Step, type Evaluation } from '../writes/step.js';
 import type { Attempt } from './attempt.js';
 import type { Age } from '../writes/step.js';
@@ -32,7 +34,7 @@ export interface FoundBranch {
   readonly results: readonly OperationResult[];
 }
 
-/** A participant's vote: what the transaction has found and locked in its partition. */
+/** What the transaction has found and locked in one partition. */
 export interface PreparedPart {
   /** The revision of the intent's entry. */
   readonly revision: Revision;
@@ -44,6 +46,13 @@ export interface PreparedPart {
   readonly schemaEpoch: number;
   readonly success: FoundBranch;
   readonly failure: FoundBranch;
+}
+
+/** A participant's vote. With the answer to an earlier request, it has written no intent. */
+export type Vote = PreparedPart | RecordedAnswer;
+
+export function isPrepared(vote: Vote): vote is PreparedPart {
+  return 'holds' in vote;
 }
 
 interface EvaluatedBranch extends FoundBranch {
@@ -60,7 +69,12 @@ export interface PrepareStepOptions {
   readonly age: Age;
   /** The part of the transaction in this partition. */
   readonly txn: Txn;
+  /** The name of the whole transaction, if it may be repeated. */
+  readonly retry: Retry | undefined;
+  /** The attempt has no other intent, so it may wait for older transactions too. */
+  readonly mayQueue: boolean;
   readonly maxWaitMs: number;
+  readonly idempotency: Pick<Idempotency, 'recordOf'>;
   readonly records: OpenRecords;
   readonly locks: LeaderLocks;
 }
@@ -72,10 +86,11 @@ export interface PrepareStepOptions {
 export class PrepareStep extends Step {
   override readonly keys: readonly Key[];
   override readonly txn: Txn;
-  override readonly age: Age;
+  override readonly age: Age | null;
+  override readonly locksKeys = true;
   override readonly maxWaitMs: number;
   /** `evaluate` sets this. */
-  found: PreparedPart | null = null;
+  vote: Vote | null = null;
   /** Called when the entry is in the log. */
   onAppended: (() => void) | null = null;
   readonly #options: PrepareStepOptions;
@@ -84,7 +99,7 @@ export class PrepareStep extends Step {
     super();
     this.#options = options;
     this.txn = options.txn;
-    this.age = options.age;
+    this.age = options.mayQueue ? null : options.age;
     this.maxWaitMs = options.maxWaitMs;
     const keys = new SmallMap<Uint8Array, Key>(KEY_BYTES);
     for (const key of keysOf(options.txn)) keys.set(key.bytes, key);
@@ -99,36 +114,67 @@ export class PrepareStep extends Step {
     return new CairnError('overloaded', `${expected}, found more; retry`);
   }
 
-  evaluate({ state, limits, revision, rows }: Evaluation): Outcome | NeedsFetch {
+  evaluate(evaluation: Evaluation): Outcome | NeedsFetch {
+    const { state, revision } = evaluation;
+    const { txn, retry } = this.#options;
+    const recorded = this.#recorded(state);
+    if (!isInMemory(txn, state) || recorded === 'needs-fetch') return 'needs-fetch';
+    if (recorded instanceof CairnError) return recorded;
+    try {
+      this.vote = recorded ?? this.#prepare(evaluation);
+    } catch (error) {
+      if (retry === undefined) return errorOrThrow(error);
+      this.vote = this.#prepareRefusal(errorOrThrow(error), evaluation);
+    }
+    return { revision };
+  }
+
+  /** This partition may have been the primary one of an earlier request (rule decided-once). */
+  #recorded(state: State): RecordedAnswer | CairnError | NeedsFetch | null {
+    const { txn, retry, group, idempotency } = this.#options;
+    if (retry === undefined || bugPlanted('txn-record-only-in-primary')) return null;
+    const recorded = idempotency.recordOf(txn, retry, group, state);
+    // The reservation of the idempotency key decides which request may have it.
+    return recorded instanceof CairnError && recorded.code === 'idempotency_key_reused' ? null : recorded;
+  }
+
+  /** Throws if neither branch can be carried out. */
+  #prepare({ state, limits, revision, rows }: Evaluation): PreparedPart {
     const { txn, group, attempt, age } = this.#options;
-    if (!isInMemory(txn, state)) return 'needs-fetch';
     const effort = new Effort(MAX_PART_READ_BYTES);
     const compared = TxnView.over(state, limits, effort);
-    try {
-      const isHolding = compared.meets(txn.compares);
-      // If a comparison fails here, the other list is certain.
-      const success = isHolding ? tryBranch(txn, true, state, limits, effort) : NOTHING;
-      const failure = tryBranch(txn, false, state, limits, effort);
-      const record = encodeIntent({
-        age,
-        keys: this.#lockedKeys(success, failure).map(({ bytes }) => bytes),
-        success: lasting(success.changes, revision, state.clockLag),
-        failure: lasting(failure.changes, revision, state.clockLag),
-      });
-      const key = recordKey('lock', group.partition, attempt);
-      // Both this entry and the one that resolves the intent must fit, or it would stay for ever.
-      const own = ROW_OVERHEAD_BYTES + key.bytes.length;
-      const needed = own + Math.max(record.length, changesBytes(success.changes), changesBytes(failure.changes));
-      if (needed > limits.maxEntryBytes) return tooLarge(needed, limits.maxEntryBytes);
-      // A row that can't be decoded would crash every replica.
-      decodeIntent(record, 1);
-      rows.put(TRANSACTIONS, key, record, 0, '');
-      const ends = Math.min(compared.ends, success.ends, failure.ends);
-      this.found = { revision, holds: isHolding, ends, schemaEpoch: state.schemaEpoch, success, failure };
-      return { revision };
-    } catch (error) {
-      return errorOrThrow(error);
-    }
+    const isHolding = compared.meets(txn.compares);
+    // If a comparison fails here, the other list is certain.
+    const success = isHolding ? tryBranch(txn, true, state, limits, effort) : NOTHING;
+    const failure = tryBranch(txn, false, state, limits, effort);
+    const record = encodeIntent({
+      age,
+      keys: this.#lockedKeys(success, failure).map(({ bytes }) => bytes),
+      success: lasting(success.changes, revision, state.clockLag),
+      failure: lasting(failure.changes, revision, state.clockLag),
+    });
+    const key = recordKey('lock', group.partition, attempt);
+    // Both this entry and the one that resolves the intent must fit, or it would stay for ever.
+    const own = ROW_OVERHEAD_BYTES + key.bytes.length;
+    const needed = own + Math.max(record.length, changesBytes(success.changes), changesBytes(failure.changes));
+    if (needed > limits.maxEntryBytes) throw tooLarge(needed, limits.maxEntryBytes);
+    // A row that can't be decoded would crash every replica.
+    decodeIntent(record, 1);
+    rows.put(TRANSACTIONS, key, record, 0, '');
+    const ends = Math.min(compared.ends, success.ends, failure.ends);
+    return { revision, holds: isHolding, ends, schemaEpoch: state.schemaEpoch, success, failure };
+  }
+
+  /**
+   * A refusal becomes the recorded answer, so no other attempt of the request may commit here
+   * meanwhile (rule decided-once). One locked key ensures that, and always fits an entry.
+   */
+  #prepareRefusal(problem: CairnError, { state, revision, rows }: Evaluation): PreparedPart {
+    const { group, attempt, age } = this.#options;
+    const record = encodeIntent({ age, keys: [this.keys[0]!.bytes], success: [], failure: [] });
+    rows.put(TRANSACTIONS, recordKey('lock', group.partition, attempt), record, 0, '');
+    const refused = { problem, results: [] };
+    return { revision, holds: false, ends: LATEST, schemaEpoch: state.schemaEpoch, success: refused, failure: refused };
   }
 
   override appended(): void {

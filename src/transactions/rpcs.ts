@@ -1,16 +1,19 @@
 import { CairnError } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
-import { decodeError, decodeTxnFields, encodeError, wire } from '../codec/client-protocol.js';
+import { decodeError, decodeResponse, decodeTxnFields, encodeError, wire } from '../codec/client-protocol.js';
 import { decodePeerMessage, peerWire, type AttemptFields, type FoundBranchFields } from '../codec/peer-protocol.js';
 import { LATEST } from '../lsm/row-key.js';
 import { NOTHING, type Rpc } from '../peers/rpc.js';
+import type { Retry } from '../commands/command.js';
 import type { TxnOperation } from '../commands/txn-operation.js';
 import type { Attempt } from './attempt.js';
+import { recordedAnswer } from '../writes/idempotency/recorded-answer.js';
+import { retryFields, retryOf } from '../writes/idempotency/retry-codec.js';
 import type { Age } from '../writes/step.js';
 import type { Committed } from './resolve-step.js';
-import type { FoundBranch, PreparedPart } from './prepare-step.js';
+import { isPrepared, type FoundBranch, type Vote } from './prepare-step.js';
 import { ageFields, ageOf, contentFields, contentOf } from './records.js';
-import type { TxnFields } from '../commands/txn-codec.js';
+import type { TxnAnswerFields, TxnFields } from '../commands/txn-codec.js';
 import { WRITTEN, type OperationResult } from '../commands/txn-view.js';
 
 // The RPCs of two-phase commit. They have the names of proto/peer.proto: LOCK prepares, END_LOCK
@@ -22,6 +25,17 @@ export interface PrepareRequest {
   readonly age: Age;
   /** The part of the transaction in this partition. */
   readonly txn: TxnFields;
+  /** The name of the whole transaction, if it may be repeated. */
+  readonly retry: Retry | undefined;
+  /** The attempt has no other intent, so it may wait for older transactions too. */
+  readonly mayQueue: boolean;
+}
+
+/** A whole transaction, for the leader of the partition that is to be its primary one. */
+export interface CoordinateRequest {
+  readonly partition: number;
+  readonly txn: TxnFields;
+  readonly retry: Retry | undefined;
 }
 
 /** The outcome of an attempt, as the leader of its primary partition knows it. */
@@ -48,34 +62,50 @@ export interface ResolveRequest {
 }
 
 /** The results travel without the kinds of their operations, which the caller knows (`typed`). */
-export const LOCK: Rpc<PrepareRequest, PreparedPart> = {
+export const LOCK: Rpc<PrepareRequest, Vote> = {
   number: peerWire.Rpc.LOCK,
   request: {
-    encode: ({ partition, attempt, age, txn }) =>
+    encode: ({ partition, attempt, age, txn, retry, mayQueue }) =>
       peerWire.LockRequest.encode({
         partition,
         attempt: attemptFields(attempt),
         age: ageFields(age),
         txn: wire.Txn.encode(txn).finish(),
+        retry: retryFields(retry),
+        mayQueue,
       }).finish(),
     decode: (bytes) => {
-      const { partition, attempt, age, txn } = decodePeerMessage(peerWire.LockRequest, bytes);
-      // This is a copy, as a view would keep the whole frame in memory while the transaction waits.
-      return { partition, attempt: attemptOf(attempt), age: ageOf(age), txn: decodeTxnFields(Buffer.from(txn)) };
+      const { partition, attempt, age, txn, retry, mayQueue } = decodePeerMessage(peerWire.LockRequest, bytes);
+      return {
+        partition,
+        attempt: attemptOf(attempt),
+        age: ageOf(age),
+        txn: ownTxnFields(txn),
+        retry: retryOf(retry),
+        mayQueue,
+      };
     },
   },
   response: {
-    encode: ({ revision, holds, ends, schemaEpoch, success, failure }) =>
-      peerWire.LockAnswer.encode({
+    encode: (vote) => {
+      if (!isPrepared(vote))
+        return peerWire.LockAnswer.encode({ revision: vote.revision, recorded: vote.bytes }).finish();
+      const { revision, holds, ends, schemaEpoch, success, failure } = vote;
+      return peerWire.LockAnswer.encode({
         revision,
         holds,
         ends: ends === LATEST ? 0 : ends,
         schemaEpoch,
         success: branchFields(success),
         failure: branchFields(failure),
-      }).finish(),
+      }).finish();
+    },
     decode: (bytes) => {
-      const { revision, holds, ends, schemaEpoch, success, failure } = decodePeerMessage(peerWire.LockAnswer, bytes);
+      const { revision, holds, ends, schemaEpoch, success, failure, recorded } = decodePeerMessage(
+        peerWire.LockAnswer,
+        bytes,
+      );
+      if (recorded) return recordedAnswer(recorded, revision);
       return {
         revision,
         holds,
@@ -87,6 +117,32 @@ export const LOCK: Rpc<PrepareRequest, PreparedPart> = {
     },
   },
 };
+
+/** From cluster version 7 on. */
+export const COORDINATE: Rpc<CoordinateRequest, TxnAnswerFields> = {
+  number: peerWire.Rpc.COORDINATE,
+  request: {
+    encode: ({ partition, txn, retry }) =>
+      peerWire.CoordinateRequest.encode({
+        partition,
+        txn: wire.Txn.encode(txn).finish(),
+        retry: retryFields(retry),
+      }).finish(),
+    decode: (bytes) => {
+      const { partition, txn, retry } = decodePeerMessage(peerWire.CoordinateRequest, bytes);
+      return { partition, txn: ownTxnFields(txn), retry: retryOf(retry) };
+    },
+  },
+  response: {
+    encode: (txn) => wire.Response.encode({ txn }).finish(),
+    decode: (bytes) => decodeResponse(bytes, 0, bytes.length).txn ?? {},
+  },
+};
+
+/** Copies the bytes, as views would keep the whole frame in memory while the transaction waits. */
+function ownTxnFields(bytes: Uint8Array): TxnFields {
+  return decodeTxnFields(Buffer.from(bytes));
+}
 
 export const OUTCOMES: Rpc<OutcomesRequest, readonly AttemptOutcome[]> = {
   number: peerWire.Rpc.OUTCOMES,

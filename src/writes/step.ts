@@ -42,8 +42,13 @@ export abstract class Step {
   readonly keys: readonly Key[] = [];
   /** The part of a transaction that it evaluates, if it reads no other values of users. */
   readonly txn: Txn | null = null;
-  /** The age of its transaction: it waits for younger ones, and is refused for older ones. */
+  /**
+   * The age of its transaction: it waits for younger ones, and is refused for older ones. Without
+   * an age it waits for all.
+   */
   readonly age: Age | null = null;
+  /** Its entry locks its keys. */
+  readonly locksKeys: boolean = false;
   /** How long it may wait for locked keys. */
   readonly maxWaitMs: number = 0;
   /** Its entry adopts the newest schemas, even if it changes nothing else. */

@@ -18,6 +18,7 @@ function coordinator(prepare: () => Promise<never>, answer: Outcome): Coordinato
     participants: { prepare, resolveAll: () => undefined },
     writer: { idempotency: {}, execute: () => Promise.resolve(answer) },
     clock: { monotonicMs: () => 0, setTimer: (_ms: number, callback: () => void) => void setImmediate(callback) },
+    features: { has: () => false },
     random: { uint32: () => 1 },
     requestTimeoutMs: 1000,
   } as unknown as CoordinatorOptions);

@@ -32,6 +32,9 @@ const TERM = 3;
 const leading = (term: number): Group => ({ partition: 1, raft: { term } }) as unknown as Group;
 const locks = { ending: () => undefined, appended: () => undefined } as unknown as LeaderLocks;
 
+/** The options of an intent whose transaction is not repeated. */
+const UNNAMED = { retry: undefined, mayQueue: false, maxWaitMs: 0, idempotency: { recordOf: () => null } };
+
 /** The rows of one entry. */
 class Entry {
   readonly writer = new RowWriter().open(new PayloadSlabs(64 * 1024));
@@ -58,7 +61,7 @@ function at(revision: number, state: State, rows: RowWriter, limits = LIMITS): E
 }
 
 function decide(locked: Partial<PreparedPart>): { readonly live: LiveAttempt; readonly step: CommitStep } {
-  const [primary, other] = partsOf(TXN);
+  const [primary, other] = partsOf(TXN, TXN.success[0]!.key.partition);
   const live = new LiveAttempt(ATTEMPT, AGE);
   const branch = { problem: null, results: other!.txn.success.map(() => ({ kind: 'written' }) as const) };
   const found = {
@@ -117,7 +120,7 @@ function end(committed: Committed | null, txn = txnOf({ put: { a: 'new' } }), cl
     attempt: ATTEMPT,
     age: AGE,
     txn,
-    maxWaitMs: 0,
+    ...UNNAMED,
     records,
     locks,
   });
@@ -169,7 +172,7 @@ test('an intent is refused if the entry that resolves it would not fit', () => {
   const there: Version = end({ revision: 200, succeeded: true })[0]!.record;
   const state: State = { revision: 1, read: () => there, ...PLAIN_STATE };
   const limits = { maxValueBytes: 1000, maxEntryBytes: 2500 };
-  const options = { group: leading(TERM), attempt: ATTEMPT, age: AGE, txn, maxWaitMs: 0, records, locks };
+  const options = { group: leading(TERM), attempt: ATTEMPT, age: AGE, txn, ...UNNAMED, records, locks };
   const outcome = new PrepareStep(options).evaluate(at(100, state, new Entry().writer, limits));
   assert.equal(outcome instanceof CairnError && outcome.code, 'too_large');
 });

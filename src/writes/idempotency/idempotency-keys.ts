@@ -14,7 +14,7 @@ import { systemKey, type Key } from '../../commands/key.js';
 import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../../commands/state.js';
 import { tooLarge } from '../../commands/write-limits.js';
 import { DailyCounts, DAY } from './daily-counts.js';
-import { answerBytes, recordedOutcome } from './recorded-answer.js';
+import { answerBytes, recordedAnswer, type RecordedAnswer } from './recorded-answer.js';
 import type { Evaluation } from '../step.js';
 
 /** The limit for one partition within 24 hours. A record takes some 100 bytes. */
@@ -25,6 +25,8 @@ const MAX_RECORDS = 1_000_000;
  */
 const MAX_RESERVATIONS = 2 * MAX_RECORDS;
 const MAX_NAME_LENGTH = 255;
+/** This exceeds the longest names of a user and of an idempotency key together. */
+export const MAX_RECORD_KEY_BYTES = 1024;
 /** The prefix of the keys of records. */
 const ROW_PREFIX = Buffer.from('key/');
 /** The prefix of the keys of reservations. The key of the request's record follows. */
@@ -139,7 +141,7 @@ export class IdempotencyKeys {
   }
 
   /** Returns the recorded answer, or null for a request that is new. */
-  answerOf(command: Command, retry: KeyedCall, state: State): Outcome | NeedsFetch | null {
+  recordOf(command: Command, retry: KeyedCall, state: State): RecordedAnswer | CairnError | NeedsFetch | null {
     if (bugPlanted('idempotency-key-not-asked')) return null;
     const version = state.read(retry.rowKey, RETRIES);
     const reservationKey = this.#ownReservationKey(command, retry);
@@ -149,7 +151,7 @@ export class IdempotencyKeys {
       return reservation === null || hasFingerprint(reservation, retry.fingerprint) ? null : keyReused();
     }
     if (!hasFingerprint(version, retry.fingerprint)) return keyReused();
-    return recordedOutcome(command, payloadOf(version).subarray(FINGERPRINT_BYTES), version.revision);
+    return recordedAnswer(payloadOf(version).subarray(FINGERPRINT_BYTES), version.revision);
   }
 
   /** Adds the record to `rows`. If it returns an error, `rows` is empty. */

@@ -15,7 +15,7 @@ import type { NeedsFetch, State } from '../../commands/state.js';
 import { tooLarge } from '../../commands/write-limits.js';
 import type { Evaluation } from '../step.js';
 import { IdempotencyKeys } from './idempotency-keys.js';
-import { withFewViolations } from './recorded-answer.js';
+import { recordedOutcome, withFewViolations, type RecordedAnswer } from './recorded-answer.js';
 import { Sessions } from './sessions.js';
 
 /**
@@ -49,9 +49,21 @@ export class Idempotency {
 
   /** Returns the recorded answer, or null for a request that is new. */
   answerOf(command: Command, retry: Retry, group: Group, state: State): Outcome | NeedsFetch | null {
+    const record = this.recordOf(command, retry, group, state);
+    if (record === null || record === 'needs-fetch' || record instanceof CairnError) return record;
+    return recordedOutcome(command, record);
+  }
+
+  /** Does what `answerOf` does without decoding, so a part of a transaction is enough. */
+  recordOf(
+    command: Command,
+    retry: Retry,
+    group: Group,
+    state: State,
+  ): RecordedAnswer | CairnError | NeedsFetch | null {
     return retry.by === 'session'
-      ? this.#sessions.answerOf(command, retry, group, state)
-      : this.#keys.answerOf(command, retry, state);
+      ? this.#sessions.recordOf(retry, group, state)
+      : this.#keys.recordOf(command, retry, state);
   }
 
   /**

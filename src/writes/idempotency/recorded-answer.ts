@@ -23,11 +23,21 @@ export function answerBytes(command: Command, outcome: Outcome, isChange: boolea
     : wire.Response.encode(spec.encodeAnswer(outcome, 0)).finish();
 }
 
+/** What a record says. `bytes` are those of `answerBytes`, and `revision` is that of its row. */
+export interface RecordedAnswer {
+  readonly bytes: Uint8Array;
+  readonly revision: Revision;
+}
+
+/** The bytes are copied, as the answer lives longer than the version. */
+export function recordedAnswer(bytes: Uint8Array, revision: Revision): RecordedAnswer {
+  return { bytes: copyBytes(bytes), revision };
+}
+
 /** Decodes the outcome in a record. Returns null if it answers another kind of command. */
-export function recordedOutcome(command: Command, bytes: Uint8Array, revision: Revision): Outcome | null {
+export function recordedOutcome(command: Command, { bytes, revision }: RecordedAnswer): Outcome | null {
   if (bytes.length === 0) return specOf(command).plainAnswer(command, revision);
-  // The bytes are copied, as the answer lives longer than the version.
-  return outcomeOf(command, decodeResponse(copyBytes(bytes), 0, bytes.length));
+  return outcomeOf(command, decodeResponse(bytes, 0, bytes.length));
 }
 
 /** The record lives for a day on every replica, so it keeps the first violations only. */

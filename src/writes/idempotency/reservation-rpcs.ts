@@ -1,10 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import { decodePeerMessage, peerWire } from '../../codec/peer-protocol.js';
 import { NOTHING, type Codec, type Rpc } from '../../peers/rpc.js';
-import { FINGERPRINT_BYTES } from './idempotency-keys.js';
-
-/** This exceeds the longest names of a user and of an idempotency key together. */
-const MAX_RECORD_KEY_BYTES = 1024;
+import { FINGERPRINT_BYTES, MAX_RECORD_KEY_BYTES } from './idempotency-keys.js';
 
 export interface Reservation {
   readonly recordKey: Uint8Array;

@@ -9,7 +9,7 @@ import { RETRIES } from '../../lsm/row-key.js';
 import type { Command, Outcome, SessionCall } from '../../commands/command.js';
 import { systemKey, type Key } from '../../commands/key.js';
 import { NOT_HERE, payloadOf, type NeedsFetch, type State } from '../../commands/state.js';
-import { answerBytes, recordedOutcome } from './recorded-answer.js';
+import { answerBytes, recordedAnswer, type RecordedAnswer } from './recorded-answer.js';
 import type { Evaluation } from '../step.js';
 
 /**
@@ -61,7 +61,7 @@ export class Sessions {
   readonly #sequenceBytes = new Uint8Array(SEQUENCE_BYTES);
 
   /** Returns the recorded answer, or null for a write that is new. */
-  answerOf(command: Command, call: SessionCall, group: Group, state: State): Outcome | NeedsFetch | null {
+  recordOf(call: SessionCall, group: Group, state: State): RecordedAnswer | CairnError | NeedsFetch | null {
     if (bugPlanted('session-not-asked')) return null;
     const client = this.#clientOf(call);
     const last = sequencesOf(client, group)[call.slot];
@@ -77,7 +77,7 @@ export class Sessions {
       return new CairnError('deadline_exceeded', 'the client has given up this write');
     }
     failpoint('store-write-repeated');
-    return recordedOutcome(command, payload.subarray(SEQUENCE_BYTES), version.revision);
+    return recordedAnswer(payload.subarray(SEQUENCE_BYTES), version.revision);
   }
 
   /** Adds the row for an outcome. */

@@ -37,6 +37,8 @@ export const MUST_REACH = [
   'transaction in several partitions committed',
   'transaction in several partitions refused',
   'transaction in several partitions unknown',
+  'transactions handed over',
+  'transactions with a hot key answered twice',
   'transaction in one partition committed',
   'transaction in one partition refused',
   'transaction in one partition unknown',

@@ -11,6 +11,7 @@ import { ClientHistory } from './client-history.js';
 import { drawFaultPlan, type PlannedFault } from './fault-plan.js';
 import { DAMAGES, inflict } from './faults.js';
 import { endOutage, outlastsHealing } from './faults/outage.js';
+import { HotKeys } from './hot-keys.js';
 import { KeyReuse } from './key-reuse.js';
 import { Reached } from './reached.js';
 import { areLevel, checkSameState } from './same-state.js';
@@ -69,6 +70,7 @@ const BACKUP_SHARE = 0.3;
 const BACKED_UP_MS = 10_000;
 /** The same for the client that uses its idempotency keys twice. */
 const KEY_REUSE_SEEDS = 2 ** 46;
+const HOT_KEY_SEEDS = 2 ** 47;
 /** The same for clients that watch. */
 const WATCH_SEEDS = 2 ** 42;
 const WATCH_CLIENT = 2000;
@@ -150,9 +152,10 @@ export async function runCluster({ seed, only, untilMs = FAULTS_MS }: RunOptions
     cluster.usesIdempotencyKeys && !swarm.faults.has('clock-jump')
       ? new KeyReuse({ cluster, scheduler, prng: new Prng(KEY_REUSE_SEEDS + seed), reached })
       : null;
+  const hotKeys = keyReuse && new HotKeys({ cluster, scheduler, prng: new Prng(HOT_KEY_SEEDS + seed), reached });
   let failure: Error | null = null;
   try {
-    const others = { watchings, schemas, access, backingUp, keyReuse };
+    const others = { watchings, schemas, access, backingUp, keyReuse, hotKeys };
     await live(scheduler, cluster, workload, swarm, plan, untilMs, reached, history, others);
   } catch (error) {
     failure = error instanceof Error ? error : new Error(String(error));
@@ -233,6 +236,7 @@ interface Others {
   readonly access: AccessChanges | null;
   readonly backingUp: BackingUp | null;
   readonly keyReuse: KeyReuse | null;
+  readonly hotKeys: HotKeys | null;
 }
 
 async function live(
@@ -244,7 +248,7 @@ async function live(
   untilMs: number,
   reached: Reached,
   history: ClientHistory,
-  { watchings, schemas, access, backingUp, keyReuse }: Others,
+  { watchings, schemas, access, backingUp, keyReuse, hotKeys }: Others,
 ): Promise<void> {
   const probes: Promise<void>[] = [];
   cluster.probe = (node, withinMs = PROBE_WITHIN_MS) => {
@@ -268,6 +272,7 @@ async function live(
   access?.start();
   backingUp?.start();
   keyReuse?.start();
+  hotKeys?.start();
   const watching = Promise.all(watchings.map((each) => each.run()));
   const onProbe = (probe: Promise<void>): void => void probes.push(probe);
   const all = [...plan.faults, ...plan.ambushes];
@@ -311,6 +316,7 @@ async function live(
   workload.stop();
   standing.stop();
   await scheduler.run(running, STUCK_MS);
+  if (hotKeys !== null) await scheduler.run(hotKeys.check(), STUCK_MS);
   if (keyReuse !== null) await scheduler.run(keyReuse.check(), STUCK_MS);
   // Nobody writes while all is read.
   await scheduler.run(Promise.all(probes), STUCK_MS);

@@ -545,7 +545,7 @@ export class SimCluster {
   }
 
   /** Adds up what the node has done. */
-  #count({ node: { engine, host, timestamps, parts, peers, service } }: Running): void {
+  #count({ node: { engine, host, timestamps, parts, peers, service, transactions } }: Running): void {
     const { flushedTables, compactions } = engine.stats();
     const { counters } = peers;
     const { forwardedCalls, retries } = service.routing;
@@ -568,6 +568,7 @@ export class SimCluster {
       'requests of unknown outcome': counters.unknownRequests,
       'bulk streams broken': counters.brokenBulkStreams,
       'calls forwarded': forwardedCalls,
+      'transactions handed over': transactions.coordinator.handovers,
       'calls tried again': retries,
       'parts read elsewhere': parts.requests,
       'parts taken over': parts.failures,
