@@ -22,7 +22,7 @@ export interface Entry {
 }
 
 /** Counted for each entry beside its data, so that limits also bound many empty entries. */
-const ENTRY_OVERHEAD_BYTES = 32;
+export const ENTRY_OVERHEAD_BYTES = 32;
 
 export function entryBytes(entry: Entry): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES;

@@ -1,5 +1,7 @@
 import { AssertionFailure } from '../base/assert.js';
+import { Fifo } from '../base/fifo.js';
 import { entryBytes, type Entry } from './entry.js';
+import { PackedEntries } from './packed-entries.js';
 import { TermRuns } from './term-runs.js';
 
 /** A run of entries with one term. It begins behind the previous run, or behind the base. */
@@ -22,9 +24,6 @@ export interface LogStart {
   readonly entries: readonly Entry[];
 }
 
-/** The array is copied when at least this many entries at its head were released. */
-const SLACK = 1024;
-
 /**
  * A group's log as Raft sees it: the terms of all entries since the last compaction, and the newest
  * entries themselves. Applied entries may leave memory. The host reads them from disk again when a
@@ -32,12 +31,13 @@ const SLACK = 1024;
  */
 export class RaftLog {
   #runs: TermRuns;
-  /** `#entries[#head]` is the first entry in memory. */
-  #entries: (Entry | undefined)[] = [];
-  #head = 0;
-  /** The revision of the entry before the first one in memory. */
+  /** The entries in memory: first applied ones, then the others. */
+  #packed = new PackedEntries();
+  #entries = new Fifo<Entry>();
+  /** The revision of the entry before `#entries`. */
   #boundaryRevision: number;
   #bytesInMemory = 0;
+  #appendedBytes = 0;
 
   constructor(start: LogStart) {
     this.#runs = new TermRuns(start.baseIndex, start.baseTerm);
@@ -60,17 +60,25 @@ export class RaftLog {
   }
 
   get lastRevision(): number {
-    const count = this.#entries.length;
-    return count === this.#head ? this.#boundaryRevision : this.#entries[count - 1]!.revision;
+    return this.#entries.at(this.#entries.length - 1)?.revision ?? this.#boundaryRevision;
   }
 
   /** The first index whose entry is in memory; `lastIndex + 1` when none is. */
   get memoryFirst(): number {
-    return this.#runs.lastIndex - (this.#entries.length - this.#head) + 1;
+    return this.#firstUnpacked - this.#packed.length;
+  }
+
+  get #firstUnpacked(): number {
+    return this.#runs.lastIndex - this.#entries.length + 1;
   }
 
   get bytesInMemory(): number {
     return this.#bytesInMemory;
+  }
+
+  /** The bytes of all entries that were ever appended. */
+  get appendedBytes(): number {
+    return this.#appendedBytes;
   }
 
   /** UNKNOWN_TERM outside of the log. */
@@ -80,23 +88,27 @@ export class RaftLog {
 
   /** An entry that is in memory. */
   entry(index: number): Entry {
-    const entry = this.#entries[this.#head + index - this.memoryFirst];
-    if (!(entry !== undefined && entry.index === index)) throw new AssertionFailure(`entry ${index} is in memory`);
-    return entry;
+    return this.#entries.at(index - this.#firstUnpacked) ?? this.#unpack(index);
+  }
+
+  #unpack(index: number): Entry {
+    const position = index - this.memoryFirst;
+    if (!(position >= 0 && position < this.#packed.length)) throw new AssertionFailure(`entry ${index} is in memory`);
+    return this.#packed.at(position, this.term(index), index);
   }
 
   /** Entries from `from` on: at least one, then as many as fit. All must be in memory. */
   slice(from: number, maxBytes: number): Entry[] {
-    const start = this.#head + from - this.memoryFirst;
-    if (!(start >= this.#head)) throw new AssertionFailure(`entry ${from} is in memory`);
-    let end = start;
-    let bytes = 0;
-    while (end < this.#entries.length) {
-      bytes += entryBytes(this.#entries[end]!);
-      if (bytes > maxBytes && end > start) break;
-      end++;
+    const first = this.entry(from);
+    const entries = [first];
+    let bytes = entryBytes(first);
+    for (let index = from + 1; index <= this.lastIndex; index++) {
+      const entry = this.entry(index);
+      bytes += entryBytes(entry);
+      if (bytes > maxBytes) break;
+      entries.push(entry);
     }
-    return this.#entries.slice(start, end) as Entry[];
+    return entries;
   }
 
   append(entry: Entry): void {
@@ -106,16 +118,18 @@ export class RaftLog {
       throw new AssertionFailure(`revisions of a group ascend: ${entry.revision}, ${this.lastRevision}`);
     this.#runs.extend(entry.index, entry.term);
     this.#entries.push(entry);
-    this.#bytesInMemory += entryBytes(entry);
+    const bytes = entryBytes(entry);
+    this.#bytesInMemory += bytes;
+    this.#appendedBytes += bytes;
   }
 
   /** Drops the entries from `index` on. They are in memory, as only applied ones are released. */
   truncateFrom(index: number): void {
-    const keep = this.#head + index - this.memoryFirst;
-    if (!(keep >= this.#head)) throw new AssertionFailure(`truncation at ${index} hits entries that were applied`);
+    if (!(index >= this.#firstUnpacked))
+      throw new AssertionFailure(`truncation at ${index} hits entries that were applied`);
+    for (let i = index; i <= this.lastIndex; i++) this.#bytesInMemory -= entryBytes(this.entry(i));
     this.#runs.truncateFrom(index);
-    for (let i = keep; i < this.#entries.length; i++) this.#bytesInMemory -= entryBytes(this.#entries[i]!);
-    this.#entries.length = keep;
+    this.#entries.removeWhere((entry) => entry.index >= index);
   }
 
   /** Where a follower's log may match one whose entry at `index` has `term`: see TermRuns. */
@@ -125,25 +139,17 @@ export class RaftLog {
 
   /** Frees the memory of the entries up to `index`. They stay part of the log. */
   releaseTo(index: number): void {
-    let first = this.memoryFirst;
     if (!(index <= this.lastIndex)) throw new AssertionFailure(`entry ${index} is in the log`);
-    for (; first <= index; first++) this.#releaseFirst();
-    if (this.#head === this.#entries.length) {
-      this.#entries = [];
-      this.#head = 0;
-    } else if (this.#head >= SLACK && this.#head * 2 >= this.#entries.length) {
-      this.#entries = this.#entries.slice(this.#head);
-      this.#head = 0;
-    }
+    while (this.memoryFirst <= index) this.#releaseFirst();
   }
 
-  /** Frees the memory of entries up to `index` until the rest fits into `budgetBytes`. */
+  /**
+   * The entries up to `index` are applied. Frees their memory until the rest fits into
+   * `budgetBytes`, and packs those that stay.
+   */
   releaseToBudget(index: number, budgetBytes: number): void {
-    if (this.#bytesInMemory <= budgetBytes) return;
-    let bytes = this.#bytesInMemory;
-    let last = this.memoryFirst - 1;
-    while (last < index && bytes > budgetBytes) bytes -= entryBytes(this.entry(++last));
-    this.releaseTo(last);
+    while (this.#bytesInMemory > budgetBytes && this.memoryFirst <= index) this.#releaseFirst();
+    while (this.#firstUnpacked <= index) this.#packed.push(this.#shiftEntry());
   }
 
   /** Drops the log up to `index`. */
@@ -155,16 +161,19 @@ export class RaftLog {
   /** Replaces the whole log by a snapshot. */
   reset(index: number, term: number, revision: number): void {
     this.#runs = new TermRuns(index, term);
-    this.#entries = [];
-    this.#head = 0;
+    this.#packed = new PackedEntries();
+    this.#entries = new Fifo();
     this.#boundaryRevision = revision;
     this.#bytesInMemory = 0;
   }
 
   #releaseFirst(): void {
-    const entry = this.#entries[this.#head]!;
+    this.#bytesInMemory -= this.#packed.length > 0 ? this.#packed.shift() : entryBytes(this.#shiftEntry());
+  }
+
+  #shiftEntry(): Entry {
+    const entry = this.#entries.shift()!;
     this.#boundaryRevision = entry.revision;
-    this.#bytesInMemory -= entryBytes(entry);
-    this.#entries[this.#head++] = undefined;
+    return entry;
   }
 }

@@ -1,20 +1,26 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { NO_DATA, type Entry } from '../../src/raft/entry.js';
+import { entryBytes, type Entry } from '../../src/raft/entry.js';
 import { RaftLog } from '../../src/raft/raft-log.js';
 
 type Step =
   | { readonly do: 'append'; readonly newTerm: boolean; readonly bytes: number }
-  | { readonly do: 'truncate' | 'release' | 'compact'; readonly part: number };
+  | { readonly do: 'truncate' | 'apply' | 'release' | 'compact'; readonly part: number };
 
 const anyStep: fc.Arbitrary<Step> = fc.oneof(
   { weight: 5, arbitrary: fc.record({ do: fc.constant('append' as const), newTerm: fc.boolean(), bytes: fc.nat(9) }) },
   {
     weight: 2,
-    arbitrary: fc.record({ do: fc.constantFrom('truncate' as const, 'release', 'compact'), part: fc.nat(100) }),
+    arbitrary: fc.record({
+      do: fc.constantFrom('truncate' as const, 'apply', 'release', 'compact'),
+      part: fc.nat(100),
+    }),
   },
 );
+
+const KINDS = ['normal', 'noop', 'config'] as const;
+const SLAB = new Uint8Array(100).map((_, i) => i);
 
 function emptyLog(): RaftLog {
   return new RaftLog({ baseIndex: 0, baseTerm: 0, runs: [], revision: 0, entries: [] });
@@ -27,19 +33,26 @@ test('a log holds what a plain list of entries holds', () => {
       const entries: Entry[] = [];
       let base = 0;
       let memoryFirst = 1;
+      let applied = 0;
       let term = 1;
       let revision = 0;
       for (const step of steps) {
         const last = entries.length;
         if (step.do === 'append') {
           if (step.newTerm) term++;
-          const entry = { term, index: last + 1, kind: 'normal', revision: ++revision, data: NO_DATA } as const;
+          const kind = KINDS[step.bytes % KINDS.length]!;
+          const data = SLAB.subarray(last, last + step.bytes);
+          const entry = { term, index: last + 1, kind, revision: ++revision, data };
           entries.push(entry);
           log.append(entry);
-        } else if (step.do === 'truncate' && last >= memoryFirst) {
-          const from = memoryFirst + (step.part % (last - memoryFirst + 1));
+        } else if (step.do === 'truncate' && last >= Math.max(memoryFirst, applied + 1)) {
+          const first = Math.max(memoryFirst, applied + 1);
+          const from = first + (step.part % (last - first + 1));
           entries.length = from - 1;
           log.truncateFrom(from);
+        } else if (step.do === 'apply') {
+          applied += step.part % (last - applied + 1);
+          log.releaseToBudget(applied, Infinity);
         } else if (step.do === 'release') {
           const to = base + (step.part % (last - base + 1));
           memoryFirst = Math.max(memoryFirst, to + 1);
@@ -59,7 +72,9 @@ test('a log holds what a plain list of entries holds', () => {
           const known = i >= base && i <= entries.length;
           assert.equal(log.term(i), known ? (entries[i - 1]?.term ?? 0) : -1, `term of ${i}`);
         }
-        for (let i = memoryFirst; i <= entries.length; i++) assert.equal(log.entry(i), entries[i - 1]);
+        for (let i = memoryFirst; i <= entries.length; i++) assert.deepEqual(log.entry(i), entries[i - 1]);
+        const bytes = entries.slice(memoryFirst - 1).reduce((sum, entry) => sum + entryBytes(entry), 0);
+        assert.equal(log.bytesInMemory, bytes);
         for (let wanted = 0; wanted <= term; wanted++) {
           const expected = entries.findLast(({ index, term: at }) => index > base && at <= wanted)?.index ?? base;
           assert.equal(log.highestAtOrBelow(entries.length, wanted), expected);
@@ -94,4 +109,18 @@ test('applied entries leave memory when the budget is used up, oldest first', ()
   log.releaseToBudget(3, 0);
   assert.equal(log.memoryFirst, 4);
   assert.equal(log.bytesInMemory, 100);
+});
+
+test('applied entries stay the same while the oldest leave and the budget grows', () => {
+  const log = emptyLog();
+  const entryAt = (index: number): Entry => {
+    return { term: 1, index, kind: 'normal', revision: 2 ** 52 + index, data: SLAB.subarray(index % 90, 95) };
+  };
+  for (let index = 1; index <= 300; index++) {
+    log.append(entryAt(index));
+    log.releaseToBudget(index, 200 + 30 * index);
+    assert.deepEqual(log.entry(log.memoryFirst), entryAt(log.memoryFirst));
+  }
+  assert.ok(log.memoryFirst > 100 && log.memoryFirst < 236);
+  for (const entry of log.slice(log.memoryFirst, Infinity)) assert.deepEqual(entry, entryAt(entry.index));
 });
