@@ -17,6 +17,7 @@ import type { Clock } from '../ports/clock.js';
 import { isDirectoryOf, type ConfigChange, type DataDirectory } from '../raft/configuration.js';
 import type { MemberId } from '../raft/entry.js';
 import type { AppendMessage, Message, TailMessage } from '../raft/message.js';
+import type { Pacing } from '../raft/pacing.js';
 import type { Raft } from '../raft/raft.js';
 import type { ConfigProposal, ConfigRefusal } from '../raft/ready.js';
 import type { Group } from './group.js';
@@ -56,6 +57,10 @@ export interface GroupHostOptions {
   readonly clock: Clock;
   readonly revisionClock: RevisionClock;
   readonly transport: RaftTransport;
+  /** The one that the cores of the partitions share. */
+  readonly pacing: Pacing;
+  /** See `BatchWindowsOptions`. */
+  readonly readersStayMs?: number | undefined;
   /** Knows the leaders that other nodes report. */
   readonly directory: Leaders;
   readonly logger: Logger;
@@ -79,7 +84,7 @@ export class GroupHost {
   /** The groups by partition, including those without a replica here. */
   readonly groups: readonly Group[];
   readonly meta: Group;
-  /** The meta group, then the others. */
+  /** The meta group, then the others. The index is the id of the group. */
   readonly allGroups: readonly Group[];
   readonly nodeId: string;
   readonly tickMs: number;
@@ -89,7 +94,6 @@ export class GroupHost {
   readonly changes: ReplicaChanges;
   /** What this node knows of the clocks of the others. */
   readonly clusterClocks: ClusterClocks;
-  readonly #byId = new Map<number, Group>();
   readonly #engine: Engine;
   readonly #revisionClock: RevisionClock;
   readonly #loop: TurnLoop;
@@ -109,7 +113,6 @@ export class GroupHost {
     this.allGroups = groups;
     this.nodeId = options.nodeId;
     this.tickMs = options.tickMs;
-    for (const group of groups) this.#byId.set(group.groupId, group);
     this.#engine = engine;
     this.#revisionClock = options.revisionClock;
     this.clusterClocks = new ClusterClocks(meta, groups, clock, options.revisionClock);
@@ -172,7 +175,7 @@ export class GroupHost {
    */
   logReleased(ranges: Iterable<ReplicaRange>): void {
     for (const { group: groupId, replicaId, maxIndex } of ranges) {
-      const group = this.#byId.get(groupId);
+      const group = this.allGroups[groupId];
       if (group?.replicaId === replicaId) group.raft.compact(Math.min(maxIndex, group.raft.memoryFirst - 1));
     }
   }
@@ -186,8 +189,9 @@ export class GroupHost {
   receive(from: DataDirectory, messages: readonly Message[]): void {
     if (this.#stopped || this.missingMembers.length > 0) return;
     let heardClock = -1;
+    let hasReads = false;
     for (const message of messages) {
-      const group = this.#byId.get(message.group);
+      const group = this.allGroups[message.group];
       if (group === undefined) continue;
       if (message.to !== group.raft.id) {
         this.changes.meet(group, message);
@@ -199,17 +203,18 @@ export class GroupHost {
       const { type } = message;
       if (type === 'append' && this.#isBehind) continue;
       if (type === 'timeout_now' && !this.#mayLead) continue;
-      this.#loop.nodes.heard(group, message.from, from);
       if (type === 'append' || type === 'commit' || type === 'heartbeat') {
         if (message.commit > group.heardCommit) group.heardCommit = message.commit;
       } else if (type === 'append_reply' || type === 'heartbeat_reply' || type === 'append_reject') {
         // Each answer to a leader carries the wall clock of its sender. Those of a frame mostly
         // have the same.
         if (message.clock !== heardClock) this.clusterClocks.heard(from.nodeId, (heardClock = message.clock));
-      }
+      } else if (type === 'read' && group !== this.meta) hasReads = true;
       group.raft.step(type === 'append' || type === 'tail' ? this.#withOwnEntries(group, message) : message);
+      this.#loop.nodes.heard(group, message.from, from);
       this.#loop.turns.schedule(group);
     }
+    if (hasReads) this.readElsewhere();
     this.#loop.hearCores();
   }
 
@@ -242,7 +247,7 @@ export class GroupHost {
   receiveBulk(header: Uint8Array, source: BulkSource): void {
     if (this.#stopped) source.refuse('the receiving node shuts down');
     else if (this.missingMembers.length > 0) source.refuse('the receiving node has not met all members yet');
-    else this.snapshots.receive((groupId) => this.#byId.get(groupId), header, source);
+    else this.snapshots.receive((groupId) => this.allGroups[groupId], header, source);
   }
 
   /** What this node's wall clock shows. */
@@ -305,6 +310,11 @@ export class GroupHost {
   /** The token of the ReadIndex round of this loop turn. */
   get readToken(): number {
     return this.#loop.reads.token;
+  }
+
+  /** Another node reads, so followers get entries and commit notices at once for a while. */
+  readElsewhere(): void {
+    this.#loop.windows.readElsewhere();
   }
 
   /** The current timestamp, for reads. */

@@ -23,6 +23,7 @@ import {
   type RaftOptions,
   type RaftStart,
 } from '../raft/options.js';
+import { Pacing } from '../raft/pacing.js';
 import { Raft } from '../raft/raft.js';
 import { UncommittedBytes } from '../raft/uncommitted-bytes.js';
 import { Group } from '../groups/group.js';
@@ -100,6 +101,7 @@ export interface LocalNodeOptions {
     Pick<LogOptions, 'ringBytes'> & {
       readonly garbageIntervalMs?: number;
       readonly tickMs?: number;
+      readonly readersStayMs?: number | undefined;
       readonly maxUncommittedBytes?: number;
       readonly raft?: Partial<RaftOptions>;
       /** Called when the groups are read from disk, before anything else happens to them. */
@@ -323,7 +325,8 @@ interface OpenParts {
 function openGroups(options: LocalNodeOptions, parts: Parts, open: OpenParts): GroupHost {
   const { clock, random, tuning } = options;
   const { engine, log, recovered, repairs, revisionClock } = open;
-  const openCore = coreFactory(options, parts, revisionClock, recovered.length);
+  const pacing = new Pacing();
+  const openCore = coreFactory(options, parts, revisionClock, pacing, recovered.length);
   const groups = recovered.map((start) => {
     const raft = openCore({ ...start.raft, ...repairs.boundOf(start.raft.group) });
     return new Group(start.raft.group, { ...start, raft });
@@ -337,6 +340,8 @@ function openGroups(options: LocalNodeOptions, parts: Parts, open: OpenParts): G
     log,
     logWatch: open.logWatch,
     revisionClock,
+    pacing,
+    readersStayMs: tuning?.readersStayMs,
     nodeId: options.identity.nodeId,
     meta: meta!,
     groups: partitions,
@@ -355,6 +360,7 @@ function coreFactory(
   { random, tuning, memoryShare = 1 }: LocalNodeOptions,
   parts: Parts,
   revisionClock: RevisionClock,
+  pacing: Pacing,
   groupCount: number,
 ): (start: RaftStart) => Raft {
   const maxUncommittedBytes = tuning?.maxUncommittedBytes ?? MAX_UNCOMMITTED_BYTES;
@@ -377,6 +383,8 @@ function coreFactory(
       nextRevision: (above) => parts.host!.nextRevisionAbove(partition, above),
       readToken: () => parts.host!.readToken,
       uncommitted,
+      // Every node acts on what the meta group commits.
+      pacing: partition < 0 ? undefined : pacing,
     };
     return new Raft(start, environment, options);
   };

@@ -179,7 +179,7 @@ export class Leader implements Role {
       const inherited = this.#core.log.term(membership.currentIndex) !== this.#core.term;
       if (inherited && bugPlanted('raft-leave-skipped')) return;
       // Tell the leaving members that the change is committed while they are still members.
-      this.replicator.flush();
+      this.replicator.flush(true);
       this.#appendConfiguration(leftConfiguration(configuration));
     } else if (!configuration.isVoter(id)) this.#handOver();
   }
@@ -466,7 +466,7 @@ export class Leader implements Role {
       this.#sendHeartbeats();
     } else if (this.#reads.newest > this.#reads.sent && this.#reads.waiting) this.#sendRound();
     this.#heartbeatDue = false;
-    this.replicator.flush();
+    this.replicator.flush(this.#transferee !== NO_MEMBER);
   }
 
   #sendHeartbeats(): void {

@@ -1,5 +1,6 @@
 import type { ConfigurationAt } from './membership.js';
 import type { Entry, MemberId } from './entry.js';
+import type { Pacing } from './pacing.js';
 import type { LogStart } from './raft-log.js';
 import type { UncommittedBytes } from './uncommitted-bytes.js';
 
@@ -32,6 +33,8 @@ export interface RaftEnvironment {
   readToken(): number;
   /** The cores of a node share it. */
   readonly uncommitted: UncommittedBytes;
+  /** Without it a leader sends everything at once. */
+  readonly pacing?: Pacing | undefined;
 }
 
 export interface RaftOptions {

@@ -1,5 +1,6 @@
 import { Fifo } from '../base/fifo.js';
 import type { MemberId } from './entry.js';
+import type { NodeRank } from './pacing.js';
 
 /**
  * How a leader sends to one member.
@@ -25,6 +26,13 @@ interface Sent {
 export class Progress {
   readonly id: MemberId;
   readonly nodeId: string;
+  readonly rank: NodeRank;
+  /** The other follower, if the two and their leader are the voters. */
+  partner: Progress | null = null;
+  /** The entries from `next` on that wait for the next batch. */
+  deferredEntries = 0;
+  /** `RaftLog.appendedBytes` when it was last sent the end of the log. */
+  sentUpToBytes = -Infinity;
   state: ProgressState = 'probe';
   /** The member's disk holds the leader's log up to here. */
   match = 0;
@@ -66,9 +74,10 @@ export class Progress {
   #window = new Fifo<Sent>();
   #windowBytes = 0;
 
-  constructor(id: MemberId, nodeId: string, next: number) {
+  constructor(id: MemberId, nodeId: string, next: number, rank: NodeRank) {
     this.id = id;
     this.nodeId = nodeId;
+    this.rank = rank;
     this.next = next;
   }
 
@@ -144,6 +153,7 @@ export class Progress {
   }
 
   #clearWindow(): void {
+    this.deferredEntries = 0;
     this.#window = new Fifo();
     this.#windowBytes = 0;
   }

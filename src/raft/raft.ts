@@ -40,6 +40,8 @@ export interface MemberProgress {
   readonly nodeId: string;
   readonly state: ProgressState;
   readonly match: number;
+  /** The newest entries, which wait for the next batch to this member: see `Pacing`. */
+  readonly deferredEntries: number;
   readonly caughtUp: boolean;
   /**
    * The member said recently that its disk lost entries. It does not stand for election, and
@@ -224,6 +226,11 @@ export class Raft implements Transitions {
   /** Whether `ready()` may return something. */
   get hasReady(): boolean {
     return this.#core.changed;
+  }
+
+  /** Whether a `ready()` after the end of `Pacing.defers` has messages that waited for it. */
+  get hasDeferred(): boolean {
+    return this.#role.name === 'leader' && this.#role.replicator.hasDeferred;
   }
 
   /** What the host must do next. Each item is returned once. */
@@ -413,16 +420,20 @@ export class Raft implements Transitions {
   get progress(): readonly MemberProgress[] {
     const role = this.#role;
     if (role.name !== 'leader') return NOTHING;
-    return Array.from(role.replicator.members.values(), ({ id, nodeId, state, match, clock, silentTicks }) => ({
-      id,
-      nodeId,
-      state,
-      match,
-      clock,
-      silentTicks,
-      caughtUp: role.isCaughtUp(id),
-      repairing: role.isRepairing(id),
-    }));
+    return Array.from(
+      role.replicator.members.values(),
+      ({ id, nodeId, state, match, deferredEntries, clock, silentTicks }) => ({
+        id,
+        nodeId,
+        state,
+        match,
+        deferredEntries,
+        clock,
+        silentTicks,
+        caughtUp: role.isCaughtUp(id),
+        repairing: role.isRepairing(id),
+      }),
+    );
   }
 
   // --- terms and roles

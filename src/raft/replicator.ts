@@ -9,6 +9,8 @@ import { UNKNOWN_TERM } from './term-runs.js';
 
 /** The longest wait before a refused snapshot is sent again, in election timeouts: 30 s. */
 const MAX_TIMEOUTS = 30;
+/** So many bytes of entries are a batch by themselves, and are not deferred. */
+const BATCH_BYTES = 16_384;
 
 /** Sends a leader's log to the other members, and evaluates their answers. */
 export class Replicator {
@@ -18,6 +20,10 @@ export class Replicator {
   /** Ticks since the last commit while entries wait to be committed. */
   #stuckTicks = 0;
   #lastCommit = 0;
+  /** A change of voters needs its messages at once. */
+  #hasStableVoters = false;
+  /** The last `flush` has left something for the next batch. */
+  hasDeferred = false;
 
   constructor(core: Core) {
     this.#core = core;
@@ -25,20 +31,31 @@ export class Replicator {
   }
 
   configurationChanged(): void {
-    const { configuration, id: self, log } = this.#core;
+    const { configuration, id: self, log, environment } = this.#core;
     for (const id of this.members.keys()) if (!configuration.has(id)) this.members.delete(id);
     for (const { id, nodeId } of configuration.members) {
-      if (id !== self && !this.members.has(id)) this.members.set(id, new Progress(id, nodeId, log.lastIndex + 1));
+      if (id === self || this.members.has(id)) continue;
+      const rank = environment.pacing?.rankOf(nodeId) ?? { value: 0 };
+      this.members.set(id, new Progress(id, nodeId, log.lastIndex + 1, rank));
+    }
+    this.#hasStableVoters = !configuration.joint && configuration.isVoter(self);
+    const followers = [...this.members.values()].filter(({ id }) => configuration.isVoter(id));
+    for (const progress of this.members.values()) {
+      const isOfPair = this.#hasStableVoters && followers.length === 2 && followers.includes(progress);
+      progress.partner = isOfPair ? followers.find((other) => other !== progress)! : null;
     }
   }
 
   /**
    * Sends all that the windows allow. Runs once in a loop turn, so that proposals share messages.
+   * `isUrgent`: nothing is deferred.
    */
-  flush(): void {
+  flush(isUrgent: boolean): void {
+    const defers = !isUrgent && this.#hasStableVoters && this.#core.environment.pacing?.defers === true;
+    this.hasDeferred = false;
     for (const progress of this.members.values()) {
       if (progress.state === 'probe') this.#sendProbe(progress);
-      else if (progress.state === 'replicate') this.#sendEntries(progress);
+      else if (progress.state === 'replicate') this.#sendEntries(progress, defers);
     }
   }
 
@@ -49,18 +66,41 @@ export class Replicator {
     this.#send(progress, progress.next - 1, entries);
   }
 
-  #sendEntries(progress: Progress): void {
-    const { log, options, commit } = this.#core;
+  #sendEntries(progress: Progress, defers: boolean): void {
+    const { log, options, commit, environment } = this.#core;
+    progress.deferredEntries = defers && this.#mayWait(progress) ? log.lastIndex + 1 - progress.next : 0;
+    if (progress.deferredEntries > 0) {
+      this.hasDeferred = true;
+      return;
+    }
     let sent = false;
     while (progress.next <= log.lastIndex && !this.#isFull(progress)) {
       if (!this.#reaches(progress)) return;
       this.#send(progress, progress.next - 1, log.slice(progress.next, options.maxAppendBytes));
       sent = true;
     }
+    if (progress.next > log.lastIndex) progress.sentUpToBytes = log.appendedBytes;
+    if (sent && environment.pacing !== undefined) environment.pacing.hasSentEntries = true;
     if (sent || progress.sentCommit >= commit) return;
+    if (defers) {
+      this.hasDeferred = true;
+      return;
+    }
     const { group, id, term } = this.#core;
     progress.sentCommit = commit;
     this.#core.send({ type: 'commit', group, from: id, to: progress.id, term, commit });
+  }
+
+  /**
+   * Whether the member is the spare, and lacks less than a batch. Its entries must not leave memory
+   * meanwhile.
+   */
+  #mayWait(progress: Progress): boolean {
+    const { partner, rank, sentUpToBytes } = progress;
+    if (partner === null || partner.state !== 'replicate' || partner.rank.value <= rank.value) return false;
+    const { log, options } = this.#core;
+    const batchBytes = Math.min(BATCH_BYTES, options.maxBytesInMemory / 2);
+    return log.appendedBytes - sentUpToBytes < batchBytes && !this.#isFull(progress);
   }
 
   #isFull({ sentMessages, sentBytes, mostMessages }: Progress): boolean {
@@ -158,6 +198,9 @@ export class Replicator {
       throw new AssertionFailure(`member ${progress.id} acknowledges ${index}; the log ends at ${log.lastIndex}`);
     const moved = progress.matched(index);
     if (moved) progress.refusedSnapshots = 0;
+    const { partner } = progress;
+    if (moved && partner !== null && index > partner.match)
+      this.#core.environment.pacing?.cameFirst(progress.rank, partner.rank);
     if (progress.state === 'probe' && index >= progress.next - 1) progress.becomeReplicate();
     // Only a new acknowledgement shows that the snapshot has arrived.
     else if (moved && progress.state === 'snapshot' && index >= log.baseIndex) progress.becomeProbe(index + 1);

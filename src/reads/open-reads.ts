@@ -51,7 +51,10 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
     server: runServer,
     ask: (nodeId, request, timeoutMs) => ask(RUN, nodeId, request, timeoutMs),
   });
-  serve(TIMESTAMP, (request) => fences.handle(request));
+  serve(TIMESTAMP, (request) => {
+    host.readElsewhere();
+    return fences.handle(request);
+  });
   serve(RUN, (request) => runServer.handle(request));
   return { fences, timestamps, parts, partServer, runs };
 }

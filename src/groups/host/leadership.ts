@@ -58,8 +58,8 @@ export class Leadership {
   /**
    * Hands groups to the nodes that should lead them. That is the node through which nearly all
    * writes of the group come in, or else the one that the ring names. Only a voter that has all
-   * committed entries gets a group, and only a few groups move at a time, so that clients don't
-   * notice. `tick`: Raft's ticks since the start.
+   * committed entries but the deferred ones gets a group, and only a few groups move at a time, so
+   * that clients don't notice. `tick`: Raft's ticks since the start.
    */
   balance(tick: number): void {
     this.#tick = tick;
@@ -146,7 +146,8 @@ export class Leadership {
   }
 
   #canTake({ raft }: Group, heir: MemberProgress): boolean {
-    return isHeir(heir) && heir.match >= raft.commitIndex && (this.#unwilling.get(heir.nodeId) ?? 0) <= this.#tick;
+    const keepsUp = heir.match + heir.deferredEntries >= raft.commitIndex;
+    return isHeir(heir) && keepsUp && (this.#unwilling.get(heir.nodeId) ?? 0) <= this.#tick;
   }
 
   #offer(group: Group, { id, nodeId }: MemberProgress): void {

@@ -17,9 +17,9 @@ export class MemberNodes {
     for (const group of groups) this.#heard.set(group, new Map());
   }
 
-  /** The member has sent a message from this directory. */
+  /** The core has taken a message that the member sent from this directory. */
   heard(group: Group, member: MemberId, directory: DataDirectory): void {
-    this.#heard.get(group)!.set(member, directory);
+    if (!group.raft.configuration.has(member)) this.#heard.get(group)!.set(member, directory);
   }
 
   directoryOf(group: Group, member: MemberId): DataDirectory | null {

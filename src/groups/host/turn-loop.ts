@@ -2,13 +2,13 @@ import type { CairnError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Engine } from '../../engine/engine.js';
 import type { Log } from '../../log/log.js';
-import type { Clock } from '../../ports/clock.js';
 import type { Ready } from '../../raft/ready.js';
 import type { Group } from '../group.js';
 import type { RevisionClock } from '../revision-clock.js';
 import type { Leaders } from '../leaders.js';
 import { SnapshotStreams } from '../snapshot-streams.js';
 import { Applying } from './applying.js';
+import { BatchWindows, type BatchWindowsOptions } from './batch-windows.js';
 import { ClockBounds } from './clock-bounds.js';
 import { EntryLoads } from './entry-loads.js';
 import { Persisting, writingOf } from './persisting.js';
@@ -18,11 +18,9 @@ import { Reads } from './reads.js';
 import { SnapshotInstalls } from './snapshot-installs.js';
 import { TurnSchedule } from './turn-schedule.js';
 
-export interface TurnLoopOptions {
-  readonly groups: readonly Group[];
+export interface TurnLoopOptions extends BatchWindowsOptions {
   readonly engine: Engine;
   readonly log: Log;
-  readonly clock: Clock;
   readonly revisionClock: RevisionClock;
   readonly transport: RaftTransport;
   readonly logger: Logger;
@@ -38,6 +36,7 @@ export interface TurnLoopOptions {
  */
 export class TurnLoop {
   readonly turns: TurnSchedule;
+  readonly windows: BatchWindows;
   readonly nodes: MemberNodes;
   readonly bounds: ClockBounds;
   readonly persisting: Persisting;
@@ -57,6 +56,7 @@ export class TurnLoop {
     const applying = new Applying(groups, engine, clock);
     this.#transport = transport;
     this.turns = turns;
+    this.windows = new BatchWindows(options, turns);
     this.nodes = nodes;
     this.bounds = bounds;
     this.persisting = persisting;
@@ -91,6 +91,7 @@ export class TurnLoop {
     this.persisting.appendBacklog();
     // Sent before this node writes, as the way over another node's disk is longer.
     this.#transport.flush();
+    this.windows.turnEnded();
     this.persisting.seal();
     this.applying.run();
   }

@@ -71,6 +71,8 @@ export interface SwarmLimits {
   readonly historyWindowMs: number;
   /** To one node, from one node or waiting for a leader; more are refused. */
   readonly requestsUnderWay: number;
+  /** How long leaders defer nothing after a read on another node. Default: as in production. */
+  readonly readersStayMs?: number;
 }
 
 export interface WorkloadShape {

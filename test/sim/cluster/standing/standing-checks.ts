@@ -4,6 +4,7 @@ import type { Reached } from '../reached.js';
 import type { SimCluster } from '../sim-cluster.js';
 import type { Workload } from '../workload.js';
 import { Availability } from './availability.js';
+import { DeferredEntries } from './deferred-entries.js';
 import { Health } from './health.js';
 import { LaggingMembers } from './lagging-members.js';
 import { LeaderChanges } from './leader-changes.js';
@@ -46,8 +47,9 @@ export class StandingChecks {
     const availability = new Availability({ ...options, health, nowMs });
     const members = new LaggingMembers(cluster, health, nowMs);
     const bounds = new NodeBounds(cluster, health, nowMs);
+    const deferred = new DeferredEntries(cluster, health, nowMs);
     this.#health = health;
-    this.#looks = [() => availability.look(), () => members.look(), () => bounds.look()];
+    this.#looks = [() => availability.look(), () => members.look(), () => bounds.look(), () => deferred.look()];
     const changes = new LeaderChanges(health, nowMs);
     cluster.watchElections((election) => {
       if (!this.#isOver) this.#judge(changes.elected(election));
