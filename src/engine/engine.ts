@@ -10,6 +10,7 @@ import { SILENT_LOGGER } from '../base/logger.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
 import type { Cursor } from '../lsm/cursor.js';
+import type { PrefetchList } from '../lsm/memtable/hash-index.js';
 import { isTombstone } from '../lsm/record.js';
 import {
   isShortLived,
@@ -346,6 +347,11 @@ export class Engine {
       if (!bugPlanted('engine-flush-without-short-lived')) this.#shortLived.moveToMemtable();
       if (!memtables.hasRoom(bytes, count)) void this.#rotate(bytes, count);
     } else if (memtables.fill > PREPARE_SPARE_FILL) memtables.prepareSpare();
+  }
+
+  /** Makes the inserts of these keys faster, and empties the list. */
+  prefetch(list: PrefetchList): void {
+    this.#memtables.active.memtable.prefetch(list);
   }
 
   /** Adds one version; see Memtable.insert. The entry was prepared, so it fits. */

@@ -1,6 +1,7 @@
 import { xxHash32 } from '../base/hash.js';
 import type { Revision } from '../base/times.js';
 import type { Engine } from '../engine/engine.js';
+import type { PrefetchList } from '../lsm/memtable/hash-index.js';
 import { spaceOf, TRANSACTIONS } from '../lsm/row-key.js';
 import { MANY_KEYS, RowReader } from './rows.js';
 
@@ -47,4 +48,13 @@ export function applyWrite(
     );
   }
   return isOfTransaction;
+}
+
+/** Adds the keys of a write entry to `list`, as far as it has room. */
+export function listKeys(list: PrefetchList, replicaId: number, bytes: Uint8Array, keyHash: number): void {
+  rows.open(bytes, 0, bytes.length, 0);
+  while (!list.isFull && rows.next()) {
+    const hash = keyHash === MANY_KEYS ? xxHash32(bytes, rows.keyStart, rows.keyLength) : keyHash;
+    list.add(spaceOf(replicaId, rows.namespace), hash);
+  }
 }

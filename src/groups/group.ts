@@ -273,7 +273,8 @@ export class Group {
   /** The entry's `keyHash` if this replica appended it as leader; otherwise MANY_KEYS. */
   keyHashOf(entry: Entry): number {
     const head = this.#pending.peek();
-    return head !== undefined && head.entry === entry ? head.keyHash : MANY_KEYS;
+    const pending = head === undefined ? undefined : this.#pending.at(entry.index - head.entry.index);
+    return pending?.entry === entry ? pending.keyHash : MANY_KEYS;
   }
 
   /**

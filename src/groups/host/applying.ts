@@ -2,14 +2,16 @@ import type { CairnError } from '../../base/errors.js';
 import { Fifo } from '../../base/fifo.js';
 import { detour, failpoint } from '../../base/failpoints.js';
 import type { Engine } from '../../engine/engine.js';
+import { PrefetchList } from '../../lsm/memtable/hash-index.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Entry } from '../../raft/entry.js';
-import { applyWrite } from '../apply.js';
+import { applyWrite, listKeys } from '../apply.js';
 import type { Group } from '../group.js';
 import { settling, Waiters, type Done } from '../waiters.js';
 import { SLICE_MS } from '../../ports/slice.js';
 
-const ENTRIES_PER_CLOCK_READ = 32;
+/** So many entries share a reading of the clock, and a prefetch of their keys. */
+const STEP_ENTRIES = 32;
 
 /**
  * Applies committed entries to the engine, in order and in slices. Notifies callers when an index
@@ -21,6 +23,7 @@ export class Applying {
   /** Committed entries that are not applied yet, in the order in which they committed. */
   readonly #committed = new Fifo<{ readonly group: Group; next: number; readonly to: number }>();
   readonly #waiters = new Map<Group, Waiters>();
+  readonly #prefetchList = new PrefetchList();
   #draining = false;
   readonly #drain = (): void => {
     this.#draining = false;
@@ -48,13 +51,14 @@ export class Applying {
   }
 
   run(): void {
-    if (this.#draining) return;
+    if (this.#draining || this.#committed.length === 0) return;
     const startedMs = this.#clock.monotonicMs();
     let count = 0;
     for (let range = this.#committed.peek(); range !== undefined; range = this.#committed.peek()) {
       const { group, to } = range;
       while (range.next <= to) {
-        const isOver = ++count % ENTRIES_PER_CLOCK_READ === 0 && this.#clock.monotonicMs() - startedMs > SLICE_MS;
+        if (count % STEP_ENTRIES === 0) this.#prefetch();
+        const isOver = ++count % STEP_ENTRIES === 0 && this.#clock.monotonicMs() - startedMs > SLICE_MS;
         if (isOver || detour('cluster-applying-paused')) {
           group.raft.applied(range.next - 1);
           this.#draining = true;
@@ -68,6 +72,20 @@ export class Applying {
       failpoint('cluster-entries-applied');
       this.#waiters.get(group)!.settleUpTo(to, null);
     }
+  }
+
+  /** Lets the CPU load what the next entries will need of the memtable, for all of them at once. */
+  #prefetch(): void {
+    const list = this.#prefetchList;
+    let left = STEP_ENTRIES;
+    for (let i = 0; i < this.#committed.length && left > 0; i++) {
+      const { group, next, to } = this.#committed.at(i)!;
+      for (let index = next; index <= to && left > 0; index++, left--) {
+        const entry = group.raft.entry(index);
+        if (entry.kind === 'normal') listKeys(list, group.replicaId, entry.data, group.keyHashOf(entry));
+      }
+    }
+    this.#engine.prefetch(list);
   }
 
   #applyEntry(group: Group, entry: Entry): void {

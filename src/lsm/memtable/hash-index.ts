@@ -1,6 +1,9 @@
 import type { Arena } from './arena.js';
 import { HEADER_WORDS, indexSlots, maxRows } from './layout.js';
 
+/** The cache lines of so many keys stay in the CPU's second-level cache. */
+const MAX_PREFETCHED = 256;
+
 /**
  * A hash table of rows, with open addressing and linear probing. A slot holds a row's word number.
  * The bits that this leaves free (7 with 100 MB) hold a tag from the hash, so that a probe seldom
@@ -27,18 +30,14 @@ export class HashIndex {
   }
 
   /** The row whose key is in the arena's search key, or 0. */
-  find(hash: number): number {
+  find(space: number, hash: number): number {
     const words = this.#words;
     const linkMask = this.#linkMask;
     const search = this.#arena.search;
-    // A partition is a range of hashes and a node has few of them, so the hash is mixed again. Many
-    // replicas may have rows with the same key, for example one for each slot of a client's
-    // session.
-    const mixed = Math.imul(hash ^ Math.imul(search.words[0]!, 0x85ebca6b), 0x9e3779b1);
+    const mixed = mixedHash(space, hash);
     const tag = mixed << this.#linkBits;
     const end = HEADER_WORDS + this.#slots;
-    // The tag uses the low bits, the slot the high ones.
-    let slot = HEADER_WORDS + Math.floor((mixed >>> 0) * (this.#slots / 0x1_0000_0000));
+    let slot = this.#firstSlot(mixed);
     for (;;) {
       const held = words[slot]!;
       if (held === 0) break;
@@ -57,4 +56,53 @@ export class HashIndex {
   add(row: number): void {
     this.#words[this.#slot] = row | this.#tag;
   }
+
+  /**
+   * Loads the slots, rows and newest versions of the keys into the CPU's cache, and empties the
+   * list. An insert misses the cache at each of the three, one after the other. The loads of one
+   * loop here do not depend on each other, so the CPU waits for many of them at once.
+   */
+  prefetch(list: PrefetchList): void {
+    const words = this.#words;
+    const linkMask = this.#linkMask;
+    const { hashes, loaded, count } = list;
+    for (let i = 0; i < count; i++) loaded[i] = words[this.#firstSlot(hashes[i]!)]!;
+    let rows = 0;
+    for (let i = 0; i < count; i++) {
+      const held = loaded[i]!;
+      if (held !== 0 && (held & ~linkMask) === hashes[i]! << this.#linkBits) loaded[rows++] = held & linkMask;
+    }
+    for (let i = 0; i < rows; i++) loaded[i] = words[loaded[i]!]!;
+    for (let i = 0; i < rows; i++) loaded[i] = words[loaded[i]! + 1]!;
+    list.count = 0;
+  }
+
+  /** The tag uses the low bits of a mixed hash, the slot the high ones. */
+  #firstSlot(mixed: number): number {
+    return HEADER_WORDS + Math.floor((mixed >>> 0) * (this.#slots / 0x1_0000_0000));
+  }
+}
+
+/** The keys of the next inserts, for `HashIndex.prefetch`. */
+export class PrefetchList {
+  count = 0;
+  readonly hashes = new Int32Array(MAX_PREFETCHED);
+  /** What was loaded is stored here, or the compiler would drop the loads. */
+  readonly loaded = new Int32Array(MAX_PREFETCHED);
+
+  get isFull(): boolean {
+    return this.count === MAX_PREFETCHED;
+  }
+
+  add(space: number, hash: number): void {
+    if (!this.isFull) this.hashes[this.count++] = mixedHash(space, hash);
+  }
+}
+
+/**
+ * A partition is a range of hashes and a node has few of them, so the hash is mixed again. Many
+ * replicas may have rows with the same key, for example one for each slot of a client's session.
+ */
+function mixedHash(space: number, hash: number): number {
+  return Math.imul(hash ^ Math.imul(space, 0x85ebca6b), 0x9e3779b1);
 }

@@ -2,7 +2,7 @@ import { assert, AssertionFailure } from '../../base/assert.js';
 import type { Revision } from '../../base/times.js';
 import { MAX_USER_KEY_BYTES, SPACE_BYTES, spaceHasHistory } from '../row-key.js';
 import { Arena } from './arena.js';
-import { HashIndex } from './hash-index.js';
+import { HashIndex, type PrefetchList } from './hash-index.js';
 import {
   arenaWords,
   AT_ENTRY_TAIL,
@@ -140,7 +140,7 @@ export class Memtable {
     const { arena } = this;
     const words = this.#words;
     arena.search.load(space, key, keyStart, keyLength);
-    const found = this.#index.find(hash);
+    const found = this.#index.find(space, hash);
     const recordWords = wordsFor(recordLength);
     let version: number;
     if (found !== 0) {
@@ -184,6 +184,11 @@ export class Memtable {
     return true;
   }
 
+  /** Makes the inserts of these keys faster, and empties the list. */
+  prefetch(list: PrefetchList): void {
+    this.#index.prefetch(list);
+  }
+
   /** Replaces a version by a later one with a record of equal length. */
   #overwrite(version: number, revision: Revision, record: Uint8Array, recordStart: number, recordLength: number): void {
     const words = this.#words;
@@ -200,7 +205,7 @@ export class Memtable {
   find(space: number, key: Uint8Array, keyStart: number, keyLength: number, hash: number, at: Revision): number {
     if (keyLength > MAX_USER_KEY_BYTES) return 0;
     this.arena.search.load(space, key, keyStart, keyLength);
-    const row = this.#index.find(hash);
+    const row = this.#index.find(space, hash);
     return row === 0 ? 0 : this.#chains.find(this.#words[row]!, at);
   }
 

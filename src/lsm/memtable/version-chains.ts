@@ -16,13 +16,20 @@ function depthOf(words: Int32Array, version: number): number {
  * log2(n) links.
  */
 export function jumpLink(words: Int32Array, older: number): number {
-  const depth = depthOf(words, older);
-  if (depth === 0) return older;
-  const jump = words[older + 4]!;
-  const jumpDepth = depthOf(words, jump);
-  if (jumpDepth === 0) return older;
-  const farJump = words[jump + 4]!;
-  return depth - jumpDepth === jumpDepth - depthOf(words, farJump) ? farJump : older;
+  return jumpLength(depthOf(words, older) + 1) === 1 ? older : words[words[older + 4]! + 4]!;
+}
+
+/**
+ * How many versions the jump from `depth` passes: the last term when `depth` is written as a sum of
+ * numbers 2^k - 1, the largest first. To read that from older versions would cost two cache misses.
+ */
+function jumpLength(depth: number): number {
+  let rest = depth;
+  for (;;) {
+    const term = (1 << (31 - Math.clz32(rest + 1))) - 1;
+    if (term === rest) return term;
+    rest -= term;
+  }
 }
 
 /** The versions of a row, newest first. */

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { Worker } from 'node:worker_threads';
 import { AssertionFailure } from '../../../src/base/assert.js';
 import { xxHash32 } from '../../../src/base/hash.js';
+import { PrefetchList } from '../../../src/lsm/memtable/hash-index.js';
 import { Memtable } from '../../../src/lsm/memtable/memtable.js';
 import { LATEST, MAX_USER_KEY_BYTES, RETRIES, spaceOf } from '../../../src/lsm/row-key.js';
 import type { AttachedContents } from './attach-worker.js';
@@ -316,4 +317,19 @@ test('Rule byte-order-everywhere: entries and nodes beyond 2 GiB of an arena are
 
 test('memtable: sizes that no arena can have are refused', () => {
   assert.throws(() => Memtable.create(1024), /expected 16384 to 4294967296 bytes, found 1024/);
+});
+
+test('a prefetch reads the newest version of each key that is there, and changes nothing', () => {
+  const memtable = Memtable.create(MIB);
+  const keys = Array.from({ length: 300 }, (_, i) => Buffer.from(`key-${i}`));
+  for (const key of keys.slice(0, 10)) insert(memtable, key, 3 * 2 ** 32, Uint8Array.of(0));
+  const before = memtable.bytes.slice();
+  const list = new PrefetchList();
+  for (const key of keys) list.add(REPLICA, xxHash32(key, 0, key.length));
+  assert.ok(list.isFull);
+  memtable.prefetch(list);
+  // The last load is that of the high word of the revision.
+  assert.deepEqual(list.loaded.subarray(0, 10), new Int32Array(10).fill(3));
+  assert.equal(list.count, 0);
+  assert.deepEqual(memtable.bytes, before);
 });
