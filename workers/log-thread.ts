@@ -15,7 +15,7 @@ function run(job: LogWriterJob, post: (message: LogThreadMessage) => void): void
     job,
     new NodeSyncDisk(),
     () => performance.now(),
-    () => post({ type: 'progress' }),
+    () => post(null),
   );
   for (;;) {
     // Read before `step` looks for work: a wake-up in between then ends the wait at once.

@@ -22,10 +22,15 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return compareRanges(a, 0, a.length, b, 0, b.length);
 }
 
+/** Up to this length a loop costs less than a view and a call of `set`. */
+const SHORT_BYTES = 32;
+
 /** Copies into new memory. `slice` does not when `bytes` is a Buffer: it returns a view. */
 export function copyBytes(bytes: Uint8Array, start = 0, length = bytes.length - start): Uint8Array<ArrayBuffer> {
   const copy = new Uint8Array(length);
-  copy.set(start === 0 && length === bytes.length ? bytes : bytes.subarray(start, start + length));
+  if (start === 0 && length === bytes.length) copy.set(bytes);
+  else if (length > SHORT_BYTES) copy.set(bytes.subarray(start, start + length));
+  else for (let i = 0; i < length; i++) copy[i] = bytes[start + i]!;
   return copy;
 }
 

@@ -7,7 +7,9 @@
 export class PayloadSlabs {
   /** The memory of the last `reserve`. */
   bytes: Uint8Array = new Uint8Array(0);
-  #slab: Uint8Array = new Uint8Array(0);
+  /** That of `bytes`, where V8 does not inline the getter. */
+  #buffer = this.bytes.buffer;
+  #slab: Uint8Array = this.bytes;
   #used = 0;
   readonly #slabBytes: number;
   /** A larger payload gets its own memory, so that it is freed on its own. */
@@ -24,15 +26,25 @@ export class PayloadSlabs {
    */
   reserve(length: number): number {
     if (length > this.#largeBytes) {
-      this.bytes = new Uint8Array(length);
+      this.#use(new Uint8Array(length));
       return 0;
     }
     if (this.#used + length > this.#slab.length) {
       this.#slab = new Uint8Array(this.#slabBytes);
       this.#used = 0;
     }
-    this.bytes = this.#slab;
+    if (this.bytes !== this.#slab) this.#use(this.#slab);
     return this.#used;
+  }
+
+  #use(bytes: Uint8Array): void {
+    this.bytes = bytes;
+    this.#buffer = bytes.buffer;
+  }
+
+  /** A part of `bytes`. It costs less than `subarray`. */
+  view(start: number, length: number): Uint8Array {
+    return new Uint8Array(this.#buffer, start, length);
   }
 
   /** Keeps the first `length` bytes of the room that was reserved last. */

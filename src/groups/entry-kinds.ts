@@ -9,7 +9,7 @@ export const ENTRY_WRITE = 1;
 
 /** The kind's number in the log. */
 export function entryKindOf(kind: EntryKind): number {
-  return KINDS.indexOf(kind);
+  return kind === 'normal' ? ENTRY_WRITE : KINDS.indexOf(kind);
 }
 
 /**

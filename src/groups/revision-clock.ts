@@ -140,7 +140,9 @@ export class RevisionClock {
    */
   next(last: Revision, partition: number, partitionCount: number): Revision {
     const least = Math.max(this.#time(this.#floor + 1), last + 1);
-    const revision = least + ((partition - (least % partitionCount) + partitionCount) % partitionCount);
+    // V8 calls `fmod` for the remainder of a number above 32 bits, which is slower than a division.
+    const remainder = (least - Math.floor(least / partitionCount) * partitionCount) | 0;
+    const revision = least + ((partition - remainder + partitionCount) % partitionCount);
     assert(revision < MAX_REVISION, 'the revision clock is exhausted: is the wall clock in this century?');
     return revision;
   }

@@ -73,8 +73,7 @@ export class RowWriter {
 
   /** The payload so far. */
   get payload(): Uint8Array {
-    const { buffer, byteOffset } = this.#bytes;
-    return new Uint8Array(buffer, byteOffset + this.#start, this.length);
+    return this.#slabs.view(this.#start, this.length);
   }
 
   /**

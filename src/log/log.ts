@@ -164,9 +164,14 @@ export class Log {
   get admission(): LogAdmission {
     if (this.#failure !== null || this.#closing) return 'failed';
     if (this.#isStalled) return 'disk_full';
-    const bytes = (this.#recordAt < 0 ? this.#emptyRecordBytes : this.#recordEnd - this.#recordAt) + ADMISSION_BYTES;
+    const bytes = this.#openRecordBytes() + ADMISSION_BYTES;
     if (!this.#segments.takes(bytes)) return this.#segments.noSpare;
     return this.#ring.find(bytes, false) < 0 ? 'overloaded' : 'open';
+  }
+
+  /** Whether `admission` is 'disk_full'. Each write asks, so this does not search the ring. */
+  get isDiskFull(): boolean {
+    return (this.#isStalled || this.#segments.spares.isDiskFull) && this.admission === 'disk_full';
   }
 
   /**
@@ -177,8 +182,7 @@ export class Log {
   wouldTake(count: number, bytes: number, lastBytes: number): boolean {
     if (this.#failure !== null || this.#closing) return this.#refuse('failed') > 0;
     if (this.#isStalled) return this.#refuse('disk_full') > 0;
-    const open = this.#recordAt < 0 ? this.#emptyRecordBytes : this.#recordEnd - this.#recordAt;
-    const needed = open + bytes + count * ITEM_HEADER_BYTES;
+    const needed = this.#openRecordBytes() + bytes + count * ITEM_HEADER_BYTES;
     if (!this.#segments.takes(needed)) return this.#refuseForSpare() > 0;
     if (this.#ring.find(needed, false) >= 0) return true;
     // At the ring's end room for at most the last item is lost.
@@ -250,7 +254,7 @@ export class Log {
     if (at < 0) return -1;
     writeItemHeader(this.bytes, at, ITEM_ENTRY, kind, group, replicaId, term, index, revision, payloadLength);
     this.#segments.current.noteEntry(group, replicaId, index);
-    this.#contents.addEntry(group, replicaId, term, index, kind);
+    if (this.#sizes.isRepairable) this.#contents.addEntry(group, replicaId, term, index, kind);
     this.#entries++;
     return at + ITEM_HEADER_BYTES;
   }
@@ -459,8 +463,8 @@ export class Log {
   #open(itemBytes: number, urgent: boolean): boolean {
     // Urgent items, which the node needs to step down and to recover, come before the essentials of
     // the last record.
-    if (urgent && !this.#hasRoom(this.#emptyRecordBytes + itemBytes)) this.#lastContents.leaveOut();
-    const bytes = this.#emptyRecordBytes + itemBytes;
+    if (urgent && !this.#hasRoom(this.#emptyRecordBytes() + itemBytes)) this.#lastContents.leaveOut();
+    const bytes = this.#emptyRecordBytes() + itemBytes;
     if (!this.#segments.hasRoom(bytes, urgent)) {
       if (!this.#segments.hasSpareFor(bytes)) return this.#refuseForSpare() > 0;
       if (this.#ring.find(FIRST_RECORD_OFFSET + bytes, urgent) < 0) return this.#refuse('overloaded') > 0;
@@ -480,8 +484,13 @@ export class Log {
     return this.#segments.takes(recordBytes) && this.#ring.find(FIRST_RECORD_OFFSET + recordBytes, false) >= 0;
   }
 
+  /** The size of the open record, or of a new one if none is open. */
+  #openRecordBytes(): number {
+    return this.#recordAt < 0 ? this.#emptyRecordBytes() : this.#recordEnd - this.#recordAt;
+  }
+
   /** The size of a new record without items of its own. */
-  get #emptyRecordBytes(): number {
+  #emptyRecordBytes(): number {
     return RECORD_HEADER_BYTES + (this.#sizes.isRepairable ? ITEM_HEADER_BYTES + this.#lastContents.byteLength : 0);
   }
 

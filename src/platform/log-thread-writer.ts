@@ -50,18 +50,11 @@ export class LogThreadWriter implements LogWriter {
   }
 
   #receive(message: LogThreadMessage): void {
-    switch (message.type) {
-      case 'progress':
-        this.onProgress();
-        break;
-      case 'stopped':
-        this.#isOver = true;
-        break;
-      case 'failed': {
-        const cause = new Error(message.text);
-        this.#fail(message.code === '' ? cause : new DiskError(message.code, 'write log', message.path, cause));
-        break;
-      }
+    if (message === null) this.onProgress();
+    else if (message.type === 'stopped') this.#isOver = true;
+    else {
+      const cause = new Error(message.text);
+      this.#fail(message.code === '' ? cause : new DiskError(message.code, 'write log', message.path, cause));
     }
   }
 

@@ -27,8 +27,11 @@ export interface LogWriter {
   stop(): Promise<void>;
 }
 
-/** A message from the log's thread to the main thread. */
+/**
+ * A message from the log's thread to the main thread. Null reports progress: it comes after each
+ * write, and is cheaper to clone than an object.
+ */
 export type LogThreadMessage =
-  | { readonly type: 'progress' }
+  | null
   | { readonly type: 'stopped' }
   | { readonly type: 'failed'; readonly code: string; readonly path: string; readonly text: string };

@@ -55,7 +55,7 @@ export class EvaluationState implements State {
     this.#fetched = fetched !== null && fetched.lastRevision === group.lastRevision ? fetched : null;
     this.isUnapplied = false;
     this.#hasExpired = false;
-    this.missing = [];
+    if (this.missing.length > 0) this.missing = [];
     this.#validator.begin(maxCheckSteps, fetched?.checked ?? null);
     return this;
   }

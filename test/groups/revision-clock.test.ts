@@ -214,3 +214,15 @@ test('what was promised is what was relied on or given, not what the wall clock 
   clock.now();
   assert.equal(clock.promised, 300);
 });
+
+test('the next revision is the first one with its residue, for any partition count up to the end of time', () => {
+  const lasts = fc.oneof(fc.nat(), fc.integer({ min: 2 ** 52, max: MAX_REVISION - 10_000 }));
+  fc.assert(
+    fc.property(lasts, fc.integer({ min: 1, max: 4096 }), fc.nat(), (last, count, any) => {
+      const revision = new RevisionClock(clockAt({ ms: 0 }), 0).next(last, any % count, count);
+      assert.equal(revision % count, any % count);
+      assert.ok(revision > last && revision <= last + count);
+    }),
+    { numRuns: 2000 },
+  );
+});

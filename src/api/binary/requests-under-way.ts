@@ -1,3 +1,4 @@
+import { IdMap } from '../../base/id-map.js';
 import { OK, type RequestSeries } from '../../observability/request-metrics.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Admission, AdmittedRequest, AuditedCall } from '../admission.js';
@@ -15,24 +16,24 @@ type Names = AuditedCall['names'] | null;
 
 /** Its getters keep a request that is neither audited nor slow from making strings. */
 class BinaryCall implements AdmittedRequest {
+  readonly id: number;
   readonly series: RequestSeries;
   readonly partition: number;
   readonly startedMs: number;
   readonly #connection: RequestsUnderWay;
-  readonly #id: number;
   readonly #names: Names;
 
   constructor(connection: RequestsUnderWay, id: number, series: RequestSeries, partition: number, names: Names) {
+    this.id = id;
     this.series = series;
     this.partition = partition;
     this.startedMs = connection.readMs;
     this.#connection = connection;
-    this.#id = id;
     this.#names = names;
   }
 
   get requestId(): string {
-    return this.#connection.nameOf(this.#id);
+    return this.#connection.nameOf(this.id);
   }
 
   get address(): string {
@@ -52,7 +53,7 @@ class BinaryCall implements AdmittedRequest {
 export class RequestsUnderWay {
   readonly #observers: RequestObservers;
   readonly #peer: string;
-  readonly #waiting = new Map<number, BinaryCall>();
+  readonly #waiting = new IdMap<BinaryCall>();
   #readMs = 0;
   /** The series of the request that is being read; null when it has been answered. */
   #series: RequestSeries | null = null;
@@ -94,7 +95,7 @@ export class RequestsUnderWay {
 
   /** The request that began last is answered later. `partition` is -1 without a key. */
   wait(partition: number): void {
-    this.#waiting.set(this.#id, this.#take(partition));
+    this.#waiting.add(this.#take(partition));
   }
 
   /** The request that began last has no answer of its own. */
@@ -113,10 +114,8 @@ export class RequestsUnderWay {
   /** `code` is `OK` or that of the error. */
   answered(id: number, code: string, nowMs = this.#observers.clock.monotonicMs()): void {
     const isBeingRead = this.#series !== null && id === this.#id;
-    const call = isBeingRead ? this.#take(-1) : this.#waiting.get(id);
-    if (call === undefined) return;
-    if (!isBeingRead) this.#waiting.delete(id);
-    this.#observers.admission.ended(call, code, nowMs - call.startedMs);
+    const call = isBeingRead ? this.#take(-1) : this.#waiting.take(id);
+    if (call !== undefined) this.#observers.admission.ended(call, code, nowMs - call.startedMs);
   }
 
   /** Must be called when answers are written to the connection. */
@@ -130,8 +129,8 @@ export class RequestsUnderWay {
   /** The client has gone. */
   abort(): void {
     const nowMs = this.#observers.clock.monotonicMs();
-    for (const call of this.#waiting.values()) this.#observers.admission.ended(call, 'aborted', nowMs - call.startedMs);
-    this.#waiting.clear();
+    for (const call of this.#waiting.takeAll())
+      this.#observers.admission.ended(call, 'aborted', nowMs - call.startedMs);
   }
 
   /** What log lines call a request. */

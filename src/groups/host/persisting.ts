@@ -5,7 +5,7 @@ import { failpoint } from '../../base/failpoints.js';
 import type { Log } from '../../log/log.js';
 import type { Entry } from '../../raft/entry.js';
 import type { Raft } from '../../raft/raft.js';
-import type { PersistRequest } from '../../raft/ready.js';
+import type { IndexRange, PersistRequest } from '../../raft/ready.js';
 import { entryKindOf } from '../entry-kinds.js';
 import type { Group } from '../group.js';
 import type { ClockBounds } from './clock-bounds.js';
@@ -31,11 +31,15 @@ export interface Writing {
 
 export function writingOf(group: Group, request: PersistRequest): Writing {
   const { raft } = group;
-  const entries: Entry[] = [];
-  if (request.entries !== null) {
-    for (let index = request.entries.from; index <= request.entries.to; index++) entries.push(raft.entry(index));
-  }
+  const entries = request.entries === null ? [] : entriesOf(raft, request.entries);
   return { group, raft, request, entries, written: 0, replicaId: 0, logSequence: -1 };
+}
+
+/** Most requests have one entry, and a `push` into an empty array would allocate room for 17. */
+function entriesOf(raft: Raft, { from, to }: IndexRange): Entry[] {
+  const entries = [raft.entry(from)];
+  for (let index = from + 1; index <= to; index++) entries.push(raft.entry(index));
+  return entries;
 }
 
 /**

@@ -133,7 +133,7 @@ export class Proposing {
    */
   get isUnable(): boolean {
     const { log, engine } = this.#options;
-    if (log.admission === 'disk_full') return true;
+    if (log.isDiskFull) return true;
     return engine.pressure === 'stop' && (engine.pressureReason === 'disk_full' || engine.hasStoppedCompacting);
   }
 
@@ -144,7 +144,7 @@ export class Proposing {
   refusal(): CairnError | null {
     const { log, loop, engine } = this.#options;
     if (this.#closed) return new CairnError('shutting_down', 'this node is shutting down');
-    if (log.admission === 'disk_full') return diskFull('the log');
+    if (log.isDiskFull) return diskFull('the log');
     if (loop.persisting.hasBacklog) return this.logRefusal();
     if (engine.pressure === 'stop') {
       const reason = engine.pressureReason;
