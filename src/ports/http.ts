@@ -87,8 +87,11 @@ export interface HttpRequest {
  * `cork`. Bytes are read before a call returns, so the caller may use their memory again.
  */
 export interface HttpResponse {
-  /** Takes a text such as "404 Not Found", and must come before the headers. Default: 200. */
-  writeStatus(status: string): HttpResponse;
+  /**
+   * Takes a text such as "404 Not Found", and must come before the headers. Default: 200. As UTF-8
+   * bytes, header lines may follow the status, each after CRLF.
+   */
+  writeStatus(status: string | Uint8Array): HttpResponse;
   /** Further header lines may follow in `value`, each after CRLF. */
   writeHeader(name: string, value: string): HttpResponse;
   /**

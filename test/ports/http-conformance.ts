@@ -138,6 +138,17 @@ export function httpConformance(server: TestedServer): void {
     assert.match(text, /\r\nContent-Length: 4\r\n[^]*\r\ngone$/);
   });
 
+  it('a status in bytes brings its header lines, and is read before the call returns', async (t) => {
+    const { port } = await listen(t, (response) => {
+      const head = Buffer.from('..200 OK\r\nETag: "1"\r\nX-Name: a: ж..');
+      response.writeStatus(head.subarray(2, -2));
+      head.fill(0);
+      response.tryEnd('here', 4);
+    });
+    const text = await converse(await server.connect(port), [get('/')], /\r\n\r\n[^]{4}$/);
+    assert.match(text, /^HTTP\/1\.1 200 OK\r\nETag: "1"\r\nX-Name: a: ж\r\n[^]*\r\nhere$/);
+  });
+
   it('an answer without a body keeps the length that it was given, and the connection', async (t) => {
     const { port } = await listen(t, (response) => response.writeHeader('Content-Length', '7').endWithoutBody());
     const socket = await server.connect(port);

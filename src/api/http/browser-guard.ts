@@ -1,6 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import { hostName, isLoopback, isPrivate } from '../../base/host-name.js';
 import type { HttpRequest, HttpResponse } from '../../ports/http.js';
+import type { RequestHeaders } from './request/request-headers.js';
 
 export interface BrowserGuardOptions {
   /** The address that the server listens on. */
@@ -11,10 +12,6 @@ export interface BrowserGuardOptions {
   readonly allowedHosts?: readonly string[];
 }
 
-/** Header names as bytes: uWebSockets looks them up faster than strings. */
-const [HOST, ORIGIN, FETCH_SITE, FETCH_MODE] = ['host', 'origin', 'sec-fetch-site', 'sec-fetch-mode'].map(
-  (name) => new TextEncoder().encode(name).buffer,
-) as [ArrayBuffer, ArrayBuffer, ArrayBuffer, ArrayBuffer];
 const EXPOSED_HEADERS =
   'ETag, Link, RateLimit, RateLimit-Policy, Retry-After, X-Cairn-Expires-At, X-Cairn-Node, X-Cairn-Partition, X-Cairn-Staleness-Ms, X-Request-Id';
 /** What is known about hosts is cleared at this size, so that no client can fill the memory. */
@@ -39,6 +36,8 @@ export class BrowserGuard {
   readonly #isOnLoopback: boolean;
   /** Values of `Host` that passed the check before, so that most requests cost one look-up. */
   readonly #acceptedHosts = new Set<string>();
+  /** Comparing with this one costs less than the hash of a new string. */
+  #lastAcceptedHost: string | null = null;
   /** Caches `hostName`, which takes a microsecond. */
   readonly #names = new Map<string, string>();
 
@@ -54,24 +53,26 @@ export class BrowserGuard {
    * Why the request must not be served, or null. With `needsToken`, anonymous clients are refused
    * anyway.
    */
-  refusal(request: HttpRequest, response: HttpResponse, needsToken: boolean): CairnError | null {
-    const host = request.getHeader(HOST);
-    if ((this.#isOnLoopback || !needsToken) && !this.#acceptedHosts.has(host)) {
+  refusal(
+    { host, origin, fetchSite: site }: Pick<RequestHeaders, 'host' | 'origin' | 'fetchSite'>,
+    request: HttpRequest,
+    response: HttpResponse,
+    needsToken: boolean,
+  ): CairnError | null {
+    if ((this.#isOnLoopback || !needsToken) && host !== this.#lastAcceptedHost && !this.#acceptedHosts.has(host)) {
       const problem = this.#hostProblem(host, request, response, needsToken);
       if (problem !== null) return problem;
     }
-    const origin = request.getHeader(ORIGIN);
     if (origin !== '') return this.#allows(origin) || isSameHost(origin, host) ? null : originProblem(origin);
-    const site = request.getHeader(FETCH_SITE);
     // Browsers send no `Origin` when a page embeds something, such as an image. Links are allowed.
-    const isForeign = (site === 'cross-site' || site === 'same-site') && request.getHeader(FETCH_MODE) !== 'navigate';
+    const isForeign =
+      (site === 'cross-site' || site === 'same-site') && request.getHeader('sec-fetch-mode') !== 'navigate';
     return isForeign && !this.#origins.has('*') ? originProblem('') : null;
   }
 
   /** The CORS headers of the answer, or ''. */
-  corsHeaders(request: HttpRequest): string {
+  corsHeaders(origin: string): string {
     if (this.#origins.size === 0) return '';
-    const origin = request.getHeader(ORIGIN);
     if (!this.#allows(origin)) return '\r\nVary: Origin';
     return (
       `\r\nVary: Origin\r\nAccess-Control-Allow-Origin: ${origin}` +
@@ -105,6 +106,7 @@ export class BrowserGuard {
     }
     if (this.#acceptedHosts.size === MAX_KNOWN_HOSTS) this.#acceptedHosts.clear();
     this.#acceptedHosts.add(host);
+    this.#lastAcceptedHost = host;
     return null;
   }
 

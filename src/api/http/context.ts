@@ -14,6 +14,8 @@ import { KeyDecoder } from './request/key.js';
 import { Mistakes } from './request/mistakes.js';
 import { RequestHeaders } from './request/request-headers.js';
 import { RequestIds } from './request/request-id.js';
+import { RevisionHead } from './response/revision-head.js';
+import { ShortViews } from './response/short-views.js';
 
 export interface HttpLimits {
   readonly maxValueBytes: number;
@@ -62,6 +64,8 @@ export class HttpContext {
   readonly headers = new RequestHeaders();
   readonly scanner = new JsonScanner();
   readonly writer = new ByteWriter(SCRATCH_BYTES, SCRATCH_BYTES);
+  readonly written = new ShortViews(this.writer);
+  readonly revisionHead: RevisionHead;
   /** Answers that outlive the current call stack borrow their writer here. */
   readonly writers = new WriterPool();
   /** True once the node shuts down: each answer then closes its connection. */
@@ -84,6 +88,7 @@ export class HttpContext {
     this.logger = options.logger;
     this.mistakes = new Mistakes(options.logger);
     this.requestIds = new RequestIds(options.random);
+    this.revisionHead = new RevisionHead(this);
     const { maxValueBytes = 1 << 20, maxBodyBytes = 16 << 20, maxBodiesBytes = 256 << 20 } = options;
     this.limits = { maxValueBytes, maxBodyBytes, maxBodiesBytes };
     this.bodies = new BodyBudget(maxBodiesBytes);

@@ -6,6 +6,7 @@
 import type { Identity } from '../../access/identity.js';
 import type { Allowance } from '../../access/rate-limits.js';
 import { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
 import type { Command, Done } from '../../commands/command.js';
 import type { RequestSeries } from '../../observability/request-metrics.js';
 import type { HttpResponse } from '../../ports/http.js';
@@ -13,7 +14,8 @@ import type { Service } from '../../service/service.js';
 import { withRetry } from '../../writes/idempotency/idempotency-keys.js';
 import type { AuditedCall, Right } from '../admission.js';
 import type { HttpContext } from './context.js';
-import { requestEnded, writeAnswer, writeProblem, type AnswerTarget } from './response/answer.js';
+import type { RequestId } from './request/request-id.js';
+import { requestEnded, writeAnswer, writeProblem, writeRevisionAnswer, type AnswerTarget } from './response/answer.js';
 
 const LARGE_ANSWER_BYTES = 64 << 10;
 
@@ -33,7 +35,7 @@ export class Exchange implements AnswerTarget {
   readonly audited: AuditedCall | null;
   readonly series: RequestSeries;
   readonly startedMs: number;
-  readonly requestId: string;
+  readonly id: RequestId;
   partition: number;
   readonly headOnly: boolean;
   readonly cors: string;
@@ -59,7 +61,7 @@ export class Exchange implements AnswerTarget {
     this.audited = target.audited;
     this.series = target.series;
     this.startedMs = target.startedMs;
-    this.requestId = target.requestId;
+    this.id = target.id;
     this.partition = target.partition;
     this.headOnly = target.headOnly;
     this.cors = target.cors;
@@ -68,6 +70,10 @@ export class Exchange implements AnswerTarget {
     this.wantsValue = target.context.headers.wantsValue;
     this.context.begin();
     this.response.onAborted(() => this.#abort());
+  }
+
+  get requestId(): string {
+    return this.context.requestIds.textOf(this.id);
   }
 
   /** False once the request is answered or the client has gone. Do not use the response then. */
@@ -89,6 +95,12 @@ export class Exchange implements AnswerTarget {
   answer(status: number, headers: string, body: string | Uint8Array): void {
     if (!this.#isOpen) return;
     this.#send(() => writeAnswer(this, status, headers, body));
+  }
+
+  /** Sends the JSON in the context's writer, as `writeRevisionAnswer` does. */
+  answerRevision(revision: Revision): void {
+    if (!this.#isOpen) return;
+    this.#send(() => writeRevisionAnswer(this, revision));
   }
 
   /**

@@ -2,8 +2,6 @@
 // passes `Routes`, which checks its framing, its origin, its token and its rate, and then holds its
 // query and headers to the OpenAPI description of its route. A handler gets only what it describes.
 
-import type { Identity } from '../../access/identity.js';
-import type { Allowance } from '../../access/rate-limits.js';
 import { CairnError } from '../../base/errors.js';
 import { UNKNOWN_KIND, type RequestKind, type RequestSeries } from '../../observability/request-metrics.js';
 import type { HttpRequest, HttpResponse, HttpRoute, RouteHandler } from '../../ports/http.js';
@@ -15,6 +13,7 @@ import { invalidRequest } from '../problem.js';
 import { auditedCall } from './audited-call.js';
 import { tokenOf } from './authentication.js';
 import type { HttpContext } from './context.js';
+import { HandledRequest } from './handled-request.js';
 import { EMPTY_QUERY, parseQuery, type Query } from './request/query.js';
 import { headerName } from './request/request-headers.js';
 import { commonHeaders, requestEnded, writeLastAnswer, writeProblem, type AnswerTarget } from './response/answer.js';
@@ -135,59 +134,46 @@ export class Routes<Calls extends DataCalls> {
     const context = this.#context;
     const { headers, admission, guard } = context;
     const framingProblem = kind === 'other' ? headers.read(request) : headers.readFew(request);
+    const target = new HandledRequest(context, response, checks);
+    target.headOnly = kind === 'head';
+    target.cors = guard.corsHeaders(headers.origin);
     // uWebSockets hides all headers after one without a name, perhaps also the length.
     const isUnsized = checks.takesBody && headers.contentLength === -1;
-    let refusal: unknown = framingProblem ?? guard.refusal(request, response, admission.needsUser(FOR_KEYS));
-    let identity: Identity | null = null;
+    target.isLast = framingProblem !== null || headers.isChunked || isUnsized;
+    let refusal: unknown = framingProblem ?? guard.refusal(headers, request, response, admission.needsUser(FOR_KEYS));
     if (refusal === null && admission.needsUser(checks)) {
       try {
-        identity = admission.identify(tokenOf(request, guard), checks);
+        target.identity = admission.identify(tokenOf(request, guard), checks);
+        target.service = context.serviceFor(target.identity);
       } catch (error) {
         refusal = error;
       }
     }
-    const startedMs = context.clock.monotonicMs();
-    const needsAddress = checks.isAboutAccess || admission.needsAddress(identity);
-    const address = needsAddress ? addressText(response.getRemoteAddress()) : '';
-    let allowance: Allowance | null = null;
+    const { identity } = target;
+    if (checks.isAboutAccess || admission.needsAddress(identity))
+      target.address = addressText(response.getRemoteAddress());
     if (refusal === null && !checks.isUnlimited) {
-      allowance = admission.allowance(identity, identity !== null || address === '' ? '' : networkOf(address));
-      if (allowance !== null) refusal = allowance.take(startedMs);
+      const { address } = target;
+      target.allowance = admission.allowance(identity, identity !== null || address === '' ? '' : networkOf(address));
+      if (target.allowance !== null) refusal = target.allowance.take(target.startedMs);
     }
-    const target: AnswerTarget = {
-      context,
-      response,
-      identity,
-      right: checks.right,
-      isAboutAccess: checks.isAboutAccess,
-      service: context.serviceFor(identity),
-      allowance,
-      address,
-      audited: admission.isAudited ? auditedCall(checks.template, request, identity) : null,
-      series: checks.series,
-      startedMs,
-      requestId: context.requestIds.idOf(request),
-      partition: -1,
-      headOnly: kind === 'head',
-      cors: guard.corsHeaders(request),
-      isLast: framingProblem !== null || headers.isChunked || isUnsized,
-    };
+    if (admission.isAudited) target.audited = auditedCall(checks.template, request, identity);
     if (refusal === null) return target;
     writeProblem(target, refusal);
     return null;
   }
 }
 
-function checkWrite(checks: Checks, { context, requestId }: AnswerTarget): void {
-  const { headers, mistakes } = context;
+function checkWrite(checks: Checks, target: AnswerTarget): void {
+  const { headers, mistakes } = target.context;
   headers.checkWrite(checks.takesBody);
   if (headers.toHonour.length > 0) checkHonoured(headers.toHonour, checks.honouredHeaders);
-  if (headers.mistake !== null) mistakes.warnOnce(headers.mistake, requestId);
+  if (headers.mistake !== null) mistakes.warnOnce(headers.mistake, target.requestId);
 }
 
-function queryOf(route: Route<never>, { parameters }: Checks, { context, requestId }: AnswerTarget, text = ''): Query {
+function queryOf(route: Route<never>, { parameters }: Checks, target: AnswerTarget, text = ''): Query {
   if (route.ignoresQuery !== true) return parseQuery(text, parameters, route.repeatable);
-  if (text !== '') context.mistakes.warnOnce('query', requestId);
+  if (text !== '') target.context.mistakes.warnOnce('query', target.requestId);
   return EMPTY_QUERY;
 }
 

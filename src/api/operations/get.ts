@@ -13,7 +13,7 @@ import {
   type Query,
 } from '../http/request/query.js';
 import { writeProblem, type AnswerTarget } from '../http/response/answer.js';
-import { writeVersion } from '../http/response/version-answer.js';
+import { keyTextOf, writeVersion } from '../http/response/version-answer.js';
 import { ONE_KEY_REQUEST } from './binary-request.js';
 import {
   array,
@@ -147,7 +147,7 @@ function handleGet(target: AnswerTarget, request: HttpRequest, query: Query): vo
     switch (outcome) {
       case 'found':
         // What `tryGet` finds is the latest, so it is 0 ms old.
-        writeVersion(target, key.jsonText(), service.found, ifNoneMatch, stalenessHeader(isStale, 0), isRaw);
+        writeVersion(target, key, service.found, ifNoneMatch, stalenessHeader(isStale, 0), isRaw);
         return;
       case 'absent':
         writeProblem(target, notFound(key.text(), isStale, 0));
@@ -167,26 +167,22 @@ function readLater(exchange: Exchange, at: number, ifNoneMatch: string, isStale:
   const key = context.key.hashed(context.partitionCount);
   const { partition } = key;
   exchange.partition = partition;
-  const keyText = context.key.text();
-  const keyJson = context.key.jsonText();
+  const keyBytes = { bytes: key.bytes, length: key.bytes.length };
   let stalenessMs = 0;
   const answer = (version: StoredVersion | null): void => {
     if (version === null) {
-      exchange.fail(notFound(keyText, isStale, stalenessMs));
+      exchange.fail(notFound(keyTextOf(keyBytes), isStale, stalenessMs));
       return;
     }
     exchange.answerWith((target) => {
       const staleness = stalenessHeader(isStale, stalenessMs);
-      writeVersion(target, keyJson, viewOf(version), ifNoneMatch, staleness, isRaw);
+      writeVersion(target, keyBytes, viewOf(version), ifNoneMatch, staleness, isRaw);
     });
   };
   const options: ReadOptions = isStale
     ? { at, consistency: 'stale', caller: exchange, onStaleness: (ms) => (stalenessMs = ms) }
     : { at, caller: exchange };
-  service
-    .get(key, options)
-    .then(answer)
-    .catch((error: unknown) => exchange.fail(error));
+  service.get(key, options).then(answer, (error: unknown) => exchange.fail(error));
 }
 
 function notFound(key: string, isStale: boolean, stalenessMs: number): CairnError {

@@ -94,14 +94,13 @@ function handlePatch(target: AnswerTarget, request: HttpRequest, query: Query): 
   try {
     key.decode(request.getUrl(), KEY_OFFSET);
     const hashed = key.hashed(partitionCount);
-    const keyJson = key.jsonText();
     exchange.partition = hashed.partition;
     const format = formatOf(headers.contentType);
     const condition = writeCondition(target);
     const expiry = expiryParameter(query);
     readBody(exchange, limits.maxValueBytes, (patch) => {
       exchange.write({ kind: 'patch', key: hashed, format, patch, expiry, condition }, (outcome) =>
-        answerWritten(exchange, { key: hashed, keyJson }, outcome),
+        answerWritten(exchange, { key: hashed }, outcome),
       );
     });
   } catch (error) {

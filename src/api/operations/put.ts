@@ -85,7 +85,7 @@ function handlePut(target: AnswerTarget, request: HttpRequest): void {
   try {
     // Copies the key: other requests may use the decoder before the body is complete.
     key.decode(request.getUrl(), KEY_OFFSET);
-    const put: WrittenKey = { key: key.hashed(partitionCount), keyJson: key.jsonText() };
+    const put: WrittenKey = { key: key.hashed(partitionCount) };
     exchange.partition = put.key.partition;
     const { contentType } = headers;
     const isJson = isJsonContentType(contentType);

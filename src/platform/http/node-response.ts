@@ -32,13 +32,18 @@ export class NodeResponse implements HttpResponse {
     this.#address = address;
   }
 
-  writeStatus(status: string): this {
-    this.#status = status;
-    return this;
+  writeStatus(status: string | Uint8Array): this {
+    const [first = '', ...lines] = typeof status === 'string' ? [status] : Buffer.from(status).toString().split('\r\n');
+    this.#status = first;
+    return this.#addHeaders(lines);
   }
 
   writeHeader(name: string, value: string): this {
-    for (const line of `${name}: ${value}`.split('\r\n')) {
+    return this.#addHeaders(`${name}: ${value}`.split('\r\n'));
+  }
+
+  #addHeaders(lines: readonly string[]): this {
+    for (const line of lines) {
       const colon = line.indexOf(': ');
       this.#headers.push(line.slice(0, colon), headerValue(line.slice(colon + 2)));
     }

@@ -69,6 +69,7 @@ test('what a slow reader gets is its own answer, although the buffer has been us
     service: context.serviceFor(null),
     series: context.metrics.http.series({ label: 'get', traffic: 'read' }),
     startedMs: 0,
+    id: '1',
     requestId: '1',
     partition: -1,
     headOnly: false,
@@ -96,6 +97,7 @@ test('a client that leaves just before the last answer of its connection is coun
     response,
     series: context.metrics.http.series({ label: 'get', traffic: 'read' }),
     startedMs: 0,
+    id: '1',
     requestId: '1',
     partition: -1,
   };

@@ -19,13 +19,19 @@ function verdict(
   needsToken = true,
 ): string {
   const request = {
-    getHeader: (name: ArrayBuffer) => headers[Buffer.from(name).toString()] ?? '',
+    getHeader: (name: string) => headers[name] ?? '',
     forEach: (take: (name: string, value: string) => void) =>
       Object.entries(headers).forEach(([name, value]) => take(name, value)),
   };
   const response = { getRemoteAddress: () => Uint8Array.from(from).buffer };
   const guard = new BrowserGuard(options);
-  const refusal = guard.refusal(request as unknown as HttpRequest, response as unknown as HttpResponse, needsToken);
+  const { host = '', origin = '', 'sec-fetch-site': fetchSite = '' } = headers;
+  const refusal = guard.refusal(
+    { host, origin, fetchSite },
+    request as unknown as HttpRequest,
+    response as unknown as HttpResponse,
+    needsToken,
+  );
   return refusal?.code ?? 'ok';
 }
 

@@ -10,7 +10,8 @@ const ENTITY_TAG = /[ \t]*(W\/)?"([\x21\x23-\x7e\x80-\xff]*)"[ \t]*(?:,|$)/y;
  * The condition of the write whose headers the context has, or null. Tags that are no revisions
  * never match, and neither does "0". Throws `invalid_request`.
  */
-export function writeCondition({ context, requestId }: AnswerTarget): Condition | null {
+export function writeCondition(target: AnswerTarget): Condition | null {
+  const { context } = target;
   const { ifMatch, ifNoneMatch } = context.headers;
   if (ifMatch === '' && ifNoneMatch === '') return null;
   if (ifMatch !== '' && ifNoneMatch !== '') {
@@ -26,7 +27,7 @@ export function writeCondition({ context, requestId }: AnswerTarget): Condition 
     const revision = tag.isWeak ? null : tagRevision(tag.opaque);
     // An error names revision 0 for an absent key, so the sender probably wants the key to be
     // absent.
-    if (revision === 0) context.mistakes.warnOnce('revisionZero', requestId);
+    if (revision === 0) context.mistakes.warnOnce('revisionZero', target.requestId);
     else if (revision !== null) revisions.push(revision);
   }
   return { revisions };

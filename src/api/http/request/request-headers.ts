@@ -3,13 +3,18 @@ import type { HttpRequest } from '../../../ports/http.js';
 import { invalidRequest } from '../../problem.js';
 import type { Mistake } from './mistakes.js';
 
-/**
- * The headers that matter on a GET or HEAD. uWebSockets looks a name up in 28 ns when it is given
- * as bytes and in 75 ns as a string. `read` takes 2 us for all headers of a browser.
- */
-const SEEN_ON_READS: readonly ArrayBuffer[] = ['content-length', 'transfer-encoding', 'if-none-match'].map(
-  (name) => new TextEncoder().encode(name).buffer,
-);
+/** uWebSockets looks a name up in 28 ns when it is given as bytes, and in 75 ns as a string. */
+function asBytes(name: string): ArrayBuffer {
+  return new TextEncoder().encode(name).buffer;
+}
+
+const CONTENT_LENGTH = asBytes('content-length');
+const TRANSFER_ENCODING = asBytes('transfer-encoding');
+const IF_NONE_MATCH = asBytes('if-none-match');
+const HOST = asBytes('host');
+const ORIGIN = asBytes('origin');
+const FETCH_SITE = asBytes('sec-fetch-site');
+const REQUEST_ID = asBytes('x-request-id');
 
 /**
  * HTTP gives these a meaning only on GET and HEAD (RFC 9110 section 13.1), so they are no
@@ -42,9 +47,12 @@ export class RequestHeaders {
   readonly toHonour: string[] = [];
   /** What is probably wrong if the request is a write. */
   mistake: Mistake | null = null;
-  #hasHost = false;
+  /** Of these headers the first one counts. Null: the request has none. */
+  #host: string | null = null;
+  #origin: string | null = null;
+  #fetchSite: string | null = null;
+  #requestId: string | null = null;
   #isPart = false;
-  #contentLengthText = '';
   #framingProblem = '';
   #problem: CairnError | null = null;
 
@@ -55,18 +63,38 @@ export class RequestHeaders {
   read(request: HttpRequest): CairnError | null {
     this.#reset();
     request.forEach(this.#take);
-    if (this.#contentLengthText !== '') this.contentLength = Number(this.#contentLengthText);
     return this.#framingProblem === '' ? null : new CairnError('invalid_request', this.#framingProblem);
   }
 
   /**
-   * Does what `read` does, and is faster for a GET or HEAD that has none of the headers that matter
-   * there.
+   * Does what `read` does, and is faster for a GET or HEAD without a body and a condition: `read`
+   * takes 2 us for all headers of a browser.
    */
   readFew(request: HttpRequest): CairnError | null {
-    for (const name of SEEN_ON_READS) if (request.getHeader(name) !== '') return this.read(request);
+    const mayHaveBody = request.getHeader(CONTENT_LENGTH) !== '' || request.getHeader(TRANSFER_ENCODING) !== '';
+    if (mayHaveBody || request.getHeader(IF_NONE_MATCH) !== '') return this.read(request);
     this.#reset();
+    this.#host = request.getHeader(HOST);
+    this.#origin = request.getHeader(ORIGIN);
+    this.#fetchSite = request.getHeader(FETCH_SITE);
+    this.#requestId = request.getHeader(REQUEST_ID);
     return null;
+  }
+
+  get host(): string {
+    return this.#host ?? '';
+  }
+
+  get origin(): string {
+    return this.#origin ?? '';
+  }
+
+  get fetchSite(): string {
+    return this.#fetchSite ?? '';
+  }
+
+  get requestId(): string {
+    return this.#requestId ?? '';
   }
 
   get hasBody(): boolean {
@@ -84,9 +112,11 @@ export class RequestHeaders {
     this.wantsValue = false;
     if (this.toHonour.length > 0) this.toHonour.length = 0;
     this.mistake = null;
-    this.#hasHost = false;
+    this.#host = null;
+    this.#origin = null;
+    this.#fetchSite = null;
+    this.#requestId = null;
     this.#isPart = false;
-    this.#contentLengthText = '';
     this.#framingProblem = '';
     this.#problem = null;
   }
@@ -103,8 +133,8 @@ export class RequestHeaders {
   readonly #take = (name: string, value: string): void => {
     switch (name) {
       case 'host':
-        if (this.#hasHost) this.#framingProblem = 'expected one Host, found several';
-        this.#hasHost = true;
+        if (this.#host !== null) this.#framingProblem = 'expected one Host, found several';
+        this.#host ??= value;
         break;
       case 'content-type':
         if (this.contentType !== '') this.mistake = 'contentTypes';
@@ -119,9 +149,18 @@ export class RequestHeaders {
         this.#isPart ||= !isWholeRange(value);
         break;
       case 'content-length':
-        if (this.#contentLengthText !== '') this.#framingProblem = 'expected one Content-Length, found several';
-        if (!/^\d{1,15}$/.test(value)) this.#framingProblem = `Content-Length: expected a number, found "${value}"`;
-        this.#contentLengthText = value;
+        if (this.contentLength !== -1) this.#framingProblem = 'expected one Content-Length, found several';
+        this.contentLength = lengthOf(value);
+        if (this.contentLength === -1) this.#framingProblem = `Content-Length: expected a number, found "${value}"`;
+        break;
+      case 'origin':
+        this.#origin ??= value;
+        break;
+      case 'sec-fetch-site':
+        this.#fetchSite ??= value;
+        break;
+      case 'x-request-id':
+        this.#requestId ??= value;
         break;
       case 'prefer':
         if (RETURN_REPRESENTATION.test(value)) this.wantsValue = true;
@@ -152,6 +191,18 @@ export class RequestHeaders {
     if (name === 'if-match') this.ifMatch = this.ifMatch === '' ? value : `${this.ifMatch}, ${value}`;
     if (name === 'if-none-match') this.ifNoneMatch = this.ifNoneMatch === '' ? value : `${this.ifNoneMatch}, ${value}`;
   }
+}
+
+/** The number of 1 to 15 digits, or -1. A loop spares each write a regular expression and `Number`. */
+function lengthOf(text: string): number {
+  if (text.length === 0 || text.length > 15) return -1;
+  let length = 0;
+  for (let i = 0; i < text.length; i++) {
+    const digit = text.charCodeAt(i) - 0x30;
+    if (digit < 0 || digit > 9) return -1;
+    length = length * 10 + digit;
+  }
+  return length;
 }
 
 /**

@@ -3,16 +3,18 @@ import type { Allowance } from '../../../access/rate-limits.js';
 import { AssertionFailure } from '../../../base/assert.js';
 import { copyBytes } from '../../../base/bytes.js';
 import type { CairnError } from '../../../base/errors.js';
+import type { Revision } from '../../../base/times.js';
 import type { HttpResponse } from '../../../ports/http.js';
 import type { Service } from '../../../service/service.js';
 import type { AdmittedRequest, Right } from '../../admission.js';
 import { asCairnError, problemObject, RETRY_AFTER_SECONDS, statusLine, statusOf } from '../../problem.js';
 import type { HttpContext } from '../context.js';
+import type { RequestId } from '../request/request-id.js';
 import { stalenessHeader } from '../request/query.js';
 
 /**
- * What it takes to answer one request. A handler that answers at once uses this plain object; one
- * that answers later makes an `Exchange` from it.
+ * What it takes to answer one request. A handler that answers at once uses this object; one that
+ * answers later makes an `Exchange` from it.
  */
 export interface AnswerTarget extends AdmittedRequest {
   readonly context: HttpContext;
@@ -27,6 +29,8 @@ export interface AnswerTarget extends AdmittedRequest {
   /** What the client may still send; null: no limit. */
   readonly allowance: Allowance | null;
   readonly startedMs: number;
+  /** `requestId` is its text, which is made on demand. */
+  readonly id: RequestId;
   /** The partition of the key; -1 without a key and until the handler has decoded it. */
   partition: number;
   /** True for HEAD: the answer has headers and no body. */
@@ -62,6 +66,22 @@ export function writeAnswer(target: AnswerTarget, status: number, headers: strin
     else sendBody(context, response, body);
   }
   requestEnded(target, status);
+}
+
+/**
+ * Answers 200 with the JSON in the context's writer, and the revision as ETag. Does what
+ * `writeAnswer` does, without making a string.
+ */
+export function writeRevisionAnswer(target: AnswerTarget, revision: Revision): void {
+  const { context, response } = target;
+  const body = context.written.view();
+  if (target.isLast || target.headOnly || context.draining) {
+    writeAnswer(target, 200, `${context.jsonHead(target.partition)}${revision}"`, body);
+    return;
+  }
+  response.writeStatus(context.revisionHead.of(target, revision));
+  sendBody(context, response, body);
+  requestEnded(target, 200);
 }
 
 export function writeJson(target: AnswerTarget, body: object, status = 200): void {
@@ -114,8 +134,12 @@ export function requestEnded(target: AnswerTarget, status: number | 'aborted'): 
  */
 function sendBody(context: HttpContext, response: HttpResponse, body: string | Uint8Array): void {
   const sizeBytes = typeof body === 'string' ? Buffer.byteLength(body) : body.length;
-  const [, isWhole] = response.tryEnd(body, sizeBytes);
-  if (isWhole) return;
+  const isWhole = response.tryEnd(body, sizeBytes)[1];
+  if (!isWhole) sendRest(context, response, body, sizeBytes);
+}
+
+/** This is a function of its own, as its closures would make every call of `sendBody` allocate. */
+function sendRest(context: HttpContext, response: HttpResponse, body: string | Uint8Array, sizeBytes: number): void {
   const sentBytes = response.getWriteOffset();
   const rest = copyBytes(typeof body === 'string' ? Buffer.from(body) : body, sentBytes);
   let isOpen = true;

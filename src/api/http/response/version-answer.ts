@@ -1,7 +1,8 @@
 import { isoTime } from '../../../base/times.js';
+import type { ByteWriter } from '../../../codec/items/byte-writer.js';
 import type { VersionView } from '../../../codec/versions.js';
 import { namesRevision } from '../request/conditions.js';
-import { writeAnswer, type AnswerTarget } from './answer.js';
+import { writeAnswer, writeRevisionAnswer, type AnswerTarget } from './answer.js';
 
 /**
  * A stored page comes from the address of the node, so BrowserGuard lets it do everything. It may
@@ -10,14 +11,36 @@ import { writeAnswer, type AnswerTarget } from './answer.js';
 const HARMLESS =
   "\r\nX-Content-Type-Options: nosniff\r\nContent-Security-Policy: script-src 'none'; form-action 'none'";
 
+/** A key in UTF-8: `bytes[0 .. length)`. */
+export interface KeyBytes {
+  readonly bytes: Uint8Array;
+  readonly length: number;
+}
+
+export function keyTextOf({ bytes, length }: KeyBytes): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, length).toString();
+}
+
+/** Begins the body of an answer about a key. Most keys need no escapes, and are copied as bytes. */
+export function beginWithKey(writer: ByteWriter, bytes: Uint8Array, length: number): void {
+  writer.reset();
+  writer.ascii('{"key":"');
+  if (writer.plain(bytes, 0, length)) {
+    writer.ascii('"');
+    return;
+  }
+  writer.reset();
+  writer.utf8(`{"key":${JSON.stringify(keyTextOf({ bytes, length }))}`);
+}
+
 /**
- * Answers a GET or HEAD with the stored bytes, which are never parsed. `keyJson` is the key as JSON
- * text, `staleness` a header or ''. `isRaw`: the value alone, also if it is JSON. Must run inside
+ * Answers a GET or HEAD with the stored bytes, which are never parsed. `staleness` is
+ * a header or ''. `isRaw`: the value alone, also if it is JSON. Must run inside
  * the route handler or a cork.
  */
 export function writeVersion(
   target: AnswerTarget,
-  keyJson: string,
+  key: KeyBytes,
   version: VersionView,
   ifNoneMatch: string,
   staleness: string,
@@ -30,8 +53,8 @@ export function writeVersion(
     return;
   }
   const writer = context.writer;
-  writer.reset();
   if (version.contentType !== '' || isRaw) {
+    writer.reset();
     const expiry = version.expiresAtMs === 0 ? '' : `\r\nX-Cairn-Expires-At: ${isoTime(version.expiresAtMs)}`;
     writer.bytes(version.bytes, version.start, version.length);
     writeAnswer(
@@ -42,13 +65,13 @@ export function writeVersion(
     );
     return;
   }
-  writer.ascii('{"key":');
-  writer.utf8(keyJson);
+  beginWithKey(writer, key.bytes, key.length);
   writer.ascii(',"value":');
   writer.bytes(version.bytes, version.start, version.length);
   writer.ascii(',"revision":');
   writer.integer(revision);
   if (version.expiresAtMs !== 0) writer.ascii(`,"expiresAt":"${isoTime(version.expiresAtMs)}"`);
   writer.ascii('}');
-  writeAnswer(target, 200, `${context.jsonHead(partition)}${revision}"${staleness}`, writer.view());
+  if (staleness === '') writeRevisionAnswer(target, revision);
+  else writeAnswer(target, 200, `${context.jsonHead(partition)}${revision}"${staleness}`, writer.view());
 }

@@ -6,11 +6,10 @@ import type { Outcome } from '../../../commands/command.js';
 import type { Key } from '../../../commands/key.js';
 import type { Exchange } from '../exchange.js';
 import { reportUnexpected } from './answer.js';
+import { beginWithKey } from './version-answer.js';
 
 export interface WrittenKey {
   readonly key: Key;
-  /** The key as JSON text. */
-  readonly keyJson: string;
   /** Tells the client that the write is probably not what it wanted. */
   readonly hint?: string;
 }
@@ -22,10 +21,13 @@ export function answerWritten(exchange: Exchange, written: WrittenKey, outcome: 
   else answerRevision(exchange, written, outcome.revision);
 }
 
-function answerRevision(exchange: Exchange, { keyJson, hint }: WrittenKey, revision: Revision): void {
-  const digits = String(revision);
-  const head = exchange.context.jsonHead(exchange.partition);
-  exchange.answer(200, `${head}${digits}"`, `{"key":${keyJson},"revision":${digits}${endOf(hint)}`);
+function answerRevision(exchange: Exchange, { key: { bytes }, hint }: WrittenKey, revision: Revision): void {
+  const { writer } = exchange.context;
+  beginWithKey(writer, bytes, bytes.length);
+  writer.ascii(',"revision":');
+  writer.integer(revision);
+  writer.utf8(endOf(hint));
+  exchange.answerRevision(revision);
 }
 
 function endOf(hint: string | undefined): string {
@@ -47,8 +49,8 @@ async function answerValue(exchange: Exchange, written: WrittenKey, revision: Re
   }
   const { context, partition } = exchange;
   const { writer } = context;
-  writer.reset();
-  writer.utf8(`{"key":${written.keyJson},`);
+  beginWithKey(writer, written.key.bytes, written.key.bytes.length);
+  writer.ascii(',');
   writeVersionMembers(writer, viewOf(version));
   writer.utf8(endOf(written.hint));
   const applied = '\r\nPreference-Applied: return=representation';
