@@ -7,6 +7,7 @@ import net from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { nodesOf, userOf } from './certificates.js';
 import type { DescriptorReserve } from './descriptor-reserve.js';
+import { ChunkReader, descriptorOf, NO_DESCRIPTOR, withReader, writeAtOnce } from './plain-sockets.js';
 import { reasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.js';
 import { NetworkError, type Connection, type Listener, type Network } from '../ports/network.js';
 
@@ -27,9 +28,11 @@ export interface NodeNetworkOptions {
  * a vectored write.
  */
 const SLAB_BYTES = 256 * 1024;
-const KEEP_ALIVE_DELAY_MS = 30_000;
+const SOCKET_OPTIONS = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 };
 /** How many connections may wait to be accepted. The system may allow fewer. */
 const BACKLOG = 1024;
+
+const RESOLVED = Promise.resolve();
 
 function ignore(): void {}
 
@@ -59,15 +62,18 @@ export class NodeNetwork implements Network {
 
   listen(host: string, port: number, onConnection: (connection: Connection) => void): Promise<Listener> {
     const { tls } = this.#options;
-    const accept = (socket: net.Socket): void => onConnection(new NodeConnection(socket, this.#writes));
-    const begin = tls === undefined ? accept : secureServer(tls, accept);
+    const accept = (socket: net.Socket, reader?: ChunkReader): void =>
+      onConnection(new NodeConnection(socket, this.#writes, reader));
     const admits = this.#options.descriptors?.gate();
-    const server = net.createServer(
-      { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_DELAY_MS },
-      (socket) => {
-        if (admits?.(socket) !== false) begin(socket);
-      },
-    );
+    const secure = tls === undefined ? null : secureServer(tls, accept);
+    const begin = (accepted: net.Socket): void => {
+      const reader = new ChunkReader();
+      const socket = secure === null ? withReader(accepted, reader) : accepted;
+      if (admits?.(socket) === false) return;
+      if (secure === null) accept(socket, reader);
+      else secure(socket);
+    };
+    const server = net.createServer({ ...SOCKET_OPTIONS, pauseOnConnect: secure === null }, begin);
     return new Promise((resolve, reject) => {
       const refuse = (error: Error): void => reject(networkError(error));
       server.once('error', refuse);
@@ -96,15 +102,9 @@ export class NodeNetwork implements Network {
   #connect(host: string, port: number, tls: NetworkTls | null): Promise<Connection> {
     const { connectTimeoutMs = 5000, connectsInBackground = false } = this.#options;
     return new Promise((resolve, reject) => {
-      const plain = net.connect({
-        host,
-        port,
-        allowHalfOpen: true,
-        noDelay: true,
-        keepAlive: true,
-        keepAliveInitialDelay: KEEP_ALIVE_DELAY_MS,
-      });
-      const socket = tls === null ? plain : secureClient(tls, plain, host);
+      const reader = new ChunkReader();
+      const plain = net.connect({ ...SOCKET_OPTIONS, host, port, ...(tls === null && { onread: reader }) });
+      const socket = tls === null ? plain.pause() : secureClient(tls, plain, host);
       const timeout = setTimeout(() => {
         const waited = `no connection to ${host}:${port} within ${connectTimeoutMs} ms`;
         reject(new NetworkError('ETIMEDOUT', waited));
@@ -124,7 +124,7 @@ export class NodeNetwork implements Network {
         clearTimeout(timeout);
         socket.off('error', refuse);
         plain.ref();
-        resolve(new NodeConnection(socket, this.#writes));
+        resolve(new NodeConnection(socket, this.#writes, reader));
       });
     });
   }
@@ -161,24 +161,26 @@ class WriteCollector {
   #slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
 
   add(connection: NodeConnection): void {
-    // `nextTick` in a microtask runs after the last microtask.
-    if (this.#waiting.push(connection) === 1) queueMicrotask(this.#afterMicrotasks);
+    // `nextTick` in a microtask runs after the last microtask. `queueMicrotask` would make an
+    // AsyncResource.
+    if (this.#waiting.push(connection) === 1) void RESOLVED.then(this.#afterMicrotasks);
   }
 
   /**
    * Copies the chunks into the slab and writes that. All connections share the slab. When the
    * system does not take the bytes within the call, which is rare, the socket keeps the slab and a
-   * new one replaces it.
+   * new one replaces it. Returns what `send` returns.
    */
-  writeTogether(socket: net.Socket, chunks: readonly Uint8Array[], totalBytes: number, done: () => void): void {
+  writeTogether(connection: NodeConnection, chunks: readonly Uint8Array[]): boolean {
     const slab = this.#slab;
     let end = 0;
     for (const chunk of chunks) {
       slab.set(chunk, end);
       end += chunk.length;
     }
-    socket.write(slab.subarray(0, totalBytes), done);
-    if (socket.writableLength > 0) this.#slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
+    const isTaken = connection.send(slab.subarray(0, end));
+    if (connection.isSending) this.#slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
+    return isTaken;
   }
 
   readonly #afterMicrotasks = (): void => process.nextTick(this.#flush);
@@ -187,8 +189,8 @@ class WriteCollector {
     const connections = this.#waiting;
     this.#waiting = this.#flushing;
     this.#flushing = connections;
-    for (const connection of connections) connection.flush();
-    connections.length = 0;
+    for (const connection of connections) if (connection.flush()) connection.onDrain();
+    while (connections.pop() !== undefined);
   };
 }
 
@@ -219,6 +221,7 @@ class NodeConnection implements Connection {
   onEnd: () => void = ignore;
   onClose: (error: Error | undefined) => void = ignore;
   readonly #socket: net.Socket;
+  readonly #descriptor: number;
   readonly #writes: WriteCollector;
   readonly #chunks: Uint8Array[] = [];
   #chunkBytes = 0;
@@ -227,8 +230,10 @@ class NodeConnection implements Connection {
   #isReading = false;
   #error: NetworkError | undefined;
 
-  constructor(socket: net.Socket, writes: WriteCollector) {
+  /** A socket that does not use the `reader` emits 'data'. */
+  constructor(socket: net.Socket, writes: WriteCollector, reader?: ChunkReader) {
     this.#socket = socket;
+    this.#descriptor = descriptorOf(socket);
     this.#writes = writes;
     this.peer = `${socket.remoteAddress ?? 'unknown'}:${socket.remotePort ?? 0}`;
     const shown = socket instanceof TLSSocket ? socket.getPeerCertificate().raw : undefined;
@@ -238,7 +243,7 @@ class NodeConnection implements Connection {
     });
     socket.on('close', () => this.onClose(this.#error));
     // Reading starts in the next turn, when the owner has set its callbacks.
-    setImmediate(() => this.#startReading());
+    setImmediate(() => this.#startReading(reader));
   }
 
   get bufferedBytes(): number {
@@ -246,8 +251,12 @@ class NodeConnection implements Connection {
   }
 
   /** Drops bytes that are written after `end`, `destroy` or the close. */
-  write(bytes: Uint8Array): void {
+  write(bytes: Uint8Array, isComplete = false): void {
     if (bytes.length === 0 || this.#isEnding || this.#socket.destroyed) return;
+    if (isComplete && this.#chunkBytes === 0) {
+      this.send(bytes);
+      return;
+    }
     this.#chunkBytes += bytes.length;
     if (this.#chunks.push(bytes) === 1) this.#writes.add(this);
   }
@@ -276,17 +285,17 @@ class NodeConnection implements Connection {
     this.#socket.destroy();
   }
 
-  /** Hands the collected bytes to the socket. */
-  flush(): void {
+  /** Hands the collected bytes to the socket. Returns what `send` returns. */
+  flush(): boolean {
     const chunks = this.#chunks;
     const socket = this.#socket;
-    if (chunks.length === 0) return;
-    if (socket.destroyed) {
-      this.#dropChunks();
+    let isTaken = false;
+    if (chunks.length === 0 || socket.destroyed) {
+      // There is nothing to send, or nobody to send it to.
     } else if (chunks.length === 1) {
-      socket.write(chunks[0]!, this.#onTaken);
+      isTaken = this.send(chunks[0]!);
     } else if (this.#chunkBytes <= SLAB_BYTES) {
-      this.#writes.writeTogether(socket, chunks, this.#chunkBytes, this.#onTaken);
+      isTaken = this.#writes.writeTogether(this, chunks);
     } else {
       socket.cork();
       const last = chunks.length - 1;
@@ -295,18 +304,35 @@ class NodeConnection implements Connection {
       socket.uncork();
     }
     this.#dropChunks();
+    return isTaken;
   }
 
-  #startReading(): void {
+  /** True if the system has taken all bytes at once. Otherwise `onDrain` follows by itself. */
+  send(bytes: Uint8Array): boolean {
+    const isDirect = this.#descriptor !== NO_DESCRIPTOR && !this.isSending;
+    const takenBytes = isDirect ? writeAtOnce(this.#descriptor, bytes) : 0;
+    if (takenBytes === bytes.length) return true;
+    this.#socket.write(takenBytes === 0 ? bytes : bytes.subarray(takenBytes), this.#onTaken);
+    return false;
+  }
+
+  /** The stream has bytes that the system has not taken yet. */
+  get isSending(): boolean {
+    return this.#socket.writableLength > 0;
+  }
+
+  #startReading(reader: ChunkReader | undefined): void {
     const socket = this.#socket;
     this.#isReading = true;
     // After `destroy` the owner hears only of the close.
     socket.on('end', () => {
       if (!socket.destroyed) this.onEnd();
     });
-    socket.on('data', (chunk: Buffer) => {
+    const receive = (chunk: Uint8Array): void => {
       if (!socket.destroyed) this.onData(chunk);
-    });
+    };
+    if (reader !== undefined) reader.onChunk = receive;
+    socket.on('data', receive);
     // Whoever looked at the first bytes may have left it paused.
     if (this.#isPaused) socket.pause();
     else socket.resume();
@@ -317,7 +343,8 @@ class NodeConnection implements Connection {
   };
 
   #dropChunks(): void {
-    this.#chunks.length = 0;
+    // Setting `length` would call into V8's runtime.
+    while (this.#chunks.pop() !== undefined);
     this.#chunkBytes = 0;
   }
 }

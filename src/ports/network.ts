@@ -37,8 +37,11 @@ export interface Connection {
   onEnd: () => void;
   /** Called once, with the error when the stream broke. No other callback follows. */
   onClose: (error: Error | undefined) => void;
-  /** Takes the bytes; the caller must not change them afterwards. */
-  write(bytes: Uint8Array): void;
+  /**
+   * Takes the bytes; the caller must not change them afterwards. `isComplete`: the caller has
+   * collected all that it has for now, so they may leave within the call. No `onDrain` follows then.
+   */
+  write(bytes: Uint8Array, isComplete?: boolean): void;
   pause(): void;
   resume(): void;
   /** Sends what is buffered, then closes. */

@@ -118,6 +118,18 @@ export function networkConformance(name: string, make: () => NetworkWorld): void
     },
   );
 
+  checkPair(
+    'complete writes keep their order, also when the system takes only a part',
+    async (client, server, world) => {
+      const parts = [3, 8 << 20, 5, 7, 2].map((length, i) => new Uint8Array(length).fill(i + 1));
+      parts.forEach((part, i) => client.connection.write(part, i !== 3));
+      const expected = Buffer.concat(parts);
+      await world.until(() => server.receivedBytes === expected.length && client.drains > 0);
+      assert.ok(Buffer.concat(server.chunks).equals(expected));
+      assert.equal(client.connection.bufferedBytes, 0);
+    },
+  );
+
   checkPair('a paused receiver hears nothing, and the sender sees its bytes stay', async (client, server, world) => {
     server.connection.pause();
     const chunk = new Uint8Array(1 << 20).fill(65);

@@ -160,7 +160,7 @@ export class ClientConnection implements Session {
       if (!this.#nextRequest()) break;
       if (this.#host.writer.pendingBytes >= this.#host.limits.maxBufferedBytes) this.#output.flush();
     }
-    this.#output.flush();
+    this.#output.flush(true);
     this.#reading = false;
     if (waits !== this.#paused && this.#state !== 'closed') {
       this.#paused = waits;
@@ -471,7 +471,7 @@ export class ClientConnection implements Session {
   finishTurn(): void {
     this.#awake = false;
     if (this.#state === 'closed') return;
-    this.#output.flush();
+    this.#output.flush(true);
     if (this.#paused) this.#readRequests();
     this.#endWhenDone();
   }

@@ -91,7 +91,8 @@ export class ConnectionOutput {
     return new CairnError(txn ? 'deadline_exceeded' : 'overloaded', problem);
   }
 
-  flush(): void {
+  /** `isComplete`: the connection has no more answers for now. */
+  flush(isComplete = false): void {
     const writer = this.#host.writer;
     if (this.#putAnswers.length > 0) this.#writePutAnswers();
     if (this.#progress.length > 0) this.#writeProgress();
@@ -106,14 +107,15 @@ export class ConnectionOutput {
         }
       }
     }
-    if (writer.pendingBytes > 0) this.#write(writer.take());
+    if (writer.pendingBytes > 0) this.#write(writer.take(), isComplete);
   }
 
-  #write(bytes: Uint8Array): void {
+  #write(bytes: Uint8Array, isComplete = false): void {
     if (bytes.length === 0 || this.#isClosed) return;
     this.#underWay.written();
     this.writtenBytes += bytes.length;
-    this.#stream.write(bytes);
+    // A full connection waits for `onDrain`, which does not follow bytes that leave at once.
+    this.#stream.write(bytes, isComplete && !this.isFull);
     const { bufferedBytes } = this.#stream;
     if (bufferedBytes >= this.#host.limits.maxBufferedBytes) {
       this.isFull = true;
