@@ -72,6 +72,7 @@ export abstract class Merge implements Cursor {
   protected abstract isWithin(child: Cursor, rank: number, direction: Direction): boolean;
 
   seek(key: Uint8Array, revision: Revision): boolean {
+    if (this.#isAhead(key, revision) && this.#isAtRow(key) && this.#skipVersions(key, revision)) return true;
     return this.#seekAll('seek', key, revision);
   }
 
@@ -128,19 +129,48 @@ export abstract class Merge implements Cursor {
 
   /** Moves the child at `index` of the heap by one entry. */
   #move(index: number): boolean {
-    const heap = this.#heap;
-    const rank = heap[index]!;
-    const child = this.#children[rank]!;
+    const child = this.#children[this.#heap[index]!]!;
     if (!(this.#direction === FORWARD ? child.next() : child.previous())) {
       this.#blocked.push(child);
       return false;
     }
-    if (!this.#look(child, rank)) {
+    this.#reorder(index);
+    return true;
+  }
+
+  /** Finds the new place of the child at `index` of the heap, which has moved on. */
+  #reorder(index: number): void {
+    const heap = this.#heap;
+    const rank = heap[index]!;
+    if (!this.#look(this.#children[rank]!, rank)) {
       const last = heap.pop()!;
-      if (last === rank) return true;
+      if (last === rank) return;
       heap[index] = last;
     }
     this.#sink(index);
+  }
+
+  #isAtRow(key: Uint8Array): boolean {
+    return compareRanges(this.key, this.keyStart, this.keyLength, key, 0, key.length) === 0;
+  }
+
+  /**
+   * Seeks ahead within the current row. Only the children that have the row move, and the heap is
+   * not built again. False if one of them lacks a block: `#seekAll` goes on from there.
+   */
+  #skipVersions(key: Uint8Array, revision: Revision): boolean {
+    const heap = this.#heap;
+    while (heap.length > 0 && this.#compareTo(heap[0]!, key, revision) < 0) {
+      const rank = heap[0]!;
+      if (!this.seekChild(this.#children[rank]!, rank, 'seek', key, revision)) {
+        // A child that has moved may have overwritten the key of the position.
+        this.key = key;
+        this.keyStart = 0;
+        return false;
+      }
+      this.#reorder(0);
+    }
+    this.#settle();
     return true;
   }
 

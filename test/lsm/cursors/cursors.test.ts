@@ -28,6 +28,7 @@ import {
   type Call,
   type Entry,
 } from '../table-fixtures.js';
+import { userKeys } from '../user-key-fixtures.js';
 
 const odds = fc.constantFrom(0, 0.3, 0.7, 1);
 const abandonOdds = fc.constantFrom(0, 0, 0.4);
@@ -202,16 +203,6 @@ test('a visible cursor over a merge of many sources keeps its position while any
 });
 
 /**
- * Short keys of few bytes, so that they are each other's prefixes and equal to the bounds often
- * enough.
- */
-const userKeys = fc.array(fc.constantFrom(0, 0x61, 0x62, 0xff), { minLength: 1, maxLength: 3 }).map(bytesFrom);
-
-function bytesFrom(bytes: readonly number[]): Uint8Array {
-  return Uint8Array.from(bytes);
-}
-
-/**
  * Versions of user keys, each in one of some replicas, and one to three runs, newest first, over
  * which each replica's are spread.
  */
@@ -288,6 +279,34 @@ test('a merge that seeks ahead leaves alone the sources that are there already',
   merge.seek(Uint8Array.of(2), LATEST);
   assert.equal(merge.key[merge.keyStart], 2);
   assert.equal(seeks, 10);
+});
+
+test('a merge that seeks within its row does not look at the sources without that row', () => {
+  const record = Uint8Array.of(0);
+  const looks = new Set<number>();
+  const replicaIds = Array.from({ length: 8 }, (_, i) => i + 1);
+  const children = replicaIds.map((replicaId) => {
+    const rows = [3, 2, 1].map((revision) => ({
+      key: makeRowKey(replicaId, Uint8Array.of(replicaId)),
+      revision,
+      record,
+    }));
+    return new Proxy(
+      tableCursor(rows, {}, () => true),
+      {
+        get(target, name) {
+          if (name === 'valid' || name === 'seek') looks.add(replicaId);
+          const member: unknown = Reflect.get(target, name, target);
+          return typeof member === 'function' ? (member.bind(target) as unknown) : member;
+        },
+      },
+    );
+  });
+  const merge = new UserKeyMerge(children, replicaIds, new Uint8Array(0), null);
+  merge.seekToFirst();
+  looks.clear();
+  merge.seek(Uint8Array.of(1), 0);
+  assert.deepEqual([merge.key[merge.keyStart], merge.revision, [...looks]], [2, 3, [1]]);
 });
 
 test('a visible cursor passes rows of many versions at every revision, in both directions', async () => {
