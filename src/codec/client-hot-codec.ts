@@ -1,5 +1,6 @@
 import { readUint53, writeUint32, writeUint53 } from '../base/bytes.js';
 import { FRAME_HEADER_BYTES } from './frame.js';
+import type { ByteWriter } from './items/byte-writer.js';
 import type { ItemView } from './versions.js';
 
 /**
@@ -169,9 +170,11 @@ export function maxPageItemBytes(keyLength: number, valueLength: number, content
   return 6 + 6 + keyLength + 6 + valueLength + 2 * UINT64_FIELD_BYTES + 6 + contentTypeChars + 6;
 }
 
-/** Writes one item of a page. Returns the offset after it. */
-export function writePageItem(target: Uint8Array, offset: number, item: ItemView): number {
+/** Appends one item of a page. */
+export function writePageItem(writer: ByteWriter, item: ItemView): void {
   const { revision, expiresAtMs, contentType, count = 0 } = item;
+  const target = writer.room(maxPageItemBytes(item.keyLength, item.length, contentType.length));
+  const offset = writer.length;
   target[offset] = TAG_PAGE_ITEM;
   const itemBytes =
     bytesFieldBytes(item.keyLength) +
@@ -182,13 +185,21 @@ export function writePageItem(target: Uint8Array, offset: number, item: ItemView
     (count === 0 ? 0 : 1 + varintBytes(count));
   let at = writeVarint(target, offset + 1, itemBytes);
   at = writeBytesField(target, at, TAG_KEY, item.key, item.keyStart, item.keyLength);
-  at = writeBytesField(target, at, TAG_ITEM_VALUE, item.bytes, item.start, item.length);
+  if (item.length > 0) {
+    // The writer copies the values of a page faster than `writeBytesField`.
+    target[at] = TAG_ITEM_VALUE;
+    writer.length = writeVarint(target, at + 1, item.length);
+    writer.bytes(item.bytes, item.start, item.length);
+    at = writer.length;
+  }
   at = writeUint53Field(target, at, TAG_ITEM_REVISION, revision);
   at = writeUint53Field(target, at, TAG_ITEM_EXPIRES_AT, expiresAtMs);
   at = writeAsciiField(target, at, TAG_ITEM_CONTENT_TYPE, contentType);
-  if (count === 0) return at;
-  target[at] = TAG_ITEM_COUNT;
-  return writeVarint(target, at + 1, count);
+  if (count > 0) {
+    target[at] = TAG_ITEM_COUNT;
+    at = writeVarint(target, at + 1, count);
+  }
+  writer.length = at;
 }
 
 /** The most bytes that `writePageFrame` writes. */

@@ -20,6 +20,7 @@ import {
   writePutAnswerFrame,
   writePutFrame,
 } from '../../src/codec/client-hot-codec.js';
+import { ByteWriter } from '../../src/codec/items/byte-writer.js';
 import {
   MAX_REQUEST_ID,
   type RequestFields,
@@ -192,7 +193,10 @@ test('a page of a range is written as by the generated code', () => {
           const padded = Buffer.concat([Buffer.from('ab'), key, value]);
           const ranges = { key: padded, keyStart: 2, keyLength: key.length, bytes: padded, start: 2 + key.length };
           const view = { ...ranges, length: value.length, contentType, ...rest };
-          return written(room, (target, offset) => writePageItem(target, offset, view));
+          const writer = new ByteWriter(1);
+          writePageItem(writer, view);
+          assert.ok(writer.length <= room);
+          return writer.view();
         });
         const body = Buffer.concat(pieces);
         const frame = written(maxPageFrameBytes(body.length), (target, offset) =>

@@ -1,4 +1,4 @@
-import { maxPageItemBytes, writePageItem } from '../../codec/client-hot-codec.js';
+import { writePageItem } from '../../codec/client-hot-codec.js';
 import type { Request } from '../../codec/client-protocol.js';
 import type { ByteWriter } from '../../codec/items/byte-writer.js';
 import type { ItemView, StoredItem } from '../../codec/versions.js';
@@ -77,8 +77,7 @@ export class RangeStream extends PageStream {
   async #sendWith(writer: ByteWriter): Promise<boolean> {
     const scan = this.#scan!;
     const take = (item: ItemView): void => {
-      const target = writer.room(maxPageItemBytes(item.keyLength, item.length, item.contentType.length));
-      writer.length = writePageItem(target, writer.length, item);
+      writePageItem(writer, item);
       this.#remaining--;
     };
     const limit = Math.min(this.#remaining, this.#pageItems);

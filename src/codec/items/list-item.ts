@@ -1,9 +1,13 @@
 import { isUtf8 } from 'node:buffer';
 import { copyBytes } from '../../base/bytes.js';
-import type { ByteWriter } from './byte-writer.js';
+import { Literal, type ByteWriter } from './byte-writer.js';
 import type { ItemView, PastVersion, VersionView } from '../versions.js';
 import { isoTime } from '../../base/times.js';
 import { viewOf } from '../versions.js';
+
+const KEY = new Literal('{"key":"');
+const VALUE = new Literal('"value":');
+const REVISION = new Literal(',"revision":');
 
 /** `"value":...,"revision":n[,"expiresAt":...]`; a raw value as `"valueBase64","contentType"`. */
 export function writeVersionMembers(writer: ByteWriter, version: VersionView): void {
@@ -13,7 +17,7 @@ export function writeVersionMembers(writer: ByteWriter, version: VersionView): v
 
 export function writeValueMembers(writer: ByteWriter, { bytes, start, length, contentType }: VersionView): void {
   if (contentType === '') {
-    writer.ascii('"value":');
+    writer.literal(VALUE);
     writer.bytes(bytes, start, length);
   } else {
     writer.ascii('"valueBase64":"');
@@ -38,7 +42,7 @@ export function writePastVersion(writer: ByteWriter, { deleted, expired, ...vers
 /** One item of a range, as an object. */
 export function writeListItem(writer: ByteWriter, item: ItemView, keysOnly: boolean): void {
   const start = writer.length;
-  writer.ascii('{"key":"');
+  writer.literal(KEY);
   if (writer.plain(item.key, item.keyStart, item.keyLength)) writer.ascii('"');
   else {
     writer.length = start;
@@ -74,7 +78,7 @@ function writeOddKey(writer: ByteWriter, key: Buffer): void {
 }
 
 function writeRevisionMembers(writer: ByteWriter, version: VersionView): void {
-  writer.ascii(',"revision":');
+  writer.literal(REVISION);
   writer.integer(version.revision);
   if (version.expiresAtMs !== 0) writer.ascii(`,"expiresAt":"${isoTime(version.expiresAtMs)}"`);
 }
