@@ -1,6 +1,7 @@
 import type { Cursor } from '../lsm/cursor.js';
 import { MergingCursor } from '../lsm/cursors/merging-cursor.js';
 import { VisibleCursor, type AbsentRows } from '../lsm/cursors/visible-cursor.js';
+import type { KeyOrders } from './key-order/key-orders.js';
 import type { HeldMemtable, MemtableSet } from './memtables/memtable-set.js';
 import { mergeSpaces, openTables, type RowBounds, type ScanRange } from './range-cursors.js';
 import type { ScanShortcuts } from './stretches/scan-shortcuts.js';
@@ -33,6 +34,15 @@ class Moment {
   open(bounds: RowBounds, cursors: Cursor[]): void {
     for (const { memtable } of this.#held) if (memtable.versionCount > 0) cursors.push(memtable.cursor());
     openTables(this.#view.levels, bounds, cursors);
+  }
+
+  /** Merges the sources by user key. Of each key it shows at least the version that `range` reads. */
+  openRange(range: ScanRange, orders: KeyOrders): Cursor {
+    if (range.spaces.length <= 1) return mergeSpaces(range, (bounds, cursors) => this.open(bounds, cursors));
+    const sources: Cursor[] = [];
+    for (const { memtable } of this.#held) orders.openMemtable(memtable, range, sources);
+    orders.openTables(this.#view, range, sources);
+    return sources.length === 1 ? sources[0]! : new MergingCursor(sources);
   }
 
   /** No effect a second time. */
@@ -69,14 +79,20 @@ export class EngineCursor extends MergingCursor {
   }
 }
 
+export interface ScanSources {
+  readonly memtables: MemtableSet;
+  readonly versions: VersionSet;
+  readonly orders: KeyOrders;
+}
+
 /** The live keys of some spaces at a revision, in key order. Must be closed. */
 export class ScanCursor extends VisibleCursor {
   readonly #moment: Moment;
 
-  constructor(memtables: MemtableSet, versions: VersionSet, range: ScanRange, absentRows: AbsentRows | null) {
+  constructor({ memtables, versions, orders }: ScanSources, range: ScanRange, absentRows: AbsentRows | null) {
     const { at, expiryAt = at } = range;
     const moment = new Moment(memtables, versions);
-    const merge = mergeSpaces(range, (bounds, cursors) => moment.open(bounds, cursors));
+    const merge = moment.openRange(range, orders);
     super(merge, { atRevision: at, expiryAt, stepsPerTurn: SCAN_STEPS_PER_TURN, absentRows });
     this.#moment = moment;
   }
@@ -91,8 +107,8 @@ export class ScanCursor extends VisibleCursor {
 export class SkippingScanCursor extends ScanCursor {
   readonly #shortcuts: ScanShortcuts;
 
-  constructor(memtables: MemtableSet, versions: VersionSet, range: ScanRange, shortcuts: ScanShortcuts) {
-    super(memtables, versions, range, shortcuts);
+  constructor(sources: ScanSources, range: ScanRange, shortcuts: ScanShortcuts) {
+    super(sources, range, shortcuts);
     this.#shortcuts = shortcuts;
   }
 

@@ -27,7 +27,7 @@ import type { Version } from '../lsm/version/version.js';
 import { BlockReader } from './block-reader/block-reader.js';
 import { BlockCache } from './cache/block-cache.js';
 import { ReadLimiter } from './cache/read-limiter.js';
-import { EngineCursor, ScanCursor, SkippingScanCursor } from './engine-cursor.js';
+import { EngineCursor, ScanCursor, SkippingScanCursor, type ScanSources } from './engine-cursor.js';
 import {
   CONCURRENT_BLOCK_READS,
   DEFAULT_ENGINE_TABLE_OPTIONS,
@@ -40,6 +40,7 @@ import {
   type Level0Limits,
 } from './engine-options.js';
 import { collectStats, type EngineStats } from './engine-stats.js';
+import { KeyOrders } from './key-order/key-orders.js';
 import type { Manifest } from './manifest/manifest.js';
 import { FlushPipeline } from './memtables/flush-pipeline.js';
 import { MemtableSet } from './memtables/memtable-set.js';
@@ -103,6 +104,7 @@ export class Engine {
   readonly #memtables: MemtableSet;
   readonly #shortLived: ShortLivedRows;
   readonly #stretches: EmptyStretches;
+  readonly #scanSources: ScanSources;
   readonly #surveys: SurveyContext;
   readonly #cache: BlockCache;
   readonly #store: TableStore;
@@ -185,11 +187,12 @@ export class Engine {
     );
     this.#shortLived = new ShortLivedRows(this.#memtables, this);
     this.#stretches = new EmptyStretches(options.clock);
+    this.#scanSources = { memtables: this.#memtables, versions, orders: new KeyOrders(cache) };
     this.#surveys = {
       stretches: this.#stretches,
       limits: options.stretches ?? DEFAULT_STRETCH_LIMITS,
       versions,
-      open: (range, absentRows) => new ScanCursor(this.#memtables, versions, range, absentRows),
+      open: (range, absentRows) => new ScanCursor(this.#scanSources, range, absentRows),
     };
     const onError = (error: unknown): void => this.#fail(error);
     const flushesWaiting = this.#flushesWaiting;
@@ -487,9 +490,9 @@ export class Engine {
     if (range.spaces.some(isShortLived)) this.#shortLived.moveToMemtable();
     // A stretch has one timestamp from which its keys are deleted or expired.
     if (range.expiryAt !== undefined || !range.spaces.every(isUserData)) {
-      return new ScanCursor(this.#memtables, this.#versions, range, null);
+      return new ScanCursor(this.#scanSources, range, null);
     }
-    return new SkippingScanCursor(this.#memtables, this.#versions, range, new ScanShortcuts(this.#surveys, range));
+    return new SkippingScanCursor(this.#scanSources, range, new ScanShortcuts(this.#surveys, range));
   }
 
   /**
@@ -581,9 +584,13 @@ export class Engine {
     return this.#compactor.collectGarbage();
   }
 
-  /** Call it now and then, so that writes stop paying for stretches that nobody reads. */
+  /**
+   * Call it now and then, so that writes stop paying for stretches that nobody reads. It also
+   * frees the spans of tables that are gone.
+   */
   forgetUnusedStretches(): void {
     this.#stretches.forgetUnused();
+    this.#scanSources.orders.keepOnly(this.#versions.current);
   }
 
   /** Resolves when all flushes and compactions that are due have ended. */

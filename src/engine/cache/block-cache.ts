@@ -38,7 +38,9 @@ export class BlockCache {
   readonly #files = new Map<number, (Entry | undefined)[]>();
   #hand: Entry | null = null;
   readonly #recentMisses: RecentMisses;
+  /** With `#lentBytes`. */
   #bytes = 0;
+  #lentBytes = 0;
   #count = 0;
   hits = 0;
   misses = 0;
@@ -85,7 +87,7 @@ export class BlockCache {
   /** Adds the block, unless it alone is larger than the cache. */
   add(fileNumber: number, index: number, block: Block): void {
     const bytes = block.sizeBytes + ENTRY_OVERHEAD_BYTES;
-    if (bytes > this.capacityBytes) return;
+    if (bytes > this.capacityBytes - this.#lentBytes) return;
     const blocks = this.#files.get(fileNumber);
     // A read may end after its file was dropped.
     if (blocks === undefined || blocks[index] !== undefined) return;
@@ -95,6 +97,13 @@ export class BlockCache {
     this.#link(entry);
     this.#bytes += bytes;
     this.#count++;
+  }
+
+  /** Makes room for memory that another cache uses. A negative number takes the room back. */
+  lend(bytes: number): void {
+    this.#lentBytes += bytes;
+    this.#bytes += bytes;
+    while (this.#bytes > this.capacityBytes) this.#evict();
   }
 
   /** Call it before blocks of the file are added. */

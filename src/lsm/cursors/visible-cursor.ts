@@ -21,6 +21,8 @@ export interface VisibleOptions {
    */
   readonly stepsPerTurn?: number;
   readonly absentRows?: AbsentRows | null;
+  /** Shows tombstones and expired versions too. */
+  readonly showsAbsent?: boolean;
 }
 
 /**
@@ -107,6 +109,7 @@ export class VisibleCursor implements Cursor {
   readonly #expiryAt: Revision;
   readonly #stepsPerTurn: number;
   readonly #absentRows: AbsentRows | null;
+  readonly #showsAbsent: boolean;
   /** The absent rows that the running call has passed. */
   #absentCount = 0;
   #stepsLeft: number;
@@ -148,6 +151,7 @@ export class VisibleCursor implements Cursor {
     this.#stepsPerTurn = options.stepsPerTurn ?? Infinity;
     this.#stepsLeft = this.#stepsPerTurn;
     this.#absentRows = options.absentRows ?? null;
+    this.#showsAbsent = options.showsAbsent ?? false;
   }
 
   seek(rowKey: Uint8Array, revision: Revision): boolean {
@@ -407,7 +411,7 @@ export class VisibleCursor implements Cursor {
   }
 
   #isAbsent(record: Uint8Array, start: number, revision: Revision): boolean {
-    return isAbsentAt(record, start, revision > this.#expiryAt ? revision : this.#expiryAt);
+    return !this.#showsAbsent && isAbsentAt(record, start, revision > this.#expiryAt ? revision : this.#expiryAt);
   }
 
   #arrive(standing: Standing, revision: Revision, value: Uint8Array, start: number, length: number): void {

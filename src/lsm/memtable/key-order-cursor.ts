@@ -1,0 +1,160 @@
+import { assert } from '../../base/assert.js';
+import { compareBytes, compareRanges } from '../../base/bytes.js';
+import type { Revision } from '../../base/times.js';
+import type { Cursor } from '../cursor.js';
+import { LATEST, SPACE_BYTES } from '../row-key.js';
+import type { KeyOrder } from './key-order.js';
+import { ROW_HEADER_WORDS, WORD_BYTES } from './layout.js';
+import { recordWord, VersionChains } from './version-chains.js';
+
+/**
+ * Walks the rows of a `KeyOrder` in [startKey, endKey). Keys are without their space. It shows one
+ * version of each row: the newest at or below `at`, or else the oldest. Readers at `at` ignore that
+ * one, but count it as a step, so that no call passes an unbounded number of rows.
+ */
+export class KeyOrderCursor implements Cursor {
+  valid = false;
+  readonly key: Uint8Array;
+  keyStart = 0;
+  keyLength = 0;
+  revision: Revision = 0;
+  readonly value: Uint8Array;
+  valueStart = 0;
+  valueLength = 0;
+
+  readonly #order: KeyOrder;
+  readonly #words: Int32Array;
+  readonly #chains: VersionChains;
+  readonly #startKey: Uint8Array;
+  readonly #endKey: Uint8Array | null;
+  readonly #at: Revision;
+  #row = 0;
+  /** The place of `#row` while the order has `#rowCount` rows. */
+  #leaf = 0;
+  #slot = 0;
+  #rowCount = 0;
+
+  constructor(order: KeyOrder, startKey: Uint8Array, endKey: Uint8Array | null, at: Revision) {
+    const { bytes, words } = order.arena;
+    this.key = bytes;
+    this.value = bytes;
+    this.#order = order;
+    this.#words = words;
+    this.#chains = new VersionChains(words);
+    this.#startKey = startKey;
+    this.#endKey = endKey;
+    this.#at = at;
+  }
+
+  seek(key: Uint8Array, revision: Revision): boolean {
+    if (compareBytes(key, this.#startKey) < 0) return this.seekToFirst();
+    this.#order.find(key);
+    this.#takePlace();
+    this.#showAtPlace();
+    return this.valid && this.revision > revision && this.#compareTo(key) === 0 ? this.next() : true;
+  }
+
+  seekBefore(key: Uint8Array, revision: Revision): boolean {
+    if (this.#endKey !== null && compareBytes(key, this.#endKey) >= 0) return this.seekToLast();
+    if (compareBytes(key, this.#startKey) < 0) return this.#leave();
+    this.#order.find(key);
+    this.#takePlace();
+    this.#showAtPlace();
+    return this.valid && this.revision > revision && this.#compareTo(key) === 0 ? true : this.#showBeforePlace();
+  }
+
+  seekToFirst(): boolean {
+    return this.seek(this.#startKey, LATEST);
+  }
+
+  seekToLast(): boolean {
+    const order = this.#order;
+    if (this.#endKey !== null) order.find(this.#endKey);
+    else {
+      order.leaf = order.leaves.length;
+      order.slot = 0;
+    }
+    this.#takePlace();
+    return this.#showBeforePlace();
+  }
+
+  next(): boolean {
+    this.#refresh();
+    this.#slot++;
+    return this.#showAtPlace();
+  }
+
+  previous(): boolean {
+    this.#refresh();
+    return this.#showBeforePlace();
+  }
+
+  load(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  close(): void {
+    this.#leave();
+  }
+
+  #takePlace(): void {
+    const order = this.#order;
+    this.#leaf = order.leaf;
+    this.#slot = order.slot;
+    this.#rowCount = order.rowCount;
+  }
+
+  /** Looks the row's place up again when another scan has added rows to the order. */
+  #refresh(): void {
+    assert(this.valid, 'moving a cursor without an entry');
+    if (this.#rowCount === this.#order.rowCount) return;
+    this.#order.findRow(this.#row);
+    this.#takePlace();
+  }
+
+  #showAtPlace(): boolean {
+    const { leaves } = this.#order;
+    if (leaves.length === 0) return this.#leave();
+    if (this.#slot === leaves[this.#leaf]!.length) {
+      if (this.#leaf + 1 === leaves.length) return this.#leave();
+      this.#leaf++;
+      this.#slot = 0;
+    }
+    this.#show();
+    this.valid = this.#endKey === null || this.#compareTo(this.#endKey) < 0;
+    return true;
+  }
+
+  #showBeforePlace(): boolean {
+    if (this.#slot === 0) {
+      if (this.#leaf === 0) return this.#leave();
+      this.#slot = this.#order.leaves[--this.#leaf]!.length;
+    }
+    this.#slot--;
+    this.#show();
+    this.valid = this.#compareTo(this.#startKey) >= 0;
+    return true;
+  }
+
+  #show(): void {
+    const words = this.#words;
+    const chains = this.#chains;
+    const row = this.#order.leaves[this.#leaf]![this.#slot]!;
+    const version = chains.find(words[row]!, this.#at) || chains.oldest(row);
+    this.#row = row;
+    this.keyStart = (row + ROW_HEADER_WORDS) * WORD_BYTES + SPACE_BYTES;
+    this.keyLength = words[row + 1]! - SPACE_BYTES;
+    this.revision = chains.revision(version);
+    this.valueStart = recordWord(words, version) * WORD_BYTES;
+    this.valueLength = words[version + 2]!;
+  }
+
+  #compareTo(key: Uint8Array): number {
+    return compareRanges(this.key, this.keyStart, this.keyLength, key, 0, key.length);
+  }
+
+  #leave(): boolean {
+    this.valid = false;
+    return true;
+  }
+}

@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { compareBytes } from '../../../src/base/bytes.js';
+import { SpanCache, SpanList } from '../../../src/engine/key-order/span-cache.js';
+import { SpanCursor } from '../../../src/engine/key-order/span-cursor.js';
+import { LevelCursor } from '../../../src/lsm/cursors/level-cursor.js';
+import { UserKeyMerge } from '../../../src/lsm/cursors/user-key-merge.js';
+import { makeRowKey } from '../../../src/lsm/row-key.js';
+import { checkCursor } from '../../lsm/cursor-check.js';
+import { bounds, isWithin, spaceOfKey, SPACES, userKeys, userVersions } from '../../lsm/user-key-fixtures.js';
+import { buildTable, calls, coins, FlakySource, readTable, RUNS, sortEntries } from '../../lsm/table-fixtures.js';
+
+const scans = fc.array(
+  fc.record({
+    range: bounds,
+    script: calls(userKeys),
+    spanRows: fc.constantFrom(1, 2, 5, 64),
+    readyOdds: fc.constantFrom(0, 0.5, 1),
+    abandonOdds: fc.constantFrom(0, 0, 0.4),
+  }),
+  { minLength: 1, maxLength: 6 },
+);
+
+test('Rule key-orders-hide-nothing: span cursors that share a cache show the newest version of each key, whatever is evicted or blocked', async () => {
+  await fc.assert(
+    fc.asyncProperty(
+      userVersions,
+      scans,
+      fc.constantFrom(0, 3000, 1e6),
+      fc.nat(),
+      async (sorted, scanList, capacityBytes, seed) => {
+        const rows = sortEntries(sorted.map((each) => ({ ...each, key: makeRowKey(spaceOfKey(each.key), each.key) })));
+        const table = rows.length === 0 ? null : buildTable(rows, { blockSizeBytes: 64, compress: false }).bytes;
+        const newest = sorted.filter(({ key }, i) => i === 0 || compareBytes(sorted[i - 1]!.key, key) !== 0);
+        let cachedBytes = 0;
+        const cache = new SpanCache(capacityBytes, (bytes) => {
+          cachedBytes += bytes;
+          assert.ok(cachedBytes <= capacityBytes);
+        });
+        const list = new SpanList();
+        const check = ({ range, script, spanRows, readyOdds, abandonOdds }: (typeof scanList)[0]): Promise<void> => {
+          const openTables = (): UserKeyMerge => {
+            const tables = table === null ? [] : [readTable(table, 7, new FlakySource(table, coins(seed, readyOdds)))];
+            const children = SPACES.map(() => new LevelCursor(tables));
+            return new UserKeyMerge(children, SPACES, range.startKey, range.endKey);
+          };
+          const cursor = new SpanCursor({ cache, list, ...range, openTables, spanRows });
+          const expected = newest.filter(({ key }) => isWithin(key, range));
+          return checkCursor(cursor, expected, script, coins(seed + 1, abandonOdds));
+        };
+        // At the same time, so that each finds other spans when it repeats a call.
+        await Promise.all(scanList.map(check));
+        cache.close();
+        assert.equal(cachedBytes, 0);
+      },
+    ),
+    { numRuns: RUNS * 3, seed: 1 },
+  );
+});
