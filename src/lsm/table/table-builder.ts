@@ -14,6 +14,7 @@ import {
 import { BlockBuilder } from './block-builder.js';
 import { encodeBlock } from './block-codec.js';
 import { addToBloomFilter, bloomFilterBytes, rowHash } from './bloom-filter.js';
+import { CompressionBackoff } from './compression-backoff.js';
 import { BLOCK_TRAILER_BYTES, FOOTER_BYTES, type BlockHandle } from './format.js';
 import { encodeFooter } from './footer.js';
 import { GarbageSample } from './garbage-sample.js';
@@ -54,6 +55,7 @@ export class TableBuilder {
   readonly #block: BlockBuilder;
   /** Holds a block in its stored form. All data blocks share it, so that they leave no garbage. */
   readonly #stored: Uint8Array;
+  readonly #backoff: CompressionBackoff;
   readonly #index = new TableIndexBuilder();
   #offset = 0;
   #finished = false;
@@ -83,6 +85,7 @@ export class TableBuilder {
     this.#options = { ...DEFAULT_TABLE_OPTIONS, ...options };
     this.#sink = sink;
     this.#block = new BlockBuilder(this.#options.restartInterval, this.#options.blockSizeBytes);
+    this.#backoff = new CompressionBackoff(this.#options.blockSizeBytes);
     this.#stored = new Uint8Array(2 * this.#options.blockSizeBytes);
   }
 
@@ -179,7 +182,10 @@ export class TableBuilder {
   }
 
   #closeBlock(): void {
-    const handle = this.#write(this.#block.finish(), this.#options.compress);
+    const raw = this.#block.finish();
+    const compress = this.#options.compress && this.#backoff.shouldTry(raw.length);
+    const handle = this.#write(raw, compress);
+    if (compress) this.#backoff.tried(handle.sizeBytes < raw.length + BLOCK_TRAILER_BYTES);
     this.#index.add(this.#separator, this.#separatorRevision, handle.sizeBytes);
     this.#block.reset();
   }
