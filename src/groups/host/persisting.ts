@@ -1,7 +1,7 @@
-import { copyInto } from '../../base/bytes.js';
 import { Fifo } from '../../base/fifo.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
+import { copyShared } from '../../base/shared-copy.js';
 import type { Log } from '../../log/log.js';
 import type { Entry } from '../../raft/entry.js';
 import type { Raft } from '../../raft/raft.js';
@@ -175,7 +175,7 @@ export class Persisting {
       const urgent = kind !== 'normal';
       const at = log.reserveEntry(groupId, replicaId, term, index, revision, entryKindOf(kind), data.length, urgent);
       if (at < 0) return false;
-      copyInto(log.bytes, at, data);
+      copyShared(log.bytes, at, data);
     }
     this.#writing.push(writing);
     this.#unsealed++;

@@ -1,4 +1,5 @@
 import { assert, AssertionFailure } from '../../base/assert.js';
+import { copyShared } from '../../base/shared-copy.js';
 import type { Revision } from '../../base/times.js';
 import { MAX_USER_KEY_BYTES, SPACE_BYTES, spaceHasHistory } from '../row-key.js';
 import { Arena } from './arena.js';
@@ -319,7 +320,7 @@ export class Memtable {
 
   #copyRecord(first: number, record: Uint8Array, start: number, length: number): void {
     if (length > NATIVE_COPY_BYTES) {
-      this.bytes.set(record.subarray(start, start + length), first * WORD_BYTES);
+      copyShared(this.bytes, first * WORD_BYTES, record.subarray(start, start + length));
       return;
     }
     const words = this.#words;

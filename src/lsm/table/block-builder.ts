@@ -1,5 +1,6 @@
 import { assert, AssertionFailure } from '../../base/assert.js';
 import { writeUint32 } from '../../base/bytes.js';
+import { copyShared } from '../../base/shared-copy.js';
 import type { Revision } from '../../base/times.js';
 import { writeVarint } from '../../codec/varint.js';
 import { ENTRY_REVISION_BYTES, MAX_ENTRY_HEADER_BYTES, RESTART_BYTES } from './format.js';
@@ -113,7 +114,7 @@ const LOOP_COPY_BYTES = 64;
 
 function copyBytes(target: Uint8Array, at: number, source: Uint8Array, start: number, length: number): void {
   if (length > LOOP_COPY_BYTES) {
-    target.set(source.subarray(start, start + length), at);
+    copyShared(target, at, source.subarray(start, start + length));
     return;
   }
   for (let i = 0; i < length; i++) target[at + i] = source[start + i]!;
