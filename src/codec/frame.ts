@@ -6,6 +6,9 @@ export const FRAME_HEADER_BYTES = 4;
 
 const NO_BYTES = new Uint8Array(0);
 const FIRST_BUFFER_BYTES = 4096;
+/** A frame up to this size gets all its room when this share of it has arrived. */
+const MAX_EAGER_BYTES = 1 << 20;
+const EAGER_SHARE = 1 / 8;
 
 export function writeFrameHeader(target: Uint8Array, offset: number, messageBytes: number): void {
   writeUint32(target, offset, messageBytes);
@@ -91,7 +94,7 @@ export class FrameSplitter {
     }
     if (available > 0) {
       const most = available < FRAME_HEADER_BYTES ? FIRST_BUFFER_BYTES : FRAME_HEADER_BYTES + readUint32(chunk, at);
-      this.#partial = this.#buffer(Math.min(Math.max(available * 2, FIRST_BUFFER_BYTES), most));
+      this.#partial = this.#buffer(bufferBytes(available, Math.max(available * 2, FIRST_BUFFER_BYTES), most));
       this.#partialLength = 0;
       this.#collect(available);
     }
@@ -127,7 +130,7 @@ export class FrameSplitter {
     if (total > this.#partial!.length) {
       // It grows only behind the first bytes, which have the length of the frame.
       const frameBytes = FRAME_HEADER_BYTES + readUint32(this.#partial!, 0);
-      const grown = this.#buffer(Math.min(Math.max(total, this.#partial!.length * 2), frameBytes));
+      const grown = this.#buffer(bufferBytes(total, Math.max(total, this.#partial!.length * 2), frameBytes));
       grown.set(this.#partial!.subarray(0, this.#partialLength));
       this.#partial = grown;
     }
@@ -158,4 +161,10 @@ export class FrameSplitter {
     this.start = start;
     this.end = start + length;
   }
+}
+
+/** Doubling alone would allocate and copy a batch or a page twice, as chunks have 64 KiB. */
+function bufferBytes(arrivedBytes: number, doubledBytes: number, frameBytes: number): number {
+  const isEager = frameBytes <= MAX_EAGER_BYTES && arrivedBytes >= frameBytes * EAGER_SHARE;
+  return isEager ? frameBytes : Math.min(doubledBytes, frameBytes);
 }

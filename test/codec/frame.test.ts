@@ -102,3 +102,23 @@ test('a frame is shown only when it is complete, and inFrame says that one has b
   assert.equal(splitter.next(), true);
   assert.equal(splitter.inFrame, false);
 });
+
+test('a frame never takes more than eight times the bytes that have arrived, and few buffers', () => {
+  for (const [length, buffers] of [
+    [600_000, 2],
+    [4_000_000, 6],
+  ] as const) {
+    const sizes: number[] = [];
+    let arrived = 0;
+    const grow = (_: number, toBytes: number): null => {
+      assert.ok(toBytes <= 8 * arrived);
+      sizes.push(toBytes);
+      return null;
+    };
+    const splitter = new FrameSplitter(length, { grow, giveBack: () => undefined });
+    const frame = new Uint8Array(FRAME_HEADER_BYTES + length);
+    writeFrameHeader(frame, 0, length);
+    while (!splitter.next()) splitter.push(frame.subarray(arrived, (arrived += 65_536)));
+    assert.equal(sizes.length, buffers);
+  }
+});
