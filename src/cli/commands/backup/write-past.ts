@@ -56,7 +56,7 @@ export async function writeDifferences(
   const writer = isPlain ? client : careful;
   const sender = new OperationSender(
     gate === undefined || isDry ? writer : gate.before(writer),
-    { ...LIMITS, name: inWords },
+    { ...LIMITS, name: inWords, mayRegroup: isPlain },
     options.say,
   );
   let number = 0;

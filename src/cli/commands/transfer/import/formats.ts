@@ -1,9 +1,8 @@
 import { readConsul } from './consul.js';
 import { readEtcd } from './etcd.js';
-import type { Format } from './format.js';
+import type { Format, Item, ReadOptions, Source } from './format.js';
 import { readArray, readObject } from './json-collections.js';
 import { readJsonLines } from './json-lines.js';
-import { readTable } from './table.js';
 
 const TABLE_OPTIONS = ['key', 'decimal', 'text', 'columns', 'literalQuotes'] as const;
 
@@ -17,5 +16,10 @@ export const FORMATS = {
   csv: { title: 'a table', options: [...TABLE_OPTIONS, 'delimiter'], read: readTable },
   tsv: { title: 'a table with tabs', options: TABLE_OPTIONS, read: readTable },
 } as const satisfies Record<string, Format>;
+
+/** Loads the parser of tables only for a table. */
+async function* readTable(source: Source, options: ReadOptions): AsyncGenerator<Item> {
+  yield* (await import('./table.js')).readTable(source, options);
+}
 
 export type FormatName = keyof typeof FORMATS;
