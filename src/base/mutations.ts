@@ -144,6 +144,7 @@ export const MUTATIONS = {
   'watch-entry-revision': 'a watch shows what a transaction wrote at the revision of the entry that ended its lock',
   'watch-begins-late': 'a watch misses changes that were applied but not complete when it began',
   'batch-shared-results-mixed': 'all operations of a shared entry get the result of the first one',
+  'range-delete-takes-newer-keys': 'a range delete takes a key that was written again after its scan',
   'watch-unsorted': 'changes of several partitions are told one partition after the other',
   'watch-snapshot-unnoticed': 'a watch goes on as if a snapshot had skipped nothing',
   'watch-progress-ahead': 'a watch that is behind says that it has told everything up to now',

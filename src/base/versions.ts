@@ -67,6 +67,8 @@ const VERSIONS = {
      * `protocol_error`.
      */
     'batches-by-node',
+    /** The command DeleteUnchanged, and its answer in idempotency records. */
+    'delete-unchanged',
     /**
      * The question COORDINATE: any partition of a transaction may decide it, and then has its
      * idempotency record. 21ecdda looks for the record in one partition, so it would repeat the
@@ -104,9 +106,12 @@ export function featuresOf(version: number): Features {
  * that needs it.
  */
 export function requireFeature(features: Features, feature: Feature, what: string): void {
-  if (features.has(feature)) return;
+  if (!features.has(feature)) throw featureMissing(feature, what);
+}
+
+export function featureMissing(feature: Feature, what: string): CairnError {
   const remedy = 'start every node with this release, then run `cairn cluster upgrade`';
-  throw new CairnError('not_implemented', `${what} needs cluster version ${FEATURE_VERSIONS[feature]}: ${remedy}`);
+  return new CairnError('not_implemented', `${what} needs cluster version ${FEATURE_VERSIONS[feature]}: ${remedy}`);
 }
 
 /** The `format` of a data directory at version 5. From version 6 on, the format is the version. */

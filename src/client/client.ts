@@ -337,13 +337,7 @@ export class BinaryClient {
    */
   async deleteRange(options: DeleteRangeOptions): Promise<{ deleted: number; revision: number }> {
     checkMembers(options, OPTIONS.deleteRange, 'options');
-    return deleteRange(options, {
-      // The revision may come from a write to any partition, whose clock may be ahead of the
-      // others.
-      keys: (range, onTimestamp) => rangeItems(this.#calls, range, true, onTimestamp, options.revision !== undefined),
-      delete: (key, call) => this.delete(key, call),
-      rights: (call) => readRights(this.#calls, call),
-    });
+    return deleteRange(this.#calls, options, (key, call) => this.delete(key, call));
   }
 
   /**

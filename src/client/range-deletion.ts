@@ -1,80 +1,143 @@
 import { keyBehind, successorOfPrefix, without, type KeyRange } from '../base/key-ranges.js';
-import { ConflictError, invalid } from './errors.js';
-import { bytesOf } from './fields.js';
+import { encodeRequestFrame } from '../codec/client-protocol.js';
+import type { Calls } from './calls.js';
+import { ClientError, ConflictError, invalid } from './errors.js';
+import { bytesOf, NO_BYTES, wanted } from './fields.js';
 import type { CallOptions, DeleteRangeOptions, RangeOptions, WriteOptions } from './options.js';
-import type { Rights } from './results.js';
+import type { WireItem } from './range.js';
+import { pagesOf } from './range-items.js';
+import { readRights } from './rights.js';
 
-/** What the client does for a deletion. */
-export interface DeletionCalls {
-  /** Calls `onTimestamp` with the revision that was read. */
-  keys(
-    range: RangeOptions,
-    onTimestamp: (revision: number) => void,
-  ): AsyncIterable<{ readonly keyBytes: Uint8Array; readonly revision: number }>;
-  delete(key: Uint8Array, options: WriteOptions): Promise<{ deleted: boolean }>;
-  rights(options: CallOptions): Promise<Rights>;
-}
+/** Deletes one key, as the client's `delete` does. */
+type DeleteKey = (key: Uint8Array, options: WriteOptions) => Promise<{ deleted: boolean }>;
 
-/** Keys that are read together, then deleted at the same time. */
-const STEP_KEYS = 1000;
+/** Keys that are read together, then deleted together. */
+const PAGE_KEYS = 1000;
 
 /**
  * Deletes keys that have not changed since the revision, or since the first one that is read. Each
- * step reads what is there now, so the history at that revision may be gone by then.
+ * page is read as it is now, so the history at that revision may be gone by then.
  */
 export async function deleteRange(
+  calls: Calls,
   options: DeleteRangeOptions,
-  calls: DeletionCalls,
+  deleteKey: DeleteKey,
 ): Promise<{ deleted: number; revision: number }> {
-  let rest = rangeOf(options);
-  const { prefix: _p, startKey: _s, endKey: _e, revision = 0, onProgress, ...call } = options;
-  let upTo = revision;
-  let deleted = 0;
-  for (let isFirst = true; ; isFirst = false) {
-    const found: { readonly keyBytes: Uint8Array; readonly revision: number }[] = [];
-    const onTimestamp = (at: number): void => {
-      if (upTo > at) throw invalid('invalid_request', `options.revision: expected one of the past, found ${upTo}`);
-      if (upTo === 0) upTo = at;
-    };
-    for await (const key of calls.keys({ ...call, ...boundsOf(rest), limit: STEP_KEYS }, onTimestamp)) found.push(key);
-    if (isFirst && found.length > 0) deleted += await deleteForbidden(rest, upTo, call, calls);
-    const unchanged = found.filter((key) => key.revision <= upTo);
-    const outcomes = await Promise.allSettled(
-      unchanged.map((key) => deleteUnchanged(key.keyBytes, { ...call, ifRevision: key.revision }, calls)),
-    );
-    for (const outcome of outcomes) if (outcome.status === 'fulfilled' && outcome.value) deleted++;
-    onProgress?.(deleted);
-    const failure = outcomes.find((outcome) => outcome.status === 'rejected');
-    if (failure !== undefined) throw failure.reason;
-    if (found.length < STEP_KEYS) return { deleted, revision: upTo };
-    rest = { ...rest, startKey: keyBehind(found.at(-1)!.keyBytes) };
+  const range = rangeOf(options);
+  const deletion = new RangeDeletion(calls, options, deleteKey);
+  let page = await deletion.readPage(range);
+  if (page.length > 0) await deletion.deleteForbidden(range);
+  for (;;) {
+    const rest = page.length < PAGE_KEYS ? null : { ...range, startKey: keyBehind(keyOf(page.at(-1)!)) };
+    // The next page is read while this one is on its way to the disk.
+    const [deleted, next] = await Promise.allSettled([deletion.deletePage(page), rest && deletion.readPage(rest)]);
+    options.onProgress?.(deletion.deleted);
+    if (deleted.status === 'rejected') throw deleted.reason;
+    if (next.status === 'rejected') throw next.reason;
+    if (next.value === null) return { deleted: deletion.deleted, revision: deletion.upTo };
+    page = next.value;
   }
 }
 
-/**
- * The range may be wider than what the user may write. If a key out there is to be deleted, it goes
- * first, so that the node's refusal comes while nothing is deleted. Returns how many such keys the
- * node has deleted all the same, as rights may change.
- */
-async function deleteForbidden(
-  range: KeyRange,
-  upTo: number,
-  call: CallOptions,
-  calls: DeletionCalls,
-): Promise<number> {
-  let deleted = 0;
-  for (const part of without(range, (await calls.rights(call)).write)) {
-    for await (const { keyBytes, revision } of calls.keys({ ...call, ...boundsOf(part) }, () => undefined)) {
-      if (revision > upTo) continue;
-      if (await deleteUnchanged(keyBytes, { ...call, ifRevision: revision }, calls)) deleted++;
-      break;
+class RangeDeletion {
+  deleted = 0;
+  /** Keys written above this revision stay. It is 0 until the first page, unless it was given. */
+  upTo: number;
+  readonly #calls: Calls;
+  readonly #call: CallOptions;
+  readonly #deleteKey: DeleteKey;
+  /** A given revision may come from a write to any partition, whose clock may be ahead. */
+  readonly #everywhere: boolean;
+  /** False for an earlier release, and below cluster version 7. */
+  #takesPages = true;
+
+  constructor(calls: Calls, options: DeleteRangeOptions, deleteKey: DeleteKey) {
+    const { prefix: _p, startKey: _s, endKey: _e, onProgress: _o, revision, ...call } = options;
+    this.upTo = revision ?? 0;
+    this.#calls = calls;
+    this.#call = call;
+    this.#deleteKey = deleteKey;
+    this.#everywhere = revision !== undefined;
+  }
+
+  async readPage(range: KeyRange): Promise<WireItem[]> {
+    const page: WireItem[] = [];
+    for await (const { revision, items } of this.#read(range, { limit: PAGE_KEYS, pageItems: PAGE_KEYS })) {
+      if (this.upTo > revision) {
+        throw invalid('invalid_request', `options.revision: expected one of the past, found ${this.upTo}`);
+      }
+      this.upTo ||= revision;
+      page.push(...items);
+    }
+    return page;
+  }
+
+  /**
+   * The range may be wider than what the user may write. If a key out there is to be deleted, it
+   * goes first, so that the node's refusal comes while nothing is deleted. The node may delete it
+   * all the same, as rights may change.
+   */
+  async deleteForbidden(range: KeyRange): Promise<void> {
+    for (const part of without(range, (await readRights(this.#calls, this.#call)).write)) {
+      for await (const { items } of this.#read(part, {})) {
+        const [first] = this.#unchanged(items);
+        if (first === undefined) continue;
+        await this.#deleteOne(first);
+        break;
+      }
     }
   }
-  return deleted;
+
+  async deletePage(page: readonly WireItem[]): Promise<void> {
+    const items = this.#unchanged(page);
+    if (items.length === 0 || (this.#takesPages && (await this.#deleteTogether(items)))) return;
+    this.#takesPages = false;
+    const outcomes = await Promise.allSettled(items.map((item) => this.#deleteOne(item)));
+    const failure = outcomes.find((outcome) => outcome.status === 'rejected');
+    if (failure !== undefined) throw failure.reason;
+  }
+
+  /** Resolves with false if the node does not take the request. */
+  async #deleteTogether(items: readonly WireItem[]): Promise<boolean> {
+    const deleteUnchanged = { keys: items.map(keyOf), upTo: this.upTo };
+    try {
+      const deleted = await this.#calls.unary(this.#call, this.#calls.pool, {
+        isRead: false,
+        encode: (id, session) => encodeRequestFrame({ id, deleteUnchanged, session }),
+        decode: (response) => wanted(response.deleteUnchanged, response).deleted ?? 0,
+      });
+      this.deleted += deleted;
+      return true;
+    } catch (error) {
+      if (!(error instanceof ClientError)) throw error;
+      if (error.code === 'not_implemented') return false;
+      this.deleted += Number(error.extra['deleted'] ?? 0);
+      throw error;
+    }
+  }
+
+  /** A key that has changed or expired stays, and is not counted. */
+  async #deleteOne(item: WireItem): Promise<void> {
+    try {
+      const { deleted } = await this.#deleteKey(keyOf(item), { ...this.#call, ifRevision: item.revision ?? 0 });
+      if (deleted) this.deleted++;
+    } catch (error) {
+      if (!(error instanceof ConflictError)) throw error;
+    }
+  }
+
+  #unchanged(items: readonly WireItem[]): WireItem[] {
+    return items.filter(({ revision }) => (revision ?? 0) <= this.upTo);
+  }
+
+  #read({ startKey, endKey }: KeyRange, sizes: RangeOptions): ReturnType<typeof pagesOf> {
+    const options = { ...this.#call, ...sizes, startKey, ...(endKey !== null && { endKey }) };
+    return pagesOf(this.#calls, options, { keysOnly: true, everywhere: this.#everywhere });
+  }
 }
 
-function boundsOf({ startKey, endKey }: KeyRange): RangeOptions {
-  return endKey === null ? { startKey } : { startKey, endKey };
+function keyOf({ key }: WireItem): Uint8Array {
+  return key ?? NO_BYTES;
 }
 
 /**
@@ -92,18 +155,4 @@ function rangeOf({ prefix, startKey, endKey }: DeleteRangeOptions): KeyRange {
   const given = Object.entries({ prefix, startKey, endKey }).filter(([, value]) => value !== undefined);
   const names = given.map(([name]) => name).join(' and ') || 'none of them';
   throw new TypeError(`options: expected prefix ('' for all keys), or startKey and endKey; found ${names}`);
-}
-
-/** False if the key has changed or expired. */
-async function deleteUnchanged(
-  key: Uint8Array,
-  options: CallOptions & { readonly ifRevision: number },
-  calls: DeletionCalls,
-): Promise<boolean> {
-  try {
-    return (await calls.delete(key, options)).deleted;
-  } catch (error) {
-    if (error instanceof ConflictError) return false;
-    throw error;
-  }
 }

@@ -1,5 +1,6 @@
 import type { CairnError } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
+import type { Feature } from '../base/versions.js';
 import type { RequestFields, ResponseFields } from '../codec/client-protocol.js';
 import type { RowWriter } from '../groups/rows.js';
 import type { Answer, Command, Done, Outcome } from './command.js';
@@ -26,6 +27,8 @@ export interface OperationSpec<T, Fields> {
 
 /** What each kind of command defines. `Fields` are those of a Request. */
 export interface CommandSpec<C extends Command, Fields = RequestFields> extends OperationSpec<C, Fields> {
+  /** What the cluster version must allow, if earlier releases do not know the kind. */
+  readonly feature?: Feature;
   /** The command may compute new values from stored ones, which takes long for large values. */
   readonly isLong: boolean;
   /** All keys that the command names, in their order. */

@@ -12,6 +12,7 @@ import { BATCH } from './batch.js';
 import type { CommandSpec } from './command-spec.js';
 import type { Command } from './command.js';
 import { DELETE } from './delete.js';
+import { DELETE_UNCHANGED } from './delete-unchanged.js';
 import { PATCH } from './patch.js';
 import { PUT } from './put.js';
 import { TXN } from './txn.js';
@@ -23,6 +24,7 @@ export const COMMANDS: { readonly [C in Command as C['kind']]: CommandSpec<C> } 
   patch: PATCH,
   batch: BATCH,
   txn: TXN,
+  deleteUnchanged: DELETE_UNCHANGED,
 };
 
 /** A put skips the lookup by name, which V8 makes megamorphic once it has seen several kinds. */

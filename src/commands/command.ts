@@ -3,6 +3,7 @@ import type { Revision } from '../base/times.js';
 import type { StoredVersion } from '../codec/versions.js';
 import type { Batch } from './batch.js';
 import type { Delete } from './delete.js';
+import type { DeleteUnchanged } from './delete-unchanged.js';
 import type { Key } from './key.js';
 import type { Patch } from './patch.js';
 import type { Put } from './put.js';
@@ -15,7 +16,7 @@ import type { Txn } from './txn.js';
  * The bytes of a command are views, valid until the call that it is passed to returns. `ownCommand`
  * copies them.
  */
-export type Command = Put | Delete | Patch | Batch | Txn;
+export type Command = Put | Delete | Patch | Batch | Txn | DeleteUnchanged;
 
 export function hasOneKey(command: Command): command is Extract<Command, { key: Key }> {
   return 'key' in command;
@@ -78,6 +79,8 @@ export interface Answer {
   readonly revision: Revision;
   /** Whether a delete found a value. */
   readonly deleted?: boolean;
+  /** How many keys a delete of many has deleted. */
+  readonly deletedCount?: number;
   /**
    * A batch has one result for each operation, in their order, and `revision` is the highest one. A
    * transaction has the results of the operations that ran.

@@ -107,11 +107,12 @@ function contentText({ value, contentType, expiresAtMs }: StoredVersion): string
 
 function outcomeText(outcome: Outcome): string {
   if (outcome instanceof CairnError) return `${outcome.code}: ${outcome.message}`;
-  const { revision, deleted, results, succeeded, found } = outcome;
+  const { revision, deleted, deletedCount, results, succeeded, found } = outcome;
   const at = revision === NOW ? 'now' : `at ${revision}`;
   if (found === null) return 'nothing found';
   if (found !== undefined) return `found ${contentText(found)}, ${at}`;
   const list = succeeded === undefined ? '' : succeeded ? ', success' : ', failure';
+  if (deletedCount !== undefined) return `answer ${at}, ${deletedCount} deleted`;
   if (results?.length === 0) return `answer ${at}${list}`;
   if (results !== undefined) return `answer ${at}${list}: ${results.map(outcomeText).join('; ')}`;
   return `answer ${at}${deleted === undefined ? '' : deleted ? ', deleted' : ', nothing deleted'}`;
@@ -119,6 +120,10 @@ function outcomeText(outcome: Outcome): string {
 
 function commandOf([kind, ...words]: readonly string[]): Command {
   if (kind === 'txn') return txnOf(words);
+  if (kind === 'delete-unchanged') {
+    const keys = words.slice(1).map((name) => hashKey(Buffer.from(name), 1));
+    return { kind: 'deleteUnchanged', keys, upTo: Number(words[0]) };
+  }
   if (kind !== 'batch') return single([kind!, ...words]) as Put | Delete | Patch;
   return { kind, operations: listOf(words).map((operation) => single(operation) as BatchOperation) };
 }

@@ -1,5 +1,7 @@
 import { compareBytes } from '../../base/bytes.js';
-import { ALL_KEYS, successorOfPrefix } from '../../base/key-ranges.js';
+import { ALL_KEYS, keyBehind, successorOfPrefix } from '../../base/key-ranges.js';
+import { pageProblem, type DeleteUnchanged } from '../../commands/delete-unchanged.js';
+import { hashKey } from '../../commands/key.js';
 import { keyAfter } from '../../reads/user-keys.js';
 import { deleteStep, type RangeDeletion } from '../../service/range-deletion.js';
 import type { Exchange } from '../http/exchange.js';
@@ -7,7 +9,8 @@ import { receiveJson } from '../http/request/body.js';
 import { decodeCursor, encodeCursor } from '../http/request/cursor-token.js';
 import { readMembers, type JsonMembers } from '../http/request/json-members.js';
 import { boundaryBytes } from '../http/request/range-query.js';
-import { invalidRequest } from '../problem.js';
+import { invalidRequest, throwIf } from '../problem.js';
+import { commandRequest, rangeNames } from './binary-request.js';
 import {
   boolean,
   integer,
@@ -20,7 +23,7 @@ import {
   string,
   type ObjectSchema,
 } from './openapi-parts.js';
-import type { HttpOperation } from './operation.js';
+import type { HttpOperation, Operation } from './operation.js';
 
 const RANGE_MEMBERS = ['prefix', 'startKey', 'endKey'];
 
@@ -82,6 +85,23 @@ export const RANGE_DELETE: HttpOperation = {
         }),
     },
   ],
+};
+
+/** Clients of the binary protocol read the pages of a range themselves, and send this for each. */
+export const DELETE_UNCHANGED: Operation<'deleteUnchanged'> = {
+  label: 'delete_unchanged',
+  traffic: 'write',
+  routes: [],
+  request: commandRequest({
+    cost: ({ keys }) => Math.max(1, keys?.length ?? 0),
+    audited: ({ keys }) => (keys?.length ? rangeNames({ startKey: keys[0]!, endKey: keyBehind(keys.at(-1)!) }) : {}),
+    decode({ keys, upTo }, { partitionCount, limits }) {
+      const hashed = (keys ?? []).map((key) => hashKey(key, partitionCount));
+      const command: DeleteUnchanged = { kind: 'deleteUnchanged', keys: hashed, upTo: upTo ?? 0 };
+      throwIf(pageProblem(command, limits.maxBatchKeys));
+      return { command };
+    },
+  }),
 };
 
 async function run(exchange: Exchange, { deletion, parameters }: DeletionRequest): Promise<void> {

@@ -31,7 +31,7 @@ import type { HttpOperation, Operation } from './operation.js';
 import { PATCH } from './patch.js';
 import { PORTS } from './ports.js';
 import { PUT } from './put.js';
-import { RANGE_DELETE } from './range-delete.js';
+import { DELETE_UNCHANGED, RANGE_DELETE } from './range-delete.js';
 import { RANGE, RANGE_MORE, RANGE_STOP } from './range.js';
 import { SCHEMAS } from './schemas.js';
 import { TXN } from './txn.js';
@@ -53,6 +53,7 @@ const OPERATIONS = {
   rangeMore: RANGE_MORE,
   rangeStop: RANGE_STOP,
   rangeDelete: RANGE_DELETE,
+  deleteUnchanged: DELETE_UNCHANGED,
   schemas: SCHEMAS,
   watch: WATCH,
   hello: HELLO,

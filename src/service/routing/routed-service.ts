@@ -1,7 +1,7 @@
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import { partitionOf } from '../../base/placement.js';
-import type { Features } from '../../base/versions.js';
+import { featureMissing, type Feature, type Features } from '../../base/versions.js';
 import type { PartitionMap } from '../../cluster/partition-map.js';
 import type { StoredVersion, VersionView } from '../../codec/versions.js';
 import { BATCH, type Batch } from '../../commands/batch.js';
@@ -123,10 +123,17 @@ export class RoutedService implements Service {
   }
 
   write(command: Command, done: Done): void {
-    if (command.retry?.by === 'key' && this.#options.claims?.reserveNow(command, command.retry) !== true) {
+    const spec = specOf(command);
+    const { feature } = spec;
+    if (feature !== undefined && !this.#options.features.has(feature)) this.#refuse(feature, done);
+    else if (command.retry?.by === 'key' && this.#options.claims?.reserveNow(command, command.retry) !== true) {
       this.#reserveAndWrite(ownCommand(command), command.retry, done);
     } else if (command.kind === 'batch') this.#sharedEntries.write(command, done);
-    else specOf(command).submit(command, this.#route, done);
+    else spec.submit(command, this.#route, done);
+  }
+
+  #refuse(feature: Feature, done: Done): void {
+    queueMicrotask(() => done(featureMissing(feature, 'this kind of request')));
   }
 
   #writeBatch(batch: Batch, done: Done): void {

@@ -35,6 +35,26 @@ test('a put, a get and a delete are answered by id', async (t) => {
   assert.equal((await client.next())!.delete!.deleted, true);
 });
 
+test('a page of a range delete is refused whole unless it has a revision and valid keys in order', async (t) => {
+  const { server } = await startServer(t);
+  const client = await RawClient.open(t, server.port);
+  client.send({ id: 2, put: { key, value } });
+  const upTo = (await client.next())!.put!.revision!;
+  for (const [deleteUnchanged, code] of [
+    [{ keys: [key] }, 'invalid_request'],
+    [{ upTo }, 'invalid_request'],
+    [{ keys: [key, key], upTo }, 'invalid_request'],
+    [{ keys: [key, bytes('a')], upTo }, 'invalid_request'],
+    [{ keys: [bytes(''), key], upTo }, 'invalid_key'],
+    [{ keys: Array.from({ length: 10_001 }, () => key), upTo }, 'too_large'],
+  ] satisfies [NonNullable<RequestFields['deleteUnchanged']>, string][]) {
+    client.send({ id: 3, deleteUnchanged });
+    assert.equal((await client.next())!.error?.code, code);
+  }
+  client.send({ id: 4, deleteUnchanged: { keys: [bytes('absent'), key], upTo } });
+  assert.equal((await client.next())!.deleteUnchanged!.deleted, 1);
+});
+
 test('requests in one chunk with the hello are answered', async (t) => {
   const { server } = await startServer(t);
   const client = await RawClient.connect(t, server.port);

@@ -101,8 +101,7 @@ test('a key that is written between the look at it and its delete stays', async 
     if (isFirst) {
       isFirst = false;
       void fixture.put('b', 'new').then(() => write(command, done));
-    } else if (command.kind === 'delete') setTimeout(() => write(command, done), 100);
-    else write(command, done);
+    } else write(command, done);
   };
   assert.equal((await step(fixture, { prefix: '' })).deleted, 2);
   const { value } = (await (await fixture.fetch('/api/v1/kv/b')).json()) as { value: string };
@@ -127,18 +126,30 @@ test('when keys can no longer be deleted, the step says how far it came, and the
   await fill(fixture, 5000);
   const { service } = fixture;
   const write = service.write.bind(service);
-  let deletes = 0;
+  let pages = 0;
   service.write = (command, done) => {
-    if (++deletes > 2500) service.writeError = new CairnError('unavailable', 'no leader');
+    if (++pages > 2) service.writeError = new CairnError('unavailable', 'no leader');
     write(command, done);
   };
   const { deleted, cursor } = await step(fixture, { prefix: 'k' });
-  assert.equal(deleted, 2500);
+  assert.equal(deleted, 2000);
   const refused = await post(fixture, { prefix: 'k', cursor });
   assert.deepEqual([refused.status, (await problemOf(refused))['code']], [503, 'unavailable']);
   service.write = write;
   service.writeError = null;
-  assert.deepEqual([(await step(fixture, { prefix: 'k', cursor })).deleted, await count(fixture)], [2500, 0]);
+  assert.deepEqual([(await step(fixture, { prefix: 'k', cursor })).deleted, await count(fixture)], [3000, 0]);
+});
+
+test('below cluster version 7 each key is deleted by itself, unless it has changed', async (t) => {
+  const fixture = await startFixture(t, STOPPED);
+  for (const key of ['a', 'b', 'c']) await fixture.put(key, 'old');
+  const { service } = fixture;
+  const write = service.write.bind(service);
+  service.write = (command, done) => {
+    if (command.kind !== 'deleteUnchanged') write(command, done);
+    else void fixture.put('b', 'new').then(() => done(new CairnError('not_implemented', 'needs version 7')));
+  };
+  assert.deepEqual([(await step(fixture, { prefix: '' })).deleted, await count(fixture, 'b')], [2, 1]);
 });
 
 test('a client that leaves ends the deletion', async (t) => {

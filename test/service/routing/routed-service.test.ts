@@ -7,7 +7,7 @@ import type { Caller, ReadOptions } from '../../../src/reads/scan.js';
 import { NEVER } from '../../../src/commands/command.js';
 import { featuresOf } from '../../../src/base/versions.js';
 import type { BatchOperation } from '../../../src/commands/batch.js';
-import { deletionOf } from '../../sim/writing.js';
+import { deletionOf, write, written } from '../../sim/writing.js';
 import { type Fate, PARTITIONS, RoutingWorld, TIMEOUT_MS, keyIn, keyOf, putOperation } from './routing-world.js';
 
 const THREE = ['n1', 'n2', 'n3'];
@@ -96,6 +96,13 @@ test('below cluster version 7 each part of a batch is a call of its own', async 
   const world = worldLedBy('n2', { routed: { features: featuresOf(6) } });
   assert.ok((await world.run(world.node('n1').batch(MANY_PUTS))).every(({ code }) => code === 'ok'));
   assert.equal(world.requests.length, PARTITIONS);
+});
+
+test('below cluster version 7 a page of a range delete is refused, and no other node hears of it', async () => {
+  const world = worldLedBy('n2', { routed: { features: featuresOf(6) } });
+  const page = { kind: 'deleteUnchanged', keys: [MANY_PUTS[0]!.key], upTo: 1 } as const;
+  const { code } = written(await world.run(write(world.node('n1').routed, page)));
+  assert.deepEqual([code, world.requests.length], ['not_implemented', 0]);
 });
 
 test('the parts of a batch that the asked node does not lead go on to their leader, and the others are not repeated', async () => {

@@ -319,7 +319,7 @@ export class ScriptedService extends MemoryStore implements LocalService {
 
   #take(command: Command): StoreOutcome {
     if (command.kind === 'batch') return batchAnswer(command.operations.map((each) => this.#take(each)));
-    if (command.kind === 'txn') return new CairnError('not_implemented', 'this world has no transactions');
+    if (!('key' in command)) return new CairnError('not_implemented', `this world has no ${command.kind}`);
     const key = Buffer.from(command.key.bytes).toString();
     if (key === 'invalid') return new CairnError('invalid_request', 'so it is');
     if (command.kind === 'delete') return { revision: this.#append(key, 'deleted', null), deleted: true };

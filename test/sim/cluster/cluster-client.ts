@@ -48,6 +48,11 @@ export type StaleOutcome =
 export interface ClusterClient {
   put(key: string, value: string, condition: Condition | null, ttlSeconds?: number): Promise<Outcome>;
   delete(key: string, condition: Condition | null): Promise<Outcome>;
+  /**
+   * Deletes a key as a range delete does. Resolves with null if that certainly deleted nothing.
+   * `upTo` is a revision that the key has had.
+   */
+  deleteUnchanged?(key: string, upTo: number): Promise<Outcome | null>;
   get(key: string): Promise<Outcome>;
   /** A read that may lag. */
   staleGet(key: string): Promise<StaleOutcome>;

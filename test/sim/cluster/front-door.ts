@@ -156,6 +156,8 @@ function needsOf(command: Command): readonly Need[] {
   switch (command.kind) {
     case 'batch':
       return command.operations.map(({ key }) => needOf('write', key));
+    case 'deleteUnchanged':
+      return command.keys.map((key) => needOf('write', key));
     case 'txn':
       return [
         ...command.compares.map(({ key }) => needOf('read', key)),
@@ -167,7 +169,7 @@ function needsOf(command: Command): readonly Need[] {
 }
 
 /** Patches tell of the value that was there. */
-function needsOfOperation({ kind, key }: TxnOperation | Exclude<Command, { kind: 'batch' | 'txn' }>): readonly Need[] {
+function needsOfOperation({ kind, key }: TxnOperation | Extract<Command, { key: Key }>): readonly Need[] {
   if (kind === 'get') return [needOf('read', key)];
   const write = needOf('write', key);
   return kind === 'put' || kind === 'delete' ? [write] : [needOf('read', key), write];

@@ -12,6 +12,7 @@ import {
   put,
   putOperation,
   remove,
+  write as writeCommand,
   written,
   type WriteTarget,
   type Written,
@@ -65,6 +66,16 @@ export class SimClient implements ClusterClient {
       (service) => remove(service, name, storeCondition(condition)),
       ({ revision, deleted }) => (deleted ? { kind: 'deleted', revision } : { kind: 'nothing' }),
     );
+  }
+
+  async deleteUnchanged(name: string, upTo: number): Promise<Outcome | null> {
+    const outcome = await this.#persist(async (target): Promise<Outcome | { readonly kind: 'spared' }> => {
+      const answer = await writeCommand(target, { kind: 'deleteUnchanged', keys: [keyOf(target, name)], upTo });
+      if (answer instanceof CairnError) return outcomeOf(answer);
+      return answer.deletedCount === 1 ? { kind: 'deleted', revision: answer.revision } : { kind: 'spared' };
+    });
+    this.#cluster.reached.count(`page of a range delete ${outcome.kind}`);
+    return outcome.kind === 'spared' || outcome.kind === 'failed' ? null : outcome;
   }
 
   async get(name: string): Promise<Outcome> {

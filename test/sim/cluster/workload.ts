@@ -243,7 +243,12 @@ export class Workload {
   }
 
   async #delete(number: number, client: ClusterClient, key: string, condition: Condition | null): Promise<void> {
-    await this.#call(number, key, { kind: 'delete', condition }, () => client.delete(key, condition));
+    // A key that has had a revision is unchanged since then exactly if it still has that revision.
+    const upTo = condition?.kind === 'revision' && condition.revision === this.#seen.get(key) ? condition.revision : 0;
+    await this.#call(number, key, { kind: 'delete', condition }, async () => {
+      const asPage = upTo > 0 && this.#nextValue % 2 === 0 ? client.deleteUnchanged?.(key, upTo) : undefined;
+      return (asPage && (await asPage)) ?? client.delete(key, condition);
+    });
   }
 
   /** Each entry is an operation of its own key; those of one batch have the same bounds. */
