@@ -1,26 +1,32 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { createWriteStream, rmSync, type Stats } from 'node:fs';
+import { createWriteStream, rmSync, type Stats, type WriteStream } from 'node:fs';
 import { open, rename, rm, stat, type FileHandle } from 'node:fs/promises';
-import type { Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { UsageError } from '../../exit-code.js';
 
 const OWNER_ONLY = 0o600;
 /** Holds several pages, so that the next ones are received while one is written. */
 const BUFFERED_BYTES = 2 << 20;
+/** A sync begins after so many further bytes, so that the disk works during the export, not after it. */
+const SYNC_BYTES = 16 << 20;
+const SYNC_CHECK_MS = 50;
 
 /**
  * A file that gets its name when it is whole, so that an export that fails leaves the last one.
  * Only the owner may read it, unless it replaces a file that others could read.
  */
 export class FileTarget {
-  readonly stream: Writable;
+  readonly stream: WriteStream;
   /** Rejects when the file can't be written. */
   readonly failed: Promise<never>;
   readonly #file: string;
   /** The file itself if it is a pipe or a device. */
   readonly #part: string;
+  #syncTimer: NodeJS.Timeout | undefined;
+  /** The sync that is under way, or the one that has failed: a later one would not tell of that. */
+  #earlySync: Promise<void> | null = null;
+  #syncedBytes = 0;
 
   private constructor(file: string, part: string) {
     this.#file = file;
@@ -39,13 +45,16 @@ export class FileTarget {
     const part = `${file}.${randomBytes(4).toString('hex')}.part`;
     const target = new FileTarget(file, found === null || found.isFile() ? part : file);
     await Promise.race([once(target.stream, 'open'), target.failed]);
+    if (target.#part !== file) target.#syncTimer = setInterval(() => target.#syncEarly(), SYNC_CHECK_MS).unref();
     return target;
   }
 
   async finish(): Promise<void> {
+    clearInterval(this.#syncTimer);
     this.stream.end();
     await Promise.race([finished(this.stream), this.failed]);
     if (this.#part === this.#file) return;
+    await this.#earlySync;
     const handle = await open(this.#part, 'r+');
     try {
       const replaced = await stat(this.#file).catch(() => null);
@@ -58,6 +67,7 @@ export class FileTarget {
   }
 
   async abandon(): Promise<void> {
+    clearInterval(this.#syncTimer);
     this.stream.destroy();
     if (this.#part !== this.#file) await rm(this.#part, { force: true });
   }
@@ -67,6 +77,24 @@ export class FileTarget {
    */
   removeAtOnce(): void {
     if (this.#part !== this.#file) rmSync(this.#part, { force: true });
+  }
+
+  #syncEarly(): void {
+    const { bytesWritten } = this.stream;
+    if (this.#earlySync !== null || bytesWritten - this.#syncedBytes < SYNC_BYTES) return;
+    this.#syncedBytes = bytesWritten;
+    this.#earlySync = syncData(this.#part).then(() => void (this.#earlySync = null));
+    // `finish` gets its error.
+    this.#earlySync.catch(() => undefined);
+  }
+}
+
+async function syncData(file: string): Promise<void> {
+  const handle = await open(file, 'r+');
+  try {
+    await handle.datasync();
+  } finally {
+    await handle.close();
   }
 }
 
