@@ -10,6 +10,7 @@ import { answerOf, type JobAnswer } from '../src/platform/job-errors.js';
 import { NodeSyncDisk } from '../src/platform/node-disk.js';
 import { schemaJobs, type SchemaJobs } from '../src/json/schema/jobs.js';
 import type { PoolWorkerData } from '../src/platform/piscina-executor.js';
+import { reduceScan as reduce, type ReduceScanInput } from '../src/reads/pool/scan-job.js';
 
 /** The module of the pool's workers. It exports one function for each job of NodeJobs. */
 const disk = new NodeSyncDisk();
@@ -66,8 +67,8 @@ export function buildSnapshotTable({ input }: Task<'buildSnapshotTable'>): JobAn
 const backupJobs = createBackupJobs(disk, gzipNow);
 
 /** No full collection: code that was just compiled would go with it, and each part would take twice as long. */
-function answerOfBackupJob<Name extends keyof BackupJobs>(name: Name, input: BackupJobs[Name]['input']): JobAnswer {
-  const answer = answerOf(() => backupJobs[name](input));
+function answerOfPart(work: () => unknown): JobAnswer {
+  const answer = answerOf(work);
   collectGarbage({ type: 'minor' });
   return answer;
 }
@@ -75,15 +76,19 @@ function answerOfBackupJob<Name extends keyof BackupJobs>(name: Name, input: Bac
 type BackupTask<Name extends keyof BackupJobs> = { readonly input: BackupJobs[Name]['input'] };
 
 export function copyKeys({ input }: BackupTask<'copyKeys'>): JobAnswer {
-  return answerOfBackupJob('copyKeys', input);
+  return answerOfPart(() => backupJobs.copyKeys(input));
 }
 
 export function readRun({ input }: BackupTask<'readRun'>): JobAnswer {
-  return answerOfBackupJob('readRun', input);
+  return answerOfPart(() => backupJobs.readRun(input));
 }
 
 export function joinRuns({ input }: BackupTask<'joinRuns'>): JobAnswer {
-  return answerOfBackupJob('joinRuns', input);
+  return answerOfPart(() => backupJobs.joinRuns(input));
+}
+
+export function reduceScan({ input }: { readonly input: ReduceScanInput }): JobAnswer {
+  return answerOfPart(() => reduce(disk, input));
 }
 
 export function checkValues({ input }: { readonly input: SchemaJobs['checkValues']['input'] }): JobAnswer {

@@ -188,7 +188,7 @@ export const OPTIONS = {
     flag: 'workers',
     placeholder: '<count>',
     defaultText: '0',
-    help: 'threads for compactions and backups; 0: cores - 1, from 1 to 4, within the limits of a container (flushes have one more thread)',
+    help: 'threads for compactions and backups, and as many for counts and exports; 0: cores - 1, from 1 to 4, within the limits of a container (flushes have one more thread)',
     parse: integer(0, 64),
   },
   shutdownNoticeMs: {

@@ -49,6 +49,7 @@ import { collectOrphans, openManifest, openTables, TABLES_DIRECTORY } from './op
 import { Hit, lookupTables, PointRead, TableWalk, type FoundRecord, type PointReads } from './point-read.js';
 import type { RowBounds, ScanRange } from './range-cursors.js';
 import { Retry } from './retry.js';
+import { firstPiece } from './scan-piece.js';
 import { nearTables, shareTable, type SharedScan } from './shared-scan.js';
 import type { ReplicaImporter } from './snapshot/replica-importer.js';
 import type { ReplicaSnapshot, ReplicaSnapshotRequest } from './snapshot/replica-snapshot.js';
@@ -58,7 +59,7 @@ import { ScanShortcuts } from './stretches/scan-shortcuts.js';
 import { DEFAULT_STRETCH_LIMITS, type SurveyContext } from './stretches/survey.js';
 import { Compactor, type CompactionWork } from './tree/compactor.js';
 import { History, type RevisionPin } from './tree/history.js';
-import { TableStore } from './tree/table-store.js';
+import { TableStore, type OpenTable } from './tree/table-store.js';
 import { VersionSet } from './tree/version-set.js';
 
 export { ABSENT, BLOCKED, FOUND } from '../lsm/table/table-reader.js';
@@ -502,16 +503,41 @@ export class Engine {
   shareScan(wanted: ScanRange, maxTables = 256): { readonly scan: SharedScan; release(): void } {
     const view = this.#versions.pin();
     const { range, levels } = nearTables(view.levels, wanted, maxTables);
-    const tables = levels.map((level) =>
-      level.map((table) => shareTable(table, this.#store.path(table.file.fileNumber))),
-    );
     return {
-      scan: { range, tables },
+      scan: { range, memtables: [], tables: this.#shareTables(levels) },
       release: () => {
         // A worker may end after the engine.
         if (!this.#isClosing) this.#versions.unpin(view);
       },
     };
+  }
+
+  /**
+   * As `scan` of users' keys, but for another thread and only of the first piece (scan-piece.ts).
+   * The memtables and tables stay until `release`.
+   */
+  sharePiece(wanted: ScanRange, maxBytes: number): { readonly scan: SharedScan; release(): void } {
+    const view = this.#versions.pin();
+    const held = [this.#memtables.active, ...this.#memtables.frozen.toReversed()];
+    for (const each of held) this.#memtables.pin(each);
+    const { range, memtables, levels } = firstPiece(
+      held.map(({ memtable }) => memtable),
+      view.levels,
+      wanted,
+      maxBytes,
+    );
+    return {
+      scan: { range, memtables, tables: this.#shareTables(levels) },
+      release: () => {
+        if (this.#isClosing) return;
+        this.#versions.unpin(view);
+        for (const each of held) this.#memtables.unpin(each);
+      },
+    };
+  }
+
+  #shareTables(levels: readonly (readonly OpenTable[])[]): SharedScan['tables'] {
+    return levels.map((level) => level.map((table) => shareTable(table, this.#store.path(table.file.fileNumber))));
   }
 
   // --- History.

@@ -1,6 +1,7 @@
 import { compareBytes, copyBytes } from '../base/bytes.js';
 import type { Cursor } from '../lsm/cursor.js';
 import { VisibleCursor } from '../lsm/cursors/visible-cursor.js';
+import { RowListCursor, type RowList } from '../lsm/memtable/row-list.js';
 import { readSpace, SPACE_BYTES } from '../lsm/row-key.js';
 import type { IndexArrays } from '../lsm/table/table-index.js';
 import type { TableProperties } from '../lsm/table/properties.js';
@@ -9,10 +10,12 @@ import type { SyncBlockSource } from './jobs/sync-block-source.js';
 import { mergeSpaces, openTables, type ScanRange } from './range-cursors.js';
 import type { OpenTable } from './tree/table-store.js';
 
-/** A scan for another thread. It shows what is in tables. */
+/** A scan for another thread. */
 export interface SharedScan {
   /** It may end before the range that was asked for. */
   readonly range: ScanRange;
+  /** The rows of each memtable, newest first. */
+  readonly memtables: readonly RowList[];
   /** The tables of each level. */
   readonly tables: readonly (readonly SharedTable[])[];
 }
@@ -66,10 +69,21 @@ export function shareTable({ file, reader: { meta } }: OpenTable, path: string):
   return { file, path, properties: meta.properties, index: meta.index.arrays };
 }
 
-/** The live keys of the range, in their order. The cursor has no position yet. */
-export function openSharedScan(source: SyncBlockSource, { range, tables }: SharedScan): Cursor {
+/**
+ * Returns a function that opens a cursor for some of the scan's spaces. It shows their live keys in
+ * order, and has no position yet.
+ */
+export function attachSharedScan(
+  source: SyncBlockSource,
+  { range, memtables, tables }: SharedScan,
+): (spaces: readonly number[]) => Cursor {
   const levels = tables.map((level) => level.map((table) => ({ file: table.file, reader: source.attach(table) })));
-  const merge = mergeSpaces(range, (bounds, cursors) => openTables(levels, bounds, cursors));
   const { at, expiryAt = at } = range;
-  return new VisibleCursor(merge, { atRevision: at, expiryAt });
+  return (spaces) => {
+    const merge = mergeSpaces({ ...range, spaces }, (bounds, cursors) => {
+      for (const rows of memtables) cursors.push(new RowListCursor(rows));
+      openTables(levels, bounds, cursors);
+    });
+    return new VisibleCursor(merge, { atRevision: at, expiryAt });
+  };
 }

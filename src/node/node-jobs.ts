@@ -2,9 +2,10 @@ import { createBackupJobs, type BackupJobs } from '../backup/write/copy-job.js';
 import { createEngineJobs, type EngineJobs } from '../engine/jobs/jobs.js';
 import type { SyncDisk } from '../ports/disk.js';
 import { schemaJobs, type SchemaJobs } from '../json/schema/jobs.js';
+import { reduceScan, type ScanJobs } from '../reads/pool/scan-job.js';
 
 /** All jobs that the workers of a node do. */
-export type NodeJobs = EngineJobs & SchemaJobs & BackupJobs;
+export type NodeJobs = EngineJobs & SchemaJobs & BackupJobs & ScanJobs;
 
 /** All jobs as functions over a disk. The simulator calls them inline. */
 export function createNodeJobs(
@@ -13,5 +14,10 @@ export function createNodeJobs(
 ): {
   readonly [Name in keyof NodeJobs]: (input: NodeJobs[Name]['input']) => NodeJobs[Name]['output'];
 } {
-  return { ...createEngineJobs(disk), ...schemaJobs, ...createBackupJobs(disk, gzip) };
+  return {
+    ...createEngineJobs(disk),
+    ...schemaJobs,
+    ...createBackupJobs(disk, gzip),
+    reduceScan: (input) => reduceScan(disk, input),
+  };
 }

@@ -23,6 +23,7 @@ import { NO_MEMBER } from '../raft/entry.js';
 import { HistoryBegin } from '../reads/history-begin.js';
 import { openReads, type Reads } from '../reads/open-reads.js';
 import type { PartReadsOptions } from '../reads/parts/part-reads.js';
+import type { ScanPoolLimits } from '../reads/pool/scan-pool.js';
 import { openSchemaCache, Schemas } from '../schemas/schemas.js';
 import { NodeService } from '../service/node-service.js';
 import { RoutedService, type RoutedServiceOptions } from '../service/routing/routed-service.js';
@@ -54,6 +55,8 @@ export interface NodeOptions
   readonly clientPort: () => number;
   readonly maxValueBytes: number;
   readonly deadAfterMs?: number;
+  /** The executor's threads for scans. Default: 1. */
+  readonly workers?: number;
   readonly access?: AccessConfig;
   /** For `NodeStatus`. */
   readonly about: Pick<NodeStatus, 'version' | 'startedAtMs' | 'httpLibrary'>;
@@ -68,6 +71,7 @@ export interface NodeOptions
     readonly peers?: Partial<PeerLimits>;
     readonly routed?: Pick<RoutedServiceOptions, 'maxCalls' | 'maxBytes'>;
     readonly parts?: Pick<PartReadsOptions, 'pageBytes'>;
+    readonly pool?: Partial<ScanPoolLimits>;
     readonly backups?: Partial<BackupTuning>;
     /** Wraps the transport of the groups. The simulator loses single messages there. */
     readonly carry?: (transport: RaftTransport) => RaftTransport;

@@ -27,6 +27,7 @@ import {
   observeMoves,
   observeParts,
   observePeers,
+  observeScans,
   observeSchemas,
   observeTransactions,
   observeVersion,
@@ -246,6 +247,7 @@ function observe(node: Node, { metrics, audit, loopDelay, clock, startedAtMs, di
   observePeers(metrics, () => node.peers.stats());
   observeInstants(metrics, node.timestamps, node.fences);
   observeParts(metrics, node.parts);
+  observeScans(metrics, node.scanPool);
   observeTransactions(metrics, node.transactions, node.timestamps);
   observeWatches(metrics, node.watches);
   observeSchemas(metrics, node.schemas.known);

@@ -4,6 +4,7 @@ import type { Membership } from '../cluster/members/membership.js';
 import type { Group } from '../groups/group.js';
 import type { PeerCounters, PeerState, PeerStats } from '../peers/stats.js';
 import type { PartReads } from '../reads/parts/part-reads.js';
+import type { ScanPool } from '../reads/pool/scan-pool.js';
 import type { CommitFences } from '../reads/timestamps/commit-fences.js';
 import type { ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
 import type { SchemaCache } from '../schemas/schema-cache.js';
@@ -203,6 +204,16 @@ export function observeParts(metrics: Metrics, parts: Pick<PartReads, 'requests'
     'cairn_part_failures_total',
     'Parts of reads that failed, so that another node was asked',
     () => parts.failures,
+  );
+}
+
+/** Adds who reads counts and exports. The main thread steps in when the workers are busy or late. */
+export function observeScans(metrics: Metrics, { keys }: Pick<ScanPool, 'keys'>): void {
+  metrics.counter(
+    'cairn_scan_keys_total',
+    'Keys read for counts and exports, by the thread that read them',
+    ['thread'],
+    () => Object.entries(keys).map(([thread, value]) => ({ labels: { thread }, value })),
   );
 }
 

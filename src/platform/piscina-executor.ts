@@ -1,3 +1,4 @@
+import { getPriority } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
 import type { Worker } from 'node:worker_threads';
 import { Piscina } from 'piscina';
@@ -12,7 +13,7 @@ export interface PiscinaExecutorOptions {
    * PoolWorkerData.
    */
   readonly workerUrl: URL;
-  /** Threads for background jobs, at least 1. Urgent jobs have one more thread of their own. */
+  /** Threads for background jobs, at least 1, and as many for scans. Urgent jobs have one. */
   readonly backgroundThreads: number;
 }
 
@@ -26,28 +27,34 @@ export interface PoolWorkerData {
  * one. Flushes have a thread at normal priority, because writes wait for them.
  */
 const BACKGROUND_NICENESS = 10;
+/**
+ * Scans are this much nicer than the process. A client waits for them, so on a busy core they get a
+ * fifth of the time, and requests keep the rest.
+ */
+const SCAN_NICENESS_STEP = 6;
+const MAX_NICENESS = 19;
 /** How long `loaded` waits for the threads. */
 const MAX_LOADING_MS = 10_000;
 
-/** Runs jobs on two Piscina pools, one for each priority. Their threads live until `close`. */
+/**
+ * Runs jobs on Piscina pools, one for each priority. Their threads live until `close`. Those for
+ * scans start with the first long scan, as many nodes never get one.
+ */
 export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
-  readonly #pools: Readonly<Record<JobPriority, Piscina>>;
   /**
-   * Resolves when every thread has loaded its modules. Ending a thread earlier crashes the whole
-   * process (Node 20: "IsGraphAsync must be used on an instantiated module"). The same happens when
-   * the process itself exits earlier, for example because its start is refused.
+   * Resolves when every thread so far has loaded its modules. Ending a thread earlier crashes the
+   * whole process (Node 20: "IsGraphAsync must be used on an instantiated module"). The same happens
+   * when the process itself exits earlier, for example because its start is refused.
    */
-  readonly loaded: Promise<void>;
+  loaded: Promise<void> = Promise.resolve();
+  readonly #options: PiscinaExecutorOptions;
+  readonly #pools: Partial<Record<JobPriority, Piscina>> = {};
   #closed = false;
 
-  constructor({ workerUrl, backgroundThreads }: PiscinaExecutorOptions) {
-    this.#pools = {
-      urgent: newPool(workerUrl, 1, 0),
-      background: newPool(workerUrl, backgroundThreads, BACKGROUND_NICENESS),
-    };
-    const threads = Object.values(this.#pools).flatMap((pool) => pool.threads);
-    const late = setTimeout(MAX_LOADING_MS, undefined, { ref: false });
-    this.loaded = Promise.race([Promise.all(threads.map(whenLoaded)), late]).then(() => undefined);
+  constructor(options: PiscinaExecutorOptions) {
+    this.#options = options;
+    this.#start('urgent');
+    this.#start('background');
   }
 
   async run<Name extends keyof Jobs & string>(
@@ -58,7 +65,8 @@ export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
     if (this.#closed) throw new CairnError('unavailable', `job ${name}: the executor is closed`);
     let answer: JobAnswer;
     try {
-      answer = (await this.#pools[priority].run({ input }, { name })) as JobAnswer;
+      const pool = this.#pools[priority] ?? this.#start(priority);
+      answer = (await pool.run({ input }, { name })) as JobAnswer;
     } catch (cause) {
       // Jobs return their own errors, so this one is the pool's: the worker died, or the pool is
       // closing.
@@ -74,6 +82,20 @@ export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
     this.#closed = true;
     await this.loaded;
     await Promise.all(Object.values(this.#pools).map((pool) => pool.close({ force: true })));
+  }
+
+  #start(priority: JobPriority): Piscina {
+    const { workerUrl, backgroundThreads } = this.#options;
+    const scan = Math.min(MAX_NICENESS, getPriority() + SCAN_NICENESS_STEP);
+    const niceness = { urgent: 0, background: BACKGROUND_NICENESS, scan }[priority];
+    const pool = newPool(workerUrl, priority === 'urgent' ? 1 : backgroundThreads, niceness);
+    // A busy node may have no descriptor or memory for a thread. Its scans go on without one.
+    if (priority === 'scan') pool.on('error', () => undefined);
+    this.#pools[priority] = pool;
+    const late = setTimeout(MAX_LOADING_MS, undefined, { ref: false });
+    const loading = Promise.race([Promise.all(pool.threads.map(whenLoaded)), late]);
+    this.loaded = Promise.all([this.loaded, loading]).then(() => undefined);
+    return pool;
   }
 }
 

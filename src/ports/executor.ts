@@ -11,7 +11,9 @@ export type JobPriority =
    */
   | 'urgent'
   /** Uses the processor time that is left over. */
-  | 'background';
+  | 'background'
+  /** For short jobs of a client's scan. They and background jobs never wait for each other. */
+  | 'scan';
 
 export interface Executor<Jobs extends JobMap> {
   /**

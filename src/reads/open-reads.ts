@@ -1,19 +1,23 @@
 import type { ClusterContext } from '../cluster/context.js';
 import type { LeaderCache } from '../cluster/members/leader-cache.js';
+import type { Executor } from '../ports/executor.js';
 import type { Transactions } from '../transactions/transactions.js';
 import { PART, PartReads, type PartReadsOptions } from './parts/part-reads.js';
 import { PartServer } from './parts/part-server.js';
+import type { ScanJobs } from './pool/scan-job.js';
+import { ScanPool, type ScanPoolLimits, type ScanPoolOptions } from './pool/scan-pool.js';
 import { RunReads } from './runs/run-reads.js';
 import { RUN } from './runs/run-rpc.js';
-import { RunServer, type RunServerOptions } from './runs/run-server.js';
+import { RunServer, type RunJobs } from './runs/run-server.js';
 import { TIMEOUT_MS } from './timestamps/all-reached.js';
 import { CommitFences } from './timestamps/commit-fences.js';
 import { ReadTimestamps } from './timestamps/read-timestamps.js';
 import { TIMESTAMP } from './timestamps/timestamp-round.js';
 
-export interface ReadsOptions extends ClusterContext, Pick<RunServerOptions, 'executor'> {
+export interface ReadsOptions extends ClusterContext, Pick<ScanPoolOptions, 'workers'> {
+  readonly executor: Executor<RunJobs & ScanJobs>;
   readonly directory: LeaderCache;
-  readonly tuning?: { readonly parts?: Pick<PartReadsOptions, 'pageBytes'> };
+  readonly tuning?: { readonly parts?: Pick<PartReadsOptions, 'pageBytes'>; readonly pool?: Partial<ScanPoolLimits> };
 }
 
 export interface Reads {
@@ -23,6 +27,7 @@ export interface Reads {
   /** The caller serves PART with it, after a check of the reader's rights. */
   readonly partServer: PartServer;
   readonly runs: RunReads;
+  readonly scanPool: ScanPool;
 }
 
 /** Opens the parts of a snapshot read, which sees several partitions at one read timestamp. */
@@ -36,12 +41,14 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
     ask: (nodeId, request, timeoutMs) => ask(TIMESTAMP, nodeId, request, timeoutMs),
     replicaTimeoutMs: TIMEOUT_MS,
   });
-  const partServer = new PartServer({ ...options, gate });
+  const pool = new ScanPool({ ...options, limits: options.tuning?.pool });
+  const partServer = new PartServer({ ...options, gate, pool });
   const parts = new PartReads({
     ...options,
     server: partServer,
     ask: (nodeId, request, timeoutMs) => ask(PART, nodeId, request, timeoutMs),
     gate,
+    pool,
     ...options.tuning?.parts,
   });
   const runServer = new RunServer({ ...options, gate });
@@ -56,5 +63,5 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
     return fences.handle(request);
   });
   serve(RUN, (request) => runServer.handle(request));
-  return { fences, timestamps, parts, partServer, runs };
+  return { fences, timestamps, parts, partServer, runs, scanPool: pool };
 }

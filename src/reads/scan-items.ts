@@ -44,7 +44,7 @@ export class LastKey {
   #buffer = new Uint8Array(FIRST_KEY_BYTES);
   #length = 0;
 
-  keep({ key, keyStart, keyLength }: ItemView): void {
+  keep({ key, keyStart, keyLength }: Pick<ItemView, 'key' | 'keyStart' | 'keyLength'>): void {
     if (keyLength > this.#buffer.length) this.#buffer = new Uint8Array(MAX_USER_KEY_BYTES);
     for (let i = 0; i < keyLength; i++) this.#buffer[i] = key[keyStart + i]!;
     this.#length = keyLength;

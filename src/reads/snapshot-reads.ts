@@ -99,7 +99,7 @@ export class SnapshotReads {
     const isWide = options.everywhere === true && options.at === 0;
     return this.#readAt(options.at, isWide ? this.#allPartitions : partitions, async (timestamp) => {
       if (parts === null) return this.#scanAlone(timestamp, partitions, range);
-      const scan = new PartScan(timestamp, new PartSource(parts, timestamp, partitions, range));
+      const scan = new PartScan(timestamp, new PartSource(parts, timestamp, partitions, range, options.lines));
       if (!partitions.every((partition) => this.#isHere(timestamp, partition)))
         await scan.begin(countOnly ? 1 : expectedItems);
       return scan;

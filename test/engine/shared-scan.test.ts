@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SyncBlockSource } from '../../src/engine/jobs/sync-block-source.js';
-import { openSharedScan } from '../../src/engine/shared-scan.js';
+import { attachSharedScan } from '../../src/engine/shared-scan.js';
 import { spaceOf, USER_DATA } from '../../src/lsm/row-key.js';
 import { bytesOf, openHarness, putRecord, write, type Harness } from './engine-harness.js';
 
@@ -43,7 +43,7 @@ test('another thread scans a range in parts, each with few tables', async () => 
     const { scan, release } = engine.shareScan({ spaces, startKey: next, endKey: null, at: 15 }, 2);
     assert.ok(scan.tables.flat().length < tables);
     const source = new SyncBlockSource(disk.blocking);
-    const cursor = openSharedScan(source, structuredClone(scan));
+    const cursor = attachSharedScan(source, structuredClone(scan))(spaces);
     for (cursor.seekToFirst(); cursor.valid; cursor.next()) {
       assert.equal(cursor.revision, 10);
       found.push(Buffer.from(cursor.key.subarray(cursor.keyStart, cursor.keyStart + cursor.keyLength)).toString());

@@ -1,7 +1,7 @@
 import { ByteWriter } from '../../codec/items/byte-writer.js';
 import { copyBytes } from '../../base/bytes.js';
 import { SyncBlockSource } from '../../engine/jobs/sync-block-source.js';
-import { openSharedScan, type SharedScan } from '../../engine/shared-scan.js';
+import { attachSharedScan, type SharedScan } from '../../engine/shared-scan.js';
 import type { SyncDisk } from '../../ports/disk.js';
 import { CursorItem } from '../../reads/cursor-item.js';
 import type { SortedRun } from '../../reads/runs/run-rpc.js';
@@ -60,7 +60,7 @@ export function createBackupJobs(
     lines.reset();
     keys.reset();
     try {
-      const cursor = openSharedScan(source, scan);
+      const cursor = attachSharedScan(source, scan)(scan.range.spaces);
       for (cursor.seekToFirst(); cursor.valid && lines.bytes < maxBytes; cursor.next()) {
         const start = lines.bytes;
         item.show(cursor, false);

@@ -143,6 +143,11 @@ export class TableIndex {
     return { offset, sizeBytes: this.#offsets[block + 1]! - offset };
   }
 
+  /** A view of the row key, or of its first bytes, at which the block begins. */
+  separator(block: number): Uint8Array {
+    return this.#keys.subarray(block === 0 ? 0 : this.#keyEnds[block - 1], this.#keyEnds[block]);
+  }
+
   /**
    * The only block that can have the target: the last one whose separator is not after it, or -1.
    */

@@ -19,6 +19,7 @@ import { sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 import type { StoredVersion } from '../../codec/versions.js';
 import type { Gate } from '../../transactions/lock-gate.js';
+import type { ScanPool } from '../pool/scan-pool.js';
 import type { PartServer } from './part-server.js';
 
 export const PART: Rpc<PartRequest, PartResponse> = {
@@ -44,6 +45,8 @@ export interface PartReadsOptions {
   readonly pageBytes?: number;
   /** Makes the read wait for the intents of transactions. Without it no key has one. */
   readonly gate?: Gate;
+  /** Reads long scans of the replicas here with workers. Without it the main thread does. */
+  readonly pool?: ScanPool;
 }
 
 /** A read timestamp, and what replicas must have applied to show it. */

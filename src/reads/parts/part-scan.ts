@@ -43,7 +43,10 @@ export class PartScan implements Scan {
       bytes += item.key.length + item.value.length;
     }
     this.#ahead = ahead.slice(count);
-    return Promise.resolve();
+    // Counts of several nodes end at different keys. So a client must not get the first one as a
+    // page of its own, behind which it would go on after a lost connection.
+    const isCount = ahead[0]!.count !== undefined && ahead[0]!.value.length === 0;
+    return isCount && count < limit ? this.#source.read(limit - count, maxBytes, take) : Promise.resolve();
   }
 
   close(): void {

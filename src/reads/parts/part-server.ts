@@ -12,7 +12,8 @@ import type { Engine } from '../../engine/engine.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Group } from '../../groups/group.js';
 import { pinHistory } from '../history-gone.js';
-import { NodeScan } from '../node-scan.js';
+import { scanReplicas } from '../pool/pooled-scan.js';
+import type { ScanPool } from '../pool/scan-pool.js';
 import { readVersion } from '../read-version.js';
 import { collectItems, countItems } from '../scan-items.js';
 import type { Gate } from '../../transactions/lock-gate.js';
@@ -24,6 +25,8 @@ export interface PartServerOptions {
   readonly clock: Clock;
   /** Makes the read wait for the intents of transactions. Without it no key has one. */
   readonly gate?: Gate;
+  /** Counts with workers. Without it the main thread does. */
+  readonly pool?: ScanPool;
 }
 
 /** Requests at a time, as each holds a page. More are refused as `overloaded`. */
@@ -76,9 +79,18 @@ export class PartServer {
     { revision, partitions, indexes, maxBytes }: PartRequest,
     { range, limit, isLater }: PartPage,
   ): Promise<PartResponse> {
-    const { engine, clock, gate } = this.#options;
+    const { engine, clock, gate, pool } = this.#options;
     const groups = presentGroups(this.#options.host.groups, partitions);
-    const scan = new NodeScan({ engine, clock, gate, groups, indexes, scan: range, revision });
+    const scan = scanReplicas(pool, {
+      engine,
+      clock,
+      gate,
+      groups,
+      indexes,
+      scan: range,
+      revision,
+      isLaterPage: isLater,
+    });
     try {
       const items = await (range.countOnly ? countItems(scan) : collectItems(scan, Math.max(1, limit), maxBytes));
       if (isLater && !scan.done) this.#pins.keep(revision);

@@ -1,6 +1,6 @@
 import { bugPlanted } from '../../base/mutations.js';
 import type { PartRange } from '../../codec/part-protocol.js';
-import { NodeScan } from '../node-scan.js';
+import { scanReplicas } from '../pool/pooled-scan.js';
 import { giveItem } from '../scan-items.js';
 import type { ItemSource, TakeItem } from '../scan.js';
 import { rangeBehind } from '../user-keys.js';
@@ -23,6 +23,8 @@ export class PartSource implements ItemSource {
   #timestamp: PartTimestamp;
   readonly #partitions: readonly number[];
   readonly #failures: Failures;
+  /** Only a source that has all keys may give them as lines: lines can't be merged. */
+  readonly #isLines: boolean;
   /** What was left to read when `#source` was chosen. */
   #range: PartRange;
   /** The node of `#source`, if that is one node. */
@@ -36,12 +38,14 @@ export class PartSource implements ItemSource {
     timestamp: PartTimestamp,
     partitions: readonly number[],
     range: PartRange,
+    isLines = false,
     failures: Failures = new Map(),
   ) {
     this.#reads = reads;
     this.#timestamp = timestamp;
     this.#partitions = partitions;
     this.#range = range;
+    this.#isLines = isLines;
     this.#failures = failures;
   }
 
@@ -85,17 +89,18 @@ export class PartSource implements ItemSource {
     if (byNode.size > 1) {
       const shares = Array.from(byNode, ([, partitions]) => ({
         partitions: partitions.length,
-        source: new PartSource(this.#reads, this.#timestamp, partitions, this.#range, this.#failures),
+        source: new PartSource(this.#reads, this.#timestamp, partitions, this.#range, false, this.#failures),
       }));
       return new MergedSource(shares, reverse, countOnly);
     }
     const [nodeId] = first!;
     this.#nodeId = nodeId;
-    const { nodeId: self, engine, clock, host, gate } = this.#reads.options;
+    const { nodeId: self, engine, clock, host, gate, pool } = this.#reads.options;
     if (nodeId !== self) return new RemotePages(this.#reads, nodeId, this.#timestamp, this.#partitions, this.#range);
     const groups = this.#partitions.map((partition) => host.groups[partition]!);
     const indexes = indexesOf(this.#timestamp, this.#partitions);
-    return new NodeScan({
+    return scanReplicas(pool, {
+      isLines: this.#isLines,
       engine,
       clock,
       gate,

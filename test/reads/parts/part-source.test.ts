@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { plantMutations } from '../../../src/base/mutations.js';
+import { PartScan } from '../../../src/reads/parts/part-scan.js';
 import { PartSource } from '../../../src/reads/parts/part-source.js';
 import type { PartRange } from '../../../src/codec/part-protocol.js';
 import type { WantedKey } from '../../../src/reads/parts/part-reads.js';
@@ -71,6 +72,15 @@ test('keys are counted on the nodes that have them, each once, also when a node 
     while (!source.done) for (const { count = 1 } of await world.run(countItems(source))) keys += count;
     assert.equal(keys, ALL_KEYS.length, `n2 dies at request ${nth}`);
   }
+});
+
+test('the first page of a count over several nodes leaves out no key before its last one', async () => {
+  const world = new PartWorld();
+  const source = open(world, false, { keysOnly: true, countOnly: true });
+  const scan = new PartScan({ ...world.instant, release: () => undefined }, source);
+  await world.run(scan.begin(1));
+  const [page] = await world.run(countItems(scan));
+  assert.equal(page!.count, ALL_KEYS.length);
 });
 
 test('planted bugs of a take-over show', async () => {

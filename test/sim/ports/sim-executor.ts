@@ -14,7 +14,7 @@ export interface SimExecutorOptions<Jobs extends JobMap> {
   readonly scheduler: EventSource;
   readonly prng: Prng;
   readonly functions: JobFunctions<Jobs>;
-  /** Background jobs that run at once, beside one urgent job; 1 by default. */
+  /** Background jobs that run at once, and as many of scans, beside one urgent job; 1 by default. */
   readonly backgroundThreads?: number;
   /** The longest time between a job's start and its answer; 5 by default. */
   readonly longestJobMs?: number;
@@ -66,6 +66,7 @@ export class SimExecutor<Jobs extends JobMap> implements Executor<Jobs> {
     this.#lanes = {
       urgent: { waiting: [], threads: 1, busy: 0 },
       background: { waiting: [], threads: backgroundThreads, busy: 0 },
+      scan: { waiting: [], threads: backgroundThreads, busy: 0 },
     };
   }
 
