@@ -75,6 +75,8 @@ const VERSIONS = {
      * transaction.
      */
     'busiest-key-decides',
+    /** The RPC CONFIRM_TERMS. Without it, each read passes a ReadIndex round of its group. */
+    'pair-reads',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

@@ -65,8 +65,8 @@ interface State {
  *
  * A ReadIndex round shows that this node has everything that was answered before it asked for the
  * round. That moment is a time of its own monotonic clock, so it trusts no other clock.
- * Linearizable reads pass such rounds anyway. A stale read starts one if the last is old, so Cairn
- * sends nothing while nobody reads.
+ * Every read passes such a round or starts one if the last is old, so Cairn sends nothing while
+ * nobody reads.
  *
  * The data of a group that was not confirmed since the process started are as old as their newest
  * entry, by the wall clocks.
@@ -155,6 +155,17 @@ export class Freshness<G extends Replica> {
   pass(group: G): Promise<Confirmed> {
     this.#refreshAll(this.#clock.monotonicMs(), REFRESH_BEFOREHAND_MS);
     return this.#round(group);
+  }
+
+  /**
+   * Stands in for `pass` when a linearizable read needs no ReadIndex round: starts one now and then,
+   * and does not wait for it. Returns the timestamp of the last one, or 0.
+   */
+  keep(group: G): Revision {
+    const nowMs = this.#clock.monotonicMs();
+    this.#refreshAll(nowMs, REFRESH_BEFOREHAND_MS);
+    this.#refresh(group, nowMs, REFRESH_ALL_MS);
+    return this.#stateOf(group).confirmed?.timestamp ?? 0;
   }
 
   async #round(group: G): Promise<Confirmed> {

@@ -2,6 +2,7 @@ import type { ClusterContext } from '../cluster/context.js';
 import type { LeaderCache } from '../cluster/members/leader-cache.js';
 import type { Executor } from '../ports/executor.js';
 import type { Transactions } from '../transactions/transactions.js';
+import { PairReads } from './pairs/pair-reads.js';
 import { PART, PartReads, type PartReadsOptions } from './parts/part-reads.js';
 import { PartServer } from './parts/part-server.js';
 import type { ScanJobs } from './pool/scan-job.js';
@@ -27,6 +28,7 @@ export interface Reads {
   /** The caller serves PART with it, after a check of the reader's rights. */
   readonly partServer: PartServer;
   readonly runs: RunReads;
+  readonly pairReads: PairReads;
   readonly scanPool: ScanPool;
 }
 
@@ -63,5 +65,13 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
     return fences.handle(request);
   });
   serve(RUN, (request) => runServer.handle(request));
-  return { fences, timestamps, parts, partServer, runs, scanPool: pool };
+  return {
+    fences,
+    timestamps,
+    parts,
+    partServer,
+    pairReads: new PairReads(options, transactions.records),
+    runs,
+    scanPool: pool,
+  };
 }

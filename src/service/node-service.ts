@@ -20,6 +20,7 @@ import { Freshness, type Confirmed } from '../reads/freshness.js';
 import type { HistoryBegin } from '../reads/history-begin.js';
 import { SnapshotReads } from '../reads/snapshot-reads.js';
 import { listVersions } from '../reads/key-versions.js';
+import type { PairReads } from '../reads/pairs/pair-reads.js';
 import type { PartReads } from '../reads/parts/part-reads.js';
 import type { RunReads } from '../reads/runs/run-reads.js';
 import type { StoredVersion } from '../codec/versions.js';
@@ -40,8 +41,9 @@ export interface NodeServiceOptions {
   readonly host: GroupHost;
   readonly engine: Engine;
   readonly revisionClock: RevisionClock;
-  /** `openNode` sets this, `parts` and `runs`, also on a node alone. */
+  /** `openNode` sets this and the next three, also on a node alone. */
   readonly timestamps?: ReadTimestamps;
+  readonly pairReads?: PairReads;
   readonly parts?: PartReads;
   readonly runs?: RunReads;
   /** Without it, the history reaches back to the compaction floor. */
@@ -87,6 +89,7 @@ export class NodeService implements LocalService {
   readonly #snapshotReads: SnapshotReads;
   readonly #historyBegin: HistoryBegin | undefined;
   readonly #freshness: Freshness<Group>;
+  readonly #pairReads: PairReads | undefined;
   readonly #accessProblem: () => CairnError | null;
   readonly #status: () => NodeStatus;
   #draining = false;
@@ -114,6 +117,7 @@ export class NodeService implements LocalService {
     });
     this.#historyBegin = options.historyBegin;
     this.#freshness = new Freshness(options.host, options.clock);
+    this.#pairReads = options.pairReads;
     this.#accessProblem = options.accessProblem ?? (() => null);
     this.#status = options.status;
   }
@@ -148,8 +152,15 @@ export class NodeService implements LocalService {
   }
 
   get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
-    return options.at === 0 ? this.#latest(key, options, shownVersion) : this.#past(key, options.at);
+    if (options.at !== 0) return this.#past(key, options.at);
+    const group = this.#groups[key.partition]!;
+    if (options.consistency === 'stale' || this.#pairReads?.serves(group, key) !== true) {
+      return this.#latest(key, options, shownVersion);
+    }
+    return this.#pairReads.get(group, key, this.#freshness.keep(group), this.#getWithRound);
   }
+
+  readonly #getWithRound = (key: Key): Promise<StoredVersion | null> => this.#latest(key, LINEARIZABLE, shownVersion);
 
   async versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
     if (options.before > 1) await this.#historyBegin?.check(options.before);
