@@ -41,6 +41,8 @@ const SINGLE_REPLICAS_EVERY = 5;
 /** So many seeds apart, most calls are transactions over several partitions. */
 const WIDE_TRANSACTIONS_EVERY = 4;
 const IDEMPOTENCY_KEYS_EVERY = 5;
+/** So many seeds apart, leaders defer messages although clients read on all nodes. */
+const ALWAYS_DEFERRING_EVERY = 3;
 /** So many seeds apart, the ring of the log is as small as it can be. */
 const SMALLEST_RING_EVERY = 7;
 /** Calls to a new leader, some of them before it may answer. */
@@ -221,7 +223,7 @@ export function swarmOf(seed: number, prng = new Prng(seed)): Swarm {
   const requestsUnderWay = Math.max(limits.requestsUnderWay, isWide ? 64 : 16);
   return {
     ...drawn,
-    limits: { ...limits, requestsUnderWay },
+    limits: { ...limits, requestsUnderWay, ...(seed % ALWAYS_DEFERRING_EVERY === 0 ? { readersStayMs: 0 } : {}) },
     ...(isSingle ? { replicationFactor: 1 } : {}),
     ...(isWide ? { groups: dice.pick([2, 4]) } : {}),
     faults,

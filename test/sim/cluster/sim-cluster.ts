@@ -346,6 +346,7 @@ export class SimCluster {
         },
         ringBytes: this.#ringBytes === 'smallest' ? smallestRingBytes(this.#maxEntryBytes) : this.#ringBytes,
         tickMs: 10,
+        readersStayMs: limits.readersStayMs,
         // Runs have few keys, so each deleted one begins a stretch.
         stretches: { lookRows: 1, surveyRows: 1 },
         maxUncommittedBytes: MAX_UNCOMMITTED_BYTES,
