@@ -14,7 +14,7 @@ export interface NodeRank {
  * between two batches.
  */
 export class Pacing {
-  /** While the host has set this, leaders defer what they may. */
+  /** While the host has set this, leaders defer what they may (rule deferred-messages-follow). */
   defers = false;
   /** Leaders set this when they send entries, and the host clears it. */
   hasSentEntries = false;

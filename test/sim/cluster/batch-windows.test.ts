@@ -80,7 +80,7 @@ test('a write after a pause goes to both followers at once', async (t) => {
   assert.equal(world.spare, undefined);
 });
 
-test('all replicas apply the last write soon', async (t) => {
+test('Rule deferred-messages-follow: all replicas apply the last write soon', async (t) => {
   const world = await WrittenCluster.open(t);
   await world.leaveDeferred();
   const { lastIndex } = world.group(world.leader, 0).raft;
@@ -103,7 +103,7 @@ const READERS: Record<string, (world: WrittenCluster, host: Host) => Promise<unk
 };
 
 for (const [name, read] of Object.entries(READERS)) {
-  test(`nothing is deferred for a while after a ${name} on a follower`, async (t) => {
+  test(`Rule deferred-messages-follow: nothing is deferred for a while after a ${name} on a follower`, async (t) => {
     const world = await WrittenCluster.open(t);
     const defersAfterRead = async (): Promise<boolean> => {
       await world.run(read(world, await world.leaveDeferred()));

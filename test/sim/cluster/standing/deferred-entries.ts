@@ -5,7 +5,7 @@ import type { Health } from './health.js';
 /** Many batch windows, also on the slowest clock. */
 const DEFERRED_MS = 500;
 
-/** A leader that works sends what it has deferred. */
+/** Rule deferred-messages-follow: a leader that works sends what it has deferred. */
 export class DeferredEntries {
   readonly #cluster: SimCluster;
   readonly #health: Health;
@@ -31,7 +31,7 @@ export class DeferredEntries {
           const waitedMs = nowMs - Math.max(this.#deferred.sinceMs(member), this.#health.nodeSinceMs(name));
           if (waitedMs <= DEFERRED_MS) continue;
           const what = `has deferred entry ${first} for ${nodeId} for ${waitedMs.toFixed(0)} ms`;
-          return `group ${groupId}: the leader ${name} ${what}`;
+          return `Rule deferred-messages-follow: group ${groupId}: the leader ${name} ${what}`;
         }
       }
     }
