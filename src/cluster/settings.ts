@@ -275,7 +275,7 @@ export class Setting<T extends Versioned> {
     const { meta } = host;
     return new Promise((resolve, reject) => {
       host.proposing.rowsOf(meta).put(CLUSTER_DATA, this.#key, value, 0, '');
-      const refusal = host.proposing.append(meta, host.nextRevision(meta), (error) => {
+      const refusal = host.proposing.append(meta, host.nextRevision(meta), null, (error) => {
         if (error === null) resolve();
         else reject(error);
       });

@@ -201,7 +201,7 @@ export class GroupHost {
       // later-term-steps-down and one-member-one-directory).
       if (!isDirectoryOf(group.raft.configuration.member(message.from) ?? from, from)) continue;
       const { type } = message;
-      if (type === 'append' && this.#isBehind) continue;
+      if (type === 'append' && this.#isBehind()) continue;
       if (type === 'timeout_now' && !this.#mayLead) continue;
       if (type === 'append' || type === 'commit' || type === 'heartbeat') {
         if (message.commit > group.heardCommit) group.heardCommit = message.commit;
@@ -234,7 +234,7 @@ export class GroupHost {
   }
 
   /** Whether this node has no room for more entries. Leaders send them again. */
-  get #isBehind(): boolean {
+  #isBehind(): boolean {
     return this.#loop.persisting.backlogBytes > MAX_BACKLOG_BYTES || this.#engine.pressure === 'stop';
   }
 

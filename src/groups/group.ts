@@ -11,10 +11,10 @@ import type { RoleName } from '../raft/ready.js';
 import { MANY_KEYS, RowReader, type RowKey } from './rows.js';
 
 /**
- * Called once: after the entry was applied, or with an error that says what is known of its
- * outcome.
+ * Called once: with the answer after the entry was applied, or with an error that says what is
+ * known of its outcome.
  */
-export type EntryDone = (error: CairnError | null, revision: Revision) => void;
+export type EntryDone<Answer> = (outcome: Answer | CairnError) => void;
 
 /** Hears of all that a group's replica here applies, in the order of the log. */
 export interface AppliedListener {
@@ -24,14 +24,15 @@ export interface AppliedListener {
 }
 
 /** A write that this replica appended as leader and has not applied yet. */
-export interface PendingEntry {
-  readonly group: Group;
+export interface PendingEntry<Answer = unknown> {
   readonly entry: Entry;
   /** The hash of the only key of the entry, or MANY_KEYS. */
   readonly keyHash: number;
   readonly rowCount: number;
   readonly appendedAtMs: number;
-  done: EntryDone | null;
+  /** It is kept here, so that a write needs no closure to keep it. */
+  readonly answer: Answer;
+  done: EntryDone<Answer> | null;
   /** Its rows. Null until they are in the index. */
   rows: UnappliedRow[] | null;
 }
@@ -199,8 +200,8 @@ export class Group {
     return this.#pending.at(position)!;
   }
 
-  appended(pending: PendingEntry): void {
-    this.#pending.push(pending);
+  appended<Answer>(pending: PendingEntry<Answer>): void {
+    this.#pending.push(pending as PendingEntry);
     this.#pendingRows += pending.rowCount;
   }
 
@@ -224,8 +225,7 @@ export class Group {
     ) {
       this.#shift();
       const isOwn = head.entry.term === term || bugPlanted('replica-replaced-answered');
-      if (head.entry.index === index && isOwn) head.done?.(null, revision);
-      else head.done?.(replaced(), 0);
+      head.done?.(head.entry.index === index && isOwn ? head.answer : replaced());
     }
     for (const listener of this.#listeners) listener.entry(entry);
   }
@@ -266,7 +266,7 @@ export class Group {
   #losePending(): void {
     for (let head = this.#pending.peek(); head !== undefined; head = this.#pending.peek()) {
       this.#shift();
-      head.done?.(lost(), 0);
+      head.done?.(lost());
     }
   }
 

@@ -76,6 +76,11 @@ export class RowWriter {
     return this.#slabs.view(this.#start, this.length);
   }
 
+  /** The entry was appended, so its memory must not be used again. */
+  keep(): void {
+    this.#slabs.take(this.length);
+  }
+
   /**
    * Makes room for rows of `length` bytes. Otherwise the rows are copied each time when room runs
    * out.

@@ -165,7 +165,7 @@ export class Core {
 
   /** The number of the write that makes the current state durable. */
   savePoint(): number {
-    return this.durability.sequence + (this.#unsaved ? 1 : 0);
+    return this.durability.sequence + (this.#unsaved() ? 1 : 0);
   }
 
   /** Asks the host to make its clock's durable bound reach `instant`. */
@@ -173,7 +173,7 @@ export class Core {
     if (instant > this.#clockBound) this.#clockBound = instant;
   }
 
-  get #unsaved(): boolean {
+  #unsaved(): boolean {
     return (
       this.#hardStateChanged ||
       this.#installing !== null ||
@@ -238,7 +238,7 @@ export class Core {
   // --- ready
 
   takePersist(): Ready['persist'] {
-    if (!this.#unsaved) return null;
+    if (!this.#unsaved()) return null;
     const from = this.durability.handedOutIndex + 1;
     const to = this.log.lastIndex;
     const vote = bugPlanted('raft-vote-forgotten') ? NO_MEMBER : this.vote;

@@ -139,7 +139,7 @@ export class Follower implements Role {
       to: message.from,
       term,
       token: message.token,
-      index: this.#durableMatch,
+      index: this.#durableMatch(),
       clock: environment.wallClock(),
     } as const;
     if (!bind || message.clock <= environment.durableClock()) {
@@ -178,7 +178,7 @@ export class Follower implements Role {
   }
 
   /** This disk holds the leader's log up to here. */
-  get #durableMatch(): number {
+  #durableMatch(): number {
     if (bugPlanted('raft-ack-before-durable')) return this.#matched;
     return Math.min(this.#matched, this.#core.durability.lastIndex);
   }
@@ -192,7 +192,7 @@ export class Follower implements Role {
   #endRepair(): void {
     const core = this.#core;
     if (core.repair === null) return;
-    const index = this.#durableMatch;
+    const index = this.#durableMatch();
     if (!core.repair.endsAt(index, core.log.term(index), core.term)) return;
     core.repair = null;
     failpoint('raft-repaired');
@@ -210,7 +210,7 @@ export class Follower implements Role {
     this.#endRepair();
     const { leader, group, id, term, environment } = this.#core;
     if (leader === NO_MEMBER) return;
-    const index = this.#durableMatch;
+    const index = this.#durableMatch();
     if (index <= this.#acknowledged && !this.#answerDue) return;
     this.#answerDue = false;
     this.#acknowledged = index;

@@ -130,7 +130,8 @@ export class Leader implements Role {
       index = Math.min(index, this.lastIndexUpTo(this.#heldAbove));
       if (index <= core.commit) return;
     }
-    for (let i = core.commit + 1; i <= index; i++) this.#addUncommitted(-entryBytes(core.log.entry(i)));
+    if (index === core.log.lastIndex) this.#addUncommitted(-this.#uncommittedBytes);
+    else for (let i = core.commit + 1; i <= index; i++) this.#addUncommitted(-entryBytes(core.log.entry(i)));
     core.commitTo(index);
     failpoint('raft-committed');
     this.#reads.committedInTerm(index);
@@ -174,7 +175,7 @@ export class Leader implements Role {
    */
   #finishChange(): void {
     const { membership, configuration, commit, id, committedInTerm } = this.#core;
-    if (membership.currentIndex > commit || !committedInTerm) return;
+    if (configuration.soleVoter === id || membership.currentIndex > commit || !committedInTerm) return;
     if (configuration.joint) {
       const inherited = this.#core.log.term(membership.currentIndex) !== this.#core.term;
       if (inherited && bugPlanted('raft-leave-skipped')) return;

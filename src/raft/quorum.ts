@@ -19,6 +19,7 @@ export function quorumValue(configuration: Configuration, valueOf: (id: MemberId
       valueOf,
     );
   }
+  if (configuration.soleVoter !== undefined) return valueOf(configuration.soleVoter);
   const incoming = majorityValue(configuration.voters, valueOf);
   if (!configuration.joint || bugPlanted('raft-joint-one-majority')) return incoming;
   return Math.min(incoming, majorityValue(configuration.outgoingVoters, valueOf));

@@ -36,6 +36,8 @@ export class RaftLog {
   #entries = new Fifo<Entry>();
   /** The revision of the entry before `#entries`. */
   #boundaryRevision: number;
+  /** A copy, as each write asks for it, and the last entry has often left the CPU's cache. */
+  #lastRevision: number;
   #bytesInMemory = 0;
   #appendedBytes = 0;
 
@@ -43,6 +45,7 @@ export class RaftLog {
     this.#runs = new TermRuns(start.baseIndex, start.baseTerm);
     for (const { lastIndex, term } of start.runs) this.#runs.extend(lastIndex, term);
     this.#boundaryRevision = start.revision;
+    this.#lastRevision = start.revision;
     for (const entry of start.entries) this.append(entry);
   }
 
@@ -60,15 +63,15 @@ export class RaftLog {
   }
 
   get lastRevision(): number {
-    return this.#entries.at(this.#entries.length - 1)?.revision ?? this.#boundaryRevision;
+    return this.#lastRevision;
   }
 
   /** The first index whose entry is in memory; `lastIndex + 1` when none is. */
   get memoryFirst(): number {
-    return this.#firstUnpacked - this.#packed.length;
+    return this.#firstUnpacked() - this.#packed.length;
   }
 
-  get #firstUnpacked(): number {
+  #firstUnpacked(): number {
     return this.#runs.lastIndex - this.#entries.length + 1;
   }
 
@@ -88,7 +91,7 @@ export class RaftLog {
 
   /** An entry that is in memory. */
   entry(index: number): Entry {
-    return this.#entries.at(index - this.#firstUnpacked) ?? this.#unpack(index);
+    return this.#entries.at(index - this.#firstUnpacked()) ?? this.#unpack(index);
   }
 
   #unpack(index: number): Entry {
@@ -118,6 +121,7 @@ export class RaftLog {
       throw new AssertionFailure(`revisions of a group ascend: ${entry.revision}, ${this.lastRevision}`);
     this.#runs.extend(entry.index, entry.term);
     this.#entries.push(entry);
+    this.#lastRevision = entry.revision;
     const bytes = entryBytes(entry);
     this.#bytesInMemory += bytes;
     this.#appendedBytes += bytes;
@@ -125,11 +129,12 @@ export class RaftLog {
 
   /** Drops the entries from `index` on. They are in memory, as only applied ones are released. */
   truncateFrom(index: number): void {
-    if (!(index >= this.#firstUnpacked))
+    if (!(index >= this.#firstUnpacked()))
       throw new AssertionFailure(`truncation at ${index} hits entries that were applied`);
     for (let i = index; i <= this.lastIndex; i++) this.#bytesInMemory -= entryBytes(this.entry(i));
     this.#runs.truncateFrom(index);
     this.#entries.removeWhere((entry) => entry.index >= index);
+    this.#lastRevision = this.#entries.at(this.#entries.length - 1)?.revision ?? this.#boundaryRevision;
   }
 
   /** Where a follower's log may match one whose entry at `index` has `term`: see TermRuns. */
@@ -149,7 +154,7 @@ export class RaftLog {
    */
   releaseToBudget(index: number, budgetBytes: number): void {
     while (this.#bytesInMemory > budgetBytes && this.memoryFirst <= index) this.#releaseFirst();
-    while (this.#firstUnpacked <= index) this.#packed.push(this.#shiftEntry());
+    while (this.#firstUnpacked() <= index) this.#packed.push(this.#shiftEntry());
   }
 
   /** Drops the log up to `index`. */
@@ -164,6 +169,7 @@ export class RaftLog {
     this.#packed = new PackedEntries();
     this.#entries = new Fifo();
     this.#boundaryRevision = revision;
+    this.#lastRevision = revision;
     this.#bytesInMemory = 0;
   }
 

@@ -22,6 +22,8 @@ export class Replicator {
   #lastCommit = 0;
   /** A change of voters needs its messages at once. */
   #hasStableVoters = false;
+  /** There is no other member. Each write would otherwise walk the empty map twice. */
+  #isAlone = false;
   /** The last `flush` has left something for the next batch. */
   hasDeferred = false;
 
@@ -38,6 +40,7 @@ export class Replicator {
       const rank = environment.pacing?.rankOf(nodeId) ?? { value: 0 };
       this.members.set(id, new Progress(id, nodeId, log.lastIndex + 1, rank));
     }
+    this.#isAlone = this.members.size === 0;
     this.#hasStableVoters = !configuration.joint && configuration.isVoter(self);
     const followers = [...this.members.values()].filter(({ id }) => configuration.isVoter(id));
     for (const progress of this.members.values()) {
@@ -51,8 +54,9 @@ export class Replicator {
    * `isUrgent`: nothing is deferred.
    */
   flush(isUrgent: boolean): void {
-    const defers = !isUrgent && this.#hasStableVoters && this.#core.environment.pacing?.defers === true;
     this.hasDeferred = false;
+    if (this.#isAlone) return;
+    const defers = !isUrgent && this.#hasStableVoters && this.#core.environment.pacing?.defers === true;
     for (const progress of this.members.values()) {
       if (progress.state === 'probe') this.#sendProbe(progress);
       else if (progress.state === 'replicate') this.#sendEntries(progress, defers);

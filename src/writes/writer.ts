@@ -27,7 +27,7 @@ import type { Clock } from '../ports/clock.js';
 import { CheckTurns, type CheckTurn } from './check-turns.js';
 import { EvaluationState, type Fetched } from './evaluation-state.js';
 import { Idempotency } from './idempotency/idempotency.js';
-import { keyLocked, type LockTable } from './lock-table.js';
+import { keyLocked, type JoinedResolves, type LockTable } from './lock-table.js';
 import { neededRecord } from './needed-record.js';
 import { PatchTurns } from './patch-turns.js';
 import { workSpecOf, type Work } from './step.js';
@@ -151,12 +151,13 @@ export class Writer {
     const joined = resolves.isWaiting(group.partition)
       ? resolves.join(work, { group, state, limits: this.limits, revision, rows })
       : null;
-    const answer: EntryDone = (error) => {
-      done(error ?? outcome);
-      joined?.done(error ?? { revision });
-    };
+    const { proposing } = this.#host;
     // Backpressure never delays a step, as its transaction would keep its locks for longer.
-    const refusal = this.#host.proposing.append(group, revision, answer, work.kind !== 'step');
+    const mayWait = work.kind !== 'step';
+    const refusal =
+      joined === null
+        ? proposing.append<Outcome>(group, revision, outcome, done, mayWait)
+        : proposing.append(group, revision, null, answerBoth(done, outcome, joined, revision), mayWait);
     if (refusal === null) {
       this.#validator.appended(group, adopts);
       if (work.kind === 'step') work.appended(revision);
@@ -295,6 +296,14 @@ export class Writer {
 }
 
 function ignore(): void {}
+
+/** Answers a write, and the resolves that share its entry. */
+function answerBoth(done: Done, outcome: Outcome, joined: JoinedResolves, revision: Revision): EntryDone<null> {
+  return (error) => {
+    done(error ?? outcome);
+    joined.done(error ?? { revision });
+  };
+}
 
 /**
  * How many steps the checks with schemas may take here. A small value takes some 40, and 20,000

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { CairnError } from '../../src/base/errors.js';
 import { xxHash32 } from '../../src/base/hash.js';
 import { NO_DATA, type Entry } from '../../src/raft/entry.js';
 import { USER_DATA } from '../../src/lsm/row-key.js';
@@ -30,7 +31,7 @@ class Writer {
     assert.ok(typeof entry !== 'string');
     const { keyHash } = rows;
     const rowCount = rows.count * this.weight;
-    this.group.appended({ group: this.group, entry, keyHash, rowCount, appendedAtMs: 0, done: null, rows: null });
+    this.group.appended({ entry, keyHash, rowCount, appendedAtMs: 0, answer: null, done: null, rows: null });
     this.entries.push(entry);
     return number;
   }
@@ -48,6 +49,10 @@ class Writer {
     assert.equal(foundBytes[foundStart + 1], number, "the record is the entry's");
     return number;
   }
+}
+
+function codeOf(outcome: unknown): string {
+  return outcome instanceof CairnError ? outcome.code : 'ok';
 }
 
 function hashOf(key: string): number {
@@ -99,7 +104,7 @@ test('Rule evaluate-and-append-at-once: the overlay dies with its term, and what
   const { group } = writer;
   writer.append(['a'], hashOf);
   const answers: string[] = [];
-  group.pendingAt(0).done = (error) => void answers.push(error?.code ?? 'ok');
+  group.pendingAt(0).done = (outcome) => void answers.push(codeOf(outcome));
   const { index, term, revision } = writer.entries[0]!;
   // An entry of another leader replaced it.
   group.applied({ index, term: term + 1, revision: revision + 1, kind: 'noop', data: NO_DATA });
@@ -112,7 +117,7 @@ test('Rule evaluate-and-append-at-once: writes of an earlier term are no state o
   const { group } = writer;
   for (const key of ['a', 'b', 'c']) writer.append([key], hashOf);
   const answers: string[] = [];
-  for (let i = 0; i < 3; i++) group.pendingAt(i).done = (error) => void answers.push(error?.code ?? 'ok');
+  for (let i = 0; i < 3; i++) group.pendingAt(i).done = (outcome) => void answers.push(codeOf(outcome));
   assert.equal(writer.find('c', hashOf), 3);
   const { index, term, revision } = writer.entries[0]!;
   group.applied({ index, term: term + 1, revision: revision + 1, kind: 'noop', data: NO_DATA });

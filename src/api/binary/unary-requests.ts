@@ -5,7 +5,7 @@ import type { HotRequestReader } from '../../codec/client-hot-codec.js';
 import type { Request, ResponseFields } from '../../codec/client-protocol.js';
 import { answerFields } from '../../commands/command-codec.js';
 import { primaryPartitionOf } from '../../commands/command-table.js';
-import type { Answer, Done, Outcome } from '../../commands/command.js';
+import type { Answer, Outcome } from '../../commands/command.js';
 import { hashKey } from '../../commands/key.js';
 import { plainPut } from '../../commands/put.js';
 import { keyLengthProblem, valueProblem } from '../../commands/write-limits.js';
@@ -55,7 +55,6 @@ export class UnaryRequests {
   readonly service: KeyCalls;
   readonly checks: CommandChecks;
   readonly #user: string;
-  readonly #idlePuts: PutCall[] = [];
 
   constructor({ service, user = '', limits, checkJson }: UnaryRequestsOptions) {
     this.service = service;
@@ -80,7 +79,12 @@ export class UnaryRequests {
     const retry = clientStart < 0 ? null : ({ by: 'session', client, slot, sequence, isRepeated: repeated } as const);
     const value = bytes.subarray(valueStart, valueStart + valueLength);
     const key = hashKey(bytes.subarray(keyStart, keyStart + keyLength), this.checks.partitionCount);
-    this.service.write(plainPut(key, value, retry), this.#putCall(sink, id, key.partition).done);
+    sink.began('write', key.partition);
+    this.service.write(plainPut(key, value, retry), (outcome) => {
+      sink.ended('write');
+      if (outcome instanceof CairnError) sink.answerError(id, outcome);
+      else sink.answerPut(id, outcome.revision);
+    });
   }
 
   write(sink: AnswerSink, request: Request, { command: plain, refused, returnsValues }: CheckedCommand): void {
@@ -95,14 +99,6 @@ export class UnaryRequests {
       if (outcome instanceof CairnError) sink.answerError(id, outcome);
       else sink.answer(answerFields(kind, withRefused(outcome, refused), id));
     });
-  }
-
-  #putCall(sink: AnswerSink, id: number, partition: number): PutCall {
-    const call = this.#idlePuts.pop() ?? new PutCall(this.#idlePuts);
-    call.sink = sink;
-    call.id = id;
-    sink.began('write', partition);
-    return call;
   }
 
   /** Executes a get that may wait. Copies the key. */
@@ -149,25 +145,6 @@ function withRefused(answer: Answer, refused: CheckedCommand['refused']): Answer
   const results: Outcome[] = [...answer.results!];
   for (const [position, error] of refused) results.splice(position, 0, error);
   return { ...answer, results };
-}
-
-/** One put under way. Instances are reused, so that a put makes no closure. */
-class PutCall {
-  id = 0;
-  sink: AnswerSink | null = null;
-  readonly done: Done;
-
-  constructor(idle: PutCall[]) {
-    this.done = (outcome) => {
-      const { id } = this;
-      const sink = this.sink!;
-      this.sink = null;
-      idle.push(this);
-      sink.ended('write');
-      if (outcome instanceof CairnError) sink.answerError(id, outcome);
-      else sink.answerPut(id, outcome.revision);
-    };
-  }
 }
 
 export function answerTooLarge(maxFrameBytes: number): CairnError {

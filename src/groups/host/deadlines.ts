@@ -58,6 +58,6 @@ function failLateWrites(group: Group, latestMs: number, timeoutMs: number): void
     const { done } = pending;
     pending.done = null;
     const message = `the write did not reach a quorum of disks within ${timeoutMs} ms; the outcome is unknown`;
-    done?.(new CairnError('deadline_exceeded', message, { extra: { outcome: 'unknown' } }), 0);
+    done?.(new CairnError('deadline_exceeded', message, { extra: { outcome: 'unknown' } }));
   }
 }

@@ -59,11 +59,17 @@ export class Proposing {
 
   /**
    * Appends what was written to `rowsOf(group)` as one entry to the log of a group that this node
-   * leads. Returns null, or why the entry was not taken. `done` is never called before this
-   * returns. `mayWait`: it may be called later while compactions are behind.
+   * leads. Returns null, or why the entry was not taken. `done` gets `answer` or an error, never
+   * before this returns. `mayWait`: it may be called later while compactions are behind.
    */
-  append(group: Group, revision: Revision, done: EntryDone | null, mayWait = false): CairnError | null {
-    const { log, clock, memory } = this.#options;
+  append<Answer>(
+    group: Group,
+    revision: Revision,
+    answer: Answer,
+    done: EntryDone<Answer>,
+    mayWait = false,
+  ): CairnError | null {
+    const { log, engine } = this.#options;
     const { turns, bounds } = this.#options.loop;
     const { payload, keyHash, count: rowCount } = this.#rows;
     const { length } = payload;
@@ -71,13 +77,13 @@ export class Proposing {
     if (!log.wouldTake(this.#proposed + 1, this.#proposedBytes + length, length)) return this.logRefusal();
     const entry = group.raft.propose(revision, payload);
     if (typeof entry === 'string') return refusalOf(entry);
-    memory.of(group).take(length);
+    this.#rows.keep();
     this.#proposed++;
     this.#proposedBytes += length;
     turns.schedule(group);
-    if (bugPlanted('cluster-answer-before-commit')) clock.defer(() => done?.(null, revision));
-    const answer = done !== null && mayWait ? this.#slowedDown(done, length) : done;
-    group.appended({ group, entry, keyHash, rowCount, appendedAtMs: turns.startedMs, done: answer, rows: null });
+    if (bugPlanted('cluster-answer-before-commit')) this.#options.clock.defer(done.bind(null, answer));
+    const slowed = mayWait && engine.level0Excess > 0 ? this.#slowedDown(done, length) : done;
+    group.appended({ entry, keyHash, rowCount, appendedAtMs: turns.startedMs, answer, done: slowed, rows: null });
     bounds.gave(revision);
     return null;
   }
@@ -95,19 +101,17 @@ export class Proposing {
    * wait for the compactions. Otherwise the node would soon have to refuse all writes, also small
    * ones of others.
    */
-  #slowedDown(done: EntryDone, bytes: number): EntryDone {
+  #slowedDown<Answer>(done: EntryDone<Answer>, bytes: number): EntryDone<Answer> {
     const { engine, clock } = this.#options;
-    const tooMany = engine.level0Excess;
-    if (tooMany === 0) return done;
-    const delayMs = Math.min(MAX_DELAY_MS, bytes * DELAY_MS_PER_BYTE * 4 ** (tooMany - 1));
+    const delayMs = Math.min(MAX_DELAY_MS, bytes * DELAY_MS_PER_BYTE * 4 ** (engine.level0Excess - 1));
     if (delayMs < 1) return done;
-    return (error, revision) => {
-      if (error !== null || this.#closed) {
-        done(error, revision);
+    return (outcome) => {
+      if (outcome instanceof CairnError || this.#closed) {
+        done(outcome);
         return;
       }
       const answer = (): void => {
-        if (this.#delayed.delete(answer)) done(null, revision);
+        if (this.#delayed.delete(answer)) done(outcome);
       };
       this.#delayed.add(answer);
       clock.setTimer(delayMs, answer);
