@@ -156,12 +156,24 @@ export class TableIndex {
     const keyEnds = this.#keyEnds;
     let low = 0;
     let high = this.count;
+    // Leading bytes that the key shares with the separators on both sides are not compared again.
+    let sharedBelow = 0;
+    let sharedAbove = 0;
     while (low < high) {
       const middle = (low + high) >>> 1;
       const start = middle === 0 ? 0 : keyEnds[middle - 1]!;
-      const difference = compareRanges(keys, start, keyEnds[middle]! - start, key, keyStart, keyLength);
-      if (difference < 0 || (difference === 0 && this.#revisions[middle]! >= revision)) low = middle + 1;
-      else high = middle;
+      const length = keyEnds[middle]! - start;
+      const most = Math.min(length, keyLength);
+      let shared = Math.min(sharedBelow, sharedAbove);
+      while (shared < most && keys[start + shared] === key[keyStart + shared]) shared++;
+      const difference = shared < most ? keys[start + shared]! - key[keyStart + shared]! : length - keyLength;
+      if (difference < 0 || (difference === 0 && this.#revisions[middle]! >= revision)) {
+        low = middle + 1;
+        sharedBelow = shared;
+      } else {
+        high = middle;
+        sharedAbove = shared;
+      }
     }
     return low - 1;
   }
