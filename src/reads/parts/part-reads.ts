@@ -126,12 +126,14 @@ export class PartReads {
     failures: Failures,
   ): Map<string, number[]> | number {
     const { nodeId: self, host, directory } = this.options;
+    const holdersLeft = (partition: number): string[] =>
+      directory.holdersOf(partition).filter((holder) => !failures.has(holder));
     const byNode = new Map<string, number[]>();
     for (const partition of partitions) {
       const isHere = host.groups[partition]!.appliedIndex >= indexes.get(partition)! && !failures.has(self);
-      const holders = directory.holdersOf(partition).filter((holder) => !failures.has(holder));
-      const other = detour('server-part-of-follower') ? holders.at(-1) : holders[0];
-      const nodeId = isHere && !detour('server-part-elsewhere') ? self : other;
+      const place = detour('server-part-of-follower') ? -1 : 0;
+      // Most partitions are read here, so their holders are not listed.
+      const nodeId = isHere && !detour('server-part-elsewhere') ? self : holdersLeft(partition).at(place);
       if (nodeId === undefined) return partition;
       const others = byNode.get(nodeId);
       if (others === undefined) byNode.set(nodeId, [partition]);

@@ -18,7 +18,7 @@ const HEADER_BYTES = 1 + 4 + 8;
 
 /** `parameters` is a text that is equal exactly when the parameters of two requests are. */
 export function encodeCursor(position: CursorPosition, parameters: string): string {
-  const token = Buffer.alloc(HEADER_BYTES + position.lastKey.length);
+  const token = Buffer.allocUnsafe(HEADER_BYTES + position.lastKey.length);
   token[0] = VERSION;
   writeUint53(token, 5, position.revision);
   token.set(position.lastKey, HEADER_BYTES);
@@ -43,6 +43,8 @@ export function decodeCursor(text: string, parameters: string): CursorPosition {
 }
 
 function check(token: Buffer, parameters: string): number {
-  const bytes = Buffer.concat([token.subarray(5), Buffer.from(parameters)]);
-  return xxHash32(bytes, 0, bytes.length);
+  const bytes = Buffer.allocUnsafe(token.length + Buffer.byteLength(parameters));
+  bytes.set(token);
+  bytes.write(parameters, token.length);
+  return xxHash32(bytes, 5, bytes.length - 5);
 }

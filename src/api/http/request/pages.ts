@@ -30,7 +30,10 @@ export function cursorParameters(query: Query): string {
 
 /** The header `Link` of a page that is not the last, with its line break. */
 export function nextPageHeader(path: string, parameters: string, cursor: string): string {
-  const pairs = [...(JSON.parse(`[${parameters}]`) as [string, string][]), ['cursor', cursor]];
-  const query = pairs.map((pair) => pair.map(encodeURIComponent).join('=')).join('&');
-  return `\r\nLink: <${path}?${query}>; rel="next"`;
+  let query = '';
+  for (const [name, value] of JSON.parse(`[${parameters}]`) as [string, string][]) {
+    query += `${encodeURIComponent(name)}=${encodeURIComponent(value)}&`;
+  }
+  // A cursor is base64url, which needs no escapes.
+  return `\r\nLink: <${path}?${query}cursor=${cursor}>; rel="next"`;
 }
