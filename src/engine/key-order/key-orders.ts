@@ -8,6 +8,7 @@
 //
 // Where neither applies, a scan merges the partitions (rule key-orders-hide-nothing).
 
+import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { KeyOrder } from '../../lsm/memtable/key-order.js';
@@ -72,7 +73,7 @@ export class KeyOrders {
     if (newest < 0) return;
     const merge = (): Cursor => mergeSpaces(range, (bounds, children) => openTables(view.levels, bounds, children));
     // Spans lack the older versions that a reader of the past may need.
-    if (range.at < newest) cursors.push(merge());
+    if (range.at < newest && !bugPlanted('engine-spans-used-in-the-past')) cursors.push(merge());
     else {
       const { spaces, startKey, endKey } = range;
       cursors.push(new SpanCursor({ cache, list: this.#setOf(spaces).spans, startKey, endKey, openTables: merge }));
@@ -81,7 +82,7 @@ export class KeyOrders {
 
   /** Drops the spans unless they are of this view. */
   keepOnly(view: TreeView): void {
-    if (this.#tables === null || this.#tables.view === view) return;
+    if (this.#tables === null || this.#tables.view === view || bugPlanted('engine-spans-outlive-tables')) return;
     this.#tables.cache.close();
     this.#tables = null;
     for (const set of this.#sets) set.spans = new SpanList();
@@ -113,7 +114,7 @@ export class KeyOrders {
     const { rowCount, versionCount } = memtable;
     kept.credit += spaces.length;
     if (kept.credit >= order.backlog(rowCount, versionCount)) kept.credit -= order.catchUp(MAX_CATCH_UP_ROWS);
-    return order.backlog(rowCount, versionCount) === 0 ? order : null;
+    return order.backlog(rowCount, versionCount) === 0 || bugPlanted('engine-key-order-lacks-rows') ? order : null;
   }
 
   #setOf(spaces: readonly number[]): SpaceSet {

@@ -12,11 +12,14 @@ const KEPT_SHARE = 255 / 256;
  */
 export class SpanList {
   readonly #spans: Span[] = [];
+  /** The place behind the span that `from` found last. A scan mostly needs that one next. */
+  #following = 0;
 
-  /** The span that has `key` and goes on furthest behind it. */
+  /** A span that has `key`. */
   from(key: Uint8Array): Span | undefined {
-    const count = this.#countBeginningBy(key);
-    const span = count === 0 ? undefined : this.#spans[count - 1];
+    if (this.#spans[this.#following]?.has(key) === true) return this.#spans[this.#following++];
+    this.#following = this.#countBeginningBy(key);
+    const span = this.#following === 0 ? undefined : this.#spans[this.#following - 1];
     return span !== undefined && compareBounds(key, span.high) < 0 ? span : undefined;
   }
 

@@ -9,6 +9,12 @@ import { FULL_SPAN_BYTES, MAX_SPAN_ROWS, SpanBuilder, type Span } from './span.j
 import { compareBounds, type SpanCache, type SpanList } from './span-cache.js';
 
 const EMPTY = new Uint8Array(0);
+/**
+ * A scan may want one key only, so its first span is short. Each time it steps over the end of a
+ * span, it reads this many times as far ahead: three spans have the rows of a page of 100.
+ */
+const FIRST_SPAN_ROWS = 8;
+const SPAN_GROWTH = 4;
 /** A scan adds only its first spans to the cache, so that a long one does not empty it. */
 const MAX_SPANS_CACHED_BY_A_SCAN = 32;
 /** Seeks are a small part of the cost of large rows, so these are not cached twice. */
@@ -24,7 +30,7 @@ export interface SpanCursorOptions {
   readonly endKey: Uint8Array | null;
   /** Opens a cursor over all versions in [startKey, endKey). Called at the first miss. */
   readonly openTables: () => Cursor;
-  /** At most, and by default, MAX_SPAN_ROWS. */
+  /** A fixed length for spans, at most MAX_SPAN_ROWS. */
   readonly spanRows?: number;
 }
 
@@ -54,6 +60,7 @@ export class SpanCursor implements Cursor {
   /** The direction in which a step of `#tables` gives the row next to `#lastRead`. */
   #tablesGoOn: 'forward' | 'backward' | null = null;
   #spansRead = 0;
+  #spanRows = FIRST_SPAN_ROWS;
 
   constructor(options: SpanCursorOptions) {
     this.#options = options;
@@ -66,7 +73,7 @@ export class SpanCursor implements Cursor {
     while (bound !== null && compareBounds(bound, endKey) < 0) {
       const span = this.#spanFrom(bound);
       if (span === null) return false;
-      const row = span.countBefore(key, revision);
+      const row = revision === LATEST && compareBytes(key, span.low) <= 0 ? 0 : span.countBefore(key, revision);
       if (row < span.count) return this.#enter(span, row);
       bound = span.high;
     }
@@ -92,13 +99,16 @@ export class SpanCursor implements Cursor {
     assert(this.valid, 'next of a cursor without a position');
     const span = this.#span!;
     if (this.#row + 1 < this.#endRow) return this.#show(span, this.#row + 1);
+    this.#readFurtherAhead();
     return span.high === null ? this.#leave() : this.seek(span.high, LATEST);
   }
 
   previous(): boolean {
     assert(this.valid, 'previous of a cursor without a position');
     const span = this.#span!;
-    return this.#row > this.#firstRow ? this.#show(span, this.#row - 1) : this.seekBefore(span.low, LATEST);
+    if (this.#row > this.#firstRow) return this.#show(span, this.#row - 1);
+    this.#readFurtherAhead();
+    return this.seekBefore(span.low, LATEST);
   }
 
   load(): Promise<void> {
@@ -108,6 +118,10 @@ export class SpanCursor implements Cursor {
   close(): void {
     this.#tables?.close();
     this.#leave();
+  }
+
+  #readFurtherAhead(): void {
+    this.#spanRows = Math.min(MAX_SPAN_ROWS, SPAN_GROWTH * this.#spanRows);
   }
 
   /** Moves to the last row before (key, revision), which is before `from`. Null is the end. */
@@ -128,7 +142,7 @@ export class SpanCursor implements Cursor {
     const cached = this.#options.list.from(key);
     if (cached !== undefined) return markUsed(cached);
     const last = this.#lastRead;
-    if (last !== null && compareBytes(last.low, key) <= 0 && compareBounds(key, last.high) < 0) return last;
+    if (last?.has(key) === true) return last;
     const tables = this.#openTables();
     if (this.#tablesGoOn !== 'forward' || compareBounds(last!.high, key) !== 0) this.#tablesGoOn = null;
     if (!(this.#tablesGoOn === null ? tables.seek(key, LATEST) : tables.next())) return null;
@@ -159,7 +173,7 @@ export class SpanCursor implements Cursor {
 
   /** A missing block ends the span, so that no scan waits for rows that it may not need. */
   #collect(tables: Cursor, isForward: boolean): void {
-    const { spanRows = MAX_SPAN_ROWS } = this.#options;
+    const spanRows = this.#options.spanRows ?? this.#spanRows;
     builder.clear();
     while (tables.valid) {
       builder.add(tables);

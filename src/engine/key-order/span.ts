@@ -1,9 +1,9 @@
-import { compareRanges, copyBytes } from '../../base/bytes.js';
+import { compareBytes, compareRanges, copyBytes } from '../../base/bytes.js';
 import type { Revision } from '../../base/times.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { MAX_USER_KEY_BYTES } from '../../lsm/row-key.js';
 
-/** A short range reads at most so many rows that it does not need. */
+/** A range reads fewer rows than this that it does not need. */
 export const MAX_SPAN_ROWS = 64;
 /** A span ends with the row that takes it beyond this. */
 export const FULL_SPAN_BYTES: number = 32 * 1024;
@@ -35,6 +35,10 @@ export class Span {
 
   get sizeBytes(): number {
     return OVERHEAD_BYTES + this.low.length + (this.high?.length ?? 0) + 16 * this.count + this.bytes.length;
+  }
+
+  has(key: Uint8Array): boolean {
+    return compareBytes(this.low, key) <= 0 && (this.high === null || compareBytes(key, this.high) < 0);
   }
 
   /** The number of rows before (key, revision). */

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { afterEach, test } from 'node:test';
+import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
 import type { Revision } from '../../../src/base/times.js';
 import type { Engine } from '../../../src/engine/engine.js';
@@ -10,6 +11,8 @@ import { bytesOf, newDisk, openHarness, putRecord, write } from '../engine-harne
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 3);
 const KEYS = 300;
 const GROUPS = [1, 2, 3, 4];
+
+afterEach(() => plantMutations([]));
 
 const nameOf = (index: number): string => String(index).padStart(4, '0');
 
@@ -84,6 +87,19 @@ async function runModel(seed: number): Promise<void> {
 test('Rule key-orders-hide-nothing: scans agree with the list of all versions between writes, flushes and compactions', async () => {
   for (let seed = 0; seed < SEEDS; seed++) await runModel(seed);
 });
+
+for (const bug of [
+  'engine-spans-outlive-tables',
+  'engine-spans-used-in-the-past',
+  'engine-key-order-lacks-rows',
+] as const) {
+  test(`the model finds the planted bug ${bug}`, async () => {
+    plantMutations([bug]);
+    await assert.rejects(async () => {
+      for (let seed = 0; seed < 20; seed++) await runModel(seed);
+    }, /scan at/);
+  });
+}
 
 test('a range within one that was read before looks up no block, also after writes', async () => {
   const { engine } = await openHarness(newDisk(), { blockCacheSizeBytes: 1 << 20 });
