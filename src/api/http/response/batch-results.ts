@@ -1,10 +1,16 @@
 import { CairnError } from '../../../base/errors.js';
-import type { ByteWriter } from '../../../codec/items/byte-writer.js';
+import { Literal, type ByteWriter } from '../../../codec/items/byte-writer.js';
 import type { Outcome } from '../../../commands/command.js';
 import type { Key } from '../../../commands/key.js';
 import type { Exchange } from '../exchange.js';
 import { keyText, type BatchBody } from '../request/batch-body.js';
 import { errorText } from '../request/key-list.js';
+
+const QUOTE = new Literal('"');
+const NAME_END = new Literal('":');
+const COMMA = new Literal(',');
+const REVISION = new Literal('{"revision":');
+const RESULT_END = new Literal('}');
 
 /**
  * Writes `{"results":{...}}` with a member for each key of the request, in their order. `results`
@@ -19,7 +25,7 @@ export function writeBatchResults(
   let hasFailed = refused.length > 0;
   writer.ascii('{"results":{');
   for (let written = 0, skipped = 0; written < operations.length || skipped < refused.length;) {
-    if (written + skipped > 0) writer.ascii(',');
+    if (written + skipped > 0) writer.literal(COMMA);
     if (skipped < refused.length && refused[skipped]!.after === written) {
       const { key, error } = refused[skipped++]!;
       writer.utf8(`${JSON.stringify(key)}:${errorText(exchange, error)}`);
@@ -33,9 +39,10 @@ export function writeBatchResults(
       writer.utf8(errorText(exchange, result));
       continue;
     }
-    writer.ascii(kind === 'put' ? '{"revision":' : `{"deleted":${result.deleted},"revision":`);
+    if (kind === 'put') writer.literal(REVISION);
+    else writer.ascii(`{"deleted":${result.deleted},"revision":`);
     writer.integer(result.revision);
-    writer.ascii('}');
+    writer.literal(RESULT_END);
   }
   writer.ascii('}}');
   return hasFailed;
@@ -43,9 +50,9 @@ export function writeBatchResults(
 
 function writeName(writer: ByteWriter, key: Key): void {
   const start = writer.length;
-  writer.ascii('"');
+  writer.literal(QUOTE);
   if (writer.plain(key.bytes, 0, key.bytes.length)) {
-    writer.ascii('":');
+    writer.literal(NAME_END);
     return;
   }
   writer.length = start;
