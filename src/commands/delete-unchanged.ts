@@ -11,9 +11,9 @@ import { NOT_HERE } from './state.js';
 import { firstProblem, keyProblem, MAX_BATCH_KEYS, tooManyKeys } from './write-limits.js';
 
 /**
- * Deletes those of its keys whose value is not newer than `upTo`.
- * It is one page of the deletion of a range. The keys of one partition become one entry, and each
- * partition succeeds or fails on its own.
+ * Deletes those of its keys whose value is not newer than `upTo` (rule
+ * range-deletes-spare-newer-keys). It is one page of the deletion of a range. The keys of one
+ * partition become one entry, and each partition succeeds or fails on its own.
  */
 export interface DeleteUnchanged extends Idempotent {
   readonly kind: 'deleteUnchanged';

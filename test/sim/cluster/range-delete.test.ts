@@ -48,7 +48,7 @@ async function deleteBesideWrite(): Promise<[deleted: number, left: string[]]> {
   return [deleted, left.items.map(({ key }) => key)];
 }
 
-test('a key that is written between the scan and the delete stays', async () => {
+test('Rule range-deletes-spare-newer-keys: a key that is written between the scan and the delete stays', async () => {
   assert.deepEqual(await deleteBesideWrite(), [11, ['job:15']]);
   plantMutations(['range-delete-takes-newer-keys']);
   assert.deepEqual(await deleteBesideWrite(), [12, []]);
