@@ -71,7 +71,7 @@ export function shareTable({ file, reader: { meta } }: OpenTable, path: string):
 
 /**
  * Returns a function that opens a cursor for some of the scan's spaces. It shows their live keys in
- * order, and has no position yet.
+ * order, and has no position yet. It ends the cursor before it.
  */
 export function attachSharedScan(
   source: SyncBlockSource,
@@ -79,9 +79,12 @@ export function attachSharedScan(
 ): (spaces: readonly number[]) => Cursor {
   const levels = tables.map((level) => level.map((table) => ({ file: table.file, reader: source.attach(table) })));
   const { at, expiryAt = at } = range;
+  const readers = levels.flat().map(({ reader }) => reader);
   return (spaces) => {
+    source.forgetAhead();
     const merge = mergeSpaces({ ...range, spaces }, (bounds, cursors) => {
       for (const rows of memtables) cursors.push(new RowListCursor(rows));
+      for (const reader of readers) source.readAhead(reader, bounds.lower!, bounds.upper!);
       openTables(levels, bounds, cursors);
     });
     return new VisibleCursor(merge, { atRevision: at, expiryAt });

@@ -19,12 +19,13 @@ test('a job runs in a worker and answers', async () => {
   assert.equal(await newExecutor().run('echo', 'hello', 'background'), 'hello');
 });
 
-test('an urgent job does not wait for background jobs, and these keep their order', async () => {
+test('neither an urgent job nor a scan waits for background jobs, and these keep their order', async () => {
   const executor = newExecutor();
   const shared = new SharedArrayBuffer(64);
   const words = new Int32Array(shared);
   const jobs = [1, 2, 3].map((number) => executor.run('append', { shared, number }, 'background'));
   assert.equal(await executor.run('echo', 'beside them', 'urgent'), 'beside them');
+  assert.equal(await executor.run('echo', 'a scan', 'scan'), 'a scan');
   assert.equal(words[1], 0);
   Atomics.store(words, 0, 1);
   Atomics.notify(words, 0);

@@ -2,6 +2,7 @@ import { AssertionFailure } from '../../base/assert.js';
 import { copyBytes } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
 import type { SharedTable } from '../shared-scan.js';
+import { LATEST } from '../../lsm/row-key.js';
 import { Block } from '../../lsm/table/block.js';
 import type { BlockSource } from '../../lsm/table/block-source.js';
 import { TableIndex } from '../../lsm/table/table-index.js';
@@ -41,9 +42,15 @@ export class SyncBlockSource implements BlockSource {
   readonly #paths = new Map<number, string>();
   /** The buffer for stored blocks. A new array for each block left megabytes of garbage. */
   readonly #scratch = new Uint8Array(SCRATCH_BYTES);
+  readonly #room: Uint8Array;
+  #roomUsed = 0;
+  /** The stored blocks that were read ahead, as views of `#room`, by table and index. */
+  readonly #ahead = new Map<number, Map<number, Uint8Array>>();
 
-  constructor(disk: SyncDisk) {
+  /** `room` is memory for `readAhead`. */
+  constructor(disk: SyncDisk, room: Uint8Array = new Uint8Array(0)) {
     this.#disk = disk;
+    this.#room = room;
   }
 
   /** Opens the table without its filter: a merge looks up no single row. */
@@ -66,8 +73,35 @@ export class SyncBlockSource implements BlockSource {
     return new TableReader({ ...meta, filter: new Uint8Array(0), filterError: undefined }, this);
   }
 
+  /**
+   * Reads the blocks that may have rows in [lower, upper) at once, if they fit into the room. That
+   * saves a system call and an allocation for each block.
+   */
+  readAhead({ fileNumber, meta: { index } }: TableReader, lower: Uint8Array, upper: Uint8Array): void {
+    if (this.#room.length === 0) return;
+    const first = Math.max(0, index.find(lower, 0, lower.length, LATEST));
+    const last = index.find(upper, 0, upper.length, LATEST);
+    const { offsets } = index.arrays;
+    const start = offsets[first]!;
+    const bytes = offsets[last + 1]! - start;
+    if (last <= first || this.#roomUsed + bytes > this.#room.length) return;
+    const stored = this.#room.subarray(this.#roomUsed, (this.#roomUsed += bytes));
+    read(this.#files.get(fileNumber) ?? this.#openFile(fileNumber), stored, start);
+    const blocks = this.#ahead.get(fileNumber) ?? new Map<number, Uint8Array>();
+    this.#ahead.set(fileNumber, blocks);
+    for (let i = first; i <= last; i++) blocks.set(i, stored.subarray(offsets[i]! - start, offsets[i + 1]! - start));
+  }
+
+  /** Frees the room. No cursor that is open may be used any more. */
+  forgetAhead(): void {
+    this.#ahead.clear();
+    this.#roomUsed = 0;
+  }
+
   getCached({ fileNumber, meta }: TableReader, index: number): Block {
     const handle = meta.index.handle(index);
+    const ahead = this.#ahead.get(fileNumber)?.get(index);
+    if (ahead !== undefined) return readBlock(fileNumber, handle, ahead);
     const file = this.#files.get(fileNumber) ?? this.#openFile(fileNumber);
     const { sizeBytes } = handle;
     const bytes = sizeBytes <= SCRATCH_BYTES ? this.#scratch.subarray(0, sizeBytes) : new Uint8Array(sizeBytes);

@@ -21,8 +21,12 @@ import type { Reduction, Summary } from './reductions.js';
 import type { ReduceScanOutput } from './scan-job.js';
 import type { Piece, ScanPool } from './scan-pool.js';
 
-/** Workers get only spare processor time, and another node waits 2 s for a page. */
-const PATIENCE_MS = 1000;
+/**
+ * How long a scan waits for a piece. Giving up wastes the job, on a machine that is short of
+ * processor time already. But another node waits only 2 s for its page.
+ */
+const PATIENCE_MS = 4000;
+const LATER_PAGE_PATIENCE_MS = 1000;
 /** Larger values cost little but their copy, and each piece would read many of them twice. */
 const MAX_MEAN_VALUE_BYTES = 16 << 10;
 /** Pieces are sized to fill this part of their output, so that few of them overflow. */
@@ -75,7 +79,7 @@ export class PooledScan implements ItemSource {
     this.#options = options;
     this.#reduction = reduction;
     this.#rest = options.scan;
-    this.#pieceBytes = pool.limits.maxPieceBytes / (options.isLaterPage === true ? 1 : 8);
+    this.#pieceBytes = pool.limits.maxPieceBytes / (options.isLaterPage === true ? 4 : 8);
     if (options.isLaterPage !== true) this.#leavePool();
   }
 
@@ -157,8 +161,9 @@ export class PooledScan implements ItemSource {
 
   /** Null if it takes too long. */
   #resultOf(piece: Piece): Promise<ReduceScanOutput | Error | null> {
+    const { clock, isLaterPage = false } = this.#options;
     return new Promise((resolve) => {
-      const timer = this.#options.clock.setTimer(PATIENCE_MS, () => resolve(null));
+      const timer = clock.setTimer(isLaterPage ? LATER_PAGE_PATIENCE_MS : PATIENCE_MS, () => resolve(null));
       void piece.result.then((result) => {
         timer.cancel();
         resolve(result);

@@ -8,6 +8,9 @@ import type { Cursor } from '../../lsm/cursor.js';
 import { CursorItem } from '../cursor-item.js';
 import { LastKey } from '../scan-items.js';
 
+/** V8 copies to shared memory byte by byte, unless both sides begin at a whole word. */
+const WORD_BYTES = 8;
+
 export type Reduction =
   | { readonly kind: 'count' }
   /** JSON lines, with a summary for about every `summaryBytes` of them. */
@@ -106,7 +109,7 @@ class LineFormatter implements Reducer {
     const { length } = this.#lines;
     this.#output.set(this.#lines.view(), this.#start);
     this.#summaries.push({ lastKey: copyBytes(this.#last.bytes), count: this.#count, start: this.#start, length });
-    this.#start += length;
+    this.#start += Math.ceil(length / WORD_BYTES) * WORD_BYTES;
     this.#count = 0;
     this.#lines.reset();
   }

@@ -20,8 +20,12 @@ export interface ReduceScanOutput {
 /** What a worker does for a long scan. */
 export type ScanJobs = { reduceScan: { input: ReduceScanInput; output: ReduceScanOutput } };
 
+/** Most pieces are smaller. Jobs run one after the other, so a thread needs one such room. */
+const READ_AHEAD_BYTES = 6 << 20;
+let room: Uint8Array | null = null;
+
 export function reduceScan(disk: SyncDisk, { scan, reduction, output }: ReduceScanInput): ReduceScanOutput {
-  const source = new SyncBlockSource(disk);
+  const source = new SyncBlockSource(disk, (room ??= new Uint8Array(READ_AHEAD_BYTES)));
   try {
     const open = attachSharedScan(source, scan);
     const reducer = reducerOf(reduction, output);
