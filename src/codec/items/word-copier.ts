@@ -1,3 +1,5 @@
+import { copyShared } from '../../base/shared-copy.js';
+
 /** Shorter ranges are not worth a look at their source. */
 const MIN_WORD_COPY_BYTES = 24;
 /** A native copy of more is faster, although it needs a new view. */
@@ -25,7 +27,7 @@ export class WordCopier {
       for (let i = 0; i < last; i += 4) view.setInt32(at + i, from.getInt32(start + i, true), true);
       view.setInt32(at + last, from.getInt32(start + last, true), true);
     } else if (length <= MAX_BYTE_COPY_BYTES) for (let i = 0; i < length; i++) target[at + i] = source[start + i]!;
-    else target.set(source.subarray(start, start + length), at);
+    else copyShared(target, at, source.subarray(start, start + length));
   }
 
   /** Lets go of the sources, which may be whole memtables. */
