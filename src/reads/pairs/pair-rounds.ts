@@ -1,7 +1,7 @@
 // A ReadIndex round for each group costs more than the read that waits for it: with 64 partitions,
 // few reads share one. But of three voters any two are a quorum. If the leader and one follower are
 // both in the leader's term after a read began, nobody has led a later term before it began, and
-// the leader's commit index covers every write that was answered (rule reads-are-linearizable).
+// the leader's commit index covers every write that was answered (rule pairs-confirm-reads).
 //
 // So at the end of a loop turn this node asks each other node once, for all partitions with new
 // reads: the leader where it follows, and one follower where it leads. No Raft core takes part, and

@@ -67,7 +67,7 @@ async function readThroughOldLeader(): Promise<unknown> {
   return found;
 }
 
-test('Rule reads-are-linearizable: a leader that was replaced gets no confirmation', async (t) => {
+test('Rule pairs-confirm-reads: a leader that was replaced gets no confirmation', async (t) => {
   t.after(() => plantMutations([]));
   plantMutations(['raft-check-quorum-skipped']);
   assert.equal(await readThroughOldLeader(), 'error');
@@ -75,7 +75,7 @@ test('Rule reads-are-linearizable: a leader that was replaced gets no confirmati
   assert.equal(await readThroughOldLeader(), 'old');
 });
 
-test('Rule reads-are-linearizable: a follower with a slow disk waits for the write that was answered', () =>
+test('Rule pairs-confirm-reads: a follower with a slow disk waits for the write that was answered', () =>
   holdsUnlike('pair-read-before-applied', async () => {
     const world = await settled(1);
     const leader = world.cluster.leaderOf(0)!;
@@ -89,7 +89,7 @@ test('Rule reads-are-linearizable: a follower with a slow disk waits for the wri
     assert.equal(found, 'new');
   }));
 
-test('Rule reads-are-linearizable: a key that one node has called expired is expired on all', () =>
+test('Rule pairs-confirm-reads: a key that one node has called expired is expired on all', () =>
   holdsUnlike('pair-read-judges-expiry', async () => {
     const world = await settled(1);
     const leader = world.cluster.leaderOf(0)!;
