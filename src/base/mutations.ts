@@ -43,6 +43,8 @@ export const MUTATIONS = {
   'cluster-persisted-before-durable': 'the Raft core is told that a write is durable when it is only in memory',
   'cluster-hard-state-unwritten': 'term and vote are not written to the log',
   'cluster-commit-before-entries': 'a hard state in the log covers entries that are written after it',
+  'cluster-window-never-ends': 'a leader keeps deferring appends and commit notices after its batch window',
+  'cluster-readers-wait-for-batches': 'a leader defers appends and commit notices although another node reads',
   'cluster-full-log-spins': 'a turn that finds no room in the log asks for the next turn',
   'cluster-commit-hint-ahead': 'the commit index in the log covers all entries of the log',
   'cluster-read-without-round': 'a get reads what this replica has applied, without a ReadIndex round',

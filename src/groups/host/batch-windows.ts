@@ -1,3 +1,4 @@
+import { bugPlanted } from '../../base/mutations.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Pacing } from '../../raft/pacing.js';
 import type { Group } from '../group.js';
@@ -51,13 +52,14 @@ export class BatchWindows {
 
   /** A read on another node waits for its replicas, so they get everything at once. */
   readElsewhere(): void {
+    if (bugPlanted('cluster-readers-wait-for-batches')) return;
     this.#readElsewhereMs = this.#clock.monotonicMs();
     if (this.#pacing.defers) this.#end();
   }
 
   readonly #onTimer = (): void => {
     this.#hasTimer = false;
-    this.#end();
+    if (!bugPlanted('cluster-window-never-ends')) this.#end();
   };
 
   #end(): void {

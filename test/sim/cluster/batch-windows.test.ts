@@ -1,12 +1,17 @@
 import assert from 'node:assert/strict';
-import { test, type TestContext } from 'node:test';
+import { afterEach, test, type TestContext } from 'node:test';
+import { plantMutations } from '../../../src/base/mutations.js';
 import { BATCH_WINDOW_MS, READERS_STAY_MS } from '../../../src/groups/host/batch-windows.js';
 import type { Host } from './sim-cluster.js';
 import { StagedCluster } from './staged-cluster.js';
 import { StagedWatch } from './staged-watch.js';
+import { DeferredEntries } from './standing/deferred-entries.js';
+import { Health } from './standing/health.js';
 
 /** The longest write in fine weather: two messages and two log writes, one behind the other. */
 const WRITE_MS = 10;
+
+afterEach(() => plantMutations([]));
 
 /** Three nodes with one partition, whose clients write through its leader. */
 class WrittenCluster extends StagedCluster {
@@ -88,6 +93,23 @@ test('Rule deferred-messages-follow: all replicas apply the last write soon', as
   await world.until('all have applied it', () => world.followers.every(hasAll), 2 * BATCH_WINDOW_MS + WRITE_MS);
 });
 
+test('Rule deferred-messages-follow: the checker finds entries that stay deferred', async (t) => {
+  const world = await WrittenCluster.open(t);
+  const { cluster, scheduler } = world;
+  const health = new Health(cluster, () => scheduler.nowMs);
+  const checker = new DeferredEntries(cluster, health, () => scheduler.nowMs);
+  const verdict = async (): Promise<string | null> => {
+    await world.write(50);
+    health.look();
+    checker.look();
+    await scheduler.runFor(600);
+    return checker.look();
+  };
+  assert.equal(await verdict(), null);
+  plantMutations(['cluster-window-never-ends']);
+  assert.match((await verdict()) ?? '', /has deferred entry/);
+});
+
 test('when the faster follower stops, writes wait for one batch and then go to the other at once', async (t) => {
   const world = await WrittenCluster.open(t);
   const spare = await world.leaveDeferred();
@@ -111,6 +133,7 @@ for (const [name, read] of Object.entries(READERS)) {
     };
     assert.equal(await defersAfterRead(), false);
     await world.scheduler.runFor(READERS_STAY_MS + 500);
+    plantMutations(['cluster-readers-wait-for-batches']);
     assert.equal(await defersAfterRead(), true);
   });
 }
