@@ -17,8 +17,8 @@ export class OpenIntent {
   resolvingTerm = 0;
   /** Until then its resolve waits for an entry to share. */
   resolveDueMs = -Infinity;
-  /** This node is asking the primary partition for the outcome of the attempt. */
-  isAskedAbout = false;
+  /** Until then this node does not ask for the outcome of the attempt. Infinity while it asks. */
+  askDueMs = -Infinity;
   /** Its keys are in the index of `OpenRecords`. */
   isIndexed = false;
   readonly #row: Uint8Array;

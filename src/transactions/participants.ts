@@ -43,6 +43,8 @@ const LONGEST_WAIT_MS = 50;
 const OLD_INTENT_MS = 100;
 /** The same age when a write waits for the intent. */
 const OLD_WAIT_MS = 20;
+/** An open attempt is asked about again when its intent is twice as old, or after this time. */
+const LONGEST_ASK_PAUSE_MS = 500;
 /** After this time the participants of a commit record are notified again. */
 const OLD_COMMIT_RECORD_MS = 1_000;
 const RESOLVE_TIMEOUT_MS = 5_000;
@@ -246,7 +248,7 @@ export class Participants {
     const isWaitedFor = nowMs - locks.oldestWaitMs(partition) >= OLD_WAIT_MS;
     for (const intent of records.of(partition).intents.values) {
       const isOld = nowMs - intent.sinceMs >= (isWaitedFor ? OLD_WAIT_MS : OLD_INTENT_MS);
-      if (!isOld || intent.isAskedAbout || bugPlanted('txn-orphan-lock-stays')) continue;
+      if (!isOld || nowMs < intent.askDueMs || bugPlanted('txn-orphan-lock-stays')) continue;
       const isResolving = intent.resolvingTerm === raft.term || nowMs < intent.resolveDueMs;
       if (!isResolving) this.#askAbout(partition, intent);
     }
@@ -257,15 +259,19 @@ export class Participants {
 
   #askAbout(partition: number, intent: OpenIntent): void {
     const { attempt } = intent;
-    intent.isAskedAbout = true;
+    const { clock } = this.#options;
+    let pauseMs = 0;
+    intent.askDueMs = Infinity;
     void this.#options.outcomes
       .of([attempt], 0, 'leader')
       .then(async ([outcome]) => {
+        // A coordinator that lives tells the outcome by itself. If it is slow, questions only add load.
+        if (outcome === 'open') pauseMs = Math.min(LONGEST_ASK_PAUSE_MS, clock.monotonicMs() - intent.sinceMs);
         if (outcome === undefined || outcome === 'open' || outcome === 'not-known') return;
         await this.answerEnd({ partition, attempt, committed: outcome === 'over' ? null : outcome, canWait: false });
       })
       .catch(errorOrThrow)
-      .finally(() => (intent.isAskedAbout = false));
+      .finally(() => (intent.askDueMs = clock.monotonicMs() + pauseMs));
   }
 
   #resolveAgain(commitRecord: OpenCommitRecord): void {

@@ -59,10 +59,15 @@ export class PendingResolves implements DeferredResolves {
 
   flush(partition: number, writer: WorkWriter): boolean {
     if (!this.isWaiting(partition)) return false;
-    for (const { step, done } of this.#take(partition)) {
+    const write = ({ step, done }: PendingResolve): void => {
       const refusal = writer.write(partition, step, done);
       if (refusal !== null) done(refusal);
-    }
+    };
+    // The others still wait while the first is written, so they share its entry if they can.
+    const [first, ...others] = this.#take(partition);
+    for (const each of others) this.add(partition, each);
+    write(first!);
+    for (const each of this.#take(partition)) write(each);
     return true;
   }
 

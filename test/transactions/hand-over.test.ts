@@ -15,8 +15,8 @@ import { answered, PARTITIONS, txnOf, TxnWorld } from './txn-world.js';
 
 afterEach(() => plantMutations([]));
 
-/** After this time no key is busy any more. */
-const COOL_MS = 5_000;
+/** After this time the hot key is far from busy. */
+const COOL_MS = 4_000;
 const WITHOUT_HAND_OVER = FEATURE_VERSIONS['busiest-key-decides'] - 1;
 
 class HotWorld extends TxnWorld {
@@ -79,26 +79,49 @@ test('transactions that share their last key are decided in its partition, and d
   }
 });
 
+test('intents of one partition that are resolved at the same time share one entry', async () => {
+  const world = await HotWorld.begun(1);
+  const [primary] = world.keysOf(2, 1);
+  const entries = (): number => world.group(world.nodes[0]!, 0).raft.lastIndex;
+  const before = entries();
+  await world.run(Promise.all(world.cold.slice(0, 10).map((key) => world.send(adding(primary!, key)))));
+  await world.settle();
+  assert.equal(entries() - before, 10 + 1);
+  world.cluster.stopAll();
+});
+
+test('an attempt that stays open is asked about less and less often', async () => {
+  const world = await HotWorld.begun(3);
+  const { cluster, hot, cold } = world;
+  const primary = cluster.leaderOf(0)!;
+  world.cutOff(cluster.leaderOf(hashKey(Buffer.from(hot), PARTITIONS).partition)!);
+  const near = [1, 2, 3, 4, 5, 6, 7].find((each) => cluster.leaderOf(each) === primary)!;
+  void write(world.serviceOf(primary), adding(cold[0]!, world.keysOf(near, 1)[0]!, hot));
+  await world.scheduler.runFor(700);
+  const { leader } = primary.running!.node.transactions.outcomes.questions;
+  assert.ok(leader >= 1 && leader <= 4, `${leader} questions`);
+  cluster.stopAll();
+});
+
 test('Rule decided-once: a repeat gets the first answer, whichever partition has decided either of them', async () => {
-  for (const name of [byKey, bySession]) {
-    const world = await HotWorld.begun(3);
-    const cold = world.cold.slice(0, 24);
-    const first = await world.burst(cold, name);
-    assert.ok(world.sum('handovers') > 0 && world.sum('handovers') < cold.length);
-    const answers = (outcomes: readonly Outcome[]): unknown =>
-      outcomes.map(answered).map(({ revision, results }) => [revision, results!.length]);
-    assert.deepEqual(answers(await world.burst(cold, name)), answers(first), 'all are handed over');
-    const handovers = world.sum('handovers');
-    for (const start of [0, 12]) {
-      await world.scheduler.runFor(COOL_MS);
-      const again = await world.burst(cold.slice(start, start + 12), (txn, i) => name(txn, start + i));
-      assert.deepEqual(answers(again), answers(first.slice(start, start + 12)));
-    }
-    assert.equal(world.sum('handovers'), handovers, 'none is handed over');
-    assert.equal(await world.run(world.get(world.nodes[0]!, world.hot)), cold.length);
-    await world.settle();
-    world.cluster.stopAll();
-  }
+  const world = await HotWorld.begun(3);
+  const cold = world.cold.slice(0, 28);
+  const name = (txn: Txn, i: number): Txn => (i % 2 === 0 ? byKey(txn, i) : bySession(txn, i));
+  const answers = (outcomes: readonly Outcome[]): unknown[] =>
+    outcomes.map(answered).map(({ revision, results }) => [revision, results!.length]);
+  const first = answers(await world.burst(cold.slice(0, 14), name));
+  assert.equal(world.sum('handovers'), 0);
+  // These make the key busy, so the repeats and all later ones are handed over.
+  await world.burst(world.cold.slice(40, 50));
+  const before = world.sum('handovers');
+  const all = answers(await world.burst(cold, name));
+  assert.deepEqual(all.slice(0, 14), first);
+  await world.scheduler.runFor(COOL_MS);
+  assert.deepEqual(answers(await world.burst(cold.slice(18), (txn, i) => name(txn, 18 + i))), all.slice(18));
+  assert.equal(world.sum('handovers') - before, cold.length, 'none of the last repeats is handed over');
+  assert.equal(await world.run(world.get(world.nodes[0]!, world.hot)), cold.length + 10);
+  await world.settle();
+  world.cluster.stopAll();
 });
 
 test('Rule decided-once: the checker finds participants that do not look for the record', async () => {
