@@ -1,15 +1,14 @@
-import { compareBytes, copyBytes } from '../base/bytes.js';
-import { CairnError } from '../base/errors.js';
+import { copyBytes } from '../base/bytes.js';
 import { groupOf } from '../base/key-groups.js';
 import { successorOfPrefix } from '../base/key-ranges.js';
 import type { Revision } from '../base/times.js';
 import type { PartRange } from '../codec/part-protocol.js';
 import type { Engine } from '../engine/engine.js';
 import type { Cursor } from '../lsm/cursor.js';
-import { LATEST, spaceOf, USER_DATA } from '../lsm/row-key.js';
+import { LATEST } from '../lsm/row-key.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Group } from '../groups/group.js';
-import { mustBeKept } from './history-gone.js';
+import { passLocks, readableSpaces } from './replica-checks.js';
 import { CursorItem } from './cursor-item.js';
 import type { Scan, TakeItem } from './scan.js';
 import type { Gate } from '../transactions/lock-gate.js';
@@ -90,7 +89,7 @@ export class NodeScan implements Scan {
     let bytes = 0;
     while (!this.done && !this.#closed && count < limit && (count === 0 || bytes < maxBytes)) {
       if (this.#cursor === null) {
-        const passing = this.#passLocks();
+        const passing = passLocks(this.#options, this.#range);
         if (passing !== null) await passing;
         if (this.#closed) return;
         this.#cursor = this.#openCursor();
@@ -126,26 +125,10 @@ export class NodeScan implements Scan {
     this.#options.onClose?.();
   }
 
-  /** Each replica has to show what transactions have decided, also one that has come since. */
-  #passLocks(): Promise<void> | null {
-    const { gate, groups, revision } = this.#options;
-    if (gate === undefined) return null;
-    const { startKey, endKey } = this.#range;
-    const isInRange = (key: Uint8Array): boolean =>
-      compareBytes(key, startKey) >= 0 && (endKey === null || compareBytes(key, endKey) < 0);
-    return gate.pass(groups, revision, isInRange);
-  }
-
   #openCursor(): Cursor {
-    const { engine, groups, indexes, revision } = this.#options;
-    // A replica that has left can be read until its data are dropped.
-    if (!groups.every((group, i) => group.appliedIndex >= indexes[i]!)) {
-      throw new CairnError('not_leader', 'a replica left this node while it was read');
-    }
-    mustBeKept(engine, revision);
+    const { engine, revision } = this.#options;
     const { startKey, endKey } = this.#range;
-    const spaces = groups.map(({ replicaId }) => spaceOf(replicaId, USER_DATA));
-    return engine.scan({ spaces, startKey, endKey, at: revision });
+    return engine.scan({ spaces: readableSpaces(this.#options), startKey, endKey, at: revision });
   }
 
   #groupAt({ key, keyStart, keyLength }: Cursor): Uint8Array | null {

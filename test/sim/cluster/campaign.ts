@@ -58,6 +58,7 @@ export const MUST_REACH = [
   'calls tried again',
   'parts read elsewhere',
   'parts taken over',
+  'keys read by workers',
   'fault break-connections',
   'fault half-open',
   'fault narrow-link',

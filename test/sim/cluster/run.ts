@@ -43,6 +43,8 @@ const WIDE_TRANSACTIONS_EVERY = 4;
 const IDEMPOTENCY_KEYS_EVERY = 5;
 /** So many seeds apart, leaders defer messages although clients read on all nodes. */
 const ALWAYS_DEFERRING_EVERY = 3;
+/** So many seeds apart, most scans are exports and counts that workers read, unless a backup is kept. */
+const EXPORTS_EVERY = 3;
 /** So many seeds apart, the ring of the log is as small as it can be. */
 const SMALLEST_RING_EVERY = 7;
 /** Calls to a new leader, some of them before it may answer. */
@@ -126,6 +128,7 @@ export async function runCluster({ seed, only, untilMs = FAULTS_MS }: RunOptions
   const cluster = new SimCluster({ scheduler, prng: prng.fork(), swarm, reached, ...ring, ...backups });
   // A key belongs to its user, so it does not last when authentication is turned on.
   cluster.usesIdempotencyKeys = seed % IDEMPOTENCY_KEYS_EVERY === 4 && !changesAccess(seed);
+  cluster.exportsWithWorkers = seed % EXPORTS_EVERY === 1 && target === null;
   const backingUp =
     target === null ? null : new BackingUp({ cluster, target, scheduler, prng: backupDice, history, reached });
   const { workload: shape } = swarm;

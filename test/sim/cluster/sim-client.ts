@@ -27,6 +27,7 @@ import type { ClientCalls } from './front-door.js';
 import type { Running, SimCluster } from './sim-cluster.js';
 
 const TIMEOUT_MS = 4_000;
+const EXPORT_SHARE = 0.8;
 const PATCHED_SHARE = 0.1;
 /** The share of writes that are sent again when their answer is late, and how late that is at first. */
 const NAMED_SHARE = 0.5;
@@ -152,19 +153,23 @@ export class SimClient implements ClusterClient {
   }
 
   scan(range: ScanRange): Promise<ScanOutcome> {
-    return scanPages(async (ask) => {
-      const running = this.#anyNode();
-      if (running === null) {
-        await this.#refused();
-        return null;
-      }
-      const answer = this.#ask(running, ask).catch((error: unknown) => {
-        if (!(error instanceof CairnError)) this.#scheduler.fail(error);
-        this.#failed(error);
-        return null;
-      });
-      return Promise.race([answer, this.#patience(null)]);
-    }, range);
+    return scanPages(
+      async (ask) => {
+        const running = this.#anyNode();
+        if (running === null) {
+          await this.#refused();
+          return null;
+        }
+        const answer = this.#ask(running, ask).catch((error: unknown) => {
+          if (!(error instanceof CairnError)) this.#scheduler.fail(error);
+          this.#failed(error);
+          return null;
+        });
+        return Promise.race([answer, this.#patience(null)]);
+      },
+      range,
+      this.#cluster.exportsWithWorkers && this.#prng.chance(EXPORT_SHARE),
+    );
   }
 
   async transact(call: TransactionCall): Promise<TransactionOutcome> {

@@ -44,6 +44,8 @@ export const MAX_UNCOMMITTED_BYTES = 1024 * 1024;
 /** The user of clients that must not be refused. */
 export const ADMINISTRATOR = 'root';
 export const DATA_DIR = '/data';
+/** The longest values of a run fill an output, or do not fit. */
+const TINY_PIECES = { ownKeys: 1, outputBytes: 2500, summaryBytes: 200, maxPieceBytes: 8000 };
 const PORT = 9091;
 const DEAD_AFTER_MS = 3000;
 /** Of an append, for each entry that one may have. */
@@ -157,6 +159,8 @@ export class SimCluster {
   readonly #backupTuning: BackupTuning;
   /** Clients repeat their writes with an Idempotency-Key instead of a session. */
   usesIdempotencyKeys = false;
+  /** Most scans are exports and counts, and workers read all but their first key. */
+  exportsWithWorkers = false;
   readonly #reached: Reached;
   readonly #watch: RaftWatch;
   #lastReplaced: string | null = null;
@@ -358,6 +362,7 @@ export class SimCluster {
         peers: this.network.peerLimits,
         // An answer fits in an empty queue, as those to other calls do.
         parts: { pageBytes: Math.ceil(this.#maxEntryBytes / 4) },
+        ...(this.exportsWithWorkers && { pool: TINY_PIECES }),
         backups: this.#backupTuning,
         routed: { maxCalls: limits.requestsUnderWay },
         carry: (transport) => this.network.carry(machine, transport),
@@ -546,7 +551,7 @@ export class SimCluster {
   }
 
   /** Adds up what the node has done. */
-  #count({ node: { engine, host, timestamps, parts, peers, service, transactions } }: Running): void {
+  #count({ node: { engine, host, timestamps, parts, scanPool, peers, service, transactions } }: Running): void {
     const { flushedTables, compactions } = engine.stats();
     const { counters } = peers;
     const { forwardedCalls, retries } = service.routing;
@@ -573,6 +578,7 @@ export class SimCluster {
       'calls tried again': retries,
       'parts read elsewhere': parts.requests,
       'parts taken over': parts.failures,
+      'keys read by workers': scanPool.keys.worker,
     };
     for (const [what, count] of Object.entries(done)) this.#reached.count(what, count);
   }
