@@ -518,7 +518,8 @@ export class Engine {
    */
   sharePiece(wanted: ScanRange, maxBytes: number): { readonly scan: SharedScan; release(): void } {
     const view = this.#versions.pin();
-    const held = [this.#memtables.active, ...this.#memtables.frozen.toReversed()];
+    const all = [this.#memtables.active, ...this.#memtables.frozen.toReversed()];
+    const held = bugPlanted('scan-piece-without-frozen') ? all.slice(0, 1) : all;
     for (const each of held) this.#memtables.pin(each);
     const { range, memtables, levels } = firstPiece(
       held.map(({ memtable }) => memtable),

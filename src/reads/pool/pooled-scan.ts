@@ -3,12 +3,13 @@
 // summaries over shared memory, and it gives each summary as one item with a `count`.
 //
 // Each piece is read as a new cursor of a NodeScan is: behind the intents, from the replicas and
-// files of that moment, at the pinned timestamp. So it does not
+// files of that moment, at the pinned timestamp (rule pieces-show-the-timestamp). So it does not
 // matter who reads which keys. Whenever the pool is full, late or failing, the main thread reads
 // the next keys, and then tries the pool again. It also reports a damaged table in its usual way.
 
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import type { PartRange } from '../../codec/part-protocol.js';
 import { DiskError } from '../../ports/disk.js';
@@ -121,7 +122,7 @@ export class PooledScan implements ItemSource {
 
   /** Ends with a finished piece that has keys, or with the main thread reading, or closed. */
   async #awaitPiece(): Promise<void> {
-    const passing = passLocks(this.#options, this.#rest);
+    const passing = bugPlanted('scan-piece-ignores-intents') ? null : passLocks(this.#options, this.#rest);
     if (passing !== null) await passing;
     if (this.#isClosed) return;
     this.#beginPieces();
@@ -202,7 +203,7 @@ export class PooledScan implements ItemSource {
     if (this.done) return;
     this.#rest = { ...this.#rest, startKey: next! };
     // The pieces ahead do not begin where this one has stopped.
-    if (left !== null) this.#dropPieces();
+    if (left !== null && !bugPlanted('scan-piece-rest-lost')) this.#dropPieces();
     if (!suitsWorkers(this.#tally)) this.#leavePool();
   }
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
+import { plantMutations, type Mutation } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
 import { ByteWriter } from '../../../src/codec/items/byte-writer.js';
 import { writeItemLines } from '../../../src/codec/items/item-line.js';
@@ -26,6 +27,8 @@ const KEYS = 400;
 const LIMITS = { ownKeys: 5, outputBytes: 1500, summaryBytes: 300, maxPieceBytes: 8000 };
 const ALL = { startKey: new Uint8Array(0), endKey: null, reverse: false, keysOnly: false };
 const COUNT = { ...ALL, keysOnly: true, countOnly: true } as const;
+
+afterEach(() => plantMutations([]));
 
 const nameOf = (i: number): string => `key${String(i).padStart(4, '0')}`;
 
@@ -144,7 +147,7 @@ async function compare(seed: number): Promise<World> {
   return world;
 }
 
-test('workers count and export what the main thread reads, beside writes, flushes and compactions', async () => {
+test('Rule pieces-show-the-timestamp: workers count and export what the main thread reads, beside writes, flushes and compactions', async () => {
   for (let seed = 1; seed <= 2; seed++) {
     const { harness, pool } = await compare(seed);
     const { engine, disk } = harness;
@@ -157,7 +160,14 @@ test('workers count and export what the main thread reads, beside writes, flushe
   }
 });
 
-test('a piece waits until the intents in its way have become rows', async () => {
+for (const bug of ['scan-piece-without-frozen', 'scan-piece-rest-lost'] satisfies Mutation[]) {
+  test(`the planted bug ${bug} shows`, async () => {
+    plantMutations([bug]);
+    await assert.rejects(compare(1), /seed 1/);
+  });
+}
+
+test('Rule pieces-show-the-timestamp: a piece waits until the intents in its way have become rows', async () => {
   const countBehindIntent = async (): Promise<number> => {
     const world = await World.open();
     world.write(0, putRecord('0'));
@@ -166,6 +176,8 @@ test('a piece waits until the intents in its way have become rows', async () => 
     return countOf(world.scan(world.pool, { scan: COUNT, revision: 2, gate, isLaterPage: true }));
   };
   assert.equal(await countBehindIntent(), 2);
+  plantMutations(['scan-piece-ignores-intents']);
+  assert.equal(await countBehindIntent(), 1);
 });
 
 test('a short scan, and one of large values, needs no worker', async () => {

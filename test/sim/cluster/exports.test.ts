@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { afterEach, test } from 'node:test';
+import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
 import { Scheduler } from '../ports/scheduler.js';
 import { Reached } from './reached.js';
@@ -9,6 +10,8 @@ import { drawSwarm } from './swarm.js';
 const KEYS = Array.from({ length: 40 }, (_, i) => `key${10 + i}`);
 const RANGE = { startKey: '', endKey: null, at: null, pageLimit: 100 } as const;
 const LIMIT_MS = 60_000;
+
+afterEach(() => plantMutations([]));
 
 /** Exports and counts through each node. Returns how many keys the workers have read. */
 async function exportEverywhere(nodes: number): Promise<number> {
@@ -38,6 +41,11 @@ async function exportEverywhere(nodes: number): Promise<number> {
   }
 }
 
-test('workers export and count on a node with all partitions, and on those with some', async () => {
+test('Rule pieces-show-the-timestamp: workers export and count on a node with all partitions, and on those with some', async () => {
   for (const nodes of [3, 5]) assert.ok((await exportEverywhere(nodes)) > KEYS.length, `${nodes} nodes`);
+});
+
+test('the simulator finds an export that lacks the rest of a piece', async () => {
+  plantMutations(['scan-piece-rest-lost']);
+  await assert.rejects(exportEverywhere(3), /pieces-show-the-timestamp/);
 });
