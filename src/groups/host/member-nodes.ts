@@ -5,8 +5,8 @@ import type { Group } from '../group.js';
 import type { Leaders } from '../leaders.js';
 
 /**
- * Knows the data directory of each member: from the configuration, or from its last message while
- * the configuration does not have it.
+ * Knows the data directory of each member: from the newest or the committed configuration, or else
+ * from its last message.
  */
 export class MemberNodes {
   readonly #heard = new Map<Group, Map<MemberId, DataDirectory>>();
@@ -23,7 +23,11 @@ export class MemberNodes {
   }
 
   directoryOf(group: Group, member: MemberId): DataDirectory | null {
-    return group.raft.configuration.member(member) ?? this.#heard.get(group)!.get(member) ?? null;
+    const { raft } = group;
+    // A leader's last messages to a member leave after it has appended the entry that removes it.
+    const known =
+      raft.configuration.member(member) ?? raft.configurationAt(raft.commitIndex)?.configuration.member(member);
+    return known ?? this.#heard.get(group)!.get(member) ?? null;
   }
 
   /** The node that leads the group, as far as its leader or other nodes have told this one. */

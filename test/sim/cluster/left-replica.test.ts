@@ -6,6 +6,7 @@ import type { Group } from '../../../src/groups/group.js';
 import { Scheduler } from '../ports/scheduler.js';
 import { Reached } from './reached.js';
 import { SimCluster } from './sim-cluster.js';
+import { StagedCluster } from './staged-cluster.js';
 import { drawSwarm } from './swarm.js';
 
 /**
@@ -64,4 +65,18 @@ test('Rule new-directory-new-member: a node does not become the member again tha
   } finally {
     plantMutations([]);
   }
+});
+
+test('a voter that is removed learns that the change is committed', async (t) => {
+  const world = new StagedCluster(1, { nodes: 3, groups: 1 });
+  t.after(() => world.cluster.stopAll());
+  await world.start();
+  await world.scheduler.runFor(3000);
+  for (const { running } of world.cluster.hosts) running!.node.membership.close();
+  const leader = world.cluster.leaderOf(0)!;
+  const follower = world.cluster.hosts.find((each) => each !== leader)!;
+  const { raft } = world.group(follower, 0);
+  const change = leader.running!.node.host.changeMembers(world.group(leader, 0), { remove: [raft.id] });
+  if (typeof change === 'string') assert.fail(change);
+  await world.until('it has applied the change', () => raft.appliedIndex >= change.entry.index, 500);
 });
