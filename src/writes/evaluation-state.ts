@@ -20,6 +20,11 @@ export interface Fetched {
   checked: unknown;
 }
 
+interface MissingKey {
+  readonly key: Key;
+  readonly namespace: number;
+}
+
 /**
  * The state of a group that this node leads: what is applied, and the leader's own unapplied writes
  * above it (rule evaluate-and-append-at-once). One object serves one evaluation after the other.
@@ -37,7 +42,7 @@ export class EvaluationState implements State {
   isUnapplied = false;
   lastChange: Revision = 0;
   /** Keys that must be read from disk first. */
-  missing: { readonly key: Key; readonly namespace: number }[] = [];
+  #missing: MissingKey[] = [];
 
   constructor(engine: Engine, validator: ValueValidator, host: Pick<GroupHost, 'clockLag'>) {
     this.#engine = engine;
@@ -55,9 +60,14 @@ export class EvaluationState implements State {
     this.#fetched = fetched !== null && fetched.lastRevision === group.lastRevision ? fetched : null;
     this.isUnapplied = false;
     this.#hasExpired = false;
-    if (this.missing.length > 0) this.missing = [];
+    if (this.#missing.length > 0) this.#missing = [];
     this.#validator.begin(maxCheckSteps, fetched?.checked ?? null);
     return this;
+  }
+
+  /** The keys that the last evaluation missed. Later evaluations do not add to the list. */
+  takeMissing(): readonly MissingKey[] {
+    return this.#missing.splice(0);
   }
 
   get schemaEpoch(): number {
@@ -98,7 +108,7 @@ export class EvaluationState implements State {
     }
     const found = this.#fetched?.versions.get(key);
     if (found === undefined) {
-      this.missing.push({ key, namespace });
+      this.#missing.push({ key, namespace });
       return NOT_HERE;
     }
     return found === null ? null : this.#show(found.record, 0, found.record.length, found.revision);

@@ -251,7 +251,7 @@ export class Writer {
    * check.
    */
   async #fetch(group: Group, work: Work, fetched: Fetched): Promise<void> {
-    const { missing } = this.#state;
+    const missing = this.#state.takeMissing();
     if (this.#validator.uncheckedKeys.length > 0)
       fetched.checked = await this.#validator.checkInWorker(fetched.checked);
     const found = await Promise.all(
