@@ -32,11 +32,14 @@ export interface SpanCursorOptions {
   readonly openTables: () => Cursor;
   /** A fixed length for spans, at most MAX_SPAN_ROWS. */
   readonly spanRows?: number;
+  /** Default: MAX_SPANS_CACHED_BY_A_SCAN. */
+  readonly maxCachedSpans?: number;
 }
 
 /**
  * Shows the newest version of each key in [startKey, endKey), also a tombstone. It reads cached
- * spans. Where there is none, it reads one from the tables.
+ * spans. Where there is none, it reads one from the tables. A copy that is not cached only costs
+ * time, so behind such a span it shows the rows of the tables in place.
  */
 export class SpanCursor implements Cursor {
   valid = false;
@@ -60,6 +63,8 @@ export class SpanCursor implements Cursor {
   /** The direction in which a step of `#tables` gives the row next to `#lastRead`. */
   #tablesGoOn: 'forward' | 'backward' | null = null;
   #spansRead = 0;
+  /** `#tables`, once all calls go straight to it. */
+  #direct: Cursor | null = null;
   #spanRows = FIRST_SPAN_ROWS;
 
   constructor(options: SpanCursorOptions) {
@@ -67,6 +72,7 @@ export class SpanCursor implements Cursor {
   }
 
   seek(key: Uint8Array, revision: Revision): boolean {
+    if (this.#direct !== null) return this.#direct.seek(key, revision) && this.#mirror(this.#direct);
     const { startKey, endKey } = this.#options;
     if (compareBytes(key, startKey) < 0) return this.seekToFirst();
     let bound: Uint8Array | null = key;
@@ -81,6 +87,7 @@ export class SpanCursor implements Cursor {
   }
 
   seekBefore(key: Uint8Array, revision: Revision): boolean {
+    if (this.#direct !== null) return this.#direct.seekBefore(key, revision) && this.#mirror(this.#direct);
     if (compareBounds(key, this.#options.endKey) >= 0) return this.seekToLast();
     // The key's own version is before the target if it is newer than `revision`.
     return this.#seekBack(revision === LATEST ? key : keyBehind(key), key, revision);
@@ -91,22 +98,27 @@ export class SpanCursor implements Cursor {
   }
 
   seekToLast(): boolean {
+    if (this.#direct !== null) return this.#direct.seekToLast() && this.#mirror(this.#direct);
     const { endKey } = this.#options;
     return this.#seekBack(endKey, endKey, LATEST);
   }
 
   next(): boolean {
     assert(this.valid, 'next of a cursor without a position');
+    if (this.#direct !== null) return this.#direct.next() && this.#mirror(this.#direct);
     const span = this.#span!;
     if (this.#row + 1 < this.#endRow) return this.#show(span, this.#row + 1);
+    if (this.#leaveSpans(span, 'forward')) return this.next();
     this.#readFurtherAhead();
     return span.high === null ? this.#leave() : this.seek(span.high, LATEST);
   }
 
   previous(): boolean {
     assert(this.valid, 'previous of a cursor without a position');
+    if (this.#direct !== null) return this.#direct.previous() && this.#mirror(this.#direct);
     const span = this.#span!;
     if (this.#row > this.#firstRow) return this.#show(span, this.#row - 1);
+    if (this.#leaveSpans(span, 'backward')) return this.previous();
     this.#readFurtherAhead();
     return this.seekBefore(span.low, LATEST);
   }
@@ -118,6 +130,19 @@ export class SpanCursor implements Cursor {
   close(): void {
     this.#tables?.close();
     this.#leave();
+  }
+
+  /** At the last row of a span that was just read, the tables stand at that row and can take over. */
+  #leaveSpans(span: Span, direction: 'forward' | 'backward'): boolean {
+    if (span !== this.#lastRead || this.#tablesGoOn !== direction || this.#isWorthCaching(span)) return false;
+    this.#direct = this.#tables;
+    return true;
+  }
+
+  /** `span` is the one that was read last. */
+  #isWorthCaching(span: Span): boolean {
+    const { maxCachedSpans = MAX_SPANS_CACHED_BY_A_SCAN } = this.#options;
+    return this.#spansRead <= maxCachedSpans && span.bytes.length <= MAX_CACHED_SPAN_BYTES;
   }
 
   #readFurtherAhead(): void {
@@ -185,9 +210,8 @@ export class SpanCursor implements Cursor {
     const { cache, list } = this.#options;
     this.#lastRead = span;
     this.#tablesGoOn = tablesGoOn;
-    if (++this.#spansRead <= MAX_SPANS_CACHED_BY_A_SCAN && span.bytes.length <= MAX_CACHED_SPAN_BYTES) {
-      cache.add(list, span);
-    }
+    this.#spansRead++;
+    if (this.#isWorthCaching(span)) cache.add(list, span);
     return span;
   }
 
@@ -210,6 +234,18 @@ export class SpanCursor implements Cursor {
     this.keyLength = this.valueStart - this.keyStart;
     this.valueLength = offsets[2 * row + 2]! - this.valueStart;
     this.revision = revisions[row]!;
+    return true;
+  }
+
+  #mirror(tables: Cursor): boolean {
+    this.valid = tables.valid;
+    this.key = tables.key;
+    this.keyStart = tables.keyStart;
+    this.keyLength = tables.keyLength;
+    this.revision = tables.revision;
+    this.value = tables.value;
+    this.valueStart = tables.valueStart;
+    this.valueLength = tables.valueLength;
     return true;
   }
 

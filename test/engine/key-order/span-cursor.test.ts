@@ -16,6 +16,7 @@ const scans = fc.array(
     range: bounds,
     script: calls(userKeys),
     spanRows: fc.constantFrom(1, 2, 5, 64),
+    maxCachedSpans: fc.constantFrom(0, 1, 32, 32),
     readyOdds: fc.constantFrom(0, 0.5, 1),
     abandonOdds: fc.constantFrom(0, 0, 0.4),
   }),
@@ -39,13 +40,13 @@ test('Rule key-orders-hide-nothing: span cursors that share a cache show the new
           assert.ok(cachedBytes <= capacityBytes);
         });
         const list = new SpanList();
-        const check = ({ range, script, spanRows, readyOdds, abandonOdds }: (typeof scanList)[0]): Promise<void> => {
+        const check = ({ range, script, readyOdds, abandonOdds, ...limits }: (typeof scanList)[0]): Promise<void> => {
           const openTables = (): UserKeyMerge => {
             const tables = table === null ? [] : [readTable(table, 7, new FlakySource(table, coins(seed, readyOdds)))];
             const children = SPACES.map(() => new LevelCursor(tables));
             return new UserKeyMerge(children, SPACES, range.startKey, range.endKey);
           };
-          const cursor = new SpanCursor({ cache, list, ...range, openTables, spanRows });
+          const cursor = new SpanCursor({ cache, list, ...range, openTables, ...limits });
           const expected = newest.filter(({ key }) => isWithin(key, range));
           return checkCursor(cursor, expected, script, coins(seed + 1, abandonOdds));
         };
@@ -58,3 +59,36 @@ test('Rule key-orders-hide-nothing: span cursors that share a cache show the new
     { numRuns: RUNS * 3, seed: 1 },
   );
 });
+
+for (const [rows, recordBytes, mostCopied] of [
+  [5000, 10, 2100],
+  [10, 100_000, 1],
+] as const) {
+  test(`a scan of ${rows} records of ${recordBytes} bytes copies only its first ones, in both directions`, () => {
+    const space = SPACES[0]!;
+    const entries = Array.from({ length: rows }, (_, i) => ({
+      key: makeRowKey(space, Uint8Array.of(i >> 8, i)),
+      revision: i + 1,
+      record: new Uint8Array(recordBytes),
+    }));
+    const table = readTable(buildTable(entries, { compress: false }).bytes);
+    for (const isForward of [true, false]) {
+      const startKey = new Uint8Array(0);
+      const tables = new UserKeyMerge([new LevelCursor([table])], [space], startKey, null);
+      const cache = new SpanCache(1e7, () => {});
+      const cursor = new SpanCursor({ cache, list: new SpanList(), startKey, endKey: null, openTables: () => tables });
+      const revisions: number[] = [];
+      let copied = 0;
+      assert.ok(isForward ? cursor.seekToFirst() : cursor.seekToLast());
+      while (cursor.valid) {
+        revisions.push(cursor.revision);
+        // Only a span has keys and records in the same array.
+        if (cursor.key === cursor.value) copied++;
+        assert.ok(isForward ? cursor.next() : cursor.previous());
+      }
+      const expected = entries.map(({ revision }) => revision);
+      assert.deepEqual(revisions, isForward ? expected : expected.toReversed());
+      assert.ok(copied > 0 && copied <= mostCopied, `${copied} rows were copied`);
+    }
+  });
+}
