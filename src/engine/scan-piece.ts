@@ -19,6 +19,8 @@ export interface ScanPiece {
 
 /** Each piece reads the block at its start again, so it takes at least this many. */
 const MIN_BLOCKS = 3;
+/** The main thread lists so many rows of a memtable in one or two milliseconds. */
+const MAX_LISTED_ROWS = 16_384;
 
 /**
  * The first piece of a range, and what has its rows. Each table and memtable gives each space at
@@ -44,11 +46,12 @@ export function firstPiece(
       if (block < index.count) bounds.endAt(index.separator(block));
     }
   }
+  const rowsEach = Math.ceil(MAX_LISTED_ROWS / spaces.length);
   const lists = memtables.map((memtable) => {
     const lister = new RowLister(memtable);
     for (const space of spaces) {
       bounds.in(space);
-      const left = lister.add(bounds.lower, bounds.upper, at, bytesEach);
+      const left = lister.add(bounds.lower, bounds.upper, at, bytesEach, rowsEach);
       if (left !== null) bounds.endAt(left);
     }
     return lister.finish();

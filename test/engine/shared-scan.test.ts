@@ -70,3 +70,20 @@ test('a scan of another thread may end after the engine was closed', async () =>
   release();
   assert.deepEqual(harness.errors, []);
 });
+
+test('a piece lists a limited number of rows of a memtable, and the next piece has the rest', async () => {
+  const { engine } = await openHarness(undefined, { memtableSizeBytes: 4 << 20 });
+  const replicas = await engine.createReplicas([1, 2]);
+  const spaces = replicas.map((id) => spaceOf(id, USER_DATA));
+  for (let i = 0; i < 20_000; i++) write(engine, replicas[i % 2]!, bytesOf(nameOf(i)), 10, putRecord(''));
+  const listed: number[] = [];
+  let next: Uint8Array | null = new Uint8Array(0);
+  while (next !== null) {
+    const { scan, release } = engine.sharePiece({ spaces, startKey: next, endKey: null, at: 10 }, 8 << 20);
+    listed.push(scan.memtables[0]!.handles.length / 2);
+    release();
+    next = scan.range.endKey;
+  }
+  assert.deepEqual(listed, [16_384, 3616]);
+  await engine.close();
+});

@@ -46,7 +46,7 @@ const NATIVE_COPY_BYTES = 256;
 export class Memtable {
   readonly buffer: SharedArrayBuffer;
   readonly bytes: Uint8Array;
-  /** @internal For tests that look at the tree's nodes. */
+  /** @internal For this folder's other readers of rows, and for tests. */
   readonly arena: Arena;
   /** @internal */
   readonly tree: RowTree;

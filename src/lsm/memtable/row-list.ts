@@ -1,6 +1,6 @@
 // Another thread can't walk the tree of the active memtable, because inserts change its nodes. But
 // keys and versions of rows with a history never change or move. So the writer's thread lists where
-// they lie, which takes a few nanoseconds for each, and the other thread reads them in place.
+// they lie, which costs a cache miss for each, and the other thread reads them in place.
 
 import { assert } from '../../base/assert.js';
 import { compareRanges, copyBytes } from '../../base/bytes.js';
@@ -18,7 +18,7 @@ export interface RowList {
   readonly handles: Int32Array;
 }
 
-/** A row counts as so many bytes beside its record, so that empty records have a limit too. */
+/** A row counts as so many bytes beside its record. */
 const ROW_BYTES = 64;
 
 /** Makes a RowList on the writer's thread. */
@@ -35,10 +35,10 @@ export class RowLister {
 
   /**
    * Adds the rows in [lower, upper), each with its newest version at or below `at`. They must be
-   * behind the rows that were added before. Stops after `maxBytes`, but not before the second row,
-   * and then returns the key of the first row that is left.
+   * behind the rows that were added before. Stops after `maxBytes` or `maxRows`, but not before the
+   * second row, and then returns the key of the first row that is left.
    */
-  add(lower: Uint8Array, upper: Uint8Array, at: Revision, maxBytes: number): Uint8Array | null {
+  add(lower: Uint8Array, upper: Uint8Array, at: Revision, maxBytes: number, maxRows: number): Uint8Array | null {
     const { tree, arena } = this.#memtable;
     const { words, search } = arena;
     search.loadRowKey(upper);
@@ -47,11 +47,12 @@ export class RowLister {
     search.loadRowKey(lower);
     tree.seek();
     let bytes = 0;
+    let rows = 0;
     for (let { leaf, slot } = tree; leaf !== 0; leaf = tree.nextLeaf(leaf), slot = 0) {
       for (const count = tree.count(leaf); slot < count; slot++) {
         const row = tree.rowAt(leaf, slot);
         if (row === end) return null;
-        if (bytes > maxBytes) return copyBytes(arena.bytes, keyStartOf(row), words[row + 1]);
+        if (bytes > maxBytes || rows++ >= maxRows) return copyBytes(arena.bytes, keyStartOf(row), words[row + 1]);
         const version = this.#chains.find(words[row]!, at);
         bytes += ROW_BYTES;
         if (version === 0) continue;
