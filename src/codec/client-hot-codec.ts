@@ -5,10 +5,10 @@ import type { ItemView } from './versions.js';
 
 /**
  * Hand-written encoders and decoders for the most frequent messages of proto/client.proto: plain
- * Gets and Puts, their answers, batches of Puts, pages of ranges, and the progress of watches. They make no objects,
- * and write the same bytes as the generated code (test/codec/client-hot-codec.test.ts compares
- * them). The readers accept only the usual order of fields; the generated code has to decode
- * anything else.
+ * Gets and Puts, their answers, batches of Puts, pages of ranges, and the progress of watches. They
+ * make no objects for fields, and write the same bytes as the generated code
+ * (test/codec/client-hot-codec.test.ts compares them). The readers accept only the usual order of
+ * fields; the generated code has to decode anything else.
  */
 const TAG_ID = 0x08;
 const TAG_REQUEST_GET = 0x1a;

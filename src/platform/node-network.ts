@@ -333,6 +333,8 @@ class NodeConnection implements Connection {
     };
     if (reader !== undefined) reader.onChunk = receive;
     socket.on('data', receive);
+    // Otherwise the first `resume` does this a tick later, which undoes a `pause` in between.
+    socket.read(0);
     // Whoever looked at the first bytes may have left it paused.
     if (this.#isPaused) socket.pause();
     else socket.resume();

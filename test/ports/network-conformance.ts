@@ -169,6 +169,37 @@ export function networkConformance(name: string, make: () => NetworkWorld): void
     await world.until(() => server.text === 'hello');
   });
 
+  check('a pause right after the first resume holds', async (world) => {
+    let server: Ear | undefined;
+    const listener = await world.settle(
+      world.port.listen(world.host, 0, (connection) => {
+        server = new Ear(connection);
+        connection.pause();
+      }),
+    );
+    const client = new Ear(await world.settle(world.port.connect(world.host, listener.port)));
+    await world.until(() => server !== undefined);
+    const { connection } = server!;
+    const passTime = async (): Promise<void> => {
+      const before = client.receivedBytes;
+      connection.write(bytes('.'));
+      await world.until(() => client.receivedBytes > before);
+    };
+    await passTime();
+    connection.resume();
+    connection.pause();
+    client.connection.write(bytes('hello'));
+    await passTime();
+    await passTime();
+    const heardWhilePaused = server!.text;
+    connection.resume();
+    await world.until(() => server!.text === 'hello');
+    client.connection.destroy();
+    connection.destroy();
+    await world.settle(listener.close());
+    assert.equal(heardWhilePaused, '');
+  });
+
   checkPair('after end the other side can still write: half-close', async (client, server, world) => {
     client.connection.write(bytes('question'));
     client.connection.end();
