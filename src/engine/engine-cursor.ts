@@ -1,6 +1,8 @@
 import type { Cursor } from '../lsm/cursor.js';
 import { MergingCursor } from '../lsm/cursors/merging-cursor.js';
+import { OverlayCursor } from '../lsm/cursors/overlay-cursor.js';
 import { VisibleCursor, type AbsentRows } from '../lsm/cursors/visible-cursor.js';
+import { KeyOrderCursor } from '../lsm/memtable/key-order-cursor.js';
 import type { KeyOrders } from './key-order/key-orders.js';
 import type { HeldMemtable, MemtableSet } from './memtables/memtable-set.js';
 import { mergeSpaces, openTables, type RowBounds, type ScanRange } from './range-cursors.js';
@@ -42,7 +44,9 @@ class Moment {
     const sources: Cursor[] = [];
     for (const { memtable } of this.#held) orders.openMemtable(memtable, range, sources);
     orders.openTables(this.#view, range, sources);
-    return sources.length === 1 ? sources[0]! : new MergingCursor(sources);
+    if (sources.length === 1) return sources[0]!;
+    const isOverlay = sources.length === 2 && sources[0] instanceof KeyOrderCursor;
+    return isOverlay ? new OverlayCursor(sources[0]!, sources[1]!, range.at) : new MergingCursor(sources);
   }
 
   /** No effect a second time. */

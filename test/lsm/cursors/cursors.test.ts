@@ -6,6 +6,7 @@ import type { Revision } from '../../../src/base/times.js';
 import type { Cursor } from '../../../src/lsm/cursor.js';
 import { LevelCursor } from '../../../src/lsm/cursors/level-cursor.js';
 import { MergingCursor } from '../../../src/lsm/cursors/merging-cursor.js';
+import { OverlayCursor } from '../../../src/lsm/cursors/overlay-cursor.js';
 import { TableCursor } from '../../../src/lsm/cursors/table-cursor.js';
 import { UserKeyMerge } from '../../../src/lsm/cursors/user-key-merge.js';
 import { VisibleCursor } from '../../../src/lsm/cursors/visible-cursor.js';
@@ -196,6 +197,32 @@ test('a visible cursor over a merge of many sources keeps its position while any
         const children = input.sources.map((source, i) => tableCursor(source, options, coins(seed + i, p)));
         const cursor = new VisibleCursor(new MergingCursor(children), { atRevision: at, ...budgetOf(seed) });
         await checkCursor(cursor, visible(input.sorted, at, at), script, coins(seed + 9, q));
+      },
+    ),
+    { numRuns: RUNS * 4 },
+  );
+});
+
+test('an overlay shows a reader the same as a merge, whichever tables of its base are blocked', async () => {
+  await fc.assert(
+    fc.asyncProperty(
+      spread,
+      smallBlocks,
+      calls(),
+      fc.option(revisions),
+      fc.nat(),
+      odds,
+      abandonOdds,
+      async ({ sorted, sources: [newest, ...older] }, options, script, at, seed, p, q) => {
+        const top = tableCursor(newest!, options, () => true);
+        const base = new MergingCursor(older.map((source, i) => tableCursor(source, options, coins(seed + i, p))));
+        const abandons = coins(seed + 9, q);
+        // Nothing is hidden from a reader below all revisions.
+        if (at === null) await checkCursor(new OverlayCursor(top, base, -1), sorted, script, abandons);
+        else {
+          const cursor = new VisibleCursor(new OverlayCursor(top, base, at), { atRevision: at, ...budgetOf(seed) });
+          await checkCursor(cursor, visible(sorted, at, at), script, abandons);
+        }
       },
     ),
     { numRuns: RUNS * 4 },
