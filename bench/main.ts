@@ -91,7 +91,7 @@ async function runRow(row: Row, { quick, fillGigabytes }: Options, index: number
   const base = process.env.CAIRN_BENCH_DIR ?? path.join(root, '.build/bench');
   const folder = path.join(base, `${process.pid}-${index}`);
   fs.mkdirSync(folder, { recursive: true });
-  const bench: Bench = { quick, rounds: quick ? 1 : 3, seconds: quick ? 1 : 4, fillGigabytes, folder, say };
+  const bench: Bench = { quick, rounds: quick ? 1 : 3, seconds: quick ? 1 : 3, fillGigabytes, folder, say };
   process.stderr.write(`${row.name}: ${row.title}\n`);
   const start = performance.now();
   try {

@@ -60,7 +60,7 @@ export function isVersionsQuery(query: Query): boolean {
 /** Lists the versions of the key in the context's decoder. */
 export function answerVersions(target: AnswerTarget, query: Query): void {
   const { metrics, writers } = target.context;
-  answerLater({ ...target, series: metrics.http.series(VERSIONS) }, async (exchange) => {
+  answerLater({ ...target, requestId: target.requestId, series: metrics.http.series(VERSIONS) }, async (exchange) => {
     const request = readVersionsQuery(exchange, query);
     exchange.partition = request.key.partition;
     await writers.use((writer) => answerPage(exchange, request, writer));
