@@ -7,6 +7,10 @@ import type { KeyOrder } from './key-order.js';
 import { ROW_HEADER_WORDS, WORD_BYTES } from './layout.js';
 import { recordWord, VersionChains } from './version-chains.js';
 
+/** A range fetches fewer rows than this that it does not need. */
+const ROWS_AHEAD = 32;
+const CACHE_LINE_WORDS = 16;
+
 /**
  * Walks the rows of a `KeyOrder` in [startKey, endKey). Keys are without their space. It shows one
  * version of each row: the newest at or below `at`, or else the oldest. Readers at `at` ignore that
@@ -21,6 +25,8 @@ export class KeyOrderCursor implements Cursor {
   readonly value: Uint8Array;
   valueStart = 0;
   valueLength = 0;
+  /** What `#lookAhead` has read. It is stored only so that the compiler keeps the reads. */
+  prefetched = 0;
 
   readonly #order: KeyOrder;
   readonly #words: Int32Array;
@@ -33,6 +39,8 @@ export class KeyOrderCursor implements Cursor {
   #leaf = 0;
   #slot = 0;
   #rowCount = 0;
+  /** The slots between `#slot` and this one are known to be before the end key. */
+  #checkedEnd = 0;
 
   constructor(order: KeyOrder, startKey: Uint8Array, endKey: Uint8Array | null, at: Revision) {
     const { bytes, words } = order.arena;
@@ -80,8 +88,12 @@ export class KeyOrderCursor implements Cursor {
 
   next(): boolean {
     this.#refresh();
-    this.#slot++;
-    return this.#showAtPlace();
+    if (++this.#slot < this.#checkedEnd) this.#show();
+    else {
+      this.#showAtPlace();
+      if (this.valid) this.#lookAhead();
+    }
+    return true;
   }
 
   previous(): boolean {
@@ -102,6 +114,26 @@ export class KeyOrderCursor implements Cursor {
     this.#leaf = order.leaf;
     this.#slot = order.slot;
     this.#rowCount = order.rowCount;
+    this.#checkedEnd = 0;
+  }
+
+  /**
+   * Prefetches the next rows, and compares only the last one with the end key. Rows and versions lie
+   * all over the arena. In these short loops their cache misses overlap, instead of costing each
+   * step two or three waits for memory.
+   */
+  #lookAhead(): void {
+    const words = this.#words;
+    const rows = this.#order.leaves[this.#leaf]!;
+    const end = Math.min(rows.length, this.#slot + ROWS_AHEAD);
+    let read = 0;
+    for (let slot = this.#slot + 1; slot < end; slot++) read ^= words[rows[slot]!]!;
+    for (let slot = this.#slot + 1; slot < end; slot++) {
+      const newest = words[rows[slot]!]!;
+      read ^= words[newest]! ^ (words[newest + CACHE_LINE_WORDS] ?? 0) ^ (words[newest + 2 * CACHE_LINE_WORDS] ?? 0);
+    }
+    this.prefetched = read;
+    this.#checkedEnd = this.#isBeforeEnd(rows[end - 1]!) ? end : 0;
   }
 
   /** Looks the row's place up again when another scan has added rows to the order. */
@@ -121,11 +153,12 @@ export class KeyOrderCursor implements Cursor {
       this.#slot = 0;
     }
     this.#show();
-    this.valid = this.#endKey === null || this.#compareTo(this.#endKey) < 0;
+    this.valid = this.#isBeforeEnd(this.#row);
     return true;
   }
 
   #showBeforePlace(): boolean {
+    this.#checkedEnd = 0;
     if (this.#slot === 0) {
       if (this.#leaf === 0) return this.#leave();
       this.#slot = this.#order.leaves[--this.#leaf]!.length;
@@ -142,11 +175,17 @@ export class KeyOrderCursor implements Cursor {
     const row = this.#order.leaves[this.#leaf]![this.#slot]!;
     const version = chains.find(words[row]!, this.#at) || chains.oldest(row);
     this.#row = row;
-    this.keyStart = (row + ROW_HEADER_WORDS) * WORD_BYTES + SPACE_BYTES;
+    this.keyStart = userKeyStart(row);
     this.keyLength = words[row + 1]! - SPACE_BYTES;
     this.revision = chains.revision(version);
     this.valueStart = recordWord(words, version) * WORD_BYTES;
     this.valueLength = words[version + 2]!;
+  }
+
+  #isBeforeEnd(row: number): boolean {
+    const end = this.#endKey;
+    if (end === null) return true;
+    return compareRanges(this.key, userKeyStart(row), this.#words[row + 1]! - SPACE_BYTES, end, 0, end.length) < 0;
   }
 
   #compareTo(key: Uint8Array): number {
@@ -157,4 +196,8 @@ export class KeyOrderCursor implements Cursor {
     this.valid = false;
     return true;
   }
+}
+
+function userKeyStart(row: number): number {
+  return (row + ROW_HEADER_WORDS) * WORD_BYTES + SPACE_BYTES;
 }
