@@ -1,7 +1,8 @@
 import { ByteWriter } from '../codec/items/byte-writer.js';
 
 const FIRST_BYTES = 16 << 10;
-const KEPT_BYTES = 256 << 10;
+/** A full page ends a little behind 256 KiB. With less, each one would grow and shrink its writer. */
+const KEPT_BYTES = 320 << 10;
 const MAX_KEPT = 8;
 
 /** A pool of writers for answers that take several turns of the event loop. */

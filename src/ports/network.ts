@@ -38,8 +38,9 @@ export interface Connection {
   /** Called once, with the error when the stream broke. No other callback follows. */
   onClose: (error: Error | undefined) => void;
   /**
-   * Takes the bytes; the caller must not change them afterwards. `isComplete`: the caller has
-   * collected all that it has for now, so they may leave within the call. No `onDrain` follows then.
+   * Takes the bytes; the caller must not change them until `bufferedBytes` is 0. `isComplete`: the
+   * caller has collected all that it has for now, so they may leave within the call. No `onDrain`
+   * follows then.
    */
   write(bytes: Uint8Array, isComplete?: boolean): void;
   pause(): void;

@@ -8,7 +8,6 @@ import {
   maxPageFrameBytes,
   writeAbsentAnswerFrame,
   writeGetAnswerFrame,
-  writePageFrame,
   type HotRequestReader,
 } from '../../codec/client-hot-codec.js';
 import {
@@ -405,15 +404,12 @@ export class ClientConnection implements Session {
     return this.#host.writers;
   }
 
-  sendPage(id: number, { items, revision, done, stalenessMs }: RangePage): void {
+  sendPage(id: number, page: RangePage): void {
     if (this.#state === 'closed') return;
-    const { writer, limits } = this.#host;
-    const frameBytes = maxPageFrameBytes(items.length);
+    const { limits } = this.#host;
+    const frameBytes = maxPageFrameBytes(page.items.length);
     if (frameBytes > limits.maxFrameBytes) this.answerError(id, answerTooLarge(limits.maxFrameBytes));
-    else {
-      writer.reserve(frameBytes);
-      writer.at = writePageFrame(writer.bytes, writer.at, id, items, revision, done, stalenessMs);
-    }
+    else this.#output.addPage(id, page, frameBytes);
     // The range reads on in the same turn, so `acceptsPages` must already count this page.
     this.#output.flush();
   }
@@ -477,8 +473,7 @@ export class ClientConnection implements Session {
   }
 
   #drained(): void {
-    if (!this.#output.isFull) return;
-    this.#output.drained();
+    if (!this.#output.drained()) return;
     for (const range of this.#streams.values()) range.resume();
     if (this.#paused) this.#readRequests();
   }

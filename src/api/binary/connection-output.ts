@@ -6,6 +6,7 @@ import { CairnError } from '../../base/errors.js';
 import {
   MAX_PROGRESS_FRAME_BYTES,
   MAX_PUT_ANSWER_FRAME_BYTES,
+  writePageFrame,
   writeProgressFrame,
   writePutAnswerFrame,
 } from '../../codec/client-hot-codec.js';
@@ -15,6 +16,8 @@ import type { Clock } from '../../ports/clock.js';
 import type { Connection } from '../../ports/network.js';
 import type { AnswerWriter } from './answer-writer.js';
 import type { TcpLimits } from './limits.js';
+import { PageBuffers } from './page-buffers.js';
+import type { RangePage } from './range-stream.js';
 import type { RequestsUnderWay } from './requests-under-way.js';
 import { answerTooLarge } from './unary-requests.js';
 
@@ -22,6 +25,7 @@ export interface OutputHost {
   readonly limits: TcpLimits;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly writer: AnswerWriter;
+  readonly sparePageBuffers: Uint8Array[];
   /** The output of all connections that waits for slow clients. */
   unreadBytes: number;
 }
@@ -36,6 +40,7 @@ export class ConnectionOutput {
   readonly #stream: Connection;
   readonly #host: OutputHost;
   readonly #underWay: RequestsUnderWay;
+  readonly #pageBuffers: PageBuffers;
   /** The puts that were acknowledged since the last write: id, revision, id, revision. */
   #putAnswers: number[] = [];
   /** The progress notices of watches, in the same form. */
@@ -49,6 +54,7 @@ export class ConnectionOutput {
     this.#stream = stream;
     this.#host = host;
     this.#underWay = underWay;
+    this.#pageBuffers = new PageBuffers(stream, host.sparePageBuffers);
   }
 
   addPut(id: number, revision: number): void {
@@ -57,6 +63,19 @@ export class ConnectionOutput {
 
   addProgress(id: number, revision: number): void {
     this.#progress.push(id, revision);
+  }
+
+  /** The frame of the page has at most `frameBytes`. Call `flush` next. */
+  addPage(id: number, { items, revision, done, stalenessMs }: RangePage, frameBytes: number): void {
+    const { writer } = this.#host;
+    const buffer = this.#pageBuffers.lend(frameBytes);
+    if (buffer === null) {
+      writer.reserve(frameBytes);
+      writer.at = writePageFrame(writer.bytes, writer.at, id, items, revision, done, stalenessMs);
+    } else {
+      this.#write(writer.take());
+      this.#write(buffer.subarray(0, writePageFrame(buffer, 0, id, items, revision, done, stalenessMs)));
+    }
   }
 
   /** Queues the response, or an error instead if it is too large. */
@@ -151,9 +170,13 @@ export class ConnectionOutput {
     this.#progress = [];
   }
 
-  drained(): void {
+  /** The system has taken all bytes. Returns whether the output was full. */
+  drained(): boolean {
+    this.#pageBuffers.reclaim();
+    if (!this.isFull) return false;
     this.isFull = false;
     this.#countUnread(0);
+    return true;
   }
 
   close(): void {

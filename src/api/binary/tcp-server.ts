@@ -50,6 +50,7 @@ export class TcpServer implements ConnectionHost {
   readonly clock: Clock;
   readonly clusterMap: () => ClusterMapFields;
   readonly writer = new AnswerWriter();
+  readonly sparePageBuffers: Uint8Array[] = [];
   readonly writers = new WriterPool();
   readonly reader = new HotRequestReader();
   readonly bodies: BodyBudget;
