@@ -2,14 +2,12 @@
 // class here, and a case in `reducerOf`.
 
 import { copyBytes, compareBytes } from '../../base/bytes.js';
+import { copyShared } from '../../base/shared-copy.js';
 import { ByteWriter } from '../../codec/items/byte-writer.js';
 import { writeItemLines } from '../../codec/items/item-line.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { CursorItem } from '../cursor-item.js';
 import { LastKey } from '../scan-items.js';
-
-/** V8 copies to shared memory byte by byte, unless both sides begin at a whole word. */
-const WORD_BYTES = 8;
 
 export type Reduction =
   | { readonly kind: 'count' }
@@ -107,9 +105,9 @@ class LineFormatter implements Reducer {
 
   #summarize(): void {
     const { length } = this.#lines;
-    this.#output.set(this.#lines.view(), this.#start);
+    copyShared(this.#output, this.#start, this.#lines.view());
     this.#summaries.push({ lastKey: copyBytes(this.#last.bytes), count: this.#count, start: this.#start, length });
-    this.#start += Math.ceil(length / WORD_BYTES) * WORD_BYTES;
+    this.#start += length;
     this.#count = 0;
     this.#lines.reset();
   }
