@@ -115,14 +115,15 @@ export class Coordinator {
     const { clock, features, requestTimeoutMs } = this.#options;
     const startedMs = clock.monotonicMs();
     const deadlineMs = startedMs + requestTimeoutMs * TIME_SHARE;
-    const mayHandOver = features.has('busiest-key-decides');
-    const busiest = (mayHandOver ? this.#busyKeys.count(keysOf(txn), startedMs) : null) ?? group.partition;
+    const counted = features.has('busiest-key-decides') ? keysOf(txn) : [];
+    const busiest = this.#busyKeys.began(counted, startedMs) ?? group.partition;
     const running =
       busiest === group.partition
         ? this.#run(group, txn, deadlineMs, false)
         : this.#handOver(group, busiest, txn, deadlineMs);
     void running.then((outcome) => {
       this.#runningBytes -= bytes;
+      this.#busyKeys.ended(counted);
       this.results[resultOf(outcome)]++;
       this.onEnded(clock.monotonicMs() - startedMs);
       done(outcome);

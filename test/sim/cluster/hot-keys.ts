@@ -11,7 +11,7 @@ import type { SimCluster } from './sim-cluster.js';
 
 const TIMEOUT_MS = 1_000;
 const LONGEST_PAUSE_MS = 1_500;
-/** The shared key turns busy after about half of these have been sent. */
+/** The shared key turns busy after the first few of these have been sent. */
 const REQUESTS_OF_BURST = 16;
 const COPIES = 2;
 const BURST_MS = 100;
@@ -46,6 +46,17 @@ export class HotKeys {
     this.#running = this.#run();
   }
 
+  /** Sends one burst, with sessions or with idempotency keys. */
+  async burst(bySession: boolean): Promise<void> {
+    const { scheduler, prng } = this.#options;
+    const burst = this.#bursts++;
+    const sending = Array.from({ length: REQUESTS_OF_BURST * COPIES }, async (_, i) => {
+      await scheduler.sleep(prng.unit() * BURST_MS);
+      await this.#send(burst, i % REQUESTS_OF_BURST, bySession, i >= REQUESTS_OF_BURST);
+    });
+    await Promise.all(sending);
+  }
+
   /** Throws if a request has taken place twice. */
   async check(): Promise<void> {
     this.#isStopped = true;
@@ -60,13 +71,7 @@ export class HotKeys {
     const { scheduler, prng } = this.#options;
     while (!this.#isStopped) {
       await scheduler.sleep(prng.unit() * LONGEST_PAUSE_MS);
-      const burst = this.#bursts++;
-      const bySession = prng.chance(0.5);
-      const sending = Array.from({ length: REQUESTS_OF_BURST * COPIES }, async (_, i) => {
-        await scheduler.sleep(prng.unit() * BURST_MS);
-        await this.#send(burst, i % REQUESTS_OF_BURST, bySession, i >= REQUESTS_OF_BURST);
-      });
-      await Promise.all(sending);
+      await this.burst(prng.chance(0.5));
     }
   }
 
