@@ -199,7 +199,8 @@ export class GroupHost {
       }
       // Drops messages that don't come from the data directory of their sender (rules
       // later-term-steps-down and one-member-one-directory).
-      if (!isDirectoryOf(group.raft.configuration.member(message.from) ?? from, from)) continue;
+      const sender = message.from;
+      if (!isDirectoryOf(group.raft.configuration.member(sender) ?? from, from)) continue;
       const { type } = message;
       if (type === 'append' && this.#isBehind()) continue;
       if (type === 'timeout_now' && !this.#mayLead) continue;
@@ -211,7 +212,7 @@ export class GroupHost {
         if (message.clock !== heardClock) this.clusterClocks.heard(from.nodeId, (heardClock = message.clock));
       } else if (type === 'read' && group !== this.meta) hasReads = true;
       group.raft.step(type === 'append' || type === 'tail' ? this.#withOwnEntries(group, message) : message);
-      this.#loop.nodes.heard(group, message.from, from);
+      this.#loop.nodes.heard(group, sender, from);
       this.#loop.turns.schedule(group);
     }
     if (hasReads) this.readElsewhere();

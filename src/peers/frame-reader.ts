@@ -150,10 +150,10 @@ export class FrameReader extends FieldReader {
       else if (tag === T.entries) {
         // All protobuf writers put `index` in front of the entries. Checked below.
         if (entries === null) {
-          entries = [];
           firstEntry = index + 1;
-        }
-        entries.push(this.#entry(this.enter(), firstEntry + entries.length));
+          // Most appends have one entry, and a `push` into an empty array would allocate room for 17.
+          entries = [this.#entry(this.enter(), firstEntry)];
+        } else entries.push(this.#entry(this.enter(), firstEntry + entries.length));
       } else if (tag === T.refused) refused = this.varint();
       else this.skip(tag);
     }

@@ -27,6 +27,8 @@ export const MEMBER_ROLES = ['none', 'learner', 'voter'] as const;
  * byte holds this length.
  */
 const MAX_PLAIN_BYTES = 120;
+/** Those of an append in a group with some thousand entries. */
+const USUAL_PLAIN_BYTES = 18;
 const MAX_LENGTH_BYTES = 5;
 /** Up to about this length a loop is faster than `set`. */
 const SHORT_COPY_BYTES = 64;
@@ -114,8 +116,8 @@ function writePlain(bytes: Uint8Array, offset: number, message: PlainMessage): n
 }
 
 /**
- * The length in front of the fields varies in size. So they are written behind room for the longest
- * one, and then moved to where the length ends.
+ * The length in front of the fields varies in size. So they are written behind room for the likely
+ * one, and moved if that was wrong: `copyWithin` costs more than writing them.
  */
 function writeEntries(frame: FrameBuilder, message: AppendMessage | TailMessage, room: number): boolean {
   const { entries } = message;
@@ -127,15 +129,17 @@ function writeEntries(frame: FrameBuilder, message: AppendMessage | TailMessage,
   frame.reserve(maxBytes);
   const { bytes } = frame;
   const start = frame.at;
-  const plain = start + 1 + MAX_LENGTH_BYTES;
+  const plain = start + 1 + varintBytes(USUAL_PLAIN_BYTES + entriesBytes);
   const type = message.type === 'append' ? RaftMessageType.APPEND : RaftMessageType.TAIL;
   let at = writeEnvelope(bytes, plain, type, message);
   at = writeNumber(bytes, at, T.index, message.prevIndex);
   at = writeNumber(bytes, at, T.logTerm, message.prevTerm);
   if (message.type === 'append') at = writeNumber(bytes, at, T.commit, message.commit);
   bytes[start] = TAG.frame.messages;
-  const body = writeVarint(bytes, start + 1, at - plain + entriesBytes);
-  bytes.copyWithin(body, plain, at);
+  const length = at - plain + entriesBytes;
+  const body = start + 1 + varintBytes(length);
+  if (body !== plain) bytes.copyWithin(body, plain, at);
+  writeVarint(bytes, start + 1, length);
   at = body + at - plain;
   for (let i = 0; i < entries.length; i++) at = writeEntry(bytes, at, entries[i]!);
   frame.at = at;

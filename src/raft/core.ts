@@ -76,7 +76,7 @@ export class Core {
   #installing: SnapshotMeta | null = null;
 
   // Contents of the next `Ready`.
-  outbox: Message[] = [];
+  #outbox: Message[] | null = null;
   reads: ReadState[] = [];
   refusedReads: number[] = [];
   loads: LoadRequest[] = [];
@@ -151,15 +151,17 @@ export class Core {
 
   // --- messages
 
+  /** Most Readys have one message, and a `push` into an empty array would allocate room for 17. */
   send(message: Message): void {
-    this.outbox.push(message);
+    if (this.#outbox === null) this.#outbox = [message];
+    else this.#outbox.push(message);
   }
 
   /** Sends `message` once the current state is durable. */
   sendWhenDurable(message: Message): void {
     const sequence = this.savePoint();
     const early = bugPlanted('raft-vote-before-durable') && message.type === 'vote_reply';
-    if (sequence <= this.durability.completedSequence || early) this.outbox.push(message);
+    if (sequence <= this.durability.completedSequence || early) this.send(message);
     else this.durability.hold(sequence, message);
   }
 
@@ -236,6 +238,12 @@ export class Core {
   }
 
   // --- ready
+
+  takeMessages(): Message[] | null {
+    const messages = this.#outbox;
+    this.#outbox = null;
+    return messages;
+  }
 
   takePersist(): Ready['persist'] {
     if (!this.#unsaved()) return null;

@@ -4,12 +4,6 @@ import { bugPlanted } from '../base/mutations.js';
 import { failpoint } from '../base/failpoints.js';
 import type { Message } from './message.js';
 
-interface Writing {
-  readonly sequence: number;
-  /** The log is durable up to here after the write. Replacing entries lowers it. */
-  lastIndex: number;
-}
-
 /**
  * How much of this replica's state is on disk. Writes are numbered and complete in order.
  *
@@ -25,7 +19,11 @@ export class Durability {
   /** Numbers of the last write handed out and the last one that completed. */
   sequence = 0;
   completedSequence = 0;
-  readonly #writing = new Fifo<Writing>();
+  /**
+   * For each write behind `completedSequence`: the log is durable up to this index after it.
+   * Replacing entries lowers it.
+   */
+  readonly #writing = new Fifo<number>();
   readonly #held = new Fifo<{ readonly sequence: number; readonly message: Message }>();
 
   constructor(lastIndex: number) {
@@ -36,8 +34,8 @@ export class Durability {
   /** Registers a write that makes the log durable up to `lastIndex`. Returns its number. */
   handOut(lastIndex: number): number {
     this.handedOutIndex = lastIndex;
-    this.#writing.push({ sequence: ++this.sequence, lastIndex });
-    return this.sequence;
+    this.#writing.push(lastIndex);
+    return ++this.sequence;
   }
 
   /** Entries from `index` on were replaced: earlier writes don't count for them. */
@@ -46,10 +44,8 @@ export class Durability {
     this.handedOutIndex = Math.min(this.handedOutIndex, index - 1);
     if (this.#writing.length > 0) failpoint('raft-replaced-while-written');
     if (bugPlanted('raft-durable-without-generation')) return;
-    for (let i = 0; i < this.#writing.length; i++) {
-      const writing = this.#writing.at(i)!;
-      writing.lastIndex = Math.min(writing.lastIndex, index - 1);
-    }
+    const writing = this.#writing;
+    for (let left = writing.length; left > 0; left--) writing.push(Math.min(writing.shift()!, index - 1));
   }
 
   /** A snapshot will replace the whole log: no earlier write counts. */
@@ -61,12 +57,8 @@ export class Durability {
   completed(sequence: number): void {
     if (!(sequence > this.completedSequence && sequence <= this.sequence))
       throw new AssertionFailure(`write ${sequence} is in progress`);
-    this.completedSequence = sequence;
-    let writing = this.#writing.peek();
-    while (writing !== undefined && writing.sequence <= sequence) {
-      this.lastIndex = Math.max(this.lastIndex, writing.lastIndex);
-      this.#writing.shift();
-      writing = this.#writing.peek();
+    for (; this.completedSequence < sequence; this.completedSequence++) {
+      this.lastIndex = Math.max(this.lastIndex, this.#writing.shift()!);
     }
   }
 
@@ -75,11 +67,11 @@ export class Durability {
     this.#held.push({ sequence, message });
   }
 
-  /** Moves messages whose write is complete to `outbox`. */
-  release(outbox: Message[]): void {
+  /** Sends the messages whose write is complete. */
+  release(sender: { send(message: Message): void }): void {
     let held = this.#held.peek();
     while (held !== undefined && held.sequence <= this.completedSequence) {
-      outbox.push(held.message);
+      sender.send(held.message);
       this.#held.shift();
       held = this.#held.peek();
     }

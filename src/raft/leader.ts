@@ -41,12 +41,12 @@ export class Leader implements Role {
   #readClock = 0;
   /** A field, so that counting creates no closure. */
   readonly #matchOf = (id: MemberId): number => {
-    if (id !== this.#core.id) return this.replicator.members.get(id)?.match ?? 0;
+    if (id !== this.#core.id) return this.replicator.member(id)?.match ?? 0;
     if (bugPlanted('raft-leader-counts-unsynced')) return this.#core.log.lastIndex;
     return this.#core.durability.lastIndex;
   };
   readonly #roundOf = (id: MemberId): number =>
-    id === this.#core.id ? Infinity : (this.replicator.members.get(id)?.readToken ?? 0);
+    id === this.#core.id ? Infinity : (this.replicator.member(id)?.readToken ?? 0);
 
   constructor(core: Core, transitions: Transitions, electionClock: number) {
     this.#core = core;
@@ -68,7 +68,7 @@ export class Leader implements Role {
   }
 
   step(message: Message): void {
-    const progress = this.replicator.members.get(message.from);
+    const progress = this.replicator.member(message.from);
     if (progress === undefined) {
       // A removed member that does not know it yet. Its node can read elsewhere.
       if (message.type === 'read') this.#refuseRead(message.from, message.token);
@@ -265,7 +265,7 @@ export class Leader implements Role {
    */
   isCaughtUp(id: MemberId): boolean {
     const { commit, options } = this.#core;
-    const progress = this.replicator.members.get(id);
+    const progress = this.replicator.member(id);
     if (progress?.state !== 'replicate' || progress.silentTicks > options.electionTicks) return false;
     return progress.match + options.promotionLag >= commit;
   }
@@ -278,7 +278,7 @@ export class Leader implements Role {
    * Whether the member said recently that its disk lost entries. It would not stand for election.
    */
   isRepairing(id: MemberId): boolean {
-    return (this.replicator.members.get(id)?.repairTicks ?? 0) > 0;
+    return (this.replicator.member(id)?.repairTicks ?? 0) > 0;
   }
 
   // --- reads
@@ -373,7 +373,7 @@ export class Leader implements Role {
   }
 
   #tellTransferee(again: boolean): void {
-    const progress = this.replicator.members.get(this.#transferee);
+    const progress = this.replicator.member(this.#transferee);
     // The acknowledgement that completes its log triggers the message. Ticks repeat it, as it may
     // be lost.
     if (progress === undefined || progress.match < this.#core.log.lastIndex) return;
@@ -445,9 +445,9 @@ export class Leader implements Role {
   #checkQuorum(): boolean {
     const core = this.#core;
     this.#ticksSinceQuorum = 0;
-    const { members } = this.replicator;
-    const held = isQuorum(core.configuration, (id) => id === core.id || members.get(id)?.active === true);
-    for (const progress of members.values()) progress.active = false;
+    const { replicator } = this;
+    const held = isQuorum(core.configuration, (id) => id === core.id || replicator.member(id)?.active === true);
+    for (const progress of replicator.members) progress.active = false;
     if (held || bugPlanted('raft-check-quorum-skipped')) return true;
     this.#transitions.becomeFollower(core.term, NO_MEMBER);
     return false;
@@ -472,7 +472,7 @@ export class Leader implements Role {
 
   #sendHeartbeats(): void {
     const token = this.#nextRound();
-    for (const to of this.replicator.members.keys()) this.#sendHeartbeat(to, token);
+    for (const { id: to } of this.replicator.members) this.#sendHeartbeat(to, token);
   }
 
   #sendRound(): void {
@@ -482,7 +482,7 @@ export class Leader implements Role {
       return;
     }
     const { configuration } = this.#core;
-    for (const to of this.replicator.members.keys()) if (configuration.isVoter(to)) this.#sendHeartbeat(to, token);
+    for (const { id: to } of this.replicator.members) if (configuration.isVoter(to)) this.#sendHeartbeat(to, token);
   }
 
   /** The round that the next heartbeats ask for, or 0. */

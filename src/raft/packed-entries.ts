@@ -6,7 +6,8 @@ const KINDS: readonly EntryKind[] = ['normal', 'noop', 'config'];
 const REVISION = 0;
 const OFFSET = 1;
 const LENGTH = 2;
-const KIND = 3;
+/** The number of its buffer times `KINDS.length`, plus its kind. */
+const BUFFER_AND_KIND = 3;
 const NUMBERS = 4;
 const FIRST_SLOTS = 16;
 const NO_NUMBERS = new Float64Array(0);
@@ -14,43 +15,59 @@ const NO_NUMBERS = new Float64Array(0);
 /**
  * A queue of applied entries, which a replica keeps for slow followers. A node keeps hundreds of
  * thousands and seldom reads one. As objects they would be copied by two young collections and
- * marked by every full one, so an entry is four numbers and the buffer of its data.
+ * marked by every full one, so an entry is four numbers. Neighbours mostly share the buffer of
+ * their data, and then the reference to it.
  */
 export class PackedEntries {
   readonly #buffers = new Fifo<ArrayBufferLike>();
+  /** The number of the first of `#buffers`. */
+  #firstBuffer = 0;
+  #length = 0;
   /** A ring whose length is a power of two. */
   #numbers = NO_NUMBERS;
   #head = 0;
 
   get length(): number {
-    return this.#buffers.length;
+    return this.#length;
   }
 
   push({ kind, revision, data }: Entry): void {
     if (this.length * NUMBERS === this.#numbers.length) this.#grow();
     const numbers = this.#numbers;
-    const at = this.#placeOf(this.length);
+    const at = this.#placeOf(this.#length++);
+    const buffers = this.#buffers;
+    const { buffer } = data;
+    if (buffers.at(buffers.length - 1) !== buffer) buffers.push(buffer);
+    const bufferNumber = this.#firstBuffer + buffers.length - 1;
     numbers[at + REVISION] = revision;
     numbers[at + OFFSET] = data.byteOffset;
     numbers[at + LENGTH] = data.length;
-    numbers[at + KIND] = kind === 'normal' ? 0 : KINDS.indexOf(kind);
-    this.#buffers.push(data.buffer);
+    numbers[at + BUFFER_AND_KIND] = bufferNumber * KINDS.length + (kind === 'normal' ? 0 : KINDS.indexOf(kind));
   }
 
   /** The entry `position` places after the oldest. Only the log knows its term and index. */
   at(position: number, term: number, index: number): Entry {
     const numbers = this.#numbers;
     const at = this.#placeOf(position);
-    const data = new Uint8Array(this.#buffers.at(position)!, numbers[at + OFFSET], numbers[at + LENGTH]);
-    return { term, index, kind: KINDS[numbers[at + KIND]!]!, revision: numbers[at + REVISION]!, data };
+    const buffer = this.#buffers.at(this.#bufferNumberAt(at) - this.#firstBuffer)!;
+    const kind = KINDS[numbers[at + BUFFER_AND_KIND]! % KINDS.length]!;
+    const data = new Uint8Array(buffer, numbers[at + OFFSET], numbers[at + LENGTH]);
+    return { term, index, kind, revision: numbers[at + REVISION]!, data };
   }
 
   /** Drops the oldest entry, and returns its `entryBytes`. */
   shift(): number {
     const bytes = this.#numbers[this.#head + LENGTH]! + ENTRY_OVERHEAD_BYTES;
-    this.#buffers.shift();
     this.#head = this.#placeOf(1);
+    if (--this.#length === 0 || this.#bufferNumberAt(this.#head) > this.#firstBuffer) {
+      this.#buffers.shift();
+      this.#firstBuffer++;
+    }
     return bytes;
+  }
+
+  #bufferNumberAt(at: number): number {
+    return Math.floor(this.#numbers[at + BUFFER_AND_KIND]! / KINDS.length);
   }
 
   #placeOf(position: number): number {

@@ -17,11 +17,6 @@ export type ProgressState = 'probe' | 'replicate' | 'snapshot';
 /** More than any option allows. */
 const MAX_MESSAGES = 1 << 16;
 
-interface Sent {
-  readonly lastIndex: number;
-  readonly bytes: number;
-}
-
 /** What a leader knows of one other member during one term. */
 export class Progress {
   readonly id: MemberId;
@@ -71,7 +66,8 @@ export class Progress {
    * rejected, and each rejection that comes late begins the same again.
    */
   mostMessages = MAX_MESSAGES;
-  #window = new Fifo<Sent>();
+  /** Two numbers, and no object, for each append in progress: its last index, then its bytes. */
+  #window = new Fifo<number>();
   #windowBytes = 0;
 
   constructor(id: MemberId, nodeId: string, next: number, rank: NodeRank) {
@@ -82,7 +78,7 @@ export class Progress {
   }
 
   get sentMessages(): number {
-    return this.#window.length;
+    return this.#window.length / 2;
   }
 
   get sentBytes(): number {
@@ -119,15 +115,16 @@ export class Progress {
       return;
     }
     this.next = lastIndex + 1;
-    this.#window.push({ lastIndex, bytes });
+    this.#window.push(lastIndex);
+    this.#window.push(bytes);
     this.#windowBytes += bytes;
   }
 
   /** The member's disk holds everything up to `index`. Returns whether that is new. */
   matched(index: number): boolean {
-    for (let sent = this.#window.peek(); sent !== undefined && sent.lastIndex <= index; sent = this.#window.peek()) {
-      this.#windowBytes -= sent.bytes;
+    while (this.#window.length > 0 && this.#window.peek()! <= index) {
       this.#window.shift();
+      this.#windowBytes -= this.#window.shift()!;
     }
     if (index <= this.match) return false;
     this.match = index;

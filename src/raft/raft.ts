@@ -82,19 +82,21 @@ export class Raft implements Transitions {
    */
   step(message: Message): void {
     const core = this.#core;
-    if (message.group !== core.group || message.to !== core.id || message.from === core.id) return;
+    // Messages have many shapes, so each read of a field is a look-up for V8.
+    const { type, from, term } = message;
+    if (message.group !== core.group || message.to !== core.id || from === core.id) return;
     core.changed = true;
-    if (message.term > core.term) {
+    if (term > core.term) {
       if (!this.#meetLaterTerm(message)) return;
-    } else if (message.term < core.term && !(bugPlanted('raft-old-term-accepted') && message.type !== 'vote')) {
+    } else if (term < core.term && !(bugPlanted('raft-old-term-accepted') && type !== 'vote')) {
       this.#answerEarlierTerm(message);
       return;
     }
-    if (message.type === 'vote') {
+    if (type === 'vote') {
       answerVote(core, message);
       return;
     }
-    if (isFromLeader(message)) this.#meetLeader(message.from);
+    if (isFromLeader(type)) this.#meetLeader(from);
     this.#role.step(message);
   }
 
@@ -155,7 +157,7 @@ export class Raft implements Transitions {
     const core = this.#core;
     core.changed = true;
     core.durability.completed(sequence);
-    core.durability.release(core.outbox);
+    core.durability.release(core);
     this.#role.persisted();
   }
 
@@ -201,7 +203,7 @@ export class Raft implements Transitions {
 
   /** A snapshot of the state at `index` is on its way to this member. */
   snapshotBegun(id: MemberId, index: number): void {
-    const progress = this.#role.name === 'leader' ? this.#role.replicator.members.get(id) : undefined;
+    const progress = this.#role.name === 'leader' ? this.#role.replicator.member(id) : undefined;
     if (progress?.state === 'snapshot') progress.snapshotIndex = index;
   }
 
@@ -239,7 +241,7 @@ export class Raft implements Transitions {
     core.changed = false;
     this.#role.flush();
     const ready = {
-      messages: core.outbox.length > 0 ? core.outbox : NOTHING,
+      messages: core.takeMessages() ?? NOTHING,
       persist: core.takePersist(),
       committed: core.takeCommitted(),
       reads: core.reads.length > 0 ? core.reads : NOTHING,
@@ -249,7 +251,6 @@ export class Raft implements Transitions {
       snapshotVerdicts: core.snapshotVerdicts.length > 0 ? core.snapshotVerdicts : NOTHING,
       softState: this.#takeSoftState(),
     };
-    if (core.outbox.length > 0) core.outbox = [];
     if (core.reads.length > 0) core.reads = [];
     if (core.refusedReads.length > 0) core.refusedReads = [];
     if (core.loads.length > 0) core.loads = [];
@@ -420,20 +421,17 @@ export class Raft implements Transitions {
   get progress(): readonly MemberProgress[] {
     const role = this.#role;
     if (role.name !== 'leader') return NOTHING;
-    return Array.from(
-      role.replicator.members.values(),
-      ({ id, nodeId, state, match, deferredEntries, clock, silentTicks }) => ({
-        id,
-        nodeId,
-        state,
-        match,
-        deferredEntries,
-        clock,
-        silentTicks,
-        caughtUp: role.isCaughtUp(id),
-        repairing: role.isRepairing(id),
-      }),
-    );
+    return role.replicator.members.map(({ id, nodeId, state, match, deferredEntries, clock, silentTicks }) => ({
+      id,
+      nodeId,
+      state,
+      match,
+      deferredEntries,
+      clock,
+      silentTicks,
+      caughtUp: role.isCaughtUp(id),
+      repairing: role.isRepairing(id),
+    }));
   }
 
   // --- terms and roles
@@ -485,7 +483,7 @@ export class Raft implements Transitions {
       return true;
     }
     if (message.type === 'vote_reply' && message.pre && message.granted) return true;
-    const leads = isFromLeader(message);
+    const leads = isFromLeader(message.type);
     // Removed members must not raise terms.
     if (!leads && !core.configuration.has(message.from)) return false;
     this.becomeFollower(message.term, leads ? message.from : NO_MEMBER);
@@ -530,6 +528,6 @@ export class Raft implements Transitions {
   }
 }
 
-function isFromLeader({ type }: Message): boolean {
+function isFromLeader(type: Message['type']): boolean {
   return type === 'append' || type === 'heartbeat' || type === 'commit' || type === 'snapshot';
 }

@@ -15,15 +15,13 @@ const BATCH_BYTES = 16_384;
 /** Sends a leader's log to the other members, and evaluates their answers. */
 export class Replicator {
   readonly #core: Core;
-  /** All members but this one, learners included. */
-  readonly members = new Map<MemberId, Progress>();
+  /** All members but this one, learners included. They are few, so a walk costs less than a map. */
+  members: readonly Progress[] = [];
   /** Ticks since the last commit while entries wait to be committed. */
   #stuckTicks = 0;
   #lastCommit = 0;
   /** A change of voters needs its messages at once. */
   #hasStableVoters = false;
-  /** There is no other member. Each write would otherwise walk the empty map twice. */
-  #isAlone = false;
   /** The last `flush` has left something for the next batch. */
   hasDeferred = false;
 
@@ -32,18 +30,24 @@ export class Replicator {
     this.configurationChanged();
   }
 
+  member(id: MemberId): Progress | undefined {
+    const { members } = this;
+    for (let i = 0; i < members.length; i++) if (members[i]!.id === id) return members[i];
+    return undefined;
+  }
+
   configurationChanged(): void {
     const { configuration, id: self, log, environment } = this.#core;
-    for (const id of this.members.keys()) if (!configuration.has(id)) this.members.delete(id);
+    const members = this.members.filter(({ id }) => configuration.has(id));
     for (const { id, nodeId } of configuration.members) {
-      if (id === self || this.members.has(id)) continue;
+      if (id === self || this.member(id) !== undefined) continue;
       const rank = environment.pacing?.rankOf(nodeId) ?? { value: 0 };
-      this.members.set(id, new Progress(id, nodeId, log.lastIndex + 1, rank));
+      members.push(new Progress(id, nodeId, log.lastIndex + 1, rank));
     }
-    this.#isAlone = this.members.size === 0;
+    this.members = members;
     this.#hasStableVoters = !configuration.joint && configuration.isVoter(self);
-    const followers = [...this.members.values()].filter(({ id }) => configuration.isVoter(id));
-    for (const progress of this.members.values()) {
+    const followers = members.filter(({ id }) => configuration.isVoter(id));
+    for (const progress of this.members) {
       const isOfPair = this.#hasStableVoters && followers.length === 2 && followers.includes(progress);
       progress.partner = isOfPair ? followers.find((other) => other !== progress)! : null;
     }
@@ -55,9 +59,9 @@ export class Replicator {
    */
   flush(isUrgent: boolean): void {
     this.hasDeferred = false;
-    if (this.#isAlone) return;
+    if (this.members.length === 0) return;
     const defers = !isUrgent && this.#hasStableVoters && this.#core.environment.pacing?.defers === true;
-    for (const progress of this.members.values()) {
+    for (const progress of this.members) {
       if (progress.state === 'probe') this.#sendProbe(progress);
       else if (progress.state === 'replicate') this.#sendEntries(progress, defers);
     }
@@ -141,7 +145,7 @@ export class Replicator {
   get neededAbove(): number {
     const { log, options } = this.#core;
     let lowest = Infinity;
-    for (const { state, snapshotIndex, match, silentTicks } of this.members.values()) {
+    for (const { state, snapshotIndex, match, silentTicks } of this.members) {
       const index = state === 'snapshot' ? snapshotIndex : match;
       const isAway = silentTicks > options.electionTicks;
       if (!isAway && index >= log.baseIndex && index < log.memoryFirst - 1) lowest = Math.min(lowest, index);
@@ -151,7 +155,7 @@ export class Replicator {
 
   /** The host's answer to a load request; null if its log no longer has the entries. */
   loaded(id: MemberId, from: number, entries: readonly Entry[] | null): void {
-    const progress = this.members.get(id);
+    const progress = this.member(id);
     if (progress === undefined || progress.loadingFrom !== from) return;
     progress.loadingFrom = 0;
     if (progress.state === 'snapshot' || progress.next !== from || progress.paused) return;
@@ -240,7 +244,7 @@ export class Replicator {
   }
 
   unreachable(id: MemberId): void {
-    const progress = this.members.get(id);
+    const progress = this.member(id);
     if (progress?.state === 'replicate') progress.becomeProbe(progress.match + 1);
   }
 
@@ -250,7 +254,7 @@ export class Replicator {
    * does not take although it answers.
    */
   snapshotReported(id: MemberId, wasBegun: boolean): void {
-    const progress = this.members.get(id);
+    const progress = this.member(id);
     if (progress?.state !== 'snapshot') return;
     const { electionTicks } = this.#core.options;
     progress.retryTicks = electionTicks * Math.min(2 ** progress.refusedSnapshots, MAX_TIMEOUTS);
@@ -263,7 +267,7 @@ export class Replicator {
     this.#stuckTicks = commit < log.lastIndex && commit === this.#lastCommit ? this.#stuckTicks + 1 : 0;
     this.#lastCommit = commit;
     const isStuck = this.#stuckTicks > options.electionTicks;
-    for (const progress of this.members.values()) {
+    for (const progress of this.members) {
       progress.silentTicks++;
       if (progress.repairTicks > 0) progress.repairTicks--;
       // The quorum may lack just this member.

@@ -22,7 +22,8 @@ export class Applying {
   readonly #clock: Clock;
   /** Committed entries that are not applied yet, in the order in which they committed. */
   readonly #committed = new Fifo<{ readonly group: Group; next: number; readonly to: number }>();
-  readonly #waiters = new Map<Group, Waiters>();
+  /** The index is the id of the group. */
+  readonly #waiters: readonly Waiters[];
   readonly #prefetchList = new PrefetchList();
   #draining = false;
   readonly #drain = (): void => {
@@ -33,7 +34,7 @@ export class Applying {
   constructor(groups: readonly Group[], engine: Engine, clock: Clock) {
     this.#engine = engine;
     this.#clock = clock;
-    for (const group of groups) this.#waiters.set(group, new Waiters());
+    this.#waiters = groups.map(() => new Waiters());
   }
 
   committed(group: Group, from: number, to: number): void {
@@ -47,7 +48,7 @@ export class Applying {
 
   /** A snapshot has replaced everything up to `index`. */
   skippedTo(group: Group, index: number): void {
-    this.#waiters.get(group)!.settleUpTo(index, null);
+    this.#waiters[group.groupId]!.settleUpTo(index, null);
   }
 
   run(): void {
@@ -70,7 +71,7 @@ export class Applying {
       this.#committed.shift();
       group.raft.applied(to);
       failpoint('cluster-entries-applied');
-      this.#waiters.get(group)!.settleUpTo(to, null);
+      this.#waiters[group.groupId]!.settleUpTo(to, null);
     }
   }
 
@@ -106,7 +107,7 @@ export class Applying {
    */
   whenReached(group: Group, index: number, sinceMs: number, done: Done): void {
     if (group.appliedIndex >= index) done(null, 0);
-    else this.#waiters.get(group)!.add(index, sinceMs, done);
+    else this.#waiters[group.groupId]!.add(index, sinceMs, done);
   }
 
   /** Resolves when `index` is applied. */
@@ -129,10 +130,10 @@ export class Applying {
   /** This replica applies nothing any more. All that wait for it get the error `why`. */
   forget(group: Group, why: CairnError): void {
     this.dropCommitted(group);
-    this.#waiters.get(group)!.settleAll(why, 0);
+    this.#waiters[group.groupId]!.settleAll(why, 0);
   }
 
   failBefore(group: Group, latestMs: number, why: () => CairnError): void {
-    this.#waiters.get(group)!.failBefore(latestMs, why);
+    this.#waiters[group.groupId]!.failBefore(latestMs, why);
   }
 }

@@ -14,13 +14,12 @@ const GROUP_SLAB_BYTES = 8 * 1024;
  */
 export class EntryMemory {
   readonly #shared = new PayloadSlabs(SHARED_SLAB_BYTES);
-  readonly #byGroup = new WeakMap<Group, PayloadSlabs>();
+  /** The index is the id of the group. */
+  readonly #byGroup: (PayloadSlabs | undefined)[] = [];
 
   of(group: Group): PayloadSlabs {
     if (group.raft.configuration.members.length === 1) return this.#shared;
-    let slabs = this.#byGroup.get(group);
-    if (slabs === undefined) this.#byGroup.set(group, (slabs = new PayloadSlabs(GROUP_SLAB_BYTES)));
-    return slabs;
+    return (this.#byGroup[group.groupId] ??= new PayloadSlabs(GROUP_SLAB_BYTES));
   }
 
   /**
@@ -32,10 +31,9 @@ export class EntryMemory {
     return entries.map(({ term, index, kind, revision, data }) => {
       const { length } = data;
       const at = slabs.reserve(length);
-      const { bytes } = slabs;
       slabs.take(length);
-      copyInto(bytes, at, data);
-      return { term, index, kind, revision, data: bytes.subarray(at, at + length) };
+      copyInto(slabs.bytes, at, data);
+      return { term, index, kind, revision, data: slabs.view(at, length) };
     });
   }
 }

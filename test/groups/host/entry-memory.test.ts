@@ -5,12 +5,12 @@ import { initialConfiguration } from '../../../src/raft/configuration.js';
 import type { Entry } from '../../../src/raft/entry.js';
 import type { Group } from '../../../src/groups/group.js';
 
-const FIRST = groupOf(3);
-const SECOND = groupOf(3);
+const FIRST = groupOf(1, 3);
+const SECOND = groupOf(2, 3);
 
-function groupOf(members: number): Group {
+function groupOf(groupId: number, members: number): Group {
   const configuration = initialConfiguration(Array.from({ length: members }, (_, i) => `n${i + 1}`));
-  return { raft: { configuration } } as Partial<Group> as Group;
+  return { groupId, raft: { configuration } } as Partial<Group> as Group;
 }
 
 function entriesOf(...payloads: readonly Uint8Array[]): Entry[] {
@@ -43,6 +43,6 @@ test('in a cluster the entries of a quiet group keep no memory of others, and li
 
 test('groups with one member share memory, as their entries live shortly', () => {
   const memory = new EntryMemory();
-  assert.equal(memory.of(groupOf(1)), memory.of(groupOf(1)));
+  assert.equal(memory.of(groupOf(3, 1)), memory.of(groupOf(4, 1)));
   assert.notEqual(memory.of(FIRST), memory.of(SECOND));
 });
