@@ -270,6 +270,23 @@ export class JsonScanner {
 
   /** `from` is the offset after the opening quote. Returns the offset after the closing one. */
   #string(from: number): number {
+    const words = this.#words;
+    let at = from;
+    if (words !== null) {
+      // Once the text has a view, most strings end here, without a look at each byte.
+      for (const last = Math.min(this.#end - 4, from + MIN_VIEW_BYTES); at <= last; at += 4) {
+        const special = specialBits(words.getInt32(at, true)) & HIGH_BITS;
+        if (special === 0) continue;
+        // A subtraction borrows only from later bytes, so the lowest bit is that of a special byte.
+        at += (31 - Math.clz32(special & -special)) >>> 3;
+        if (words.getUint8(at) === QUOTE) return at + 1;
+        break;
+      }
+    }
+    return this.#restOfString(at);
+  }
+
+  #restOfString(from: number): number {
     const bytes = this.#bytes;
     const end = this.#end;
     let at = from;

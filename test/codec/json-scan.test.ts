@@ -256,6 +256,19 @@ test('elements are walked one by one', () => {
   assert.deepEqual(found, ['"a"', '[1]', '{}']);
 });
 
+test('every byte at every place of a string behind a long one is judged as without it', () => {
+  const front = `["${'a'.repeat(200)}",`;
+  for (let byte = 0; byte < 256; byte++) {
+    for (const at of [0, 1, 2, 3, 4, 7, 8, 9, 10]) {
+      const string = Buffer.from('"!# ]!# ]!# "]');
+      string[1 + at] = byte;
+      const alone = problem(Buffer.concat([Buffer.from('['.padEnd(front.length)), string]));
+      const behind = problem(Buffer.concat([Buffer.from(front), string]));
+      assert.equal(behind?.message, alone?.message, `byte ${byte} at ${at}`);
+    }
+  }
+});
+
 test('every byte at every place of a long string is judged as in a short one', () => {
   const text = Buffer.from(` "${'a'.repeat(200)}"`).subarray(1);
   for (let byte = 0; byte < 256; byte++) {
