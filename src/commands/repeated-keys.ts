@@ -16,7 +16,7 @@ const shared = new Int32Array(MAX_BITS / 32);
 type Keyed = { readonly key: Key };
 
 /** False if all keys are certainly different. */
-export function mayRepeatKeys(items: readonly Keyed[]): boolean {
+function mayRepeatKeys(items: readonly Keyed[]): boolean {
   if (items.length < 2) return false;
   const mask = maskFor(items.length);
   for (let word = mask >>> 5; word >= 0; word--) taken[word] = shared[word] = 0;
