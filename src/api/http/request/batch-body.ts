@@ -14,6 +14,10 @@ import type { HttpContext } from '../context.js';
 import { failureOf, readKeys } from './key-list.js';
 import { checkedKeyLength, keyBytes } from './key.js';
 
+const LARGE_BODY_BYTES = 64 << 10;
+
+type PlainPut = ReturnType<typeof plainPut>;
+
 export interface BatchBody {
   /** They own their bytes. */
   readonly operations: readonly BatchOperation[];
@@ -32,7 +36,7 @@ export interface RefusedKey {
 export function readPuts({ scanner, limits, partitionCount }: HttpContext, received: Uint8Array): BatchBody {
   const body = copyBytes(received);
   const { buffer } = body;
-  const operations: BatchOperation[] = [];
+  const operations: PlainPut[] = [];
   const refused: RefusedKey[] = [];
   const withLargeValues: { readonly key: Key }[] = [];
   scanner.reset(body, 0, body.length);
@@ -56,7 +60,20 @@ export function readPuts({ scanner, limits, partitionCount }: HttpContext, recei
   scanner.finish();
   scanner.release();
   requireEachOnce(withLargeValues.length === 0 ? operations : [...operations, ...withLargeValues], refused);
-  return { operations, refused };
+  return { operations: isMostlyUnused(body, operations) ? operations.map(copyOf) : operations, refused };
+}
+
+/**
+ * Waiting writes count only with their keys and values. So they must not keep a large body that is
+ * mostly white space or refused values.
+ */
+function isMostlyUnused(body: Uint8Array, operations: readonly PlainPut[]): boolean {
+  if (body.length < LARGE_BODY_BYTES) return false;
+  return 2 * operations.reduce((sum, { key, value }) => sum + key.bytes.length + value.length, 0) < body.length;
+}
+
+function copyOf({ key: { bytes, hash, partition }, value }: PlainPut): PlainPut {
+  return plainPut({ bytes: copyBytes(bytes), hash, partition }, copyBytes(value));
 }
 
 /** Reads `{"keys":[...]}`. */
