@@ -11,7 +11,7 @@ import { rows } from './server/rows.js';
 
 const FILL_GB = 5;
 const QUICK_FILL_GB = 0.05;
-const USAGE = `npm run bench [-- --only NAME[,NAME]] [--against COMMIT] [--json FILE] [--list] [--quick]
+const USAGE = `npm run bench [-- OPTION...]
 
   --only NAME       only rows whose name contains NAME; separate several by commas
   --against COMMIT  run that commit and today's build at the same time, and compare their CPU time

@@ -46,6 +46,19 @@ test('each HTTP request is one line with the user, the call, its key and the sta
   ]);
 });
 
+test('the line of a range delete has its bounds, and says if it was a dry run', async (t) => {
+  const audit = recorder();
+  const api = await startFixture(t, { audit });
+  const post = { method: 'POST', headers: { 'Content-Type': 'application/json' } };
+  await api.fetch('/api/v1/kv/range/delete', { ...post, body: '{"prefix":"a","dryRun":true}' });
+  await api.fetch('/api/v1/kv/range/delete', { ...post, body: '{"startKey":"c","endKey":""}' });
+  const call = { user: null, address: '127.0.0.1', what: 'POST /api/v1/kv/range/delete', status: 200 };
+  assert.deepEqual(audit.lines, [
+    { ...call, startKey: 'a', endKey: 'b', dryRun: 'true' },
+    { ...call, startKey: 'c' },
+  ]);
+});
+
 test('each binary request is one line, also those that memory answers and those whose client leaves', async (t) => {
   const access = peopledAccess();
   const audit = recorder();

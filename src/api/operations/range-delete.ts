@@ -106,6 +106,10 @@ export const DELETE_UNCHANGED: Operation<'deleteUnchanged'> = {
 
 async function run(exchange: Exchange, { deletion, parameters }: DeletionRequest): Promise<void> {
   const { context, service, identity } = exchange;
+  // The range is in the body, which the audit log does not read.
+  if (exchange.audited !== null) {
+    Object.assign(exchange.audited.names, rangeNames(deletion), deletion.isDry ? { dryRun: 'true' } : {});
+  }
   const writable = identity?.writable ?? [ALL_KEYS];
   const { deleted, upTo, lastKey } = await deleteStep(service, context.clock, deletion, writable, exchange);
   const cursor = lastKey === null ? '' : `,"cursor":"${encodeCursor({ revision: upTo, lastKey }, parameters)}"`;
