@@ -3,7 +3,7 @@
 
 import type { PutSpans } from '../codec/client-hot-codec.js';
 import { sendPuts } from './batch.js';
-import { CALLS } from './calls.js';
+import { CALLS_OF } from './calls.js';
 import type { BinaryClient } from './client.js';
 import { rangeItem } from './fields.js';
 import type { CountOptions } from './options.js';
@@ -20,12 +20,12 @@ export interface ExportPage {
 
 /** Works like `rangeRaw`. */
 export async function* exportPages(client: BinaryClient, keys: CountOptions): AsyncGenerator<ExportPage> {
-  for await (const { lines, lineCount, items } of pagesOf(client[CALLS], keys, { lines: true })) {
+  for await (const { lines, lineCount, items } of pagesOf(CALLS_OF.get(client)!, keys, { lines: true })) {
     yield { lines, items: items.map(rangeItem), count: lineCount + items.length };
   }
 }
 
 /** Works like `batch`. The values must be JSON, and the keys must differ. */
 export async function putSpans(client: BinaryClient, puts: readonly PutSpans[]): Promise<BatchResult[]> {
-  return sendPuts(client[CALLS], puts);
+  return sendPuts(CALLS_OF.get(client)!, puts);
 }

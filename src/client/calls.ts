@@ -13,8 +13,8 @@ import { SessionSlots } from './session-slots.js';
 const DEFAULT_DEADLINE_MS = 15_000;
 /** The default of every `options`. A call that has it skips their check. */
 export const NO_OPTIONS = {};
-/** Under this name a client shows its `Calls` to bulk.ts. */
-export const CALLS = Symbol('calls');
+/** The `Calls` of each client, for bulk.ts. A member of the client would be in its published types. */
+export const CALLS_OF = new WeakMap<object, Calls>();
 
 /**
  * What all calls of one client share: the connections, the limits, and the calls that are under

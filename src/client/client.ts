@@ -6,7 +6,7 @@
 import { requestFrameBytes, writeGetFrame, writePutFrame, type WriteName } from '../codec/client-hot-codec.js';
 import { encodeRequestFrame, wire, type ResponseFields } from '../codec/client-protocol.js';
 import { sendBatch } from './batch.js';
-import { CALLS, Calls, NO_OPTIONS, closedError } from './calls.js';
+import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.js';
 import { OPTIONS, checkMembers, type RuleSet } from './check-options.js';
 import { atCaller, withNameOf } from './errors.js';
 import {
@@ -101,11 +101,7 @@ export class BinaryClient {
   constructor(options: ClientOptions<Token>, ports: ClientPorts) {
     this.#calls = new Calls(options, ports);
     this.#locks = new Locks(this.#lockCalls(), ports);
-  }
-
-  /** @internal */
-  get [CALLS](): Calls {
-    return this.#calls;
+    CALLS_OF.set(this, this.#calls);
   }
 
   /**

@@ -127,6 +127,6 @@ test('the code for a group reads, counts and deletes all of its keys', { skip: N
   // More than one call deletes.
   await putMany(cluster, `${prefix}a`, 6_000);
   await putMany(cluster, `${prefix}b`, 6_000);
-  await execute('curl', 'Delete them all');
+  assert.match(await execute('curl', 'Delete them all'), /\{"deleted":\d+,"revision":\d+\}\n$/);
   assert.equal(await contents(cluster), '{"done":true,"count":0}\n');
 });
