@@ -154,7 +154,7 @@ export function deletePrefixSnippets(prefix: string): Snippets {
   return {
     curl: [
       '# A call deletes about 10,000 keys. Its answer has a cursor while more are left.',
-      `while answer=$(${curl('POST', '/api/v1/kv/range/delete')} -sS \\\n  -d ${shell(JSON.stringify({ prefix }))})`,
+      `while answer=$(${curl('POST', '/api/v1/kv/range/delete')} -sS --retry 5 \\\n  -d ${shell(JSON.stringify({ prefix }))})`,
       `do echo "$answer"; echo "$answer" | grep -q '"cursor":' || break; done`,
     ].join('\n'),
     typescript: typescript(`await cairn.deleteRange({ prefix: ${literal(prefix)} });`),
