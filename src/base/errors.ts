@@ -20,6 +20,13 @@ export type ErrorCode =
   | 'schema_violation'
   /** The text is no JSON Schema that Cairn can check (extra `violations`). */
   | 'invalid_schema'
+  /** A filter, path, aggregate or index definition is wrong (extra `path`, into the request). */
+  | 'invalid_query'
+  | 'index_not_found'
+  /** The name has another definition, or the demanded index is not ready or does not fit. */
+  | 'index_refused'
+  /** A query has passed its timeout (perhaps extra `suggestedIndex`), or a `$regex` its steps. */
+  | 'query_too_slow'
   /** The idempotency key was used for another request. */
   | 'idempotency_key_reused'
   | 'not_implemented'

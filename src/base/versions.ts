@@ -78,6 +78,18 @@ const VERSIONS = {
     /** The RPC CONFIRM_TERMS. Without it, each read passes a ReadIndex round of its group. */
     'pair-reads',
   ],
+  8: [
+    /**
+     * Other nodes are asked to filter and aggregate their partitions. An earlier release would skip
+     * the query, and answer with all keys.
+     */
+    'queries',
+    /**
+     * Index definitions beside the schemas, and rows in the namespace INDEXES. An earlier release
+     * would change values without their rows.
+     */
+    'indexes',
+  ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];

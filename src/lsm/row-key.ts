@@ -30,6 +30,8 @@ export const TRANSACTIONS = 2;
 export const RETRIES = 3;
 /** Which keys expire, in the order in which they do (store/watch/expiry-rows.ts). */
 export const EXPIRIES = 4;
+/** The rows of secondary indexes, and the progress of their builds. */
+export const INDEXES = 5;
 export const MAX_INTERNAL_KEY_BYTES = MAX_ROW_KEY_BYTES + REVISION_TRAILER_BYTES;
 /** A read at this revision finds the newest version. */
 export const LATEST: Revision = Number.MAX_SAFE_INTEGER;

@@ -1,0 +1,117 @@
+// The JSON of queries, aggregates and indexes, as it goes over HTTP and the binary protocol. The
+// node, the client and the console share these types. docs/guides/queries.md says what they mean.
+
+export type FilterOperand = null | boolean | number | string;
+
+/** All operators of one object must hold. */
+export interface FilterOperators {
+  readonly $eq?: FilterOperand;
+  readonly $ne?: FilterOperand;
+  readonly $gt?: number | string;
+  readonly $gte?: number | string;
+  readonly $lt?: number | string;
+  readonly $lte?: number | string;
+  readonly $in?: readonly FilterOperand[];
+  readonly $nin?: readonly FilterOperand[];
+  readonly $all?: readonly FilterOperand[];
+  readonly $size?: number;
+  readonly $exists?: boolean;
+  /** A pattern in the syntax of RE2. */
+  readonly $regex?: string;
+  readonly $not?: FilterOperators;
+  readonly $elemMatch?: FilterOperators | Filter;
+}
+
+/** Conditions by path, as in `{ status: 'open', 'address.city': { $in: ['Oslo', 'Rome'] } }`. */
+export interface Filter {
+  readonly $and?: readonly Filter[];
+  readonly $or?: readonly Filter[];
+  readonly [path: string]: FilterOperand | FilterOperators | readonly Filter[] | undefined;
+}
+
+/** What a query and an aggregate have in common. */
+export interface SelectionJson {
+  /** `''` selects all keys. */
+  readonly prefix: string;
+  readonly filter?: Filter;
+  /** The revision to read at. */
+  readonly at?: number;
+  /** A name demands that index, true demands any index, and false demands a scan. */
+  readonly index?: string | boolean;
+  /** Answers with the plan, and runs nothing. */
+  readonly explain?: boolean;
+  /** In seconds. */
+  readonly timeout?: number;
+}
+
+export interface QueryJson extends SelectionJson {
+  /** Paths. A leading `-` means descending. */
+  readonly sort?: readonly string[];
+  readonly limit?: number;
+  readonly keysOnly?: boolean;
+  readonly cursor?: string;
+}
+
+/** `chars` cuts a string, and `step` rounds a number down to a multiple. */
+export type GroupByJson = string | { readonly path: string; readonly chars?: number; readonly step?: number };
+
+export type ComputeJson =
+  | { readonly $sum: string }
+  | { readonly $avg: string }
+  | { readonly $min: string }
+  | { readonly $max: string }
+  | { readonly $quantile: string; readonly q: number };
+
+export interface AggregateJson extends SelectionJson {
+  readonly groupBy?: readonly GroupByJson[];
+  readonly compute?: Readonly<Record<string, ComputeJson>>;
+}
+
+export interface PlanJson {
+  /** Null for a scan of the prefix. */
+  readonly index: string | null;
+  /** An aggregate has none. */
+  readonly sortsInMemory?: boolean;
+  /** How many keys under the prefix were looked at. `explain` has none. */
+  readonly examined?: number;
+}
+
+export interface QueryPageJson<Item> {
+  /** They have the members of the items of a range. */
+  readonly items: readonly Item[];
+  readonly revision: number;
+  /** The last page has none. */
+  readonly cursor?: string;
+  readonly plan: PlanJson;
+}
+
+export interface GroupJson {
+  readonly by: readonly FilterOperand[];
+  readonly count: number;
+  readonly values: Readonly<Record<string, number | string | null>>;
+}
+
+export interface GroupsJson {
+  readonly groups: readonly GroupJson[];
+  readonly revision: number;
+  readonly plan: PlanJson;
+}
+
+export interface IndexDefinitionJson {
+  readonly prefix: string;
+  /** Paths. One of them may end in `[]`. */
+  readonly fields: readonly string[];
+}
+
+export interface ExplanationJson {
+  readonly plan: PlanJson;
+  readonly rejected: readonly { readonly index: string; readonly reason: string }[];
+  readonly suggestedIndex?: IndexDefinitionJson;
+}
+
+export interface IndexJson extends IndexDefinitionJson {
+  readonly name: string;
+  readonly state: 'building' | 'ready';
+  readonly readyPartitions: number;
+  readonly partitions: number;
+}
