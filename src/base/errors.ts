@@ -1,3 +1,5 @@
+import type { IndexDefinitionJson } from './query-json.js';
+
 /**
  * All error codes. HTTP problems, binary error frames and the client's typed errors share them;
  * `api/problem.ts` maps each code to its HTTP status.
@@ -84,7 +86,9 @@ export interface Violation {
 /**
  * Further fields of an error's answer, for example the current revision when a condition failed.
  */
-export type ErrorExtra = Readonly<Record<string, string | number | boolean | readonly Violation[]>>;
+export type ErrorExtra = Readonly<
+  Record<string, string | number | boolean | readonly Violation[] | IndexDefinitionJson>
+>;
 
 export interface ErrorDetails {
   readonly extra?: ErrorExtra;

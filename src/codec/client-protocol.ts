@@ -1,12 +1,12 @@
 import protobuf from 'protobufjs/minimal.js';
-import { CairnError, type ErrorCode, type ErrorExtra, type Violation } from '../base/errors.js';
+import { CairnError, type ErrorCode, type ErrorExtra } from '../base/errors.js';
 import { FRAME_HEADER_BYTES, writeFrameHeader } from './frame.js';
 import { cairn } from './generated/client.js';
 
 /** Names and limits of the client protocol (proto/README.md). */
 export const PROTOCOL_MAGIC = 0x4e52_4943;
 export const PROTOCOL_MAJOR = 1;
-export const PROTOCOL_MINOR = 8;
+export const PROTOCOL_MINOR = 9;
 /** The last one whose nodes ignore the names of repeated writes. */
 export const MINOR_WITHOUT_SESSIONS = 4;
 export const DEFAULT_MAX_FRAME_BYTES = 17 << 20;
@@ -148,16 +148,16 @@ export function errorToWire(error: CairnError): ErrorFields {
 export function errorFromWire(fields: ErrorFields): CairnError {
   const extra: Record<string, ErrorExtra[string]> = {};
   for (const { name, text, number, flag, json } of fields.extra ?? []) {
-    const value = text ?? number ?? flag ?? violationsOf(json);
+    const value = text ?? number ?? flag ?? structureOf(json);
     if (name && value !== undefined && value !== null) extra[name] = value;
   }
   return new CairnError((fields.code || 'internal') as ErrorCode, fields.message ?? '', { extra });
 }
 
-function violationsOf(json: string | null | undefined): readonly Violation[] | undefined {
+function structureOf(json: string | null | undefined): ErrorExtra[string] | undefined {
   if (!json) return undefined;
   try {
-    return JSON.parse(json) as readonly Violation[];
+    return JSON.parse(json) as ErrorExtra[string];
   } catch {
     // The code and the message of the error are more important than this.
     return undefined;

@@ -31,6 +31,7 @@ import type { HttpOperation, Operation } from './operation.js';
 import { PATCH } from './patch.js';
 import { PORTS } from './ports.js';
 import { PUT } from './put.js';
+import { QUERY } from './query.js';
 import { DELETE_UNCHANGED, RANGE_DELETE } from './range-delete.js';
 import { RANGE, RANGE_MORE, RANGE_STOP } from './range.js';
 import { SCHEMAS } from './schemas.js';
@@ -54,6 +55,7 @@ const OPERATIONS = {
   rangeStop: RANGE_STOP,
   rangeDelete: RANGE_DELETE,
   deleteUnchanged: DELETE_UNCHANGED,
+  query: QUERY,
   schemas: SCHEMAS,
   watch: WATCH,
   hello: HELLO,
