@@ -3,30 +3,30 @@
 
 export type FilterOperand = null | boolean | number | string;
 
-/** All operators of one object must hold. */
-export interface FilterOperators {
-  readonly $eq?: FilterOperand;
-  readonly $ne?: FilterOperand;
-  readonly $gt?: number | string;
-  readonly $gte?: number | string;
-  readonly $lt?: number | string;
-  readonly $lte?: number | string;
-  readonly $in?: readonly FilterOperand[];
-  readonly $nin?: readonly FilterOperand[];
-  readonly $all?: readonly FilterOperand[];
+/** All operators of one object must hold. `More` are further operands, which the client turns into JSON. */
+export interface FilterOperators<More = never> {
+  readonly $eq?: FilterOperand | More;
+  readonly $ne?: FilterOperand | More;
+  readonly $gt?: number | string | More;
+  readonly $gte?: number | string | More;
+  readonly $lt?: number | string | More;
+  readonly $lte?: number | string | More;
+  readonly $in?: readonly (FilterOperand | More)[];
+  readonly $nin?: readonly (FilterOperand | More)[];
+  readonly $all?: readonly (FilterOperand | More)[];
   readonly $size?: number;
   readonly $exists?: boolean;
   /** A pattern in the syntax of RE2. */
   readonly $regex?: string;
-  readonly $not?: FilterOperators;
-  readonly $elemMatch?: FilterOperators | Filter;
+  readonly $not?: FilterOperators<More>;
+  readonly $elemMatch?: FilterOperators<More> | Filter<More>;
 }
 
 /** Conditions by path, as in `{ status: 'open', 'address.city': { $in: ['Oslo', 'Rome'] } }`. */
-export interface Filter {
-  readonly $and?: readonly Filter[];
-  readonly $or?: readonly Filter[];
-  readonly [path: string]: FilterOperand | FilterOperators | readonly Filter[] | undefined;
+export interface Filter<More = never> {
+  readonly $and?: readonly Filter<More>[];
+  readonly $or?: readonly Filter<More>[];
+  readonly [path: string]: FilterOperand | More | FilterOperators<More> | readonly Filter<More>[] | undefined;
 }
 
 /** What a query and an aggregate have in common. */

@@ -8,6 +8,7 @@ import {
   HistoryGoneError,
   InvalidRequestError,
   LockHeldError,
+  QueryError,
   SchemaError,
   UnavailableError,
   DeadlineError,
@@ -60,12 +61,19 @@ export class NotServingError extends Error {
   override readonly name = 'NotServingError';
 }
 
+const QUERY_EXIT_CODES: Readonly<Record<string, number>> = {
+  invalid_query: EXIT_CODES.usage,
+  index_not_found: EXIT_CODES.notFound,
+  index_refused: EXIT_CODES.conflict,
+};
+
 export function exitCodeOf(error: unknown): number {
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_CODES.ok : EXIT_CODES.usage;
   if (error instanceof UsageError || error instanceof NotTextError) return EXIT_CODES.usage;
   if (error instanceof CairnError && error.extra?.['lacksCredentials'] === true) return EXIT_CODES.usage;
   if (error instanceof NotFoundError) return EXIT_CODES.notFound;
   if (error instanceof ClientError && error.code === 'key_not_found') return EXIT_CODES.notFound;
+  if (error instanceof QueryError) return QUERY_EXIT_CODES[error.code] ?? EXIT_CODES.error;
   if (error instanceof ConflictError || error instanceof LockHeldError) return EXIT_CODES.conflict;
   if (error instanceof AuthError || error instanceof CredentialsError) return EXIT_CODES.auth;
   if (error instanceof SaidError) return error.exitCode;

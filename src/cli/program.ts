@@ -91,6 +91,21 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/data/range-command.js')).defineCount,
   },
   {
+    usage: 'query <prefix> [filter]',
+    summary: 'print the JSON values that match a filter',
+    load: async () => (await import('./commands/data/query-command.js')).defineQuery,
+  },
+  {
+    usage: 'aggregate <prefix>',
+    summary: 'count, sum and group JSON values',
+    load: async () => (await import('./commands/data/aggregate-command.js')).defineAggregate,
+  },
+  {
+    usage: 'index',
+    summary: 'create, list and delete the indexes that make queries faster',
+    load: async () => (await import('./commands/data/index-command.js')).defineIndex,
+  },
+  {
     usage: 'watch [prefix...]',
     summary: 'print what happens to keys, as it happens, until Ctrl-C',
     load: async () => (await import('./commands/data/watch-command.js')).defineWatch,
@@ -236,6 +251,7 @@ Examples:
   cairn put user:123 '{"name":"John","age":30}'
   cairn get user:123
   cairn range user: -o table
+  cairn query user: '{"age":{"$gte":18}}'         values that match a filter
   cairn log user:123                              what the key has been, and when
   cairn watch user:                               what happens to keys, as it happens
   cairn schema set user: user.schema.json         refuse values that do not fit

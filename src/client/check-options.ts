@@ -24,6 +24,7 @@ import type {
   WatchOptions,
   WriteOptions,
 } from './options.js';
+import type { AggregateOptions, QueryOptions, SelectionOptions } from './query-types.js';
 import type { TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 
 /**
@@ -61,7 +62,7 @@ function wholeNumber(from: number, to = Number.MAX_SAFE_INTEGER): Rule {
 const FLAG: Rule = { expected: 'true or false', isType: isFlag, isUsable: any };
 const TEXT: Rule = { expected: 'a string', isType: isText, isUsable: any };
 /** The limit of timers in Node.js, 24 days. */
-const MAX_DELAY_MS = 2 ** 31 - 1;
+export const MAX_DELAY_MS = 2 ** 31 - 1;
 const MILLISECONDS: Rule = {
   expected: `milliseconds above 0, at most ${MAX_DELAY_MS}`,
   isType: isNumber,
@@ -160,6 +161,21 @@ const WAIT: Rule = {
 const ELECTION: Rules<ElectionOptions> = { ttlSeconds: LOCK_TTL, signal: CALL.signal, holder: TEXT };
 const LIST: Rule = { expected: 'an array', isType: Array.isArray, isUsable: any };
 
+const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null && !Array.isArray(value);
+const FILTER: Rule = { expected: 'an object, or its JSON text in a Uint8Array', isType: isObject, isUsable: any };
+const SELECTION: Rules<SelectionOptions> = {
+  ...CALL,
+  prefix: TEXT,
+  filter: FILTER,
+  at: READ.at,
+  index: { expected: 'a name, true or false', isType: (value) => isText(value) || isFlag(value), isUsable: any },
+  timeout: {
+    expected: 'seconds above 0',
+    isType: isNumber,
+    isUsable: (value: number) => value > 0 && value < Infinity,
+  },
+};
+
 const isPem = (value: unknown): boolean => value === undefined || isText(value) || value instanceof Uint8Array;
 
 /** The options of each kind of call. */
@@ -181,6 +197,18 @@ export const OPTIONS = {
   } satisfies Rules<ListOptions>,
   deleteRange: { ...CALL, ...KEYS, revision: wholeNumber(1), onProgress: FUNCTION } satisfies Rules<DeleteRangeOptions>,
   count: { ...READ, ...KEYS } satisfies Rules<CountOptions>,
+  query: {
+    ...SELECTION,
+    sort: { expected: 'an array of paths, such as ["-createdAt"]', isType: isListOfText, isUsable: any },
+    limit: wholeNumber(0),
+    pageItems: wholeNumber(1, 10_000),
+    keysOnly: FLAG,
+  } satisfies Rules<QueryOptions>,
+  aggregate: {
+    ...SELECTION,
+    groupBy: LIST,
+    compute: { expected: 'an object, such as { revenue: { $sum: "total" } }', isType: isObject, isUsable: any },
+  } satisfies Rules<AggregateOptions>,
   versions: { ...CALL, limit: wholeNumber(1) } satisfies Rules<VersionsOptions>,
   watch: {
     ...CALL,

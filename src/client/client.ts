@@ -3,6 +3,7 @@
 // it to the leader of the key's partition, and repeats it until its deadline. A repeated write is
 // idempotent: it has a session slot by which a node recognises it.
 
+import type { ExplanationJson, GroupsJson } from '../base/query-json.js';
 import { requestFrameBytes, writeGetFrame, writePutFrame, type WriteName } from '../codec/client-hot-codec.js';
 import { encodeRequestFrame, wire, type ResponseFields } from '../codec/client-protocol.js';
 import { sendBatch } from './batch.js';
@@ -25,7 +26,7 @@ import {
   wireType,
 } from './fields.js';
 import { found } from './found.js';
-import { jsonBytes } from './json-value.js';
+import { jsonBytes, parseJson } from './json-value.js';
 import { pagedVersions, parsedVersion } from './key-versions.js';
 import type { LockCalls } from './locks/lock-calls.js';
 import { Locks } from './locks/locks.js';
@@ -54,6 +55,8 @@ import type {
   WriteOptions,
 } from './options.js';
 import type { ClientPorts } from './client-ports.js';
+import type { AggregateOptions, KeyItem, QueryOptions } from './query-types.js';
+import { aggregateText, explanationOf, queryItems } from './query.js';
 import { deleteRange } from './range-deletion.js';
 import { listEntries, pagesOf, rangeItems } from './range-items.js';
 import type {
@@ -324,6 +327,60 @@ export class BinaryClient {
       for (const item of page.items) count += item.count || 1;
     }
     return { count, revision };
+  }
+
+  /**
+   * The JSON values under a prefix that match a filter, all at one read timestamp. It needs no
+   * index, and takes one if that is faster.
+   *
+   * @example
+   * const filter = { status: 'open', total: { $gt: 100 } };
+   * for await (const { key, value } of cairn.query<Order>({ prefix: 'order:', filter, sort: ['-createdAt'] })) {
+   *   console.log(key, value.total);
+   * }
+   */
+  query<T = unknown>(
+    options: QueryOptions & { readonly keysOnly?: false },
+  ): AsyncGenerator<RangeItem<T>, void, undefined>;
+  query(options: QueryOptions): AsyncGenerator<KeyItem, void, undefined>;
+  async *query<T>(options: QueryOptions): AsyncGenerator<RangeItem<T> | KeyItem, void, undefined> {
+    for await (const item of queryItems(this.#calls, options)) {
+      const { bytes: _bytes, contentType: _type, ...rest } = item;
+      yield options.keysOnly === true ? { key: Buffer.from(item.keyBytes).toString(), ...rest } : namedItem<T>(item);
+    }
+  }
+
+  /** Works like `query`, but yields the stored bytes. With `keysOnly` they are empty. */
+  queryRaw(options: QueryOptions): AsyncGenerator<RawRangeItem, void, undefined> {
+    return queryItems(this.#calls, options);
+  }
+
+  /**
+   * Counts, sums and groups the JSON values under a prefix that match a filter, at one read
+   * timestamp. The nodes do that, so no value is sent.
+   *
+   * @example
+   * const compute = { revenue: { $sum: 'total' } };
+   * const { groups } = await cairn.aggregate({ prefix: 'order:', groupBy: ['status'], compute });
+   * // [{ by: ['open'], count: 2, values: { revenue: 20.3 } }, ...]
+   */
+  async aggregate(options: AggregateOptions): Promise<GroupsJson> {
+    return parseJson(await aggregateText(this.#calls, options)) as GroupsJson;
+  }
+
+  /** Works like `aggregate`, but returns the answer as JSON text, with every digit. */
+  async aggregateRaw(options: AggregateOptions): Promise<Uint8Array> {
+    return aggregateText(this.#calls, options);
+  }
+
+  /**
+   * The plan of a query, or of an aggregate if there is `groupBy` or `compute`. It runs nothing.
+   *
+   * @example
+   * const { plan, suggestedIndex } = await cairn.explain({ prefix: 'order:', filter: { status: 'open' } });
+   */
+  async explain(options: QueryOptions | AggregateOptions): Promise<ExplanationJson> {
+    return explanationOf(this.#calls, options);
   }
 
   /**

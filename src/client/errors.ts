@@ -1,4 +1,5 @@
 import { isVerdict, type CairnError, type ErrorExtra, type Violation } from '../base/errors.js';
+import type { IndexDefinitionJson } from '../base/query-json.js';
 
 /**
  * What became of a write whose call failed.
@@ -77,6 +78,26 @@ export class SchemaError extends ClientError {
   }
 }
 
+/**
+ * A query or an aggregate is wrong (`invalid_query`), can't use the index that it demands
+ * (`index_not_found`, `index_refused`), or has passed its timeout (`query_too_slow`).
+ */
+export class QueryError extends ClientError {
+  override readonly name = 'QueryError';
+
+  /** A JSON pointer to the mistake in the request, for example `/filter/total/$gt`. */
+  get path(): string | undefined {
+    const { path } = this.extra;
+    return typeof path === 'string' ? path : undefined;
+  }
+
+  /** An index that would make the query faster. */
+  get suggestedIndex(): IndexDefinitionJson | undefined {
+    const index: unknown = this.extra['suggestedIndex'];
+    return typeof index === 'object' && index !== null ? (index as IndexDefinitionJson) : undefined;
+  }
+}
+
 /** The token is missing, wrong, or does not allow this. */
 export class AuthError extends ClientError {
   override readonly name = 'AuthError';
@@ -132,6 +153,10 @@ const CLASSES: Readonly<Record<string, ErrorClass>> = {
   too_large: InvalidRequestError,
   patch_failed: PatchError,
   schema_violation: SchemaError,
+  invalid_query: QueryError,
+  index_not_found: QueryError,
+  index_refused: QueryError,
+  query_too_slow: QueryError,
   idempotency_key_reused: InvalidRequestError,
   history_gone: HistoryGoneError,
   unauthenticated: AuthError,

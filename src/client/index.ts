@@ -63,6 +63,16 @@ export type {
   TxnResult,
   WatchEvent,
 } from './results.js';
+export type {
+  ComputeJson as Compute,
+  ExplanationJson as Explanation,
+  GroupByJson as GroupBy,
+  GroupJson as Group,
+  GroupsJson as AggregateResult,
+  IndexDefinitionJson as IndexDefinition,
+  PlanJson as Plan,
+} from '../base/query-json.js';
+export type { AggregateOptions, Filter, KeyItem, QueryOptions } from './query-types.js';
 export type { Transaction, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 export type {
   BatchOperation,
@@ -102,6 +112,7 @@ export {
   LockHeldError,
   LockLostError,
   PatchError,
+  QueryError,
   SchemaError,
   UnavailableError,
   type Outcome,

@@ -132,6 +132,6 @@ function ownJson(value: unknown, name: string | number): unknown {
   return typeof toJSON === 'function' ? (toJSON.call(value, String(name)) as unknown) : value;
 }
 
-function pointerToken(name: string): string {
+export function pointerToken(name: string): string {
   return name.replaceAll('~', '~0').replaceAll('/', '~1');
 }

@@ -1,5 +1,10 @@
 import type { WriteName } from '../codec/client-hot-codec.js';
-import { MINOR_WITHOUT_SESSIONS, type ResponseFields, errorFromWire } from '../codec/client-protocol.js';
+import {
+  MINOR_WITHOUT_SESSIONS,
+  type ResponseFields,
+  encodeRequestFrame,
+  errorFromWire,
+} from '../codec/client-protocol.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Call, Channel } from './channel.js';
 import {
@@ -29,6 +34,10 @@ export interface UnaryRequest<T> {
   /** May throw a ClientError. `isUncertain`: an earlier attempt may have been executed. */
   decode(response: ResponseFields, isUncertain: boolean): T;
   readonly isRead: boolean;
+  /** It may run for long, so the node is told when nobody waits for it any more. */
+  readonly isStoppable?: true;
+  /** Throws a ClientError if this node can't take the request. */
+  readonly check?: (channel: Channel) => void;
 }
 
 /** Nodes know a write for an hour. */
@@ -179,6 +188,7 @@ export class UnaryCall<T> implements Call {
       return;
     }
     try {
+      this.#request.check?.(channel);
       this.#id = channel.send(this);
     } catch (error) {
       this.#fail(error);
@@ -249,6 +259,9 @@ export class UnaryCall<T> implements Call {
 
   #fail(reason: unknown): void {
     if (this.#settled) return;
+    if (this.#request.isStoppable) {
+      this.#channel?.tell(encodeRequestFrame({ id: this.#id, rangeStop: { rangeId: this.#id } }));
+    }
     this.#settle();
     this.#reject(this.#isUncertain ? asUncertain(reason) : reason);
   }

@@ -19,6 +19,7 @@ import {
   rawKey,
   valueCell,
   writeRecord,
+  type OutputFormat,
   type Terminal,
 } from '../../terminal/output.js';
 import { printLines, printTable } from '../../terminal/streamed-output.js';
@@ -182,8 +183,7 @@ async function runRange(terminal: Terminal, prefix: string | undefined, options:
       reverse: reverse ?? false,
     };
     const items = keysOnly ? withoutValues(client.rangeKeys(range)) : client.rangeRaw(range);
-    if (output === 'table') await printRange(terminal, items, keysOnly ?? false);
-    else await printLines(terminal, items, (item) => line(item, output, keysOnly ?? false));
+    await printItems(terminal, items, output, keysOnly ?? false);
   });
 }
 
@@ -204,7 +204,13 @@ export function itemLine(item: RawRangeItem): Uint8Array {
   return Buffer.from(jsonObject({ ...keyMembers(item.keyBytes), ...entryMembers(item) }));
 }
 
-function printRange(terminal: Terminal, items: AsyncIterable<RawRangeItem>, keysOnly: boolean): Promise<void> {
+export function printItems(
+  terminal: Terminal,
+  items: AsyncIterable<RawRangeItem>,
+  output: OutputFormat,
+  keysOnly: boolean,
+): Promise<void> {
+  if (output !== 'table') return printLines(terminal, items, (item) => line(item, output, keysOnly));
   const header = keysOnly ? ['KEY', 'REVISION'] : ['KEY', 'REVISION', 'VALUE'];
   return printTable(terminal, header, items, (item) => {
     const row = [keyCell(item.keyBytes), String(item.revision)];

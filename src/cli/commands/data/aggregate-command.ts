@@ -1,0 +1,101 @@
+import { InvalidArgumentError, type Command } from 'commander';
+import type { Compute, GroupBy } from '../../../client/index.js';
+import { JsonText } from '../../../json/json-text.js';
+import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
+import { positiveNumber, wholeNumber } from '../../input/numbers.js';
+import { printable, table, textOf, write, type Terminal } from '../../terminal/output.js';
+import {
+  addSelectionOptions,
+  printExplanation,
+  repeated,
+  withSelection,
+  type SelectionFlags,
+} from './query-options.js';
+
+type Options = SelectionFlags & {
+  readonly filter?: string;
+  readonly groupBy?: readonly GroupBy[];
+};
+
+const FIGURES = {
+  sum: 'the exact sum of the numbers at this path',
+  avg: 'their average',
+  min: 'the lowest number or string',
+  max: 'the highest number or string',
+} as const;
+
+export function defineAggregate(aggregate: Command, terminal: Terminal): void {
+  // The options share this object, so that the columns have the order of the command line.
+  const compute: Record<string, Compute> = {};
+  aggregate
+    .option('--filter <json>', 'only values that match, as in `cairn query`; - is standard input')
+    .option('--group-by <path>', 'a group for each value; also PATH:chars=7 and PATH:step=10', repeated(groupByOf));
+  for (const [name, description] of Object.entries(FIGURES)) {
+    aggregate.option(`--${name} <path>`, description, (path) => {
+      compute[`${name}(${path})`] = { [`$${name}`]: path } as Compute;
+    });
+  }
+  aggregate.option('--quantile <path:q>', 'a quantile, within 1 %: total:0.5 is the median', (text) => {
+    compute[`quantile(${text})`] = quantileOf(text);
+  });
+  addSelectionOptions(aggregate)
+    .addHelpText(
+      'after',
+      `
+The nodes count and compute, so no value is sent. --group-by and the figures may be repeated. With
+-o json the output is the answer of the HTTP call.
+
+Examples:
+  cairn aggregate order: --group-by status --sum total --quantile total:0.99
+  cairn aggregate order: --filter '{"status":"open"}' -o raw            how many match
+  cairn aggregate order: --group-by createdAt:chars=7 --avg total       by month
+  cairn aggregate order: --group-by total:step=100                      a histogram`,
+    )
+    .action((prefix: string, options: Options) => run(terminal, prefix, compute, options));
+  addOutputOption(addConnectionOptions(aggregate), 'table');
+}
+
+function groupByOf(text: string): GroupBy {
+  const [, path, name, amount = ''] = /^(.*):(chars|step)=([^:]*)$/s.exec(text) ?? [];
+  if (path === undefined) return text;
+  return name === 'chars' ? { path, chars: wholeNumber(1)(amount) } : { path, step: positiveNumber(amount) };
+}
+
+function quantileOf(text: string): Compute {
+  const [, path, q] = /^(.*):(\d*\.?\d+)$/s.exec(text) ?? [];
+  if (path !== undefined && Number(q) <= 1) return { $quantile: path, q: Number(q) };
+  throw new InvalidArgumentError(`expected a path and a number from 0 to 1, such as total:0.99; found "${text}"`);
+}
+
+function run(terminal: Terminal, prefix: string, compute: Record<string, Compute>, options: Options): Promise<void> {
+  const { groupBy = [], output } = options;
+  return withSelection(terminal, prefix, options.filter, options, async (client, selection) => {
+    const request = { ...selection, groupBy, compute };
+    if (options.explain === true) return printExplanation(terminal, output, await client.explain(request));
+    const answer = await client.aggregateRaw(request);
+    if (output === 'json') return write(terminal, `${textOf(answer)}\n`);
+    const names = Object.keys(compute);
+    const rows = rowsOf(new JsonText(answer), names, output === 'raw');
+    if (output === 'raw') return write(terminal, rows.map((row) => `${row.join('\t')}\n`).join(''));
+    const header = [...groupBy.map((each) => (typeof each === 'string' ? each : each.path)), 'count', ...names];
+    return write(terminal, table(header.map(printable), rows));
+  });
+}
+
+/**
+ * A row for each group. Numbers keep the digits of the answer. A string keeps its quotes where it
+ * could be taken for another value, or would break the row.
+ */
+function rowsOf(text: JsonText, names: readonly string[], isRaw: boolean): string[][] {
+  const member = (object: number, name: string): number =>
+    text.children(object).find((each) => text.string(each) === name)! + 1;
+  const cell = (value: number): string => {
+    const string = text.isString(value) ? text.string(value) : '';
+    const isUnclear = /^(?:$|null$|true$|false$|"|-?\d+(?:\.\d+)?(?:e[-+]?\d+)?$)/i.test(string);
+    return isUnclear || (isRaw && /\p{Cc}/u.test(string)) ? text.source(value) : string;
+  };
+  return Array.from(text.children(member(0, 'groups')), (group) => {
+    const figures = names.map((name) => member(member(group, 'values'), name));
+    return [...text.children(member(group, 'by')), member(group, 'count'), ...figures].map(cell);
+  });
+}

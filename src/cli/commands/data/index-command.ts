@@ -1,0 +1,80 @@
+import { setTimeout as after } from 'node:timers/promises';
+import type { Command } from 'commander';
+import type { IndexJson } from '../../../base/query-json.js';
+import { addOutputOption, httpOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
+import { createIndex, deleteIndex, getIndex, listIndexes, type HttpPort } from '../../connect/index-calls.js';
+import { addAccessOptions } from '../../connect/token-option.js';
+import { NotFoundError, NotServingError } from '../../exit-code.js';
+import { write, writeRows, type Terminal } from '../../terminal/output.js';
+import { startProgress } from '../../terminal/progress.js';
+
+type Options = OutputOptions & HttpPort;
+
+const FIRST_POLL_MS = 20;
+const LONGEST_POLL_MS = 1000;
+
+export function defineIndex(index: Command, terminal: Terminal): void {
+  index.addHelpText(
+    'after',
+    `
+An index makes queries of a prefix faster, and never changes which keys match. Name first the fields
+that queries fix, then the one of a range or a sort. The nodes build it while they serve, and go on
+if this command is stopped.
+
+Examples:
+  cairn index create by-status order: status createdAt
+  cairn index create by-tag user: 'tags[]'       a row for each element of an array
+  cairn index list
+  cairn index del by-status`,
+  );
+  const add = (name: string, description: string): Command => {
+    const command = index.command(name).description(description).addOption(httpOption()).addOption(timeoutOption());
+    addOutputOption(addAccessOptions(command), 'table');
+    return command;
+  };
+  add('create <name> <prefix> <field...>', 'create an index of 1 to 4 fields, and wait until it is ready')
+    .option('--no-wait', 'return while the nodes build it')
+    .action(async (name: string, prefix: string, fields: string[], options: Options & { readonly wait: boolean }) => {
+      const created = await createIndex(options, name, { prefix, fields });
+      const last = options.wait ? await whenReady(terminal, created, options) : created;
+      await print(terminal, options, last, [last]);
+    });
+  add('list', 'list the indexes, and how far each is built').action(async (options: Options) => {
+    const items = await listIndexes(options);
+    await print(terminal, options, { items }, items);
+  });
+  add('del <name>', 'delete an index; exit code 3 if there is none').action(async (name: string, options: Options) => {
+    const answer = await deleteIndex(options, name);
+    if (options.output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
+    if (!answer.deleted) throw new NotFoundError(`there is no index ${JSON.stringify(name)}`);
+  });
+}
+
+async function whenReady(terminal: Terminal, created: IndexJson, options: Options): Promise<IndexJson> {
+  const progress = startProgress(terminal, 'partitions', created.partitions);
+  let index = created;
+  try {
+    for (let pauseMs = FIRST_POLL_MS; index.state !== 'ready'; pauseMs = Math.min(2 * pauseMs, LONGEST_POLL_MS)) {
+      progress.update(index.readyPartitions);
+      await after(pauseMs);
+      index = await getIndex(options, index.name);
+    }
+    return index;
+  } catch (error) {
+    if (!(error instanceof NotServingError)) throw error;
+    throw new NotServingError(`${error.message}. The index exists; the same command waits for it again`);
+  } finally {
+    progress.stop();
+  }
+}
+
+function print(terminal: Terminal, { output }: Options, answer: object, items: readonly IndexJson[]): Promise<void> {
+  const rows = items.map(({ name, prefix, fields, state, readyPartitions, partitions }) => [
+    name,
+    prefix,
+    fields.join(' '),
+    state,
+    `${readyPartitions}/${partitions}`,
+  ]);
+  return writeRows(terminal, output, answer, ['NAME', 'PREFIX', 'FIELDS', 'STATE', 'PARTITIONS'], rows);
+}

@@ -1,0 +1,50 @@
+import type { Command } from 'commander';
+import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
+import { wholeNumber } from '../../input/numbers.js';
+import type { Terminal } from '../../terminal/output.js';
+import {
+  addSelectionOptions,
+  printExplanation,
+  repeated,
+  withSelection,
+  type SelectionFlags,
+} from './query-options.js';
+import { printItems } from './range-command.js';
+
+type Options = SelectionFlags & {
+  readonly sort?: readonly string[];
+  readonly limit?: number;
+  readonly keysOnly?: true;
+};
+
+export function defineQuery(query: Command, terminal: Terminal): void {
+  query
+    .option('--sort <path>', 'order by this path; --sort=-path is descending; may be repeated', repeated(String))
+    .option('--limit <count>', 'print at most this many items', wholeNumber(1))
+    .option('--keys-only', 'print no values');
+  addSelectionOptions(query)
+    .addHelpText(
+      'after',
+      `
+The filter is JSON in the syntax of MongoDB; - reads it from standard input. It has the operators
+$eq $ne $gt $gte $lt $lte $in $nin $all $size $exists $regex $not $elemMatch $and $or. The prefix ''
+stands for all keys. The output is that of \`cairn range\`.
+
+Examples:
+  cairn query order: '{"status":"open"}' --sort=-createdAt --limit 10
+  cairn query order: '{"total":{"$gt":100},"address.city":"Oslo"}' -o table
+  cairn query user: '{"tags":"admin"}' --keys-only -o raw
+  cairn query order: '{"status":"open"}' --explain -o table     which index it takes, or would need`,
+    )
+    .action((prefix: string, filter: string | undefined, options: Options) => run(terminal, prefix, filter, options));
+  addOutputOption(addConnectionOptions(query));
+}
+
+function run(terminal: Terminal, prefix: string, filter: string | undefined, options: Options): Promise<void> {
+  const { sort, limit, keysOnly = false, output } = options;
+  return withSelection(terminal, prefix, filter, options, async (client, selection) => {
+    const request = { ...selection, keysOnly, ...(sort && { sort }), ...(limit && { limit }) };
+    if (options.explain === true) await printExplanation(terminal, output, await client.explain(request));
+    else await printItems(terminal, client.queryRaw(request), output, keysOnly);
+  });
+}

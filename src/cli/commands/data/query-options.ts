@@ -1,0 +1,95 @@
+// What `cairn query` and `cairn aggregate` share.
+
+import { Option, type Command } from 'commander';
+import { QueryError, type CairnClient, type Explanation, type IndexDefinition } from '../../../client/index.js';
+import type { SelectionOptions } from '../../../client/query-types.js';
+import { commandName } from '../../command-name.js';
+import type { ConnectionOptions, OutputOptions } from '../../connect/connection-options.js';
+import { withClient } from '../../connect/connection.js';
+import { filterArgument } from '../../input/filter-argument.js';
+import { readJson } from '../../input/json-input.js';
+import { momentOption, type Moment } from '../../input/moment-option.js';
+import { positiveSeconds } from '../../input/numbers.js';
+import { printable, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
+import { keysOf } from './range-command.js';
+
+export type SelectionFlags = ConnectionOptions &
+  OutputOptions & {
+    readonly at?: Moment;
+    /** This is false with --no-index. */
+    readonly index?: string | false;
+    readonly anyIndex?: true;
+    readonly explain?: true;
+    readonly timeout?: number;
+  };
+
+export function addSelectionOptions(command: Command): Command {
+  return command
+    .addOption(momentOption('--at', 'read the values as they were then'))
+    .option('--index <name>', 'use this index, or fail')
+    .addOption(new Option('--any-index', 'use some index, or fail').conflicts('index'))
+    .option('--no-index', 'scan the prefix')
+    .option('--explain', 'print the plan, and run nothing')
+    .option(
+      '--timeout <duration>',
+      'how long a node may work on one answer: 10s by default, at most 5m',
+      positiveSeconds,
+    );
+}
+
+/** A parser for an option that may be repeated. */
+export function repeated<T>(parse: (text: string) => T): (text: string, before?: readonly T[]) => T[] {
+  return (text, before = []) => [...before, parse(text)];
+}
+
+/** Connects and runs `work`. `filter` is JSON text, or `-` for standard input. */
+export async function withSelection(
+  terminal: Terminal,
+  prefix: string,
+  filter: string | undefined,
+  flags: SelectionFlags,
+  work: (client: CairnClient, selection: SelectionOptions) => Promise<void>,
+): Promise<void> {
+  const json = filter === undefined ? null : filter === '-' ? await readJson('-', terminal) : filterArgument(filter);
+  const { timeout } = flags;
+  const index = flags.anyIndex ?? flags.index;
+  try {
+    await withClient(flags, async (client) => {
+      const { at = 0 } = await keysOf(terminal, client, prefix, flags);
+      const given = {
+        ...(json && { filter: json }),
+        ...(index !== undefined && { index }),
+        ...(timeout && { timeout }),
+      };
+      await work(client, { prefix, at, ...given });
+    });
+  } catch (error) {
+    if (!(error instanceof QueryError) || error.suggestedIndex === undefined) throw error;
+    const message = `${error.message}\nThis index would help: ${createCommand(terminal, error.suggestedIndex)}`;
+    throw new QueryError(error.code, message, error.outcome, { cause: error });
+  }
+}
+
+export function printExplanation(terminal: Terminal, output: OutputFormat, answer: Explanation): Promise<void> {
+  if (output === 'json') return write(terminal, `${JSON.stringify(answer)}\n`);
+  const { plan, rejected, suggestedIndex } = answer;
+  const way = plan.index === null ? 'scan the prefix' : `read the index ${plan.index}`;
+  const lines = [
+    `plan: ${way}${plan.sortsInMemory === true ? ', then sort in memory' : ''}`,
+    ...rejected.map(({ index, reason }) => `rejected ${index}: ${reason}`),
+    ...(suggestedIndex === undefined ? [] : [`suggested: ${createCommand(terminal, suggestedIndex)}`]),
+  ];
+  return write(terminal, lines.map((line) => `${printable(line)}\n`).join(''));
+}
+
+/** The command line that creates an index, under a name that is made of its prefix and fields. */
+function createCommand({ environment }: Terminal, { prefix, fields }: IndexDefinition): string {
+  const words = [prefix, 'by', ...fields].join(' ').match(/[A-Za-z0-9]+/g)!;
+  const given = [words.join('-').slice(0, 64), prefix, ...fields];
+  const end = given.some((word) => word.startsWith('-')) ? ['--'] : [];
+  return [commandName(environment), 'index create', ...end, ...given.map(shellWord)].join(' ');
+}
+
+function shellWord(word: string): string {
+  return /^[\w@%+:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
+}

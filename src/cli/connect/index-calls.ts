@@ -1,0 +1,49 @@
+// The HTTP calls for indexes, which `cairn index` and `cairn restore` make.
+
+import type { IndexDefinitionJson, IndexJson } from '../../base/query-json.js';
+import { NotFoundError, UsageError } from '../exit-code.js';
+import { callHttpPort } from './call-http.js';
+
+export type HttpPort = Parameters<typeof callHttpPort>[0];
+
+const PATH = '/api/v1/indexes';
+
+/** The node is of a release without indexes. */
+export class NoIndexesError extends Error {
+  override readonly name = 'NoIndexesError';
+}
+
+export async function listIndexes(port: HttpPort): Promise<readonly IndexJson[]> {
+  return (await call<{ items: IndexJson[] }>(port, PATH, {})).items;
+}
+
+/** Rejects with a NotFoundError if there is none. */
+export async function getIndex(port: HttpPort, name: string): Promise<IndexJson> {
+  return (await (await callHttpPort(port, pathOf(name))).json()) as IndexJson;
+}
+
+export function createIndex(port: HttpPort, name: string, { prefix, fields }: IndexDefinitionJson): Promise<IndexJson> {
+  const headers = { 'Content-Type': 'application/json' };
+  return call(port, pathOf(name), { method: 'PUT', headers, body: JSON.stringify({ prefix, fields }) });
+}
+
+export function deleteIndex(port: HttpPort, name: string): Promise<{ name: string; deleted: boolean }> {
+  return call(port, pathOf(name), { method: 'DELETE' });
+}
+
+/** None of these calls answers 404 on a node that has its route. */
+async function call<Answer>(port: HttpPort, path: string, init: RequestInit): Promise<Answer> {
+  try {
+    return (await (await callHttpPort(port, path, init)).json()) as Answer;
+  } catch (error) {
+    if (!(error instanceof NotFoundError)) throw error;
+    const remedy = 'start every node with this release, then run `cairn cluster upgrade`';
+    throw new NoIndexesError(`${port.http}: expected a node that has indexes, found an earlier release; ${remedy}`);
+  }
+}
+
+function pathOf(name: string): string {
+  // A URL would lose such a segment, and the call would go to another route.
+  if (/^\.{0,2}$/.test(name)) throw new UsageError(`expected the name of an index, found "${name}"`);
+  return `${PATH}/${encodeURIComponent(name)}`;
+}

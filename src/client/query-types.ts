@@ -1,0 +1,50 @@
+import type { ComputeJson, Filter as JsonFilter, GroupByJson } from '../base/query-json.js';
+import type { CallOptions } from './options.js';
+import type { RangeItem } from './results.js';
+
+/**
+ * Conditions by path, in the syntax of MongoDB. A bigint keeps its digits. A Date stands for its
+ * ISO text, as `put` stores it. `undefined`, NaN and a RegExp are a TypeError.
+ *
+ * @example
+ * const filter: Filter = { status: 'open', total: { $gt: 100 }, 'address.city': { $in: ['Oslo', 'Rome'] } };
+ */
+export type Filter = JsonFilter<bigint | Date>;
+
+/** What a query and an aggregate have in common. */
+export interface SelectionOptions extends CallOptions {
+  /** `''` selects all keys. */
+  readonly prefix: string;
+  /** A Uint8Array holds the filter as JSON text, which keeps every digit. Default: all JSON values. */
+  readonly filter?: Filter | Uint8Array;
+  /** A revision to read at, instead of the latest. */
+  readonly at?: number;
+  /** A name demands that index, true demands any index, and false demands a scan. */
+  readonly index?: string | boolean;
+  /**
+   * Seconds after which the node ends a page or an aggregate with `query_too_slow`: 10 by default,
+   * at most 300. The client waits that much longer than its own `deadlineMs`.
+   */
+  readonly timeout?: number;
+}
+
+export interface QueryOptions extends SelectionOptions {
+  /** Up to 4 paths. A leading `-` means descending. Without it the order depends on the plan. */
+  readonly sort?: readonly string[];
+  /** Items of all pages together. Default: all. */
+  readonly limit?: number;
+  /** Items in one page, at most 10,000. */
+  readonly pageItems?: number;
+  /** The items have no values. */
+  readonly keysOnly?: boolean;
+}
+
+export interface AggregateOptions extends SelectionOptions {
+  /** Up to 4 paths. Without it all values form one group. */
+  readonly groupBy?: readonly GroupByJson[];
+  /** Up to 16 figures of each group, by the names that they get in `values`. */
+  readonly compute?: Readonly<Record<string, ComputeJson>>;
+}
+
+/** An item of a query with `keysOnly`. */
+export type KeyItem = Omit<RangeItem<never>, 'value'>;

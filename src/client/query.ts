@@ -1,0 +1,102 @@
+// A page of a query and an aggregate are each one request with one answer. A cursor holds the read
+// timestamp and the position, so any node can answer the next page, and a lost page is asked again.
+
+import type { ExplanationJson } from '../base/query-json.js';
+import { encodeRequestFrame, MINOR_WITH_QUERIES, wire } from '../codec/client-protocol.js';
+import type { Calls } from './calls.js';
+import type { Channel } from './channel.js';
+import { checkMembers, MAX_DELAY_MS, OPTIONS, type RuleSet } from './check-options.js';
+import { ClientError } from './errors.js';
+import { bytesOf, NO_BYTES, wanted } from './fields.js';
+import { exactJson, filterText } from './filter-text.js';
+import { parseJson } from './json-value.js';
+import { readQueryPage } from './query-page.js';
+import type { AggregateOptions, QueryOptions, SelectionOptions } from './query-types.js';
+import type { RawRangeItem } from './results.js';
+
+/** A loop may be left after a few items. */
+const FIRST_PAGE_ITEMS = 1000;
+/** The limit of a node. A sort without an index reads the whole prefix for each page. */
+const LATER_PAGE_ITEMS = 10_000;
+
+type Kind = 'FIND' | 'AGGREGATE';
+/** The members of a request as JSON text. */
+type Members = readonly string[];
+
+export async function* queryItems(calls: Calls, options: QueryOptions): AsyncGenerator<RawRangeItem, void, undefined> {
+  const members = queryMembers(options);
+  let left = options.limit ?? Number.POSITIVE_INFINITY;
+  let cursor: string | null = null;
+  while (left > 0) {
+    const position = cursor === null ? [] : [`"cursor":${JSON.stringify(cursor)}`];
+    const limit = Math.min(left, options.pageItems ?? (cursor === null ? FIRST_PAGE_ITEMS : LATER_PAGE_ITEMS));
+    const page = readQueryPage(await ask(calls, 'FIND', [...members, `"limit":${limit}`, ...position], options));
+    yield* page.items;
+    left -= page.items.length;
+    cursor = page.cursor;
+    if (cursor === null) return;
+  }
+}
+
+/** The JSON text of the answer. */
+export async function aggregateText(calls: Calls, options: AggregateOptions): Promise<Uint8Array> {
+  return Uint8Array.prototype.slice.call(await ask(calls, 'AGGREGATE', aggregateMembers(options), options));
+}
+
+/** The plan of a query is that of its first page. */
+export async function explanationOf(calls: Calls, options: QueryOptions & AggregateOptions): Promise<ExplanationJson> {
+  const isAggregate = options?.groupBy !== undefined || options?.compute !== undefined;
+  const members = isAggregate ? aggregateMembers(options) : queryMembers(options);
+  const limit = Math.min(options.limit || Number.POSITIVE_INFINITY, options.pageItems ?? FIRST_PAGE_ITEMS);
+  const all = [...members, ...(isAggregate ? [] : [`"limit":${limit}`]), '"explain":true'];
+  return parseJson(await ask(calls, isAggregate ? 'AGGREGATE' : 'FIND', all, options)) as ExplanationJson;
+}
+
+function queryMembers(options: QueryOptions): Members {
+  const members = selectionMembers(options, OPTIONS.query);
+  return [...members, ...givenMembers({ sort: options.sort, keysOnly: options.keysOnly })];
+}
+
+function aggregateMembers(options: AggregateOptions): Members {
+  const members = selectionMembers(options, OPTIONS.aggregate);
+  return [...members, ...givenMembers({ groupBy: options.groupBy, compute: options.compute })];
+}
+
+function selectionMembers(options: SelectionOptions, rules: RuleSet): Members {
+  checkMembers(options, rules, 'options');
+  const { prefix, filter, at, index, timeout } = options;
+  if (prefix === undefined) throw new TypeError('options.prefix: expected a string, "" for all keys; found undefined');
+  bytesOf(prefix, 'options.prefix');
+  // As in other reads, the revision 0 stands for the latest.
+  const members = givenMembers({ prefix, at: at || undefined, index, timeout });
+  return filter === undefined ? members : [...members, `"filter":${filterText(filter)}`];
+}
+
+function givenMembers(members: Readonly<Record<string, unknown>>): Members {
+  const given = Object.entries(members).filter(([, value]) => value !== undefined);
+  return given.map(([name, value]) => `"${name}":${exactJson(value, `options.${name}`)}`);
+}
+
+function ask(calls: Calls, kind: Kind, members: Members, options: SelectionOptions): Promise<Uint8Array> {
+  const query = { kind: wire.QueryKind[kind], json: Buffer.from(`{${members.join()}}`, 'utf8') };
+  const { timeout = 0, signal } = options;
+  const deadlineMs = options.deadlineMs ?? Math.min(calls.limitsOf({}).deadlineMs + timeout * 1000, MAX_DELAY_MS);
+  return calls.unary({ deadlineMs, ...(signal && { signal }) }, calls.pool, {
+    isRead: true,
+    isStoppable: true,
+    check: requireQueries,
+    encode: (id) => encodeRequestFrame({ id, query }),
+    decode: (response) => wanted(response.query, response).json ?? NO_BYTES,
+  });
+}
+
+function requireQueries({ endpoint, server }: Channel): void {
+  if ((server.versionMinor ?? 0) >= MINOR_WITH_QUERIES) return;
+  const found = `found protocol ${server.versionMajor}.${server.versionMinor ?? 0}`;
+  const remedy = 'start every node with this release, then run `cairn cluster upgrade`';
+  throw new ClientError(
+    'not_implemented',
+    `${endpoint}: expected a node that has queries, ${found}; ${remedy}`,
+    'refused',
+  );
+}
