@@ -36,15 +36,15 @@ export class Patterns {
 }
 
 /**
- * A regular expression of a schema. RE2 runs it, so the time grows only with the length of the
- * text. JavaScript's own expressions can take years.
+ * A regular expression of a schema or filter. RE2 runs it, so the time grows only with the length
+ * of the text. JavaScript's own expressions can take years.
  */
 export class Pattern {
   readonly instructions: number;
   readonly #expression: RE2JS;
 
   /** Throws `invalid_request` for a pattern that JavaScript or RE2 does not know. */
-  constructor(source: string) {
+  constructor(source: string, ignoresCase = false) {
     const fail = (reason: string): CairnError =>
       new CairnError('invalid_request', `pattern ${shortened(source)}: expected ${reason}`);
     try {
@@ -59,7 +59,7 @@ export class Pattern {
     }
     const re2 = loadRe2();
     try {
-      this.#expression = re2.compile(translatePattern(source));
+      this.#expression = re2.compile(translatePattern(source), ignoresCase ? re2.CASE_INSENSITIVE : 0);
     } catch (error) {
       const { message } = error as Error;
       throw fail(`what RE2 can run in linear time, found something else (${message})`);

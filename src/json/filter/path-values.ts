@@ -1,0 +1,110 @@
+const NOWHERE = -1;
+/** A span is its start and end. An array is its start, its first element's number and its size. */
+const SPAN_FIELDS = 2;
+const ARRAY_FIELDS = 3;
+/** Room beyond this many numbers is given back after the value that needed it. */
+const MAX_KEPT_NUMBERS = 4096;
+
+/**
+ * What one path leads to in the value that a `PathReader` has read last. An array at the end of the
+ * path counts as its elements, one level deep. Without any array, there is exactly one value or the
+ * path is missing.
+ *
+ * Each finding is noted with its offset. So when a name is repeated, `forgetFrom` can take back all
+ * that its earlier member gave, and nothing has to be saved for that rare case.
+ */
+export class PathValues {
+  /** The bytes that the spans point into. */
+  bytes: Uint8Array = new Uint8Array(0);
+  count = 0;
+  /** How many arrays the path ends in. More than one needs an array on the way. */
+  arrayCount = 0;
+  #spans: Int32Array = new Int32Array(4 * SPAN_FIELDS);
+  #arrays: Int32Array = new Int32Array(ARRAY_FIELDS);
+  #firstMissing = NOWHERE;
+  #firstArrayOnWay = NOWHERE;
+
+  /**
+   * Whether a member on the path is missing somewhere, which equals null. `a.b` is missing in
+   * `{"a":[{"b":1},{}]}` and in `{"a":1}`, but not in `{"a":[1]}`: the path skips that element.
+   */
+  get isMissing(): boolean {
+    return this.#firstMissing !== NOWHERE;
+  }
+
+  get hasArrayOnWay(): boolean {
+    return this.#firstArrayOnWay !== NOWHERE;
+  }
+
+  get endsInArray(): boolean {
+    return this.arrayCount > 0;
+  }
+
+  get hasArray(): boolean {
+    return this.hasArrayOnWay || this.endsInArray;
+  }
+
+  start(value: number): number {
+    return this.#spans[value * SPAN_FIELDS]!;
+  }
+
+  end(value: number): number {
+    return this.#spans[value * SPAN_FIELDS + 1]!;
+  }
+
+  /** The number of the value that is an array's first element. The others follow it. */
+  firstElement(array: number): number {
+    return this.#arrays[array * ARRAY_FIELDS + 1]!;
+  }
+
+  arraySize(array: number): number {
+    return this.#arrays[array * ARRAY_FIELDS + 2]!;
+  }
+
+  // Only the reader calls the rest.
+
+  reset(bytes: Uint8Array): void {
+    if (this.#spans.length > MAX_KEPT_NUMBERS) this.#spans = new Int32Array(MAX_KEPT_NUMBERS);
+    if (this.#arrays.length > MAX_KEPT_NUMBERS) this.#arrays = new Int32Array(MAX_KEPT_NUMBERS);
+    this.bytes = bytes;
+    this.count = this.arrayCount = 0;
+    this.#firstMissing = this.#firstArrayOnWay = NOWHERE;
+  }
+
+  addValue(start: number, end: number): void {
+    const at = this.count++ * SPAN_FIELDS;
+    if (at + SPAN_FIELDS > this.#spans.length) this.#spans = doubled(this.#spans);
+    this.#spans[at] = start;
+    this.#spans[at + 1] = end;
+  }
+
+  /** The array's elements are the last `size` values. */
+  addArray(start: number, size: number): void {
+    const at = this.arrayCount++ * ARRAY_FIELDS;
+    if (at + ARRAY_FIELDS > this.#arrays.length) this.#arrays = doubled(this.#arrays);
+    this.#arrays[at] = start;
+    this.#arrays[at + 1] = this.count - size;
+    this.#arrays[at + 2] = size;
+  }
+
+  noteMissing(offset: number): void {
+    if (this.#firstMissing === NOWHERE) this.#firstMissing = offset;
+  }
+
+  noteArrayOnWay(offset: number): void {
+    if (this.#firstArrayOnWay === NOWHERE) this.#firstArrayOnWay = offset;
+  }
+
+  forgetFrom(offset: number): void {
+    while (this.count > 0 && this.start(this.count - 1) >= offset) this.count--;
+    while (this.arrayCount > 0 && this.#arrays[(this.arrayCount - 1) * ARRAY_FIELDS]! >= offset) this.arrayCount--;
+    if (this.#firstMissing >= offset) this.#firstMissing = NOWHERE;
+    if (this.#firstArrayOnWay >= offset) this.#firstArrayOnWay = NOWHERE;
+  }
+}
+
+function doubled(numbers: Int32Array): Int32Array {
+  const larger = new Int32Array(2 * numbers.length);
+  larger.set(numbers);
+  return larger;
+}
