@@ -1,7 +1,7 @@
 const ZERO = 0x30;
 
 /** A number as `digits` times ten to the power of `exponent`; no zeros at the ends of `digits`. */
-interface Decimal {
+export interface Decimal {
   readonly isNegative: boolean;
   readonly digits: string;
   readonly exponent: number;
@@ -75,7 +75,8 @@ function signOf({ isNegative, digits }: Decimal): number {
   return digits === '' ? 0 : isNegative ? -1 : 1;
 }
 
-function decimal(text: string): Decimal {
+/** `text` is a JSON number. */
+export function decimal(text: string): Decimal {
   const isNegative = text.startsWith('-');
   const [mantissa = '', power = '0'] = text.slice(isNegative ? 1 : 0).split(/[eE]/);
   const [whole = '', fraction = ''] = mantissa.split('.');

@@ -1,0 +1,54 @@
+import type { ByteWriter } from '../../codec/items/byte-writer.js';
+import type { VarintReader } from '../../codec/varint.js';
+import { decimal } from '../decimal.js';
+import { compareValues, stringAt, textAt } from '../filter/values.js';
+import { numberText } from './number-text.js';
+import { type Measure, MEASURE_BYTES, writeBytes, writeUnsigned } from './partial.js';
+import { beginsNumber } from './short-number.js';
+
+const QUOTE = 0x22;
+/** Room for a printed double or a timestamp. */
+const SHORT_BYTES = 32;
+
+/** The least or greatest number or string, for `$min` and `$max`. Numbers come before strings. */
+export class Extreme implements Measure {
+  /** The longest value counts, since in some order of the values it is the best for a while. */
+  bytes = MEASURE_BYTES;
+  readonly #direction: 1 | -1;
+  /** The stored text of the best value. It gets its one spelling at the end. */
+  #best = new Uint8Array(SHORT_BYTES);
+  #length = 0;
+
+  /** -1 keeps the least value. */
+  constructor(direction: 1 | -1) {
+    this.#direction = direction;
+  }
+
+  add(bytes: Uint8Array, start: number, end: number): void {
+    if (bytes[start] !== QUOTE && !beginsNumber(bytes[start]!)) return;
+    const length = end - start;
+    this.bytes = Math.max(this.bytes, MEASURE_BYTES - SHORT_BYTES + length);
+    if (this.#length > 0 && this.#direction * compareValues(bytes, start, end, this.#best, 0, this.#length) <= 0)
+      return;
+    if (length > this.#best.length) this.#best = new Uint8Array(length);
+    for (let i = 0; i < length; i++) this.#best[i] = bytes[start + i]!;
+    this.#length = length;
+  }
+
+  write(writer: ByteWriter): void {
+    writeUnsigned(writer, this.bytes);
+    writeBytes(writer, this.#best, this.#length);
+  }
+
+  merge(reader: VarintReader): void {
+    this.bytes = Math.max(this.bytes, reader.varint());
+    const start = reader.skip(reader.varint());
+    if (reader.at > start) this.add(reader.bytes, start, reader.at);
+  }
+
+  json(): string {
+    if (this.#length === 0) return 'null';
+    if (this.#best[0] === QUOTE) return JSON.stringify(stringAt(this.#best, 0, this.#length));
+    return numberText(decimal(textAt(this.#best, 0, this.#length)));
+  }
+}

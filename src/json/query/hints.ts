@@ -1,0 +1,36 @@
+// What to write instead of the members that people know from MongoDB, SQL and Cairn's other calls.
+import type { Hints } from './request-object.js';
+
+function hints(...rows: (readonly [names: string, remedy: string])[]): Hints {
+  return new Map(rows.flatMap(([names, remedy]) => names.split(' ').map((name) => [name, remedy] as const)));
+}
+
+const SELECTION = [
+  ['where query find match $match selector', 'Conditions go into "filter", as in {"filter":{"status":"open"}}'],
+  ['collection table from key startkey endkey', 'Choose the keys by "prefix"'],
+  ['revision', 'Use "at" to read at a revision'],
+  ['hint', 'Use "index" to demand an index'],
+  ['maxtimems timeoutms', 'Use "timeout", in seconds'],
+] as const;
+
+export const QUERY_HINTS = hints(
+  ...SELECTION,
+  ['skip offset page after', 'To get the next page, send the same request with the "cursor" of the answer'],
+  ['projection fields select', 'A query answers whole values, or only keys with "keysOnly": true'],
+  ['orderby order reverse', 'Use "sort", as in ["-createdAt"]'],
+  ['groupby compute count pipeline', 'POST /api/v1/aggregate counts, groups and sums'],
+);
+
+export const AGGREGATE_HINTS = hints(
+  ...SELECTION,
+  ['pipeline group $group id', 'Use "filter", "groupBy" and "compute", as in {"groupBy":["status"]}'],
+  ['sum avg min max quantile', 'Use "compute", as in {"compute":{"revenue":{"$sum":"total"}}}'],
+  ['count', 'Each group has a "count" without being asked'],
+  ['sort orderby limit skip cursor having', 'An aggregate answers all its groups, in the order of "by"'],
+);
+
+export const COMPUTE_HINTS = hints(
+  ['$count count', 'Each group has a "count" without being asked'],
+  ['$median $percentile $p', 'Use {"$quantile":"total","q":0.5}'],
+  ['$mean $average', 'Use "$avg"'],
+);

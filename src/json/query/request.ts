@@ -1,0 +1,57 @@
+// Checked requests as plain data, with all defaults filled in. They can be sent to a worker as they
+// are, and to another node as JSON.
+import type { FilterNode } from '../filter/filter.js';
+import type { Path } from '../filter/path.js';
+
+export const DEFAULT_LIMIT = 100;
+export const MAX_LIMIT = 10_000;
+export const DEFAULT_TIMEOUT_SECONDS = 10;
+export const MAX_TIMEOUT_SECONDS = 300;
+export const MAX_SORT_PATHS = 4;
+export const MAX_GROUP_PATHS = 4;
+export const MAX_COMPUTED = 16;
+
+/** What a query and an aggregate have in common. */
+export interface Selection {
+  readonly prefix: string;
+  readonly filter: FilterNode;
+  readonly at: number | null;
+  /** A name demands that index, true any index, and false a scan. With null the planner chooses. */
+  readonly index: string | boolean | null;
+  readonly explain: boolean;
+  readonly timeoutMs: number;
+}
+
+export interface SortPath {
+  readonly path: Path;
+  readonly isDescending: boolean;
+}
+
+export interface QueryRequest extends Selection {
+  readonly kind: 'query';
+  readonly sort: readonly SortPath[];
+  readonly limit: number;
+  readonly keysOnly: boolean;
+  readonly cursor: string | null;
+}
+
+export interface GroupBy {
+  readonly path: Path;
+  /** Strings are cut to this many characters. */
+  readonly chars: number | null;
+  /** Numbers are rounded down to a multiple of this JSON number. */
+  readonly step: string | null;
+}
+
+export type Compute = { readonly name: string; readonly path: Path } & (
+  | { readonly op: '$sum' | '$avg' | '$min' | '$max' }
+  | { readonly op: '$quantile'; readonly q: number }
+);
+
+export interface AggregateRequest extends Selection {
+  readonly kind: 'aggregate';
+  readonly groupBy: readonly GroupBy[];
+  readonly compute: readonly Compute[];
+}
+
+export type AnyRequest = QueryRequest | AggregateRequest;
