@@ -3,6 +3,9 @@ import type { VersionView, StoredVersion } from '../codec/versions.js';
 import { specOf } from '../commands/command-table.js';
 import type { Command, Done } from '../commands/command.js';
 import type { Key } from '../commands/key.js';
+import type { AnyRequest } from '../json/query/request.js';
+import type { QueryOptions } from '../queries/query-options.js';
+import { rangeOf } from '../queries/replica-reads.js';
 import type { NodeStatus, Readiness, Service } from '../service/service.js';
 import type {
   MultiGetResult,
@@ -91,6 +94,16 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
     if (refusal !== null) throw refusal;
     const scan = await this.service.openScan({ user: this.identity.principal, ...options });
     return new GuardedScan(scan, () => this.identity.rangeRefusal('read', range));
+  }
+
+  query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array> {
+    const { identity } = this;
+    const { startKey: start, endKey: end } = rangeOf(request);
+    const refusal = (): CairnError | null => identity.rangeRefusal('read', { start, end });
+    const before = refusal();
+    if (before !== null) return Promise.reject(before);
+    const maySee = (prefix: Uint8Array): boolean => identity.maySeeIndex(prefix);
+    return this.service.query(request, { ...options, user: identity.principal, refusal, maySee });
   }
 
   async openWatch(options: WatchOptions): Promise<Watch> {

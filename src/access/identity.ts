@@ -138,6 +138,15 @@ export class Identity {
     return this.#forbidden(`may not do this: none of its roles has the right "${right}"`, right);
   }
 
+  /** Whether it may know of an index: as an admin, or if it may read some key with the prefix. */
+  maySeeIndex(prefix: Uint8Array): boolean {
+    if (this.refusal() !== null) return false;
+    const behind = successorOfPrefix(prefix);
+    const overlaps = ({ start, end }: KeyRange): boolean =>
+      (behind === null || compareBytes(start, behind) < 0) && (end === null || compareBytes(prefix, end) < 0);
+    return this.#grants!.allowsCluster('admin') || this.#grants!.rangesOf('read').some(overlaps);
+  }
+
   follow(watch: FollowedWatch): void {
     this.#source.follow(watch);
   }

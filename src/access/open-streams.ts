@@ -1,3 +1,4 @@
+import type { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { StreamGuard } from '../service/routing/routed-service.js';
 import type { Scan } from '../reads/scan.js';
@@ -6,8 +7,8 @@ import { GuardedScan } from './guarded-service.js';
 import type { Authenticator } from './authenticator.js';
 
 /**
- * Ranges and watches of clients that had to prove nothing. They end when authentication is turned
- * on.
+ * Ranges, queries and watches of clients that had to prove nothing. They end when authentication is
+ * turned on.
  */
 export class OpenStreams implements StreamGuard {
   readonly #known: Pick<Authenticator, 'strangerRefusal' | 'follow'>;
@@ -16,16 +17,17 @@ export class OpenStreams implements StreamGuard {
     this.#known = known;
   }
 
+  readonly refusal = (): CairnError | null => this.#known.strangerRefusal();
+
   async openScan(open: () => Promise<Scan>): Promise<Scan> {
     this.#mustBeOpen();
-    return new GuardedScan(await open(), () => this.#known.strangerRefusal());
+    return new GuardedScan(await open(), this.refusal);
   }
 
   async openWatch(open: () => Promise<Watch>): Promise<Watch> {
     this.#mustBeOpen();
     const watch = await open();
-    if (!bugPlanted('access-open-stream-kept'))
-      this.#known.follow({ watch, refusal: () => this.#known.strangerRefusal() });
+    if (!bugPlanted('access-open-stream-kept')) this.#known.follow({ watch, refusal: this.refusal });
     return watch;
   }
 

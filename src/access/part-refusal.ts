@@ -1,5 +1,7 @@
 import type { CairnError } from '../base/errors.js';
 import type { PartRequest } from '../codec/part-protocol.js';
+import { rangeOf } from '../queries/replica-reads.js';
+import type { StepRequest } from '../queries/step-rpc.js';
 import type { Authenticator } from './authenticator.js';
 
 /**
@@ -17,4 +19,11 @@ export function partRefusal(known: Authenticator, { read }: PartRequest): CairnE
     if (refusal !== null) return refusal;
   }
   return null;
+}
+
+/** The same for a step of a query. */
+export function stepRefusal(known: Authenticator, { task, user }: StepRequest): CairnError | null {
+  if (user === undefined || !known.isEnabled || known.problem !== null) return null;
+  const { startKey, endKey } = rangeOf(task.request);
+  return known.ofUser(user).rangeRefusal('read', { start: startKey, end: endKey });
 }

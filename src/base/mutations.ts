@@ -102,6 +102,11 @@ export const MUTATIONS = {
   'server-part-before-applied':
     'a node serves its part of a scan before it has applied all entries that the scan must see',
   'server-part-at-another-instant': 'a node that takes over a part of a scan reads it at a later revision',
+  'query-step-counted-twice': 'after a failure another replica reads the partitions of a query from their start',
+  'query-rest-lost': 'a query leaves out what a node that has failed had not read yet',
+  'query-page-at-another-instant': 'a later page of a query takes a new read timestamp',
+  'query-dropped-item-forgotten': 'a page takes a small item that ranks behind a large one for which it had no room',
+  'query-full-page-ends-all': 'a scan stops when other nodes have filled its page, although it has keys before theirs',
   'scan-piece-without-frozen': 'a worker reads a piece of a scan without the memtables that wait for their flush',
   'scan-piece-ignores-intents': 'a worker reads a piece of a scan although a decided transaction has no rows yet',
   'scan-piece-rest-lost': 'a scan leaves out the keys that did not fit into the output of a piece',

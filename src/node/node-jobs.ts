@@ -2,10 +2,11 @@ import { createBackupJobs, type BackupJobs } from '../backup/write/copy-job.js';
 import { createEngineJobs, type EngineJobs } from '../engine/jobs/jobs.js';
 import type { SyncDisk } from '../ports/disk.js';
 import { schemaJobs, type SchemaJobs } from '../json/schema/jobs.js';
+import { queryPiece, type QueryJobs } from '../queries/piece-job.js';
 import { reduceScan, type ScanJobs } from '../reads/pool/scan-job.js';
 
 /** All jobs that the workers of a node do. */
-export type NodeJobs = EngineJobs & SchemaJobs & BackupJobs & ScanJobs;
+export type NodeJobs = EngineJobs & SchemaJobs & BackupJobs & ScanJobs & QueryJobs;
 
 /** All jobs as functions over a disk. The simulator calls them inline. */
 export function createNodeJobs(
@@ -19,5 +20,6 @@ export function createNodeJobs(
     ...schemaJobs,
     ...createBackupJobs(disk, gzip),
     reduceScan: (input) => reduceScan(disk, input),
+    queryPiece: (input) => queryPiece(disk, input),
   };
 }

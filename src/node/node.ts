@@ -19,6 +19,9 @@ import type { RaftTransport } from '../groups/host/raft-transport.js';
 import type { PeerLimits } from '../peers/limits.js';
 import type { PeerTransport } from '../peers/transport.js';
 import type { Network } from '../ports/network.js';
+import { Queries } from '../queries/queries.js';
+import { SCAN_PLANNER } from '../queries/scan-planner.js';
+import type { StepLimits } from '../queries/step-server.js';
 import { NO_MEMBER } from '../raft/entry.js';
 import { HistoryBegin } from '../reads/history-begin.js';
 import { openReads, type Reads } from '../reads/open-reads.js';
@@ -72,6 +75,7 @@ export interface NodeOptions
     readonly routed?: Pick<RoutedServiceOptions, 'maxCalls' | 'maxBytes'>;
     readonly parts?: Pick<PartReadsOptions, 'pageBytes'>;
     readonly pool?: Partial<ScanPoolLimits>;
+    readonly queries?: Partial<StepLimits>;
     readonly backups?: Partial<BackupTuning>;
     /** Wraps the transport of the groups. The simulator loses single messages there. */
     readonly carry?: (transport: RaftTransport) => RaftTransport;
@@ -91,6 +95,7 @@ export interface Node extends LocalNode, Reads {
   readonly settings: Settings;
   readonly writer: Writer;
   readonly transactions: Transactions;
+  readonly queries: Queries;
   readonly watches: Watches;
   readonly consumers: Consumers;
   readonly historyBegin: HistoryBegin;
@@ -210,9 +215,11 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
       }),
   });
   const watches = new Watches({ ...context, ...reads, records, openScan: (scan) => localService.openScan(scan) });
+  const queries = new Queries({ ...context, ...reads, historyBegin, gate: transactions.gate, planner: SCAN_PLANNER });
   const service = new RoutedService({
     ...context,
     local: localService,
+    queries,
     watches: { open: async (watch) => watches.open({ ...watch, since: await historyBegin.since(watch.since) }) },
     claims,
     openStreams: new OpenStreams(access.known),
@@ -223,7 +230,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   // Not over `service`: that ends what has no user when authentication is turned on.
   const backups =
     options.backups && (await Backups.open({ ...context, ...options.backups, service: localService, consumers }));
-  const features = { localService, membership, writer, transactions, watches, access, ...reads };
+  const features = { localService, membership, writer, transactions, queries, watches, access, ...reads };
   registerRpcs({ ...context, ...features, claims });
   access.start();
   backups?.start();
@@ -248,6 +255,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
       backups?.close();
       access.close();
       consumers.close();
+      queries.close();
       watches.close();
       await local.close();
       transactions.close();

@@ -1,11 +1,13 @@
 import type { Access } from '../access/access.js';
-import { partRefusal } from '../access/part-refusal.js';
+import { partRefusal, stepRefusal } from '../access/part-refusal.js';
 import { clusterStatus, STATUS } from '../api/management/cluster-status.js';
 import { membersStatus } from '../api/management/members.js';
 import { ForwardedCalls } from '../api/forwarded/forwarded-calls.js';
 import type { ClusterContext } from '../cluster/context.js';
 import type { Membership } from '../cluster/members/membership.js';
 import type { NodeService } from '../service/node-service.js';
+import type { Queries } from '../queries/queries.js';
+import { QUERY_STEP } from '../queries/step-rpc.js';
 import { PART } from '../reads/parts/part-reads.js';
 import type { PartServer } from '../reads/parts/part-server.js';
 import { CLAIM, FIND_RECORD, WRITE_CLAIM } from '../writes/idempotency/reservation-rpcs.js';
@@ -22,6 +24,7 @@ export interface RpcHandlers extends ClusterContext {
   readonly map: PartitionMap;
   readonly membership: Membership;
   readonly partServer: PartServer;
+  readonly queries: Queries;
   readonly transactions: Transactions;
   readonly claims: IdempotencyReservations;
   readonly watches: Watches;
@@ -32,7 +35,7 @@ export interface RpcHandlers extends ClusterContext {
 /** Serves the RPCs of the data path. Settings, members and reads serve their own when they open. */
 export function registerRpcs(handlers: RpcHandlers): void {
   const { host, clock, logger, serve, map, maxValueBytes } = handlers;
-  const { localService, membership, partServer, transactions, claims, watches, access } = handlers;
+  const { localService, membership, partServer, queries, transactions, claims, watches, access } = handlers;
   const calls = new ForwardedCalls({
     local: localService,
     map,
@@ -51,6 +54,11 @@ export function registerRpcs(handlers: RpcHandlers): void {
     const refusal = partRefusal(access.known, part);
     if (refusal !== null) throw refusal;
     return partServer.handle(part);
+  });
+  serve(QUERY_STEP, async (step) => {
+    const refusal = stepRefusal(access.known, step);
+    if (refusal !== null) throw refusal;
+    return queries.steps.handle(step);
   });
   serve(CHANGES, (request) => watches.elsewhere.handle(request));
   const { participants, coordinator } = transactions;

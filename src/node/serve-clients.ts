@@ -189,6 +189,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
       },
       drain: async (timeoutMs) => {
         const overMs = clock.monotonicMs() + timeoutMs;
+        node.queries.drain(timeoutMs);
         await Promise.all([http.drain(timeoutMs), tcp.close(timeoutMs)]);
         // Until here readyz says why the node takes no requests.
         await management.drain(Math.max(0, overMs - clock.monotonicMs()));

@@ -12,7 +12,17 @@ export function nextTurn(clock: Pick<Clock, 'defer'>): Promise<void> {
 }
 
 /** The time slice of a long loop: `if (slice.step()) await slice.turn()`. */
-export class Slice {
+export interface TimeSlice {
+  readonly startedMs: number;
+  readonly isOver: boolean;
+  /** Counts a step of the loop. True if the slice is over. */
+  step(): boolean;
+  /** Yields to the event loop, and begins the next slice. */
+  turn(): Promise<void>;
+}
+
+/** SLICE_MS of each loop turn. */
+export class Slice implements TimeSlice {
   startedMs: number;
   readonly #clock: Clock;
   readonly #sharers: (() => number) | undefined;
@@ -34,7 +44,6 @@ export class Slice {
     return ++this.#steps % STEPS_PER_CLOCK_READ === 0 && this.isOver;
   }
 
-  /** Yields to the event loop, and begins the next slice. */
   async turn(): Promise<void> {
     await nextTurn(this.#clock);
     this.startedMs = this.#clock.monotonicMs();

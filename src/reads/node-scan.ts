@@ -12,7 +12,7 @@ import { passLocks, readableSpaces } from './replica-checks.js';
 import { CursorItem } from './cursor-item.js';
 import type { Scan, TakeItem } from './scan.js';
 import type { Gate } from '../transactions/lock-gate.js';
-import { Slice } from '../ports/slice.js';
+import { Slice, type TimeSlice } from '../ports/slice.js';
 import { keyAfter, rangeBehind } from './user-keys.js';
 
 /** A reader that asks for nothing for this long is slow. */
@@ -34,6 +34,8 @@ export interface NodeScanOptions {
   readonly onClose?: () => void;
   /** Makes the read wait for the intents of transactions. Without it no key has one. */
   readonly gate?: Gate | undefined;
+  /** The caller's own time. A read then ends with its slice, as soon as it has given an item. */
+  readonly slice?: TimeSlice;
 }
 
 /**
@@ -58,7 +60,7 @@ export class NodeScan implements Scan {
   #group: Uint8Array | null = null;
   #openedMs = 0;
   /** Pages that follow each other at once share slices. Null before the first. */
-  #slice: Slice | null = null;
+  #slice: TimeSlice | null;
   #idle: Timer | null = null;
   #closed = false;
 
@@ -67,6 +69,7 @@ export class NodeScan implements Scan {
     this.#options = options;
     this.#clock = options.clock;
     this.#range = options.scan;
+    this.#slice = options.slice ?? null;
   }
 
   /** What is left to read, also after an error. */
@@ -111,7 +114,9 @@ export class NodeScan implements Scan {
       }
       this.#isGiven = false;
       this.done = !cursor.valid;
-      if (slice.step()) await slice.turn();
+      if (!slice.step()) continue;
+      if (count > 0 && this.#options.slice !== undefined) break;
+      await slice.turn();
     }
     if (this.done) this.#giveUpCursor();
     else if (!this.#closed) this.#idle = this.#clock.setTimer(IDLE_MS, () => this.#giveUpCursor());

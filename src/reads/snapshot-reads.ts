@@ -6,7 +6,6 @@
 // transactions that may have committed at or below its timestamp.
 
 import { copyBytes } from '../base/bytes.js';
-import { CairnError } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
 import type { PinnedTimestamp } from './timestamps/read-timestamps.js';
 import { partitionOfRange } from '../base/placement.js';
@@ -19,6 +18,7 @@ import { NodeScan } from './node-scan.js';
 import { indexesOf, type PartReads, type WantedKey } from './parts/part-reads.js';
 import { PartScan } from './parts/part-scan.js';
 import { PartSource } from './parts/part-source.js';
+import { readAt } from './read-at.js';
 import { readVersion } from './read-version.js';
 import type { RunReads } from './runs/run-reads.js';
 import { TableReads } from './table-reads.js';
@@ -59,24 +59,29 @@ export class SnapshotReads {
   get(wanted: readonly WantedKey[], at: Revision, everywhere = false, user?: string): Promise<MultiGetResult> {
     const { groups, engine, parts } = this.#options;
     const partitions = new Set(wanted.map(({ partition }) => partition));
-    return this.#readAt(at, everywhere && at === 0 ? this.#allPartitions : [...partitions], async (timestamp) => {
-      const { revision } = timestamp;
-      const ownPartitions = [...partitions].filter((partition) => this.#isHere(timestamp, partition));
-      const passing = this.#passLocks(timestamp, ownPartitions, wanted);
-      if (passing !== null) await passing;
-      // A replica may have left meanwhile. One that has just caught up has not passed its locks.
-      const here = wanted.filter(
-        ({ partition }) => ownPartitions.includes(partition) && this.#isHere(timestamp, partition),
-      );
-      const elsewhere = wanted.filter((each) => !here.includes(each));
-      const reads = here.map(async (each) => {
-        each.found = await readVersion(engine, groups[each.partition]!, each.key, revision);
-      });
-      if (elsewhere.length > 0) reads.push(parts!.get(timestamp, elsewhere, user));
-      await Promise.all(reads);
-      timestamp.release();
-      return { revision, versions: wanted.map(({ found }) => found) };
-    });
+    return readAt(
+      this.#options,
+      at,
+      everywhere && at === 0 ? this.#allPartitions : [...partitions],
+      async (timestamp) => {
+        const { revision } = timestamp;
+        const ownPartitions = [...partitions].filter((partition) => this.#isHere(timestamp, partition));
+        const passing = this.#passLocks(timestamp, ownPartitions, wanted);
+        if (passing !== null) await passing;
+        // A replica may have left meanwhile. One that has just caught up has not passed its locks.
+        const here = wanted.filter(
+          ({ partition }) => ownPartitions.includes(partition) && this.#isHere(timestamp, partition),
+        );
+        const elsewhere = wanted.filter((each) => !here.includes(each));
+        const reads = here.map(async (each) => {
+          each.found = await readVersion(engine, groups[each.partition]!, each.key, revision);
+        });
+        if (elsewhere.length > 0) reads.push(parts!.get(timestamp, elsewhere, user));
+        await Promise.all(reads);
+        timestamp.release();
+        return { revision, versions: wanted.map(({ found }) => found) };
+      },
+    );
   }
 
   openScan(options: ScanOptions): Promise<Scan> {
@@ -97,7 +102,7 @@ export class SnapshotReads {
     const only = partitionOfRange(startKey, endKey, this.#allPartitions.length);
     const partitions = only < 0 ? this.#allPartitions : [only];
     const isWide = options.everywhere === true && options.at === 0;
-    return this.#readAt(options.at, isWide ? this.#allPartitions : partitions, async (timestamp) => {
+    return readAt(this.#options, options.at, isWide ? this.#allPartitions : partitions, async (timestamp) => {
       if (parts === null) return this.#scanAlone(timestamp, partitions, range);
       const scan = new PartScan(timestamp, new PartSource(parts, timestamp, partitions, range, options.lines));
       if (!partitions.every((partition) => this.#isHere(timestamp, partition)))
@@ -151,28 +156,5 @@ export class SnapshotReads {
       onClose: () => timestamp.release(),
       gate,
     });
-  }
-
-  /**
-   * `read` releases the timestamp, unless it fails. If the history at a read timestamp that was
-   * chosen here is gone on another node, this tries again with a new read timestamp.
-   */
-  async #readAt<T>(
-    at: Revision,
-    partitions: readonly number[],
-    read: (timestamp: PinnedTimestamp) => Promise<T>,
-  ): Promise<T> {
-    const { clock, timestamps, parts } = this.#options;
-    const deadlineMs = parts?.deadlineMs() ?? 0;
-    for (;;) {
-      const timestamp = await timestamps.pin(at, partitions);
-      try {
-        return await read(timestamp);
-      } catch (error) {
-        timestamp.release();
-        if (at !== 0 || !(error instanceof CairnError) || error.code !== 'history_gone') throw error;
-        if (clock.monotonicMs() >= deadlineMs) throw new CairnError('unavailable', error.message, { cause: error });
-      }
-    }
   }
 }

@@ -11,6 +11,8 @@ import type { Revision } from '../base/times.js';
 import type { StoredVersion, VersionView } from '../codec/versions.js';
 import type { Command, Done } from '../commands/command.js';
 import type { Key } from '../commands/key.js';
+import type { AnyRequest } from '../json/query/request.js';
+import type { QueryOptions } from '../queries/query-options.js';
 import type { MultiGetResult, ReadOptions, Scan, ScanOptions, VersionsOptions, VersionsPage } from '../reads/scan.js';
 import type { Watch } from '../watch/watch.js';
 import type { WatchOptions } from '../watch/watches.js';
@@ -61,6 +63,12 @@ export interface Service {
   openScan(options: ScanOptions): Promise<Scan>;
 
   /**
+   * Answers a page of a query, an aggregate, or the plan of either, at one read timestamp. Resolves
+   * with the JSON of the answer. Rejects with a CairnError.
+   */
+  query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array>;
+
+  /**
    * Follows changes. The caller must `close` the watch. Rejects with `invalid_request` if `since`
    * is in the future, with `overloaded` or `unavailable`.
    */
@@ -72,7 +80,7 @@ export interface Service {
 }
 
 /** Serves a node's own groups. */
-export interface LocalService extends Omit<Service, 'write' | 'openWatch'> {
+export interface LocalService extends Omit<Service, 'write' | 'query' | 'openWatch'> {
   /**
    * Executes a command in its primary partition. Returns null if it was taken, and `done` is called
    * later. Otherwise it returns the reason: nothing was executed, and `done` is not called.

@@ -65,6 +65,10 @@ export class LocalOnly implements Service {
     return this.local.openScan(options);
   }
 
+  query(): Promise<never> {
+    return Promise.reject(new CairnError('not_implemented', 'this service has no queries'));
+  }
+
   openWatch(): Promise<never> {
     return Promise.reject(new CairnError('not_implemented', 'this service has no watches'));
   }

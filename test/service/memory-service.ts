@@ -47,7 +47,7 @@ const LIMITS = { maxValueBytes: 16 << 20, maxEntryBytes: 17 << 20 };
 const ONLY_GROUP = { partition: 0, raft: { term: 1 } } as unknown as Group;
 
 /** Keeps every version of each key in memory. Its answers are right, but nothing is durable. */
-export class MemoryStore implements Omit<Service, 'write' | 'openWatch'> {
+export class MemoryStore implements Omit<Service, 'write' | 'query' | 'openWatch'> {
   readonly nodeId: string = 'memory';
   found: VersionView = {
     bytes: new Uint8Array(0),
@@ -285,6 +285,10 @@ export class MemoryService extends MemoryStore implements Service {
     const failure = writeError === null || command.kind !== 'batch' ? writeError : batchAnswer(results);
     const outcome = failure ?? this.execute(command);
     this.#later(() => done(outcome));
+  }
+
+  query(): Promise<Uint8Array> {
+    return Promise.reject(new CairnError('not_implemented', 'the store of the tests has no queries'));
   }
 
   openWatch(): Promise<never> {

@@ -78,6 +78,8 @@ const FINAL: ReadonlySet<ErrorCode> = new Set(['history_gone', 'corruption', 'di
 export class PartReads {
   readonly options: PartReadsOptions;
   readonly pageBytes: number;
+  /** How long another node may take for a response. */
+  readonly responseMs: number;
   /** Counts requests to other nodes, and failed reads, after which another node was asked. */
   requests = 0;
   failures = 0;
@@ -85,6 +87,7 @@ export class PartReads {
   constructor(options: PartReadsOptions) {
     this.options = options;
     this.pageBytes = options.pageBytes ?? PAGE_BYTES;
+    this.responseMs = Math.min(RESPONSE_MS, options.requestTimeoutMs / 2);
   }
 
   deadlineMs(): number {
@@ -149,7 +152,7 @@ export class PartReads {
     read: PartRequest['read'],
     maxBytes: number,
   ): Promise<PartResponse> {
-    const { nodeId: self, server, ask, requestTimeoutMs } = this.options;
+    const { nodeId: self, server, ask } = this.options;
     const { revision } = timestamp;
     const request = {
       revision,
@@ -160,7 +163,7 @@ export class PartReads {
     };
     if (nodeId === self) return server.handle(request);
     this.requests++;
-    return ask(nodeId, request, Math.min(RESPONSE_MS, requestTimeoutMs / 2));
+    return ask(nodeId, request, this.responseMs);
   }
 
   /** Notes that the node could not serve a read. Throws errors that another node would give too. */

@@ -1,5 +1,5 @@
-// A count or an export of many keys would keep the main thread from other requests. So the main
-// thread reads only the first keys. It then cuts the rest into pieces, which workers reduce to
+// A count, an export or a query of many keys would keep the main thread from other requests. So the
+// main thread reads only the first keys. It then cuts the rest into pieces, which workers reduce to
 // summaries over shared memory, and it gives each summary as one item with a `count`.
 //
 // Each piece is read as a new cursor of a NodeScan is: behind the intents, from the replicas and
@@ -20,7 +20,7 @@ import type { ItemSource, TakeItem } from '../scan.js';
 import { rangeBehind } from '../user-keys.js';
 import type { Reduction, Summary } from './reductions.js';
 import type { ReduceScanOutput } from './scan-job.js';
-import type { Piece, ScanPool } from './scan-pool.js';
+import type { Piece, PieceJob, ScanPool } from './scan-pool.js';
 
 /**
  * How long a scan waits for a piece. Giving up wastes the job, on a machine that is short of
@@ -37,7 +37,7 @@ const MIN_PIECE_PART = 1 / 64;
 export interface PooledScanOptions extends Omit<NodeScanOptions, 'onClose'> {
   /** The range may be given as lines (`ScanOptions.lines`). */
   readonly isLines?: boolean;
-  /** The caller reads once, in the middle of a long scan. */
+  /** Another node waits for this read, in the middle of a long scan. */
   readonly isLaterPage?: boolean;
 }
 
@@ -61,7 +61,7 @@ export class PooledScan implements ItemSource {
   done = false;
   readonly #pool: ScanPool;
   readonly #options: PooledScanOptions;
-  readonly #reduction: Reduction;
+  readonly #reduction: Reduction | PieceJob;
   /** What is left to give, unless `#own` reads. */
   #rest: PartRange;
   /** Null while workers read. */
@@ -74,7 +74,7 @@ export class PooledScan implements ItemSource {
   #pieceBytes: number;
   #isClosed = false;
 
-  constructor(pool: ScanPool, options: PooledScanOptions, reduction: Reduction) {
+  constructor(pool: ScanPool, options: PooledScanOptions, reduction: Reduction | PieceJob) {
     this.revision = options.revision;
     this.#pool = pool;
     this.#options = options;
@@ -150,7 +150,8 @@ export class PooledScan implements ItemSource {
     const pool = this.#pool;
     const pieces = this.#pieces;
     const { endKey } = this.#rest;
-    const wanted = this.#options.isLaterPage === true ? 1 : pool.piecesAhead;
+    // The later page of a count is one piece. The step of a query goes on for some time.
+    const wanted = this.#options.isLaterPage === true && this.#reduction.kind !== 'job' ? 1 : pool.piecesAhead;
     while (pieces.length < wanted && pool.hasRoom(pieces.length > 0)) {
       const before = pieces.at(-1);
       if (before !== undefined && this.#isEnd(before.endKey)) return;
@@ -184,8 +185,8 @@ export class PooledScan implements ItemSource {
     let items = 0;
     let bytes = 0;
     do {
-      const { lastKey, count, start, length } = summaries.shift()!;
-      const value = output.subarray(start, start + length);
+      const { lastKey, count, start, length, bytes: own } = summaries.shift()!;
+      const value = own ?? output.subarray(start, start + length);
       giveItem({ key: lastKey, value, revision, expiresAtMs: 0, contentType: '', count }, take);
       this.#rest = rangeBehind(this.#rest, lastKey);
       this.#pool.keys.worker += count;

@@ -1,5 +1,5 @@
 // What a worker makes of the keys in a piece of a scan. A new kind is a member of `Reduction`, a
-// class here, and a case in `reducerOf`.
+// class here, and a case in `reducerOf`. A higher layer brings its own `Reducer` in a `PieceJob`.
 
 import { copyBytes, compareBytes } from '../../base/bytes.js';
 import { copyShared } from '../../base/shared-copy.js';
@@ -21,12 +21,14 @@ export interface Summary {
   /** Its bytes are `output[start .. start + length)`. */
   readonly start: number;
   readonly length: number;
+  /** Its bytes instead, if the piece has no output. */
+  readonly bytes?: Uint8Array;
 }
 
 export interface Reducer {
   /**
    * False: it gets one partition after the other, which saves the merge. It must then take every
-   * key, and make one summary.
+   * key that it needs, and make one summary.
    */
   readonly needsOrder: boolean;
   /** Takes keys from the cursor's position on, until none is left or the output is full. */

@@ -2,7 +2,7 @@ import { copyBytes } from '../../base/bytes.js';
 import { SyncBlockSource } from '../../engine/jobs/sync-block-source.js';
 import { attachSharedScan, type SharedScan } from '../../engine/shared-scan.js';
 import type { SyncDisk } from '../../ports/disk.js';
-import { reducerOf, type Reduction, type Summary } from './reductions.js';
+import { reducerOf, type Reducer, type Reduction, type Summary } from './reductions.js';
 
 export interface ReduceScanInput {
   readonly scan: SharedScan;
@@ -25,17 +25,20 @@ const READ_AHEAD_BYTES = 6 << 20;
 let room: Uint8Array | null = null;
 
 export function reduceScan(disk: SyncDisk, { scan, reduction, output }: ReduceScanInput): ReduceScanOutput {
+  return reducePiece(disk, scan, reducerOf(reduction, output));
+}
+
+export function reducePiece(disk: SyncDisk, scan: SharedScan, reducer: Reducer): ReduceScanOutput {
   const source = new SyncBlockSource(disk, (room ??= new Uint8Array(READ_AHEAD_BYTES)));
   try {
     const open = attachSharedScan(source, scan);
-    const reducer = reducerOf(reduction, output);
     const { spaces } = scan.range;
     let left: Uint8Array | null = null;
     for (const merged of reducer.needsOrder ? [spaces] : spaces.map((space) => [space])) {
       const cursor = open(merged);
       cursor.seekToFirst();
       reducer.take(cursor);
-      if (cursor.valid) left = copyBytes(cursor.key, cursor.keyStart, cursor.keyLength);
+      if (cursor.valid && reducer.needsOrder) left = copyBytes(cursor.key, cursor.keyStart, cursor.keyLength);
     }
     return { summaries: reducer.finish(), left };
   } finally {

@@ -1,5 +1,6 @@
 import type { Engine } from '../../engine/engine.js';
 import type { ScanRange } from '../../engine/range-cursors.js';
+import type { SharedScan } from '../../engine/shared-scan.js';
 import type { Executor } from '../../ports/executor.js';
 import type { Reduction } from './reductions.js';
 import type { ReduceScanOutput, ScanJobs } from './scan-job.js';
@@ -30,6 +31,13 @@ export interface ScanPoolOptions {
   readonly limits?: Partial<ScanPoolLimits> | undefined;
 }
 
+/** Reduces pieces with a job of a higher layer. Its summaries have their own bytes. */
+export interface PieceJob {
+  readonly kind: 'job';
+  /** `dropped[0]` is not 0 once nobody waits for the result, so that a long job can give up. */
+  run(scan: SharedScan, dropped: Int32Array): Promise<ReduceScanOutput>;
+}
+
 /** A piece of a scan that was handed to the pool. */
 export interface Piece {
   /** Where it ends, if all of it fits into the output. Null: behind all keys. */
@@ -52,7 +60,7 @@ export class ScanPool {
   readonly limits: ScanPoolLimits;
   /** The pieces that a scan keeps under way: one for each worker, and one that is being sent. */
   readonly piecesAhead: number;
-  /** The keys of counts and exports, by the thread that has read them. */
+  /** The keys of counts, exports and queries, by the thread that has read them. */
   readonly keys = { main: 0, worker: 0 };
   readonly #options: ScanPoolOptions;
   /** Outputs are used again, because V8 frees shared memory only when each thread has collected it. */
@@ -72,25 +80,31 @@ export class ScanPool {
   }
 
   /** Begins the first piece of a range, with what the engine has now. Ask `hasRoom` first. */
-  begin(range: ScanRange, bytes: number, reduction: Reduction): Piece {
+  begin(range: ScanRange, bytes: number, reduction: Reduction | PieceJob): Piece {
     const { engine, executor } = this.#options;
     const shared = engine.sharePiece(range, bytes);
-    const output = reduction.kind === 'count' ? NO_OUTPUT : this.#takeOutput();
+    const output = reduction.kind === 'lines' ? this.#takeOutput() : NO_OUTPUT;
+    const dropped = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
     this.#freePieces--;
     let holders = 2;
     const release = (): void => {
+      Atomics.store(dropped, 0, 1);
       if (--holders > 0) return;
       this.#freePieces++;
       if (output !== NO_OUTPUT) this.#spareOutputs.push(output);
     };
-    const result = executor
-      .run('reduceScan', { scan: shared.scan, reduction, output }, 'scan')
+    const { scan } = shared;
+    const job =
+      reduction.kind === 'job'
+        ? reduction.run(scan, dropped)
+        : executor.run('reduceScan', { scan, reduction, output }, 'scan');
+    const result = job
       .catch((error: unknown) => error as Error)
       .finally(() => {
         shared.release();
         release();
       });
-    return { endKey: shared.scan.range.endKey, bytes, output, result, release };
+    return { endKey: scan.range.endKey, bytes, output, result, release };
   }
 
   #takeOutput(): Uint8Array {

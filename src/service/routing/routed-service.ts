@@ -9,6 +9,9 @@ import type { CommandRoute } from '../../commands/command-spec.js';
 import { commandBytes, ownCommand, specOf } from '../../commands/command-table.js';
 import type { Command, Done, KeyedCall } from '../../commands/command.js';
 import type { Key } from '../../commands/key.js';
+import type { AnyRequest } from '../../json/query/request.js';
+import type { Queries } from '../../queries/queries.js';
+import type { QueryOptions } from '../../queries/query-options.js';
 import type {
   MultiGetResult,
   ReadOptions,
@@ -34,18 +37,22 @@ export interface RoutedServiceOptions extends RouterOptions {
   readonly features: Features;
   /** Without it nobody can watch. */
   readonly watches?: Pick<Watches, 'open'>;
+  /** Without it nobody can query. */
+  readonly queries?: Pick<Queries, 'run'>;
   /** Without it an idempotency key is only known in the partitions of its request. */
   readonly claims?: Pick<IdempotencyReservations, 'reserve' | 'reserveNow'>;
-  /** Opens ranges and watches for clients without a user. */
+  /** Opens ranges, queries and watches for clients without a user. */
   readonly openStreams?: StreamGuard;
   /** Called for each write of this node's clients; for a batch once for each partition. */
   readonly onWrite?: (partition: number) => void;
 }
 
-/** Ranges and watches may last longer than what allows them. */
+/** Ranges, queries and watches may last longer than what allows them. */
 export interface StreamGuard {
   openScan(open: () => Promise<Scan>): Promise<Scan>;
   openWatch(open: () => Promise<Watch>): Promise<Watch>;
+  /** Why a query may not go on, or null. */
+  readonly refusal: () => CairnError | null;
 }
 
 /**
@@ -198,6 +205,13 @@ export class RoutedService implements Service {
     return this.#guardOf(options)?.openScan(open) ?? open();
   }
 
+  query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array> {
+    const { queries } = this.#options;
+    if (queries === undefined) return Promise.reject(new CairnError('not_implemented', 'this node has no queries'));
+    const guard = this.#guardOf(options);
+    return queries.run(request, guard === undefined ? options : { ...options, refusal: guard.refusal });
+  }
+
   async openWatch(options: WatchOptions): Promise<Watch> {
     const { watches } = this.#options;
     if (watches === undefined) throw new CairnError('not_implemented', 'this node has no watches');
@@ -205,7 +219,7 @@ export class RoutedService implements Service {
     return this.#guardOf(options)?.openWatch(open) ?? open();
   }
 
-  #guardOf({ user }: ScanOptions | WatchOptions): StreamGuard | undefined {
+  #guardOf({ user }: ScanOptions | QueryOptions | WatchOptions): StreamGuard | undefined {
     return user === undefined ? this.#options.openStreams : undefined;
   }
 

@@ -1,0 +1,147 @@
+// What becomes of the candidates of a plan: a page of items, or groups. The asked node, the other
+// nodes and the workers all run the same collectors, and the asked node merges their results.
+
+import type { ItemView } from '../codec/versions.js';
+import { Matcher } from '../json/filter/matcher.js';
+import { MAX_ORDER_KEY_BYTES, writeSortKey } from '../json/filter/order-key.js';
+import { PathReader } from '../json/filter/path-reader.js';
+import type { PathValues } from '../json/filter/path-values.js';
+import { Accumulator } from '../json/query/accumulator.js';
+import type { AggregateRequest, AnyRequest, QueryRequest } from '../json/query/request.js';
+import type { TimeSlice } from '../ports/slice.js';
+import { BestItems } from './best-items.js';
+import type { Plan, Sink } from './plan.js';
+import { keyDirectionOf, RankView, type Order, type Rank } from './rank.js';
+
+/** One page of a request by one plan, as plain data. */
+export interface Task {
+  readonly request: AnyRequest;
+  readonly plan: Plan;
+  /** The last rank of the page before. */
+  readonly after: Rank | null;
+}
+
+interface Collects extends Sink {
+  /** The keys that this node has read for it. */
+  examined: number;
+  /** About the size of the partial result. */
+  readonly bytes: number;
+  /** All that it has, for `merge` of another collector of the task. It can't be used after that. */
+  partial(): Uint8Array;
+  /** Takes the entry of a partial result at `at`, and returns where the next one begins. */
+  merge(partial: Uint8Array, at: number): number;
+}
+
+export type Collector = PageCollector | GroupCollector;
+
+/** `bound` is that of the collector into which this one will be merged. */
+export function collectorOf({ request, plan, after }: Task, bound: Rank | null = null): Collector {
+  return request.kind === 'query' ? new PageCollector(request, plan.order, after, bound) : new GroupCollector(request);
+}
+
+export async function mergePartial(collector: Collector, partial: Uint8Array, slice: TimeSlice): Promise<void> {
+  for (let at = 0; at < partial.length;) {
+    if (slice.step()) await slice.turn();
+    at = collector.merge(partial, at);
+  }
+}
+
+export class PageCollector implements Collects {
+  examined = 0;
+  readonly items: BestItems;
+  readonly #request: QueryRequest;
+  readonly #matcher: Matcher;
+  readonly #order: readonly { readonly values: PathValues; readonly isDescending: boolean }[];
+  readonly #keyDirection: 1 | -1;
+  readonly #after: RankView | null;
+  readonly #rank = new RankView();
+
+  constructor(request: QueryRequest, order: Order, after: Rank | null, bound: Rank | null) {
+    const reader = new PathReader();
+    this.#request = request;
+    this.#order = order.map(({ path, isDescending }) => ({ values: reader.add(path), isDescending }));
+    this.#matcher = new Matcher(request.filter, reader);
+    this.#keyDirection = keyDirectionOf(order);
+    this.#after = after === null ? null : RankView.of(after);
+    if (order.length > 0) this.#rank.fields = Buffer.allocUnsafe(order.length * MAX_ORDER_KEY_BYTES);
+    this.items = new BestItems(request.limit, this.#keyDirection, bound);
+  }
+
+  get bound(): Rank | null {
+    return this.items.bound;
+  }
+
+  get room(): number {
+    return this.#request.limit - this.items.count;
+  }
+
+  get bytes(): number {
+    return this.items.bytes;
+  }
+
+  offer(item: ItemView): boolean {
+    const { items } = this;
+    const rank = this.#rank;
+    rank.key = item.key;
+    rank.keyStart = item.keyStart;
+    rank.keyLength = item.keyLength;
+    // In the order of keys, the rank is known without a look at the value.
+    if (this.#order.length === 0 && !items.admits(rank)) return false;
+    this.examined++;
+    if (!matches(this.#matcher, item)) return true;
+    let length = 0;
+    for (const { values, isDescending } of this.#order)
+      length = writeSortKey(values, isDescending, rank.fields, length);
+    rank.fieldsLength = length;
+    if (this.#after !== null && rank.compare(this.#after, this.#keyDirection) <= 0) return true;
+    if (!items.admits(rank)) return false;
+    items.add(rank, item, this.#request.keysOnly);
+    return items.admits(rank);
+  }
+
+  partial(): Uint8Array {
+    return this.items.partial();
+  }
+
+  merge(partial: Uint8Array, at: number): number {
+    return this.items.merge(partial, at);
+  }
+}
+
+export class GroupCollector implements Collects {
+  examined = 0;
+  readonly bound = null;
+  readonly room = Infinity;
+  readonly groups: Accumulator;
+  readonly #matcher: Matcher;
+
+  constructor(request: AggregateRequest) {
+    const reader = new PathReader();
+    this.groups = new Accumulator(request, reader);
+    this.#matcher = new Matcher(request.filter, reader);
+  }
+
+  get bytes(): number {
+    return this.groups.bytes;
+  }
+
+  offer(item: ItemView): boolean {
+    this.examined++;
+    if (matches(this.#matcher, item)) this.groups.add();
+    return true;
+  }
+
+  partial(): Uint8Array {
+    return this.groups.takePartial();
+  }
+
+  merge(partial: Uint8Array): number {
+    this.groups.merge(partial);
+    return partial.length;
+  }
+}
+
+/** Raw values never match. */
+function matches(matcher: Matcher, { bytes, start, length, contentType }: ItemView): boolean {
+  return contentType === '' && matcher.matches(bytes, start, start + length);
+}
