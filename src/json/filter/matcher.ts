@@ -11,7 +11,15 @@ import { compareValues, kindAt, Rank, rankAt } from './values.js';
 
 /** The limit for all patterns of a filter in one value. */
 export const MAX_REGEX_STEPS = 200_000;
+/**
+ * The limit for one value, as nothing interrupts a match: 100 conditions on an array of half a
+ * million numbers would block the thread for seconds. A value above 1 MiB has so many for each MiB.
+ */
+export const MAX_COMPARISONS = 5_000_000;
+/** So many bytes that a condition may have to read count as a comparison. */
+const BYTES_PER_COMPARISON = 32;
 
+const FOUND = new NumberParts();
 const WHOLE_VALUE = parsePath('', '');
 const NULL_TEXT = Buffer.from('null');
 const EMPTY_OBJECT = Buffer.from('{}');
@@ -24,9 +32,14 @@ type ValueCondition = Extract<Condition, { op: Comparison | '$in' | '$regex' }>;
 
 /** A filter, compiled to functions that look at the spans which a `PathReader` finds. */
 export class Matcher {
+  /** Of all compiled patterns. */
+  instructions = 0;
   readonly #reader: PathReader;
+  /** Each `$elemMatch` has its own. */
+  readonly #elementReaders: PathReader[] = [];
   readonly #test: Test;
   #regexSteps = 0;
+  #comparisonsLeft = 0;
 
   /** Give it the reader of the request's other paths, and one pass serves them all. */
   constructor(filter: FilterNode, reader = new PathReader()) {
@@ -37,8 +50,23 @@ export class Matcher {
   /** Lets the reader read a value, which must be valid JSON. Throws `query_too_slow`. */
   matches(bytes: Uint8Array, start: number, end: number): boolean {
     this.#regexSteps = 0;
+    this.#comparisonsLeft = end - start <= 1 << 20 ? MAX_COMPARISONS : ((end - start) / (1 << 20)) * MAX_COMPARISONS;
     this.#reader.read(bytes, start, end);
     return this.#test();
+  }
+
+  /** Lets go of the last value. For a matcher that will be idle. */
+  release(): void {
+    this.#reader.release();
+    for (const reader of this.#elementReaders) reader.release();
+  }
+
+  /** Counts what a condition may cost, before it begins. */
+  #spend(values: PathValues, comparisonsEach: number): void {
+    const { count } = values;
+    const bytes = count === 0 ? 0 : values.end(count - 1) - values.start(0);
+    this.#comparisonsLeft -= 1 + comparisonsEach * count + ((bytes / BYTES_PER_COMPARISON) | 0);
+    if (this.#comparisonsLeft < 0) throw tooManyComparisons();
   }
 
   #compile(filter: FilterNode, leaf: (condition: Condition) => Test): Test {
@@ -69,12 +97,17 @@ export class Matcher {
         return () => hasArrayOfSize(values, condition.size);
       case '$elemMatch': {
         const fits = condition.of === 'values' ? this.#element(condition.filter) : this.#object(condition.filter);
-        return () => hasElement(values, fits);
+        return () => {
+          this.#spend(values, 1);
+          return hasElement(values, fits);
+        };
       }
       default: {
         const fits = this.#valueTest(condition);
         const fitsMissing = fits(NULL_TEXT, 0, NULL_TEXT.length);
+        const comparisonsEach = condition.op === '$in' ? 32 - Math.clz32(condition.operands.length) : 1;
         return () => {
+          this.#spend(values, comparisonsEach);
           for (let i = 0; i < values.count; i++) if (fits(values.bytes, values.start(i), values.end(i))) return true;
           return fitsMissing && values.isMissing;
         };
@@ -85,6 +118,7 @@ export class Matcher {
   /** For `{"$elemMatch":{"$gt":1}}`. An element that is an array does not count as its elements. */
   #element(filter: FilterNode): SpanTest {
     const reader = new PathReader();
+    this.#elementReaders.push(reader);
     const values = reader.add(WHOLE_VALUE);
     const test = this.#compile(filter, (condition) => {
       const holds = this.#condition(condition, values);
@@ -100,6 +134,7 @@ export class Matcher {
   /** For `{"$elemMatch":{"a":1}}`. As in MongoDB, an array counts as an object without members. */
   #object(filter: FilterNode): SpanTest {
     const reader = new PathReader();
+    this.#elementReaders.push(reader);
     const test = this.#compile(filter, (condition) => this.#condition(condition, reader.add(condition.path)));
     return (bytes, start, end) => {
       if (rankAt(bytes, start) !== Rank.container) return false;
@@ -113,6 +148,7 @@ export class Matcher {
     if (condition.op === '$in') return isAmong(condition.operands);
     if (condition.op !== '$regex') return comparison(condition.op, condition.operand);
     const regex = compileRegex(condition.pattern, '/filter');
+    this.instructions += regex.instructions;
     return (bytes, start, end) => {
       if (rankAt(bytes, start) !== Rank.string) return false;
       this.#regexSteps += regex.stepsFor(end - start - 2);
@@ -151,10 +187,9 @@ function comparison(op: Comparison, operand: Operand): SpanTest {
   }
   if (rank !== Rank.number) return (bytes, start) => rankAt(bytes, start) === rank;
   const number = new NumberParts().read(text, 0, text.length);
-  const found = new NumberParts();
   return (bytes, start, end) => {
     if (rankAt(bytes, start) !== rank) return false;
-    const order = found.read(bytes, start, end).compare(number);
+    const order = FOUND.read(bytes, start, end).compare(number);
     return order < 0 ? ifLess : order > 0 ? ifGreater : ifEqual;
   };
 }
@@ -175,6 +210,11 @@ function isAmong(operands: readonly Operand[]): SpanTest {
     }
     return false;
   };
+}
+
+function tooManyComparisons(): CairnError {
+  const expected = `expected a filter to need at most ${MAX_COMPARISONS} comparisons for one value, found more`;
+  return new CairnError('query_too_slow', `${expected}. Put fewer conditions on its long arrays`);
 }
 
 function tooManySteps(pattern: string): CairnError {

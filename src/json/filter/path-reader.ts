@@ -6,16 +6,14 @@
 import { equalRanges } from '../../base/bytes.js';
 import { PathValues } from './path-values.js';
 import type { Path } from './path.js';
+import { quoteOrBackslash, skipComma, skipSpace, skipString, skipValue, wordsOf } from './skip.js';
 import { bytesOfString, unescapeInto } from './strings.js';
 
-const SPACE = 0x20;
 const QUOTE = 0x22;
-const COMMA = 0x2c;
+const COLON = 0x3a;
 const OPEN_BRACKET = 0x5b;
-const BACKSLASH = 0x5c;
 const CLOSE_BRACKET = 0x5d;
 const OPEN_BRACE = 0x7b;
-const CLOSE_BRACE = 0x7d;
 
 /** A node of the tree of paths. */
 class Step {
@@ -70,7 +68,12 @@ export class PathReader {
     const all = this.#all;
     if (all.length === 0) return;
     for (let i = 0; i < all.length; i++) all[i]!.reset(bytes);
-    this.#value(this.#root, bytes, skipSpace(bytes, start, end), end);
+    this.#value(this.#root, bytes, wordsOf(bytes), skipSpace(bytes, start, end), end);
+  }
+
+  /** Lets go of the last value and of the room that it needed. For a reader that will be idle. */
+  release(): void {
+    for (const values of this.#all) values.release();
   }
 
   #addChild(parent: Step, name: Uint8Array): Step {
@@ -81,27 +84,27 @@ export class PathReader {
   }
 
   /** Reads the value that `step` leads to. Like the others, it returns the offset after it. */
-  #value(step: Step, bytes: Uint8Array, start: number, end: number): number {
+  #value(step: Step, bytes: Uint8Array, words: DataView, start: number, end: number): number {
     const first = bytes[start];
-    if (first === OPEN_BRACKET) return this.#array(step, bytes, start, end);
+    if (first === OPEN_BRACKET) return this.#array(step, bytes, words, start, end);
     let after: number;
     if (first === OPEN_BRACE && step.children.length > 0) {
-      after = this.#object(step, bytes, start, end);
+      after = this.#object(step, bytes, words, start, end);
     } else {
-      after = skipValue(bytes, start, end);
+      after = skipValue(bytes, words, start, end);
       for (let i = 0; i < step.further.length; i++) step.further[i]!.noteMissing(start);
     }
     step.values?.addValue(start, after);
     return after;
   }
 
-  #array(step: Step, bytes: Uint8Array, start: number, end: number): number {
+  #array(step: Step, bytes: Uint8Array, words: DataView, start: number, end: number): number {
     for (let i = 0; i < step.further.length; i++) step.further[i]!.noteArrayOnWay(start);
     let size = 0;
     let at = skipSpace(bytes, start + 1, end);
     while (at < end && bytes[at] !== CLOSE_BRACKET) {
       const isEntered = bytes[at] === OPEN_BRACE && step.children.length > 0;
-      const after = isEntered ? this.#object(step, bytes, at, end) : skipValue(bytes, at, end);
+      const after = isEntered ? this.#object(step, bytes, words, at, end) : skipValue(bytes, words, at, end);
       step.values?.addValue(at, after);
       size++;
       at = skipComma(bytes, after, end);
@@ -110,25 +113,25 @@ export class PathReader {
     return at + 1;
   }
 
-  #object(step: Step, bytes: Uint8Array, start: number, end: number): number {
+  #object(step: Step, bytes: Uint8Array, words: DataView, start: number, end: number): number {
     let at = skipSpace(bytes, start + 1, end);
     while (at < end && bytes[at] === QUOTE) {
-      const name = ++at;
-      while (at < end && bytes[at] !== QUOTE && bytes[at] !== BACKSLASH) at++;
+      const name = at + 1;
+      at = quoteOrBackslash(bytes, words, name, end);
       let child: Step | null;
       if (bytes[at] === QUOTE) {
         child = step.child(bytes, name, at - name);
       } else {
-        at = skipString(bytes, name - 1, end) - 1;
+        at = skipString(bytes, words, name - 1, end) - 1;
         child = step.child(this.#name, 0, unescapeInto(bytes, name, at, this.#name, this.#name.length - 3));
       }
-      at = skipSpace(bytes, skipSpace(bytes, at + 1, end) + 1, end);
+      at = skipSpace(bytes, (bytes[at + 1] === COLON ? at + 1 : skipSpace(bytes, at + 1, end)) + 1, end);
       if (child === null) {
-        at = skipValue(bytes, at, end);
+        at = skipValue(bytes, words, at, end);
       } else {
         if (child.isSeen) forget(child, start);
         child.isSeen = true;
-        at = this.#value(child, bytes, at, end);
+        at = this.#value(child, bytes, words, at, end);
       }
       at = skipComma(bytes, at, end);
     }
@@ -150,52 +153,4 @@ function forget(step: Step, objectStart: number): void {
 function noteMissing(step: Step, objectStart: number): void {
   step.values?.noteMissing(objectStart);
   for (let i = 0; i < step.further.length; i++) step.further[i]!.noteMissing(objectStart);
-}
-
-function skipSpace(bytes: Uint8Array, start: number, end: number): number {
-  let at = start;
-  while (at < end && bytes[at]! <= SPACE) at++;
-  return at;
-}
-
-function skipComma(bytes: Uint8Array, start: number, end: number): number {
-  const at = skipSpace(bytes, start, end);
-  return bytes[at] === COMMA ? skipSpace(bytes, at + 1, end) : at;
-}
-
-function skipValue(bytes: Uint8Array, start: number, end: number): number {
-  const first = bytes[start];
-  if (first === QUOTE) return skipString(bytes, start, end);
-  if (first === OPEN_BRACE || first === OPEN_BRACKET) return skipContainer(bytes, start, end);
-  let at = start + 1;
-  for (; at < end; at++) {
-    const byte = bytes[at]!;
-    if (byte === COMMA || byte === CLOSE_BRACE || byte === CLOSE_BRACKET || byte <= SPACE) break;
-  }
-  return at;
-}
-
-function skipString(bytes: Uint8Array, start: number, end: number): number {
-  for (let at = start + 1; at < end; at++) {
-    const byte = bytes[at];
-    if (byte === QUOTE) return at + 1;
-    if (byte === BACKSLASH) at++;
-  }
-  return end;
-}
-
-function skipContainer(bytes: Uint8Array, start: number, end: number): number {
-  let depth = 1;
-  let at = start + 1;
-  while (at < end) {
-    const byte = bytes[at];
-    if (byte === QUOTE) {
-      at = skipString(bytes, at, end);
-      continue;
-    }
-    at++;
-    if (byte === OPEN_BRACE || byte === OPEN_BRACKET) depth++;
-    else if ((byte === CLOSE_BRACE || byte === CLOSE_BRACKET) && --depth === 0) break;
-  }
-  return at;
 }

@@ -2,8 +2,9 @@ const NOWHERE = -1;
 /** A span is its start and end. An array is its start, its first element's number and its size. */
 const SPAN_FIELDS = 2;
 const ARRAY_FIELDS = 3;
-/** Room beyond this many numbers is given back after the value that needed it. */
-const MAX_KEPT_NUMBERS = 4096;
+/** `release` gives back the room beyond this many numbers. */
+const MAX_KEPT_NUMBERS = 16;
+const NO_BYTES = new Uint8Array(0);
 
 /**
  * What one path leads to in the value that a `PathReader` has read last. An array at the end of the
@@ -15,7 +16,7 @@ const MAX_KEPT_NUMBERS = 4096;
  */
 export class PathValues {
   /** The bytes that the spans point into. */
-  bytes: Uint8Array = new Uint8Array(0);
+  bytes: Uint8Array = NO_BYTES;
   count = 0;
   /** How many arrays the path ends in. More than one needs an array on the way. */
   arrayCount = 0;
@@ -63,9 +64,13 @@ export class PathValues {
 
   // Only the reader calls the rest.
 
-  reset(bytes: Uint8Array): void {
+  release(): void {
     if (this.#spans.length > MAX_KEPT_NUMBERS) this.#spans = new Int32Array(MAX_KEPT_NUMBERS);
     if (this.#arrays.length > MAX_KEPT_NUMBERS) this.#arrays = new Int32Array(MAX_KEPT_NUMBERS);
+    this.reset(NO_BYTES);
+  }
+
+  reset(bytes: Uint8Array): void {
     this.bytes = bytes;
     this.count = this.arrayCount = 0;
     this.#firstMissing = this.#firstArrayOnWay = NOWHERE;

@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { Matcher } from '../../../src/json/filter/matcher.js';
+import { operandKey } from '../../../src/json/filter/order-key.js';
+import { parseFilterText } from '../../../src/json/filter/parse-filter.js';
+
+function matches(filter: string, value: string): boolean {
+  const bytes = Buffer.from(value);
+  return new Matcher(parseFilterText(filter)).matches(bytes, 0, bytes.length);
+}
+
+test('a member equals null where an object lacks it, and not where a path skips an element', () => {
+  for (const value of ['{}', '1', '{"a":1}', '{"a":[{"b":1},{}]}', '{"a":{"b":[null]}}', '{"a":{"b":1},"a":{}}'])
+    assert.equal(matches('{"a.b":null}', value), true, value);
+  for (const value of ['{"a":[]}', '{"a":[1]}', '{"a":[[{}]]}', '{"a":{"b":[]}}', '{"a":[{}],"a":{"b":1}}'])
+    assert.equal(matches('{"a.b":null}', value), false, value);
+});
+
+test('numbers that are one double differ', () => {
+  assert.equal(matches('{"":{"$gt":9007199254740992}}', '9007199254740993'), true);
+  assert.equal(matches('{"":{"$in":[0]}}', '1e-400'), false);
+});
+
+test('a path reaches the deepest value', () => {
+  const value = `${'{"a":'.repeat(128)}1${'}'.repeat(128)}`;
+  assert.equal(matches(`{"${'/a'.repeat(128)}":1}`, value), true);
+});
+
+test('the steps of patterns count for each value, and plain text takes none', () => {
+  const matcher = new Matcher(parseFilterText('{"":{"$regex":"a+b"}}'));
+  const one = Buffer.from(`"${'c'.repeat(15_000)}"`);
+  const two = Buffer.from(`[${one.toString()},${one.toString()}]`);
+  assert.throws(() => matcher.matches(two, 0, two.length), { code: 'query_too_slow' });
+  for (let i = 0; i < 2; i++) assert.equal(matcher.matches(one, 0, one.length), false);
+  for (const pattern of ['a\\\\.b', '^ccc', 'a\\\\.b$'])
+    assert.equal(matches(`{"":{"$regex":"${pattern}"}}`, `"${'c'.repeat(500_000)}\\u0061.b"`), true);
+});
+
+test('many conditions on a huge array are too slow, and a few are not', () => {
+  const value = `[${'1,'.repeat(500_000)}1]`;
+  const anyOf = (count: number): string => `{"$or":[${Array.from({ length: count }, () => '{"":true}').join()}]}`;
+  assert.equal(matches(anyOf(9), value), false);
+  assert.throws(() => matches(anyOf(100), value), { code: 'query_too_slow', message: /comparisons/ });
+});
+
+test('order keys have the bytes that index rows on disk have', () => {
+  const numbers = ['-12.5', '0', '12', '0.001', '1e200', '1e-200'].map((number) => ({ number }));
+  assert.deepEqual(
+    [null, false, true, ...numbers, 'a\0é'].map((operand) => Buffer.from(operandKey(operand)).toString('hex')),
+    '10 20 21 307ddc9f 31 32822300 327e20 32ff080000000000c920 320107ffffffffff3920 406201c4aa00'.split(' '),
+  );
+});
