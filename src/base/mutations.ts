@@ -168,6 +168,7 @@ export const MUTATIONS = {
   'watch-since-included': 'a watch tells again what happened at the revision from which it resumes',
   'watch-gap-behind-state': 'the changes begin later than the state that was sent first',
   'watch-replaced-value-expires': 'a value that was replaced in time is told to expire',
+  'watch-leave-forgotten': 'a watch with a filter says nothing when a put ends the match of a value',
   'watch-lost-history-ignored': 'a watch reads changes from a history that is gone',
   'history-begin-ignored': 'a node takes a revision of a lost store for one of its own',
   'history-begin-not-awaited': 'a node without a cluster map takes every revision for one of its own store',

@@ -21,10 +21,9 @@ import type {
   TransactionOptions,
   TxnRequest,
   VersionsOptions,
-  WatchOptions,
   WriteOptions,
 } from './options.js';
-import type { AggregateOptions, QueryOptions, SelectionOptions } from './query-types.js';
+import type { AggregateOptions, FilteredWatchOptions, QueryOptions, SelectionOptions } from './query-types.js';
 import type { TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 
 /**
@@ -221,7 +220,8 @@ export const OPTIONS = {
     previous: FLAG,
     keysOnly: FLAG,
     progress: FLAG,
-  } satisfies Rules<WatchOptions>,
+    filter: FILTER,
+  } satisfies Rules<FilteredWatchOptions>,
   batch: { ...CALL, atomic: FLAG } satisfies Rules<BatchOptions>,
   txnRequest: { compare: LIST, success: LIST, failure: LIST } satisfies Rules<TxnRequest>,
   transaction: { ...CALL, maxAttempts: ATTEMPTS } satisfies Rules<TransactionOptions>,

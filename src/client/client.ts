@@ -55,7 +55,8 @@ import type {
   WriteOptions,
 } from './options.js';
 import type { ClientPorts } from './client-ports.js';
-import type { AggregateOptions, KeyItem, QueryOptions } from './query-types.js';
+import type { AggregateOptions, KeyItem, QueryOptions, FilteredWatchOptions } from './query-types.js';
+import { filterText } from './filter-text.js';
 import { aggregateText, explanationOf, queryItems } from './query.js';
 import { deleteRange } from './range-deletion.js';
 import { listEntries, pagesOf, rangeItems } from './range-items.js';
@@ -71,7 +72,9 @@ import type {
   RawKeyVersion,
   RawRangeItem,
   RawTxnResult,
+  RawFilteredWatchEvent,
   RawWatchEvent,
+  FilteredWatchEvent,
   Rights,
   TxnAnswer,
   TxnResult,
@@ -433,22 +436,34 @@ export class BinaryClient {
   }
 
   /**
+   * What happens to the values that match a filter. `leave` tells that one no longer does.
+   *
+   * @example
+   * for await (const event of cairn.watch({ prefix: 'order:', filter: { status: 'open' } })) show(event);
+   */
+  watch<T = unknown>(options: FilteredWatchOptions): AsyncGenerator<FilteredWatchEvent<T>, void, undefined>;
+  /**
    * What happens to some keys: each change once, in one order over all keys, until the loop is left
    * or the signal aborts. Goes on by itself after a lost connection. Throws HistoryGoneError if
    * changes were missed that no node has any more; then begin again, best with `initial`.
    */
-  async *watch<T = unknown>(options: WatchOptions): AsyncGenerator<WatchEvent<T>, void, undefined> {
+  watch<T = unknown>(options: WatchOptions): AsyncGenerator<WatchEvent<T>, void, undefined>;
+  async *watch<T>(options: WatchOptions): AsyncGenerator<FilteredWatchEvent<T>, void, undefined> {
     for await (const event of this.watchRaw(options)) yield parsedEvent<T>(event);
   }
 
   /** Works like `watch`, but yields the stored bytes. */
-  async *watchRaw(options: WatchOptions): AsyncGenerator<RawWatchEvent, void, undefined> {
+  watchRaw(options: FilteredWatchOptions): AsyncGenerator<RawFilteredWatchEvent, void, undefined>;
+  /** Works like `watch`, but yields the stored bytes. */
+  watchRaw(options: WatchOptions): AsyncGenerator<RawWatchEvent, void, undefined>;
+  async *watchRaw(options: Partial<FilteredWatchOptions>): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
     checkMembers(options, OPTIONS.watch, 'options');
     if (this.#calls.isClosed) throw closedError();
     const { since = 0, initial = false, previous = false, keysOnly = false, progress = false } = options;
     if (since > 0 && initial) throw new TypeError('options: expected since or initial, found both');
     if (previous && keysOnly) throw new TypeError('options: expected previous or keysOnly, found both');
-    const request = { ranges: watchedRanges(options), since, initial, previous, keysOnly, progress };
+    const filter = options.filter === undefined ? null : filterText(options.filter);
+    const request = { ranges: watchedRanges(options), since, initial, filter, previous, keysOnly, progress };
     try {
       yield* watchEvents(request, this.#calls.limitsOf(options), this.#calls.pool, this.#calls.ports);
     } catch (error) {

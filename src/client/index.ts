@@ -58,6 +58,8 @@ export type {
   RawRangeItem,
   RawTxnResult,
   RawWatchEvent,
+  FilteredWatchEvent,
+  RawFilteredWatchEvent,
   Rights,
   TxnAnswer,
   TxnResult,
@@ -72,7 +74,7 @@ export type {
   IndexDefinitionJson as IndexDefinition,
   PlanJson as Plan,
 } from '../base/query-json.js';
-export type { AggregateOptions, Filter, KeyItem, QueryOptions } from './query-types.js';
+export type { AggregateOptions, Filter, FilteredWatchOptions, KeyItem, QueryOptions } from './query-types.js';
 export type { Transaction, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 export type {
   BatchOperation,

@@ -1,5 +1,5 @@
 import type { ComputeJson, Filter as JsonFilter, GroupByJson } from '../base/query-json.js';
-import type { CallOptions } from './options.js';
+import type { CallOptions, WatchOptions } from './options.js';
 import type { RangeItem } from './results.js';
 
 /**
@@ -44,6 +44,11 @@ export interface AggregateOptions extends SelectionOptions {
   readonly groupBy?: readonly GroupByJson[];
   /** Up to 16 figures of each group, by the names that they get in `values`. */
   readonly compute?: Readonly<Record<string, ComputeJson>>;
+}
+
+export interface FilteredWatchOptions extends WatchOptions {
+  /** Follow only the values that match. The event `leave` tells when one no longer does. */
+  readonly filter: Filter | Uint8Array | undefined;
 }
 
 /** An item of a query with `keysOnly`. */

@@ -112,6 +112,16 @@ export interface RawWatchEvent extends Pick<WatchEvent, 'type' | 'keyBytes' | 'r
   readonly previous?: RawEntry | null;
 }
 
+/** With a filter there is one more type: `leave`, for a value that no longer matches. */
+export interface FilteredWatchEvent<T = unknown> extends Omit<WatchEvent<T>, 'type'> {
+  readonly type: WatchEvent['type'] | 'leave';
+}
+
+/** A FilteredWatchEvent with the stored bytes. */
+export interface RawFilteredWatchEvent extends Omit<RawWatchEvent, 'type'> {
+  readonly type: FilteredWatchEvent['type'];
+}
+
 /** A lock that this program holds, or its leadership after an election. */
 export interface HeldLock {
   /** Aborts when the lock is lost, with a LockLostError, or when the signal of the call aborts. */

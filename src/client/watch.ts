@@ -1,11 +1,13 @@
+import { keyBehind } from '../base/key-ranges.js';
 import { wire, encodeRequestFrame, type ResponseFields } from '../codec/client-protocol.js';
 import type { Channel } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
 import { DeadlineError, mayHelpToLeave, retryAfterMs, UnavailableError } from './errors.js';
 import { NO_BYTES, parsed, rangeItem, rawEntry } from './fields.js';
 import type { EndpointPool } from './pool.js';
+import { requireQueries } from './query.js';
 import { rangePages } from './range.js';
-import type { RawWatchEvent, WatchEvent } from './results.js';
+import type { RawFilteredWatchEvent, FilteredWatchEvent } from './results.js';
 import { PageLimit, PageStream, type PagedRequest } from './stream.js';
 import type { CallLimits } from './unary-call.js';
 
@@ -23,6 +25,8 @@ export interface WatchRequest {
   readonly since: number;
   /** Begin with what the keys have. */
   readonly initial: boolean;
+  /** JSON text. */
+  readonly filter: string | null;
   readonly previous: boolean;
   readonly keysOnly: boolean;
   /** Tell also how far the watch is. */
@@ -33,7 +37,7 @@ export interface WatchRequest {
 const PARTS_AHEAD = 8;
 /** A node sends something every second. */
 const SILENCE_MS = 5000;
-const TYPES: readonly RawWatchEvent['type'][] = ['put', 'delete', 'expire'];
+const TYPES: readonly RawFilteredWatchEvent['type'][] = ['put', 'delete', 'expire', 'leave', 'state'];
 
 /**
  * What happens to some keys, each change once and in order, whatever happens to connections and
@@ -44,16 +48,25 @@ export async function* watchEvents(
   limits: CallLimits,
   pool: EndpointPool,
   ports: ClientPorts,
-): AsyncGenerator<RawWatchEvent, void, undefined> {
+): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
   let { since } = request;
-  if (request.initial) {
+  // A range has no filter, so with one the watch itself brings the state.
+  let isLive = !request.initial || request.filter === null;
+  if (request.initial && isLive) {
     since = yield* state(request, limits, pool, ports);
     yield mark('live', since);
   }
   // Keys of a revision of which more is to come. If the connection is lost, they come again.
   const partly = new Map<string, number>();
-  for await (const { events, revision } of watchParts({ ...request, since }, limits, pool, ports)) {
+  const parts = watchParts({ ...request, since, initial: !isLive }, limits, pool, ports);
+  for await (const { events, revision, live } of parts) {
     const told = revision ?? 0;
+    if (!isLive) {
+      for (const event of events ?? []) yield eventOf(event, request.keysOnly);
+      isLive = live === true;
+      if (isLive) yield mark('live', told);
+      continue;
+    }
     for (const event of events ?? []) {
       const name = Buffer.from(event.key ?? NO_BYTES).toString('latin1');
       if (partly.get(name) === event.revision) continue;
@@ -71,7 +84,7 @@ async function* state(
   limits: CallLimits,
   pool: EndpointPool,
   ports: ClientPorts,
-): AsyncGenerator<RawWatchEvent, number, undefined> {
+): AsyncGenerator<RawFilteredWatchEvent, number, undefined> {
   let at = 0;
   for (const range of ranges) {
     const rest = { reverse: false, isStale: false, everywhere: at === 0 && ranges.length > 1, limit: 0, pageItems: 0 };
@@ -86,7 +99,10 @@ async function* state(
   return at;
 }
 
-/** Yields what nodes tell. Goes on at another one behind the last revision that was told. */
+/**
+ * Yields what nodes tell. Goes on at another one behind the last revision that was told, or behind
+ * the last key of the state.
+ */
 async function* watchParts(
   request: WatchRequest,
   limits: CallLimits,
@@ -94,15 +110,18 @@ async function* watchParts(
   ports: ClientPorts,
 ): AsyncGenerator<Part, void, undefined> {
   let { since } = request;
+  /** Null when no state is left to read. */
+  let stateFrom: Uint8Array | null = request.initial ? NO_BYTES : null;
   let failures = 0;
   // The first part must come within the deadline. After that the watch goes on until it is left.
   let limit = new PageLimit(limits, ports.clock);
   let hasBegun = false;
   for (;;) {
-    const stream = new PageStream(pagedWatch({ ...request, since }));
+    const stream = new PageStream(pagedWatch({ ...request, since }, stateFrom));
     let channel: Channel | null = null;
     try {
       channel = pool.ready ?? (await limit.waitFor(pool.connect()));
+      if (request.filter !== null) requireQueries(channel);
       stream.start(channel);
       for (;;) {
         limits.signal?.throwIfAborted();
@@ -111,6 +130,7 @@ async function* watchParts(
         hasBegun = true;
         failures = 0;
         since = Math.max(since, part.revision ?? 0);
+        if (stateFrom !== null) stateFrom = stateBehind(part, stateFrom);
         yield part;
         stream.consumed(PARTS_AHEAD / 2);
         limit.startAgain();
@@ -130,6 +150,11 @@ async function* watchParts(
   }
 }
 
+function stateBehind({ events, live }: Part, from: Uint8Array): Uint8Array | null {
+  const last = events?.at(-1)?.key;
+  return live === true ? null : last ? keyBehind(last) : from;
+}
+
 /** Waits for `work`, but rejects as soon as the signal aborts. */
 async function unlessAborted(work: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
   if (signal === undefined) return work;
@@ -142,9 +167,20 @@ async function unlessAborted(work: Promise<void>, signal: AbortSignal | undefine
   signal.throwIfAborted();
 }
 
-function pagedWatch({ ranges, since, previous, keysOnly }: WatchRequest): PagedRequest<Part> {
+function pagedWatch(
+  { ranges, since, filter, previous, keysOnly }: WatchRequest,
+  stateFrom: Uint8Array | null,
+): PagedRequest<Part> {
   const fields = ranges.map(({ startKey, endKey }) => (endKey === null ? { startKey } : { startKey, endKey }));
-  const watch = { ranges: fields, since, previous, keysOnly, credits: PARTS_AHEAD };
+  const watch = {
+    ranges: fields,
+    since,
+    previous,
+    keysOnly,
+    credits: PARTS_AHEAD,
+    ...(filter !== null && { filter }),
+    ...(stateFrom !== null && { state: true, stateFrom }),
+  };
   return {
     encode: (id) => encodeRequestFrame({ id, watch }),
     pageOf: (response) => response.watch,
@@ -152,15 +188,15 @@ function pagedWatch({ ranges, since, previous, keysOnly }: WatchRequest): PagedR
   };
 }
 
-function mark(type: 'live' | 'progress', revision: number): RawWatchEvent {
+function mark(type: 'live' | 'progress', revision: number): RawFilteredWatchEvent {
   return { type, keyBytes: NO_BYTES, revision };
 }
 
-function eventOf(fields: EventFields, keysOnly: boolean): RawWatchEvent {
+function eventOf(fields: EventFields, keysOnly: boolean): RawFilteredWatchEvent {
   const revision = fields.revision ?? 0;
   const type = TYPES[fields.kind ?? 0] ?? 'put';
   const { previous } = fields;
-  const hasValue = (fields.kind ?? 0) === wire.WatchKind.PUT && !keysOnly;
+  const hasValue = [wire.WatchKind.PUT, wire.WatchKind.STATE].includes(fields.kind ?? 0) && !keysOnly;
   return {
     type,
     keyBytes: Uint8Array.from(fields.key ?? NO_BYTES),
@@ -170,9 +206,15 @@ function eventOf(fields: EventFields, keysOnly: boolean): RawWatchEvent {
   };
 }
 
-export function parsedEvent<T>({ type, keyBytes, revision, entry, previous }: RawWatchEvent): WatchEvent<T> {
+export function parsedEvent<T>({
+  type,
+  keyBytes,
+  revision,
+  entry,
+  previous,
+}: RawFilteredWatchEvent): FilteredWatchEvent<T> {
   const key = Buffer.from(keyBytes.buffer, keyBytes.byteOffset, keyBytes.length).toString('utf8');
-  const event: WatchEvent<T> = { type, key, keyBytes, revision };
+  const event: FilteredWatchEvent<T> = { type, key, keyBytes, revision };
   if (entry !== undefined) {
     const { value, expiresAt } = parsed<T>(entry);
     Object.assign(event, { value }, expiresAt && { expiresAt });

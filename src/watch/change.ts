@@ -10,7 +10,8 @@ export const LIST_BYTES = 1 << 20;
 /** A list ends after so many changes, also if few of them are wanted. */
 export const MAX_LOOKED_AT = 20_000;
 
-export type ChangeKind = 'put' | 'delete' | 'expire';
+/** Only a filter gives `leave`: a put has replaced a value that matched by one that does not. */
+export type ChangeKind = 'put' | 'delete' | 'expire' | 'leave';
 
 /** One change of one key, as a view of memory that stays as it is. */
 export interface Change {

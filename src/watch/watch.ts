@@ -1,4 +1,4 @@
-import { CairnError } from '../base/errors.js';
+import { CairnError, errorOrThrow } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
 import { sleep } from '../ports/backoff.js';
@@ -6,6 +6,7 @@ import type { Clock } from '../ports/clock.js';
 import type { Change, ChangeList } from './change.js';
 import type { StateScan } from './state-scan.js';
 import type { Topic, Waiting } from './topic.js';
+import type { WatchFilter } from './watch-filters.js';
 
 /** What a watch delivers to its client. */
 export type WatchEvent =
@@ -13,7 +14,7 @@ export type WatchEvent =
   | {
       readonly kind: 'changes';
       readonly changes: readonly Change[];
-      /** False: more changes with the revision of the last one follow. */
+      /** False: more changes with the revision of the last one follow, unless a filter drops them. */
       readonly isWhole: boolean;
     }
   /** Everything up to this revision was delivered. Comes once a second. */
@@ -58,6 +59,7 @@ export class Watch implements Waiting {
   readonly from: Revision;
   readonly #host: WatchHost;
   readonly #topic: Topic;
+  readonly #filter: WatchFilter | null;
   /** How many lists of the topic were read; -1 before the first. */
   #seen = -1;
   /** Where the last list ended. */
@@ -68,6 +70,10 @@ export class Watch implements Waiting {
   #next = 0;
   /** The next changes of the list, with the `previous` that they lack there. */
   #completed: readonly Change[] | null = null;
+  /** What the filter has left of the next changes of the list. Null until it has looked at them. */
+  #filtered: readonly Change[] | null = null;
+  /** The revision of which the client has only a part of the changes; 0 for none. */
+  #amid: Revision = 0;
   /** Everything up to this revision was delivered. */
   #delivered: Revision;
   readonly #beganMs: number;
@@ -85,8 +91,15 @@ export class Watch implements Waiting {
   #isClosed = false;
   #refusal: CairnError | null = null;
 
-  constructor(host: WatchHost, topic: Topic, from: Revision, state: StateScan | null) {
+  constructor(
+    host: WatchHost,
+    topic: Topic,
+    from: Revision,
+    state: StateScan | null,
+    filter: WatchFilter | null = null,
+  ) {
     this.#host = host;
+    this.#filter = filter;
     this.#topic = topic;
     this.from = this.#after = this.#delivered = from;
     this.#beganMs = host.clock.monotonicMs();
@@ -108,7 +121,11 @@ export class Watch implements Waiting {
     const { clock } = this.#host;
     while (!this.#isClosed) {
       const part = this.#nextPart();
-      if (part !== null) return this.#deliver(part);
+      if (part !== null && (this.#filter === null || this.#filtered !== null)) {
+        const event = this.#deliver(part, this.#filtered ?? part);
+        if (event !== null) return event;
+        continue;
+      }
       const nowMs = clock.monotonicMs();
       // Before the first change, silence still allows an ordinary error as the answer.
       const hasBegun = this.#seen >= 0 || this.#isStalled || nowMs - this.#beganMs >= MAX_SILENCE_MS;
@@ -123,7 +140,7 @@ export class Watch implements Waiting {
       const next = this.#seen === topic.published - 1 ? topic.last : null;
       const isBusy = this.#reading !== null || this.#list !== null;
       if (!isBusy && this.#seen === topic.published) await this.#nextList();
-      else if (isBusy || next === null) await this.#readOn();
+      else if (isBusy || next === null) await this.#readOn(part);
       else {
         this.#seen++;
         this.#take(next);
@@ -175,6 +192,7 @@ export class Watch implements Waiting {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.state?.close();
+    this.#filter?.leave();
     this.#host.ended(this.#topic);
     this.wake();
   }
@@ -192,8 +210,12 @@ export class Watch implements Waiting {
     return this.#delivered;
   }
 
-  /** Catches up, but returns earlier if the client has to learn that the watch is alive. */
-  #readOn(): Promise<void> {
+  /**
+   * Does what the next event waits for, but returns earlier if the client has to learn that the
+   * watch is alive. `unfiltered` are changes that lack nothing else.
+   */
+  #readOn(unfiltered: readonly Change[] | null): Promise<void> {
+    if (unfiltered !== null) this.#reading ??= this.#applyFilter(unfiltered);
     const reading = (this.#reading ??= this.#list === null ? this.#catchUp() : this.#readPrevious(this.#list));
     return new Promise((resolve, reject) => {
       const timer = this.#host.clock.setTimer(PROGRESS_MS, resolve);
@@ -236,6 +258,14 @@ export class Watch implements Waiting {
     }
   }
 
+  async #applyFilter(changes: readonly Change[]): Promise<void> {
+    try {
+      this.#filtered = await this.#filter!.events(changes);
+    } catch (error) {
+      this.end(errorOrThrow(error));
+    }
+  }
+
   /** Rejects if another try can't help. */
   async #pauseAfter(error: unknown): Promise<void> {
     if (!(error instanceof CairnError) || error.code === 'history_gone') throw error;
@@ -263,17 +293,27 @@ export class Watch implements Waiting {
     return end - this.#next === changes.length ? changes : changes.slice(this.#next, end);
   }
 
-  #deliver(changes: readonly Change[]): WatchEvent {
+  /** Passes `part` of the list, of which the client gets `changes`. Null if these are none. */
+  #deliver(part: readonly Change[], changes: readonly Change[]): WatchEvent | null {
     const list = this.#list!;
-    this.#completed = null;
-    this.#next += changes.length;
+    this.#completed = this.#filtered = null;
+    this.#next += part.length;
     if (this.#next === list.changes.length) this.#list = null;
     this.#host.delivered(changes.length);
-    const { revision } = changes.at(-1)!;
+    const { revision } = part.at(-1)!;
     const next = list.changes[this.#next]?.revision ?? (list.within === null ? Infinity : list.to);
-    const isWhole = next > revision;
     // What is between two changes was delivered too.
-    this.#delivered = next === Infinity ? list.to : isWhole ? revision : revision - 1;
-    return { kind: 'changes', changes, isWhole };
+    this.#delivered = next === Infinity ? list.to : next > revision ? revision : revision - 1;
+    if (changes.length === 0) {
+      // No change can tell the client that its last revision is whole, so a progress event does.
+      if (this.#amid > 0 && this.#delivered >= this.#amid) {
+        this.#amid = 0;
+        return { kind: 'progress', revision: this.#delivered };
+      }
+      return null;
+    }
+    const last = changes.at(-1)!.revision;
+    this.#amid = next > last ? 0 : last;
+    return { kind: 'changes', changes, isWhole: next > last };
   }
 }

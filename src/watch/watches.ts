@@ -7,7 +7,7 @@
 
 import { CairnError } from '../base/errors.js';
 import { compareBytes } from '../base/bytes.js';
-import { disjoint, type KeyRange } from '../base/key-ranges.js';
+import { ALL_KEYS, disjoint, without, type KeyRange } from '../base/key-ranges.js';
 import { bugPlanted } from '../base/mutations.js';
 import { partitionOfRange } from '../base/placement.js';
 import type { Revision } from '../base/times.js';
@@ -34,15 +34,20 @@ import { StateScan } from './state-scan.js';
 import { StoredChanges } from './stored-changes.js';
 import { Topic } from './topic.js';
 import { Watch, type WatchHost } from './watch.js';
+import { WatchFilters } from './watch-filters.js';
 import { WatchedKeys } from './watched-keys.js';
 
 export interface WatchOptions {
   readonly ranges: readonly KeyRange[];
   /** The watch begins behind this revision; 0: now. */
   readonly since: Revision;
-  /** Begin with the state of the keys. `since` must be 0. */
+  /** Begin with the state of the keys at the revision behind which the watch begins. */
   readonly withState: boolean;
+  /** The state has only the keys from this one on: the client has the others already. */
+  readonly stateFrom?: Uint8Array;
   readonly withPrevious: boolean;
+  /** The JSON text of a filter. The watch then follows the values that match it. */
+  readonly filter?: string;
   /**
    * The name of the consumer that the watch belongs to. Such a watch reads old changes in long
    * lists, so it takes more memory and catches up faster. New ones come up to half a second late.
@@ -98,6 +103,7 @@ export class Watches implements WatchHost {
   readonly #topics = new Map<string, Topic>();
   readonly #consumerTopics = new Set<Topic>();
   readonly #keys = new WatchedKeys<Topic>();
+  readonly #filters: WatchFilters;
   readonly #marked = new Set<Topic>();
   /**
    * The marked topics are being visited, in several loop turns. `again`: the feed has advanced
@@ -126,6 +132,7 @@ export class Watches implements WatchHost {
     const reads = { clock: this.clock, indexOf: this.#indexOf, read: this.#readList.bind(this) };
     this.#topicReads = new SharedReads(reads);
     this.#watchReads = new SharedReads(reads);
+    this.#filters = new WatchFilters(this.clock);
     this.#pins = new TimestampPins(options);
     this.feed = new ChangeFeed({
       ...options,
@@ -163,23 +170,34 @@ export class Watches implements WatchHost {
   }
 
   /**
-   * Rejects with `invalid_request` if `since` is in the future, with `overloaded`, or with
-   * `unavailable`. The caller closes the watch.
+   * Rejects with `invalid_request` if `since` is in the future, with `overloaded`, with
+   * `unavailable`, or with the errors of a filter. The caller closes the watch.
    */
-  async open({ ranges, since, withState, withPrevious, consumer = '' }: WatchOptions): Promise<Watch> {
+  async open(options: WatchOptions): Promise<Watch> {
+    const { ranges, since, withPrevious, consumer = '' } = options;
     if (this.#count >= MAX_WATCHES) throw new CairnError('overloaded', `this node has ${this.#count} watches already`);
     const own = disjoint(ranges);
     if (own.length === 0) throw new CairnError('invalid_request', 'expected keys to watch, found an empty range');
-    // Changes are recorded from here on, so that nothing is missing behind the first state.
-    const topic = this.#join(own, withPrevious, consumer);
+    const filter = options.filter === undefined ? null : this.#filters.join(options.filter, withPrevious);
+    let topic: Topic | null = null;
     let state: StateScan | null = null;
     try {
-      if (withState) state = await StateScan.open(topic.ranges, this.#options.openScan);
+      // Changes are recorded from here on, so that nothing is missing behind the first state.
+      topic = this.#join(own, withPrevious || filter !== null, consumer);
+      const unread = options.withState ? rangesFrom(topic.ranges, options.stateFrom) : [];
+      if (unread.length > 0) state = await StateScan.open(unread, this.#options.openScan, since, filter);
       const from = state?.revision ?? (since > 0 ? await this.#past(since, topic) : await this.#now(topic));
-      return new Watch(this, topic, bugPlanted('watch-gap-behind-state') ? await this.#now(topic) : from, state);
+      return new Watch(
+        this,
+        topic,
+        bugPlanted('watch-gap-behind-state') ? await this.#now(topic) : from,
+        state,
+        filter,
+      );
     } catch (error) {
       state?.close();
-      this.ended(topic);
+      filter?.leave();
+      if (topic !== null) this.ended(topic);
       throw error;
     }
   }
@@ -375,6 +393,10 @@ export class Watches implements WatchHost {
       if ((position++ >> 6) % SWEEPS === this.#sweeps) topic.tick();
     }
   }
+}
+
+function rangesFrom(ranges: readonly KeyRange[], from: Uint8Array | undefined): readonly KeyRange[] {
+  return from === undefined ? ranges : ranges.flatMap((range) => without(range, [{ ...ALL_KEYS, endKey: from }]));
 }
 
 function nameOf({ startKey, endKey }: KeyRange): string {

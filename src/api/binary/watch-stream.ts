@@ -1,6 +1,7 @@
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { wire, type Request, type ResponseFields } from '../../codec/client-protocol.js';
+import type { ItemView } from '../../codec/versions.js';
 import { RecordView } from '../../reads/record-view.js';
 import type { Service } from '../../service/service.js';
 import type { Change, ChangeKind } from '../../watch/change.js';
@@ -17,11 +18,14 @@ const MAX_RANGES = 100;
 const NO_BYTES = new Uint8Array(0);
 /** One revision can have more than a frame may hold. */
 const PART_BYTES = 1 << 20;
+const STATE_ITEMS = 1000;
+const STATE_BYTES = 128 << 10;
 
 const KINDS: Readonly<Record<ChangeKind, number>> = {
   put: wire.WatchKind.PUT,
   delete: wire.WatchKind.DELETE,
   expire: wire.WatchKind.EXPIRE,
+  leave: wire.WatchKind.LEAVE,
 };
 
 export interface WatchOwner extends StreamOwner {
@@ -42,14 +46,17 @@ export class WatchStream extends PageStream {
   readonly #watchOwner: WatchOwner;
   readonly #keysOnly: boolean;
   #watch: Watch | null = null;
+  /** False until the client has all of the state. */
+  #isLive: boolean;
 
   constructor(id: number, fields: WatchFields, owner: WatchOwner) {
     super(id, fields.credits ?? 0, owner);
     this.#watchOwner = owner;
     this.#keysOnly = fields.keysOnly ?? false;
+    this.#isLive = fields.state !== true;
   }
 
-  start(service: Service, { ranges: given, since, previous }: WatchFields): void {
+  start(service: Service, { ranges: given, since, previous, filter, stateFrom }: WatchFields): void {
     this.begin(async () => {
       const count = given?.length ?? 0;
       if (count === 0 || count > MAX_RANGES) {
@@ -60,8 +67,15 @@ export class WatchStream extends PageStream {
         // Views would keep the whole request.
         return { startKey: copyBytes(startKey ?? NO_BYTES), endKey: endKey ? copyBytes(endKey) : null };
       });
-      const options = { ranges, since: since ?? 0, withState: false, withPrevious: previous ?? false };
-      this.#watch = await service.openWatch(options);
+      checkBounds(stateFrom);
+      this.#watch = await service.openWatch({
+        ranges,
+        since: since ?? 0,
+        withState: !this.#isLive,
+        withPrevious: previous ?? false,
+        ...(stateFrom?.length && { stateFrom: copyBytes(stateFrom) }),
+        ...(typeof filter === 'string' && { filter }),
+      });
       this.#watch.onProgress = (revision) => this.#tellProgress(revision);
       this.#watchOwner.watchBegan(this.id);
     });
@@ -75,14 +89,26 @@ export class WatchStream extends PageStream {
 
   protected override async sendPage(): Promise<boolean> {
     const watch = this.#watch!;
+    if (!this.#isLive) return this.#sendState(watch);
     const before = watch.deliveredRevision;
     const event = await watch.next();
     if (event === null || this.isStopped) return false;
     const owner = this.#watchOwner;
-    if (owner.isDraining) throw new CairnError('shutting_down', 'the node is shutting down; watch at another one');
+    if (owner.isDraining) throw shuttingDown();
     if (event.kind === 'stalled') owner.sendPart(this.id, { revision: before, stalled: [...event.partitions] });
     else if (event.kind === 'progress') owner.sendProgress(this.id, event.revision);
     else this.#sendChanges(event.changes, watch.deliveredRevision);
+    return false;
+  }
+
+  /** A part without events shows that the node is alive while a filter finds nothing. */
+  async #sendState({ state, from }: Watch): Promise<boolean> {
+    const events: EventFields[] = [];
+    await state?.read(STATE_ITEMS, STATE_BYTES, (item) => events.push(stateFields(item, this.#keysOnly)));
+    if (this.isStopped) return false;
+    if (this.#watchOwner.isDraining) throw shuttingDown();
+    this.#isLive = state?.done ?? true;
+    this.#watchOwner.sendPart(this.id, { events, revision: from, live: this.#isLive });
     return false;
   }
 
@@ -115,6 +141,16 @@ export class WatchStream extends PageStream {
   protected override close(): void {
     this.#watch?.close();
   }
+}
+
+function shuttingDown(): CairnError {
+  return new CairnError('shutting_down', 'the node is shutting down; watch at another one');
+}
+
+function stateFields(item: ItemView, keysOnly: boolean): EventFields {
+  const { key, keyStart, keyLength, bytes, start, length, revision, expiresAtMs, contentType } = item;
+  const event = { kind: wire.WatchKind.STATE, key: copyBytes(key, keyStart, keyLength), revision, expiresAtMs };
+  return keysOnly ? event : { ...event, value: copyBytes(bytes, start, length), contentType };
 }
 
 const view = new RecordView();

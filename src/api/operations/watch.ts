@@ -39,6 +39,11 @@ export const WATCH: Operation<'watch'> = {
         parameter('prefix', 'keys that begin with this; may come several times, and empty for all keys', string),
         parameter('startKey', 'keys from this one on', string),
         parameter('endKey', 'keys before this one', string),
+        parameter(
+          'filter',
+          'JSON, as in a query: only values that match it, and the event leave for those that no longer do',
+          string,
+        ),
         parameter('since', 'begin behind a revision (digits) or an RFC 3339 time; without it: now', string),
         parameter('initial', 'begin with the state of the keys', boolean),
         parameter('prev', 'with what each key had before', boolean),
@@ -48,11 +53,13 @@ export const WATCH: Operation<'watch'> = {
       responses: {
         200: {
           description:
-            'events put, delete and expire; state and one live with initial; progress once a second; stalled, lagging',
+            'events put, delete and expire; leave with filter; state and one live with initial; progress once a second; stalled, lagging',
           content: { 'text/event-stream': {} },
         },
-        400: problem('invalid_request, also for a revision in the future'),
+        400: problem('invalid_request, also for a revision in the future; invalid_query, with path'),
         410: problem('history_gone, with minRevision'),
+        413: problem('too_large: the filter passes a limit'),
+        422: problem('query_too_slow: the filter needs too many steps for a value'),
         503: problem('overloaded, unavailable; see Retry-After'),
       },
       repeatable: 'prefix',
@@ -149,7 +156,8 @@ class EventStream {
         await state.read(STATE_ITEMS, STATE_BYTES, (item) => writeStateEvent(writer, item, this.#keysOnly));
       });
       if (!this.#exchange.isOpen) return;
-      await this.#send(bytes);
+      // A filter may find nothing for long, and a proxy closes a connection that is silent.
+      await this.#send(bytes.length === 0 && this.#stream.hasBegun ? RETRY : bytes);
     }
     await this.#send(await this.#written((writer) => writeMark(writer, 'live', { revision: from }, from)));
   }

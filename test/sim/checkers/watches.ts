@@ -1,11 +1,12 @@
 import { endOf } from '../../../src/commands/content.js';
+import { findWrongView } from './filtered-watches.js';
 import { KnownWrites } from './known-writes.js';
 import type { Operation } from './operation.js';
-import { isInRange, type Scan } from './scan.js';
+import { isInRange, type Scan, type ScanItem } from './scan.js';
 import type { Transaction } from './transaction.js';
 
 export interface WatchedEvent {
-  readonly kind: 'put' | 'delete' | 'expire';
+  readonly kind: 'put' | 'delete' | 'expire' | 'leave';
   readonly key: string;
   /** Null unless it is a put. */
   readonly value: string | null;
@@ -28,6 +29,10 @@ export interface Watched {
   /** up to this one. */
   readonly told: number;
   readonly events: readonly WatchedEvent[];
+  /** JSON text. */
+  readonly filter?: string;
+  /** With a filter: what matched at `from`, if the client has asked for it. */
+  readonly state?: readonly ScanItem[];
 }
 
 /**
@@ -46,11 +51,14 @@ export function checkWatches(
       return { kind: value === null ? 'delete' : 'put', key, value, revision, toldBefore: 0 };
     }),
     // What one client was told has happened for all of them.
-    ...watches.flatMap(({ events }) => events),
+    ...watches.flatMap(({ events }) => events.filter(({ kind }) => kind !== 'leave')),
   ];
   for (const watch of watches) {
     const problem =
-      findDisorder(watch) ?? findMissing(watch, wanted) ?? findInvented(watch, writes) ?? findWrongStory(watch, writes);
+      findDisorder(watch) ??
+      (watch.filter === undefined ? findMissing(watch, wanted) : findWrongView(watch, wanted, scans)) ??
+      findInvented(watch, writes) ??
+      findWrongStory(watch, writes);
     if (problem !== null) {
       const range = `[${watch.startKey}, ${watch.endKey ?? 'end'})`;
       return `watch of client ${watch.client} on ${range} behind @${watch.from}, told up to @${watch.told}: ${problem}`;
@@ -111,7 +119,9 @@ function findWrongStory(watch: Watched, writes: KnownWrites): string | null {
       if (ends > 0 && ends < untilMs && !expires) return `${describe(event)} expired @${ends}, and nobody was told`;
       if (next?.kind === 'expire' && !expires) return `${describe(next)}, but ${describe(event)} ends @${ends}`;
       const previous = event.value;
-      if (next?.previous !== undefined && next.previous !== previous) {
+      // A filter hides what a key holds between two values that match.
+      const isKnown = watch.filter === undefined || previous !== null;
+      if (isKnown && next?.previous !== undefined && next.previous !== previous) {
         return `expected ${previous ?? 'nothing'} before ${describe(next)}, found ${next.previous ?? 'nothing'}`;
       }
     }

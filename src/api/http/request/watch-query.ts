@@ -31,7 +31,15 @@ export function readWatchQuery(
   const since = timestampParameter(isResumed ? new Map([['since', lastEventId]]) : query, storeBegin, 'since');
   if (initial && query.has('since')) throw invalidRequest('expected since or initial, found both');
   if (withPrevious && keysOnly) throw invalidRequest('expected prev or keysOnly, found both');
-  return { ranges, since, withState: initial && !isResumed, withPrevious, keysOnly };
+  const filter = query.get('filter');
+  return {
+    ranges,
+    since,
+    withState: initial && !isResumed,
+    withPrevious,
+    keysOnly,
+    ...(filter !== undefined && { filter }),
+  };
 }
 
 function readRanges(query: Query, prefixes: readonly string[]): readonly KeyRange[] {

@@ -1,9 +1,15 @@
 import { Option, type Command } from 'commander';
 import { instantOfTime } from '../../../base/times.js';
-import { HistoryGoneError, type CairnClient, type RawWatchEvent, type WatchOptions } from '../../../client/index.js';
+import {
+  HistoryGoneError,
+  type CairnClient,
+  type RawFilteredWatchEvent,
+  type FilteredWatchOptions,
+} from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { EXIT_CODES, UsageError } from '../../exit-code.js';
+import { filterArgument } from '../../input/filter-argument.js';
 import { momentOption, pastRevision, type Moment } from '../../input/moment-option.js';
 import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { wholeNumber } from '../../input/numbers.js';
@@ -25,6 +31,7 @@ import { Standstill } from '../../process/standstill.js';
 
 type Options = PrintedKeyOptions & {
   readonly key?: string;
+  readonly filter?: string;
   readonly since?: Moment;
   readonly until?: number;
   readonly initial?: true;
@@ -33,7 +40,14 @@ type Options = PrintedKeyOptions & {
   readonly limit?: number;
 };
 
-const COLOURS = { put: 'green', delete: 'red', expire: 'yellow', state: 'cyan', live: 'cyan' } as const;
+const COLOURS = {
+  put: 'green',
+  delete: 'red',
+  expire: 'yellow',
+  leave: 'yellow',
+  state: 'cyan',
+  live: 'cyan',
+} as const;
 const TYPE_WIDTH = 'delete'.length;
 const NO_VALUE = Buffer.alloc(0);
 const LINE_FEED = Buffer.from('\n');
@@ -41,6 +55,7 @@ const LINE_FEED = Buffer.from('\n');
 export function defineWatch(watch: Command, terminal: Terminal): void {
   watch
     .option('--key <key>', 'watch this key only, instead of a prefix')
+    .option('--filter <json>', 'only values that match, as in cairn query; leave tells that one no longer does')
     .addOption(momentOption('--since', 'begin in the past'))
     .option('--until <when>', 'end when all changes up to then are printed: now, or as --since', pastRevision)
     .addOption(new Option('--initial', 'print first what the keys have now').conflicts('since'))
@@ -63,6 +78,7 @@ Examples:
   cairn watch user: --since 1h --until now   only that
   cairn watch --key user:123 --previous      one key, with the values before
   cairn watch user: --initial -o json        what there is, then its changes, as JSON
+  cairn watch job: --filter '{"ok":false}'   only the jobs that have failed
   cairn watch --key job:7 --limit 1          waits for the next change`,
     )
     .action((prefixes: readonly string[], options: Options) => runWatch(terminal, prefixes, options));
@@ -86,8 +102,9 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
     () => process.exit(EXIT_CODES.error),
   );
   const standstill = new Standstill(terminal);
-  const request: WatchOptions = {
+  const request: FilteredWatchOptions = {
     ...(key === undefined ? { prefix } : { key: keyOf(key, options) }),
+    filter: options.filter === undefined ? undefined : filterArgument(options.filter),
     initial: options.initial ?? false,
     previous: options.previous ?? false,
     keysOnly: options.keysOnly ?? false,
@@ -122,10 +139,10 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
 /** Begins where the history does if that does not reach back to a time. */
 async function* watchSince(
   client: CairnClient,
-  request: WatchOptions,
+  request: FilteredWatchOptions,
   since: Moment | undefined,
   terminal: Terminal,
-): AsyncGenerator<RawWatchEvent, void, undefined> {
+): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
   let from = since?.revision ?? 0;
   for (;;) {
     let hasBegun = false;
@@ -144,7 +161,7 @@ async function* watchSince(
   }
 }
 
-function lineOf(event: RawWatchEvent, { output, keysOnly }: Options, terminal: Terminal): string | Uint8Array {
+function lineOf(event: RawFilteredWatchEvent, { output, keysOnly }: Options, terminal: Terminal): string | Uint8Array {
   if (output === 'json') return `${jsonOf(event)}\n`;
   if (output === 'table') return rowOf(event, terminal);
   if (event.type === 'live') return '';
@@ -152,7 +169,7 @@ function lineOf(event: RawWatchEvent, { output, keysOnly }: Options, terminal: T
   return Buffer.concat([printed ?? NO_VALUE, LINE_FEED]);
 }
 
-function jsonOf({ type, keyBytes, revision, entry, previous }: RawWatchEvent): string {
+function jsonOf({ type, keyBytes, revision, entry, previous }: RawFilteredWatchEvent): string {
   return jsonObject({
     type: JSON.stringify(type),
     ...(type !== 'live' && keyMembers(keyBytes)),
@@ -163,7 +180,7 @@ function jsonOf({ type, keyBytes, revision, entry, previous }: RawWatchEvent): s
   });
 }
 
-function rowOf({ type, keyBytes, revision, entry, previous }: RawWatchEvent, terminal: Terminal): string {
+function rowOf({ type, keyBytes, revision, entry, previous }: RawFilteredWatchEvent, terminal: Terminal): string {
   const name = colour(terminal, COLOURS[type as keyof typeof COLOURS], type.padEnd(TYPE_WIDTH), terminal.stdout);
   const cells = [timeOf(revision), name, cell(keyCell(keyBytes))];
   if (entry !== undefined) cells.push(cell(valueCell(entry)));
