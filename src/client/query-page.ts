@@ -43,8 +43,8 @@ function readItem(scanner: JsonScanner, json: Uint8Array): RawRangeItem {
   let expiresAt: Date | null = null;
   for (scanner.enterObject(); scanner.nextMember();) {
     const name = scanner.name();
-    if (name === 'key') keyBytes = Buffer.from(readString(scanner), 'utf8');
-    else if (name === 'keyBase64') keyBytes = Buffer.from(readString(scanner), 'base64');
+    if (name === 'key') keyBytes = new Uint8Array(Buffer.from(readString(scanner), 'utf8'));
+    else if (name === 'keyBase64') keyBytes = new Uint8Array(Buffer.from(readString(scanner), 'base64'));
     else if (name === 'expiresAt') expiresAt = new Date(readString(scanner));
     else {
       scanner.value();

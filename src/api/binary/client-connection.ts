@@ -91,7 +91,7 @@ export class ClientConnection implements Session {
   requests: UnaryRequests;
   #inFlight = 0;
   #waitingReads = 0;
-  /** Ranges and watches. */
+  /** Ranges, watches and queries. */
   readonly #streams = new Map<number, PageStream>();
   #reading = false;
   #paused = false;
@@ -509,8 +509,7 @@ export class ClientConnection implements Session {
 
   #endWhenDone(): void {
     if (!this.#peerEnded || this.#paused) return;
-    // The peer sends nothing more, so a range without credits can't go on.
-    for (const range of this.#streams.values()) if (range.isStarved) this.#stopStream(range.id);
+    for (const stream of this.#streams.values()) if (stream.endsWithInput) this.#stopStream(stream.id);
     if (this.#isIdle) this.#close();
   }
 

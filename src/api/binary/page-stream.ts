@@ -78,8 +78,8 @@ export abstract class PageStream {
     void this.#guarded(() => this.#sendPages());
   }
 
-  /** True when the stream waits for credits. */
-  get isStarved(): boolean {
+  /** Whether it ends when the client sends nothing more: it waits for credits that can't come. */
+  get endsWithInput(): boolean {
     return !this.#running && this.#credits <= 0;
   }
 

@@ -1,6 +1,109 @@
 import { CairnError } from '../../base/errors.js';
-import { connectionOperation } from './binary-request.js';
+import { wire } from '../../codec/client-protocol.js';
+import { MAX_QUERY_BYTES } from '../../json/filter/parse-filter.js';
+import { parseAggregate, parseQuery } from '../../json/query/parse-request.js';
+import type { AnyRequest } from '../../json/query/request.js';
+import type { AuditedCall } from '../admission.js';
+import { QueryStream } from '../binary/query-stream.js';
+import type { Exchange } from '../http/exchange.js';
+import { receiveJson } from '../http/request/body.js';
+import { keyText, type FieldsOf } from './binary-request.js';
+import { jsonBody, LIST_HEADERS, ok, problem, type Schema } from './openapi-parts.js';
+import type { DataCalls, HttpOperation, Operation, Route } from './operation.js';
+import { AGGREGATE_BODY, EXPLANATION, GROUPS, QUERY_BODY, QUERY_PAGE } from './query-schemas.js';
 
-export const QUERY = connectionOperation<'query'>({ label: 'query', traffic: 'read' }, () => {
-  throw new CairnError('not_implemented', 'this node runs no queries');
-});
+type Parse = (body: Uint8Array) => AnyRequest;
+
+const PARSERS: Readonly<Record<number, Parse>> = {
+  [wire.QueryKind.FIND]: parseQuery,
+  [wire.QueryKind.AGGREGATE]: parseAggregate,
+};
+
+const PROBLEMS: Schema = {
+  400: problem('invalid_query, with the path of the mistake in the request; invalid_json, invalid_cursor'),
+  404: problem('index_not_found'),
+  409: problem('index_refused: the demanded index is not ready or does not fit'),
+  410: problem('history_gone, with minRevision'),
+  413: problem('too_large'),
+  422: problem('query_too_slow, with suggestedIndex if one would help'),
+  501: problem('not_implemented: the cluster has an earlier version'),
+  503: problem('overloaded, unavailable; see Retry-After'),
+};
+
+/** Finds JSON values by a filter. Its message of the binary protocol carries aggregates too. */
+export const QUERY: Operation<'query'> = {
+  label: 'query',
+  traffic: 'read',
+  routes: [
+    {
+      ...readRoute(parseQuery),
+      path: '/api/v1/query',
+      operationId: 'query',
+      description: 'The JSON values under a prefix that match a filter. All pages show one instant.',
+      requestBody: jsonBody(QUERY_BODY),
+      responses: {
+        200: ok('a page of at most 4 MiB', { oneOf: [QUERY_PAGE, EXPLANATION] }, LIST_HEADERS),
+        ...PROBLEMS,
+      },
+    },
+  ],
+  request: {
+    cost: () => 1,
+    audited: auditedPrefix,
+    isForwarded: false,
+    handle(session, { id }, fields) {
+      const stream = new QueryStream(id, parseMessage(fields), session);
+      if (session.addStream(stream)) stream.start();
+    },
+  },
+};
+
+/** Counts, sums and groups the JSON values that match a filter. */
+export const AGGREGATE: HttpOperation = {
+  label: 'aggregate',
+  traffic: 'read',
+  routes: [
+    {
+      ...readRoute(parseAggregate),
+      path: '/api/v1/aggregate',
+      operationId: 'aggregate',
+      description: 'Counts, sums and groups the JSON values under a prefix that match a filter, at one instant.',
+      requestBody: jsonBody(AGGREGATE_BODY),
+      responses: { 200: ok('in the order of by', { oneOf: [GROUPS, EXPLANATION] }, LIST_HEADERS), ...PROBLEMS },
+    },
+  ],
+};
+
+function readRoute(parse: Parse): Pick<Route<DataCalls>, 'method' | 'right' | 'isRead' | 'handle'> {
+  return {
+    method: 'post',
+    right: 'keys',
+    isRead: true,
+    handle: (target) =>
+      receiveJson(target, (exchange, body) => exchange.failOn(answer(exchange, parse(body))), MAX_QUERY_BYTES),
+  };
+}
+
+async function answer(exchange: Exchange, request: AnyRequest): Promise<void> {
+  if (exchange.audited !== null) exchange.audited.names['prefix'] = request.prefix;
+  const json = await exchange.service.query(request, { caller: exchange });
+  exchange.answerValues(`application/json${exchange.context.dataHeaders(-1)}`, json, 'overloaded');
+}
+
+function parseMessage({ kind, json }: FieldsOf<'query'>): AnyRequest {
+  const parse = PARSERS[kind ?? wire.QueryKind.FIND];
+  if (parse !== undefined) return parse(json ?? new Uint8Array(0));
+  throw new CairnError('not_implemented', `expected a kind of query that this version knows, found ${kind}`);
+}
+
+/** The audit log gets no filter, as its operands are values. */
+function auditedPrefix({ json }: FieldsOf<'query'>): AuditedCall['names'] {
+  if (!json || json.length > MAX_QUERY_BYTES) return {};
+  try {
+    const { prefix } = JSON.parse(Buffer.from(json).toString('utf8')) as { readonly prefix?: unknown };
+    return typeof prefix === 'string' ? { prefix: keyText(Buffer.from(prefix, 'utf8')) } : {};
+  } catch {
+    // The handler refuses such a request, and says why.
+    return {};
+  }
+}

@@ -31,7 +31,7 @@ import type { HttpOperation, Operation } from './operation.js';
 import { PATCH } from './patch.js';
 import { PORTS } from './ports.js';
 import { PUT } from './put.js';
-import { QUERY } from './query.js';
+import { AGGREGATE, QUERY } from './query.js';
 import { DELETE_UNCHANGED, RANGE_DELETE } from './range-delete.js';
 import { RANGE, RANGE_MORE, RANGE_STOP } from './range.js';
 import { SCHEMAS } from './schemas.js';
@@ -56,6 +56,7 @@ const OPERATIONS = {
   rangeDelete: RANGE_DELETE,
   deleteUnchanged: DELETE_UNCHANGED,
   query: QUERY,
+  aggregate: AGGREGATE,
   schemas: SCHEMAS,
   watch: WATCH,
   hello: HELLO,

@@ -7,14 +7,15 @@ import { callHttpPort } from './call-http.js';
 export type HttpPort = Parameters<typeof callHttpPort>[0];
 
 const PATH = '/api/v1/indexes';
+export const UPGRADE_REMEDY = 'start every node with this release, then run `cairn cluster upgrade`';
 
-/** The node is of a release without indexes. */
+/** The node or its cluster is of a version without indexes. */
 export class NoIndexesError extends Error {
   override readonly name = 'NoIndexesError';
 }
 
-export async function listIndexes(port: HttpPort): Promise<readonly IndexJson[]> {
-  return (await call<{ items: IndexJson[] }>(port, PATH, {})).items;
+export function listIndexes(port: HttpPort): Promise<{ items: readonly IndexJson[]; needsUpgrade?: true }> {
+  return call(port, PATH, {});
 }
 
 /** Rejects with a NotFoundError if there is none. */
@@ -37,8 +38,9 @@ async function call<Answer>(port: HttpPort, path: string, init: RequestInit): Pr
     return (await (await callHttpPort(port, path, init)).json()) as Answer;
   } catch (error) {
     if (!(error instanceof NotFoundError)) throw error;
-    const remedy = 'start every node with this release, then run `cairn cluster upgrade`';
-    throw new NoIndexesError(`${port.http}: expected a node that has indexes, found an earlier release; ${remedy}`);
+    throw new NoIndexesError(
+      `${port.http}: expected a node that has indexes, found an earlier release; ${UPGRADE_REMEDY}`,
+    );
   }
 }
 

@@ -11,7 +11,7 @@ const TOLERANT =
   /^(?:(?:GET|HEAD) \/(?:livez|metrics|openapi.json|api\/v1\/cluster)$|(?:POST|DELETE) \/api\/v1\/(?:cluster\/(?:nodes|partitions)|compact))/;
 
 function isRead({ name }: Call): boolean {
-  return /^(?:GET|HEAD) |\/batch\/get$/.test(name);
+  return /^(?:GET|HEAD) |\/(?:batch\/get|query|aggregate)$/.test(name);
 }
 
 test('every read ignores the headers that caches and SDKs add', async (t) => {

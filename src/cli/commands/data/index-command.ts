@@ -2,10 +2,17 @@ import { setTimeout as after } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { IndexJson } from '../../../base/query-json.js';
 import { addOutputOption, httpOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
-import { createIndex, deleteIndex, getIndex, listIndexes, type HttpPort } from '../../connect/index-calls.js';
+import {
+  createIndex,
+  deleteIndex,
+  getIndex,
+  listIndexes,
+  UPGRADE_REMEDY,
+  type HttpPort,
+} from '../../connect/index-calls.js';
 import { addAccessOptions } from '../../connect/token-option.js';
 import { NotFoundError, NotServingError } from '../../exit-code.js';
-import { write, writeRows, type Terminal } from '../../terminal/output.js';
+import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 
 type Options = OutputOptions & HttpPort;
@@ -40,8 +47,9 @@ Examples:
       await print(terminal, options, last, [last]);
     });
   add('list', 'list the indexes, and how far each is built').action(async (options: Options) => {
-    const items = await listIndexes(options);
-    await print(terminal, options, { items }, items);
+    const answer = await listIndexes(options);
+    if (answer.needsUpgrade === true) say(terminal, `this cluster can't have indexes yet: ${UPGRADE_REMEDY}`);
+    await print(terminal, options, answer, answer.items);
   });
   add('del <name>', 'delete an index; exit code 3 if there is none').action(async (name: string, options: Options) => {
     const answer = await deleteIndex(options, name);

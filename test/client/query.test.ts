@@ -1,0 +1,150 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import net from 'node:net';
+import { test, type TestContext } from 'node:test';
+import { CairnError } from '../../src/base/errors.js';
+import { CairnClient, QueryError, type ClientOptions, type QueryOptions } from '../../src/client/index.js';
+import { encodeResponseFrame, PROTOCOL_MAGIC } from '../../src/codec/client-protocol.js';
+import { startServer } from '../api/binary/harness.js';
+import { heldQueries } from '../api/held-queries.js';
+import { afterwards, until } from '../integration/data-directory.js';
+import { WatchedNode } from '../node/watched-node.js';
+import { proxy } from './proxy.js';
+
+const node = await WatchedNode.shared();
+const EMPTY_PAGE = '{"items":[],"revision":1,"plan":{"index":null}}';
+
+async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const list: T[] = [];
+  for await (const item of items) list.push(item);
+  return list;
+}
+
+function clientOf(t: TestContext, port: number, options: Partial<ClientOptions> = {}): CairnClient {
+  return node.client(t, { endpoints: [`127.0.0.1:${port}`], routing: false, ...options });
+}
+
+test('a query goes through its pages at one instant, also after a lost connection, and limit counts them all', async (t) => {
+  const relay = await proxy(t, () => node.running.clientPort);
+  const [cairn, other] = [clientOf(t, relay.port), node.client(t)];
+  await other.batch(Array.from({ length: 20 }, (_, n) => ({ put: `page:${n}`, value: { n, isEven: n % 2 === 0 } })));
+  const options = { prefix: 'page:', filter: { isEven: true }, sort: ['-n'], pageItems: 3 };
+  const numbers: number[] = [];
+  for await (const { value } of cairn.query<{ n: number }>({ ...options, limit: 7 })) {
+    numbers.push(value.n);
+    relay.cut();
+    await other.delete(`page:${value.n - 6}`);
+  }
+  assert.deepEqual(numbers, [18, 16, 14, 12, 10, 8, 6]);
+  assert.deepEqual(await all(cairn.query({ ...options, limit: 0 })), []);
+});
+
+test('items are those of a range: with their expiry, any key, and raw with every digit', async (t) => {
+  const cairn = node.client(t);
+  const text = '{ "id": 12345678901234567891 }';
+  const key = Buffer.concat([Buffer.from('item:'), Buffer.of(0xff)]);
+  const { revision } = await cairn.putRaw(key, Buffer.from(text), {
+    contentType: 'application/json',
+    ttlSeconds: 3600,
+  });
+  await cairn.putRaw('item:"\n', Buffer.from('{"id":12345678901234567890}'), { contentType: 'application/json' });
+  const options = { prefix: 'item:' };
+  assert.deepEqual(await all(cairn.queryRaw(options)), await all(cairn.rangeRaw(options)));
+  assert.deepEqual(await all(cairn.query(options)), await all(cairn.range(options)));
+  const [found, ...others] = await all(
+    cairn.query({ ...options, filter: { id: 12345678901234567891n }, keysOnly: true }),
+  );
+  assert.deepEqual(
+    [Object.keys(found!), found!.keyBytes, others],
+    [['key', 'keyBytes', 'revision', 'expiresAt'], key, []],
+  );
+  assert.equal((await all(cairn.query({ ...options, at: revision }))).length, 1);
+  const compute = { sum: { $sum: 'id' } };
+  assert.match(
+    Buffer.from(await cairn.aggregateRaw({ ...options, compute })).toString(),
+    /"sum":24691357802469135781\}/,
+  );
+  assert.equal((await cairn.aggregate({ ...options, at: 0 })).groups[0]!.count, 2);
+  for (const more of [{}, { compute }]) assert.equal((await cairn.explain({ ...options, ...more })).plan.index, null);
+});
+
+test('a mistake in a request rejects it, and says where it is', async (t) => {
+  const cairn = node.client(t);
+  const query = (options: unknown): Promise<unknown> => all(cairn.query(options as QueryOptions));
+  await assert.rejects(query({ prefix: '', filter: { a: { $size: 'x' } } }), {
+    name: 'QueryError',
+    path: '/filter/a/$size',
+  });
+  await assert.rejects(query({ prefix: '', index: 'none' }), { name: 'QueryError', code: 'index_not_found' });
+  for (const options of [
+    undefined,
+    {},
+    { prefix: '', where: {} },
+    { prefix: '', filter: null },
+    { prefix: '', filter: { a: undefined } },
+  ]) {
+    await assert.rejects(query(options), TypeError);
+    await assert.rejects(cairn.aggregate(options as never), TypeError);
+    await assert.rejects(cairn.explain(options as never), TypeError);
+  }
+});
+
+test('a query is sent again to a busy node, and not after query_too_slow', async (t) => {
+  const { server, service } = await startServer(t);
+  const held = heldQueries(service);
+  const suggestedIndex = { prefix: 'a', fields: ['b'] };
+  const failed = clientOf(t, server.port)
+    .aggregate({ prefix: 'a' })
+    .catch((error: unknown) => error);
+  (await held.next()).reject(new CairnError('overloaded', 'busy'));
+  (await held.next()).reject(new CairnError('query_too_slow', 'slow', { extra: { suggestedIndex } }));
+  const error = await failed;
+  assert.ok(error instanceof QueryError);
+  assert.deepEqual([error.code, error.suggestedIndex, held.count], ['query_too_slow', suggestedIndex, 2]);
+});
+
+test('the deadline of the client ends a query on the node, but does not cut its timeout', async (t) => {
+  const { server, service } = await startServer(t);
+  const held = heldQueries(service);
+  const cairn = clientOf(t, server.port, { deadlineMs: 50, silenceMs: 60_000 });
+  await cairn.connect();
+  const patient = all(cairn.query({ prefix: 'a', timeout: 300 }));
+  const first = await held.next();
+  await assert.rejects(all(cairn.query({ prefix: 'b' })), { name: 'DeadlineError' });
+  await cairn.ping({ deadlineMs: 60_000 });
+  assert.deepEqual(held.openPrefixes(), ['a']);
+  first.resolve(EMPTY_PAGE);
+  assert.deepEqual(await patient, []);
+});
+
+test('a signal ends a query on the node', async (t) => {
+  const { server, service } = await startServer(t);
+  const held = heldQueries(service);
+  const stop = new AbortController();
+  const call = clientOf(t, server.port).aggregate({ prefix: 'a', signal: stop.signal });
+  await held.next();
+  stop.abort(new Error('enough'));
+  await assert.rejects(call, /enough/);
+  await until('the query has ended', () => held.openPrefixes().length === 0);
+});
+
+test('an answer that is no page is an error, and not the end of the items', async (t) => {
+  const { server, service } = await startServer(t);
+  const held = heldQueries(service);
+  const cairn = clientOf(t, server.port);
+  for (const text of ['', '{}', '{"items":[{}]}', '{"items":[],"cursor":1}', '{"items":[{"key":"a","revision":1}']) {
+    const refused = assert.rejects(all(cairn.query({ prefix: '' })), { code: 'protocol_error' }, text);
+    (await held.next()).resolve(text);
+    await refused;
+  }
+});
+
+test('a node of an earlier release gets no query, and the error names the remedy', async (t) => {
+  const hello = encodeResponseFrame({ id: 1, hello: { magic: PROTOCOL_MAGIC, versionMajor: 1, versionMinor: 7 } });
+  const old = net.createServer((socket) => socket.on('error', () => undefined).once('data', () => socket.write(hello)));
+  await once(old.listen(0, '127.0.0.1'), 'listening');
+  afterwards(t, () => old.close());
+  const cairn = clientOf(t, (old.address() as net.AddressInfo).port);
+  const refusal = { code: 'not_implemented', message: /found protocol 1\.7; .*cairn cluster upgrade/ };
+  await assert.rejects(all(cairn.query({ prefix: '' })), refusal);
+});
