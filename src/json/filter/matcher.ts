@@ -1,11 +1,13 @@
 import { CairnError } from '../../base/errors.js';
 import { shortened } from '../pointer.js';
-import { operandText, type Comparison, type Condition, type FilterNode, type Operand } from './filter.js';
+import { conjuncts, operandText, type Comparison, type Condition, type FilterNode, type Operand } from './filter.js';
 import { NumberParts } from './number-parts.js';
 import { PathReader } from './path-reader.js';
 import type { PathValues } from './path-values.js';
 import { parsePath } from './path.js';
 import { compileRegex } from './regex.js';
+import { wordsOf } from './skip.js';
+import { StringSearch } from './string-search.js';
 import { compareStrings } from './strings.js';
 import { compareValues, kindAt, Rank, rankAt } from './values.js';
 
@@ -38,17 +40,21 @@ export class Matcher {
   /** Each `$elemMatch` has its own. */
   readonly #elementReaders: PathReader[] = [];
   readonly #test: Test;
+  /** A string that each match has. Most values of a scan lack it, and need no walk. */
+  readonly #required: StringSearch | null;
   #regexSteps = 0;
   #comparisonsLeft = 0;
 
   /** Give it the reader of the request's other paths, and one pass serves them all. */
   constructor(filter: FilterNode, reader = new PathReader()) {
     this.#reader = reader;
+    this.#required = requiredString(filter);
     this.#test = this.#compile(filter, (condition) => this.#condition(condition, reader.add(condition.path)));
   }
 
-  /** Lets the reader read a value, which must be valid JSON. Throws `query_too_slow`. */
+  /** The value must be valid JSON. If it matches, the reader has read it. Throws `query_too_slow`. */
   matches(bytes: Uint8Array, start: number, end: number): boolean {
+    if (this.#required?.mayBeIn(bytes, wordsOf(bytes), start, end) === false) return false;
     this.#regexSteps = 0;
     this.#comparisonsLeft = end - start <= 1 << 20 ? MAX_COMPARISONS : ((end - start) / (1 << 20)) * MAX_COMPARISONS;
     this.#reader.read(bytes, start, end);
@@ -156,6 +162,15 @@ export class Matcher {
       return regex.matches(bytes, start, end);
     };
   }
+}
+
+/** The longest string is likely to be the rarest. */
+function requiredString(filter: FilterNode): StringSearch | null {
+  let longest = '';
+  for (const part of conjuncts(filter))
+    if (part.op === '$eq' && typeof part.operand === 'string' && part.operand.length > longest.length)
+      longest = part.operand;
+  return longest === '' ? null : new StringSearch(longest);
 }
 
 function hasArrayOfSize(values: PathValues, size: number): boolean {

@@ -6,7 +6,7 @@
 import { equalRanges } from '../../base/bytes.js';
 import { PathValues } from './path-values.js';
 import type { Path } from './path.js';
-import { quoteOrBackslash, skipComma, skipSpace, skipString, skipValue, wordsOf } from './skip.js';
+import { quoteOrBackslash, skipComma, skipMembers, skipSpace, skipString, skipValue, wordsOf } from './skip.js';
 import { bytesOfString, unescapeInto } from './strings.js';
 
 const QUOTE = 0x22;
@@ -25,6 +25,8 @@ class Step {
   readonly further: PathValues[] = [];
   /** Whether the object that is being read had this member already. */
   isSeen = false;
+  /** Has bit n if the name of a child has n bytes, modulo 32. */
+  childLengths = 0;
 
   constructor(name: Uint8Array) {
     this.name = name;
@@ -79,6 +81,7 @@ export class PathReader {
   #addChild(parent: Step, name: Uint8Array): Step {
     const child = new Step(name);
     parent.children.push(child);
+    parent.childLengths |= 1 << name.length;
     if (name.length + 4 > this.#name.length) this.#name = new Uint8Array(name.length + 4);
     return child;
   }
@@ -114,7 +117,7 @@ export class PathReader {
   }
 
   #object(step: Step, bytes: Uint8Array, words: DataView, start: number, end: number): number {
-    let at = skipSpace(bytes, start + 1, end);
+    let at = skipMembers(bytes, words, start + 1, end, step.childLengths);
     while (at < end && bytes[at] === QUOTE) {
       const name = at + 1;
       at = quoteOrBackslash(bytes, words, name, end);
@@ -133,7 +136,7 @@ export class PathReader {
         child.isSeen = true;
         at = this.#value(child, bytes, words, at, end);
       }
-      at = skipComma(bytes, at, end);
+      at = skipMembers(bytes, words, at, end, step.childLengths);
     }
     for (let i = 0; i < step.children.length; i++) {
       const child = step.children[i]!;

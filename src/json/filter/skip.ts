@@ -55,6 +55,33 @@ export function skipComma(bytes: Uint8Array, start: number, end: number): number
   return at;
 }
 
+/**
+ * Skips the members of an object up to its closing brace, or to the next name that has an escape or
+ * a length whose bit is set in `lengths`. It begins before a name or the comma in front of it.
+ */
+export function skipMembers(bytes: Uint8Array, words: DataView, start: number, end: number, lengths: number): number {
+  let depth = 0;
+  let isName = true;
+  let at = start;
+  while (at < end) {
+    const byte = bytes[at]!;
+    if (byte === QUOTE) {
+      const stop = quoteOrBackslash(bytes, words, at + 1, end);
+      const isPlain = bytes[stop] === QUOTE;
+      if (isName && (!isPlain || (lengths & (1 << (stop - at - 1))) !== 0)) break;
+      isName = false;
+      // The character after a backslash is passed like an opening quote.
+      at = isPlain ? stop + 1 : skipString(bytes, words, stop + 1, end);
+      continue;
+    }
+    if (byte === COMMA) isName = depth === 0;
+    else if ((byte | TO_BRACE) === OPEN_BRACE) depth++;
+    else if ((byte | TO_BRACE) === CLOSE_BRACE && depth-- === 0) break;
+    at++;
+  }
+  return at;
+}
+
 export function skipValue(bytes: Uint8Array, words: DataView, start: number, end: number): number {
   const first = bytes[start]!;
   if (first === QUOTE) return skipString(bytes, words, start, end);

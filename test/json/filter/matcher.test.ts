@@ -21,6 +21,21 @@ test('numbers that are one double differ', () => {
   assert.equal(matches('{"":{"$in":[0]}}', '1e-400'), false);
 });
 
+test('a string that a filter demands is found at every offset, in each spelling', () => {
+  for (const [operand, spellings] of [
+    ['x', ['x', '\\u0078']],
+    ['a long/one é', ['a long/one é', 'a long\\/one é', 'a long/one \\u00e9']],
+    ['\\n', ['\\n', '\\u000a']],
+  ] as const) {
+    for (let before = 0; before < 20; before++) {
+      for (let after = 0; after < 20; after++) {
+        const among = (string: string): string => `${' '.repeat(before)}"${string}"${' '.repeat(after)}`;
+        for (const spelling of spellings) assert.ok(matches(`{"":"${operand}"}`, among(spelling)), among(spelling));
+      }
+    }
+  }
+});
+
 test('a path reaches the deepest value', () => {
   const value = `${'{"a":'.repeat(128)}1${'}'.repeat(128)}`;
   assert.equal(matches(`{"${'/a'.repeat(128)}":1}`, value), true);
