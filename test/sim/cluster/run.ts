@@ -91,6 +91,8 @@ export interface RunOptions {
   readonly only?: ReadonlySet<number>;
   /** Heals everything at this time. */
   readonly untilMs?: number;
+  /** Two of three clients that watch have a filter. */
+  readonly filtersWatches?: boolean;
 }
 
 export interface RunResult {
@@ -109,7 +111,12 @@ export interface RunResult {
 }
 
 /** One seed: a cluster, clients and faults, then healing, then every promise is checked. */
-export async function runCluster({ seed, only, untilMs = FAULTS_MS }: RunOptions): Promise<RunResult> {
+export async function runCluster({
+  seed,
+  only,
+  untilMs = FAULTS_MS,
+  filtersWatches = false,
+}: RunOptions): Promise<RunResult> {
   const prng = new Prng(seed);
   const swarm = swarmOf(seed, prng);
   const faults = drawFaultPlan(prng.fork(), swarm, FAULTS_MS);
@@ -145,7 +152,8 @@ export async function runCluster({ seed, only, untilMs = FAULTS_MS }: RunOptions
   const watchings = Array.from({ length: dice.pick([0, 1, 3]) }, (_, i) => {
     const client = WATCH_CLIENT + i;
     const user = ADMINISTRATOR;
-    return new Watching({ cluster, scheduler, prng: dice.fork(), history, reached, keys: workload.keys, client, user });
+    const own = { prng: dice.fork(), client, user, isFiltered: filtersWatches && i !== 1 };
+    return new Watching({ cluster, scheduler, history, reached, keys: workload.keys, ...own });
   });
   const schemaDice = new Prng(SCHEMA_SEEDS + seed);
   const schemas = schemaDice.chance(SCHEMA_SHARE)

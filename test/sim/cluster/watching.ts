@@ -18,6 +18,12 @@ const TIMEOUT_MS = 3_000;
 const LONGEST_BACK_OFF_MS = 100;
 /** A client that reads slowly waits up to so long between two parts. */
 const LONGEST_PAUSES_MS = [0, 0, 20, 700];
+/** Values are strings such as `v17`. Each filter matches some of the values that follow each other. */
+const FILTERS = [
+  '{"$or":[{"":{"$regex":"1"}},{"":{"$regex":"4"}}]}',
+  '{"":{"$not":{"$regex":"\\\\."}}}',
+  '{"":{"$gte":"v2","$not":{"$regex":"5"}}}',
+];
 
 export interface WatchingOptions {
   readonly cluster: SimCluster;
@@ -28,6 +34,8 @@ export interface WatchingOptions {
   readonly keys: readonly string[];
   readonly client: number;
   readonly user: string;
+  /** Whether the client follows only the values that match a filter. */
+  readonly isFiltered: boolean;
 }
 
 type Story = { -readonly [Name in keyof Watched]: Watched[Name] } & { readonly events: WatchedEvent[] };
@@ -42,6 +50,7 @@ export class Watching {
   readonly #startKey: string;
   readonly #endKey: string | null;
   readonly #withPrevious: boolean;
+  readonly #filter: { readonly filter?: string };
   #longestPauseMs: number;
   /** Keys that were told of a revision of which more is to come, by that revision. */
   readonly #partly = new Map<string, number>();
@@ -60,6 +69,7 @@ export class Watching {
     [this.#startKey, this.#endKey] = prng.pick([...ranges]);
     this.#withPrevious = prng.chance(0.3);
     this.#longestPauseMs = prng.pick(LONGEST_PAUSES_MS);
+    this.#filter = options.isFiltered ? { filter: prng.pick(FILTERS) } : {};
   }
 
   /** Everything up to this revision was told. */
@@ -105,7 +115,7 @@ export class Watching {
       startKey: Buffer.from(this.#startKey),
       endKey: this.#endKey === null ? null : Buffer.from(this.#endKey),
     };
-    const options = { ranges: [range], since, withState, withPrevious: this.#withPrevious };
+    const options = { ranges: [range], since, withState, withPrevious: this.#withPrevious, ...this.#filter };
     const { cluster, history, client, user } = this.#options;
     // The state that comes first is a scan like others.
     const state = history.beginScan(client, {
@@ -117,8 +127,9 @@ export class Watching {
     const watch = await this.#answered(arriving(running, () => cluster.enter(running, user).openWatch(options)));
     if (watch === null) return;
     try {
-      if (watch.state !== null && !(await this.#readState(watch, running, state))) return;
-      if (since === 0) this.#begin(watch.from);
+      const items = watch.state === null ? undefined : await this.#readState(watch, running, state);
+      if (items === null) return;
+      if (since === 0) this.#begin(watch.from, items);
       const most = prng.between(1, 60);
       for (let i = 0; i < most && !this.#isStopped; i++) {
         const news = await this.#answered(arriving(running, () => watch.next()));
@@ -136,8 +147,8 @@ export class Watching {
     return Promise.race([answer, this.#options.scheduler.sleep(TIMEOUT_MS).then(() => null)]);
   }
 
-  /** False if the node did not tell all of it. */
-  async #readState(watch: ClientWatch, running: Running, started: StartedScan): Promise<boolean> {
+  /** Null if the node did not tell all of it. */
+  async #readState(watch: ClientWatch, running: Running, started: StartedScan): Promise<ScanItem[] | null> {
     const items: ScanItem[] = [];
     const take = (item: ItemView): void => {
       const key = Buffer.from(item.key.subarray(item.keyStart, item.keyStart + item.keyLength)).toString();
@@ -145,17 +156,19 @@ export class Watching {
     };
     while (!watch.state!.done) {
       const read = arriving(running, () => watch.state!.read(100, 1 << 20, take)).then(() => true);
-      if ((await this.#answered(read)) === null) return false;
+      if ((await this.#answered(read)) === null) return null;
     }
-    this.#options.history.finishScan(started, { kind: 'snapshot', at: watch.from, items, coveredTo: this.#endKey });
+    if (!this.#options.isFiltered)
+      this.#options.history.finishScan(started, { kind: 'snapshot', at: watch.from, items, coveredTo: this.#endKey });
     this.#options.reached.count('watches that began with a state');
-    return true;
+    return items;
   }
 
-  #begin(from: number): void {
+  #begin(from: number, state: readonly ScanItem[] | undefined): void {
     const { client } = this.#options;
     this.#partly.clear();
-    this.stories.push({ client, startKey: this.#startKey, endKey: this.#endKey, from, told: from, events: [] });
+    const keys = { startKey: this.#startKey, endKey: this.#endKey, ...this.#filter };
+    this.stories.push({ client, ...keys, from, told: from, events: [], ...(state && { state }) });
   }
 
   #hear(news: WatchEvent): void {
