@@ -7,8 +7,11 @@ WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts
 COPY . .
-# The build, then only what runs: production dependencies without native binaries of other platforms.
-RUN npm run build && npm prune --omit=dev --ignore-scripts && node scripts/image-trim.mjs
+# The build, then only what runs: production dependencies and DuckDB, without native binaries of other platforms.
+RUN npm run build \
+  && npm pkg delete devDependencies.@duckdb/node-api \
+  && npm pkg set 'dependencies.@duckdb/node-api=*' \
+  && npm prune --omit=dev --ignore-scripts && node scripts/image-trim.mjs
 
 FROM node:24-trixie-slim
 ENV NODE_ENV=production \

@@ -2,7 +2,7 @@
 // but Node and npm, so it runs on a fresh clone, before `npm ci`.
 //   node scripts/prepare.mjs
 // Four steps, each skipped when its inputs have not changed:
-//   1. install: node_modules holds exactly what package-lock.json names
+//   1. install: node_modules holds exactly what package-lock.json names, perhaps without DuckDB
 //   2. generate: src/codec/generated/ from proto/*.proto
 //   3. build: dist/ from every .ts file, then the command and its threads in few files (bundle.mjs)
 //   4. console: dist/console/ from src/console/ (console.mjs)
@@ -27,6 +27,9 @@ const CONSOLE = 'src/console';
 const CONSOLE_STAMP = 'dist/.console-stamp';
 /** Has the id of the process that is at work here. */
 const LOCK = '.build/lock';
+/** It has 94 MB, and only `cairn sql` and its tests need it. `npm ci` installs it, but `prepare` does not. */
+const DUCKDB = '@duckdb/node-api';
+const FOLDERS_OF_DUCKDB = /^node_modules\/(?:@duckdb\/|detect-libc$)/;
 const LOOK_MS = 100;
 const LONGEST_MS = 600_000;
 
@@ -43,6 +46,15 @@ export function prepare() {
   buildConsole();
   ifWritable(linkCommand);
   ifWritable(unlock);
+}
+
+/** Adds DuckDB to a prepared checkout. The other packages stay, since a node may be running from here. */
+export function prepareDuckDb() {
+  if (hasDuckDb()) return;
+  lock();
+  say('installing DuckDB (npm install)');
+  npm(['install', '--no-save'], 'DuckDB could not be installed.');
+  unlock();
 }
 
 // A user who may only read the folder can run what another one has built.
@@ -123,17 +135,33 @@ function installed() {
   for (const [name, entry] of Object.entries(wanted)) {
     if (name === '') continue;
     const found = present[name];
-    if (found === undefined ? !entry.optional : found.version !== entry.version || found.integrity !== entry.integrity)
+    const mayBeAbsent = entry.optional || FOLDERS_OF_DUCKDB.test(name);
+    if (found === undefined ? !mayBeAbsent : found.version !== entry.version || found.integrity !== entry.integrity)
       return false;
   }
   return true;
 }
 
+function hasDuckDb() {
+  return fs.existsSync(path.join(root, 'node_modules', DUCKDB, 'package.json'));
+}
+
 function install() {
-  say('installing dependencies (npm ci)');
+  say('installing dependencies');
+  // `npm ci` can't leave out one package. Without saving, `uninstall` installs all the others of the lock file.
+  const command = hasDuckDb() ? ['ci'] : ['uninstall', '--no-save', DUCKDB];
+  const modules = path.join(root, 'node_modules');
+  // As for `npm ci`, nothing stays of an install that was interrupted. The folder itself may be a mount point.
+  for (const name of fs.existsSync(modules) ? fs.readdirSync(modules) : []) {
+    fs.rmSync(path.join(modules, name), { recursive: true, force: true });
+  }
+  npm(command, 'The dependencies could not be installed.');
+}
+
+function npm(command, sentence) {
   // An npm that runs this script hands its own settings down, as those of `npm install --global --omit=dev`.
   const here = ['--global=false', '--location=project', '--dry-run=false', '--include=dev', '--include=optional'];
-  run('npm', ['ci', '--ignore-scripts', ...here, '--loglevel=error'], 'The dependencies could not be installed.');
+  run('npm', [...command, '--ignore-scripts', '--package-lock=true', ...here, '--loglevel=error'], sentence);
 }
 
 function generate() {

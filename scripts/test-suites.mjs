@@ -6,10 +6,13 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { root } from './prepare.mjs';
 
+const WITH_DUCKDB = /^cli\/commands\/sql\/sql-command\./;
+
 /** Paths below test/ of `npm run test:system`. Those of `npm test` need only Node.js. */
 const SYSTEM_TESTS = [
   // They need other programs or a browser.
   /^deploy\//,
+  WITH_DUCKDB,
   /^console\/(?!built-files)[^/]+$/,
   /^client\/package\./,
   /^cli\/(?:.*\/)?(?:completion|lock-command|terminal|terminal-guard)\.test/,
@@ -36,6 +39,10 @@ const MAX_FILES_IN_PROCESS = 14;
 export function suiteOf(file) {
   if (belowTest(file).startsWith('tidy/')) return 'check';
   return SYSTEM_TESTS.some((pattern) => pattern.test(belowTest(file))) ? 'system' : 'plain';
+}
+
+export function needsDuckDb(file) {
+  return WITH_DUCKDB.test(belowTest(file));
 }
 
 /** Returns the files for node:test. It sorts them by path, so the shared processes start first. */

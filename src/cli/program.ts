@@ -106,6 +106,11 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/data/index-command.js')).defineIndex,
   },
   {
+    usage: 'sql [statements]',
+    summary: 'run SQL on keys with DuckDB; write Parquet or CSV',
+    load: async () => (await import('./commands/sql/sql-command.js')).defineSql,
+  },
+  {
     usage: 'watch [prefix...]',
     summary: 'print what happens to keys, as it happens, until Ctrl-C',
     load: async () => (await import('./commands/data/watch-command.js')).defineWatch,

@@ -1,4 +1,4 @@
-// The calls of `cairn import` and `cairn export`, which pass bytes between a file and a connection
+// The calls of `cairn import`, `export` and `sql`, which pass bytes between a file and a connection
 // without making objects of them. They are no part of the published client.
 
 import type { PutSpans } from '../codec/client-hot-codec.js';
@@ -23,6 +23,14 @@ export async function* exportPages(client: BinaryClient, keys: CountOptions): As
   for await (const { lines, lineCount, items } of pagesOf(CALLS_OF.get(client)!, keys, { lines: true })) {
     yield { lines, items: items.map(rangeItem), count: lineCount + items.length };
   }
+}
+
+/** A revision for `at` that shows every write that was answered before. The user must be able to read `prefix`. */
+export async function presentInstant(client: BinaryClient, prefix: string): Promise<number> {
+  const pages = pagesOf(CALLS_OF.get(client)!, { prefix, limit: 1 }, { keysOnly: true, everywhere: true });
+  let instant = 0;
+  for await (const { revision } of pages) instant = revision;
+  return instant;
 }
 
 /** Works like `batch`. The values must be JSON, and the keys must differ. */

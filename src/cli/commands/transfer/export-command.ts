@@ -96,6 +96,6 @@ async function runExport(terminal: Terminal, prefix: string | undefined, options
   });
 }
 
-function linesOf({ lines, items }: ExportPage): Uint8Array {
+export function linesOf({ lines, items }: ExportPage): Uint8Array {
   return items.length === 0 ? lines : Buffer.concat(items.flatMap((item) => [itemLine(item), LINE_FEED]));
 }

@@ -25,6 +25,8 @@ export const EXPORT_COLUMNS = [
 export type ExportColumn = (typeof EXPORT_COLUMNS)[number];
 /** With it no member can be taken for another column, and no name in the header for a formula. */
 export const MEMBER_PREFIX = 'value.';
+/** Without it Excel takes the text for that of a code page. */
+export const BYTE_ORDER_MARK = '\ufeff';
 
 /**
  * A formula, also in full-width characters; or what a spreadsheet or `jsonOfCell` would not take as

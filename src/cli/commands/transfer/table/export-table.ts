@@ -4,7 +4,15 @@ import { JsonScanner } from '../../../../codec/json-scan.js';
 import { textOf, write, type Terminal } from '../../../terminal/output.js';
 import { Spool } from '../spool.js';
 import { printLines } from '../../../terminal/streamed-output.js';
-import { cellOfJson, cellOfText, csvLine, EXPORT_COLUMNS, MEMBER_PREFIX, type ExportColumn } from './cells.js';
+import {
+  BYTE_ORDER_MARK,
+  cellOfJson,
+  cellOfText,
+  csvLine,
+  EXPORT_COLUMNS,
+  MEMBER_PREFIX,
+  type ExportColumn,
+} from './cells.js';
 
 /** The cells of one key that are not empty, each behind the name of its column. */
 type Cells = [column: string, cell: string][];
@@ -13,8 +21,6 @@ type Cells = [column: string, cell: string][];
 const MAX_MEMBER_COLUMNS = 200;
 /** A name that comes back from a header as it is, and that no spreadsheet splits. */
 const PLAIN_NAME = /^[^\p{Cc}\p{Surrogate};]{1,100}(?<!\s)$/u;
-/** Without it Excel takes the text for that of a code page. */
-const BYTE_ORDER_MARK = '\ufeff';
 /** The memory that a cell takes beside its text. */
 const CELL_BYTES = 50;
 

@@ -1,0 +1,81 @@
+import { rm } from 'node:fs/promises';
+import { nameKey } from '../../../base/chosen-names.js';
+import { shortened } from '../../../json/pointer.js';
+import { messageOf } from '../../exit-code.js';
+import type { Connection } from './duckdb.js';
+import type { TableFile } from './read-tables.js';
+import { sqlName, sqlString, typeSql } from './sql-text.js';
+
+/** DuckDB's default. It reserves twice as much for each thread. */
+const LINE_BYTES = 16 << 20;
+
+/**
+ * Creates the table from its file, and removes the file. Returns warnings about all that the table
+ * does not show as it is stored.
+ */
+export async function loadTable(connection: Connection, table: TableFile, isJson: boolean): Promise<string[]> {
+  const warnings = await create(connection, table, isJson);
+  await rm(table.file);
+  return [...warnings, ...lineWarnings(table)].map((warning) => `table ${table.name}: ${warning}`);
+}
+
+async function create(connection: Connection, table: TableFile, isJson: boolean): Promise<string[]> {
+  // The types of keys are given, or keys that resemble dates would become dates.
+  const createWith = (valueType: string): Promise<unknown> => {
+    const columns = `columns = {key: 'VARCHAR', value: ${sqlString(valueType)}, revision: 'BIGINT'}`;
+    return connection.run(`CREATE TABLE ${sqlName(table.name)} AS FROM ${readJson(table, columns)}`);
+  };
+  if (isJson || table.lines.count === 0) {
+    // Every member of a NULL is NULL, and every function takes it. So any query works on an empty table.
+    await createWith(isJson ? 'JSON' : '"NULL"');
+    return [];
+  }
+  try {
+    const { type, rounded } = await inferType(connection, table);
+    await createWith(type);
+    if (rounded === undefined) return [];
+    return [`DOUBLE rounds whole numbers such as ${shortened(rounded)}; --json keeps their digits`];
+  } catch (error) {
+    await createWith('JSON');
+    return [`value is JSON, since DuckDB finds no type for it: ${causeOf(error)}. Write (value->>'total')::DOUBLE`];
+  }
+}
+
+/** DuckDB's choice, but a string stays text unless it is a date or a timestamp of ISO 8601. */
+async function inferType(connection: Connection, table: TableFile): Promise<{ type: string; rounded?: string }> {
+  const result = await connection.run(`SELECT value FROM ${readJson(table, 'sample_size = -1')} LIMIT 0`);
+  const { oddDates, largeIntegers } = table.lines;
+  let rounded: string | undefined;
+  const type = typeSql(result.columnTypes()[0]!, (simple, member) => {
+    if (simple === 'DOUBLE')
+      rounded ??= member === null ? [...largeIntegers.values()][0] : largeIntegers.get(nameKey(member));
+    if (!/^(?:DATE|TIMESTAMP)/.test(simple)) return /^(?:TIME|UUID)/.test(simple) ? 'VARCHAR' : simple;
+    return (member === null ? oddDates.size > 0 : oddDates.has(nameKey(member))) ? 'VARCHAR' : simple;
+  });
+  return { type, ...(rounded !== undefined && { rounded }) };
+}
+
+function readJson({ file, lines }: TableFile, option: string): string {
+  // DuckDB takes a path as a pattern, and a folder such as `key=1` as a column.
+  const pattern = file.replaceAll(/[*?[]/g, '[$&]');
+  const size = `maximum_object_size = ${Math.max(LINE_BYTES, lines.longestBytes)}`;
+  return `read_json(${sqlString(pattern)}, format = 'newline_delimited', hive_partitioning = false, ${size}, ${option})`;
+}
+
+function causeOf(error: unknown): string {
+  const message = messageOf(error);
+  if (/duplicate (?:name|key)/i.test(message)) return 'names of members are repeated, or differ only in case';
+  return shortened(message.split('\n')[0]!.replace(/ in file ".*?",/, ''));
+}
+
+function lineWarnings({ prefix, lines }: TableFile): string[] {
+  const { count, rawValues, binaryKeys, halfCharacters, roundedFraction } = lines;
+  const some = (number: number): string => `${number} of ${count}`;
+  return [
+    count === 0 && `no key begins with ${JSON.stringify(prefix)}`,
+    rawValues > 0 && `value is NULL where it is not JSON (${some(rawValues)} keys)`,
+    binaryKeys > 0 && `key is in base64 where it is not UTF-8 (${some(binaryKeys)} keys)`,
+    halfCharacters > 0 && `U+FFFD stands for half of a surrogate pair (${some(halfCharacters)} keys)`,
+    roundedFraction !== null && `DuckDB rounds numbers such as ${shortened(roundedFraction)}; cairn aggregate is exact`,
+  ].filter((warning) => warning !== false);
+}

@@ -1,0 +1,65 @@
+import { appendFile, writeFile } from 'node:fs/promises';
+import path from 'node:path';
+import { exportPages, presentInstant } from '../../../client/bulk.js';
+import type { CairnClient } from '../../../client/index.js';
+import type { Terminal } from '../../terminal/output.js';
+import { startProgress } from '../../terminal/progress.js';
+import { keysOf, type KeysOptions } from '../data/range-command.js';
+import { linesOf } from '../transfer/export-command.js';
+import { temporaryFileError } from './database.js';
+import { TableLines } from './table-lines.js';
+
+export interface Table {
+  readonly name: string;
+  readonly prefix: string;
+}
+
+export interface TableFile extends Table {
+  /** Has one JSON object for each key. */
+  readonly file: string;
+  readonly lines: TableLines;
+}
+
+/**
+ * Writes each table to a file in `folder`, all as they are at one instant. They are read at the
+ * same time, since a node keeps an instant beyond its history window only for reads that have begun.
+ */
+export async function readTables(
+  terminal: Terminal,
+  client: CairnClient,
+  tables: readonly Table[],
+  folder: string,
+  options: KeysOptions,
+): Promise<TableFile[]> {
+  const first = tables[0]!.prefix;
+  const past = await keysOf(terminal, client, first, options);
+  const at = past.at ?? (await presentInstant(client, first));
+  const progress = startProgress(terminal, 'reading keys', 0);
+  let count = 0;
+  let hasFailed = false;
+  const read = async (table: Table, position: number): Promise<TableFile> => {
+    const [file, lines] = [path.join(folder, `table-${position}.ndjson`), new TableLines()];
+    await writeFile(file, '', { mode: 0o600 }).catch(throwAsTemporary);
+    for await (const page of exportPages(client, { prefix: table.prefix, at })) {
+      if (hasFailed) break;
+      await appendFile(file, lines.prepare(linesOf(page))).catch(throwAsTemporary);
+      progress.update((count += page.count));
+    }
+    return { ...table, file, lines };
+  };
+  const readings = tables.map(read);
+  try {
+    return await Promise.all(readings);
+  } catch (error) {
+    // Nothing may write to the folder while it is removed.
+    hasFailed = true;
+    await Promise.allSettled(readings);
+    throw error;
+  } finally {
+    progress.stop();
+  }
+}
+
+function throwAsTemporary(error: unknown): never {
+  throw temporaryFileError(error);
+}

@@ -1,0 +1,79 @@
+import { isAscii } from 'node:buffer';
+import { createReadStream } from 'node:fs';
+import { appendFile } from 'node:fs/promises';
+import path from 'node:path';
+import { UsageError } from '../../exit-code.js';
+import { beforeEndBySignal } from '../../process/end-signals.js';
+import { say, type Terminal, write } from '../../terminal/output.js';
+import { FileTarget } from '../transfer/file-target.js';
+import { BYTE_ORDER_MARK, cellOfJson, cellOfText, csvLine } from '../transfer/table/cells.js';
+import { temporaryFileError } from './database.js';
+import type { Rows, Script } from './script.js';
+
+/** Characters of CSV that are written at once. */
+const PIECE_LENGTH = 1 << 20;
+
+export function checkResultFile(file: string): void {
+  if (/\.(?:parquet|csv)$/i.test(file)) return;
+  const remedy = 'For JSON lines, send standard output to the file';
+  throw new UsageError(
+    `--to: expected a name that ends with .parquet or .csv, found ${JSON.stringify(file)}. ${remedy}`,
+  );
+}
+
+/**
+ * Writes the result to `file`, which keeps its old content until the new one is whole. It is opened
+ * before `load` reads the tables, so that a wrong path shows at once. The result goes to `folder`
+ * first: DuckDB may write nowhere else, and the start of a CSV file depends on all its rows.
+ */
+export async function writeResultFile(
+  terminal: Terminal,
+  script: Script,
+  { file, folder }: { readonly file: string; readonly folder: string },
+  load: () => Promise<void>,
+): Promise<void> {
+  if (!script.endsInQuery) throw new UsageError('--to: expected a query such as SELECT as the last statement');
+  const target = await FileTarget.open(file);
+  const forgetSignals = beforeEndBySignal(() => target.removeAtOnce());
+  try {
+    await load();
+    const draft = path.join(folder, 'result');
+    const { count, start } = /\.csv$/i.test(file)
+      ? await writeCsv((await script.rows())!, draft)
+      : { count: await script.writeParquet(draft), start: '' };
+    await Promise.race([copy(start, draft, { ...terminal, stdout: target.stream }), target.failed]);
+    await target.finish();
+    say(terminal, `${count === 1 ? '1 row is' : `${count} rows are`} in ${file}`);
+  } catch (error) {
+    await target.abandon();
+    throw error;
+  } finally {
+    forgetSignals();
+  }
+}
+
+async function copy(start: string, draft: string, target: Terminal): Promise<void> {
+  await write(target, start);
+  for await (const chunk of createReadStream(draft)) await write(target, chunk as Buffer);
+}
+
+/** The cells are those of `cairn export --format csv`, and NULL is an empty one. */
+async function writeCsv({ columns, rows }: Rows, draft: string): Promise<{ count: number; start: string }> {
+  let piece = `${csvLine(columns.map(cellOfText))}\n`;
+  let count = 0;
+  let start = '';
+  const flush = async (): Promise<void> => {
+    const bytes = Buffer.from(piece);
+    if (!isAscii(bytes)) start = BYTE_ORDER_MARK;
+    piece = '';
+    await appendFile(draft, bytes).catch((error: unknown) => Promise.reject(temporaryFileError(error)));
+  };
+  for await (const row of rows) {
+    // Readers skip an empty line.
+    piece += `${csvLine(row.map((json) => (json === 'null' ? '' : cellOfJson(json)))) || '""'}\n`;
+    count++;
+    if (piece.length >= PIECE_LENGTH) await flush();
+  }
+  await flush();
+  return { count, start };
+}

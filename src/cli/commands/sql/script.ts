@@ -1,0 +1,135 @@
+// Runs the user's SQL. DuckDB itself writes each cell as JSON, so every type keeps all its digits.
+import { messageOf, UsageError } from '../../exit-code.js';
+import { confine, type Database } from './database.js';
+import type { Connection, Result } from './duckdb.js';
+import { sqlName, sqlString, statementsOf, typeSql } from './sql-text.js';
+
+/** DuckDB's `ResultReturnType` of a statement that has rows, not only a count of changes. */
+const QUERY_RESULT = 3;
+/** The script is wrong, whatever the data is. */
+const MISTAKE =
+  /^(?:Parser|Syntax|Binder|Catalog|Permission|Invalid Configuration) Error|configuration has been locked/;
+/** What DuckDB writes for doubles that JSON does not have. The first choice skips strings. */
+const NOT_FINITE = /"[^"\\]*(?:\\.[^"\\]*)*"|(NaN|-?Infinity)/g;
+
+const REMEDIES: readonly (readonly [RegExp, string])[] = [
+  [/^Catalog Error: Table with name/, 'Each table needs --table NAME=PREFIX.'],
+  [/^Permission Error|extension/i, 'cairn sql opens no files and loads no extensions. --to FILE writes the result.'],
+  [
+    /^Binder Error: .*\bJSON\b/,
+    'A member with values of several types is JSON. Write TRY_CAST(value.total AS DOUBLE).',
+  ],
+  [/^Out of Memory Error/, "Begin the script with SET memory_limit = '8GB'; or SET threads = 1;"],
+];
+
+export interface Rows {
+  readonly columns: readonly string[];
+  /** Each cell is JSON text. */
+  readonly rows: AsyncIterable<readonly string[]>;
+}
+
+/** Statements of SQL, of which the last one gives the result. */
+export class Script {
+  /** Whether the last statement can stand in a FROM, as SELECT can and EXPLAIN can't. */
+  readonly endsInQuery: boolean;
+  readonly #database: Database;
+  readonly #statements: readonly string[];
+
+  private constructor(database: Database, statements: readonly string[], endsInQuery: boolean) {
+    this.#database = database;
+    this.#statements = statements;
+    this.endsInQuery = endsInQuery;
+  }
+
+  /** Checks the syntax, so that a typing error shows before any key is read. */
+  static async parse(database: Database, sql: string): Promise<Script> {
+    const { connection } = database;
+    const statements = statementsOf(sql);
+    if (statements.length === 0) throw new UsageError('expected SQL as an argument or on standard input, found none');
+    if (sql.includes('\0')) throw new UsageError('expected SQL as text, found a zero byte');
+    await explained(connection.extractStatements(sql), 0);
+    const endsInQuery = await connection.extractStatements(`FROM (${statements.at(-1)}\n)`).then(
+      () => true,
+      () => false,
+    );
+    return new Script(database, statements, endsInQuery);
+  }
+
+  /** Null if the last statement has no rows to show, as CREATE and SET. */
+  async rows(): Promise<Rows | null> {
+    await this.#runAllButLast();
+    if (this.endsInQuery) {
+      const result = await explained(this.#connection.stream(`SELECT to_json(COLUMNS(*)) ${this.#from}`), 1);
+      return rowsOf(result, (cell) => finiteJson((cell as string | null) ?? 'null'));
+    }
+    const result = await explained(this.#connection.run(this.#statements.at(-1)!), 0);
+    return result.returnType === QUERY_RESULT ? rowsOf(result, (cell) => JSON.stringify(cell)) : null;
+  }
+
+  /** The script must end in a query. Returns the number of rows. */
+  async writeParquet(file: string): Promise<number> {
+    await this.#runAllButLast();
+    const empty = await explained(this.#connection.run(`${this.#from} LIMIT 0`), 1);
+    const types = empty.columnTypes();
+    const columns = empty.columnNames().map((name, i) => {
+      // Parquet would get a double for an integer of 128 bits, such as each sum of integers.
+      const exact = typeSql(types[i]!, (simple) => (/^U?HUGEINT$/.test(simple) ? 'DECIMAL(38, 0)' : simple));
+      const isSame = exact === typeSql(types[i]!, (simple) => simple);
+      return isSame ? `#${i + 1} AS ${sqlName(name)}` : `CAST(#${i + 1} AS ${exact}) AS ${sqlName(name)}`;
+    });
+    const head = `COPY (SELECT ${columns.join(', ')} `;
+    const copy = `${head}${this.#from}) TO ${sqlString(file)} (FORMAT parquet)`;
+    const copied = await explained(this.#connection.run(copy), head.split('\n').length);
+    for await (const [row] of copied.yieldRowsJson()) return Number(row![0]);
+    return 0;
+  }
+
+  get #connection(): Connection {
+    return this.#database.connection;
+  }
+
+  /** The last statement as a table. It begins on the second line, and may end in a comment. */
+  get #from(): string {
+    return `FROM (\n${this.#statements.at(-1)}\n)`;
+  }
+
+  async #runAllButLast(): Promise<void> {
+    await confine(this.#database);
+    for (const statement of this.#statements.slice(0, -1)) await explained(this.#connection.run(statement), 0);
+  }
+}
+
+function rowsOf(result: Result, jsonOf: (cell: unknown) => string): Rows {
+  async function* rows(): AsyncGenerator<string[]> {
+    try {
+      for await (const chunk of result.yieldRowsJson()) for (const row of chunk) yield row.map(jsonOf);
+    } catch (error) {
+      throw sqlError(error, 1);
+    }
+  }
+  return { columns: result.columnNames(), rows: rows() };
+}
+
+function finiteJson(json: string): string {
+  if (!json.includes('NaN') && !json.includes('Infinity')) return json;
+  return json.replaceAll(NOT_FINITE, (found, word?: string) => (word === undefined ? found : `"${word}"`));
+}
+
+function explained<T>(running: Promise<T>, addedLines: number): Promise<T> {
+  return running.catch((error: unknown) => Promise.reject(sqlError(error, addedLines)));
+}
+
+/** `addedLines`: how many lines of the command's own SQL came before the user's. */
+function sqlError(cause: unknown, addedLines: number): Error {
+  const message = messageOf(cause)
+    .replace(/^Failed to extract statements: /, '')
+    .replace(/(\n\tCandidate functions:(?:\n\t.*){4})(?:\n\t.*)+/, '$1\n\t...')
+    // The mark below the line stays in place if the number keeps its width.
+    .replace(/\n+LINE (\d+):(.*\n.*)$/, (_, line: string, rest: string) => {
+      const own = Number(line) - addedLines;
+      return own < 1 ? '' : `\nLINE ${String(own).padStart(line.length)}:${rest}`;
+    });
+  const remedy = REMEDIES.find(([pattern]) => pattern.test(message.split('\n')[0]!))?.[1];
+  const text = remedy === undefined ? message : `${message}\n${remedy}`;
+  return MISTAKE.test(message) ? new UsageError(text, { cause }) : new Error(text, { cause });
+}

@@ -1,0 +1,88 @@
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { addConnectionOptions, type ConnectionOptions } from '../../connect/connection-options.js';
+import { withClient } from '../../connect/connection.js';
+import { UsageError } from '../../exit-code.js';
+import { readText, sayIfTyped } from '../../input/input.js';
+import { type Moment, momentOption } from '../../input/moment-option.js';
+import { OUTPUT_FORMATS, type OutputFormat, type Terminal, warn } from '../../terminal/output.js';
+import { type Database, withDatabase } from './database.js';
+import { loadTable } from './load-table.js';
+import { printRows } from './print-rows.js';
+import { readTables, type Table } from './read-tables.js';
+import { checkResultFile, writeResultFile } from './result-file.js';
+import { Script } from './script.js';
+
+/** All tables are read at the same time. */
+const MAX_TABLES = 16;
+
+interface SqlOptions extends ConnectionOptions {
+  readonly table?: readonly Table[];
+  readonly at?: Moment;
+  readonly json?: true;
+  readonly to?: string;
+  readonly output?: OutputFormat;
+}
+
+export function defineSql(command: Command, terminal: Terminal): void {
+  const output = new Option('-o, --output <format>', 'how to print rows; by default a table on a terminal, else json');
+  command
+    .option('--table <name=prefix>', 'read the keys with this prefix as a table; may be repeated', addTable)
+    .addOption(momentOption('--at', 'read the tables as they were then'))
+    .option('--json', 'infer no types: the column value is JSON')
+    .option('--to <file>', 'write the result to a .parquet or .csv file, which is replaced when it is whole')
+    .addOption(output.choices(OUTPUT_FORMATS).conflicts('to'))
+    .addHelpText(
+      'after',
+      `
+A table has the columns key, value and revision. All tables show one instant. DuckDB runs the SQL in this
+process, and changes nothing in Cairn. Of several statements the last one gives the result. It needs the
+package @duckdb/node-api, and says how to install that.
+
+Examples:
+  cairn sql --table orders=order: 'SELECT value.address.city, sum(value.total) FROM orders GROUP BY 1'
+  cairn sql --table orders=order: 'DESCRIBE SELECT value.* FROM orders'
+  cairn sql --table orders=order: --table users=user: --to report.csv < report.sql
+  cairn sql --table orders=order: --at 5m --to orders.parquet 'SELECT key, value.* FROM orders'`,
+    )
+    .action((sql: string | undefined, options: SqlOptions) => runSql(terminal, sql ?? '-', options));
+  addConnectionOptions(command);
+}
+
+function addTable(text: string, earlier: readonly Table[] = []): Table[] {
+  const equals = text.indexOf('=');
+  if (equals < 1) throw new InvalidArgumentError('expected NAME=PREFIX, such as orders=order: or all= for all keys');
+  const name = text.slice(0, equals);
+  if (earlier.some((table) => table.name.toLowerCase() === name.toLowerCase())) {
+    throw new InvalidArgumentError('expected each name once; SQL ignores the case of names');
+  }
+  if (earlier.length === MAX_TABLES) throw new InvalidArgumentError(`expected at most ${MAX_TABLES} tables`);
+  return [...earlier, { name, prefix: text.slice(equals + 1) }];
+}
+
+async function runSql(terminal: Terminal, argument: string, options: SqlOptions): Promise<void> {
+  const { to: file, output = terminal.stdout.isTTY === true ? 'table' : 'json' } = options;
+  if (file !== undefined) checkResultFile(file);
+  if (/^\S+\.sql$/i.test(argument)) throw new UsageError(`expected SQL, found the name of a file. Write < ${argument}`);
+  await withDatabase(async (database) => {
+    sayIfTyped(terminal, argument, 'SQL');
+    const sql = argument === '-' ? (await readText('-', terminal)).toString() : argument;
+    const script = await Script.parse(database, sql);
+    const load = (): Promise<void> => loadTables(terminal, database, options);
+    if (file !== undefined) {
+      await writeResultFile(terminal, script, { file, folder: database.folder }, load);
+      return;
+    }
+    await load();
+    const rows = await script.rows();
+    if (rows !== null) await printRows(terminal, rows, output);
+  });
+}
+
+async function loadTables(terminal: Terminal, { connection, folder }: Database, options: SqlOptions): Promise<void> {
+  const tables = options.table;
+  if (tables === undefined) return;
+  const files = await withClient(options, (client) => readTables(terminal, client, tables, folder, options));
+  for (const file of files) {
+    for (const warning of await loadTable(connection, file, options.json === true)) warn(terminal, warning);
+  }
+}

@@ -1,0 +1,48 @@
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { test } from 'node:test';
+import { installRemedy } from '../../../../src/cli/commands/sql/duckdb.js';
+import { statementsOf } from '../../../../src/cli/commands/sql/sql-text.js';
+import { temporaryDirectory } from '../../../integration/data-directory.js';
+import { projectRoot } from '../../../tidy/source-tree.js';
+
+test('in a project without DuckDB the command says what to install, and where', (t) => {
+  const project = temporaryDirectory(t);
+  const [from, to] = [projectRoot(), path.join(project, 'node_modules/cairn-kv')];
+  for (const name of ['package.json', 'dist/src/cli/cairn.js']) cpSync(path.join(from, name), path.join(to, name));
+  const filter = (file: string): boolean => path.basename(file) !== 'workers';
+  cpSync(path.join(from, 'dist/bundle'), path.join(to, 'dist/bundle'), { recursive: true, filter });
+  mkdirSync(path.join(to, 'node_modules'));
+  for (const name of readdirSync(path.join(from, 'node_modules')).filter((each) => each !== '@duckdb')) {
+    symlinkSync(path.join(from, 'node_modules', name), path.join(to, 'node_modules', name));
+  }
+  writeFileSync(path.join(project, 'package.json'), '{}');
+  const command = [path.join(to, 'dist/src/cli/cairn.js'), 'sql', 'SELECT 1'];
+  const { status, stderr } = spawnSync(process.execPath, command, { encoding: 'utf8' });
+  assert.match(stderr, /needs DuckDB, which is not installed.*\n {2}cd .* && npm install @duckdb\/node-api@\d\S+\n$/);
+  assert.equal(status, 1);
+});
+
+test('the remedy fits a clone, a global install and npx', (t) => {
+  const home = temporaryDirectory(t);
+  const remedy = (root: string): string => installRemedy(path.join(home, root), 'duck@1');
+  assert.match(remedy("Ann's cairn"), /cd '.*Ann'\\''s cairn' && npm install --ignore-scripts$/);
+  assert.match(remedy('lib/node_modules/cairn-kv'), /npm install --global duck@1$/);
+  assert.match(remedy('.npm/_npx/1f/node_modules/cairn-kv'), /npx --package=duck@1 /);
+});
+
+test('only the command sql has code that names DuckDB, so no node or worker loads it', () => {
+  const bundle = path.join(projectRoot(), 'dist/bundle');
+  const naming = readdirSync(bundle, { recursive: true, encoding: 'utf8' }).filter(
+    (file) => file.endsWith('.js') && readFileSync(path.join(bundle, file), 'utf8').includes('"@duckdb/'),
+  );
+  assert.match(naming.join(), /^sql-command-\w+\.js$/);
+});
+
+test('a semicolon ends a statement only outside of quotes and comments', () => {
+  const first = String.raw`SELECT ';''', "a;""", e'\';', '\', $$;$$, $x$ $$; $x$, a$b$ /* ; /* ; */ ; */ -- ;` + '\n';
+  assert.deepEqual(statementsOf(`${first};; FROM t; -- end;\n/* */`), [first, '\n FROM t']);
+  assert.deepEqual(statementsOf("SELECT 'open; FROM t"), ["SELECT 'open; FROM t"]);
+});
