@@ -2,15 +2,17 @@
 // do. They must change in the same log entry, or a crash would leave them inconsistent. So every
 // write of a user's key goes through `applyChange`, which writes the row, adds the rows derived
 // from the new value and deletes those derived from the old one. The derived rows are those of the
-// expiry index (expiry-rows.ts).
+// expiry index (expiry-rows.ts) and of the indexes that users define (index-rows.ts).
 
+import type { CairnError } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
 import { ROW_OVERHEAD_BYTES, type RowWriter } from '../groups/rows.js';
 import { recordExpiresAt } from '../lsm/record.js';
 import { EXPIRIES, USER_DATA } from '../lsm/row-key.js';
 import { EXPIRY_KEY_BYTES, writeExpiryKey } from './expiry-rows.js';
 import type { Key } from './key.js';
-import { NOT_HERE, type ValueToStore, type Version } from './state.js';
+import { NOT_HERE, type IndexUpkeep, type ValueToStore, type Version } from './state.js';
+import { entryProblem } from './write-limits.js';
 
 /**
  * The derived rows of a version that a write replaces: the key of its expiry row, if it has one.
@@ -22,10 +24,12 @@ const scratch = new Uint8Array(EXPIRY_KEY_BYTES);
 
 /**
  * Stores `value` under `key` at `revision`, or deletes the key if `value` is null. `own` repeats
- * `revision` if that is not the revision of the entry, as when an intent is resolved.
+ * `revision` if that is not the revision of the entry, as when an intent is resolved. It invalidates
+ * the version that `State.read` has returned.
  */
 export function applyChange(
   rows: RowWriter,
+  indexes: Pick<IndexUpkeep, 'change'>,
   key: Key,
   value: ValueToStore | null,
   expiresAt: Revision,
@@ -42,6 +46,19 @@ export function applyChange(
     rows.put(EXPIRIES, { bytes: scratch, hash: 0 }, key.bytes, expiresAt, '', own);
   }
   if (stale !== null) rows.delete(EXPIRIES, { bytes: stale, hash: 0 }, own);
+  indexes.change(rows, key, value, expiresAt, revision, own);
+}
+
+/**
+ * A write of many keys calls this after its changes, as only then their index rows are known. If
+ * they are too many for one entry, it drops all rows and returns the error.
+ */
+export function dropIfTooLarge(rows: RowWriter, indexes: IndexUpkeep, maxEntryBytes: number): CairnError | null {
+  const problem = indexes.rowCount === 0 ? null : entryProblem(rows.length, indexes.rowCount, maxEntryBytes);
+  if (problem === null) return null;
+  rows.clear();
+  indexes.dropped();
+  return problem;
 }
 
 /**
@@ -57,7 +74,10 @@ export function staleRowsOf(key: Key, version: Version | null): StaleRows {
   return expiryKey;
 }
 
-/** The most bytes that `applyChange` writes. A value that never expires must have no stale rows. */
+/**
+ * The most bytes that `applyChange` writes beside index rows. A value that never expires must have no
+ * stale rows.
+ */
 export function maxChangeBytes({ bytes: { length } }: Key, value: ValueToStore | null, expires: boolean): number {
   if (value === null) return ROW_OVERHEAD_BYTES + length + EXPIRY_ROW_BYTES;
   const rowBytes = ROW_OVERHEAD_BYTES + length + value.contentType.length + value.value.length;

@@ -2,7 +2,7 @@ import { CairnError } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
 import { errorFromWire, errorToWire, type RequestFields, type ResponseFields } from '../codec/client-protocol.js';
 import type { RowWriter } from '../groups/rows.js';
-import { applyChange, maxChangeBytes, staleRowsOf, type StaleRows } from './apply-change.js';
+import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf, type StaleRows } from './apply-change.js';
 import type { CommandRoute, CommandSpec } from './command-spec.js';
 import { isNever, type Answer, type Done, type Idempotent, type Outcome } from './command.js';
 import { endOf } from './content.js';
@@ -88,10 +88,10 @@ export const BATCH: CommandSpec<Batch> = {
       if (violation !== null) return violation;
       const put = operation.kind === 'put' ? operation : null;
       const expiresAt = put === null ? 0 : endOf(put.expiry, revision, state.clockLag);
-      if (writes[i]!) applyChange(rows, operation.key, put, expiresAt, stale[i] ?? null, revision);
+      if (writes[i]!) applyChange(rows, state.indexes, operation.key, put, expiresAt, stale[i] ?? null, revision);
       return put === null ? { revision: answered, deleted: writes[i]! } : { revision: answered };
     });
-    return { revision: answered, results };
+    return dropIfTooLarge(rows, state.indexes, limits.maxEntryBytes) ?? { revision: answered, results };
   },
 
   encode: ({ operations }) => ({ batch: { operations: operations.map((each) => specOf(each).encode(each)) } }),
@@ -111,7 +111,7 @@ function isBlindPut(operation: BatchOperation): operation is BatchOperation & Pu
   return operation.kind === 'put' && isNever(operation.expiry);
 }
 
-/** The hot path: puts without an expiry read no key, and all that are stored have one answer. */
+/** The hot path: puts without an expiry need no version, and all that are stored have one answer. */
 function evaluateBlindPuts(
   puts: readonly Put[],
   state: State,
@@ -129,11 +129,13 @@ function evaluateBlindPuts(
   for (let i = 0; i < puts.length; i++) {
     const put = puts[i]!;
     const violation = state.violation(put.key, put);
-    if (violation === null) applyChange(rows, put.key, put, 0, null, revision);
+    if (violation === null) applyChange(rows, state.indexes, put.key, put, 0, null, revision);
     else results[i] = violation;
     isChange ||= violation === null;
   }
-  return { revision: isChange ? revision : state.revision, results };
+  return (
+    dropIfTooLarge(rows, state.indexes, maxEntryBytes) ?? { revision: isChange ? revision : state.revision, results }
+  );
 }
 
 /** Splits a batch into one for each partition, and answers when all of them are answered. */

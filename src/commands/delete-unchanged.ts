@@ -2,7 +2,7 @@ import { compareBytes } from '../base/bytes.js';
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
-import { applyChange, maxChangeBytes, staleRowsOf } from './apply-change.js';
+import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf } from './apply-change.js';
 import type { CommandRoute, CommandSpec } from './command-spec.js';
 import type { Done, Idempotent, Outcome } from './command.js';
 import { copyKey, type Key } from './key.js';
@@ -38,7 +38,7 @@ export const DELETE_UNCHANGED: CommandSpec<DeleteUnchanged> = {
     return keys.every(({ partition }) => partition === first) ? first : -1;
   },
 
-  evaluate({ keys, upTo }, state, _limits, revision, rows) {
+  evaluate({ keys, upTo }, state, limits, revision, rows) {
     rows.reserve(keys.reduce((sum, key) => sum + maxChangeBytes(key, null, false), 0));
     let isKnown = true;
     let deletedCount = 0;
@@ -48,11 +48,12 @@ export const DELETE_UNCHANGED: CommandSpec<DeleteUnchanged> = {
       if (version === NOT_HERE) isKnown = false;
       if (!isKnown || version === null) continue;
       if (version.revision > upTo && !bugPlanted('range-delete-takes-newer-keys')) continue;
-      applyChange(rows, key, null, 0, staleRowsOf(key, version), revision);
+      applyChange(rows, state.indexes, key, null, 0, staleRowsOf(key, version), revision);
       deletedCount++;
     }
     if (!isKnown) return 'needs-fetch';
-    return { revision: deletedCount > 0 ? revision : state.revision, deletedCount };
+    const problem = dropIfTooLarge(rows, state.indexes, limits.maxEntryBytes);
+    return problem ?? { revision: deletedCount > 0 ? revision : state.revision, deletedCount };
   },
 
   encode: ({ keys, upTo }) => ({ deleteUnchanged: { keys: keys.map(({ bytes }) => bytes), upTo } }),
@@ -83,13 +84,33 @@ export function deletedBy(outcome: Outcome): number {
 
 /** Splits the command into one for each partition, and answers when all of them are answered. */
 function writeParts({ kind, keys, upTo, retry, user }: DeleteUnchanged, route: CommandRoute, done: Done): void {
-  const parts = partsOf(keys, ({ partition }) => partition);
+  // The halves of a part are written after this returns.
+  const parts = partsOf(keys.map(copyKey), ({ partition }) => partition);
   const outcomes: Outcome[] = [];
   for (const { partition, items } of parts) {
-    route.write(partition, withSender({ kind, keys: items, upTo }, retry, user), (outcome) => {
+    writePart(partition, withSender({ kind, keys: items, upTo }, retry, user), route, (outcome) => {
       if (outcomes.push(outcome) === parts.length) done(sumOf(outcomes));
     });
   }
+}
+
+/**
+ * Nobody knows beforehand how many index rows the keys have. If they are too many for one entry, the
+ * halves are deleted in turn. Those have no record for a retry, and need none: a second attempt
+ * finds nothing to delete.
+ */
+function writePart(partition: number, part: DeleteUnchanged, route: CommandRoute, done: Done): void {
+  const { kind, keys, upTo, user } = part;
+  const writeHalf = (half: readonly Key[], halfDone: Done): void =>
+    writePart(partition, withSender({ kind, keys: half, upTo }, undefined, user), route, halfDone);
+  route.write(partition, part, (outcome) => {
+    if (!(outcome instanceof CairnError) || outcome.code !== 'too_large' || keys.length === 1) return done(outcome);
+    const middle = keys.length >>> 1;
+    writeHalf(keys.slice(0, middle), (first) => {
+      if (first instanceof CairnError) done(first);
+      else writeHalf(keys.slice(middle), (second) => done(sumOf([first, second])));
+    });
+  });
 }
 
 function sumOf(outcomes: readonly Outcome[]): Outcome {

@@ -43,7 +43,15 @@ export const PATCH: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
       // A patch that only renews the expiry leaves the value as it is.
       const violation = after.value === before?.value ? null : state.violation(key, after);
       if (violation !== null) return violation;
-      applyChange(rows, key, after, expiryOf(after, revision, state.clockLag), staleRowsOf(key, version), revision);
+      applyChange(
+        rows,
+        state.indexes,
+        key,
+        after,
+        expiryOf(after, revision, state.clockLag),
+        staleRowsOf(key, version),
+        revision,
+      );
       return { revision };
     } catch (error) {
       return errorOrThrow(error);

@@ -31,7 +31,7 @@ export const PUT: CommandSpec<Put, Pick<RequestFields, 'put'>> = {
 
   evaluate(put, state, _limits, revision, rows) {
     const { key, condition, expiry } = put;
-    // A plain put is a blind write: it does not look at the key.
+    // A plain put is a blind write: it does not look at the key, unless an index covers it.
     const version = condition !== null || !isNever(expiry) ? state.read(key) : null;
     if (condition !== null) {
       if (version === NOT_HERE) return 'needs-fetch';
@@ -40,7 +40,15 @@ export const PUT: CommandSpec<Put, Pick<RequestFields, 'put'>> = {
     }
     const violation = state.violation(key, put);
     if (violation !== null) return violation;
-    applyChange(rows, key, put, endOf(expiry, revision, state.clockLag), staleRowsOf(key, version), revision);
+    applyChange(
+      rows,
+      state.indexes,
+      key,
+      put,
+      endOf(expiry, revision, state.clockLag),
+      staleRowsOf(key, version),
+      revision,
+    );
     return { revision };
   },
 

@@ -1,6 +1,8 @@
 import type { CairnError } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
+import type { RowWriter } from '../groups/rows.js';
 import { recordPayloadStart } from '../lsm/record.js';
+import type { Index } from './index-rows.js';
 import type { Key } from './key.js';
 
 /** The latest state of one partition, unapplied writes included, at the time of the evaluation. */
@@ -23,6 +25,47 @@ export interface State {
   readonly schemaEpoch: number;
   /** How far the revisions lag behind the wall clock. Each ttl is extended by this much. */
   readonly clockLag: Revision;
+  readonly indexes: IndexUpkeep;
+}
+
+export interface IndexRowsSize {
+  readonly rowCount: number;
+  /** What the rows take in an entry. */
+  readonly bytes: number;
+}
+
+/**
+ * Writes the rows of secondary indexes during one evaluation. It reads stored values by itself, and
+ * has the evaluation repeated if one is on disk. A call invalidates the version of `State.read`.
+ */
+export interface IndexUpkeep {
+  /** The index rows that were written so far, deletions included. */
+  readonly rowCount: number;
+  /** Turns the rows of the key's stored value into those of `value`. Only `applyChange` calls it. */
+  change(
+    rows: RowWriter,
+    key: Key,
+    value: ValueToStore | null,
+    expiresAt: Revision,
+    revision: Revision,
+    own: Revision,
+  ): void;
+  /** The rows that were written so far are dropped. */
+  dropped(): void;
+  /** Makes further changes of this evaluation ignore the indexes that were created after `epoch`. */
+  leaveOutAfter(epoch: number): void;
+  /**
+   * The most that `change` writes at `revision` or later, if the key is not written meanwhile. Null
+   * means that no index covers the key.
+   */
+  worstChange(key: Key, value: ValueToStore | null, revision: Revision): IndexRowsSize | null;
+  /**
+   * Writes the rows of the key's stored value in one index. If they would grow an entry that has
+   * rows beyond `maxBytes`, it writes nothing and returns false.
+   */
+  build(rows: RowWriter, index: Index, key: Key, revision: Revision, maxBytes: number): boolean;
+  /** Deletes a row of an index that no longer exists. */
+  remove(rows: RowWriter, row: Uint8Array): void;
 }
 
 export interface ValueToStore {

@@ -9,7 +9,7 @@ import { isNever, type Answer } from './command.js';
 import type { Compare } from './compare.js';
 import type { TxnOperation } from './txn-operation.js';
 import { contentOf, expiryOf, patchedContent, type Content } from './content.js';
-import { applyChange, maxChangeBytes, staleRowsOf } from './apply-change.js';
+import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf } from './apply-change.js';
 import { tooLarge, type WriteLimits } from './write-limits.js';
 import type { State } from './state.js';
 import { KEY_BYTES, type Key } from './key.js';
@@ -195,11 +195,13 @@ export function writeChanges(
   for (const { key, content } of changes) {
     const expiresAt = content === null ? 0 : expiryOf(content, revision, state.clockLag);
     const stale = content === null || expiresAt !== 0 ? staleRowsOf(key, state.read(key)) : null;
-    applyChange(rows, key, content, expiresAt, stale, revision, own);
+    applyChange(rows, state.indexes, key, content, expiresAt, stale, revision, own);
   }
+  const problem = dropIfTooLarge(rows, state.indexes, maxEntryBytes);
+  if (problem !== null) throw problem;
 }
 
-/** The most bytes that the rows of these changes take. */
+/** The most bytes that the rows of these changes take, beside their index rows. */
 export function changesBytes(changes: readonly Change[]): number {
   let sum = 0;
   for (const { key, content } of changes) {

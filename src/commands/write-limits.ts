@@ -11,6 +11,9 @@ export interface WriteLimits {
 /** Bounds how long one request can hold the event loop. */
 export const MAX_BATCH_KEYS = 10_000;
 
+/** The limit for one write in one partition. It counts new rows and deleted ones. */
+export const MAX_INDEX_ROWS = 20_000;
+
 export function sizeProblem(what: string, { length }: Uint8Array, { maxValueBytes }: WriteLimits): CairnError | null {
   return valueProblem(length, maxValueBytes, what);
 }
@@ -54,6 +57,13 @@ export function firstProblem<T>(list: readonly T[], problemOf: (each: T) => Cair
     if (problem !== null) return problem;
   }
   return null;
+}
+
+/** Returns why an entry of this size can't be written, or null. */
+export function entryProblem(bytes: number, indexRows: number, maxEntryBytes: number): CairnError | null {
+  if (indexRows <= MAX_INDEX_ROWS) return bytes <= maxEntryBytes ? null : tooLarge(bytes, maxEntryBytes);
+  const expected = `expected a write that changes at most ${MAX_INDEX_ROWS} index rows in one partition`;
+  return new CairnError('too_large', `${expected}, found more; write fewer keys at once`);
 }
 
 export function tooLarge(found: number, maxEntryBytes: number): CairnError {

@@ -476,6 +476,16 @@ export class Engine {
     });
   }
 
+  /** The number of the memtable that takes inserts now. Later ones have higher numbers. */
+  get activeMemtable(): number {
+    return this.#memtables.rotationCount;
+  }
+
+  /** `lookup` finds all that was inserted into this memtable or a later one without the disk. */
+  get oldestMemtable(): number {
+    return this.#memtables.rotationCount - this.#memtables.frozen.length;
+  }
+
   /** All versions of all rows; must be closed. */
   cursor(bounds: RowBounds = {}): EngineCursor {
     this.#shortLived.moveToMemtable();

@@ -2,7 +2,7 @@ import { xxHash32 } from '../base/hash.js';
 import type { Revision } from '../base/times.js';
 import type { Engine } from '../engine/engine.js';
 import type { PrefetchList } from '../lsm/memtable/hash-index.js';
-import { spaceOf, TRANSACTIONS } from '../lsm/row-key.js';
+import { spaceOf } from '../lsm/row-key.js';
 import { MANY_KEYS, RowReader } from './rows.js';
 
 const rows = new RowReader();
@@ -11,8 +11,8 @@ const rows = new RowReader();
  * Stores the rows of a write entry. Reads no clock and no other data, so each replica gets the same
  * bytes (rule data-and-index-together). All rows of an entry become visible in this synchronous
  * step (rule batches-are-atomic). They go into one memtable, so a flush covers whole entries.
- * `keyHash` is that of the only key, or MANY_KEYS. Returns whether the entry has rows of the
- * namespace TRANSACTIONS.
+ * `keyHash` is that of the only key, or MANY_KEYS. Returns the namespaces of the rows, for
+ * `hasNamespace`.
  */
 export function applyWrite(
   engine: Engine,
@@ -22,8 +22,8 @@ export function applyWrite(
   start: number,
   length: number,
   keyHash: number,
-): boolean {
-  let isOfTransaction = false;
+): number {
+  let namespaces = 0;
   let count = 1;
   if (keyHash === MANY_KEYS) {
     count = 0;
@@ -34,7 +34,7 @@ export function applyWrite(
   rows.open(bytes, start, length, revision);
   while (rows.next()) {
     const { keyStart, keyLength } = rows;
-    if (rows.namespace === TRANSACTIONS) isOfTransaction = true;
+    namespaces |= 1 << rows.namespace;
     engine.insert(
       spaceOf(replicaId, rows.namespace),
       bytes,
@@ -47,7 +47,11 @@ export function applyWrite(
       rows.recordLength,
     );
   }
-  return isOfTransaction;
+  return namespaces;
+}
+
+export function hasNamespace(namespaces: number, namespace: number): boolean {
+  return (namespaces & (1 << namespace)) !== 0;
 }
 
 /** Adds the keys of a write entry to `list`, as far as it has room. */

@@ -104,6 +104,8 @@ export class Group {
    * before their write is answered.
    */
   onTransaction: ((entry: Entry) => void) | null = null;
+  /** Rises with each applied entry that has rows of the namespace CLUSTER_DATA, for caches of them. */
+  clusterDataChanges = 0;
   /** The data may have locks or decisions of transactions. */
   hasOpenTransactions: boolean;
   /**

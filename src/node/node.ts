@@ -16,6 +16,7 @@ import type { Upgrade } from '../cluster/members/upgrade.js';
 import { partitionMap, type PartitionMap } from '../cluster/partition-map.js';
 import { Settings } from '../cluster/settings.js';
 import type { RaftTransport } from '../groups/host/raft-transport.js';
+import { Indexes, type IndexTuning } from '../indexes/indexes.js';
 import type { PeerLimits } from '../peers/limits.js';
 import type { PeerTransport } from '../peers/transport.js';
 import type { Network } from '../ports/network.js';
@@ -76,6 +77,7 @@ export interface NodeOptions
     readonly parts?: Pick<PartReadsOptions, 'pageBytes'>;
     readonly pool?: Partial<ScanPoolLimits>;
     readonly queries?: Partial<StepLimits>;
+    readonly indexes?: IndexTuning;
     readonly backups?: Partial<BackupTuning>;
     /** Wraps the transport of the groups. The simulator loses single messages there. */
     readonly carry?: (transport: RaftTransport) => RaftTransport;
@@ -100,6 +102,7 @@ export interface Node extends LocalNode, Reads {
   readonly consumers: Consumers;
   readonly historyBegin: HistoryBegin;
   readonly schemas: Schemas;
+  readonly indexes: Indexes;
   readonly access: Access;
   readonly backups: Backups | null;
 }
@@ -191,6 +194,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   const transactions = new Transactions({ ...context, records, locks, writer });
   const claims = new IdempotencyReservations({ ...context, partitionCount: host.groups.length, writer });
   const schemas = new Schemas({ ...context, ...schemaCache, writer });
+  const indexes = new Indexes({ ...context, ...schemaCache, ...options.tuning?.indexes, writer, records, locks });
   const { membership, upgrade } = await openMembers({ ...context, ...links });
   const access = await Access.open({ ...context, isJoining: known.isJoining });
   const reads = openReads(context, transactions);
@@ -235,6 +239,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   access.start();
   backups?.start();
   consumers.start();
+  indexes.start();
   await listen(options, links, host, membership);
   return {
     ...local,
@@ -250,6 +255,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     consumers,
     historyBegin,
     schemas,
+    indexes,
     backups: backups ?? null,
     async close() {
       backups?.close();
@@ -257,6 +263,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
       consumers.close();
       queries.close();
       watches.close();
+      indexes.close();
       await local.close();
       transactions.close();
       membership.close();

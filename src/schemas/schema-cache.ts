@@ -5,8 +5,10 @@ import type { Group } from '../groups/group.js';
 import type { RowWriter } from '../groups/rows.js';
 import { CLUSTER_DATA } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
+import { IndexSet } from '../commands/index-set.js';
 import { systemKey, type Key } from '../commands/key.js';
 import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../commands/state.js';
+import { NOT_BEGUN, writeProgress } from './index-progress.js';
 import type { LongChecks } from './long-checks.js';
 import { loggedViolation } from './logged-violation.js';
 import { ruleFor, rulesOf, type PrefixRule } from './prefix-rule.js';
@@ -14,7 +16,7 @@ import type { SchemaSet } from './schema-set.js';
 
 /** A row in each partition has the epoch of the schemas that check its writes, in digits. */
 const NAME = Buffer.from('schemas');
-const ADOPTED: Key = systemKey(NAME);
+export const ADOPTED: Key = systemKey(NAME);
 /** Values that do not fit are logged at most so often. */
 const LOG_EVERY_MS = 1000;
 
@@ -25,12 +27,17 @@ export interface SchemaCacheOptions {
 }
 
 /**
- * The newest schemas that this node knows, and which epoch each partition that it leads has adopted
+ * The newest schemas and indexes that this node knows, and which epoch each partition that it leads has adopted
  * (rule schemas-never-go-back).
  */
 export class SchemaCache {
   /** 0: this node knows of no schemas. */
   epoch = 0;
+  indexes = new IndexSet();
+  /** The cluster has an index, or had one. Until then no partition has index rows. */
+  hasHadIndexes = false;
+  /** Called when this node has a newer set. */
+  onChanged: () => void = () => undefined;
   readonly longChecks: LongChecks;
   /** Values that were stored although they do not fit. */
   warnings = 0;
@@ -45,9 +52,12 @@ export class SchemaCache {
     this.longChecks = options.longChecks;
   }
 
-  changed({ epoch, schemas }: SchemaSet): void {
+  changed({ epoch, schemas, indexes }: SchemaSet): void {
     this.epoch = epoch;
     this.#rules = rulesOf(schemas, this.#rules);
+    this.indexes = new IndexSet(indexes, this.indexes);
+    this.hasHadIndexes = indexes !== undefined;
+    this.onChanged();
   }
 
   /** The schema for the values of a key, or null. */
@@ -73,8 +83,14 @@ export class SchemaCache {
     return this.#adopted[partition]!.epoch < this.epoch;
   }
 
-  /** Adds to an entry that its values were checked with newer schemas than those before. */
-  adopt(rows: RowWriter): void {
+  /**
+   * Adds to an entry that it was written with a newer set than those before. Each new index gets its
+   * progress row, so that no index has rows which a removal would not find.
+   */
+  adopt({ partition }: Group, rows: RowWriter): void {
+    for (const { id } of this.indexes.all) {
+      if (id > this.#adopted[partition]!.epoch) writeProgress(rows, id, partition, NOT_BEGUN);
+    }
     if (!bugPlanted('schema-adoption-unwritten')) {
       rows.put(CLUSTER_DATA, ADOPTED, Buffer.from(String(this.epoch)), 0, '');
     }
@@ -99,7 +115,8 @@ export class SchemaCache {
   }
 }
 
-function epochOf(version: Version): number {
+/** Decodes the row ADOPTED. */
+export function epochOf(version: Version): number {
   const text = Buffer.from(payloadOf(version)).toString();
   if (/^\d{1,15}$/.test(text)) return Number(text);
   throw new CorruptionError('schemas', 'an epoch', text.slice(0, 40));

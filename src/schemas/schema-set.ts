@@ -1,5 +1,7 @@
 import { CairnError } from '../base/errors.js';
+import type { IndexDefinition } from '../commands/index-rows.js';
 import { defineSetting, type SettingDefinition } from '../cluster/settings.js';
+import { isIndexDefinition, withDefinition, type NewIndex } from './index-definitions.js';
 
 /** `warn`: values that do not fit are stored, and counted. */
 export const SCHEMA_MODES = ['enforce', 'warn'] as const;
@@ -17,12 +19,14 @@ export interface PrefixSchema {
   readonly schema: string;
 }
 
-/** All schemas of the cluster, a cluster setting. */
+/** All schemas and indexes of the cluster, a cluster setting. */
 export interface SchemaSet {
   /** Rises by one with each change. */
   readonly epoch: number;
   /** The schemas are sorted by prefix. */
   readonly schemas: readonly PrefixSchema[];
+  /** They are sorted by name. The member is absent until the first index is created. */
+  readonly indexes?: readonly IndexDefinition[];
 }
 
 export const MAX_PREFIX_BYTES = 1024;
@@ -48,25 +52,49 @@ export function withSchema(set: SchemaSet | null, wanted: Omit<PrefixSchema, 've
     const expected = `expected at most ${MAX_SCHEMAS} schemas with ${MAX_SET_BYTES} bytes`;
     throw new CairnError('too_large', `${expected}, found ${next.length} with ${bytes}`);
   }
-  return { epoch: epoch + 1, schemas: next.sort((a, b) => (a.prefix < b.prefix ? -1 : 1)) };
+  return { ...set, epoch: epoch + 1, schemas: next.sort((a, b) => (a.prefix < b.prefix ? -1 : 1)) };
 }
 
 /** Returns null if there is no schema for the prefix. */
 export function withoutSchema(set: SchemaSet | null, prefix: string): SchemaSet | null {
   const known = schemaOf(set, prefix);
   if (set === null || known === undefined) return null;
-  return { epoch: set.epoch + 1, schemas: set.schemas.filter((each) => each !== known) };
+  return { ...set, epoch: set.epoch + 1, schemas: set.schemas.filter((each) => each !== known) };
+}
+
+export function indexNamed(set: SchemaSet | null, name: string): IndexDefinition | undefined {
+  return set?.indexes?.find((each) => each.name === name);
+}
+
+/** Returns null if the set has this index. Throws `index_refused` and `too_large`. */
+export function withIndex(set: SchemaSet | null, wanted: NewIndex): SchemaSet | null {
+  const before = set ?? NO_SCHEMAS;
+  const epoch = before.epoch + 1;
+  const indexes = withDefinition(before.indexes ?? [], { ...wanted, id: epoch });
+  return indexes === null ? null : { ...before, epoch, indexes };
+}
+
+/** Returns null if no index has this id. */
+export function withoutIndex(set: SchemaSet | null, id: number): SchemaSet | null {
+  if (set?.indexes?.some((each) => each.id === id) !== true) return null;
+  return { ...set, epoch: set.epoch + 1, indexes: set.indexes.filter((each) => each.id !== id) };
 }
 
 export const SCHEMA_SET: SettingDefinition<SchemaSet> = defineSetting({
   name: 'schemas',
   expected: 'an epoch and a list of schemas',
-  isValid: ({ schemas }) => schemas.every((each) => isPrefixSchema(each) && Number.isSafeInteger(each.version)),
-  // A restore sets them one by one, in step with the values that they check.
-  backup: {
-    members: (set) => ({ schemas: (set?.schemas ?? []).map(({ prefix, mode, schema }) => ({ prefix, mode, schema })) }),
-  },
+  isValid: ({ schemas, indexes = [] }) =>
+    schemas.every((each) => isPrefixSchema(each) && Number.isSafeInteger(each.version)) &&
+    indexes.every(isIndexDefinition),
+  // A restore sets schemas one by one, in step with the values that they check, and indexes last.
+  backup: { members: (set) => backupMembers(set ?? NO_SCHEMAS) },
 });
+
+function backupMembers({ schemas, indexes = [] }: SchemaSet): object {
+  const members = { schemas: schemas.map(({ prefix, mode, schema }) => ({ prefix, mode, schema })) };
+  if (indexes.length === 0) return members;
+  return { ...members, indexes: indexes.map(({ name, prefix, fields }) => ({ name, prefix, fields })) };
+}
 
 export function isPrefixSchema({ prefix, mode, schema }: Omit<PrefixSchema, 'version'>): boolean {
   return typeof prefix === 'string' && typeof schema === 'string' && SCHEMA_MODES.includes(mode);

@@ -1,4 +1,5 @@
 import type { CairnError, Violation } from '../base/errors.js';
+import type { IndexSet } from '../commands/index-set.js';
 import type { NeedsFetch, State, ValueToStore } from '../commands/state.js';
 import type { Group } from '../groups/group.js';
 import type { RowWriter } from '../groups/rows.js';
@@ -34,6 +35,10 @@ export class ValueChecker implements ValueValidator<CheckedValues> {
 
   get epoch(): number {
     return this.#schemas.epoch;
+  }
+
+  get indexes(): IndexSet {
+    return this.#schemas.indexes;
   }
 
   /** `checked`: what workers have found for this write. */
@@ -84,7 +89,7 @@ export class ValueChecker implements ValueValidator<CheckedValues> {
 
   adopt(group: Group, rows: RowWriter, isForced: boolean): boolean {
     const adopts = isForced || (rows.count > 0 && this.#schemas.isBehind(group));
-    if (adopts) this.#schemas.adopt(rows);
+    if (adopts) this.#schemas.adopt(group, rows);
     return adopts;
   }
 

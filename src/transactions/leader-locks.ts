@@ -105,6 +105,11 @@ export class LeaderLocks implements LockTable {
     );
   }
 
+  /** Whether a write of the key would have to wait. */
+  isKeyLocked(group: Group, key: Uint8Array): boolean {
+    return this.isUsed && this.#holderOf(group, key) !== null;
+  }
+
   /** Since when writes wait in the partition; Infinity if none does. */
   oldestWaitMs(partition: number): number {
     return this.#partitions[partition]?.waiting[0]?.sinceMs ?? Infinity;

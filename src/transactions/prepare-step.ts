@@ -9,8 +9,8 @@ import { LATEST, TRANSACTIONS } from '../lsm/row-key.js';
 import type { Outcome, Retry } from '../commands/command.js';
 import { keysOf, type Txn } from '../commands/txn.js';
 import { expiryOf } from '../commands/content.js';
-import { tooLarge, type WriteLimits } from '../commands/write-limits.js';
-import type { NeedsFetch, State } from '../commands/state.js';
+import { entryProblem, type WriteLimits } from '../commands/write-limits.js';
+import type { IndexRowsSize, NeedsFetch, State } from '../commands/state.js';
 import { KEY_BYTES, type Key } from '../commands/key.js';
 import type { Idempotency } from '../writes/idempotency/idempotency.js';
 import type { RecordedAnswer } from '../writes/idempotency/recorded-answer.js';
@@ -147,7 +147,9 @@ export class PrepareStep extends Step {
     // If a comparison fails here, the other list is certain.
     const success = isHolding ? tryBranch(txn, true, state, limits, effort) : NOTHING;
     const failure = tryBranch(txn, false, state, limits, effort);
+    const sizes = [success, failure].map(({ changes }) => resolvedSize(changes, state, revision));
     const record = encodeIntent({
+      indexEpoch: sizes.some(({ isIndexed }) => isIndexed) ? state.schemaEpoch : 0,
       age,
       keys: this.#lockedKeys(success, failure).map(({ bytes }) => bytes),
       success: lasting(success.changes, revision, state.clockLag),
@@ -156,8 +158,9 @@ export class PrepareStep extends Step {
     const key = recordKey('lock', group.partition, attempt);
     // Both this entry and the one that resolves the intent must fit, or it would stay for ever.
     const own = ROW_OVERHEAD_BYTES + key.bytes.length;
-    const needed = own + Math.max(record.length, changesBytes(success.changes), changesBytes(failure.changes));
-    if (needed > limits.maxEntryBytes) throw tooLarge(needed, limits.maxEntryBytes);
+    const needed = own + Math.max(record.length, ...sizes.map(({ bytes }) => bytes));
+    const problem = entryProblem(needed, Math.max(...sizes.map(({ rowCount }) => rowCount)), limits.maxEntryBytes);
+    if (problem !== null) throw problem;
     // A row that can't be decoded would crash every replica.
     decodeIntent(record, 1);
     rows.put(TRANSACTIONS, key, record, 0, '');
@@ -171,7 +174,7 @@ export class PrepareStep extends Step {
    */
   #prepareRefusal(problem: CairnError, { state, revision, rows }: Evaluation): PreparedPart {
     const { group, attempt, age } = this.#options;
-    const record = encodeIntent({ age, keys: [this.keys[0]!.bytes], success: [], failure: [] });
+    const record = encodeIntent({ age, keys: [this.keys[0]!.bytes], success: [], failure: [], indexEpoch: 0 });
     rows.put(TRANSACTIONS, recordKey('lock', group.partition, attempt), record, 0, '');
     const refused = { problem, results: [] };
     return { revision, holds: false, ends: LATEST, schemaEpoch: state.schemaEpoch, success: refused, failure: refused };
@@ -199,6 +202,23 @@ function tryBranch(txn: Txn, succeeded: boolean, state: State, limits: WriteLimi
   } catch (error) {
     return { problem: errorOrThrow(error), results: [], changes: [], ends: LATEST };
   }
+}
+
+/** The most that a resolve writes for these changes. `bytes` has all its rows. */
+function resolvedSize(
+  changes: readonly Change[],
+  { indexes }: State,
+  revision: Revision,
+): IndexRowsSize & { readonly isIndexed: boolean } {
+  const size = { rowCount: 0, bytes: changesBytes(changes), isIndexed: false };
+  for (const { key, content } of changes) {
+    const worst = indexes.worstChange(key, content, revision);
+    if (worst === null) continue;
+    size.isIndexed = true;
+    size.rowCount += worst.rowCount;
+    if (!bugPlanted('index-rows-not-in-lock-size')) size.bytes += worst.bytes;
+  }
+  return size;
 }
 
 function lasting(changes: readonly Change[], revision: Revision, clockLag: Revision): readonly Change[] {

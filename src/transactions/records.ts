@@ -33,6 +33,11 @@ export interface LockClaim {
 export interface Intent extends LockClaim {
   readonly success: readonly Change[];
   readonly failure: readonly Change[];
+  /**
+   * The epoch of the indexes whose rows were counted for its size, so those that its resolve keeps.
+   * It is 0 if none covers a changed key.
+   */
+  readonly indexEpoch: number;
 }
 
 export interface CommitRecord {
@@ -88,23 +93,24 @@ export function attemptOfRecord(bytes: Uint8Array, start: number, length: number
   return { primary, term, number };
 }
 
-export function encodeIntent({ age, keys, success, failure }: Intent): Uint8Array {
+export function encodeIntent({ age, keys, success, failure, indexEpoch }: Intent): Uint8Array {
   return peerWire.LockRecord.encode({
     age: ageFields(age),
     keys: [...keys],
     success: success.map(changeFields),
     failure: failure.map(changeFields),
+    indexEpoch: indexEpoch === 0 ? null : indexEpoch,
   }).finish();
 }
 
 /** Byte fields are views of `bytes`. */
 export function decodeIntent(bytes: Uint8Array, partitionCount: number): Intent {
-  const { age, keys, success, failure } = decodePeerMessage(peerWire.LockRecord, bytes);
+  const { age, keys, success, failure, indexEpoch } = decodePeerMessage(peerWire.LockRecord, bytes);
   const changeOf = ({ key, content }: LockedChangeFields): Change => ({
     key: hashKey(key!, partitionCount),
     content: content ? contentOf(content) : null,
   });
-  return { age: ageOf(age), keys, success: success.map(changeOf), failure: failure.map(changeOf) };
+  return { age: ageOf(age), keys, success: success.map(changeOf), failure: failure.map(changeOf), indexEpoch };
 }
 
 /** Decodes an intent without the values that it will store. */

@@ -13,7 +13,7 @@ import type { Key } from '../commands/key.js';
 import { Step, type Evaluation } from '../writes/step.js';
 import type { Attempt } from './attempt.js';
 import type { LeaderLocks } from './leader-locks.js';
-import { decodeIntent, recordKey } from './records.js';
+import { decodeIntent, recordKey, type Intent } from './records.js';
 import { writeChanges } from '../commands/txn-view.js';
 
 /** The largest intent that shares an entry. For a larger one its own entry costs little more. */
@@ -64,7 +64,7 @@ export class ResolveStep extends Step {
     const intent = state.read(this.#key, TRANSACTIONS);
     if (intent === NOT_HERE) return 'needs-fetch';
     if (intent === null) return { revision: state.revision };
-    this.#resolve(intent, state, limits, rows);
+    this.#resolve(this.#committedIntent(intent), state, limits, rows);
     return { revision };
   }
 
@@ -74,15 +74,27 @@ export class ResolveStep extends Step {
     const intent = state.read(this.#key, TRANSACTIONS);
     if (intent === NOT_HERE || intent === null || intent.recordLength > MAX_JOINING_BYTES) return false;
     if (rows.length + ROWS_PER_RECORD * MAX_JOINING_BYTES > limits.maxEntryBytes) return false;
-    this.#resolve(intent, state, limits, rows);
+    const record = this.#committedIntent(intent);
+    // Index rows need the old values, which may be on disk, and can be much larger than the intent.
+    if (record !== null && record.indexEpoch > 0) return false;
+    this.#resolve(record, state, limits, rows);
     return true;
   }
 
-  #resolve(intent: Version, state: State, limits: WriteLimits, rows: RowWriter): void {
+  /** Returns null if the intent has to be dropped. */
+  #committedIntent(intent: Version): Intent | null {
     const { committed, host } = this.#options;
+    if (committed === null) return null;
     // An intent above the commit comes from a late request. The commit record does not cover it.
-    if (committed !== null && (intent.revision < committed.revision || bugPlanted('txn-late-lock-counts'))) {
-      const record = decodeIntent(payloadOf(intent), host.groups.length);
+    const isCovered = intent.revision < committed.revision || bugPlanted('txn-late-lock-counts');
+    return isCovered ? decodeIntent(payloadOf(intent), host.groups.length) : null;
+  }
+
+  #resolve(record: Intent | null, state: State, limits: WriteLimits, rows: RowWriter): void {
+    const { committed } = this.#options;
+    if (committed !== null && record !== null) {
+      // The rows of a later index might not fit. Its build waits for this intent.
+      state.indexes.leaveOutAfter(bugPlanted('index-resolve-without-rows') ? 0 : record.indexEpoch);
       const changes = committed.succeeded ? record.success : record.failure;
       const own = bugPlanted('txn-written-at-end') ? 0 : committed.revision;
       writeChanges(changes, state, committed.revision, rows, limits.maxEntryBytes, own);

@@ -9,6 +9,7 @@ import type { GroupHost } from '../groups/group-host.js';
 import type { ValueToStore } from '../commands/state.js';
 import { NOT_HERE, type State, type Version } from '../commands/state.js';
 import type { Key } from '../commands/key.js';
+import { IndexChanges, type FetchedIndexRows } from './index-changes.js';
 import type { ValueValidator } from './value-validator.js';
 
 /** What a write has waited for between its evaluations. */
@@ -18,6 +19,8 @@ export interface Fetched {
   lastRevision: Revision;
   /** What `ValueValidator.checkInWorker` has found. */
   checked: unknown;
+  /** The index rows of the values that it replaces. */
+  indexRows: FetchedIndexRows | null;
 }
 
 interface MissingKey {
@@ -30,6 +33,7 @@ interface MissingKey {
  * above it (rule evaluate-and-append-at-once). One object serves one evaluation after the other.
  */
 export class EvaluationState implements State {
+  readonly indexes: IndexChanges;
   readonly #engine: Engine;
   readonly #host: Pick<GroupHost, 'clockLag'>;
   readonly #validator: ValueValidator;
@@ -45,6 +49,7 @@ export class EvaluationState implements State {
   #missing: MissingKey[] = [];
 
   constructor(engine: Engine, validator: ValueValidator, host: Pick<GroupHost, 'clockLag'>) {
+    this.indexes = new IndexChanges(engine);
     this.#engine = engine;
     this.#host = host;
     this.#validator = validator;
@@ -62,6 +67,7 @@ export class EvaluationState implements State {
     this.#hasExpired = false;
     if (this.#missing.length > 0) this.#missing = [];
     this.#validator.begin(maxCheckSteps, fetched?.checked ?? null);
+    this.indexes.open(group, this.#validator.indexes, fetched?.indexRows ?? null);
     return this;
   }
 

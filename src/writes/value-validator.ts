@@ -1,4 +1,5 @@
 import type { CairnError } from '../base/errors.js';
+import type { IndexSet } from '../commands/index-set.js';
 import type { NeedsFetch, State } from '../commands/state.js';
 import type { Group } from '../groups/group.js';
 import type { RowWriter } from '../groups/rows.js';
@@ -10,6 +11,8 @@ import type { RowWriter } from '../groups/rows.js';
 export interface ValueValidator<Checked = unknown> extends Pick<State, 'violation'> {
   /** The epoch of the schemas that it checks with. */
   readonly epoch: number;
+  /** The indexes of that epoch. */
+  readonly indexes: IndexSet;
   /** The keys of the values that were too expensive to check in the last evaluation. */
   readonly uncheckedKeys: readonly Uint8Array[];
   /** Starts an evaluation whose checks may take `maxSteps` together. */

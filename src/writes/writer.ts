@@ -73,6 +73,11 @@ export class Writer {
     locks.resume = (group, work, done, sinceMs) => void this.#fetchAndEvaluate(group, work, done, sinceMs);
   }
 
+  /** The index rows in all entries that this writer has appended, deletions included. */
+  get indexRowsWritten(): number {
+    return this.#state.indexes.rowsWritten;
+  }
+
   /** Does what `write` does, and resolves with the refusal or the outcome. */
   execute(partition: number, work: Work): Promise<Outcome> {
     return new Promise((resolve) => {
@@ -140,6 +145,7 @@ export class Writer {
     const rows = this.#host.proposing.rowsOf(group);
     const outcome = this.#evaluate(group, work, revision, rows);
     if (outcome === 'needs-fetch' || this.#validator.uncheckedKeys.length > 0) return 'needs-fetch';
+    if (state.indexes.isIncomplete) return 'needs-fetch';
     const adopts = this.#validator.adopt(group, rows, work.kind === 'step' && work.adoptsSchemas);
     if (rows.length > this.limits.maxEntryBytes) return tooLarge(rows.length, this.limits.maxEntryBytes);
     if (rows.count === 0) {
@@ -160,6 +166,7 @@ export class Writer {
         : proposing.append(group, revision, null, answerBoth(done, outcome, joined, revision), mayWait);
     if (refusal === null) {
       this.#validator.appended(group, adopts);
+      state.indexes.appended();
       if (work.kind === 'step') work.appended(revision);
     }
     joined?.appended(refusal);
@@ -215,7 +222,7 @@ export class Writer {
    */
   async #fetchAndEvaluate(group: Group, work: Work, done: Done, waitedSinceMs?: number): Promise<void> {
     const spec = workSpecOf(work);
-    const fetched: Fetched = { versions: new Map(), lastRevision: group.lastRevision, checked: null };
+    const fetched: Fetched = { versions: new Map(), lastRevision: group.lastRevision, checked: null, indexRows: null };
     let turn: CheckTurn | null = null;
     try {
       for (let fetches = 0; fetches <= MAX_FETCHES; fetches++) {
@@ -251,9 +258,12 @@ export class Writer {
    * check.
    */
   async #fetch(group: Group, work: Work, fetched: Fetched): Promise<void> {
+    const { indexes } = this.#state;
     const missing = this.#state.takeMissing();
+    const replaced = indexes.takeMissing();
     if (this.#validator.uncheckedKeys.length > 0)
       fetched.checked = await this.#validator.checkInWorker(fetched.checked);
+    if (replaced.length > 0) await indexes.fetch(group, replaced, (fetched.indexRows ??= new Map()));
     const found = await Promise.all(
       missing.map(({ key, namespace }) =>
         this.#engine

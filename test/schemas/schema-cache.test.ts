@@ -21,7 +21,7 @@ function knowing(epoch: number): SchemaCache {
 /** What a leader finds in its partition after the entry of another one. */
 function stateAfter(other: SchemaCache): State {
   const rows = new RowWriter().open(new PayloadSlabs(1024));
-  other.adopt(rows);
+  other.adopt(leading(1), rows);
   const reader = new RowReader().open(rows.payload, 0, rows.length, 5);
   assert.ok(reader.next());
   const { recordStart, recordLength } = reader;

@@ -25,6 +25,7 @@ export class MemtableSet {
   readonly #spares: SharedArrayBuffer[] = [];
   #preparing = 0;
   #arenaBytes: number;
+  #rotationCount = 0;
 
   constructor(sizeBytes: number, prepareArena: (buffer: SharedArrayBuffer, recycled: boolean) => Promise<void>) {
     this.#sizeBytes = sizeBytes;
@@ -35,6 +36,11 @@ export class MemtableSet {
 
   get active(): HeldMemtable {
     return this.#active;
+  }
+
+  /** The memtables are numbered from 0, so this is also the number of the active one. */
+  get rotationCount(): number {
+    return this.#rotationCount;
   }
 
   /** Oldest first. */
@@ -68,6 +74,7 @@ export class MemtableSet {
     const full = this.#active;
     full.memtable.freeze();
     this.#frozen.push(full);
+    this.#rotationCount++;
     failpoint('engine-memtable-frozen');
     this.#active = { memtable: this.#newMemtable(sizeFor(bytes, count)), pins: 1 };
     return full;

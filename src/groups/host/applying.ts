@@ -3,9 +3,10 @@ import { Fifo } from '../../base/fifo.js';
 import { detour, failpoint } from '../../base/failpoints.js';
 import type { Engine } from '../../engine/engine.js';
 import { PrefetchList } from '../../lsm/memtable/hash-index.js';
+import { CLUSTER_DATA, TRANSACTIONS } from '../../lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Entry } from '../../raft/entry.js';
-import { applyWrite, listKeys } from '../apply.js';
+import { applyWrite, hasNamespace, listKeys } from '../apply.js';
 import type { Group } from '../group.js';
 import { settling, Waiters, type Done } from '../waiters.js';
 import { SLICE_MS } from '../../ports/slice.js';
@@ -93,8 +94,9 @@ export class Applying {
     const { revision, data } = entry;
     if (entry.kind === 'normal') {
       const keyHash = group.keyHashOf(entry);
-      const isOfTransaction = applyWrite(this.#engine, group.replicaId, revision, data, 0, data.length, keyHash);
-      if (isOfTransaction) {
+      const namespaces = applyWrite(this.#engine, group.replicaId, revision, data, 0, data.length, keyHash);
+      if (hasNamespace(namespaces, CLUSTER_DATA)) group.clusterDataChanges++;
+      if (hasNamespace(namespaces, TRANSACTIONS)) {
         group.hasOpenTransactions = true;
         group.onTransaction?.(entry);
       }

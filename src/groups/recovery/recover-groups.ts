@@ -11,7 +11,8 @@ import { entryBytes, NO_DATA, NO_MEMBER, type Entry, type MemberId } from '../..
 import type { ConfigurationAt } from '../../raft/membership.js';
 import { NOTHING_LOST, type RaftStart, type RepairBound } from '../../raft/options.js';
 import type { TermRun } from '../../raft/raft-log.js';
-import { applyWrite } from '../apply.js';
+import { TRANSACTIONS } from '../../lsm/row-key.js';
+import { applyWrite, hasNamespace } from '../apply.js';
 import { COPIED, COPY_ENDS, kindOfEntry } from '../entry-kinds.js';
 import { MANY_KEYS } from '../rows.js';
 import { bootstrapConfiguration } from './bootstrap-configuration.js';
@@ -95,7 +96,7 @@ export class GroupRecovery implements LogRecoverySink {
     const isTrusted = group.trusts(term, index);
     if (isTrusted && entryKind === 'normal' && group.isOnlyMember && index === group.lastIndex + 1) {
       // This is the common case, and it needs no copy.
-      const isOfTransaction = applyWrite(
+      const namespaces = applyWrite(
         this.#engine,
         group.replicaId,
         revision,
@@ -104,7 +105,7 @@ export class GroupRecovery implements LogRecoverySink {
         payloadLength,
         MANY_KEYS,
       );
-      if (isOfTransaction) group.hasOpenTransactions = true;
+      if (hasNamespace(namespaces, TRANSACTIONS)) group.hasOpenTransactions = true;
       group.appliedWithoutKeeping(term, index, revision);
     } else {
       const data = payloadLength === 0 ? NO_DATA : bytes.slice(payloadStart, payloadStart + payloadLength);
@@ -406,8 +407,8 @@ class Recovering {
       const entry = this.#entries[this.appliedIndex - this.#released.index]!;
       const { index, term, kind, revision, data } = entry;
       if (kind === 'normal') {
-        const isOfTransaction = applyWrite(this.#engine, this.replicaId, revision, data, 0, data.length, MANY_KEYS);
-        if (isOfTransaction) this.hasOpenTransactions = true;
+        const namespaces = applyWrite(this.#engine, this.replicaId, revision, data, 0, data.length, MANY_KEYS);
+        if (hasNamespace(namespaces, TRANSACTIONS)) this.hasOpenTransactions = true;
       } else if (kind === 'config') {
         this.#applied = { index, configuration: decodeConfiguration(data) };
       }

@@ -15,6 +15,9 @@ import { hashKey } from '../../commands/key.js';
 import type { ExpirySorter } from './expiry-sorter.js';
 import type { SegmentWriter } from './segment-writer.js';
 
+/** Format 1 had none. */
+const NO_INDEXES = { change: (): void => undefined };
+
 const LOG_FORMAT = 1;
 /** Key length u16 and record length u32, little endian. Key and record follow. */
 const ROW_HEADER_BYTES = 6;
@@ -112,7 +115,7 @@ function writeRows(
     const contentType = recordContentType(record, 0);
     const expiresAt = recordExpiresAt(record, 0);
     if (isTombstone(record, 0)) rows.delete(namespace, key);
-    else if (withExpiryRows) applyChange(rows, key, { value, contentType }, expiresAt, null, revision);
+    else if (withExpiryRows) applyChange(rows, NO_INDEXES, key, { value, contentType }, expiresAt, null, revision);
     else rows.put(namespace, key, value, expiresAt, contentType);
   }
 }
