@@ -10,6 +10,7 @@ import { answerOf, type JobAnswer } from '../src/platform/job-errors.js';
 import { NodeSyncDisk } from '../src/platform/node-disk.js';
 import { schemaJobs, type SchemaJobs } from '../src/json/schema/jobs.js';
 import type { PoolWorkerData } from '../src/platform/piscina-executor.js';
+import { queryPiece as collect, type QueryPieceInput } from '../src/queries/piece-job.js';
 import { reduceScan as reduce, type ReduceScanInput } from '../src/reads/pool/scan-job.js';
 
 /** The module of the pool's workers. It exports one function for each job of NodeJobs. */
@@ -89,6 +90,10 @@ export function joinRuns({ input }: BackupTask<'joinRuns'>): JobAnswer {
 
 export function reduceScan({ input }: { readonly input: ReduceScanInput }): JobAnswer {
   return answerOfPart(() => reduce(disk, input));
+}
+
+export function queryPiece({ input }: { readonly input: QueryPieceInput }): JobAnswer {
+  return answerOfPart(() => collect(disk, input));
 }
 
 export function checkValues({ input }: { readonly input: SchemaJobs['checkValues']['input'] }): JobAnswer {

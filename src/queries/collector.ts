@@ -1,6 +1,7 @@
 // What becomes of the candidates of a plan: a page of items, or groups. The asked node, the other
 // nodes and the workers all run the same collectors, and the asked node merges their results.
 
+import { ByteWriter } from '../codec/items/byte-writer.js';
 import type { ItemView } from '../codec/versions.js';
 import { Matcher } from '../json/filter/matcher.js';
 import { MAX_ORDER_KEY_BYTES, writeSortKey } from '../json/filter/order-key.js';
@@ -28,9 +29,12 @@ interface Collects extends Sink {
   readonly bytes: number;
   /** All that it has, for `merge` of another collector of the task. It can't be used after that. */
   partial(): Uint8Array;
-  /** Takes the entry of a partial result at `at`, and returns where the next one begins. */
+  /** Takes a little of a partial result from `at` on, and returns where the rest begins. */
   merge(partial: Uint8Array, at: number): number;
 }
+
+/** Groups of this size take about 0.1 ms. */
+const MERGED_AT_ONCE_BYTES = 1024;
 
 export type Collector = PageCollector | GroupCollector;
 
@@ -112,32 +116,45 @@ export class GroupCollector implements Collects {
   examined = 0;
   readonly bound = null;
   readonly room = Infinity;
-  readonly groups: Accumulator;
+  readonly #groups: Accumulator;
   readonly #matcher: Matcher;
 
   constructor(request: AggregateRequest) {
     const reader = new PathReader();
-    this.groups = new Accumulator(request, reader);
+    this.#groups = new Accumulator(request, reader);
     this.#matcher = new Matcher(request.filter, reader);
   }
 
   get bytes(): number {
-    return this.groups.bytes;
+    return this.#groups.bytes;
   }
 
   offer(item: ItemView): boolean {
     this.examined++;
-    if (matches(this.#matcher, item)) this.groups.add();
+    if (matches(this.#matcher, item)) this.#groups.add();
     return true;
   }
 
   partial(): Uint8Array {
-    return this.groups.takePartial();
+    return this.#groups.takePartial();
   }
 
-  merge(partial: Uint8Array): number {
-    this.groups.merge(partial);
-    return partial.length;
+  merge(partial: Uint8Array, at: number): number {
+    return this.#groups.merge(partial, at, MERGED_AT_ONCE_BYTES);
+  }
+
+  /** The groups with commas between them, and text before and behind them. */
+  async json(before: string, behind: string, slice: TimeSlice): Promise<Uint8Array> {
+    const writer = new ByteWriter(before.length + this.bytes + behind.length);
+    writer.utf8(before);
+    let separator = '';
+    for (const text of this.#groups.groupTexts()) {
+      writer.utf8(separator + text);
+      separator = ',';
+      if (slice.step()) await slice.turn();
+    }
+    writer.utf8(behind);
+    return writer.view();
   }
 }
 

@@ -1,7 +1,7 @@
 // One page by one plan. Each partition is read on a node that has it, and all results go into one
 // collector. A position and the results up to it are taken together or not at all: here with each
 // candidate, from another node with each step. So when a node fails, another replica goes on at the
-// position, and no key counts twice or is left out.
+// position, and no key counts twice or is left out (rule steps-count-once).
 
 import { CairnError, type ErrorCode } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';

@@ -2,7 +2,7 @@
 //
 // Every page is the best `limit` items behind the cursor's rank, in the order of the query. A plan
 // only supplies candidates: in any order, and each key at most once. The sink matches and ranks
-// them. So a plan can change how much is read, but not the answer.
+// them. So a plan can change how much is read, but not the answer (rule index-changes-no-answer).
 
 import { CairnError } from '../base/errors.js';
 import type { KeyRange } from '../base/key-ranges.js';
@@ -94,7 +94,7 @@ export interface Candidates {
   close(): void;
 }
 
-/** Has the page planned again without this index. */
+/** Has the page planned again without this index (rule only-whole-indexes). */
 export function indexUnreadable(name: string, why: string): CairnError {
   return new CairnError('index_refused', `index "${name}" can't be read: ${why}`, { extra: { index: name } });
 }

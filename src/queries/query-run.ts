@@ -166,11 +166,11 @@ export class QueryRun implements PageReader {
     const { revision } = timestamp;
     const index = plan.index?.name ?? null;
     if (collector instanceof GroupCollector) {
-      return Buffer.from(`{"groups":${collector.groups.groupsJson()}${endOf(revision, null, { index, examined })}`);
+      return collector.json('{"groups":[', endOf(revision, null, { index, examined }), this.slice);
     }
     const cursor = this.#cursorBehind(collector.items, plan.order, revision);
     const end = endOf(revision, cursor, { index, sortsInMemory: plan.sortsInMemory, examined });
-    return collector.items.json('{"items":[', `]${end}`);
+    return collector.items.json('{"items":[', end);
   }
 
   /** A full page has a cursor. To learn whether an item follows, it might have to read all keys. */
@@ -186,7 +186,7 @@ function tooSlow(timeoutMs: number, suggestedIndex: IndexDefinitionJson | null):
   return new CairnError('query_too_slow', text, suggestedIndex === null ? {} : { extra: { suggestedIndex } });
 }
 
-/** The members of an answer behind its items or groups. */
+/** The rest of an answer behind its last item or group. */
 function endOf(revision: Revision, cursor: string | null, plan: PlanJson): string {
-  return `,"revision":${revision}${cursor === null ? '' : `,"cursor":"${cursor}"`},"plan":${JSON.stringify(plan)}}`;
+  return `],"revision":${revision}${cursor === null ? '' : `,"cursor":"${cursor}"`},"plan":${JSON.stringify(plan)}}`;
 }

@@ -54,15 +54,17 @@ class Lane {
     if (this.#hasStarted) return;
     this.#hasStarted = true;
     this.startedMs = this.#clock.monotonicMs();
-    this.#clock.defer(this.#nextTurn);
+    this.#clock.defer(() => void this.#nextTurn());
   }
 
-  readonly #nextTurn = (): void => {
+  async #nextTurn(): Promise<void> {
     this.#hasStarted = false;
-    if (this.#waiting.length === 0) return;
-    this.#start();
-    for (const resume of this.#waiting.splice(0, this.#resumedAtOnce)) resume();
-  };
+    for (let resumed = 0; resumed < this.#resumedAtOnce && this.#waiting.length > 0 && !this.isOver; resumed++) {
+      this.#waiting.shift()!();
+      // The query works before this goes on.
+      await Promise.resolve();
+    }
+  }
 }
 
 class QuerySlice implements TimeSlice {

@@ -64,6 +64,8 @@ export class ScanCandidates implements Candidates {
     const collector = this.#collector;
     // Few keys may match. Then the reads grow, and at most half of their keys are read in vain.
     const enough = this.#isByKey ? Math.max(1, collector.room, this.#offered) : maxKeys;
+    // Cutting a piece for a worker takes time too.
+    if (this.#slice.isOver) await this.#slice.turn();
     await this.#scan.read(Math.min(maxKeys, enough), Infinity, this.#take);
     while (this.#partials.length > 0) await mergePartial(collector, this.#partials.pop()!, this.#slice);
     this.done = this.#scan.done || (this.#isByKey && this.#isBehindPage());

@@ -8,7 +8,7 @@ import { startInProcess } from './node-in-process.js';
 const KEYS = Array.from({ length: 6000 }, (_, i) => `item:${10_000 + i}`);
 const VALUE = 'v'.repeat(150);
 
-test("a node's worker threads count and export keys from tables and memtables", async (t) => {
+test("a node's worker threads count, export and query keys from tables and memtables", async (t) => {
   const node = await startInProcess(temporaryDirectory(t), SMALL);
   afterwards(t, () => node.stop());
   const client = new CairnClient({ endpoints: [`127.0.0.1:${node.clientPort}`] });
@@ -32,5 +32,15 @@ test("a node's worker threads count and export keys from tables and memtables", 
     const lines = KEYS.map((key) => `{"key":"${key}","value":"${VALUE}"}\n`).join('');
     assert.equal(text.replaceAll(/,"revision":\d+/g, ''), `${lines}{"done":true,"count":${KEYS.length}}\n`);
     return (await keysOfWorkers()) > counted;
+  });
+  const exported = await keysOfWorkers();
+  await until('a worker has filtered, sorted and aggregated', async () => {
+    const selection = { prefix: 'item:', filter: { '': VALUE } };
+    const { groups } = await client.aggregate(selection);
+    assert.equal(groups[0]!.count, KEYS.length);
+    const last: unknown[] = [];
+    for await (const { key } of client.query({ ...selection, sort: ['-'], limit: 3 })) last.push(key);
+    assert.deepEqual(last, KEYS.slice(-3).reverse());
+    return (await keysOfWorkers()) > exported;
   });
 });

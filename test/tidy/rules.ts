@@ -13,7 +13,20 @@ import type { SourceTree } from './source-tree.js';
  */
 const LAYERS_SEEN: Readonly<Record<string, readonly string[]>> = {
   platform: ['platform', 'backup', 'access', 'engine', 'log', 'lsm', 'codec', 'ports', 'base'],
-  workers: ['workers', 'platform', 'backup', 'reads', 'engine', 'log', 'lsm', 'json', 'codec', 'ports', 'base'],
+  workers: [
+    'workers',
+    'platform',
+    'backup',
+    'queries',
+    'reads',
+    'engine',
+    'log',
+    'lsm',
+    'json',
+    'codec',
+    'ports',
+    'base',
+  ],
 };
 /** Layers above the client's that must not use it. */
 const CLIENT_NOT_SEEN_BY: ReadonlySet<string> = new Set([

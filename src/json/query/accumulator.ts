@@ -69,27 +69,33 @@ export class Accumulator {
     return copyBytes(writer.view());
   }
 
-  /** Throws `too_large`. */
-  merge(partial: Uint8Array): void {
-    const reader = new VarintReader(partial, 0, partial.length, PARTIAL);
-    while (reader.at < reader.end) {
+  /**
+   * Takes the groups of a partial result from `at` on, and returns where it has stopped: at the
+   * end, or with the first group that ends `maxBytes` behind `at`. Throws `too_large`.
+   */
+  merge(partial: Uint8Array, at = 0, maxBytes = Infinity): number {
+    const reader = new VarintReader(partial, at, partial.length, PARTIAL);
+    while (reader.at < reader.end && reader.at - at < maxBytes) {
       const start = reader.skip(reader.varint());
       const group = this.#groupOf(partial, start, reader.at - start);
       group.count += reader.varint();
       this.#mergeMeasures(group, reader);
     }
+    return reader.at;
+  }
+
+  /** The elements of the answer's `groups`, one by one, as all together may take long. */
+  *groupTexts(): Generator<string> {
+    // Without `groupBy` there is one group, even if no value has matched.
+    if (this.#parts.length === 0) this.#groupOf(new Uint8Array(0), 0, 0);
+    for (const { key, count, measures } of this.#table.groups.toSorted((a, b) => compareKeys(a.key, b.key))) {
+      yield `{"by":${byJson(key)},"count":${count},"values":${this.#results.json(measures)}}`;
+    }
   }
 
   /** The member `groups` of the answer. */
   groupsJson(): string {
-    // Without `groupBy` there is one group, even if no value has matched.
-    if (this.#parts.length === 0) this.#groupOf(new Uint8Array(0), 0, 0);
-    const texts = this.#table.groups
-      .toSorted((a, b) => compareKeys(a.key, b.key))
-      .map(
-        ({ key, count, measures }) => `{"by":${byJson(key)},"count":${count},"values":${this.#results.json(measures)}}`,
-      );
-    return `[${texts.join()}]`;
+    return `[${[...this.groupTexts()].join()}]`;
   }
 
   /** Gives the value to the measures, and returns by how many bytes they have grown. */
