@@ -2,10 +2,9 @@ import { CairnError } from '../base/errors.js';
 import type { ItemView } from '../codec/versions.js';
 import { Matcher } from '../json/filter/matcher.js';
 import { parseFilterText } from '../json/filter/parse-filter.js';
-import type { Clock } from '../ports/clock.js';
 import { keyOf, type Change } from './change.js';
 import { filteredKind, isMatch } from './change-filter.js';
-import { FilterTurns } from './filter-turns.js';
+import { FilterTurns, type TurnClock } from './filter-turns.js';
 
 /**
  * The limit for the distinct filters of a node, in characters and instructions of patterns. One of
@@ -19,7 +18,7 @@ export class WatchFilters {
   readonly #turns: FilterTurns;
   #size = 0;
 
-  constructor(clock: Pick<Clock, 'monotonicMs' | 'defer'>) {
+  constructor(clock: TurnClock) {
     this.#turns = new FilterTurns(clock);
   }
 
@@ -51,7 +50,8 @@ export class WatchFilters {
 /** Selects what a watch delivers. Its calls reject with `query_too_slow`. */
 export class WatchFilter {
   watches = 0;
-  isCostly = false;
+  /** For `FilterTurns`. */
+  fullQuanta = 0;
   readonly #matcher: Matcher;
   /** Whether the clients want the previous values, which the filter needs in any case. */
   readonly #withPrevious: boolean;

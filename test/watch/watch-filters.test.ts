@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Timer } from '../../src/ports/clock.js';
 import { SLICE_MS } from '../../src/ports/slice.js';
 import type { Change } from '../../src/watch/change.js';
 import { FilterTurns, type FilterJob } from '../../src/watch/filter-turns.js';
@@ -8,7 +9,12 @@ import { WatchFilters } from '../../src/watch/watch-filters.js';
 /** Time passes only when a job says so, and a turn ends only when the test does. */
 class TurnClock {
   nowMs = 0;
+  readonly timers: { readonly ms: number; readonly fire: () => void }[] = [];
   #deferred: (() => void)[] = [];
+  readonly setTimer = (ms: number, fire: () => void): Timer => {
+    this.timers.push({ ms, fire });
+    return { cancel: () => undefined };
+  };
   readonly monotonicMs = (): number => this.nowMs;
   readonly defer = (work: () => void): void => void this.#deferred.push(work);
 
@@ -22,7 +28,7 @@ class TurnClock {
   job(values: number, eachMs: number): FilterJob & { left: number } {
     const job = {
       left: values,
-      filter: { isCostly: false },
+      filter: { fullQuanta: 0 },
       step: () => {
         this.nowMs += eachMs;
         return --job.left > 0;
@@ -32,19 +38,27 @@ class TurnClock {
   }
 }
 
-test('costly filters take one value of a turn, and a cheap one passes them', () => {
+test('costly filters take one value of a turn and pause as long, and a cheap one passes them', () => {
   const clock = new TurnClock();
   const turns = new FilterTurns(clock);
-  const costly = Array.from({ length: 5 }, () => clock.job(4, 20));
+  const costly = Array.from({ length: 5 }, () => clock.job(6, 20));
   for (const job of costly) turns.add(job);
   assert.equal(clock.nowMs, 20);
-  for (let i = 0; i < 4; i++) clock.turn();
+  for (let i = 0; i < 20; i++) clock.turn();
+  assert.deepEqual(
+    clock.timers.map(({ ms }) => ms),
+    [20],
+  );
   const cheap = clock.job(100, 0.001);
   turns.add(cheap);
   clock.turn();
   assert.equal(cheap.left, 0);
   assert.ok(costly.some(({ left }) => left > 0));
-  while (costly.some(({ left }) => left > 0)) assert.equal(Math.round(clock.turn()), 20);
+  while (costly.some(({ left }) => left > 0)) {
+    assert.equal(clock.turn(), 0);
+    clock.timers.shift()!.fire();
+    assert.equal(Math.round(clock.turn()), 20);
+  }
 });
 
 test('many cheap filters share a slice of each turn, and all end', () => {

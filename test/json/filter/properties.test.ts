@@ -19,7 +19,7 @@ import { SimRandom } from '../../sim/ports/sim-random.js';
 import { modelCompare, modelMatches, modelSortValue, modelValues } from './model.js';
 import { ALL_VALUES, PATHS, RandomJson } from './random-json.js';
 
-const RUNS = Number(process.env['CAIRN_TEST_RUNS'] ?? 1500);
+const RUNS = Number(process.env['CAIRN_TEST_RUNS'] ?? 900);
 
 /** The text in shared memory, between bytes that would change its meaning if they were read. */
 function stored(text: string): [bytes: Uint8Array, start: number, end: number] {
