@@ -1,13 +1,19 @@
 import { CorruptionError } from '../../base/errors.js';
+import type { IndexDefinitionJson } from '../../base/query-json.js';
 import type { BackupTarget } from '../../ports/backup-target.js';
 import { jsonOf } from '../format/file-reader.js';
 import { SETTINGS, settingsRevision } from '../format/names.js';
 
-/** Schemas, users and roles of a backup (FORMAT.md). */
+export interface PastIndex extends IndexDefinitionJson {
+  readonly name: string;
+}
+
+/** Schemas, indexes, users and roles of a backup (FORMAT.md). */
 export interface PastSettings {
   /** False if the backup has lost the files with them. Then there are none here. */
   readonly isKnown: boolean;
   readonly schemas: readonly { readonly prefix: string; readonly mode: string; readonly schema: string }[];
+  readonly indexes: readonly PastIndex[];
   readonly users: readonly { readonly name: string; readonly password: string; readonly roles: readonly string[] }[];
   readonly roles: readonly { readonly name: string; readonly allow: readonly unknown[] }[];
   /** The documents of the other cluster settings, by name. */
@@ -16,6 +22,7 @@ export interface PastSettings {
 
 const MEMBERS = {
   schemas: ['prefix', 'mode', 'schema'],
+  indexes: ['name', 'prefix'],
   users: ['name', 'password'],
   roles: ['name'],
 } as const;
@@ -25,7 +32,7 @@ const MEMBERS = {
  * soon after the first full backup. Throws `corruption`.
  */
 export async function settingsAt(target: BackupTarget, revision: number): Promise<PastSettings> {
-  const none = { isKnown: false, schemas: [], users: [], roles: [], others: {} };
+  const none = { isKnown: false, schemas: [], indexes: [], users: [], roles: [], others: {} };
   const files = await target.list(SETTINGS);
   const file = files.findLast(({ name }) => settingsRevision(name) <= revision) ?? files[0];
   const bytes = file === undefined ? null : await target.read(file.name);
@@ -33,7 +40,7 @@ export async function settingsAt(target: BackupTarget, revision: number): Promis
   const settings = { ...none, ...jsonOf(bytes, file.name), isKnown: true } as Readonly<
     Record<keyof PastSettings, unknown>
   >;
-  for (const kind of ['schemas', 'users', 'roles'] as const) {
+  for (const kind of ['schemas', 'indexes', 'users', 'roles'] as const) {
     const list = settings[kind];
     const isWhole = (each: Readonly<Record<string, unknown>>): boolean =>
       typeof each === 'object' && each !== null && MEMBERS[kind].every((name) => typeof each[name] === 'string');

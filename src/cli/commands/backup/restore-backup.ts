@@ -16,6 +16,7 @@ import { startProgress } from '../../terminal/progress.js';
 import { openBackup, targetText, type BackupTargetOptions } from './backup-target.js';
 import { mayComeBack, retryingTarget } from './retrying-target.js';
 import { revisionNow, spanOf } from './present-keys.js';
+import { createIndexes, missingIndexes } from './restore-indexes.js';
 import { report, sayIfNoKeys } from './restore-report.js';
 import { checkRestoreRights } from './restore-rights.js';
 import {
@@ -40,6 +41,8 @@ export type RestoreBackupOptions = BackupTargetOptions &
     readonly dryRun?: true;
     /** This is false with --no-schemas. */
     readonly schemas: boolean;
+    /** This is false with --no-indexes. */
+    readonly indexes: boolean;
     readonly withUsers?: true;
     /** The ports left at their default beside --endpoints. They could belong to another cluster. */
     readonly unnamed: readonly ('http' | 'management')[];
@@ -59,6 +62,8 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
   const removesAll = options.all === true && settings.isKnown && settings.schemas.length === 0;
   const hasSchemas = prefix === undefined && options.schemas && (settings.schemas.length > 0 || removesAll);
   if (hasSchemas) mustBeNamed(options, 'http', 'for schemas; or --no-schemas');
+  const hasIndexes = prefix === undefined && options.indexes && settings.indexes.length > 0;
+  if (hasIndexes) mustBeNamed(options, 'http', 'for indexes; or --no-indexes');
   const others = prefix === undefined ? Object.keys(settings.others) : [];
   if (others.length > 0) mustBeNamed(options, 'management', `for the settings ${others.join(', ')}`);
   if (withUsers) mustBeNamed(options, 'management', 'for users');
@@ -72,14 +77,15 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     }
     if (hasSchemas && !isDry) await checkSchemaPort(options);
     if (withUsers && !isDry) await checkUsersPort(options);
+    const indexes = hasIndexes ? await missingIndexes(settings.indexes, options) : [];
     tell(`restoring ${targetText(source.target)} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`);
     const span = spanOf(prefix);
     const beganAt = isNew ? null : await revisionNow(client, span.startKey);
     const target = retryingTarget(source.target, new NodeClock({ keepsAlive: true }), tell);
     const open = (keys: typeof span): Promise<PastState> => PastState.open(plan, { ...source, target }, keys);
     const isSameCluster = (await client.connect()).clusterId === source.clusterId;
-    if (!isDry)
-      await checkRestoreRights(client, { span, beganAt, isSameCluster, setsSchemas: hasSchemas, others, open });
+    const changes = { setsSchemas: hasSchemas, createsIndexes: indexes.length > 0, others };
+    if (!isDry) await checkRestoreRights(client, { span, beganAt, isSameCluster, ...changes, open });
     const past = await open(span);
     const total = past.span.endKey === null ? plan.fullCount + past.changed.size : 0;
     const progress = startProgress(terminal, 'restore', total);
@@ -100,6 +106,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       await gate.close();
       if (hasSchemas && !isDry) await setSchemas(settings, options);
       if (hasSchemas && !isDry && !isNew) await removeLaterSchemas(settings, options, tell);
+      if (!isDry) await createIndexes(indexes, options);
       if (others.length > 0 && !isDry) await setOtherSettings(settings, options);
       if (withUsers && !isDry) await setUsers(settings, options);
     } catch (error) {
@@ -117,6 +124,9 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       const remedy = `\`${commandName(terminal.environment)} auth enable\` turns it on`;
       tell(`the users are restored, but authentication is off, so their rights protect nothing; ${remedy}`);
     }
+    const names = indexes.map((index) => index.name).join(', ');
+    const list = `\`${commandName(terminal.environment)} index list\` shows how far they are built`;
+    if (indexes.length > 0) tell(isDry ? `would create the indexes ${names}` : `created the indexes ${names}; ${list}`);
     if (isDry) {
       const prefixes = settings.schemas.map(({ prefix }) => prefix).join(', ');
       const change = removesAll ? 'remove all schemas' : `set the schemas of that time, and remove others: ${prefixes}`;

@@ -38,8 +38,9 @@ export function defineRestore(restore: Command, terminal: Terminal): void {
     .option('--dry-run', 'tell what would be written and deleted, and change nothing')
     .option('-y, --yes', 'with --prefix and --at: do not ask on a terminal')
     .option('--no-schemas', 'leave the schemas as they are')
+    .option('--no-indexes', 'create no indexes')
     .option('--with-users', 'users and roles too')
-    .addOption(httpOption('HTTP port of any node, for schemas'))
+    .addOption(httpOption('HTTP port of any node, for schemas and indexes'))
     .addOption(managementOption('management port of any node, for users'))
     .addHelpText(
       'after',
@@ -97,6 +98,7 @@ async function runForPrefix(terminal: Terminal, { at, to, ...options }: Options)
   const beside = '--prefix and --at, which restore keys from the history';
   refuse(options, [...FOR_KEYS, ...FOR_BACKUPS], beside);
   if (!options.schemas) throw new UsageError(`expected no --no-schemas with ${beside}`);
+  if (!options.indexes) throw new UsageError(`expected no --no-indexes with ${beside}`);
   if (output !== 'json') throw new UsageError(`expected -o json with --prefix, found ${output}`);
   await restorePrefix(terminal, { ...options, prefix, at });
 }
@@ -111,6 +113,7 @@ async function runRestore(terminal: Terminal, name: string, { at, to, ...options
     }
     refuse(options, [...FOR_BACKUPS, 'dryRun', 'yes'], '--at, which restores a key');
     if (!options.schemas) throw new UsageError('expected no --no-schemas with --at, which restores a key');
+    if (!options.indexes) throw new UsageError('expected no --no-indexes with --at, which restores a key');
     await restoreKey(terminal, name, { ...options, at });
     return;
   }

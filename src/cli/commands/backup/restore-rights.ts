@@ -7,6 +7,7 @@ import { firstToWrite, type Past, type WriteOptions } from './write-past.js';
 export interface RestoreNeeds extends Pick<WriteOptions, 'beganAt' | 'isSameCluster'> {
   readonly span: KeyRange;
   readonly setsSchemas: boolean;
+  readonly createsIndexes: boolean;
   /** The names of the other cluster settings that the restore replaces. */
   readonly others: readonly string[];
   readonly open: (span: KeyRange) => Promise<Past>;
@@ -19,6 +20,7 @@ export interface RestoreNeeds extends Pick<WriteOptions, 'beganAt' | 'isSameClus
 export async function checkRestoreRights(client: CairnClient, needs: RestoreNeeds): Promise<void> {
   const { write, isAdmin } = await client.rights();
   if (needs.setsSchemas && !isAdmin) throw missingRight('admin', 'set schemas (--no-schemas leaves them out)');
+  if (needs.createsIndexes && !isAdmin) throw missingRight('admin', 'create indexes (--no-indexes leaves them out)');
   if (needs.others.length > 0 && !isAdmin) throw missingRight('admin', `set ${needs.others.join(', ')}`);
   for (const forbidden of without(needs.span, write)) {
     const key = await firstToWrite(client, await needs.open(forbidden), needs);

@@ -1,0 +1,42 @@
+// A backup has the definitions of indexes, and not their rows. A restore creates them after the
+// keys, as one build costs less than rows with each write. It deletes no index: an index changes
+// no answer, and a program may demand it by name.
+
+import type { PastIndex } from '../../../backup/restore/past-settings.js';
+import { errorOrThrow } from '../../../base/errors.js';
+import { ConflictError } from '../../../client/errors.js';
+import type { IndexDefinition } from '../../../commands/index-rows.js';
+import { parseIndexDefinition, withDefinition } from '../../../schemas/index-definitions.js';
+import { createIndex, listIndexes, NoIndexesError, UPGRADE_REMEDY, type HttpPort } from '../../connect/index-calls.js';
+
+const WITHOUT = 'Nothing was written; --no-indexes restores without the indexes';
+
+/**
+ * Returns the indexes that the cluster lacks. Rejects if it would refuse one of them: better before
+ * the restore than after it.
+ */
+export async function missingIndexes(past: readonly PastIndex[], port: HttpPort): Promise<PastIndex[]> {
+  const { items, needsUpgrade } = await listIndexes(port).catch((error: unknown) => {
+    throw error instanceof NoIndexesError ? new NoIndexesError(`${error.message}. ${WITHOUT}`) : error;
+  });
+  if (needsUpgrade === true) {
+    throw new NoIndexesError(`the backup has indexes, which need cluster version 8: ${UPGRADE_REMEDY}. ${WITHOUT}`);
+  }
+  // The nodes decide by the same function. It does not look at ids.
+  let all: readonly IndexDefinition[] = items.map((index) => ({ ...index, id: 0 }));
+  return past.filter(({ name, prefix, fields }) => {
+    try {
+      const next = withDefinition(all, { ...parseIndexDefinition(name, { prefix, fields }), id: 0 });
+      all = next ?? all;
+      return next !== null;
+    } catch (error) {
+      const problem = `can't restore the index ${JSON.stringify(name)}: ${errorOrThrow(error).message}. ${WITHOUT}`;
+      throw new ConflictError('index_refused', problem, 'refused');
+    }
+  });
+}
+
+/** The nodes build them in the background. */
+export async function createIndexes(indexes: readonly PastIndex[], port: HttpPort): Promise<void> {
+  for (const { name, ...definition } of indexes) await createIndex(port, name, definition);
+}
