@@ -36,6 +36,7 @@ import {
 import { LeaderMonitor } from './leader-monitor.js';
 import type { Node } from './node.js';
 import { observeProcess, residentBytes, type ObservedProcess } from '../observability/process-metrics.js';
+import { observeIndexes, observeQueries } from '../observability/query-metrics.js';
 import { WriteMonitor } from './write-monitor.js';
 
 export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'diskSpace'> {
@@ -106,6 +107,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
     service,
     storeBegin: () => node.historyBegin.revision,
     schemas: node.schemas,
+    indexes: node.indexes,
     maxValueBytes,
     access: access.known,
     metrics,
@@ -252,6 +254,8 @@ function observe(node: Node, { metrics, audit, loopDelay, clock, startedAtMs, di
   observeTransactions(metrics, node.transactions, node.timestamps);
   observeWatches(metrics, node.watches);
   observeSchemas(metrics, node.schemas.known);
+  observeQueries(metrics, node.queries);
+  observeIndexes(metrics, node.indexes);
   if (node.backups !== null) observeBackup(metrics, node.identity.clusterId, node.backups);
   metrics.observeNode({ node, loopDelay });
   observeGroups(metrics, node.host.groups);

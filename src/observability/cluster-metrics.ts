@@ -207,11 +207,11 @@ export function observeParts(metrics: Metrics, parts: Pick<PartReads, 'requests'
   );
 }
 
-/** Adds who reads counts and exports. The main thread steps in when the workers are busy or late. */
+/** Adds who reads counts, exports and queries. The main thread steps in when the workers are busy or late. */
 export function observeScans(metrics: Metrics, { keys }: Pick<ScanPool, 'keys'>): void {
   metrics.counter(
     'cairn_scan_keys_total',
-    'Keys read for counts and exports, by the thread that read them',
+    'Keys read for counts, exports and the scans of queries, by the thread that read them',
     ['thread'],
     () => Object.entries(keys).map(([thread, value]) => ({ labels: { thread }, value })),
   );

@@ -55,7 +55,7 @@ test('items are those of a range: with their expiry, any key, and raw with every
     cairn.query({ ...options, filter: { id: 12345678901234567891n }, keysOnly: true }),
   );
   assert.deepEqual(
-    [Object.keys(found!), found!.keyBytes, others],
+    [Object.keys(found!), Buffer.from(found!.keyBytes), others],
     [['key', 'keyBytes', 'revision', 'expiresAt'], key, []],
   );
   assert.equal((await all(cairn.query({ ...options, at: revision }))).length, 1);

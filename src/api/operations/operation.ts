@@ -6,6 +6,7 @@ import type { Demand } from '../admission.js';
 import type { Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import type { BinaryRequest, Body } from './binary-request.js';
+import type { IndexCalls } from './indexes.js';
 import type { LoginCalls } from './login.js';
 import type { ManagementCalls } from './management/calls.js';
 import type { Parameter, Schema } from './openapi-parts.js';
@@ -26,6 +27,7 @@ export interface HttpOperation extends RequestKind {
 /** The parts of a node that the data routes use, beside the service of their request. */
 export interface DataCalls {
   readonly schemas: SchemaCalls;
+  readonly indexes: IndexCalls;
   readonly logins: LoginCalls;
   /** The port that has received the request. */
   readonly portName: HttpPortName;

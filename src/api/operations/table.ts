@@ -13,6 +13,7 @@ import type { Body } from './binary-request.js';
 import { CLUSTER_MAP, HELLO, PING, RIGHTS } from './connection.js';
 import { DELETE } from './delete.js';
 import { GET } from './get.js';
+import { INDEXES } from './indexes.js';
 import { LOGIN } from './login.js';
 import { AUTH } from './management/auth.js';
 import { BACKUP } from './management/backup.js';
@@ -57,6 +58,7 @@ const OPERATIONS = {
   deleteUnchanged: DELETE_UNCHANGED,
   query: QUERY,
   aggregate: AGGREGATE,
+  indexes: INDEXES,
   schemas: SCHEMAS,
   watch: WATCH,
   hello: HELLO,

@@ -7,6 +7,7 @@ import { NodeRandom } from '../../../src/platform/node-random.js';
 import { startHttpServer, type HttpServerOptions } from '../../../src/api/http/http-server.js';
 import type { HttpServer } from '../../../src/api/http/open-server.js';
 import { Metrics } from '../../../src/observability/metrics.js';
+import { memoryIndexes } from './memory-indexes.js';
 import { memorySchemas } from './memory-schemas.js';
 import { MemoryService } from '../../service/memory-service.js';
 
@@ -29,6 +30,7 @@ export async function startFixture(t: TestContext, options: Partial<HttpServerOp
     http: chooseServer('auto', false).make({}),
     service,
     schemas: memorySchemas(),
+    indexes: memoryIndexes(),
     logins: { login: () => Promise.reject(new Error('nobody logs in')), knows: () => false },
     metrics,
     clock: new NodeClock(),

@@ -8,6 +8,7 @@ import { NodeClock } from '../../../src/platform/node-clock.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
 import { memoryAccess } from '../../access/memory-access.js';
 import { MemoryService } from '../../service/memory-service.js';
+import { memoryIndexes } from '../http/memory-indexes.js';
 import { memorySchemas } from '../http/memory-schemas.js';
 
 /** A management port over an in-memory service, closed when the test ends. */
@@ -22,6 +23,7 @@ export async function startMemoryManagement(
     http: new NodeHttp(),
     service: new MemoryService(),
     schemas: memorySchemas(),
+    indexes: memoryIndexes(),
     metrics: new Metrics(),
     clock: new NodeClock(),
     random: new NodeRandom(),
