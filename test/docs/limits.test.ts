@@ -8,13 +8,18 @@ import { MAX_TTL_SECONDS } from '../../src/commands/command.js';
 import { MAX_READ_BYTES, MAX_PART_READ_BYTES } from '../../src/commands/effort.js';
 import { MAX_BATCH_KEYS } from '../../src/commands/write-limits.js';
 import { loadConfig } from '../../src/config/load.js';
+import { MAX_CONDITIONS, MAX_IN_VALUES, MAX_QUERY_BYTES } from '../../src/json/filter/parse-filter.js';
+import { MAX_REGEX_INSTRUCTIONS } from '../../src/json/filter/regex.js';
 import { MAX_PATCH_MEMBERS } from '../../src/json/merge-patch.js';
 import { MAX_PATCH_OPERATIONS } from '../../src/json/operations.js';
+import { MAX_COMPUTED, MAX_GROUP_PATHS, MAX_SORT_PATHS, MAX_TIMEOUT_SECONDS } from '../../src/json/query/request.js';
 import { MAX_VIOLATIONS } from '../../src/json/schema/check-run.js';
 import { MAX_SCHEMA_BYTES } from '../../src/json/schema/compile.js';
 import { MAX_CONTENT_TYPE_BYTES } from '../../src/lsm/record.js';
 import { MAX_USER_KEY_BYTES } from '../../src/lsm/row-key.js';
 import { MAX_HEAD_BYTES, MAX_HEADERS } from '../../src/ports/http.js';
+import { MAX_RUNNING_QUERIES } from '../../src/queries/queries.js';
+import { MAX_INDEX_FIELDS, MAX_INDEXES, MAX_INDEXES_OVER_KEY } from '../../src/schemas/index-definitions.js';
 import { tableRows } from './pages.js';
 
 const UNITS: Readonly<Record<string, number>> = { KiB: 1 << 10, MiB: 1 << 20, minutes: 60, hours: 3600, days: 86_400 };
@@ -43,7 +48,19 @@ test('limits.md has the limits and defaults of the code', () => {
     'time of a request': defaults.requestTimeoutMs / 1000,
     'values that a request gets, compares and patches': MAX_READ_BYTES,
     'the same in each partition, if the keys are in several': MAX_PART_READ_BYTES,
-    'watches and ranges of a connection': DEFAULT_TCP_LIMITS.maxRanges,
+    'watches, ranges and queries of a connection': DEFAULT_TCP_LIMITS.maxRanges,
+    'body of a query or an aggregate': MAX_QUERY_BYTES,
+    'conditions of a filter': MAX_CONDITIONS,
+    'values of `$in` or `$nin`': MAX_IN_VALUES,
+    'instructions of all patterns of a filter': MAX_REGEX_INSTRUCTIONS,
+    'paths of `sort`': MAX_SORT_PATHS,
+    'paths of `groupBy`': MAX_GROUP_PATHS,
+    'results of `compute`': MAX_COMPUTED,
+    'time of a query': MAX_TIMEOUT_SECONDS,
+    'queries that run on a node': MAX_RUNNING_QUERIES,
+    indexes: MAX_INDEXES,
+    'indexes over one key': MAX_INDEXES_OVER_KEY,
+    'fields of an index': MAX_INDEX_FIELDS,
     'size of a schema': MAX_SCHEMA_BYTES,
     'violations in an answer': MAX_VIOLATIONS,
     'lifetime of a token': MAX_TOKEN_MS / 1000,
