@@ -46,7 +46,10 @@ export function fixedText(number: FixedPoint): string {
 }
 
 function decimalOf({ units, places }: FixedPoint): Decimal {
-  return decimal(`${units}e${-places}`);
+  const all = String(units < 0n ? -units : units);
+  let end = all.length;
+  while (all[end - 1] === '0') end--;
+  return { isNegative: units < 0n, digits: all.slice(0, end), exponent: all.length - end - places };
 }
 
 /** The quotient, rounded half to even. It depends on the value of `sum`, not on its places. */

@@ -103,7 +103,8 @@ export class KeyPart {
   #roundShortDown(places: number): boolean {
     const step = this.#shortStep;
     if (step === 0) return false;
-    const [scale, unit] = [POWERS_OF_TEN[places]!, POWERS_OF_TEN[PART_PLACES - places]!];
+    const scale = POWERS_OF_TEN[places]!;
+    const unit = POWERS_OF_TEN[PART_PLACES - places]!;
     const dropped = short.high % unit;
     let units = short.whole * scale + (short.high - dropped) / unit;
     if (units >= MAX_SHORT_UNITS) return false;
@@ -127,24 +128,30 @@ export class KeyPart {
 /** The order of `sort`, value by value, but on all bytes and digits. */
 export function compareKeys(a: Uint8Array, b: Uint8Array): number {
   for (let aStart = 0, bStart = 0; aStart < a.length;) {
-    const [aEnd, bEnd] = [a.indexOf(LINE_FEED, aStart), b.indexOf(LINE_FEED, bStart)];
+    const aEnd = lineEnd(a, aStart);
+    const bEnd = lineEnd(b, bStart);
     const order = compareValues(a, aStart, aEnd, b, bStart, bEnd);
     if (order !== 0) return order;
-    [aStart, bStart] = [aEnd + 1, bEnd + 1];
+    aStart = aEnd + 1;
+    bStart = bEnd + 1;
   }
   return 0;
 }
 
 export function byJson(key: Uint8Array): string {
-  return `[${textAt(key, 0, key.length).slice(0, -1).replaceAll('\n', ',')}]`;
+  return `[${Buffer.from(key).toString().slice(0, -1).replaceAll('\n', ',')}]`;
 }
 
 /** Whether the bytes are as many lines as a key of `parts` paths has. */
 export function isKey(key: Uint8Array, parts: number): boolean {
   let end = 0;
-  for (let i = 0; i < parts; i++) {
-    end = key.indexOf(LINE_FEED, end) + 1;
-    if (end === 0) return false;
-  }
+  for (let i = 0; i < parts; i++) end = lineEnd(key, end) + 1;
   return end === key.length;
+}
+
+/** Keys are mostly short, and then a loop costs less than a call of `indexOf`. */
+function lineEnd(key: Uint8Array, start: number): number {
+  let at = start;
+  while (at < key.length && key[at] !== LINE_FEED) at++;
+  return at;
 }

@@ -1,6 +1,5 @@
 import { equalRanges } from '../../base/bytes.js';
 import { nameKey } from '../../base/chosen-names.js';
-import { xxHash32 } from '../../base/hash.js';
 import { textAt } from '../filter/values.js';
 import type { Measure } from './partial.js';
 
@@ -27,7 +26,7 @@ export class GroupTable {
 
   find(bytes: Uint8Array, start: number, length: number): Group | undefined {
     const slots = this.#slots;
-    const hash = xxHash32(bytes, start, length) & (slots.length - 1);
+    const hash = hashOf(bytes, start, length);
     for (let probe = 0; probe < MAX_PROBES; probe++) {
       const link = slots[(hash + probe) & (slots.length - 1)]!;
       if (link === 0) return undefined;
@@ -51,7 +50,7 @@ export class GroupTable {
 
   #place(group: Group, position: number): void {
     const slots = this.#slots;
-    const hash = xxHash32(group.key, 0, group.key.length);
+    const hash = hashOf(group.key, 0, group.key.length);
     for (let probe = 0; probe < MAX_PROBES; probe++) {
       const slot = (hash + probe) & (slots.length - 1);
       if (slots[slot] !== 0) continue;
@@ -60,4 +59,11 @@ export class GroupTable {
     }
     this.#crowded.set(nameKey(textAt(group.key, 0, group.key.length)), group);
   }
+}
+
+/** FNV-1a, folded to 30 bits: V8 would allocate a larger number to return it. */
+export function hashOf(bytes: Uint8Array, start: number, length: number): number {
+  let hash = 0x811c9dc5 | 0;
+  for (let i = 0; i < length; i++) hash = Math.imul(hash ^ bytes[start + i]!, 0x01000193);
+  return (hash ^ (hash >>> 15)) & 0x3fff_ffff;
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { xxHash32 } from '../../../src/base/hash.js';
 import type { ComputeJson, GroupByJson, GroupJson } from '../../../src/base/query-json.js';
+import { hashOf } from '../../../src/json/query/group-table.js';
 import { accumulated, type Grouping, merged } from './aggregating.js';
 
 function resultOf(compute: ComputeJson, values: readonly string[]): string {
@@ -115,8 +115,8 @@ test('keys, names, strings and buckets count towards 16 MiB', () => {
 });
 
 test('values that were chosen for their hash still find their groups', () => {
-  const hashOf = (text: string): number => xxHash32(Buffer.from(`${text}\n`), 0, text.length + 1);
-  const values = times(10_000, String).filter((text) => hashOf(text) % 256 === 0);
+  const hash = (text: string): number => hashOf(Buffer.from(`${text}\n`), 0, text.length + 1);
+  const values = times(10_000, String).filter((text) => hash(text) % 256 === 0);
   assert.ok(values.length > 20);
   assert.equal(counts([''], [...values, ...values]), values.map((text) => `${text}×2`).join(' '));
 });

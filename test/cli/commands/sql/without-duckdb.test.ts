@@ -28,7 +28,7 @@ test('in a project without DuckDB the command says what to install, and where', 
 test('the remedy fits a clone, a global install and npx', (t) => {
   const home = temporaryDirectory(t);
   const remedy = (root: string): string => installRemedy(path.join(home, root), 'duck@1');
-  assert.match(remedy("Ann's cairn"), /cd '.*Ann'\\''s cairn' && npm install --ignore-scripts$/);
+  assert.match(remedy("Ann's cairn"), /cd '.*Ann'\\''s cairn' && npm install --no-save --ignore-scripts$/);
   assert.match(remedy('lib/node_modules/cairn-kv'), /npm install --global duck@1$/);
   assert.match(remedy('.npm/_npx/1f/node_modules/cairn-kv'), /npx --package=duck@1 /);
 });
