@@ -67,7 +67,8 @@ export async function loadDuckDb(): Promise<DuckDb> {
 export function installRemedy(root: string, wanted: string): string {
   const folders = root.split(path.sep);
   const modules = folders.indexOf('node_modules');
-  if (modules === -1) return `Install it in this clone:\n  cd ${shellWord(root)} && npm install --no-save --ignore-scripts`;
+  if (modules === -1)
+    return `Install it in this clone:\n  cd ${shellWord(root)} && npm install --no-save --ignore-scripts`;
   if (folders.includes('_npx')) {
     return `Let npx install it beside Cairn:\n  npx --package=${wanted} --package=<URL or file of Cairn> cairn sql ...`;
   }

@@ -38,12 +38,12 @@ export async function writeResultFile(
   try {
     await load();
     const draft = path.join(folder, 'result');
-    const { count, start } = /\.csv$/i.test(file)
-      ? await writeCsv((await script.rows())!, draft)
-      : { count: await script.writeParquet(draft), start: '' };
+    let start = '';
+    if (/\.csv$/i.test(file)) start = await writeCsv((await script.rows())!, draft);
+    else await script.writeParquet(draft);
     await Promise.race([copy(start, draft, { ...terminal, stdout: target.stream }), target.failed]);
     await target.finish();
-    say(terminal, `${count === 1 ? '1 row is' : `${count} rows are`} in ${file}`);
+    say(terminal, `the result is in ${file}`);
   } catch (error) {
     await target.abandon();
     throw error;
@@ -57,10 +57,9 @@ async function copy(start: string, draft: string, target: Terminal): Promise<voi
   for await (const chunk of createReadStream(draft)) await write(target, chunk as Buffer);
 }
 
-/** The cells are those of `cairn export --format csv`, and NULL is an empty one. */
-async function writeCsv({ columns, rows }: Rows, draft: string): Promise<{ count: number; start: string }> {
+/** The cells are those of `cairn export --format csv`, and NULL is an empty one. Returns what goes in front. */
+async function writeCsv({ columns, rows }: Rows, draft: string): Promise<string> {
   let piece = `${csvLine(columns.map(cellOfText))}\n`;
-  let count = 0;
   let start = '';
   const flush = async (): Promise<void> => {
     const bytes = Buffer.from(piece);
@@ -71,9 +70,8 @@ async function writeCsv({ columns, rows }: Rows, draft: string): Promise<{ count
   for await (const row of rows) {
     // Readers skip an empty line.
     piece += `${csvLine(row.map((json) => (json === 'null' ? '' : cellOfJson(json)))) || '""'}\n`;
-    count++;
     if (piece.length >= PIECE_LENGTH) await flush();
   }
   await flush();
-  return { count, start };
+  return start;
 }

@@ -48,7 +48,8 @@ export class Script {
     if (statements.length === 0) throw new UsageError('expected SQL as an argument or on standard input, found none');
     if (sql.includes('\0')) throw new UsageError('expected SQL as text, found a zero byte');
     await explained(connection.extractStatements(sql), 0);
-    const endsInQuery = await connection.extractStatements(`FROM (${statements.at(-1)}\n)`).then(
+    // Behind FROM, `PRAGMA version` would pass as a table with an alias.
+    const endsInQuery = await connection.extractStatements(`SELECT EXISTS (${statements.at(-1)}\n)`).then(
       () => true,
       () => false,
     );
@@ -66,8 +67,8 @@ export class Script {
     return result.returnType === QUERY_RESULT ? rowsOf(result, (cell) => JSON.stringify(cell)) : null;
   }
 
-  /** The script must end in a query. Returns the number of rows. */
-  async writeParquet(file: string): Promise<number> {
+  /** The script must end in a query. */
+  async writeParquet(file: string): Promise<void> {
     await this.#runAllButLast();
     const empty = await explained(this.#connection.run(`${this.#from} LIMIT 0`), 1);
     const types = empty.columnTypes();
@@ -79,9 +80,7 @@ export class Script {
     });
     const head = `COPY (SELECT ${columns.join(', ')} `;
     const copy = `${head}${this.#from}) TO ${sqlString(file)} (FORMAT parquet)`;
-    const copied = await explained(this.#connection.run(copy), head.split('\n').length);
-    for await (const [row] of copied.yieldRowsJson()) return Number(row![0]);
-    return 0;
+    await explained(this.#connection.run(copy), head.split('\n').length);
   }
 
   get #connection(): Connection {

@@ -62,6 +62,9 @@ function addTable(text: string, earlier: readonly Table[] = []): Table[] {
 async function runSql(terminal: Terminal, argument: string, options: SqlOptions): Promise<void> {
   const { to: file, output = terminal.stdout.isTTY === true ? 'table' : 'json' } = options;
   if (file !== undefined) checkResultFile(file);
+  if (options.table === undefined && (options.at !== undefined || options.json === true)) {
+    throw new UsageError('--at and --json say how tables are read: expected --table NAME=PREFIX, found none');
+  }
   if (/^\S+\.sql$/i.test(argument)) throw new UsageError(`expected SQL, found the name of a file. Write < ${argument}`);
   await withDatabase(async (database) => {
     sayIfTyped(terminal, argument, 'SQL');

@@ -158,6 +158,8 @@ test('a script comes from standard input, and its last statement gives the resul
     "\ufeff-- a report;\r\nSET TimeZone = 'Asia/Tokyo';\r\nCREATE VIEW v AS SELECT to_timestamp(0) t;\r\nFROM v; -- end";
   assert.deepEqual(outcome(await runCli(['sql'], script)), [0, '{"t":"1970-01-01 09:00:00+09"}\n', '']);
   assert.deepEqual(outcome(await runCli(['sql', '-'], 'CREATE TABLE t AS SELECT 1')), [0, '', '']);
+  assert.match((await runCli(['sql', 'PRAGMA version'])).out, /^\{"library_version":"v\d/);
+  assert.equal((await runCli(['sql', "PIVOT (SELECT 'x' a, 2 b) ON a USING sum(b)"])).out, '{"x":2}\n');
 });
 
 test('a mistake in the SQL has the exit code 2 and its line, and a failure on the data has 1', async () => {
@@ -210,7 +212,7 @@ test('--to writes Parquet with exact sums, and CSV whose cells are no formulas',
     parquet,
     "SELECT sum(n) s, {'in': [sum(n)]} x FROM (SELECT 9007199254740993 n)",
   ]);
-  assert.deepEqual(outcome(sums), [0, '', `1 row is in ${parquet}\n`]);
+  assert.deepEqual(outcome(sums), [0, '', `the result is in ${parquet}\n`]);
   const instance = await (
     await loadDuckDb()
   ).DuckDBInstance.create(':memory:', { autoinstall_known_extensions: 'false' });
