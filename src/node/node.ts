@@ -20,8 +20,8 @@ import { Indexes, type IndexTuning } from '../indexes/indexes.js';
 import type { PeerLimits } from '../peers/limits.js';
 import type { PeerTransport } from '../peers/transport.js';
 import type { Network } from '../ports/network.js';
+import { IndexPlanner } from '../queries/planner/index-planner.js';
 import { Queries } from '../queries/queries.js';
-import { SCAN_PLANNER } from '../queries/scan-planner.js';
 import type { StepLimits } from '../queries/step-server.js';
 import { NO_MEMBER } from '../raft/entry.js';
 import { HistoryBegin } from '../reads/history-begin.js';
@@ -219,7 +219,8 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
       }),
   });
   const watches = new Watches({ ...context, ...reads, records, openScan: (scan) => localService.openScan(scan) });
-  const queries = new Queries({ ...context, ...reads, historyBegin, gate: transactions.gate, planner: SCAN_PLANNER });
+  const planner = new IndexPlanner({ engine: context.engine, indexes, groups: context.host.groups });
+  const queries = new Queries({ ...context, ...reads, historyBegin, gate: transactions.gate, planner });
   const service = new RoutedService({
     ...context,
     local: localService,

@@ -19,6 +19,7 @@ import type { Order, Rank } from './rank.js';
 /** How an index is read. It goes to other nodes as JSON. */
 export interface IndexPlan {
   readonly name: string;
+  readonly id: number;
 }
 
 export interface Plan {
@@ -42,6 +43,7 @@ export interface Planning {
   readonly maySee?: ((prefix: Uint8Array) => boolean) | undefined;
   /** The indexes that a replica has refused for this page. */
   readonly unreadable: ReadonlySet<string>;
+  readonly slice: TimeSlice;
 }
 
 export interface Planner {

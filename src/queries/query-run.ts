@@ -140,7 +140,16 @@ export class QueryRun implements PageReader {
       .map((partition) => this.#options.host.groups[partition]!)
       .filter((group) => group.isPresent && group.appliedIndex >= indexes.get(group.partition)!);
     const { maySee } = this.#client;
-    return { request: this.#request, order: this.#order(), revision, partitions, groups, maySee, unreadable };
+    return {
+      request: this.#request,
+      order: this.#order(),
+      revision,
+      partitions,
+      groups,
+      maySee,
+      unreadable,
+      slice: this.slice,
+    };
   }
 
   /** Null if the plan may choose it. */

@@ -2,8 +2,8 @@
 
 import { compareBytes } from '../base/bytes.js';
 import { CairnError } from '../base/errors.js';
+import type { KeyRange } from '../base/key-ranges.js';
 import type { Revision } from '../base/times.js';
-import type { PartRange } from '../codec/part-protocol.js';
 import type { Engine } from '../engine/engine.js';
 import type { Group } from '../groups/group.js';
 import { spaceOf, USER_DATA } from '../lsm/row-key.js';
@@ -20,7 +20,7 @@ export interface ReadReplicas {
 }
 
 /** Each replica has to show what transactions have decided, also one that has come since. */
-export function passLocks({ gate, groups, revision }: ReadReplicas, range: PartRange): Promise<void> | null {
+export function passLocks({ gate, groups, revision }: ReadReplicas, range: KeyRange): Promise<void> | null {
   if (gate === undefined) return null;
   const { startKey, endKey } = range;
   const isInRange = (key: Uint8Array): boolean =>

@@ -50,6 +50,10 @@ export class LastKey {
     this.#length = keyLength;
   }
 
+  clear(): void {
+    this.#length = 0;
+  }
+
   get bytes(): Uint8Array {
     return this.#buffer.subarray(0, this.#length);
   }

@@ -1,0 +1,89 @@
+// What each plan would cost, in keys of a scan. No I/O: estimates.ts supplies the counts.
+
+import type { AccessPath } from './access-path.js';
+import type { RowCount } from './sample.js';
+
+/** An index row, and the look-up of its value. */
+const ROW_COST = 0.5;
+const VALUE_COST = 2.5;
+/** An index over more keys than the query's also has their rows, which the planner may not count. */
+const OTHER_KEYS_FACTOR = 1.25;
+/** The rows of ties are read whole, and their number is not known. */
+const PARTIAL_ORDER_FACTOR = 2;
+/** Later ranges find the page full, and end early: 16 ranges cost less than four times one. */
+const MAX_RANGES_FACTOR = 4;
+/** On a few keys all plans are fast, and the index is what the user has made for the query. */
+const SCAN_HANDICAP_KEYS = 50;
+
+export interface Counts {
+  /** The data are so many times as large as these counts. */
+  readonly scale: number;
+  readonly keys: number;
+  readonly areKeysExact: boolean;
+  /** For each access path. */
+  readonly rows: readonly RowCount[];
+  /** At most so many keys match. The rows may tell of fewer. */
+  readonly matches: number;
+}
+
+export interface Demand {
+  /** Infinity for an aggregate. */
+  readonly limit: number;
+  /** A scan needs no sort. Null: a scan is no choice. */
+  readonly scanIsInOrder: boolean | null;
+}
+
+export interface PricedPlan {
+  /** Null for a scan. */
+  readonly path: AccessPath | null;
+  readonly cost: number;
+  /** False: the counts had ended early, so it costs at least that. */
+  readonly isExact: boolean;
+}
+
+/** The cost of reading all that was counted. */
+export function rowsCost({ irregular, regular, admitted }: RowCount): number {
+  return (irregular + regular) * ROW_COST + (irregular + admitted) * VALUE_COST;
+}
+
+/** The cheapest plan comes first. */
+export function priced(paths: readonly AccessPath[], counts: Counts, { limit, scanIsInOrder }: Demand): PricedPlan[] {
+  const { scale, keys, areKeysExact, rows } = counts;
+  const matches = Math.min(
+    counts.matches,
+    ...rows.map((each) => (each.isExact ? each.irregular + each.admitted : Infinity)),
+  );
+  // A plan that has the order ends with the page.
+  const share = limit === Infinity ? 1 : Math.min(1, limit / (matches * scale));
+  const plans = paths.map((path, i): PricedPlan => {
+    const count = rows[i]!;
+    const irregular = count.irregular * (ROW_COST + VALUE_COST);
+    const regular = (rowsCost(count) - irregular) * shareOf(path, share);
+    const cost = (irregular + regular) * scale * (path.meetsOtherKeys ? OTHER_KEYS_FACTOR : 1);
+    return { path, cost, isExact: count.isExact };
+  });
+  if (scanIsInOrder !== null) {
+    const cost = (keys * scale + SCAN_HANDICAP_KEYS) * (scanIsInOrder ? share : 1);
+    plans.push({ path: null, cost, isExact: areKeysExact });
+  }
+  return plans.sort((a, b) => a.cost - b.cost || byPromise(a.path, b.path));
+}
+
+function shareOf({ ordering, ranges }: AccessPath, share: number): number {
+  if (ordering === 'none') return 1;
+  const rangesFactor = Math.min(MAX_RANGES_FACTOR, Math.sqrt(Math.max(1, ranges.length - 1)));
+  return Math.min(1, share * rangesFactor * (ordering === 'partial' ? PARTIAL_ORDER_FACTOR : 1));
+}
+
+/** Among plans of equal cost, the one first that would gain on more data. Names break the last ties. */
+export function byPromise(a: AccessPath | null, b: AccessPath | null): number {
+  if (a === null || b === null) return Number(a === null) - Number(b === null);
+  const restricted = ({ allowed }: AccessPath): number => allowed.filter((keys) => keys !== null).length;
+  return (
+    Number(b.isTight) - Number(a.isTight) ||
+    restricted(b) - restricted(a) ||
+    Number(b.ordering === 'whole') - Number(a.ordering === 'whole') ||
+    b.index.prefix.length - a.index.prefix.length ||
+    a.allowed.length - b.allowed.length
+  );
+}

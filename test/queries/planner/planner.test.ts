@@ -1,0 +1,174 @@
+import assert from 'node:assert/strict';
+import { before, test } from 'node:test';
+import type { Filter, QueryJson } from '../../../src/base/query-json.js';
+import { SimRandom } from '../../sim/ports/sim-random.js';
+import { aggregate, keysOf, query, QueryWorld } from '../query-world.js';
+import { createIndexes, explain, fill, ROOMY, valuesOf } from './indexed-world.js';
+
+const prefix = 'order:';
+const COUNT = 2400;
+const order = (n: number): unknown => ({
+  n,
+  status: n % 10 === 0 ? 'open' : 'done',
+  user: n % 200,
+  tags: [`t${n % 50}`, 'all'],
+  total: (n * 37) % 1000,
+});
+
+let world: QueryWorld;
+
+before(async () => {
+  world = await QueryWorld.start(1, ROOMY);
+  await fill(world, valuesOf(COUNT, order));
+  await createIndexes(world, {
+    status: { prefix, fields: ['status', 'n'] },
+    user: { prefix, fields: ['user'] },
+    n: { prefix, fields: ['n'] },
+    tags: { prefix, fields: ['tags[]'] },
+    narrow: { prefix: 'order:001', fields: ['total'] },
+    secret: { prefix: 'secret:', fields: ['user'] },
+  });
+});
+
+const planOf = async (json: Omit<QueryJson, 'prefix'>): Promise<unknown[]> => {
+  const { index, sortsInMemory, examined } = (await world.run(query(world.service, { prefix, ...json }))).plan;
+  return [index, sortsInMemory, examined];
+};
+
+test('an index that has the order reads only the page, in both directions and on later pages', async () => {
+  for (const sort of [['n'], ['-n'], ['status', '-n']]) {
+    const pages = await world.pages(JSON.stringify({ prefix, filter: { status: 'open' }, sort, limit: 100 }));
+    const plans = pages.map(({ plan }) => plan);
+    assert.deepEqual(
+      plans,
+      [100, 100, 40].map((examined) => ({ index: 'status', sortsInMemory: false, examined })),
+    );
+  }
+  assert.deepEqual(await planOf({ sort: ['-n'], limit: 3 }), ['n', false, 3]);
+});
+
+test('the ranges of an $in end as soon as the page is full of better items', async () => {
+  const filter = { status: { $in: ['done', 'open'] } };
+  assert.deepEqual(await planOf({ filter, sort: ['-n'], limit: 20, index: 'status' }), ['status', false, 38]);
+});
+
+test('an index with the first path of the order reads only the ties beyond the page', async () => {
+  assert.deepEqual(await planOf({ sort: ['user', 'total'], limit: 13 }), ['user', true, 24]);
+});
+
+test('the index with the fewest rows wins, and a scan where the filter keeps most keys', async () => {
+  assert.deepEqual(await planOf({ filter: { status: 'open', user: 10 } }), ['user', false, 12]);
+  assert.deepEqual(await planOf({ filter: { user: 7, n: 7 } }), ['n', false, 1]);
+  assert.deepEqual(await planOf({ filter: { tags: 't7' } }), ['tags', false, 48]);
+  assert.deepEqual(await planOf({ filter: { n: { $gte: COUNT - 200 } } }), ['n', false, 100]);
+  assert.equal((await planOf({ filter: { status: 'done' } }))[0], null);
+  assert.equal((await planOf({ filter: { tags: 'all' } }))[0], null);
+  const countBy = async (filter: Filter): Promise<unknown> =>
+    (await world.run(aggregate(world.service, { prefix, filter }))).plan;
+  assert.deepEqual(await countBy({ status: 'open' }), { index: 'status', examined: 240 });
+  assert.deepEqual(await countBy({ n: { $gt: 300 } }), { index: null, examined: COUNT });
+});
+
+test('an index for the order loses where few keys match', async () => {
+  assert.deepEqual(await planOf({ filter: { user: 7 }, sort: ['n'], limit: 10 }), ['user', true, 12]);
+  assert.deepEqual(await planOf({ filter: { total: -1 }, sort: ['n'] }), [null, true, COUNT]);
+  assert.equal((await planOf({ filter: { total: { $gt: 100 } }, sort: ['n'], limit: 10 }))[0], 'n');
+});
+
+test('later fields and a long $in are checked in the rows, without a look at the values', async () => {
+  const $in = Array.from({ length: 20 }, (_, i) => 5 * i);
+  assert.deepEqual(await planOf({ filter: { n: { $in } } }), ['n', false, 20]);
+  assert.deepEqual(await planOf({ filter: { status: { $gt: 'a' }, n: 5 }, index: 'status' }), ['status', false, 1]);
+});
+
+test('explain gives a reason for each other index over the keys, and none of other prefixes', async () => {
+  const { plan, rejected } = await explain(world, { prefix, filter: { user: 10, status: 'done' } });
+  assert.deepEqual(plan, { index: 'user', sortsInMemory: false });
+  const reasons = [
+    /^n: the filter has no equality or range on its first field "n" outside of \$or$/,
+    /^narrow: it has only the keys that begin with "order:001"/,
+    /^status: it would read too many keys: index "user" is cheaper/,
+    /^tags: .* must fix "tags" by \$eq, \$in or \$all$/,
+  ];
+  assert.equal(rejected.length, reasons.length);
+  rejected.forEach(({ index, reason }, i) => assert.match(`${index}: ${reason}`, reasons[i]!));
+});
+
+test('a demanded index that is unknown or hidden is not found, and one that does not fit is refused', async () => {
+  const demand = (index: string | boolean, maySee = true): Promise<unknown> =>
+    world.run(
+      query(world.service, { prefix, filter: { $or: [{ user: 1 }, { user: 2 }] }, index }, { maySee: () => maySee }),
+    );
+  await assert.rejects(demand('nothing'), { code: 'index_not_found' });
+  await assert.rejects(demand('secret', false), { code: 'index_not_found' });
+  await assert.rejects(demand('secret'), { code: 'index_refused', message: /only the keys that begin with "secret:"/ });
+  await assert.rejects(demand('user'), { code: 'index_refused', message: /first field "user" outside of \$or/ });
+  await assert.rejects(demand(true), { code: 'index_refused', message: /^no index can serve(?!.*secret)/ });
+});
+
+test('no index is suggested where none would help, or where it exists', async () => {
+  const requests = [
+    {},
+    { filter: { total: { $gte: 100 } } },
+    { filter: { total: { $ne: 5 } } },
+    { filter: { $or: [{ total: 1 }, { total: 2 }] } },
+    { filter: { status: 'open' } },
+    { filter: { user: 3 }, index: false },
+    { sort: ['tags'] },
+  ];
+  for (const request of requests) {
+    assert.equal((await explain(world, { prefix, ...request })).suggestedIndex, undefined, JSON.stringify(request));
+  }
+});
+
+test('the planner chooses a suggested index once it exists, and then suggests none', async () => {
+  const random = new SimRandom(7);
+  const pick = <T>(items: readonly T[]): T => items[random.below(items.length)]!;
+  const conditions: Filter[] = [
+    ...[{ status: 'open' }, { status: 'done' }, { user: 3 }, { user: { $in: [1, 2, 30] } }, { missing: null }],
+    ...[{ tags: 't3' }, { tags: { $all: ['t3', 'all'] } }, { tags: { $gt: 't4' } }],
+    ...[{ total: { $lt: 100 } }, { total: { $gt: 100 } }, { n: { $gte: 20, $lt: 60 } }],
+  ];
+  const own = await QueryWorld.start(1, ROOMY);
+  await own.fill(valuesOf(240, order));
+  await createIndexes(own, { wide: { prefix: '', fields: ['status'] } });
+  let suggested = 0;
+  for (let round = 0; round < 24; round++) {
+    const filter = { $and: Array.from({ length: pick([1, 2, 3]) }, () => pick(conditions)) };
+    const sort = pick([[], [], ['-n'], ['total', 'n'], ['user', '-n']]);
+    const request = round % 4 === 0 ? { prefix, filter, compute: {} } : { prefix, filter, sort, limit: pick([1, 100]) };
+    const { suggestedIndex } = await explain(own, request);
+    if (suggestedIndex === undefined) continue;
+    suggested++;
+    await createIndexes(own, { suggested: suggestedIndex });
+    const after = await explain(own, request);
+    assert.deepEqual([after.plan.index, after.suggestedIndex], ['suggested', undefined], JSON.stringify(request));
+    await own.run(own.nodes[0]!.indexes.remove('suggested'));
+  }
+  assert.ok(suggested >= 12, `only ${suggested} indexes were suggested`);
+});
+
+test('the keys of other prefixes under a wider index change no plan, count or reason', async () => {
+  const own = await QueryWorld.start(1, ROOMY);
+  await own.fill(valuesOf(100, order));
+  await createIndexes(own, { user: { prefix: '', fields: ['user'] }, status: { prefix: '', fields: ['status', 'n'] } });
+  const requests = [
+    { filter: { user: 10, status: 'open' } },
+    { filter: { status: 'open' }, limit: 3 },
+    { sort: ['-user'], limit: 3 },
+  ];
+  const answers = async (): Promise<unknown[]> => {
+    const all = [];
+    for (const request of requests) {
+      const page = await own.run(query(own.service, { prefix, ...request }));
+      assert.notEqual(page.plan.index, null);
+      all.push([keysOf(page), page.plan, await explain(own, { prefix, ...request })]);
+    }
+    return all;
+  };
+  const alone = await answers();
+  await own.fill(
+    valuesOf(300, (n) => ({ n: 0, status: 'open', user: n % 3 === 0 ? [10] : 10 + (n % 3) * 99 }), 'other:'),
+  );
+  assert.deepEqual(await answers(), alone);
+});
