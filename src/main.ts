@@ -117,7 +117,11 @@ export async function startNode(
     const lock = DataDirectoryLock.acquire(config.dataDir);
     open.push(() => lock.release());
     const ports = { disk, clock, random: new NodeRandom(), logger };
-    const executor = new PiscinaExecutor<NodeJobs>({ workerUrl: LSM_WORKER, backgroundThreads: config.workers });
+    const executor = new PiscinaExecutor<NodeJobs>({
+      workerUrl: LSM_WORKER,
+      backgroundThreads: config.workers,
+      scanThreads: config.scanWorkers,
+    });
     open.push(() => executor.close());
     const descriptors = new DescriptorReserve(logger);
     open.push(() => descriptors.close());
@@ -135,6 +139,7 @@ export async function startNode(
       ...ports,
       network: new NodeNetwork({ ...tls?.ofPeerPort(new Complaints(logger, clock)), descriptors }),
       executor,
+      workers: config.scanWorkers,
       memoryShare: defaultSizes(machine).memoryShare,
       logWriter: new LogThreadWriter(),
       blockReaderThread: new NodeBlockReaderThread(),

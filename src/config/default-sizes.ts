@@ -17,6 +17,8 @@ const MB_FOR_EACH_WORKER = 512;
 
 export interface Machine {
   readonly cores: number;
+  /** A CPU quota limits the cores. When it is used up, all threads stand still, whatever their priority. */
+  readonly hasQuota?: boolean;
   readonly memoryBytes: number;
 }
 
@@ -24,6 +26,8 @@ export interface DefaultSizes {
   readonly memtableSizeBytes: number;
   readonly blockCacheSizeBytes: number;
   readonly workers: number;
+  /** The threads for scans. They yield to the main thread, so they may use its core too. */
+  readonly scanWorkers: number;
   /** Which part of their usual sizes buffers get, up to 1. */
   readonly memoryShare: number;
 }
@@ -33,15 +37,18 @@ export const LARGE_MACHINE: Machine = { cores: Infinity, memoryBytes: Infinity }
 /**
  * The sizes for options that are not given. Below 1 GiB of memory all shrink by the same factor.
  */
-export function defaultSizes({ cores, memoryBytes }: Machine): DefaultSizes {
+export function defaultSizes({ cores, hasQuota = false, memoryBytes }: Machine): DefaultSizes {
   const memoryMb = memoryBytes / MEBIBYTE;
   const fitting = (USABLE_SHARE * memoryMb - OTHER_MB) / (MEMTABLES * MEMTABLE_MB + BLOCK_CACHE_MB);
   const memoryShare = Math.max(MIN_MEMTABLE_MB / MEMTABLE_MB, Math.min(1, fitting));
-  const workers = Math.min(Math.ceil(cores) - 1, Math.floor(memoryMb / MB_FOR_EACH_WORKER), MAX_WORKERS);
+  const threadsFor = (free: number): number =>
+    Math.max(1, Math.min(free, Math.floor(memoryMb / MB_FOR_EACH_WORKER), MAX_WORKERS));
+  const workers = threadsFor(Math.ceil(cores) - 1);
   return {
     memtableSizeBytes: Math.floor(memoryShare * MEMTABLE_MB) * MEBIBYTE,
     blockCacheSizeBytes: Math.floor(memoryShare * BLOCK_CACHE_MB) * MEBIBYTE,
-    workers: Math.max(1, workers),
+    workers,
+    scanWorkers: hasQuota ? workers : threadsFor(Math.ceil(cores)),
     memoryShare,
   };
 }

@@ -70,8 +70,9 @@ export function loadConfig(sources: ConfigSources): Config {
       throw new CairnError('configuration', `${source}: ${reason}`, { cause });
     }
   }
+  const scanWorkers = values.workers === 0 ? sizes.scanWorkers : values.workers;
   if (values.workers === 0) values.workers = sizes.workers;
-  const config = values as unknown as Config;
+  const config = { ...values, scanWorkers } as unknown as Config;
   checkConfig(config);
   return config;
 }

@@ -188,7 +188,7 @@ export const OPTIONS = {
     flag: 'workers',
     placeholder: '<count>',
     defaultText: '0',
-    help: 'threads for compactions and backups, and as many for counts and exports; 0: cores - 1, from 1 to 4, within the limits of a container (flushes have one more thread)',
+    help: 'threads for compactions and backups, and as many for counts, exports and queries; 0: cores - 1 (for the latter all cores, unless a CPU quota limits them), from 1 to 4, within the limits of a container (flushes have one more thread)',
     parse: integer(0, 64),
   },
   shutdownNoticeMs: {
@@ -322,4 +322,7 @@ type ValueOf<Option extends OptionDefinition> =
   | (Option extends { unset: null } ? null : never);
 
 /** The value of each option. One that has no default and is not given has its `unset` value. */
-export type Config = { readonly [Name in OptionName]: ValueOf<(typeof OPTIONS)[Name]> };
+export type Config = { readonly [Name in OptionName]: ValueOf<(typeof OPTIONS)[Name]> } & {
+  /** The threads for scans, which follow from `workers`. */
+  readonly scanWorkers: number;
+};

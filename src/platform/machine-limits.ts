@@ -13,9 +13,13 @@ export interface MachineLimits {
  * Node.js 20 knows nothing of a CPU quota, nor of a limit on a parent of the process's control
  * group.
  */
-export function machineLimits(): MachineLimits {
+export function machineLimits(): MachineLimits & { readonly hasQuota: boolean } {
   const { cores, memoryBytes } = cgroupLimits('');
-  return { cores: Math.min(cores, availableParallelism()), memoryBytes: Math.min(memoryBytes, totalmem()) };
+  return {
+    cores: Math.min(cores, availableParallelism()),
+    hasQuota: cores < availableParallelism(),
+    memoryBytes: Math.min(memoryBytes, totalmem()),
+  };
 }
 
 /** The lowest limits of cgroup v1 and v2; Infinity without one. `root` stands before each path. */

@@ -13,8 +13,10 @@ export interface PiscinaExecutorOptions {
    * PoolWorkerData.
    */
   readonly workerUrl: URL;
-  /** Threads for background jobs, at least 1, and as many for scans. Urgent jobs have one. */
+  /** Threads for background jobs, at least 1. Urgent jobs have one. */
   readonly backgroundThreads: number;
+  /** Default: as many as for background jobs. */
+  readonly scanThreads?: number;
 }
 
 export interface PoolWorkerData {
@@ -85,10 +87,11 @@ export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
   }
 
   #start(priority: JobPriority): Piscina {
-    const { workerUrl, backgroundThreads } = this.#options;
+    const { workerUrl, backgroundThreads, scanThreads = backgroundThreads } = this.#options;
     const scan = Math.min(MAX_NICENESS, getPriority() + SCAN_NICENESS_STEP);
     const niceness = { urgent: 0, background: BACKGROUND_NICENESS, scan }[priority];
-    const pool = newPool(workerUrl, priority === 'urgent' ? 1 : backgroundThreads, niceness);
+    const threads = { urgent: 1, background: backgroundThreads, scan: scanThreads }[priority];
+    const pool = newPool(workerUrl, threads, niceness);
     // A busy node may have no descriptor or memory for a thread. Its scans go on without one.
     if (priority === 'scan') pool.on('error', () => undefined);
     this.#pools[priority] = pool;

@@ -1,13 +1,14 @@
 import { CairnError } from '../base/errors.js';
 import type { AnyRequest } from '../json/query/request.js';
 import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
+import { CursorSeats } from './cursor-seats.js';
 import type { PageReadOptions } from './page-read.js';
 import type { QueryOptions, QueryStats } from './query-options.js';
 import { QueryRun, type QueryRunOptions } from './query-run.js';
 import { QueryTurns } from './query-turns.js';
 import { StepServer, type StepLimits } from './step-server.js';
 
-export interface QueriesOptions extends Omit<PageReadOptions, 'stats' | 'host'>, TimestampPinsOptions {
+export interface QueriesOptions extends Omit<PageReadOptions, 'stats' | 'seats' | 'host'>, TimestampPinsOptions {
   readonly tuning?: { readonly queries?: Partial<StepLimits> };
 }
 
@@ -29,6 +30,7 @@ export class Queries {
       ...options,
       stats: this.stats,
       timestamps: new TimestampPins(options),
+      seats: new CursorSeats(),
       turns: new QueryTurns(options.clock),
       allPartitions: options.host.groups.map(({ partition }) => partition),
     };

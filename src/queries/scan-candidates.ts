@@ -8,6 +8,7 @@ import { PooledScan } from '../reads/pool/pooled-scan.js';
 import type { PieceJob, ScanPool } from '../reads/pool/scan-pool.js';
 import { keyAfter } from '../reads/user-keys.js';
 import { mergePartial, type Collector, type Task } from './collector.js';
+import type { CursorSeats } from './cursor-seats.js';
 import type { QueryJobs } from './piece-job.js';
 import type { Candidates, PlanRead } from './plan.js';
 
@@ -15,6 +16,7 @@ export interface ScanCandidatesOptions {
   readonly clock: Clock;
   readonly scanPool: ScanPool;
   readonly executor: Executor<QueryJobs>;
+  readonly seats: CursorSeats;
 }
 
 export interface ScanRead extends PlanRead {
@@ -39,7 +41,7 @@ export class ScanCandidates implements Candidates {
   readonly #partials: Uint8Array[] = [];
   #offered = 0;
 
-  constructor({ clock, scanPool, executor }: ScanCandidatesOptions, read: ScanRead) {
+  constructor({ clock, scanPool, executor, seats }: ScanCandidatesOptions, read: ScanRead) {
     const { engine, groups, indexes, revision, gate, slice, sink, task, isLaterStep } = read;
     this.#collector = sink;
     this.#slice = slice;
@@ -52,7 +54,18 @@ export class ScanCandidates implements Candidates {
       kind: 'job',
       run: (piece, dropped) => executor.run('queryPiece', { scan: piece, task, bound: sink.bound, dropped }, 'scan'),
     };
-    const options = { engine, clock, groups, indexes, revision, gate, slice, scan, isLaterPage: isLaterStep };
+    const options = {
+      engine,
+      clock,
+      groups,
+      indexes,
+      revision,
+      gate,
+      slice,
+      seat: seats.seat(),
+      scan,
+      isLaterPage: isLaterStep,
+    };
     this.#scan = new PooledScan(scanPool, options, job);
   }
 

@@ -19,6 +19,15 @@ import { keyAfter, rangeBehind } from './user-keys.js';
 const IDLE_MS = 1_000;
 const OLDEST_CURSOR_MS = 5_000;
 
+/** Limits how many scans have a cursor open. */
+export interface CursorSeat {
+  /** Call it before a cursor is opened. Null if there is no need to wait. */
+  take(): Promise<void> | null;
+  /** Tells it what a read has given. False: the scan must close its cursor. */
+  keeps(items: number, bytes: number): boolean;
+  leave(): void;
+}
+
 export interface NodeScanOptions {
   readonly engine: Pick<Engine, 'scan' | 'keptFrom'>;
   readonly clock: Clock;
@@ -36,6 +45,7 @@ export interface NodeScanOptions {
   readonly gate?: Gate | undefined;
   /** The caller's own time. A read then ends with its slice, as soon as it has given an item. */
   readonly slice?: TimeSlice;
+  readonly seat?: CursorSeat;
 }
 
 /**
@@ -87,12 +97,17 @@ export class NodeScan implements Scan {
     if (this.#slice?.isOver === true) await this.#slice.turn();
     const slice = (this.#slice ??= new Slice(this.#clock));
     if (slice.startedMs - this.#openedMs > OLDEST_CURSOR_MS) this.#giveUpCursor();
+    const { seat } = this.#options;
     const item = this.#item;
     let count = 0;
     let bytes = 0;
     while (!this.done && !this.#closed && count < limit && (count === 0 || bytes < maxBytes)) {
       if (this.#cursor === null) {
-        const passing = passLocks(this.#options, this.#range);
+        const seating = seat?.take() ?? null;
+        if (seating !== null) await seating;
+        const passing = this.#closed ? null : passLocks(this.#options, this.#range);
+        // Other scans must not wait for these intents.
+        if (passing !== null || this.#closed) seat?.leave();
         if (passing !== null) await passing;
         if (this.#closed) return;
         this.#cursor = this.#openCursor();
@@ -118,7 +133,7 @@ export class NodeScan implements Scan {
       if (count > 0 && this.#options.slice !== undefined) break;
       await slice.turn();
     }
-    if (this.done) this.#giveUpCursor();
+    if (this.done || (!this.#closed && seat?.keeps(count, bytes) === false)) this.#giveUpCursor();
     else if (!this.#closed) this.#idle = this.#clock.setTimer(IDLE_MS, () => this.#giveUpCursor());
   }
 
@@ -153,6 +168,7 @@ export class NodeScan implements Scan {
   }
 
   #giveUpCursor(): void {
+    this.#options.seat?.leave();
     if (this.#cursor === null) return;
     this.#range = this.rest;
     this.#cursor.close();

@@ -20,6 +20,15 @@ test('the defaults follow cores and memory, up to a cap', () => {
   assert.deepEqual(sizesOn(96, 128), [4, 10, 1]);
 });
 
+test('scans have a thread for each core, unless a quota or --workers says otherwise', () => {
+  const threads = (cores: number, hasQuota: boolean, flags = {}): number =>
+    loadConfig({ flags, environment: {}, machine: { cores, hasQuota, memoryBytes: Infinity } }).scanWorkers;
+  assert.deepEqual(
+    [threads(2, false), threads(96, false), threads(2, true), threads(2, false, { workers: '1' })],
+    [2, 4, 1, 1],
+  );
+});
+
 test('from 330 MiB on, a node with the defaults fits into its memory', () => {
   for (let memoryBytes = 330 * MIB; memoryBytes < 2048 * MIB; memoryBytes += 7 * MIB) {
     assert.ok(neededBytes(defaultSizes({ cores: 2, memoryBytes })) <= memoryBytes);
