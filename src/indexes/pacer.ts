@@ -8,6 +8,8 @@ const MAX_RUNNING = 4;
  * this factor, steps get about half of the main thread.
  */
 const TIME_PER_EVALUATION = 6;
+/** A longer time means that the process was paused, which is no reason to pause further. */
+const MAX_EVALUATION_MS = 10;
 
 /** Lets the builds and removals of all partitions take turns, and leaves time for clients. */
 export class Pacer {
@@ -23,13 +25,17 @@ export class Pacer {
     this.#clock = clock;
   }
 
+  get #pauseMs(): number {
+    return this.#nextMs - this.#clock.monotonicMs();
+  }
+
   /** Runs `work` when it is its turn. */
   async run<T>(work: () => Promise<T>): Promise<T> {
     if (this.#runningCount < MAX_RUNNING) this.#runningCount++;
     else await new Promise<void>((resume) => this.#waiting.push(resume));
     try {
-      const pauseMs = this.#nextMs - this.#clock.monotonicMs();
-      if (pauseMs >= 1) await this.sleep(pauseMs);
+      // Another step may begin first, and then the pause goes on.
+      while (this.#pauseMs >= 1 && !this.#isClosed) await this.sleep(this.#pauseMs);
       return await work();
     } finally {
       const next = this.#waiting.shift();
@@ -42,7 +48,7 @@ export class Pacer {
   timed(evaluate: () => void): void {
     const startedMs = this.#clock.monotonicMs();
     evaluate();
-    const tookMs = this.#clock.monotonicMs() - startedMs;
+    const tookMs = Math.min(MAX_EVALUATION_MS, this.#clock.monotonicMs() - startedMs);
     this.#nextMs = Math.max(this.#nextMs, startedMs) + TIME_PER_EVALUATION * tookMs;
   }
 
