@@ -4,10 +4,10 @@ import type { Clock, Timer } from '../ports/clock.js';
 /** So many steps share a commit. More would only make the loop turn longer. */
 const MAX_RUNNING = 4;
 /**
- * The scan before a step and the applying after it take about twice as long as its evaluation. So with
- * this factor, steps get about half of the main thread.
+ * The scan before a step and the applying after it take longer than its evaluation. With this factor,
+ * steps get about two thirds of the main thread.
  */
-const TIME_PER_EVALUATION = 6;
+const TIME_PER_EVALUATION = 4;
 /** A longer time means that the process was paused, which is no reason to pause further. */
 const MAX_EVALUATION_MS = 10;
 
