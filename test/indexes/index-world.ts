@@ -4,7 +4,7 @@ import { CairnError } from '../../src/base/errors.js';
 import { watchFailpoints } from '../../src/base/failpoints.js';
 import { plantMutations, type MUTATIONS } from '../../src/base/mutations.js';
 import type { Revision } from '../../src/base/times.js';
-import type { Command, Outcome } from '../../src/commands/command.js';
+import type { Answer, Command, Outcome } from '../../src/commands/command.js';
 import { hashKey, type Key } from '../../src/commands/key.js';
 import type { Node } from '../../src/node/node.js';
 import type { Step } from '../../src/writes/step.js';
@@ -40,10 +40,13 @@ export class IndexWorld extends StagedCluster {
   /** Resolves with the revision of a command that must not fail. */
   async written(command: Command): Promise<Revision> {
     const outcome = await this.write(command);
-    for (const each of outcome instanceof CairnError ? [outcome] : (outcome.results ?? [])) {
-      if (each instanceof CairnError) assert.fail(`${each.code}: ${each.message}`);
-    }
-    return (outcome as { revision: Revision }).revision;
+    const failure = [outcome, ...((outcome as Answer).results ?? [])].find((each) => each instanceof CairnError);
+    if (failure === undefined) return (outcome as Answer).revision;
+    // The log of the simulator is tiny, and is soon full until the next flush.
+    assert.equal(failure.code, 'overloaded', failure.message);
+    await this.run(this.node.engine.flush());
+    await this.scheduler.runFor(50);
+    return this.written(command);
   }
 
   store(key: string, value: unknown, options?: PutOptions): Promise<Revision> {

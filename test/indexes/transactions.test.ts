@@ -26,7 +26,7 @@ async function committed(world: IndexWorld, txn: Txn): Promise<{ revision: numbe
 test('Rule rows-with-their-value: a resolve writes index rows at the revision of the commit', () =>
   proves(
     async () => {
-      const world = await IndexWorld.started(1, 3);
+      const world = await IndexWorld.started(1);
       const keys = await world.fill(2);
       await world.build('n', 'n');
       const revision = await world.written(locking(world, world.keysOf(0, 3), { n: 7 }));

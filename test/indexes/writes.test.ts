@@ -6,7 +6,7 @@ import type { Patch } from '../../src/commands/patch.js';
 import type { TxnOperation } from '../../src/commands/txn-operation.js';
 import { BLOCKED } from '../../src/engine/engine.js';
 import { spaceOf, USER_DATA } from '../../src/lsm/row-key.js';
-import { batch, deletionOf, keyed, put, putOf, putOperation, write } from '../sim/writing.js';
+import { batch, deletionOf, keyed, named, put, putOf, putOperation, write } from '../sim/writing.js';
 import { IndexWorld, keyOf, PARTITIONS, proves, reset } from './index-world.js';
 
 afterEach(reset);
@@ -64,6 +64,26 @@ test('Rule rows-with-their-value: every kind of write changes the index rows at 
   proves(() => writeEveryKind(false), 'index-put-stays-blind', 'index-rows-keep-old-expiry'));
 
 test('every kind of write finds the old rows of a value that is on disk', () => writeEveryKind(true));
+
+test('a write with a name is executed and recorded once, although its old value has to be read first', async () => {
+  const world = await IndexWorld.started(10);
+  await world.build('n', 'n');
+  await world.store('k', { n: 0 });
+  const session = { client: Buffer.alloc(16, 1), slot: 0, sequence: 1 };
+  const senders = [
+    (repeated: boolean) => named(world.node.service, { ...session, repeated }),
+    () => keyed(world.node.service, 'once'),
+  ];
+  for (const [i, sender] of senders.entries()) {
+    await world.moveToDisk();
+    const first = await world.run(put(sender(false), 'k', `{"n":${i + 1}}`));
+    assert.equal(first.code, 'ok');
+    assert.deepEqual(await world.run(put(sender(true), 'k', `{"n":${i + 1}}`)), first);
+    assert.equal(world.node.indexes.stats.rowsWritten, 2);
+    await world.check();
+  }
+  world.cluster.stopAll();
+});
 
 test('a write adds only the rows that differ, and one outside of all indexes reads nothing', async () => {
   const world = await IndexWorld.started(2);
