@@ -332,6 +332,8 @@ export class BinaryClient {
     return { count, revision };
   }
 
+  /** With `keysOnly` the items of a query have no values. */
+  query(options: QueryOptions & { readonly keysOnly: true }): AsyncGenerator<KeyItem, void, undefined>;
   /**
    * The JSON values under a prefix that match a filter, all at one read timestamp. It needs no
    * index, and takes one if that is faster.
@@ -342,10 +344,7 @@ export class BinaryClient {
    *   console.log(key, value.total);
    * }
    */
-  query<T = unknown>(
-    options: QueryOptions & { readonly keysOnly?: false },
-  ): AsyncGenerator<RangeItem<T>, void, undefined>;
-  query(options: QueryOptions): AsyncGenerator<KeyItem, void, undefined>;
+  query<T = unknown>(options: QueryOptions): AsyncGenerator<RangeItem<T>, void, undefined>;
   async *query<T>(options: QueryOptions): AsyncGenerator<RangeItem<T> | KeyItem, void, undefined> {
     for await (const item of queryItems(this.#calls, options)) {
       const { bytes: _bytes, contentType: _type, ...rest } = item;

@@ -33,7 +33,7 @@ const ADAPTERS = `
     .then(() => Promise.all([own.close(), driver.dispose()]));`;
 
 const TYPED = `
-  import { CairnClient, ConflictError, type Entry } from 'cairn-kv';
+  import { CairnClient, ConflictError, type Entry, type QueryOptions } from 'cairn-kv';
   import { KeyvCairn } from 'cairn-kv/keyv';
   import cairnDriver from 'cairn-kv/unstorage';
   export const adapters = [new KeyvCairn({ endpoints: ['a:1'] }), cairnDriver({ endpoints: ['a:1'], base: 'b' })];
@@ -41,6 +41,10 @@ const TYPED = `
     const entry: Entry<{ age: number }> | null = await cairn.get<{ age: number }>('user');
     // @ts-expect-error There is no such option.
     await cairn.put('user', 1, { tll: 5 }).catch((error: unknown) => error instanceof ConflictError);
+    const adults: QueryOptions = { prefix: 'user', filter: { age: { $gte: 18n }, born: { $lt: new Date() } } };
+    for await (const { value } of cairn.query<{ age: number }>(adults)) return value.age;
+    // @ts-expect-error These items have no values.
+    for await (const { value } of cairn.query({ ...adults, keysOnly: true })) return value;
     return entry?.value.age;
   }`;
 

@@ -356,7 +356,7 @@ export class ClientConnection implements Session {
       return false;
     }
     if (this.#streams.size >= limits.maxRanges) {
-      const problem = `expected at most ${limits.maxRanges} ranges and watches under way on one connection, found one more`;
+      const problem = `expected at most ${limits.maxRanges} ranges, watches and queries under way on one connection, found one more`;
       this.answerError(id, new CairnError('overloaded', problem, { extra: { maxRanges: limits.maxRanges } }));
       return false;
     }
