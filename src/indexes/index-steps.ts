@@ -7,8 +7,11 @@ import { ROW_OVERHEAD_BYTES } from '../groups/rows.js';
 import { READY, writeProgress, type IndexProgress } from '../schemas/index-progress.js';
 import { Step, type Evaluation } from '../writes/step.js';
 
-/** A step ends near this size, so that it delays other entries little. */
-const MAX_STEP_BYTES = 128 << 10;
+/**
+ * A step ends near this size. The engine reserves the worst case for each row of an entry, so one with
+ * thousands of rows would make it flush a small memtable long before that is full.
+ */
+const MAX_STEP_BYTES = 32 << 10;
 
 /** What a step needs of the work that it is part of. */
 export interface StepOwner {
