@@ -133,6 +133,14 @@ test('a node runs 64 queries at a time, also if the pool has room for only a few
   assert.equal((await world.run(query(service, ORDERS))).items.length, 30);
 });
 
+test('a query ends within its timeout although no worker answers', async () => {
+  const world = await nodeWith(200, { tuning: TINY });
+  const { scanPool } = world.nodes[0]!;
+  const begin = scanPool.begin.bind(scanPool);
+  scanPool.begin = (...piece) => ({ ...begin(...piece), result: new Promise(() => {}) });
+  assert.equal((await world.run(aggregate(world.service, { ...ORDERS, timeout: 3 }))).groups[0]!.count, 200);
+});
+
 test('a value that a worker refuses fails the query with its own error', async () => {
   const world = await nodeWith(40, { tuning: TINY });
   await world.fill([[orderKey(35), JSON.stringify({ text: 'ab'.repeat(6000) })]]);

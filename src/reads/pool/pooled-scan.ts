@@ -24,10 +24,12 @@ import type { Piece, PieceJob, ScanPool } from './scan-pool.js';
 
 /**
  * How long a scan waits for a piece. Giving up wastes the job, on a machine that is short of
- * processor time already. But another node waits only 2 s for its page.
+ * processor time already. But another node waits only 2 s for its page, and a query has a timeout.
  */
 const PATIENCE_MS = 4000;
-const LATER_PAGE_PATIENCE_MS = 1000;
+const SHORT_PATIENCE_MS = 1000;
+/** After a late piece of a query, the main thread reads so many times more keys than before it. */
+const LATE_PIECE_FACTOR = 8;
 /** Larger values cost little but their copy, and each piece would read many of them twice. */
 const MAX_MEAN_VALUE_BYTES = 16 << 10;
 /** Pieces are sized to fill this part of their output, so that few of them overflow. */
@@ -72,6 +74,8 @@ export class PooledScan implements ItemSource {
   /** What the first piece has not given yet; null until it is finished. */
   #finished: { readonly summaries: Summary[]; readonly left: Uint8Array | null } | null = null;
   #pieceBytes: number;
+  /** How many keys the main thread reads before it tries the pool. */
+  #ownKeys: number;
   #isClosed = false;
 
   constructor(pool: ScanPool, options: PooledScanOptions, reduction: Reduction | PieceJob) {
@@ -80,6 +84,7 @@ export class PooledScan implements ItemSource {
     this.#options = options;
     this.#reduction = reduction;
     this.#rest = options.scan;
+    this.#ownKeys = pool.limits.ownKeys;
     this.#pieceBytes = pool.limits.maxPieceBytes / (options.isLaterPage === true ? 4 : 8);
     if (options.isLaterPage !== true) this.#leavePool();
   }
@@ -103,16 +108,16 @@ export class PooledScan implements ItemSource {
   }
 
   async #readOwn(own: NodeScan, limit: number, maxBytes: number, take: TakeItem): Promise<void> {
-    const { keys, limits } = this.#pool;
+    const { keys } = this.#pool;
     const tally = this.#tally;
-    await own.read(Math.min(limit, limits.ownKeys - tally.keys), maxBytes, (item) => {
+    await own.read(Math.min(limit, this.#ownKeys - tally.keys), maxBytes, (item) => {
       keys.main++;
       tally.keys++;
       tally.bytes += item.length;
       take(item);
     });
     this.done = own.done;
-    if (this.done || tally.keys < limits.ownKeys) return;
+    if (this.done || tally.keys < this.#ownKeys) return;
     this.#tally = { keys: 0, bytes: 0 };
     if (!suitsWorkers(tally)) return;
     this.#rest = own.rest;
@@ -134,6 +139,7 @@ export class PooledScan implements ItemSource {
     if (result instanceof Error) throw result;
     if (result === null) {
       this.#resize(piece, 0.5);
+      if (this.#reduction.kind === 'job') this.#ownKeys *= LATE_PIECE_FACTOR;
       return this.#leavePool();
     }
     const { summaries, left } = result;
@@ -142,6 +148,7 @@ export class PooledScan implements ItemSource {
     if (last === undefined) return this.#leavePool();
     const used = last.start + last.length;
     this.#resize(piece, left !== null ? 0.5 : used === 0 ? 2 : Math.min(2, (AIMED_FILL * piece.output.length) / used));
+    this.#ownKeys = this.#pool.limits.ownKeys;
     this.#tally = { keys: 0, bytes: used };
     this.#finished = { summaries: [...summaries], left };
   }
@@ -164,8 +171,9 @@ export class PooledScan implements ItemSource {
   /** Null if it takes too long. */
   #resultOf(piece: Piece): Promise<ReduceScanOutput | Error | null> {
     const { clock, isLaterPage = false } = this.#options;
+    const patienceMs = isLaterPage || this.#reduction.kind === 'job' ? SHORT_PATIENCE_MS : PATIENCE_MS;
     return new Promise((resolve) => {
-      const timer = clock.setTimer(isLaterPage ? LATER_PAGE_PATIENCE_MS : PATIENCE_MS, () => resolve(null));
+      const timer = clock.setTimer(patienceMs, () => resolve(null));
       void piece.result.then((result) => {
         timer.cancel();
         resolve(result);
