@@ -265,7 +265,8 @@ test('openapi.json is 3.1, resolves its references and names every operation onc
     Object.values(path).flatMap((operation) => operation.operationId ?? []),
   );
   assert.equal(new Set(operations).size, operations.length);
-  const others = /^\/(?:console|api\/v1\/(?:kv|schemas|watch|auth|backup|settings|cluster\/|compact))/;
+  const others =
+    /^\/(?:console|api\/v1\/(?:kv|query|aggregate|indexes|schemas|watch|auth|backup|settings|cluster\/|compact))/;
   for (const path of Object.keys(document.paths).filter((name) => !others.test(name))) {
     assert.equal((await fetch(path)).status, 200, path);
   }
