@@ -79,6 +79,11 @@ interface Task {
   hasWaited: boolean;
 }
 
+/** Before its first step, a removal still has the progress of the build, which may say "ready". */
+function isFinished({ index, progress }: Task): boolean {
+  return progress === null || (index !== null && progress.phase === 'ready');
+}
+
 /** The builds and removals of one partition, for one term of its leader and one set of indexes. */
 export class PartitionWork implements StepOwner {
   readonly #options: PartitionWorkOptions;
@@ -135,7 +140,7 @@ export class PartitionWork implements StepOwner {
       const task = engine.pressure === 'none' ? this.#tasks.find((each) => this.#mayGoOn(each)) : undefined;
       if (task === undefined) await pacer.sleep(POLL_MS);
       else await this.#advance(task);
-      this.#tasks = this.#tasks.filter(({ progress }) => progress !== null && progress.phase !== 'ready');
+      this.#tasks = this.#tasks.filter((each) => !isFinished(each));
     }
   }
 
