@@ -7,8 +7,8 @@ import { FAULTS, type Fault } from './cluster/swarm.js';
 
 const usage = (
   command: string,
-): string => `${command} [--seeds N] [--first-seed K] [--minutes M] [--fault KIND] [--mutation NAME] [--json] [--verbose]
-${command} --replay SEED [--faults 3,7] [--until MS] [--mutation NAME] [--json] [--verbose]
+): string => `${command} [--seeds N] [--first-seed K] [--minutes M] [--fault KIND] [--queries yes|no] [--mutation NAME] [--json] [--verbose]
+${command} --replay SEED [--faults 3,7] [--until MS] [--queries yes|no] [--mutation NAME] [--json] [--verbose]
 ${command} --list-mutations
 Runs whole clusters in this process: production code over a simulated clock, network, disk and
 thread pool. A seed decides the cluster, the clients, the faults and the order of all events, so the
@@ -18,6 +18,7 @@ the healing, that no acknowledged write is lost, and that each key's history is 
   --seeds N         number of seeds (100)
   --first-seed K    first seed (1)
   --fault KIND      only seeds whose runs may have this fault: node-change, power-loss, ...
+  --queries yes|no  indexes and queries in every run, or in none (in three of ten)
   --minutes M       stop after M minutes, and report what was done
   --replay SEED     run one seed and print its faults
   --seed SEED       the same as --replay; with --seeds the same as --first-seed
@@ -85,6 +86,7 @@ function read(parameters: readonly string[]) {
       seed: { type: 'string' },
       minutes: { type: 'string' },
       fault: { type: 'string' },
+      queries: { type: 'string' },
       replay: { type: 'string' },
       faults: { type: 'string' },
       until: { type: 'string', default: String(FAULTS_MS) },
@@ -100,7 +102,10 @@ function read(parameters: readonly string[]) {
     const value = values[name];
     if (value !== undefined && !(Number(value) >= 0)) throw new Error(`--${name}: expected a number, found "${value}"`);
   }
-  const { fault, mutation } = values;
+  const { fault, mutation, queries } = values;
+  if (queries !== undefined && queries !== 'yes' && queries !== 'no') {
+    throw new Error(`--queries: expected yes or no, found "${queries}"`);
+  }
   if (fault !== undefined && !(FAULTS as readonly string[]).includes(fault)) {
     throw new Error(`--fault: expected one of ${FAULTS.join(', ')}; found "${fault}"`);
   }
@@ -108,6 +113,10 @@ function read(parameters: readonly string[]) {
     throw new Error(`--mutation: no bug is named "${mutation}"; --list-mutations names them`);
   }
   return values;
+}
+
+function hasQueriesOf({ queries }: Values): boolean | undefined {
+  return queries === undefined ? undefined : queries === 'yes';
 }
 
 async function runMany(values: Values, output: Output): Promise<number> {
@@ -119,6 +128,7 @@ async function runMany(values: Values, output: Output): Promise<number> {
     first: Number(values['first-seed'] ?? values.seed ?? DEFAULT_FIRST_SEED),
     count: Number(values.seeds ?? DEFAULT_SEEDS),
     fault: values.fault as Fault | undefined,
+    hasQueries: hasQueriesOf(values),
   };
   let saidMs = startedMs;
   const failed = await campaign(
@@ -135,14 +145,14 @@ async function runMany(values: Values, output: Output): Promise<number> {
   );
   const { shortfall } = totals;
   if (values.json === true) {
-    const failure = failed === null ? null : failureJson(failed, values.mutation, output.command);
+    const failure = failed === null ? null : failureJson(failed, values, output.command);
     out(`${JSON.stringify({ ...totalsJson(totals, nowMs() - startedMs), failure, shortfall })}\n`);
     return failed === null && shortfall === null ? 0 : 1;
   }
   out(`${summary(totals, nowMs() - startedMs)}\n`);
   if (failed !== null) {
     const shrinkMs = Number(values.shrink) * 1000;
-    await tellFailure(failed, values.mutation, shrinkMs, output);
+    await tellFailure(failed, values, shrinkMs, output);
     return 1;
   }
   if (shortfall === null) return 0;
@@ -152,12 +162,12 @@ async function runMany(values: Values, output: Output): Promise<number> {
 
 async function tellFailure(
   failed: RunResult,
-  mutation: string | undefined,
+  values: Values,
   shrinkMs: number,
   { command, out, err, nowMs }: Output,
 ): Promise<void> {
   out(`\nseed ${failed.seed} failed\n  ${describe(failed)}\n`);
-  const replayed = replayCommand(failed.seed, mutation, command);
+  const replayed = replayCommand(failed.seed, values, command);
   if (shrinkMs === 0) {
     out(`\nagain: ${replayed}\n`);
     return;
@@ -173,12 +183,13 @@ async function tellFailure(
   );
 }
 
-function replayCommand(seed: number, mutation: string | undefined, command: string): string {
-  return `${command} --replay ${seed}${mutation === undefined ? '' : ` --mutation ${mutation}`}`;
+function replayCommand(seed: number, values: Values, command: string): string {
+  const given = (['queries', 'mutation'] as const).filter((name) => values[name] !== undefined);
+  return [`${command} --replay ${seed}`, ...given.map((name) => `--${name} ${values[name]}`)].join(' ');
 }
 
-function failureJson({ seed, failure }: RunResult, mutation: string | undefined, command: string): object {
-  const replayed = replayCommand(seed, mutation, command);
+function failureJson({ seed, failure }: RunResult, values: Values, command: string): object {
+  const replayed = replayCommand(seed, values, command);
   return { seed, name: failure?.name, message: failure?.message, replay: replayed };
 }
 
@@ -196,11 +207,16 @@ function totalsJson({ seeds, operations, answered, virtualMs, reached }: Totals,
 async function replay(values: Values, seed: string, { command, out }: Output): Promise<number> {
   const faults = values.faults?.split(',').filter((text) => text !== '');
   const only = faults === undefined ? {} : { only: new Set(faults.map(Number)) };
-  const result = await runCluster({ seed: Number(seed), untilMs: Number(values.until), ...only });
+  const result = await runCluster({
+    seed: Number(seed),
+    untilMs: Number(values.until),
+    hasQueries: hasQueriesOf(values),
+    ...only,
+  });
   const { swarm } = result;
   if (values.json === true) {
     const { digest, plan, operations, answered, virtualMs, failure } = result;
-    const said = failure === null ? null : failureJson(result, values.mutation, command);
+    const said = failure === null ? null : failureJson(result, values, command);
     const counts = { faults: plan.length, operations, answered, virtualMs };
     out(`${JSON.stringify({ seed: result.seed, digest, nodes: swarm.nodes, ...counts, failure: said })}\n`);
     return failure === null ? 0 : 1;

@@ -2,13 +2,18 @@ import { LOWEST_VERSION, versionOfFormat } from '../../../src/base/versions.js';
 import { readCheckedJson } from '../../../src/codec/checked-json.js';
 import type { Group } from '../../../src/groups/group.js';
 import { RowReader } from '../../../src/groups/rows.js';
-import { CLUSTER_DATA, RETRIES } from '../../../src/lsm/row-key.js';
+import { CLUSTER_DATA, INDEXES, RETRIES } from '../../../src/lsm/row-key.js';
 import { nodeOf, versionOf, type ClusterMap } from '../../../src/cluster/members/cluster-map.js';
 import { IDENTITY_FILE, type NodeIdentity } from '../../../src/cluster/members/node-identity.js';
 import { DATA_DIR, type Host } from '../cluster/sim-cluster.js';
 import { InvariantViolation } from './invariant-violation.js';
 
 const RULE = 'nothing-new-before-the-version';
+
+function isOfLaterVersion(namespace: number, key: string, entry: string): boolean {
+  if (namespace === CLUSTER_DATA) return key === 'schemas' && entry.includes('"indexes":');
+  return namespace === INDEXES || (namespace === RETRIES && key.startsWith('claim'));
+}
 
 export function storedIdentity({ machine }: Host): NodeIdentity {
   return readCheckedJson(machine.disk.blocking, `${DATA_DIR}/${IDENTITY_FILE}`) as NodeIdentity;
@@ -18,7 +23,7 @@ export function storedIdentity({ machine }: Host): NodeIdentity {
  * Checks rule nothing-new-before-the-version in a cluster that began at the lowest version, and whose clients write
  * single keys. It judges by logs, maps and disks, not by what a node takes for its version.
  *
- * - Before a map with a higher version is in a log, no entry has a claim or the begin of the store.
+ * - Before a map with a higher version is in a log, no entry has a claim, an index or the begin of the store.
  * - Before somebody asks for an upgrade, the oldest release can open every data directory.
  * - No node of a map runs, or can start, a release below the version of that map.
  */
@@ -62,7 +67,7 @@ export class ClusterVersionChecker {
         const key = Buffer.from(rows.bytes.subarray(rows.keyStart, rows.keyStart + rows.keyLength)).toString();
         const isMap = rows.namespace === CLUSTER_DATA && key === 'cluster-map';
         if (isMap && this.isAsked && text.includes('"version":')) this.#isAppended = true;
-        else if (isMap ? /"(beganAt|version)":/.test(text) : rows.namespace === RETRIES && key.startsWith('claim')) {
+        else if (isMap ? /"(beganAt|version)":/.test(text) : isOfLaterVersion(rows.namespace, key, text)) {
           throw new InvariantViolation(RULE, `${group.name} has a row ${key} of a later version`);
         }
       }

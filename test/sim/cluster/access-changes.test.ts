@@ -21,8 +21,8 @@ test('Rule rights-have-bounded-staleness: users keep to their rights while these
   let refused = 0;
   for (const seed of BROKEN_BEFORE) {
     assert.ok(changesAccess(seed), `the rights change in seed ${seed}`);
-    const { failure, reached } = await runCluster({ seed });
-    assert.equal(failure?.message, undefined, `npm run sim -- --replay ${seed}`);
+    const { failure, reached } = await runCluster({ seed, hasQueries: false });
+    assert.equal(failure?.message, undefined, `npm run sim -- --replay ${seed} --queries no`);
     refused += reached.get('calls refused for missing rights');
   }
   assert.ok(refused > 0);
@@ -30,7 +30,7 @@ test('Rule rights-have-bounded-staleness: users keep to their rights while these
 
 test('a node that keeps the rights of a login from before is found', async () => {
   plantMutations(['access-old-rights-kept']);
-  const { failure } = await runCluster({ seed: 12 });
+  const { failure } = await runCluster({ seed: 12, hasQueries: false });
   assert.ok(failure instanceof HistoryViolation && failure.promise === 'access', String(failure));
 });
 

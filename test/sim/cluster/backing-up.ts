@@ -35,7 +35,6 @@ const LAG_MS = 1500;
 const FULL_EVERY_MS = [300, 2500, 3_600_000];
 /** Revisions that are restored from the files of each moment. */
 const RESTORES = 3;
-const EVERYTHING = { startKey: new Uint8Array(0), endKey: null };
 
 export interface BackingUpOptions {
   readonly cluster: SimCluster;
@@ -258,8 +257,9 @@ export class BackingUp {
     const target = new MemoryTarget({ files: new Map(files) });
     const options = { target, compressor: INLINE_COMPRESSOR };
     const items: RestoredItem[] = [];
+    const range = { startKey: Buffer.from(this.#options.cluster.rangeStart('')), endKey: null };
     try {
-      const state = await PastState.open(await planRestore(target, at), options, EVERYTHING);
+      const state = await PastState.open(await planRestore(target, at), options, range);
       for await (const item of state.unchanged()) items.push(...shown(item));
       for await (const item of state.lastChanges()) items.push(...shown(item));
     } catch (error) {

@@ -14,7 +14,7 @@ async function found(mutation: Mutation, firstSeed: number): Promise<string> {
   for (let seed = firstSeed, runs = 0; runs < RUNS; seed++) {
     if (!keepsBackup(seed)) continue;
     runs++;
-    const { failure } = await runCluster({ seed });
+    const { failure } = await runCluster({ seed, hasQueries: false });
     if (failure !== null) return failure.message;
   }
   return `${mutation} was not found`;

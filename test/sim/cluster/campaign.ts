@@ -119,6 +119,14 @@ export const MUST_REACH = [
   'rights changed: enabled',
   'rights changed without all nodes',
   'calls refused for missing rights',
+  'queries answered by an index',
+  'aggregates answered by an index',
+  'answers of an index compared with a scan',
+  'answers of an index about the past',
+  'cursors that went on with another plan',
+  'queries planned again',
+  'index builds that met an older lock',
+  'index builds that changed their leader',
   ...[...Object.keys(FAILPOINTS), ...Object.keys(DETOURS)].map((name) => `place ${name}`),
 ] as const;
 /** This many seeds reach nearly everything. */
@@ -161,11 +169,13 @@ export interface Seeds {
   readonly count: number;
   /** Only seeds whose runs may have this fault. */
   readonly fault: Fault | undefined;
+  /** As in `RunOptions`. */
+  readonly hasQueries: boolean | undefined;
 }
 
 /** Runs seeds in their order until one fails, all are done or `isOver`. */
 export async function campaign(
-  { first, count, fault }: Seeds,
+  { first, count, fault, hasQueries }: Seeds,
   totals: Totals,
   isOver: () => boolean,
   onSeed: (result: RunResult) => void,
@@ -173,7 +183,7 @@ export async function campaign(
   for (let seed = first, done = 0; done < count && !isOver(); seed++) {
     if (fault !== undefined && !swarmOf(seed).faults.has(fault)) continue;
     done++;
-    const result = await runCluster({ seed });
+    const result = await runCluster({ seed, hasQueries });
     totals.add(result);
     onSeed(result);
     if (result.failure !== null) return result;

@@ -1,7 +1,7 @@
 import { xxHash32 } from '../../../src/base/hash.js';
 import type { GroupHost } from '../../../src/groups/group-host.js';
 import type { Log } from '../../../src/log/log.js';
-import type { MemberId } from '../../../src/raft/entry.js';
+import type { Entry, MemberId } from '../../../src/raft/entry.js';
 import type { Raft } from '../../../src/raft/raft.js';
 import type { Ready } from '../../../src/raft/ready.js';
 import { RowReader } from '../../../src/groups/rows.js';
@@ -32,6 +32,9 @@ const CALLS = [
 export type News = 'elected' | 'log replaced';
 /** Called in the middle of the event. */
 type OnNews = (news: News, nodeId: string) => void;
+
+/** Is told of each entry that a log gets, also several times. */
+export type OnEntry = (groupId: number, entry: Entry, previousTerm: number) => void;
 
 export interface Election {
   readonly node: string;
@@ -80,6 +83,7 @@ export class RaftWatch {
   readonly #handedOver = new Map<number, number>();
   /** Called in the middle of the election. */
   onElection: (election: Election) => void = () => {};
+  onEntry: OnEntry = () => {};
   readonly #ceiling: ClockCeiling;
 
   constructor(reached: Reached, ceiling: ClockCeiling, fail: (error: unknown) => void, onNews: OnNews) {
@@ -170,7 +174,10 @@ export class RaftWatch {
     // Entries that are only on disk can't be compared.
     const base = raft.memoryFirst - 1;
     const entries: LogEntry[] = [];
-    for (let index = base + 1; index <= raft.lastIndex; index++) entries.push(entryAt(raft, index));
+    for (let index = base + 1; index <= raft.lastIndex; index++) {
+      entries.push(entryAt(raft, index));
+      this.onEntry(group.groupId, raft.entry(index), raft.termAt(index - 1));
+    }
     this.#invariants.recovered(group.groupId, name, {
       term,
       votedFor: vote === 0 ? null : String(vote),
@@ -306,6 +313,7 @@ export class RaftWatch {
     }
     for (let index = same + 1; index <= lastIndex; index++) {
       this.#invariants.appended(group, name, entryAt(raft, index));
+      this.onEntry(group, raft.entry(index), raft.termAt(index - 1));
       const { revision } = raft.entry(index);
       if (raft.role === 'leader') this.#ceiling.check(revision, `group ${group}, ${name} appends: revision`);
       if (raft.role === 'leader' && revision <= seen.lowestRevision) {

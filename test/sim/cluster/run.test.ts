@@ -27,6 +27,8 @@ test('clusters under faults keep every promise', async () => {
   }
   assert.equal(totals.shortfall, null);
   assert.ok(totals.answered > 50 * SEEDS, `${totals.answered} calls were answered`);
+  // Two of the first six seeds have queries.
+  if (SEEDS >= 6) assert.ok(totals.reached.get('answers of an index compared with a scan') > 0);
 });
 
 test('a seed is the same run each time, to the event', async () => {

@@ -13,6 +13,7 @@ import { DAMAGES, inflict } from './faults.js';
 import { endOutage, outlastsHealing } from './faults/outage.js';
 import { HotKeys } from './hot-keys.js';
 import { KeyReuse } from './key-reuse.js';
+import { drawQuerySetup, QueryWorkload } from './queries/query-workload.js';
 import { Reached } from './reached.js';
 import { areLevel, checkSameState } from './same-state.js';
 import { ADMINISTRATOR, SimCluster } from './sim-cluster.js';
@@ -36,6 +37,8 @@ const REPLACE_MS = 40_000;
 export const FAULTS_MS = 8_000;
 /** A run's calls; many more would take long to check. */
 const CALLS = 1_500;
+/** Clients of documents make the other calls of such a run. */
+const CALLS_BESIDE_QUERIES = 400;
 /** So many seeds apart, each partition is on one node only, if there are three. */
 const SINGLE_REPLICAS_EVERY = 5;
 /** So many seeds apart, most calls are transactions over several partitions. */
@@ -75,6 +78,9 @@ const BACKED_UP_MS = 10_000;
 /** The same for the client that uses its idempotency keys twice. */
 const KEY_REUSE_SEEDS = 2 ** 46;
 const HOT_KEY_SEEDS = 2 ** 47;
+/** The same for documents, indexes and queries. */
+const QUERY_SEEDS = 2 ** 48;
+const QUERY_SHARE = 0.3;
 /** The same for clients that watch. */
 const WATCH_SEEDS = 2 ** 42;
 const WATCH_CLIENT = 2000;
@@ -91,8 +97,10 @@ export interface RunOptions {
   readonly only?: ReadonlySet<number>;
   /** Heals everything at this time. */
   readonly untilMs?: number;
-  /** Two of three clients that watch have a filter. */
+  /** Two of three clients that watch have a filter, as they have in all runs with queries. */
   readonly filtersWatches?: boolean;
+  /** Whether clients write documents and ask about them. By default the seed decides. */
+  readonly hasQueries?: boolean | undefined;
 }
 
 export interface RunResult {
@@ -100,6 +108,7 @@ export interface RunResult {
   /** A hash of all events. It is the same each time. */
   readonly digest: string;
   readonly swarm: Swarm;
+  readonly hasQueries: boolean;
   readonly plan: readonly PlannedFault[];
   readonly reached: Reached;
   /** Calls that clients made. */
@@ -116,6 +125,7 @@ export async function runCluster({
   only,
   untilMs = FAULTS_MS,
   filtersWatches = false,
+  hasQueries,
 }: RunOptions): Promise<RunResult> {
   const prng = new Prng(seed);
   const swarm = swarmOf(seed, prng);
@@ -132,7 +142,11 @@ export async function runCluster({
   const target = keepsBackup(seed) ? new SharedTarget({ scheduler, prng: backupDice.fork(), reached }) : null;
   const backups = target === null ? {} : { backups: (machine: SimMachine) => target.of(machine) };
   const ring = seed % SMALLEST_RING_EVERY === 0 ? ({ ringBytes: 'smallest' } as const) : {};
-  const cluster = new SimCluster({ scheduler, prng: prng.fork(), swarm, reached, ...ring, ...backups });
+  const queryDice = new Prng(QUERY_SEEDS + seed);
+  const isQueryRun = queryDice.chance(QUERY_SHARE);
+  const setup = (hasQueries ?? isQueryRun) ? { queries: drawQuerySetup(queryDice) } : null;
+  const cluster = new SimCluster({ scheduler, prng: prng.fork(), swarm, reached, ...ring, ...backups, ...setup });
+  const queries = setup && new QueryWorkload({ cluster, scheduler, prng: queryDice });
   // A key belongs to its user, so it does not last when authentication is turned on.
   cluster.usesIdempotencyKeys = seed % IDEMPOTENCY_KEYS_EVERY === 4 && !changesAccess(seed);
   cluster.exportsWithWorkers = seed % EXPORTS_EVERY === 1 && target === null;
@@ -146,13 +160,13 @@ export async function runCluster({
     reached,
     sleep: (ms) => scheduler.sleep(ms),
     nowMs: () => scheduler.nowMs,
-    callEveryMs: (FAULTS_MS * shape.clients) / CALLS,
+    callEveryMs: (FAULTS_MS * shape.clients) / callsBeside(queries),
   });
   const dice = new Prng(WATCH_SEEDS + seed);
   const watchings = Array.from({ length: dice.pick([0, 1, 3]) }, (_, i) => {
     const client = WATCH_CLIENT + i;
     const user = ADMINISTRATOR;
-    const own = { prng: dice.fork(), client, user, isFiltered: filtersWatches && i !== 1 };
+    const own = { prng: dice.fork(), client, user, isFiltered: (filtersWatches || queries !== null) && i !== 1 };
     return new Watching({ cluster, scheduler, history, reached, keys: workload.keys, ...own });
   });
   const schemaDice = new Prng(SCHEMA_SEEDS + seed);
@@ -168,7 +182,7 @@ export async function runCluster({
   const hotKeys = keyReuse && new HotKeys({ cluster, scheduler, prng: new Prng(HOT_KEY_SEEDS + seed), reached });
   let failure: Error | null = null;
   try {
-    const others = { watchings, schemas, access, backingUp, keyReuse, hotKeys };
+    const others = { watchings, schemas, access, backingUp, keyReuse, hotKeys, queries };
     await live(scheduler, cluster, workload, swarm, plan, untilMs, reached, history, others);
   } catch (error) {
     failure = error instanceof Error ? error : new Error(String(error));
@@ -186,6 +200,7 @@ export async function runCluster({
     seed,
     digest: trace.digest,
     swarm,
+    hasQueries: queries !== null,
     plan: [...plan.faults, ...plan.ambushes],
     reached,
     operations: history.asked,
@@ -193,6 +208,10 @@ export async function runCluster({
     virtualMs: scheduler.nowMs,
     failure,
   };
+}
+
+function callsBeside(queries: QueryWorkload | null): number {
+  return queries === null ? CALLS : CALLS_BESIDE_QUERIES;
 }
 
 /** Whether users and their rights change in the seed's run. */
@@ -250,6 +269,7 @@ interface Others {
   readonly backingUp: BackingUp | null;
   readonly keyReuse: KeyReuse | null;
   readonly hotKeys: HotKeys | null;
+  readonly queries: QueryWorkload | null;
 }
 
 async function live(
@@ -261,7 +281,7 @@ async function live(
   untilMs: number,
   reached: Reached,
   history: ClientHistory,
-  { watchings, schemas, access, backingUp, keyReuse, hotKeys }: Others,
+  { watchings, schemas, access, backingUp, keyReuse, hotKeys, queries }: Others,
 ): Promise<void> {
   const probes: Promise<void>[] = [];
   cluster.probe = (node, withinMs = PROBE_WITHIN_MS) => {
@@ -278,7 +298,7 @@ async function live(
   const running = Promise.all([
     cluster.startAll(),
     ...Array.from({ length: clients }, (_, number) =>
-      workload.run(number, cluster.client(null, access?.anyUser()), Math.ceil(CALLS / clients)),
+      workload.run(number, cluster.client(null, access?.anyUser()), Math.ceil(callsBeside(queries) / clients)),
     ),
   ]);
   schemas?.start();
@@ -286,6 +306,7 @@ async function live(
   backingUp?.start();
   keyReuse?.start();
   hotKeys?.start();
+  queries?.start();
   const watching = Promise.all(watchings.map((each) => each.run()));
   const onProbe = (probe: Promise<void>): void => void probes.push(probe);
   const all = [...plan.faults, ...plan.ambushes];
@@ -328,6 +349,7 @@ async function live(
   await scheduler.run(endOutage(cluster), STUCK_MS);
   workload.stop();
   standing.stop();
+  if (queries !== null) await scheduler.run(queries.stop(), STUCK_MS);
   await scheduler.run(running, STUCK_MS);
   if (hotKeys !== null) await scheduler.run(hotKeys.check(), STUCK_MS);
   if (keyReuse !== null) await scheduler.run(keyReuse.check(), STUCK_MS);
@@ -380,6 +402,7 @@ async function live(
   await scheduler.runUntil(isQuiet, REPLACE_MS);
   await scheduler.run(checkSameState(cluster, workload.keys), STUCK_MS);
   await scheduler.run(checkVersions(cluster, history.operations, reached), STUCK_MS);
+  if (queries !== null) await scheduler.run(queries.checks.checkAll(), 2 * STUCK_MS);
   await checkLogsShrink(cluster, scheduler);
 }
 

@@ -16,10 +16,10 @@ export async function shrink(failed: RunResult, isOver: () => boolean): Promise<
   let best = failed;
   let untilMs = FAULTS_MS;
   let runs = 0;
-  const { seed } = failed;
+  const { seed, hasQueries } = failed;
   const attempt = async (plan: RunResult['plan'], until: number): Promise<boolean> => {
     runs++;
-    const result = await runCluster({ seed, only: numbers(plan), untilMs: until });
+    const result = await runCluster({ seed, hasQueries, only: numbers(plan), untilMs: until });
     if (result.failure === null) return false;
     best = result;
     untilMs = until;

@@ -167,7 +167,7 @@ export class SimClient implements ClusterClient {
         });
         return Promise.race([answer, this.#patience(null)]);
       },
-      range,
+      { ...range, startKey: this.#cluster.rangeStart(range.startKey) },
       this.#cluster.exportsWithWorkers && this.#prng.chance(EXPORT_SHARE),
     );
   }

@@ -23,7 +23,7 @@ import type { DamagedTables } from './faults/damaged-tables.js';
 import type { Promises } from './faults/promises.js';
 import type { FlippedRecord } from './flipped-record.js';
 import type { ClientCalls } from './front-door.js';
-import { RaftWatch, type Election } from './raft-watch.js';
+import { RaftWatch, type Election, type OnEntry } from './raft-watch.js';
 import type { Reached } from './reached.js';
 import { BACKUP_TUNING } from './shared-target.js';
 import { SimClient } from './sim-client.js';
@@ -113,6 +113,16 @@ export class Host {
   }
 }
 
+/** What a cluster needs whose clients also write documents and ask about them (queries/). */
+export interface QuerySetup {
+  /** The ranges of other clients begin here, as their checkers know no documents. */
+  readonly firstOrdinaryKey: string;
+  /** An entry has so much more room. */
+  readonly indexRowBytes: number;
+  readonly buildStepKeys: number;
+  readonly queryStepKeys: number;
+}
+
 export interface SimClusterOptions {
   readonly scheduler: Scheduler;
   readonly prng: Prng;
@@ -124,6 +134,7 @@ export interface SimClusterOptions {
   readonly backups?: (machine: SimMachine) => NonNullable<NodeOptions['backups']>;
   /** By default tiny times and sizes. */
   readonly backupTuning?: BackupTuning;
+  readonly queries?: QuerySetup;
 }
 
 /**
@@ -157,6 +168,7 @@ export class SimCluster {
   readonly #ringBytes: number | 'smallest';
   readonly #backups: SimClusterOptions['backups'];
   readonly #backupTuning: BackupTuning;
+  readonly #queries: QuerySetup | undefined;
   /** Clients repeat their writes with an Idempotency-Key instead of a session. */
   usesIdempotencyKeys = false;
   /** Most scans are exports and counts, and workers read all but their first key. */
@@ -172,7 +184,9 @@ export class SimCluster {
    */
   probe: (node: string, withinMs?: number) => void = () => {};
 
-  constructor({ scheduler, prng, swarm, reached, ringBytes = 64 * 1024, backups, backupTuning }: SimClusterOptions) {
+  constructor(options: SimClusterOptions) {
+    const { scheduler, prng, swarm, reached, ringBytes = 64 * 1024, backups, backupTuning } = options;
+    this.#queries = options.queries;
     this.#ringBytes = ringBytes;
     this.#backups = backups;
     this.#backupTuning = backupTuning ?? BACKUP_TUNING;
@@ -232,7 +246,7 @@ export class SimCluster {
 
   /** No more than the clients need, so that queues between nodes can be small. */
   get #maxEntryBytes(): number {
-    return Math.min(MAX_ENTRY_BYTES, this.#longestCallBytes + MAP_BYTES);
+    return Math.min(MAX_ENTRY_BYTES, this.#longestCallBytes + MAP_BYTES + (this.#queries?.indexRowBytes ?? 0));
   }
 
   #makeNetwork(): ClusterNetwork {
@@ -259,6 +273,15 @@ export class SimCluster {
   /** Is told of each new leader. */
   watchElections(hear: (election: Election) => void): void {
     this.#watch.onElection = hear;
+  }
+
+  watchEntries(hear: OnEntry): void {
+    this.#watch.onEntry = hear;
+  }
+
+  /** Where a range of ordinary clients begins on the wire, if they ask for one from `startKey` on. */
+  rangeStart(startKey: string): string {
+    return startKey || (this.#queries?.firstOrdinaryKey ?? '');
   }
 
   get groups(): number {
@@ -304,6 +327,8 @@ export class SimCluster {
     const place = host.isJoiner
       ? { cluster: [], join: others, partitions: 0, replicationFactor: 0 }
       : { cluster: this.#founders.map(addressOf), join: [], partitions: groups, replicationFactor };
+    // An answer fits in an empty queue, as those to other calls do.
+    const pageBytes = Math.ceil(this.#maxEntryBytes / 4);
     const node = await openNode({
       ...place,
       nodeId: name,
@@ -360,9 +385,12 @@ export class SimCluster {
           maxBytesInMemory: limits.snapshotAfterEntries * 200,
         },
         peers: this.network.peerLimits,
-        // An answer fits in an empty queue, as those to other calls do.
-        parts: { pageBytes: Math.ceil(this.#maxEntryBytes / 4) },
+        parts: { pageBytes },
         ...(this.exportsWithWorkers && { pool: TINY_PIECES }),
+        ...(this.#queries && {
+          indexes: { stepKeys: this.#queries.buildStepKeys },
+          queries: { stepKeys: this.#queries.queryStepKeys, stepBytes: pageBytes },
+        }),
         backups: this.#backupTuning,
         routed: { maxCalls: limits.requestsUnderWay },
         carry: (transport) => this.network.carry(machine, transport),
@@ -551,7 +579,8 @@ export class SimCluster {
   }
 
   /** Adds up what the node has done. */
-  #count({ node: { engine, host, timestamps, parts, scanPool, peers, service, transactions } }: Running): void {
+  #count({ node }: Running): void {
+    const { engine, host, timestamps, parts, scanPool, peers, service, transactions, indexes, queries } = node;
     const { flushedTables, compactions } = engine.stats();
     const { counters } = peers;
     const { forwardedCalls, retries } = service.routing;
@@ -579,6 +608,9 @@ export class SimCluster {
       'parts read elsewhere': parts.requests,
       'parts taken over': parts.failures,
       'keys read by workers': scanPool.keys.worker,
+      'steps of index builds and removals': indexes.stats.stepsAppended,
+      'index builds that met an older lock': indexes.stats.waitsForOlderLocks,
+      'queries planned again': queries.stats.replans,
     };
     for (const [what, count] of Object.entries(done)) this.#reached.count(what, count);
   }

@@ -6,7 +6,7 @@ import { put } from '../writing.js';
 import type { Group } from '../../../src/groups/group.js';
 import { Scheduler } from '../ports/scheduler.js';
 import { Reached } from './reached.js';
-import { SimCluster, type Host } from './sim-cluster.js';
+import { SimCluster, type Host, type QuerySetup } from './sim-cluster.js';
 import { drawSwarm, type Swarm } from './swarm.js';
 
 const LIMIT_MS = 120_000;
@@ -29,14 +29,15 @@ export class StagedCluster {
   readonly scheduler: Scheduler;
   readonly cluster: SimCluster;
 
-  constructor(seed: number, shape: Partial<Swarm>, ringBytes = 64 * 1024) {
+  constructor(seed: number, shape: Partial<Swarm>, ringBytes = 64 * 1024, queries?: QuerySetup) {
     const prng = new Prng(seed);
     this.scheduler = new Scheduler(prng);
     const drawn = drawSwarm(prng);
     const workload = { ...drawn.workload, longestValueBytes: 3000, longestBatch: 4 };
     const calm = { replicationFactor: 3, hasMessageFaults: false, limits: ROOMY, faults: new Set<never>() } as const;
     const swarm = { ...drawn, workload, ...calm, ...shape };
-    this.cluster = new SimCluster({ scheduler: this.scheduler, prng, swarm, reached: new Reached(), ringBytes });
+    const options = { scheduler: this.scheduler, prng, swarm, reached: new Reached(), ringBytes };
+    this.cluster = new SimCluster({ ...options, ...(queries && { queries }) });
   }
 
   async start(): Promise<void> {

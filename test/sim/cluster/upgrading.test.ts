@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MUTATIONS, plantMutations, type Mutation } from '../../../src/base/mutations.js';
+import { Prng } from '../../../src/base/prng.js';
 import { Reached } from './reached.js';
 import { runUpgrade } from './upgrading.js';
 
@@ -17,6 +18,12 @@ test('upgrades hold among crashes, joins and nodes that go back (rule nothing-ne
     'joins of an older release refused',
   ]);
   for (const seed of SEEDS) await runUpgrade(seed, reached);
+  reached.assertAll();
+});
+
+test('queries hold during an upgrade, and indexes come only after it (rule nothing-new-before-the-version)', async () => {
+  const reached = new Reached(['queries answered by a scan', 'answers of an index compared with a scan']);
+  await runUpgrade(2, reached, new Prng(2));
   reached.assertAll();
 });
 

@@ -6,6 +6,7 @@ import { withRetry } from '../../../src/writes/idempotency/idempotency-keys.js';
 import { putOf, write } from '../writing.js';
 import { ClusterVersionChecker } from '../checkers/cluster-version.js';
 import { OperatorCalls } from './operator-calls.js';
+import { drawQuerySetup, QueryWorkload } from './queries/query-workload.js';
 import type { Reached } from './reached.js';
 import type { Host } from './sim-cluster.js';
 import { StagedCluster } from './staged-cluster.js';
@@ -26,9 +27,10 @@ const LIMIT_MS = 300_000;
  * One seed of a rolling upgrade. A cluster begins with at least one node of the oldest release. An operator restarts
  * nodes with either release, and then upgrades, while nodes crash, go back or join. A client writes all the time.
  * Throws if rule nothing-new-before-the-version is broken, an answered write is lost, or the upgrade never succeeds.
+ * With `queryDice`, others write documents and ask about them, and try to create indexes from the start.
  */
-export async function runUpgrade(seed: number, reached: Reached): Promise<void> {
-  const run = new UpgradeRun(seed);
+export async function runUpgrade(seed: number, reached: Reached, queryDice?: Prng): Promise<void> {
+  const run = new UpgradeRun(seed, queryDice);
   try {
     await run.check();
   } finally {
@@ -43,13 +45,16 @@ class UpgradeRun {
   readonly #calls: OperatorCalls;
   readonly #checker = new ClusterVersionChecker();
   readonly #answered: string[] = [];
+  readonly #queries: QueryWorkload | undefined;
   #isUpgraded = false;
 
-  constructor(seed: number) {
+  constructor(seed: number, queryDice: Prng | undefined) {
     this.#prng = new Prng(seed);
-    this.world = new StagedCluster(seed, { nodes: seed % 8 === 0 ? 1 : 3, groups: 2 });
+    const setup = queryDice && drawQuerySetup(queryDice);
+    this.world = new StagedCluster(seed, { nodes: seed % 8 === 0 ? 1 : 3, groups: 2 }, undefined, setup);
     const { cluster, scheduler } = this.world;
     this.#calls = new OperatorCalls({ cluster, scheduler, prng: this.#prng.fork(), patienceMs: TIMEOUT_MS });
+    this.#queries = queryDice && new QueryWorkload({ cluster, scheduler, prng: queryDice });
   }
 
   async check(): Promise<void> {
@@ -57,6 +62,7 @@ class UpgradeRun {
     const { hosts } = world.cluster;
     for (const host of hosts) host.highestVersion = this.#anyRelease();
     this.#prng.pick([...hosts]).highestVersion = LOWEST_VERSION;
+    this.#queries?.start();
     let isOver = false;
     const work = Promise.all([this.#operate(), this.#write()]).finally(() => (isOver = true));
     // A failure is thrown below.
@@ -71,6 +77,9 @@ class UpgradeRun {
       assert.equal(value, key);
     }
     world.cluster.reached.count('writes answered', this.#answered.length);
+    if (this.#queries === undefined) return;
+    await world.run(this.#queries.stop());
+    await world.run(this.#queries.checks.checkAll());
   }
 
   #until(what: string, isSo: () => boolean): Promise<void> {

@@ -112,7 +112,7 @@ export class Watching {
     const { prng } = this.#options;
     const withState = since === 0 && prng.chance(0.5);
     const range = {
-      startKey: Buffer.from(this.#startKey),
+      startKey: Buffer.from(this.#options.cluster.rangeStart(this.#startKey)),
       endKey: this.#endKey === null ? null : Buffer.from(this.#endKey),
     };
     const options = { ranges: [range], since, withState, withPrevious: this.#withPrevious, ...this.#filter };

@@ -28,7 +28,7 @@ export interface Answer {
   readonly groups: readonly GroupJson[];
   /** False: the client got only the first pages. */
   readonly isWhole: boolean;
-  /** When the first page was asked for and when it came, as in `Operation`. */
+  /** When the first page was asked for and when it came, as points in the order of all calls. */
   readonly invoked: number;
   readonly returned: number;
 }

@@ -17,6 +17,7 @@ export interface Row {
 }
 
 export interface WrittenEntry {
+  readonly term: number;
   readonly revision: number;
   readonly rows: readonly Row[];
 }
@@ -36,7 +37,7 @@ export class WrittenEntries {
   add(group: number, { index, term, revision, kind, data }: Entry, previousTerm: number): void {
     const name = `${group} ${index} ${term}`;
     if (this.#links.get(name)?.revision === revision) return;
-    this.#links.set(name, { revision, previousTerm, rows: kind === 'normal' ? rowsOf(data, revision) : [] });
+    this.#links.set(name, { term, revision, previousTerm, rows: kind === 'normal' ? rowsOf(data, revision) : [] });
   }
 
   /** The log that ends with this entry, oldest first. Logs that share an entry are equal up to it. */

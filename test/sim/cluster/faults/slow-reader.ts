@@ -53,7 +53,8 @@ export const readSlowly: Inflict = (cluster, prng, history) => {
 };
 
 async function open(cluster: SimCluster, running: Running): Promise<Scan | null> {
-  const range = { startKey: Buffer.alloc(0), endKey: null, reverse: false, keysOnly: false, at: 0 };
+  const startKey = Buffer.from(cluster.rangeStart(''));
+  const range = { startKey, endKey: null, reverse: false, keysOnly: false, at: 0 };
   return answer(
     cluster,
     arriving(running, () => cluster.enter(running, ADMINISTRATOR).openScan(range)),
