@@ -98,6 +98,20 @@ test('Rule rows-with-their-value: a removal leaves no row, also during the build
     world.cluster.stopAll();
   }, 'index-removal-ends-early'));
 
+test('ready indexes are removed although their first steps have to wait for other work', async () => {
+  const world = await IndexWorld.started(10);
+  await world.fill(3);
+  for (const name of ['a', 'b']) await world.build(name, name);
+  const release = hold(RemovalStep);
+  for (const name of ['a', 'b']) await world.run(world.node.indexes.remove(name));
+  await world.build('n', 'n');
+  release();
+  await world.settle();
+  await world.check();
+  assert.deepEqual(await progressRows(world), [1, 1]);
+  world.cluster.stopAll();
+});
+
 test('a removal finds the rows of an index whose build never began', async () => {
   const world = await IndexWorld.started(5);
   const release = hold(BuildStep);
