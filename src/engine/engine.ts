@@ -13,8 +13,8 @@ import type { Cursor } from '../lsm/cursor.js';
 import type { PrefetchList } from '../lsm/memtable/hash-index.js';
 import { isTombstone } from '../lsm/record.js';
 import {
+  isScannedByUsers,
   isShortLived,
-  isUserData,
   MAX_ROW_KEY_BYTES,
   makeRowKey,
   readSpace,
@@ -375,7 +375,7 @@ export class Engine {
       this.#shortLived.take(space, key, keyStart, keyLength, hash, revision, record, recordStart, recordLength);
     this.#blockedAt = -1;
     if (isTaken) return;
-    if (this.#stretches.isWatching && isUserData(space) && !isTombstone(record, recordStart)) {
+    if (this.#stretches.isWatching && isScannedByUsers(space) && !isTombstone(record, recordStart)) {
       this.#stretches.written(space, key, keyStart, keyLength);
     }
     const fits = this.#memtables.active.memtable.insert(
@@ -500,7 +500,7 @@ export class Engine {
   scan(range: ScanRange): Cursor {
     if (range.spaces.some(isShortLived)) this.#shortLived.moveToMemtable();
     // A stretch has one timestamp from which its keys are deleted or expired.
-    if (range.expiryAt !== undefined || !range.spaces.every(isUserData)) {
+    if (range.expiryAt !== undefined || !range.spaces.every(isScannedByUsers)) {
       return new ScanCursor(this.#scanSources, range, null);
     }
     return new SkippingScanCursor(this.#scanSources, range, new ScanShortcuts(this.#surveys, range));

@@ -44,8 +44,10 @@ export function replicaOf(space: number): number {
   return Math.floor(space / NAMESPACES);
 }
 
-export function isUserData(space: number): boolean {
-  return space % NAMESPACES === USER_DATA;
+/** Whether ranges or queries read the space, and should seek over its runs of deleted rows. */
+export function isScannedByUsers(space: number): boolean {
+  const namespace = space % NAMESPACES;
+  return namespace === USER_DATA || namespace === INDEXES;
 }
 
 export function writeSpace(target: Uint8Array, offset: number, space: number): void {

@@ -29,6 +29,8 @@ import { RowCursor } from './row-cursor.js';
 
 /** So many values that are not in memory are read from disk at the same time. */
 const MAX_VALUES_UNDER_WAY = 16;
+/** Fewer are if they would have more than this, to judge by the largest value so far. */
+const MAX_BYTES_UNDER_WAY = 1 << 20;
 /** A cursor keeps memtables and tables, so a long read opens a new one after so many rows. */
 const MAX_ROWS_OF_CURSOR = 65_536;
 
@@ -40,7 +42,7 @@ export interface IndexCandidatesOptions {
 
 /** A row whose value is on its way from disk, or which waits behind such a row. */
 interface WaitingRow {
-  readonly row: Uint8Array;
+  readonly row: RowPlace;
   readonly key: Uint8Array;
   readonly value: Promise<FoundRecord | null>;
 }
@@ -69,6 +71,7 @@ export class IndexCandidates implements Candidates {
   #range: number;
   #rows: RowCursor | null = null;
   #rowsOfCursor = 0;
+  #largestValueBytes = 0;
   #isClosed = false;
 
   /** `path` is the access path of the plan, if this node has derived it already. */
@@ -109,8 +112,7 @@ export class IndexCandidates implements Candidates {
       }
       this.#take(cursor);
       count++;
-      const enough = sink.room > 0 ? Math.min(sink.room, MAX_VALUES_UNDER_WAY) : MAX_VALUES_UNDER_WAY;
-      if (this.#waiting.length >= enough) await this.#offerWaiting();
+      if (this.#waiting.length > 0 && this.#waitsForEnough()) await this.#offerWaiting();
       if (slice.step()) {
         await slice.turn();
         break;
@@ -225,7 +227,21 @@ export class IndexCandidates implements Candidates {
   #wait(cursor: Cursor, key: Uint8Array, value: Promise<FoundRecord | null>): void {
     // `#offerWaiting` sees a failure, unless the read has ended for another reason.
     value.catch(() => {});
-    this.#waiting.push({ row: copyBytes(cursor.key, cursor.keyStart, cursor.keyLength), key: copyBytes(key), value });
+    const { keyLength, revision } = cursor;
+    const row = { key: copyBytes(cursor.key, cursor.keyStart, keyLength), keyStart: 0, keyLength, revision };
+    this.#waiting.push({ row, key: copyBytes(key), value });
+  }
+
+  /** The first value comes alone, and shows how large they are. */
+  #waitsForEnough(): boolean {
+    const { length } = this.#waiting;
+    const largest = this.#largestValueBytes;
+    return (
+      largest === 0 ||
+      length >= MAX_VALUES_UNDER_WAY ||
+      length * largest >= MAX_BYTES_UNDER_WAY ||
+      length === this.#read.sink.room
+    );
   }
 
   async #offerWaiting(): Promise<void> {
@@ -235,10 +251,9 @@ export class IndexCandidates implements Candidates {
     this.#mustHaveSameReplicas();
     const { slice } = this.#read;
     for (const [i, { row, key }] of waiting.entries()) {
-      const place = { key: row, keyStart: 0, keyLength: row.length };
       const value = values[i] ?? null;
-      if (value !== null) this.#offer(place, key, value.record, 0, value.record.length, value.revision);
-      this.#lastRow.keep(place);
+      if (value !== null) this.#offer(row, key, value.record, 0, value.record.length, value.revision);
+      this.#lastRow.keep(row);
       if (!slice.step()) continue;
       await slice.turn();
       if (this.#isClosed) return;
@@ -247,6 +262,7 @@ export class IndexCandidates implements Candidates {
   }
 
   #offer(row: RowPlace, key: Uint8Array, record: Uint8Array, start: number, length: number, revision: Revision): void {
+    if (length > this.#largestValueBytes) this.#largestValueBytes = length;
     if (isAbsentAt(record, start, this.#read.revision)) return;
     const item = this.#item;
     item.set(record, start, length, revision);
@@ -256,9 +272,11 @@ export class IndexCandidates implements Candidates {
   }
 
   /** Whether this is the first of the value's own rows that the access path admits. */
-  #countsAt({ key, keyStart, keyLength }: RowPlace, item: Item): boolean {
+  #countsAt({ key, keyStart, keyLength, revision }: RowPlace, item: Item): boolean {
     if (bugPlanted('query-stale-row-counts')) return true;
     const path = this.#path!;
+    // A row that is not older than the value was written for it (rule rows-with-their-value).
+    if (path.index.arrayField < 0 && revision >= item.revision) return true;
     const { bytes, count, isIrregular } = ownRows.fill(
       path.index,
       item.key,
@@ -275,4 +293,4 @@ export class IndexCandidates implements Candidates {
   }
 }
 
-type RowPlace = Pick<Cursor, 'key' | 'keyStart' | 'keyLength'>;
+type RowPlace = Pick<Cursor, 'key' | 'keyStart' | 'keyLength' | 'revision'>;

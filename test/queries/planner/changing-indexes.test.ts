@@ -1,10 +1,14 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import { xxHash32 } from '../../../src/base/hash.js';
 import { plantMutations } from '../../../src/base/mutations.js';
+import { partitionOf } from '../../../src/base/placement.js';
+import { indexRowPayload, IndexRows } from '../../../src/commands/index-rows.js';
 import { parseQuery } from '../../../src/json/query/parse-request.js';
+import { INDEXES, spaceOf } from '../../../src/lsm/row-key.js';
 import { encodeQueryCursor } from '../../../src/queries/query-cursor.js';
-import { aggregate, keysOf, query, QueryWorld, TINY } from '../query-world.js';
-import { createIndexes, explain, valuesOf } from './indexed-world.js';
+import { aggregate, keysOf, PARTITIONS, query, QueryWorld, TINY } from '../query-world.js';
+import { createIndexes, explain, ROOMY, valuesOf } from './indexed-world.js';
 
 const prefix = 'order:';
 const VALUES = valuesOf(60, (n) => ({ kind: n % 6, down: n === 7 ? [1] : -n }));
@@ -88,4 +92,51 @@ test('a cursor with any bytes as its rank shows only keys of the prefix that mat
         assert.ok(matching.includes(key));
     }
   }
+});
+
+test('a row that has outlived its value does not bring its key a second time', async () => {
+  const world = await QueryWorld.start(1);
+  await world.fill(VALUES);
+  await createIndexes(world, BY_KIND);
+  const { engine, indexes, host } = world.nodes[0]!;
+  const key = Buffer.from(VALUES[1]![0]);
+  const former = Buffer.from('{"kind":1,"down":5}');
+  const rows = new IndexRows().fill(indexes.known[0]!, key, former, 0, former.length);
+  const row = rows.bytes.slice(0, rows.end(0));
+  const record = Uint8Array.of(0, ...indexRowPayload(key));
+  const { replicaId } = host.groups[partitionOf(key, 0, key.length, xxHash32(key, 0, key.length), PARTITIONS)]!;
+  engine.prepare(row.length + record.length, 1);
+  engine.insert(
+    spaceOf(replicaId, INDEXES),
+    row,
+    0,
+    row.length,
+    xxHash32(row, 0, row.length),
+    1,
+    record,
+    0,
+    record.length,
+  );
+  const count = async (): Promise<number> =>
+    (await world.run(aggregate(world.service, { ...KIND_1, index: 'kind' }))).groups[0]!.count;
+  assert.equal(await count(), 10);
+  plantMutations(['query-stale-row-counts']);
+  assert.equal(await count(), 11);
+});
+
+test('a queue finds its head behind the rows of finished jobs, and a job that comes back among them', async () => {
+  const world = await QueryWorld.start(1, ROOMY);
+  await createIndexes(world, { status: { prefix, fields: ['status', 'n'] } });
+  const jobs = (count: number, status: string): [string, string][] => valuesOf(count, (n) => ({ status, n }));
+  await world.fill(jobs(200, 'open'));
+  await world.fill(jobs(199, 'done'));
+  const head = async (): Promise<string[]> =>
+    keysOf(await world.run(query(world.service, { prefix, filter: { status: 'open' }, sort: ['n'], limit: 1 })));
+  assert.deepEqual([await head(), await head()], [['order:00199'], ['order:00199']]);
+  await world.fill(jobs(101, 'open').slice(100));
+  assert.deepEqual(await head(), ['order:00100']);
+  // The bug shows that the query seeks over the deleted rows.
+  plantMutations(['engine-stretch-outlives-write']);
+  await world.fill(jobs(51, 'open').slice(50));
+  assert.deepEqual(await head(), ['order:00100']);
 });
