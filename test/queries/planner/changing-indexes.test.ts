@@ -140,3 +140,12 @@ test('a queue finds its head behind the rows of finished jobs, and a job that co
   await world.fill(jobs(51, 'open').slice(50));
   assert.deepEqual(await head(), ['order:00100']);
 });
+
+test('a query that passes its timeout names the index that it lacks', async () => {
+  const world = await QueryWorld.start(1, { tuning: TINY });
+  await world.fill(valuesOf(300, (n) => ({ tags: [n] })));
+  await assert.rejects(world.run(query(world.service, { prefix, filter: { tags: 7 }, timeout: 0.001 })), {
+    code: 'query_too_slow',
+    extra: { suggestedIndex: { prefix, fields: ['tags[]'] } },
+  });
+});
