@@ -7,11 +7,13 @@ import { clusterError, currentCluster, followCluster, currentHealth } from './cl
 import { ClusterView } from './cluster/cluster-view.js';
 import { DataView } from './data/data-view.js';
 import { hasDrafts } from './data/open-key.js';
+import { IndexesView } from './indexes/indexes-view.js';
 import { Login } from './login.js';
 import { Button } from './parts/button.js';
 import { Logo } from './parts/icons.js';
 import { shortcuts } from './parts/shortcuts.js';
 import { sayError, Toasts } from './parts/toasts.js';
+import { QueryView } from './query/query-view.js';
 import { followSchemas } from './schemas/current-schemas.js';
 import { hasSchemaDrafts } from './schemas/schema-editor.js';
 import { SchemasView } from './schemas/schemas-view.js';
@@ -20,13 +22,22 @@ import { addressOf, go, route, type View } from './state/address.js';
 import { loadSession, logOut, session } from './state/session.js';
 import { nextTheme, settings } from './state/settings.js';
 
-/** The navigation and the keys 1 to 5 have this order. */
-const VIEWS: Readonly<Record<View, { readonly title: string; readonly Page: () => JSX.Element }>> = {
-  data: { title: 'Data', Page: DataView },
-  cluster: { title: 'Cluster', Page: ClusterView },
-  schemas: { title: 'Schemas', Page: SchemasView },
-  access: { title: 'Access', Page: AccessView },
-  backups: { title: 'Backups', Page: BackupsView },
+interface ViewEntry {
+  readonly title: string;
+  /** The key that opens it. */
+  readonly shortcut: string;
+  readonly Page: () => JSX.Element;
+}
+
+/** The navigation has this order. */
+const VIEWS: Readonly<Record<View, ViewEntry>> = {
+  data: { title: 'Data', shortcut: '1', Page: DataView },
+  query: { title: 'Query', shortcut: 'q', Page: QueryView },
+  indexes: { title: 'Indexes', shortcut: 'i', Page: IndexesView },
+  cluster: { title: 'Cluster', shortcut: '2', Page: ClusterView },
+  schemas: { title: 'Schemas', shortcut: '3', Page: SchemasView },
+  access: { title: 'Access', shortcut: '4', Page: AccessView },
+  backups: { title: 'Backups', shortcut: '5', Page: BackupsView },
 };
 const VIEW_NAMES = Object.keys(VIEWS) as View[];
 
@@ -49,7 +60,7 @@ export function App(): JSX.Element {
   useEffect(() => (isOut ? undefined : followCluster()), [isOut, view]);
   useEffect(() => (needsSchemas ? followSchemas() : undefined), [needsSchemas, view]);
   useEffect(() => {
-    const views = Object.fromEntries(VIEW_NAMES.map((next, i) => [i + 1, () => go({ view: next })]));
+    const views = Object.fromEntries(VIEW_NAMES.map((next) => [VIEWS[next].shortcut, () => go({ view: next })]));
     return shortcuts({ '?': () => setHelp(true), ...views });
   }, []);
   useEffect(() => {

@@ -8,5 +8,6 @@ import './styles/navigation.css';
 import './styles/data.css';
 import './styles/cluster.css';
 import './styles/admin.css';
+import './styles/query.css';
 
 render(<App />, document.getElementById('console')!);

@@ -7,6 +7,8 @@ const GROUPS = [
     [
       ['?', 'Show these keys'],
       ['1', 'Data'],
+      ['q', 'Query'],
+      ['i', 'Indexes'],
       ['2', 'Cluster'],
       ['3', 'Schemas'],
       ['4', 'Access'],
@@ -27,7 +29,15 @@ const GROUPS = [
     ],
   ],
   [
-    'Schemas and access',
+    'Query',
+    [
+      ['Ctrl Enter', 'Run'],
+      ['Esc', 'Cancel'],
+      ['c', 'Copy as code'],
+    ],
+  ],
+  [
+    'Indexes, schemas and access',
     [
       ['/', 'Filter the list'],
       ['n', 'New entry'],

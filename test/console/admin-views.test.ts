@@ -4,21 +4,10 @@ import path from 'node:path';
 import test from 'node:test';
 import type { Locator } from 'playwright-core';
 import { temporaryDirectory, until } from '../integration/data-directory.js';
-import { NO_BROWSER, openConsole } from './console-page.js';
+import { NO_BROWSER, openConsole, replaceText } from './console-page.js';
 
 const SCHEMA =
   '{"required":["name"],"properties":{"age":{"maximum":12345678901234567890,"minimum":0},"tags":{"items":{"type":"string"}}}}';
-
-/** `fill` would have the browser copy styles, which the page forbids. */
-async function replaceText(editor: Locator, text: string): Promise<void> {
-  await editor.press('Control+a');
-  await editor.evaluate((element, pasted) => {
-    const { DataTransfer, ClipboardEvent } = element.ownerDocument.defaultView;
-    const clipboardData = new DataTransfer();
-    clipboardData.setData('text/plain', pasted);
-    element.dispatchEvent(new ClipboardEvent('paste', { clipboardData, bubbles: true, cancelable: true }));
-  }, text);
-}
 
 // The steps share one node and one page, and each begins with what those before it have made.
 test('schemas, backups and access in the console', { skip: NO_BROWSER }, async (t) => {

@@ -10,6 +10,7 @@ import {
   type BrowserContext,
   type BrowserContextOptions,
   type ConsoleMessage,
+  type Locator,
   type Page,
 } from 'playwright-core';
 import { missing, pathOf } from '../deploy/tool.js';
@@ -169,6 +170,17 @@ export function tooWide(page: Page): Promise<string[]> {
     ...[...document.querySelectorAll('button, input, select, .toast')]
       .filter((part) => part.closest('.scroll-x') === null && part.getBoundingClientRect().right > innerWidth),
   ].map((part) => part.cloneNode().outerHTML)`);
+}
+
+/** Pastes into an editor. `fill` would have the browser copy styles, which the page forbids. */
+export async function replaceText(editor: Locator, text: string): Promise<void> {
+  await editor.press('Control+a');
+  await editor.evaluate((element, pasted) => {
+    const { DataTransfer, ClipboardEvent } = element.ownerDocument.defaultView;
+    const clipboardData = new DataTransfer();
+    clipboardData.setData('text/plain', pasted);
+    element.dispatchEvent(new ClipboardEvent('paste', { clipboardData, bubbles: true, cancelable: true }));
+  }, text);
 }
 
 const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js');

@@ -1,22 +1,12 @@
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import test from 'node:test';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import type { Page, Route } from 'playwright-core';
 import type { Cluster } from '../integration/cluster-processes.js';
 import { until } from '../integration/data-directory.js';
 import { NO_BROWSER, openSharedConsole } from './console-page.js';
-
-const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
-
-async function run(program: string, ...words: string[]): Promise<string> {
-  // There `cairn-kv/client` is this package.
-  const cwd = fileURLToPath(new URL('../../..', import.meta.url));
-  return (await promisify(execFile)(program, words, { cwd })).stdout;
-}
+import { CAIRN, LANGUAGES, run, runCopiedCode } from './copied-code.js';
 
 async function putMany(cluster: Cluster, prefix: string, keys: number): Promise<void> {
   const body = JSON.stringify(Object.fromEntries(Array.from({ length: keys }, (_, i) => [prefix + i, i])));
@@ -106,21 +96,12 @@ test('an import stays within its prefix, and names the line that the node refuse
 test('the code for a group reads, counts and deletes all of its keys', { skip: NO_BROWSER }, async (t) => {
   // It begins like an option, and has signs of the shell and of curl.
   const prefix = "-it's {a}/";
-  const { page, cluster } = await openSharedConsole(t, { view: `#/data?prefix=${encodeURIComponent(prefix)}` });
+  const opened = await openSharedConsole(t, { view: `#/data?prefix=${encodeURIComponent(prefix)}` });
+  const { page, cluster } = opened;
   await putMany(cluster, prefix, 150);
   await page.getByRole('button', { name: 'Copy as curl' }).click();
-  const execute = async (language: string, title: string): Promise<string> => {
-    await page.getByRole('button', { name: language, exact: true }).click();
-    await page.getByRole('button', { name: language, exact: true, pressed: true }).waitFor();
-    const address = language === 'TypeScript' ? cluster.endpoint('n1') : new URL(page.url()).origin;
-    const shown = await page.locator('.code-action', { hasText: title }).locator('pre').innerText();
-    // Until the node has told its port, the code has the default one, which is not of this test.
-    const code = language === 'TypeScript' ? shown.replace(`${cluster.host}:9090`, address) : shown;
-    assert.ok(code.includes(address), `expected the address ${address}, found ${code}`);
-    if (language === 'TypeScript') return run(process.execPath, '--input-type=module', '-e', code);
-    return run('sh', '-c', `cairn() { "${process.execPath}" "${CAIRN}" "$@"; }\n${code}`);
-  };
-  for (const language of ['curl', 'TypeScript', 'Command line']) {
+  const execute = (language: string, title: string): Promise<string> => runCopiedCode(opened, language, title);
+  for (const language of LANGUAGES) {
     assert.equal((await execute(language, 'Read all keys')).split(prefix).length - 1, 150, language);
   }
   assert.match(await execute('curl', 'Count them'), /"count":150\b/);

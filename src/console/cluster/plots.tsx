@@ -1,10 +1,9 @@
 import type { JSX } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
-import uPlot from 'uplot';
-import 'uplot/dist/uPlot.min.css';
+import { useCallback, useMemo } from 'preact/hooks';
+import type uPlot from 'uplot';
 import type { Sample } from '../api/cluster-answers.js';
+import { axisLook, resolvedColor, usePlot, type PlotLook } from '../parts/plot.js';
 import { bytes, shortNumber } from '../parts/text.js';
-import { settings } from '../state/settings.js';
 
 interface Line {
   readonly name: string;
@@ -80,7 +79,6 @@ const PLOTS: readonly PlotOptions[] = [
 ];
 /** The steps of the time axis, in seconds. */
 const TIME_STEPS = [60, 120, 300, 600, 900, 1_800, 3_600];
-const HEIGHT_PX = 120;
 
 /**
  * `node`: whose samples these are. Null: those of all nodes, as combined-samples.ts puts them
@@ -110,32 +108,10 @@ interface PlotProps {
 
 function Plot({ options, whose, samples }: PlotProps): JSX.Element {
   const { title, lines, text } = options;
-  const host = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot | null>(null);
-  const theme = settings.theme.value;
-  const data = dataOf(samples, lines);
-  const latest = useRef(data);
-  latest.current = data;
-
-  useEffect(() => {
-    const element = host.current!;
-    const draw = (): void => {
-      plot.current?.destroy();
-      plot.current = new uPlot(optionsOf(element, options), latest.current, element);
-    };
-    draw();
-    const observer = new ResizeObserver(() => plot.current?.setSize({ width: element.clientWidth, height: HEIGHT_PX }));
-    observer.observe(element);
-    const scheme = matchMedia('(prefers-color-scheme: dark)');
-    scheme.addEventListener('change', draw);
-    return () => {
-      observer.disconnect();
-      scheme.removeEventListener('change', draw);
-      plot.current?.destroy();
-      plot.current = null;
-    };
-  }, [theme, options]);
-  useEffect(() => plot.current?.setData(latest.current), [samples]);
+  const host = usePlot(
+    useCallback((element) => lookOf(element, options), [options]),
+    useMemo(() => dataOf(samples, lines), [samples, lines]),
+  );
 
   const now = lines.map((line) => ({
     ...line,
@@ -166,16 +142,10 @@ function dataOf(samples: readonly Sample[], lines: readonly Line[]): uPlot.Align
   return [samples.map(({ at }) => Date.parse(at) / 1000), ...lines.map((line) => samples.map(line.of))];
 }
 
-function optionsOf(element: HTMLElement, { lines, text, isBinary = false }: PlotOptions): uPlot.Options {
+function lookOf(element: HTMLElement, { lines, text, isBinary = false }: PlotOptions): PlotLook {
   const color = (name: string): string => resolvedColor(element, name);
-  const axis = {
-    stroke: color('--muted'),
-    font: `11px ${getComputedStyle(element).fontFamily}`,
-    ticks: { show: false },
-  };
+  const axis = axisLook(element);
   return {
-    width: element.clientWidth,
-    height: HEIGHT_PX,
     legend: { show: false },
     cursor: { y: false, points: { size: 5 }, drag: { x: false, y: false }, sync: { key: 'cluster' } },
     padding: [8, 16, 0, 0],
@@ -213,14 +183,4 @@ function optionsOf(element: HTMLElement, { lines, text, isBinary = false }: Plot
 
 function hourAndMinute(seconds: number): string {
   return new Date(seconds * 1000).toLocaleTimeString('en-GB', { hour: '2-digit', minute: '2-digit' });
-}
-
-/** A canvas can't use variables of the style sheet. */
-function resolvedColor(element: HTMLElement, name: string): string {
-  const probe = document.createElement('i');
-  probe.style.color = `var(${name})`;
-  element.append(probe);
-  const { color } = getComputedStyle(probe);
-  probe.remove();
-  return color;
 }

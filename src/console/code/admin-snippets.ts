@@ -1,8 +1,10 @@
-// Code for users, roles, tokens, schemas and backups. No function here takes a secret: the code
-// reads it from a variable or a file.
+// Code for users, roles, tokens, schemas, indexes and backups. No function here takes a secret: the
+// code reads it from a variable or a file.
 import type { Role } from '../../access/roles.js';
+import type { IndexDefinitionJson } from '../../base/query-json.js';
 import { accessPath, AUTH, questionPath, type Kind, type RightQuestion, type TokenRequest } from '../api/access.js';
 import { BACKUP, type BackupPlan } from '../api/backup.js';
+import { INDEXES, indexPath } from '../api/indexes.js';
 import { schemaPath, SCHEMAS, type SchemaMode } from '../api/schemas.js';
 import { compact } from '../json/text.js';
 import { shell } from './shell-argument.js';
@@ -112,6 +114,21 @@ export function typesCommand(prefix: string): string {
   return schemaCommand('types', [prefix]);
 }
 
+export function listIndexesSnippets(): Snippets {
+  return snippets({ method: 'GET', path: INDEXES }, overHttp('index list', []));
+}
+
+export function createIndexSnippets(name: string, { prefix, fields }: IndexDefinitionJson): Snippets {
+  return snippets(
+    { method: 'PUT', path: indexPath(name), body: JSON.stringify({ prefix, fields }) },
+    overHttp('index create', [name, prefix, ...fields]),
+  );
+}
+
+export function deleteIndexSnippets(name: string): Snippets {
+  return snippets({ method: 'DELETE', path: indexPath(name) }, overHttp('index del', [name]));
+}
+
 export function backupStatusSnippets(): Snippets {
   return snippets({ method: 'GET', path: BACKUP }, manage('backup status'));
 }
@@ -206,12 +223,16 @@ function manage(words: string, operands: readonly string[] = [], options: Option
   return command(words, operands, { ...options, management: portAddress() });
 }
 
-/**
- * The management port serves the calls about schemas too, and it is the only port that the page
- * knows.
- */
 function schemaCommand(word: string, operands: readonly string[], options: Options = {}): string {
-  return command(`schema ${word}`, operands, { ...options, http: portAddress() });
+  return overHttp(`schema ${word}`, operands, options);
+}
+
+/**
+ * The management port serves the calls about schemas and indexes too, and it is the only port that
+ * the page knows.
+ */
+function overHttp(words: string, operands: readonly string[], options: Options = {}): string {
+  return command(words, operands, { ...options, http: portAddress() });
 }
 
 function command(words: string, operands: readonly string[], options: Options): string {

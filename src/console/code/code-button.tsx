@@ -9,14 +9,25 @@ import type { Snippets } from './snippets.js';
 
 export type Action = readonly [title: string, snippets: Snippets];
 
+interface CodeButtonProps {
+  readonly actions: () => readonly Action[];
+  /** Why there is no code now. */
+  readonly blocked?: string | null;
+}
+
 /** The button, and the key `c`, that show every action of a view as code to copy. */
-export function CodeButton({ actions }: { readonly actions: () => readonly Action[] }): JSX.Element {
+export function CodeButton({ actions, blocked = null }: CodeButtonProps): JSX.Element {
   const [isOpen, setOpen] = useState(false);
-  useEffect(() => shortcuts({ c: () => setOpen(true) }), []);
+  useEffect(() => shortcuts({ c: () => setOpen(blocked === null) }), [blocked]);
   return (
     <>
-      <Button icon="code" label="Copy as curl, TypeScript or command (c)" onClick={() => setOpen(true)} />
-      {isOpen && (
+      <Button
+        icon="code"
+        label="Copy as curl, TypeScript or command (c)"
+        blocked={blocked}
+        onClick={() => setOpen(true)}
+      />
+      {isOpen && blocked === null && (
         <Dialog title="Do it from code" onClose={() => setOpen(false)} isWide>
           <LanguageSwitch />
           {actions().map(([title, snippets]) => (

@@ -184,7 +184,7 @@ export function hasUser(): boolean {
   return (session.peek()?.user ?? null) !== null;
 }
 
-function typescript(line: string, imports = ''): string {
+export function typescript(line: string, imports = ''): string {
   const options = [
     `endpoints: ['${clientAddress()}']`,
     ...(location.protocol === 'https:' ? ['tls: true'] : []),
@@ -194,7 +194,7 @@ function typescript(line: string, imports = ''): string {
 }
 
 /** Without the URL, a variable or the current context would send the command to another cluster. */
-function cli(command: string): string {
+export function cli(command: string): string {
   return `cairn ${command} --url ${shell(location.origin)}`;
 }
 
@@ -209,7 +209,7 @@ function atFlag(at: number | undefined): string {
   return at === undefined ? '' : ` --at ${at}`;
 }
 
-function literal(text: string): string {
+export function literal(text: string): string {
   return `'${JSON.stringify(text).slice(1, -1).replaceAll('\\"', '"').replaceAll("'", "\\'")}'`;
 }
 

@@ -7,11 +7,12 @@ import { countSnippets, deletePrefixSnippets, rangeSnippets, watchSnippets } fro
 import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
 import { Field, Segments } from '../parts/fields.js';
+import { Icon } from '../parts/icons.js';
 import { shortcuts } from '../parts/shortcuts.js';
 import { Failure } from '../parts/states.js';
 import { say } from '../parts/toasts.js';
 import { clockTime, count } from '../parts/text.js';
-import { change } from '../state/address.js';
+import { addressOf, change } from '../state/address.js';
 import { useLoaded } from '../state/poll.js';
 import { useBlocked } from '../state/session.js';
 import { ExportDialog } from '../transfer/export-dialog.js';
@@ -66,6 +67,14 @@ export function PrefixPane({ prefix, at, tab, activity }: PrefixPaneProps): JSX.
           <span class="count">{number === null ? '' : count(number, 'key')}</span>
         </div>
         <div class="actions">
+          <a
+            class="button quiet"
+            href={addressOf({ view: 'query', prefix, ...(at !== undefined && { at }) })}
+            aria-label="Query these keys"
+          >
+            <Icon name="search" />
+            Query
+          </a>
           {at === undefined ? (
             <>
               <Segments

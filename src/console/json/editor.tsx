@@ -12,7 +12,7 @@ import {
 import { lintGutter } from '@codemirror/lint';
 import { highlightSelectionMatches, search, searchKeymap } from '@codemirror/search';
 import { Compartment, EditorState, type Extension } from '@codemirror/state';
-import { drawSelection, EditorView, highlightActiveLine, keymap, lineNumbers } from '@codemirror/view';
+import { drawSelection, EditorView, highlightActiveLine, keymap, lineNumbers, placeholder } from '@codemirror/view';
 import { tags } from '@lezer/highlight';
 import { effect, type ReadonlySignal } from '@preact/signals';
 import type { JSX } from 'preact';
@@ -25,7 +25,10 @@ interface EditorProps {
   readonly isJson: boolean;
   readonly isReadOnly: boolean;
   readonly label: string;
-  /** Why a schema has refused this text. The line of each is marked. */
+  readonly placeholder?: string;
+  /** It looks like a field of a form, and grows with its text. */
+  readonly isCompact?: boolean;
+  /** Why the node has refused this text. The line of each is marked. */
   readonly violations?: readonly Violation[];
   readonly onChange: (text: string) => void;
 }
@@ -82,6 +85,13 @@ const LOOK = EditorView.theme({
   '.cm-searchMatch': { backgroundColor: 'var(--match)' },
 });
 
+const COMPACT = EditorView.theme({
+  '&.cm-editor': { maxHeight: '30vh' },
+  '.cm-scroller .cm-content': { padding: '5px 0' },
+  '.cm-content .cm-line': { padding: '0 10px' },
+  '.cm-placeholder': { color: 'var(--muted)' },
+});
+
 const COLORS = HighlightStyle.define([
   { tag: tags.propertyName, color: 'var(--json-name)' },
   { tag: tags.string, color: 'var(--json-string)' },
@@ -117,7 +127,7 @@ const NO_VIOLATIONS: readonly Violation[] = [];
 
 /** Its styles are in a shadow root, as the page allows no style elements. */
 export function Editor(props: EditorProps): JSX.Element {
-  const { text, isJson, isReadOnly, label, violations = NO_VIOLATIONS, onChange } = props;
+  const { text, isJson, isReadOnly, label, isCompact = false, violations = NO_VIOLATIONS, onChange } = props;
   const host = useRef<HTMLDivElement>(null);
   const view = useRef<EditorView | null>(null);
   const changed = useRef(onChange);
@@ -148,14 +158,12 @@ export function Editor(props: EditorProps): JSX.Element {
       state: EditorState.create({
         doc: known.current,
         extensions: [
-          lineNumbers(),
-          codeFolding(),
-          foldGutter(),
+          isCompact ? COMPACT : [lineNumbers(), codeFolding(), foldGutter(), highlightActiveLine()],
+          props.placeholder === undefined ? [] : placeholder(props.placeholder),
           history(),
           drawSelection(),
           indentOnInput(),
           bracketMatching(),
-          highlightActiveLine(),
           highlightSelectionMatches(),
           search({ top: true }),
           keymap.of([...defaultKeymap, ...historyKeymap, ...searchKeymap, ...foldKeymap]),
@@ -203,7 +211,7 @@ export function Editor(props: EditorProps): JSX.Element {
     const extensions: Extension[] = [
       EditorView.contentAttributes.of({ 'aria-label': label, 'aria-readonly': String(isReadOnly) }),
       EditorState.readOnly.of(isReadOnly),
-      ...(isJson ? [json(), errorMarks(violations), lintGutter()] : []),
+      ...(isJson ? [json(), errorMarks(violations), isCompact ? [] : lintGutter()] : []),
       ...(isWrapped ? [EditorView.lineWrapping] : []),
     ];
     view.current?.dispatch({ effects: mode.current.reconfigure(extensions) });

@@ -13,6 +13,7 @@ import { VirtualList } from './virtual-list.js';
 interface EntryListProps<T> {
   /** What one entry is: `user`. */
   readonly noun: string;
+  readonly plural?: string;
   readonly entries: Polled<readonly T[]>;
   readonly idOf: (entry: T) => string;
   /** The text that the filter searches. */
@@ -28,9 +29,9 @@ interface EntryListProps<T> {
 
 const ROW_PX = 54;
 
-/** Users, roles, tokens or schemas, in any number. The filter is a part of the address. */
+/** Users, roles, tokens, schemas or indexes, in any number. The filter is a part of the address. */
 export function EntryList<T>(props: EntryListProps<T>): JSX.Element {
-  const { noun, entries, idOf, textOf, render, empty, blocked, onNew, code } = props;
+  const { noun, plural = `${noun}s`, entries, idOf, textOf, render, empty, blocked, onNew, code } = props;
   const { value: all, error, again } = entries;
   const { filter = '' } = route.value;
 
@@ -41,16 +42,16 @@ export function EntryList<T>(props: EntryListProps<T>): JSX.Element {
   useEffect(() => shortcuts({ n: () => blocked === null && onNew() }), [blocked]);
 
   return (
-    <section class="card entries" aria-label={`All ${noun}s`}>
+    <section class="card entries" aria-label={`All ${plural}`}>
       <header class="card-bar">
         <Search
-          label={`Filter the ${noun}s`}
+          label={`Filter the ${plural}`}
           placeholder="Filter"
           value={filter}
           onSearch={(text) => change({ filter: text }, 'replace')}
         />
         <span class="count" role="status">
-          {all !== null && `${filter === '' ? '' : `${shown.length} of `}${count(all.length, noun)}`}
+          {all !== null && `${filter === '' ? '' : `${shown.length} of `}${count(all.length, noun, plural)}`}
         </span>
         <div class="actions">
           <Button kind="primary" icon="plus" title={`New ${noun} (n)`} blocked={blocked} onClick={onNew}>
@@ -61,7 +62,7 @@ export function EntryList<T>(props: EntryListProps<T>): JSX.Element {
       </header>
       {error !== null && <Failure error={error} onRetry={again} isSmall={all !== null} />}
       {all === null ? (
-        error === null && <Loading what={`the ${noun}s`} />
+        error === null && <Loading what={`the ${plural}`} />
       ) : all.length === 0 ? (
         empty
       ) : shown.length === 0 ? (
@@ -71,7 +72,7 @@ export function EntryList<T>(props: EntryListProps<T>): JSX.Element {
           key={filter}
           items={shown}
           rowPx={ROW_PX}
-          attributes={{ role: 'list', 'aria-label': `${noun}s` }}
+          attributes={{ role: 'list', 'aria-label': plural }}
           render={(entry, i) => (
             <div key={idOf(entry)} role="listitem" class="entry" aria-posinset={i + 1} aria-setsize={shown.length}>
               {render(entry)}

@@ -9,6 +9,7 @@ interface FieldProps {
   readonly hint?: ComponentChildren;
   readonly placeholder?: string;
   readonly isFirst?: boolean;
+  readonly isInvalid?: boolean;
   /** By default a browser fills in nothing: the administrator's own password is not meant. */
   readonly autocomplete?: 'username' | 'current-password';
   /** The field must be filled in, and has this name for password managers. */
@@ -29,6 +30,7 @@ export function Field(props: FieldProps): JSX.Element {
     autocomplete: props.autocomplete ?? (type === 'password' ? 'new-password' : 'off'),
     autocapitalize: 'off',
     spellcheck: false,
+    'aria-invalid': props.isInvalid === true || undefined,
     'aria-describedby': hint === undefined ? undefined : `${id}-hint`,
     onInput: (event: { currentTarget: HTMLInputElement }) => onInput(event.currentTarget.value),
   } as const;

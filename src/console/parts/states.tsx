@@ -37,6 +37,7 @@ export function Loading({ what }: { readonly what: string }): JSX.Element {
 interface FailureProps {
   readonly error: unknown;
   readonly onRetry?: () => void;
+  readonly retryLabel?: string;
   readonly isSmall?: boolean;
 }
 
@@ -54,7 +55,7 @@ const TITLES: Readonly<Record<string, string>> = {
   expired: 'This value has expired',
 };
 
-export function Failure({ error, onRetry, isSmall = false }: FailureProps): JSX.Element {
+export function Failure({ error, onRetry, retryLabel = 'Try again', isSmall = false }: FailureProps): JSX.Element {
   const { code, title, text } = describedError(error);
   const icon = code === 'forbidden' || code === 'read_only' ? 'lock' : 'warning';
   const violations = violationsOf(error).map(violationText);
@@ -81,7 +82,7 @@ export function Failure({ error, onRetry, isSmall = false }: FailureProps): JSX.
         <p>{text}</p>
         {onRetry !== undefined && code !== 'forbidden' && (
           <Button icon="refresh" onClick={onRetry}>
-            Try again
+            {retryLabel}
           </Button>
         )}
       </Empty>

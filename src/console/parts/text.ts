@@ -5,9 +5,16 @@ export function count(number: number, one: string, many = `${one}s`): string {
   return `${NUMBER.format(number)} ${number === 1 ? one : many}`;
 }
 
-/** A key with its control characters as JSON has them, such as `\n` for a line break. */
-export function visible(key: string): string {
-  return key.replace(/\p{Cc}/gu, (character) => JSON.stringify(character).slice(1, -1));
+/**
+ * A text with its control characters as JSON escapes, such as `\n` for a line break. These include
+ * the characters that change the direction of the text around them.
+ */
+export function visible(text: string): string {
+  return text.replace(/[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu, (character) =>
+    character < ' '
+      ? JSON.stringify(character).slice(1, -1)
+      : `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
 }
 
 export function shortNumber(number: number): string {

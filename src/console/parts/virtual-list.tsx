@@ -1,5 +1,6 @@
 import type { HTMLAttributes, JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useRef } from 'preact/hooks';
+import { useRowsInSight } from './rows-in-sight.js';
 
 interface VirtualListProps<T> {
   readonly items: readonly T[];
@@ -13,25 +14,11 @@ interface VirtualListProps<T> {
   readonly onEnd?: () => void;
 }
 
-/** Rows beyond both edges, so that scrolling shows no gap. */
-const SPARE_ROWS = 8;
-
 /** Shows any number of rows of one height. Only those in sight are in the document. */
 export function VirtualList<T>(props: VirtualListProps<T>): JSX.Element {
   const { items, rowPx, render, active = -1, look = '', attributes = {}, onEnd } = props;
   const box = useRef<HTMLDivElement>(null);
-  const [sight, setSight] = useState({ top: 0, height: 600 });
-  useEffect(() => {
-    const element = box.current!;
-    const measure = (): void => setSight({ top: element.scrollTop, height: element.clientHeight });
-    const observer = new ResizeObserver(measure);
-    observer.observe(element);
-    element.addEventListener('scroll', measure, { passive: true });
-    return () => {
-      observer.disconnect();
-      element.removeEventListener('scroll', measure);
-    };
-  }, []);
+  const { first, last } = useRowsInSight(box, items.length, rowPx);
   useEffect(() => {
     const element = box.current!;
     if (active < 0) return;
@@ -40,8 +27,6 @@ export function VirtualList<T>(props: VirtualListProps<T>): JSX.Element {
     else if (top + rowPx > element.scrollTop + element.clientHeight)
       element.scrollTop = top + rowPx - element.clientHeight;
   }, [active, rowPx]);
-  const first = Math.max(0, Math.floor(sight.top / rowPx) - SPARE_ROWS);
-  const last = Math.min(items.length, Math.ceil((sight.top + sight.height) / rowPx) + SPARE_ROWS);
   const isAtEnd = last >= items.length;
   useEffect(() => {
     if (isAtEnd) onEnd?.();

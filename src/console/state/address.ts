@@ -1,10 +1,11 @@
 import { computed, signal } from '@preact/signals';
+import type { QueryParameters } from '../query/query-form.js';
 
-const VIEWS = ['data', 'schemas', 'access', 'backups', 'cluster'] as const;
+const VIEWS = ['data', 'query', 'indexes', 'schemas', 'access', 'backups', 'cluster'] as const;
 export type View = (typeof VIEWS)[number];
 
 /** What the page shows: the part of its address behind `#`. It can be shared and bookmarked. */
-export interface Route {
+export interface Route extends QueryParameters {
   readonly view: View;
   /** The open key. */
   readonly key?: string;
@@ -17,7 +18,7 @@ export interface Route {
   readonly tab?: string;
   /** The open user or role, or the prefix of the open schema. */
   readonly name?: string;
-  /** What a list of users, roles, tokens or schemas is searched for. */
+  /** What a list, such as that of users, is searched for. Or the filter of a query. */
   readonly filter?: string;
 }
 
@@ -31,20 +32,14 @@ export function routeOf(text: string): Route {
   const view = VIEWS.find((name) => name === path) ?? 'data';
   if (view === 'cluster' || view === 'backups') return { view };
   const parameters = new URLSearchParams(search);
-  const textOf = (name: string): Record<string, string> => {
-    const value = parameters.get(name);
-    return value === null ? {} : { [name]: value };
-  };
-  if (view !== 'data') return { view, ...textOf('tab'), ...textOf('name'), ...textOf('filter') };
+  const texts = (...names: (keyof Route)[]): Record<string, string> =>
+    Object.fromEntries(names.filter((name) => parameters.has(name)).map((name) => [name, parameters.get(name)!]));
   const at = Number(parameters.get('at') ?? 0);
-  return {
-    view,
-    ...textOf('key'),
-    ...textOf('prefix'),
-    ...textOf('find'),
-    ...textOf('tab'),
-    ...(Number.isSafeInteger(at) && at > 0 ? { at } : {}),
-  };
+  const moment = Number.isSafeInteger(at) && at > 0 ? { at } : {};
+  if (view === 'data') return { view, ...texts('key', 'prefix', 'find', 'tab'), ...moment };
+  if (view !== 'query') return { view, ...texts('tab', 'name', 'filter') };
+  const query = texts('tab', 'prefix', 'filter', 'sort', 'groupBy', 'compute', 'index', 'scan', 'timeout');
+  return { view, ...query, ...moment };
 }
 
 export function addressOf({ view, ...parameters }: Route): string {

@@ -1,0 +1,79 @@
+// Code for the query or aggregate of a form that has no `problemOf`.
+import { QUERY_PATHS } from '../api/queries.js';
+import { survivesDoubles } from '../json/order.js';
+import { compact, members } from '../json/text.js';
+import { parsePathList } from '../query/paths.js';
+import { computationsOf, DEFAULT_TIMEOUT_SECONDS, requestOf, type QueryForm } from '../query/query-form.js';
+import type { Action } from './code-button.js';
+import { shell } from './shell-argument.js';
+import { cli, curl, literal, typescript } from './snippets.js';
+
+export function queryActions(form: QueryForm): Action[] {
+  const options = clientOptions(form);
+  const post = (body: string): string => `${curl('POST', QUERY_PATHS[form.mode])} \\\n  -d ${shell(body)}`;
+  const explain = {
+    curl: post(requestOf(form, { explain: true })),
+    typescript: typescript(`console.log(await cairn.explain(${options}));`),
+    cli: command(form, ['--explain']),
+  };
+  const run =
+    form.mode === 'find'
+      ? {
+          curl: `# The answer has a cursor while more keys match. Send it along for the next page.\n${post(requestOf(form))}`,
+          typescript: typescript(
+            `for await (const { key, value } of cairn.query(${options})) console.log(key, value);`,
+          ),
+        }
+      : {
+          curl: post(requestOf(form)),
+          typescript: typescript(`const { groups } = await cairn.aggregate(${options});\nconsole.log(groups);`),
+        };
+  return [
+    [form.mode === 'find' ? 'Run the query' : 'Run the aggregate', { ...run, cli: command(form, []) }],
+    ['Show its plan', explain],
+  ];
+}
+
+/** The client's options have the names of the request's members. */
+function clientOptions(form: QueryForm): string {
+  const lines = [...members(requestOf(form))].map(([name, json]) => {
+    // JavaScript would round such a number. And in its literals `__proto__` is no member.
+    const needsText =
+      name === 'filter' && (!survivesDoubles(json) || JSON.stringify(JSON.parse(json)).includes('"__proto__":'));
+    return `  ${name}: ${needsText ? `Buffer.from(${literal(json)})` : json},\n`;
+  });
+  return `{\n${lines.join('')}}`;
+}
+
+function command(form: QueryForm, more: readonly string[]): string {
+  const { mode, prefix, index, timeout, at } = form;
+  const filter = compact(form.filter);
+  const flags = [
+    ...(mode === 'find' ? parsePathList(form.sort).map((path) => flag('sort', path)) : aggregateFlags(form, filter)),
+    ...(index === undefined ? [] : [index === false ? '--no-index' : flag('index', index)]),
+    ...(timeout === DEFAULT_TIMEOUT_SECONDS ? [] : [`--timeout ${timeout}s`]),
+    ...(at === undefined ? [] : [`--at ${at}`]),
+    ...more,
+  ];
+  const word = mode === 'find' ? 'query' : 'aggregate';
+  const operands = [prefix, ...(mode === 'find' && filter !== '' ? [filter] : [])].map(shell);
+  // A prefix like `-a` must not become an option.
+  if (prefix.startsWith('-')) return [cli([word, ...flags].join(' ')), '--', ...operands].join(' ');
+  return cli([word, ...operands, ...flags].join(' '));
+}
+
+function aggregateFlags(form: QueryForm, filter: string): string[] {
+  return [
+    ...(filter === '' ? [] : [flag('filter', filter)]),
+    ...form.groupBy.map(({ path, by, size }) =>
+      flag('group-by', by === 'value' ? path : `${path}:${by}=${size.trim()}`),
+    ),
+    ...[...computationsOf(form).values()].map(({ operator, path, q }) =>
+      flag(operator, operator === 'quantile' ? `${path}:${Number(q)}` : path),
+    ),
+  ];
+}
+
+function flag(name: string, value: string): string {
+  return `--${name}${value.startsWith('-') ? '=' : ' '}${shell(value)}`;
+}

@@ -1,0 +1,22 @@
+import { computed } from '@preact/signals';
+import { readIndexes, type IndexList } from '../api/indexes.js';
+import { poller } from '../state/poll.js';
+
+const EVERY_MS = 15_000;
+const WHILE_BUILDING_MS = 500;
+
+const list = poller<IndexList>(readIndexes, pauseMs);
+
+export const { error: indexesError, follow: followIndexes, refresh: readIndexesAgain } = list;
+export const currentIndexes = computed(() => list.value.value?.items ?? null);
+/** Why the cluster can't have an index, or null. */
+export const indexesBlocked = computed(() =>
+  list.value.value?.needsUpgrade === true
+    ? 'Indexes need a newer cluster version. Start every node with this release, then run “cairn cluster upgrade”'
+    : null,
+);
+
+function pauseMs(error: unknown): number {
+  const isBuilding = currentIndexes.peek()?.some(({ state }) => state === 'building') === true;
+  return isBuilding && error === null ? WHILE_BUILDING_MS : EVERY_MS;
+}

@@ -1,0 +1,99 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { IndexDefinitionJson, IndexJson } from '../../base/query-json.js';
+import { createIndex, deleteIndex } from '../api/indexes.js';
+import { createIndexSnippets, deleteIndexSnippets } from '../code/admin-snippets.js';
+import { Confirm } from '../parts/confirm.js';
+import { Field } from '../parts/fields.js';
+import { say } from '../parts/toasts.js';
+import { parsePathList, pathListText } from '../query/paths.js';
+import { currentIndexes, readIndexesAgain } from './current-indexes.js';
+import { proposedName } from './index-name.js';
+
+interface NewIndexDialogProps {
+  /** What the fields begin with. */
+  readonly proposal?: IndexDefinitionJson;
+  readonly onClose: () => void;
+}
+
+export function NewIndexDialog({ proposal, onClose }: NewIndexDialogProps): JSX.Element {
+  const [prefix, setPrefix] = useState(proposal?.prefix ?? '');
+  const [fields, setFields] = useState(pathListText(proposal?.fields ?? []));
+  const [typedName, setTypedName] = useState<string | null>(null);
+  const [taken] = useState(() => (currentIndexes.peek() ?? []).map((index) => index.name));
+  const definition = { prefix, fields: parsePathList(fields) };
+  const hasFields = definition.fields.length > 0;
+  const name = typedName ?? (hasFields ? proposedName(definition, taken) : '');
+  const blocked = hasFields ? whyNoName(name) : 'Type at least one field first';
+  return (
+    <Confirm
+      title="New index"
+      action="Create the index"
+      blocked={blocked}
+      {...(blocked === null && { snippets: createIndexSnippets(name, definition) })}
+      onClose={onClose}
+      onConfirm={async () => {
+        const { state } = await createIndex(name, definition);
+        await readIndexesAgain();
+        say(state === 'ready' ? `The index ${name} is ready` : `Created the index ${name}`);
+      }}
+    >
+      <Field
+        label="Prefix"
+        value={prefix}
+        onInput={setPrefix}
+        placeholder="order:"
+        isFirst={proposal === undefined}
+        hint="Without a prefix, the index covers all keys."
+      />
+      <Field
+        label="Fields"
+        value={fields}
+        onInput={setFields}
+        placeholder="status, createdAt"
+        hint="Up to 4 paths: first those that queries compare for equality, then one for a range or the order. For an array, write tags[]."
+      />
+      <Field label="Name" value={name} onInput={setTypedName} isFirst={proposal !== undefined} />
+      <p>
+        The index is built in the background, while reads and writes go on. It makes writes of its keys a bit slower.
+      </p>
+    </Confirm>
+  );
+}
+
+function whyNoName(name: string): string | null {
+  if (name === '') return 'Type a name first';
+  return name === '.' || name === '..' ? "A browser can't send this name in a path" : null;
+}
+
+interface DeleteIndexDialogProps {
+  readonly index: IndexJson;
+  readonly onClose: () => void;
+}
+
+export function DeleteIndexDialog({ index, onClose }: DeleteIndexDialogProps): JSX.Element {
+  const { name } = index;
+  const createAgain = async (): Promise<void> => {
+    await createIndex(name, index);
+    await readIndexesAgain();
+  };
+  return (
+    <Confirm
+      title={`Delete the index ${name}`}
+      action="Delete"
+      isDangerous
+      snippets={deleteIndexSnippets(name)}
+      onClose={onClose}
+      onConfirm={async () => {
+        await deleteIndex(name);
+        await readIndexesAgain();
+        say(`Deleted the index ${name}`, { label: 'Build it again', run: createAgain });
+      }}
+    >
+      <p>
+        Keys and values stay as they are. Queries find the same keys without the index, but may be slower or reach their
+        timeout. Those that demand it by name fail.
+      </p>
+    </Confirm>
+  );
+}

@@ -1,0 +1,71 @@
+import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { IndexDefinitionJson, IndexJson } from '../../base/query-json.js';
+import { createIndexSnippets, deleteIndexSnippets, listIndexesSnippets } from '../code/admin-snippets.js';
+import { Button } from '../parts/button.js';
+import { Entry, EntryList } from '../parts/entry-list.js';
+import { PageHead } from '../parts/page-head.js';
+import { Empty } from '../parts/states.js';
+import { visible } from '../parts/text.js';
+import { pathListText } from '../query/paths.js';
+import { addressOf } from '../state/address.js';
+import { useBlocked } from '../state/session.js';
+import { currentIndexes, followIndexes, indexesBlocked, indexesError, readIndexesAgain } from './current-indexes.js';
+import { DeleteIndexDialog, NewIndexDialog } from './index-dialogs.js';
+import { IndexState } from './index-state.js';
+
+export function IndexesView(): JSX.Element {
+  const [dialog, setDialog] = useState<'new' | IndexJson | null>(null);
+  const blocked = useBlocked('admin') ?? indexesBlocked.value;
+  const close = (): void => setDialog(null);
+  useEffect(followIndexes, []);
+  return (
+    <main class="page admin">
+      <PageHead
+        title="Indexes"
+        text="An index makes queries under its prefix faster. It never changes which keys match."
+      />
+      <EntryList
+        noun="index"
+        plural="indexes"
+        entries={{ value: currentIndexes.value, error: indexesError.value, again: () => void readIndexesAgain() }}
+        idOf={({ name }) => name}
+        textOf={({ name, prefix, fields }) => [name, prefix, ...fields].join(' ')}
+        empty={
+          <Empty icon="search" title="No indexes yet">
+            <p>
+              A <a href={addressOf({ view: 'query' })}>query</a> needs none. Its plan suggests an index where one would
+              help.
+            </p>
+            {indexesBlocked.value !== null && <p class="warning">{indexesBlocked.value}.</p>}
+          </Empty>
+        }
+        blocked={blocked}
+        onNew={() => setDialog('new')}
+        code={() => [
+          ['List the indexes', listIndexesSnippets()],
+          ['Create one', createIndexSnippets('NAME', { prefix: 'PREFIX', fields: ['FIELD'] })],
+          ['Delete one', deleteIndexSnippets('NAME')],
+        ]}
+        render={(index) => (
+          <Entry name={index.name} label={<IndexState index={index} />} detail={definitionText(index)}>
+            <a
+              class="button quiet"
+              href={addressOf({ view: 'query', prefix: index.prefix })}
+              aria-label={`Query the keys of ${index.name}`}
+            >
+              Query
+            </a>
+            <Button icon="trash" label={`Delete ${index.name}`} blocked={blocked} onClick={() => setDialog(index)} />
+          </Entry>
+        )}
+      />
+      {dialog === 'new' && <NewIndexDialog onClose={close} />}
+      {dialog !== 'new' && dialog !== null && <DeleteIndexDialog index={dialog} onClose={close} />}
+    </main>
+  );
+}
+
+function definitionText({ prefix, fields }: IndexDefinitionJson): string {
+  return visible(`${prefix === '' ? 'All keys' : `Prefix ${prefix}`} · by ${pathListText(fields)}`);
+}

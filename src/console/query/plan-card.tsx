@@ -1,0 +1,119 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
+import { QUERY_PATHS, readExplanation, suggestedIndexOf } from '../api/queries.js';
+import { currentIndexes, indexesBlocked } from '../indexes/current-indexes.js';
+import { NewIndexDialog } from '../indexes/index-dialogs.js';
+import { IndexState } from '../indexes/index-state.js';
+import { Button } from '../parts/button.js';
+import { count, visible } from '../parts/text.js';
+import { addressOf } from '../state/address.js';
+import { useLoaded } from '../state/poll.js';
+import { useBlocked } from '../state/session.js';
+import { pathListText } from './paths.js';
+import { requestOf, type QueryForm } from './query-form.js';
+import type { Run } from './use-run.js';
+
+interface PlanCardProps {
+  readonly form: QueryForm;
+  readonly run: Run;
+  readonly onAgain: () => void;
+}
+
+/** `explain` is asked beside the query, so a query that is slow or was cancelled has a plan too. */
+export function PlanCard({ form, run, onAgain }: PlanCardProps): JSX.Element | null {
+  const [proposal, setProposal] = useState<IndexDefinitionJson | null>(null);
+  const blocked = useBlocked('admin') ?? indexesBlocked.value;
+  const indexes = currentIndexes.value ?? [];
+  const states = indexes.map(({ name, state }) => `${name} ${state}`).join();
+  const { value: explained, error } = useLoaded(
+    (signal) => readExplanation(QUERY_PATHS[form.mode], requestOf(form, { explain: true }), signal),
+    [form, states],
+  );
+  const used = run.answer?.form === form ? run.answer.plan : undefined;
+  const plan = used ?? explained?.plan;
+  const wanted = suggestedIndexOf(run.error) ?? explained?.suggestedIndex;
+  // Both requests were refused, and the results say why.
+  if (plan === undefined && wanted === undefined && error !== null) return null;
+
+  const building = indexes.filter(({ state, prefix }) => state === 'building' && form.prefix.startsWith(prefix));
+  const suggested = indexes.some((index) => isSame(index, wanted)) ? undefined : wanted;
+  const better = used?.index === null ? (explained?.plan.index ?? null) : null;
+  const rejected = (explained?.rejected ?? []).filter(({ index }) => !building.some(({ name }) => name === index));
+  return (
+    <section class="card plan" aria-labelledby="plan-title">
+      <h2 id="plan-title">Plan</h2>
+      <div class="plan-lines">
+        <p>{plan === undefined ? <span class="note">Planning…</span> : <PlanSentence plan={plan} form={form} />}</p>
+        {building.map((index) => (
+          <p key={index.name} class="plan-step">
+            <IndexLink name={index.name} />
+            <IndexState index={index} />
+          </p>
+        ))}
+        {better !== null && (
+          <p class="plan-step">
+            <span>
+              The next run can use the index <IndexLink name={better} />.
+            </span>
+            <Button icon="refresh" onClick={onAgain}>
+              Run again
+            </Button>
+          </p>
+        )}
+        {suggested !== undefined && (
+          <p class="plan-step">
+            <span>
+              An index by <code>{visible(pathListText(suggested.fields))}</code> would help.
+            </span>
+            <Button icon="plus" blocked={blocked} onClick={() => setProposal(suggested)}>
+              Create this index
+            </Button>
+          </p>
+        )}
+        {rejected.length > 0 && (
+          <details>
+            <summary>{count(rejected.length, 'index', 'indexes')} not used</summary>
+            <ul>
+              {rejected.map(({ index, reason }) => (
+                <li key={index}>
+                  <IndexLink name={index} />: {visible(reason)}
+                </li>
+              ))}
+            </ul>
+          </details>
+        )}
+      </div>
+      {proposal !== null && <NewIndexDialog proposal={proposal} onClose={() => setProposal(null)} />}
+    </section>
+  );
+}
+
+function isSame(a: IndexDefinitionJson, b: IndexDefinitionJson | undefined): boolean {
+  return a.prefix === b?.prefix && JSON.stringify(a.fields) === JSON.stringify(b.fields);
+}
+
+function PlanSentence({ plan, form }: { readonly plan: PlanJson; readonly form: QueryForm }): JSX.Element {
+  const { index, sortsInMemory = false, examined } = plan;
+  return (
+    <>
+      {index !== null ? (
+        <>
+          Reads the index <IndexLink name={index} />
+        </>
+      ) : form.prefix === '' ? (
+        'Scans all keys'
+      ) : (
+        <>
+          Scans the prefix <code>{visible(form.prefix)}</code>
+        </>
+      )}
+      {sortsInMemory && ' and sorts in memory'}.{' '}
+      {examined !== undefined && <span class="note">{count(examined, 'key')} examined.</span>}
+    </>
+  );
+}
+
+function IndexLink({ name }: { readonly name: string }): JSX.Element {
+  return <a href={addressOf({ view: 'indexes', filter: name })}>{name}</a>;
+}

@@ -1,0 +1,114 @@
+import type { JSX } from 'preact';
+import { ApiError } from '../api/request.js';
+import { Button } from '../parts/button.js';
+import { Empty, Failure, Loading } from '../parts/states.js';
+import { count } from '../parts/text.js';
+import { GroupTable } from './group-table.js';
+import { ItemTable } from './item-table.js';
+import { MAX_TIMEOUT_SECONDS, type QueryForm } from './query-form.js';
+import type { Answer, Run } from './use-run.js';
+
+interface ResultsProps {
+  readonly form: QueryForm;
+  readonly run: Run;
+  /** The bar says what is wrong with the query. */
+  readonly isRefused: boolean;
+  readonly onAsk: (form: QueryForm) => void;
+}
+
+/** The table holds its rows in memory. Programs and the command have no such limit. */
+const MAX_ITEMS = 10_000;
+const OPERATORS = '$eq $ne $gt $gte $lt $lte $in $nin $all $size $exists $regex $not $elemMatch $and $or';
+
+export function Results(props: ResultsProps): JSX.Element {
+  const { form, run, onAsk } = props;
+  const { answer, status, error } = run;
+  const hasMore = answer !== null && 'items' in answer && answer.cursor !== null;
+  const isFull = hasMore && answer.items.length >= MAX_ITEMS;
+  return (
+    <section class="card results" aria-label="Results">
+      {answer === null ? (
+        <NoAnswer {...props} />
+      ) : sizeOf(answer) === 0 ? (
+        <Empty icon="search" title="No value matches">
+          <p>Check the prefix, the paths and the types: the number 7 does not match the string "7".</p>
+        </Empty>
+      ) : 'items' in answer ? (
+        <ItemTable form={answer.form} items={answer.items} onSort={(sort) => onAsk({ ...form, sort })} />
+      ) : (
+        <GroupTable form={answer.form} groups={answer.groups} />
+      )}
+      {answer !== null && error !== null && <Failure error={error} isSmall />}
+      <footer class={answer === null ? 'hidden' : ''}>
+        <span role="status">{status === 'running' ? 'Running…' : answer === null ? '' : summaryOf(answer)}</span>
+        {hasMore && (
+          <Button
+            isBusy={status === 'running'}
+            blocked={isFull ? `The table has at most ${count(MAX_ITEMS, 'key')}. “cairn query” lists all` : null}
+            onClick={run.more}
+          >
+            Load more
+          </Button>
+        )}
+      </footer>
+    </section>
+  );
+}
+
+function sizeOf(answer: Answer): number {
+  return 'items' in answer ? answer.items.length : answer.groups.length;
+}
+
+function summaryOf(answer: Answer): string {
+  const { tookMs } = answer;
+  const size = count(sizeOf(answer), 'items' in answer ? 'key' : 'group');
+  const took = tookMs < 1_000 ? `${Math.ceil(tookMs)} ms` : `${(tookMs / 1_000).toFixed(1)} s`;
+  return `${'items' in answer && answer.cursor !== null ? `The first ${size}` : size} in ${took}`;
+}
+
+function NoAnswer({ form, run, isRefused, onAsk }: ResultsProps): JSX.Element {
+  if (run.status === 'running') return <Loading what="the results" />;
+  if (isRefused) {
+    return (
+      <Empty icon="warning" title="The query did not run">
+        <p>Correct what the message above names, and run it again.</p>
+      </Empty>
+    );
+  }
+  if (run.error !== null) {
+    const { label, fields } = remedyOf(run.error, form);
+    return <Failure error={run.error} retryLabel={label} onRetry={() => onAsk({ ...form, ...fields })} />;
+  }
+  if (run.status === 'cancelled') {
+    return (
+      <Empty icon="pause" title="The query was cancelled">
+        <Button icon="refresh" onClick={() => onAsk(form)}>
+          Run it again
+        </Button>
+      </Empty>
+    );
+  }
+  return (
+    <Empty icon="search" title="Find values by their content">
+      <p>
+        Type a prefix and a filter in the syntax of MongoDB, and press Run. A path such as <code>address.city</code>{' '}
+        leads into a value.
+      </p>
+      <p class="mono">{OPERATORS}</p>
+    </Empty>
+  );
+}
+
+/** How the next try differs, where the same query would fail again. */
+function remedyOf(error: unknown, { index, timeout, at }: QueryForm): { label: string; fields: Partial<QueryForm> } {
+  const { code, message } = error instanceof ApiError ? error : { code: '', message: '' };
+  if (index !== undefined && (code === 'index_refused' || code === 'index_not_found')) {
+    return { label: 'Run with the best plan', fields: { index: undefined } };
+  }
+  // A filter that needs too many steps for one value has this code too, and no time helps it.
+  if (code === 'query_too_slow' && message.includes('timeout') && timeout < MAX_TIMEOUT_SECONDS) {
+    return { label: 'Run with the longest timeout', fields: { timeout: MAX_TIMEOUT_SECONDS } };
+  }
+  if (code === 'history_gone' && at !== undefined) return { label: 'Query the present', fields: { at: undefined } };
+  return { label: 'Try again', fields: {} };
+}

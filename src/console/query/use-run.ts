@@ -1,0 +1,79 @@
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { readGroups, readItems, type Groups, type ItemPage } from '../api/queries.js';
+import { requestOf, type QueryForm } from './query-form.js';
+
+export type Answer = (ItemPage | Groups) & {
+  /** What was asked. */
+  readonly form: QueryForm;
+  /** Of all its pages, as the browser saw it. */
+  readonly tookMs: number;
+};
+
+interface RunState {
+  readonly status: 'idle' | 'running' | 'cancelled';
+  /** It stays while the same query runs again or in another order, so the table keeps the focus. */
+  readonly answer: Answer | null;
+  readonly error: unknown;
+}
+
+export interface Run extends RunState {
+  readonly cancel: () => void;
+  /** Adds the next page to the answer. */
+  readonly more: () => void;
+}
+
+const IDLE: RunState = { status: 'idle', answer: null, error: null };
+
+/** Runs the query whenever `form` is another object. Null runs nothing. */
+export function useRun(form: QueryForm | null): Run {
+  const [state, setState] = useState(IDLE);
+  const running = useRef<AbortController | null>(null);
+  const start = (asked: QueryForm, earlier: Answer | null): void => {
+    running.current?.abort();
+    const { signal } = (running.current = new AbortController());
+    setState(({ answer }) => ({
+      status: 'running',
+      answer: answer !== null && hasSameRows(answer.form, asked) ? answer : null,
+      error: null,
+    }));
+    answerOf(asked, earlier, signal).then(
+      (answer) => signal.aborted || setState({ ...IDLE, answer }),
+      (error: unknown) => signal.aborted || setState({ ...IDLE, answer: earlier, error }),
+    );
+  };
+  useLayoutEffect(() => {
+    if (form === null) setState(IDLE);
+    else start(form, null);
+    return () => running.current?.abort();
+  }, [form]);
+  const cancel = (): void => {
+    running.current?.abort();
+    setState((last) =>
+      last.status === 'running'
+        ? { ...last, status: 'cancelled', answer: last.answer?.form === form ? last.answer : null }
+        : last,
+    );
+  };
+  return { ...state, cancel, more: () => form !== null && start(form, state.answer) };
+}
+
+function hasSameRows(a: QueryForm, b: QueryForm): boolean {
+  return requestOf({ ...a, sort: '' }) === requestOf({ ...b, sort: '' });
+}
+
+async function answerOf(form: QueryForm, earlier: Answer | null, signal: AbortSignal): Promise<Answer> {
+  const beganMs = performance.now() - (earlier?.tookMs ?? 0);
+  const found =
+    form.mode === 'aggregate'
+      ? await readGroups(requestOf(form), signal)
+      : earlier !== null && 'items' in earlier
+        ? await withNextPage(form, earlier, signal)
+        : await readItems(requestOf(form), signal);
+  return { ...found, form, tookMs: performance.now() - beganMs };
+}
+
+async function withNextPage(form: QueryForm, earlier: ItemPage, signal: AbortSignal): Promise<ItemPage> {
+  const { items, cursor, plan } = await readItems(requestOf(form, { cursor: earlier.cursor! }), signal);
+  const examined = (earlier.plan.examined ?? 0) + (plan.examined ?? 0);
+  return { items: [...earlier.items, ...items], cursor, plan: { ...plan, examined } };
+}
