@@ -20,6 +20,7 @@ const LAST_UPGRADES = 20;
 /** An upgrade that meets no fault takes about so long. */
 const UPGRADE_MS = 20;
 const WRITE_EVERY_MS = 150;
+const QUERY_SLOWNESS = 20;
 const TIMEOUT_MS = 8_000;
 const LIMIT_MS = 300_000;
 
@@ -62,7 +63,7 @@ class UpgradeRun {
     const { hosts } = world.cluster;
     for (const host of hosts) host.highestVersion = this.#anyRelease();
     this.#prng.pick([...hosts]).highestVersion = LOWEST_VERSION;
-    this.#queries?.start();
+    this.#queries?.start(QUERY_SLOWNESS);
     let isOver = false;
     const work = Promise.all([this.#operate(), this.#write()]).finally(() => (isOver = true));
     // A failure is thrown below.

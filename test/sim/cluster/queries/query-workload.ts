@@ -48,13 +48,16 @@ export class QueryWorkload {
     this.checks = new QueryChecks({ world, writes: this.#writes, indexes: this.#indexes, querying: this.#querying });
   }
 
-  start(): void {
+  /** A run that lasts longer than an ordinary one stretches the pauses of the clients by `slowness`. */
+  start(slowness = 1): void {
     const prng = this.#prng;
     const writers = prng.pick([2, 5]);
+    const clients = (count: number, pauseMs: number, act: () => Promise<unknown>): Promise<void>[] =>
+      Array.from({ length: count }, () => this.#repeat(count * pauseMs * slowness, act));
     this.#running = Promise.all([
       this.#repeat(prng.pick([200, 600, 1500]), () => this.#indexes.changeAny()),
-      ...Array.from({ length: writers }, () => this.#repeat(writers * WRITE_PAUSE_MS, () => this.#writes.sendAny())),
-      ...Array.from({ length: ASKERS }, () => this.#repeat(ASKERS * QUESTION_PAUSE_MS, () => this.#askAny())),
+      ...clients(writers, WRITE_PAUSE_MS, () => this.#writes.sendAny()),
+      ...clients(ASKERS, QUESTION_PAUSE_MS, () => this.#askAny()),
     ]).catch((error: unknown) => this.#world.scheduler.fail(error));
   }
 
