@@ -79,7 +79,7 @@ const BACKED_UP_MS = 10_000;
 const KEY_REUSE_SEEDS = 2 ** 46;
 const HOT_KEY_SEEDS = 2 ** 47;
 /** The same for documents, indexes and queries. */
-const QUERY_SEEDS = 2 ** 48;
+const QUERY_SEEDS = 2 ** 51;
 const QUERY_SHARE = 0.3;
 /** The same for clients that watch. */
 const WATCH_SEEDS = 2 ** 42;
