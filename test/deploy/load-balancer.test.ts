@@ -1,9 +1,18 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { Agent, createServer, request, type IncomingMessage, type RequestListener, type Server } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import {
+  Agent,
+  createServer,
+  request,
+  type IncomingMessage,
+  type RequestListener,
+  type Server,
+  type ServerResponse,
+} from 'node:http';
+import { connect, type AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
 import test, { type TestContext } from 'node:test';
-import { afterwards, temporaryDirectory } from '../integration/data-directory.js';
+import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
 import { call } from '../integration/http-call.js';
 import { startServer } from '../integration/server-process.js';
 import { NODES } from './deployed-cluster.js';
@@ -96,6 +105,37 @@ for (const kind of LOAD_BALANCERS) {
     assert.ok(status === 503 || status === 504, `with all nodes gone: ${status}`);
   });
 }
+
+test('deploy/: haproxy tells a node that a client has closed its half only during a query', async (t) => {
+  const obstacle = missing('haproxy');
+  if (obstacle !== false) return t.skip(obstacle);
+  const held = new Map<string, ServerResponse>();
+  // Like a node, this server gives up a request when its client closes the connection.
+  const http = await listen(t, (incoming, response) => {
+    if (incoming.url === NONE) response.writeHead(404).end();
+    else held.set(incoming.resume().url!, response);
+  });
+  const management = await listen(t, (_, response) => response.end());
+  const address = { host: '127.0.0.1', http: portOf(http), management: portOf(management) };
+  const nodes = new Map(NODES.map((name) => [name, address]));
+  const port = await startLoadBalancer(t, 'haproxy', nodes, temporaryDirectory(t));
+  const sendAndClose = async (method: string, path: string): Promise<{ readonly answer: Promise<string> }> => {
+    const socket = connect(port, '127.0.0.1');
+    const answer = text(socket).catch(() => '');
+    socket.write(`${method} ${path} HTTP/1.1\r\nhost: localhost\r\ncontent-length: 2\r\n\r\n{}`);
+    await until(`${path} has arrived`, () => held.has(path));
+    await once(socket.end(), 'finish');
+    return { answer };
+  };
+
+  const { answer } = await sendAndClose('PUT', '/api/v1/kv/a');
+  for (const path of ['/api/v1/query', '/api/v1/aggregate']) {
+    await sendAndClose('POST', path);
+    await until(`${path} is given up`, () => held.get(path)!.destroyed);
+  }
+  held.get('/api/v1/kv/a')!.end();
+  assert.match(await answer, /^HTTP\/1.1 200 /);
+});
 
 test('deploy/: the longest keys pass the load balancers, in paths, queries and the link to the next page', async (t) => {
   const obstacle = LOAD_BALANCERS.map((kind) => missing(kind)).find((each) => each !== false);
