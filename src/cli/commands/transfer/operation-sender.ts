@@ -177,12 +177,28 @@ export class OperationSender {
     return puts === null ? client.batch(lines.map(({ operation }) => operation)) : client.putSpans!(puts);
   }
 
-  /** Returns the lines that the nodes refused because they have too much to do. */
-  async #try(lines: readonly Line[]): Promise<readonly Line[]> {
+  /**
+   * Only the nodes know how many index rows the lines have. If those of a partition are too many for
+   * one entry, its lines are sent again in halves.
+   */
+  async #writeFitting(lines: readonly Line[]): Promise<BatchResult[]> {
     const results = await this.#write(lines).catch((error: unknown): BatchResult[] => {
       if (!(error instanceof ClientError)) throw error;
       return lines.map(() => ({ error }));
     });
+    if (lines.length === 1 || !results.some(exceedsEntry)) return results;
+    const refused = results.flatMap((result, i) => (exceedsEntry(result) ? [i] : []));
+    const middle = refused.length >>> 1;
+    for (const half of [refused.slice(0, middle), refused.slice(middle)]) {
+      const again = half.length === 0 ? [] : await this.#writeFitting(half.map((i) => lines[i]!));
+      again.forEach((result, i) => (results[half[i]!] = result));
+    }
+    return results;
+  }
+
+  /** Returns the lines that the nodes refused because they have too much to do. */
+  async #try(lines: readonly Line[]): Promise<readonly Line[]> {
+    const results = await this.#writeFitting(lines);
     const { name = byNumber, patienceMs = TIMEOUT_MS } = this.#options;
     if (results.some(({ error }) => error === undefined)) this.#servedMs = performance.now();
     const mayWait = !this.isStopped && performance.now() - this.#servedMs < patienceMs;
@@ -221,6 +237,11 @@ export class OperationSender {
 function mayPass({ code, outcome, cause }: ClientError): boolean {
   if (outcome !== 'not_executed') return false;
   return RETRYABLE.has(code) || (code === 'unavailable' && cause instanceof ClientError && RETRYABLE.has(cause.code));
+}
+
+/** A key or a value above its limit has the same code, but would be refused again. */
+function exceedsEntry({ error }: BatchResult): boolean {
+  return error?.code === 'too_large' && error.message.includes('one partition');
 }
 
 export function keyBytesOf(operation: BatchOperation): Buffer {

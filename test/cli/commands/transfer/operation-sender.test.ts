@@ -5,7 +5,9 @@ import fc from 'fast-check';
 import { xxHash32 } from '../../../../src/base/hash.js';
 import { partitionOf } from '../../../../src/base/placement.js';
 import { keyBytesOf, OperationSender } from '../../../../src/cli/commands/transfer/operation-sender.js';
+import { invalid } from '../../../../src/client/errors.js';
 import { UnavailableError, type BatchOperation, type BatchResult } from '../../../../src/client/index.js';
+import { entryProblem } from '../../../../src/commands/write-limits.js';
 
 interface Asked {
   readonly operations: readonly BatchOperation[];
@@ -96,4 +98,37 @@ test('after a stop, the line to go on from is the first of all that were not wri
   second!.answer({ error: new UnavailableError('unavailable', 'nobody is there', 'not_executed') });
   await finished;
   assert.deepEqual([sender.written, sender.failed, sender.firstLeft], [30, 10, numberOf(second!.operations[0]!)]);
+});
+
+/** Sends 500 lines in one request to a partition whose entries take 1,000 bytes. */
+async function sendToSmallEntries(bytesOf: (line: number) => number, rowsOfLine: number): Promise<object> {
+  const stored: number[] = [];
+  const said: string[] = [];
+  const batch = (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
+    const lines = operations.map(numberOf);
+    const bytes = lines.reduce((sum, line) => sum + bytesOf(line), 0);
+    const problem = entryProblem(bytes, lines.length * rowsOfLine, 1000);
+    if (problem === null) stored.push(...lines);
+    const result =
+      problem === null ? { revision: 1, deleted: false } : { error: invalid('too_large', problem.message) };
+    return Promise.resolve(lines.map(() => result));
+  };
+  const sender = new OperationSender({ batch }, { batchSize: 500, parallel: 1 }, (text) => said.push(text));
+  await addAll(sender, distinct(500));
+  await sender.finish();
+  assert.equal(new Set(stored).size, stored.length);
+  assert.equal(sender.written, stored.length);
+  return { written: sender.written, failed: sender.failed, said };
+}
+
+test('lines with too many index rows for one entry are sent in smaller requests', async () => {
+  assert.deepEqual(await sendToSmallEntries(() => 1, 200), { written: 500, failed: 0, said: [] });
+});
+
+test('a line that is too large for an entry by itself fails alone', async () => {
+  assert.deepEqual(await sendToSmallEntries((line) => (line === 77 ? 1001 : 1), 1), {
+    written: 499,
+    failed: 1,
+    said: ['line 77: too_large: expected at most 1000 bytes for one partition, found 1001'],
+  });
 });
