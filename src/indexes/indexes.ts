@@ -91,22 +91,20 @@ export class Indexes {
    * Stores a definition, and leaves the build to the background. `definition` is what the user has
    * sent. It is safe to repeat. Rejects with `invalid_query`, `index_refused` and `too_large`.
    */
-  async create(name: string, definition: unknown): Promise<IndexJson & { readonly created: boolean }> {
+  async create(name: string, definition: unknown): Promise<IndexJson> {
     const { features, setting } = this.#options;
     const wanted = parseIndexDefinition(name, definition);
     // A node may hear of the cluster version later than the one that has raised it.
     if (!this.isAvailable) await setting.read();
     requireFeature(features, 'indexes', 'an index');
-    let created = false;
     let stored: IndexDefinition | undefined;
     await setting.update((current) => {
       const next = withIndex(current, wanted);
-      created ||= next !== null;
       stored = indexNamed(next ?? current, name);
       return next;
     });
     const [index] = await this.#withProgress([stored!]);
-    return { ...index!, created };
+    return index!;
   }
 
   /** Rejects with `index_not_found`. */

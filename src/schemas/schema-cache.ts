@@ -27,8 +27,8 @@ export interface SchemaCacheOptions {
 }
 
 /**
- * The newest schemas and indexes that this node knows, and which epoch each partition that it leads has adopted
- * (rule schemas-never-go-back).
+ * The newest schemas and indexes that this node knows, and which epoch each partition that it leads
+ * has adopted (rule schemas-never-go-back).
  */
 export class SchemaCache {
   /** 0: this node knows of no schemas. */

@@ -9,8 +9,10 @@ test('an index is created, listed and removed through any node, and each call ma
   const world = await IndexWorld.started(1, 3);
   const [a, b, c] = world.cluster.hosts.map(({ running }) => running!.node.indexes);
   assert.deepEqual(await world.run(a!.list()), []);
-  assert.equal((await world.run(a!.create('by-status', BY_STATUS))).created, true);
-  assert.equal((await world.run(b!.create('by-status', BY_STATUS))).created, false);
+  await world.run(a!.create('by-status', BY_STATUS));
+  const [first] = await world.run(a!.latest());
+  await world.run(b!.create('by-status', BY_STATUS));
+  assert.equal((await world.run(b!.latest()))[0]!.id, first!.id);
   await assert.rejects(world.run(c!.create('by-status', { ...BY_STATUS, prefix: '' })), { code: 'index_refused' });
   await world.ready('by-status');
   const ready = { name: 'by-status', ...BY_STATUS, state: 'ready', readyPartitions: 2, partitions: 2 };

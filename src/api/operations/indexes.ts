@@ -74,10 +74,8 @@ export const INDEXES: HttpOperation = {
       },
       handle(target, request, _query, { indexes }) {
         const name = nameOf(request);
-        const create = async (exchange: Exchange, definition: unknown): Promise<void> => {
-          const { created: _created, ...index } = await indexes.create(name, definition);
-          answerJson(exchange, index);
-        };
+        const create = async (exchange: Exchange, definition: unknown): Promise<void> =>
+          answerJson(exchange, await indexes.create(name, definition));
         receiveJson(target, (exchange, body) => exchange.failOn(create(exchange, definitionOf(body))), MAX_QUERY_BYTES);
       },
     },

@@ -21,7 +21,7 @@ export function memoryIndexes(): IndexCalls {
     async create(name, definition) {
       const next = withDefinition(all, { ...parseIndexDefinition(name, definition), id: 1 });
       all = next ?? all;
-      return { ...(await get(name)), created: next !== null };
+      return get(name);
     },
     async remove(name) {
       const before = all.length;
