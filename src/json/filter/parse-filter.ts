@@ -55,6 +55,7 @@ export function parseFilterText(text: string): FilterNode {
 class FilterParser {
   readonly #text: JsonText;
   #conditions = 0;
+  #pathBytes = 0;
   #instructions = 0;
 
   constructor(text: JsonText) {
@@ -98,6 +99,7 @@ class FilterParser {
 
   #operator(path: Path, { name, value, where }: Member): FilterNode {
     this.#count(where);
+    this.#countPath(path, where);
     switch (name) {
       case '$eq':
         return { op: name, path, operand: this.#operand(value, where) };
@@ -141,6 +143,7 @@ class FilterParser {
     // As in MongoDB, an empty list matches nothing.
     if (operands.length === 0) return { op: '$in', path, operands };
     this.#count(where, operands.length - 1);
+    this.#countPath(path, where, operands.length - 1);
     return allOf(operands.map((operand) => ({ op: '$eq', path, operand })));
   }
 
@@ -214,6 +217,14 @@ class FilterParser {
   #count(where: string, conditions = 1): void {
     this.#conditions += conditions;
     if (this.#conditions > MAX_CONDITIONS) throw tooManyConditions(where);
+  }
+
+  /** Each condition has its path, also on its way to other nodes. `$all` could make megabytes of one. */
+  #countPath({ text }: Path, where: string, conditions = 1): void {
+    this.#pathBytes += conditions * Buffer.byteLength(text);
+    if (this.#pathBytes <= MAX_QUERY_BYTES) return;
+    const expected = `expected at most ${MAX_QUERY_BYTES} bytes of paths, counted once for each of their conditions`;
+    throw queryTooLarge(where, `${expected}, found more. Put fewer conditions on long paths`);
   }
 
   #unexpected(value: number, where: string, expected: string, remedy = ''): Error {

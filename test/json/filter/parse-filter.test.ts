@@ -65,6 +65,7 @@ test('a filter may reach each limit, and not pass it', () => {
     [100, (count: number) => `{${list(count, (i) => `"a${i}":1`)}}`],
     [100, (count: number) => `{"$or":[${list(count, () => '{}')}]}`],
     [100, (count: number) => `{"a":{"$all":[${list(count, String)}]}}`],
+    [64, (count: number) => `{"${'a'.repeat(1024)}":{"$all":[${list(count, String)}]}}`],
     [1000, (count: number) => `{"a":{"$nin":[${list(count, String)}]}}`],
     [65_536, (count: number) => '{}'.padEnd(count)],
     [3, (count: number) => `{${list(count, (i) => `"a${i}":{"$regex":"a{600}"}`)}}`],
