@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnClient } from '../../src/client/index.js';
-import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
+import { afterwards, SMALL, temporaryDirectory, TIMEOUT_MS, until } from './data-directory.js';
 import { startInProcess } from './node-in-process.js';
 
 /** They fill more than one memtable, and are more than the main thread reads itself. */
@@ -11,10 +11,12 @@ const VALUE = 'v'.repeat(150);
 test("a node's worker threads count, export and query keys from tables and memtables", async (t) => {
   const node = await startInProcess(temporaryDirectory(t), SMALL);
   afterwards(t, () => node.stop());
-  const client = new CairnClient({ endpoints: [`127.0.0.1:${node.clientPort}`] });
+  const client = new CairnClient({ endpoints: [`127.0.0.1:${node.clientPort}`], deadlineMs: TIMEOUT_MS });
   afterwards(t, () => client.close());
   for (let i = 0; i < KEYS.length; i += 1000) {
-    await client.batch(KEYS.slice(i, i + 1000).map((key) => ({ put: key, value: VALUE })));
+    const puts = KEYS.slice(i, i + 1000).map((key) => ({ put: key, value: VALUE }));
+    // While a small memtable waits for its flush, some partitions refuse their part.
+    await until('a batch is written', async () => (await client.batch(puts)).every(({ error }) => error === undefined));
   }
   const get = async (port: number, path: string): Promise<string> =>
     (await fetch(`http://127.0.0.1:${port}${path}`)).text();
@@ -35,7 +37,7 @@ test("a node's worker threads count, export and query keys from tables and memta
   });
   const exported = await keysOfWorkers();
   await until('a worker has filtered, sorted and aggregated', async () => {
-    const selection = { prefix: 'item:', filter: { '': VALUE } };
+    const selection = { prefix: 'item:', filter: { '': VALUE }, timeout: TIMEOUT_MS / 1000 };
     const { groups } = await client.aggregate(selection);
     assert.equal(groups[0]!.count, KEYS.length);
     const last: unknown[] = [];
