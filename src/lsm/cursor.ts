@@ -32,6 +32,11 @@ export interface Cursor {
    * cursor can't be used after that.
    */
   load(): Promise<void>;
+  /**
+   * Only of a visible cursor whose move has returned false to rest: a copy of the row key that the
+   * move has reached. All rows on its way there are invisible. Null if the move should not be given up.
+   */
+  restingKey?(): Uint8Array | null;
   /** Releases pinned files and blocks. */
   close(): void;
 

@@ -16,7 +16,7 @@ import { PageRead, type PageReader, type PageReadOptions } from './page-read.js'
 import type { Plan, Planning } from './plan.js';
 import { decodeQueryCursor, encodeQueryCursor, type QueryCursor } from './query-cursor.js';
 import type { QueryOptions } from './query-options.js';
-import type { QueryTurns } from './query-turns.js';
+import { EndingSlice, type QueryTurns } from './query-turns.js';
 import type { Order } from './rank.js';
 import { rangeOf } from './replica-reads.js';
 
@@ -25,6 +25,9 @@ export interface QueryRunOptions extends PageReadOptions {
   readonly turns: QueryTurns;
   readonly allPartitions: readonly number[];
 }
+
+/** A query that has timed out waits so long for a suggested index. */
+const SUGGESTION_MS = 500;
 
 /** One request of a client: it pins a read timestamp, has the page planned and read, and answers. */
 export class QueryRun implements PageReader {
@@ -38,6 +41,7 @@ export class QueryRun implements PageReader {
   #planning: Planning | null = null;
   #page: PageRead | null = null;
   #ending: CairnError | null = null;
+  #isAnswered = false;
   #reject: ((error: CairnError) => void) | null = null;
 
   /** Throws `invalid_cursor`. */
@@ -74,16 +78,21 @@ export class QueryRun implements PageReader {
   /** Rejects the answer at once, whatever the query waits for. */
   end(reason: CairnError): void {
     this.#stop(reason);
+    this.#isAnswered = true;
     this.#reject?.(reason);
   }
 
-  /** Stops the query, and rejects the answer as soon as the planner has looked for a remedy. */
+  /** Stops the query, and rejects the answer as soon as the planner has looked briefly for a remedy. */
   async timeOut(): Promise<void> {
     const { timeoutMs } = this.#request;
-    this.#options.stats.timeouts++;
+    const { clock, stats } = this.#options;
+    stats.timeouts++;
     const suggesting = this.#suggestion();
-    this.#stop(tooSlow(timeoutMs, null));
+    const plain = tooSlow(timeoutMs, null);
+    this.#stop(plain);
+    const timer = clock.setTimer(SUGGESTION_MS, () => this.end(plain));
     this.end(tooSlow(timeoutMs, await suggesting));
+    timer.cancel();
   }
 
   check(): void {
@@ -148,7 +157,7 @@ export class QueryRun implements PageReader {
       groups,
       maySee,
       unreadable,
-      slice: this.slice,
+      slice: new EndingSlice(this.slice, () => (this.#isAnswered ? this.#ending : null)),
     };
   }
 

@@ -97,3 +97,32 @@ class QuerySlice implements TimeSlice {
     return this.#lane.wait();
   }
 }
+
+/** For work that has no other way to learn of its end: `turn` rejects as soon as there is a reason. */
+export class EndingSlice implements TimeSlice {
+  readonly #slice: TimeSlice;
+  readonly #reason: () => Error | null;
+
+  constructor(slice: TimeSlice, reason: () => Error | null) {
+    this.#slice = slice;
+    this.#reason = reason;
+  }
+
+  get startedMs(): number {
+    return this.#slice.startedMs;
+  }
+
+  get isOver(): boolean {
+    return this.#slice.isOver;
+  }
+
+  step(): boolean {
+    return this.#reason() !== null || this.#slice.step();
+  }
+
+  async turn(): Promise<void> {
+    await this.#slice.turn();
+    const reason = this.#reason();
+    if (reason !== null) throw reason;
+  }
+}

@@ -10,6 +10,7 @@ import type { Clock, Timer } from '../ports/clock.js';
 import type { Group } from '../groups/group.js';
 import { passLocks, readableSpaces } from './replica-checks.js';
 import { CursorItem } from './cursor-item.js';
+import { InvisibleRun } from './invisible-run.js';
 import type { Scan, TakeItem } from './scan.js';
 import type { Gate } from '../transactions/lock-gate.js';
 import { Slice, type TimeSlice } from '../ports/slice.js';
@@ -43,7 +44,10 @@ export interface NodeScanOptions {
   readonly onClose?: () => void;
   /** Makes the read wait for the intents of transactions. Without it no key has one. */
   readonly gate?: Gate | undefined;
-  /** The caller's own time. A read then ends with its slice, as soon as it has given an item. */
+  /**
+   * The caller's own time. A read then ends with its slice, as soon as it has given an item. In a
+   * long run of invisible keys it may end without one.
+   */
   readonly slice?: TimeSlice;
   readonly seat?: CursorSeat;
 }
@@ -121,8 +125,13 @@ export class NodeScan implements Scan {
         bytes += item.keyLength + item.length;
       }
       const cursor = this.#cursor;
+      let run: InvisibleRun | undefined;
       // False: the cursor needs a block, or has passed many invisible entries.
       while (!this.#step(cursor)) {
+        if (this.#options.slice !== undefined) {
+          const passed = (run ??= new InvisibleRun()).stopsBehind(cursor, slice.startedMs);
+          if (passed !== null) return this.#stopBehind(passed);
+        }
         await cursor.load();
         if (slice.isOver) await slice.turn();
         if (this.#closed) return;
@@ -165,6 +174,11 @@ export class NodeScan implements Scan {
     const behind = group === null ? null : successorOfPrefix(group);
     if (behind !== null) return cursor.seek(behind, LATEST);
     return reverse ? cursor.previous() : cursor.next();
+  }
+
+  #stopBehind(key: Uint8Array): void {
+    this.#giveUpCursor();
+    this.#range = rangeBehind(this.#range, key);
   }
 
   #giveUpCursor(): void {

@@ -51,6 +51,10 @@ export class ScanShortcuts implements AbsentRows {
     return known === null ? 'step' : farEnd(known, isForward);
   }
 
+  get isSurveying(): boolean {
+    return this.#survey !== null;
+  }
+
   /** Does one turn's work of the running survey. Null without one. */
   advance(): Promise<void> | null {
     return this.#survey?.end === null ? this.#survey.advance() : null;

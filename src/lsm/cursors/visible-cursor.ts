@@ -218,6 +218,13 @@ export class VisibleCursor implements Cursor {
     return Promise.resolve();
   }
 
+  restingKey(): Uint8Array | null {
+    if (!this.#isTired) return null;
+    const isForward = this.#operation === 'next' || this.#operation === 'seek' || this.#operation === 'seekToFirst';
+    const { key, keyStart, keyLength } = this.#child;
+    return isForward ? copyBytes(key, keyStart, keyLength) : copyBytes(this.#looking.view());
+  }
+
   close(): void {
     this.#child.close();
     this.valid = false;

@@ -20,6 +20,7 @@ import type { Indexes } from '../../indexes/indexes.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { isAbsentAt } from '../../lsm/record.js';
 import { INDEXES, spaceOf, USER_DATA } from '../../lsm/row-key.js';
+import { InvisibleRun } from '../../reads/invisible-run.js';
 import { RecordView } from '../../reads/record-view.js';
 import { passLocks, readableSpaces } from '../../reads/replica-checks.js';
 import { LastKey } from '../../reads/scan-items.js';
@@ -98,8 +99,11 @@ export class IndexCandidates implements Candidates {
       if (rows === null) return;
       const { cursor } = rows;
       const isOver = rows.hasReached(sink.bound);
-      // False: the cursor needs a block, or has passed many rows that were deleted.
+      let run: InvisibleRun | undefined;
+      // False: the cursor needs a block, or has passed many invisible rows.
       while (!isOver && !rows.step()) {
+        const passed = (run ??= new InvisibleRun()).stopsBehind(cursor, slice.startedMs);
+        if (passed !== null) return this.#stopBehind(passed);
         await cursor.load();
         if (slice.step()) await slice.turn();
         if (this.#isClosed) return;
@@ -182,6 +186,12 @@ export class IndexCandidates implements Candidates {
     return null;
   }
 
+  async #stopBehind(row: Uint8Array): Promise<void> {
+    if (this.#waiting.length > 0) await this.#offerWaiting();
+    this.#lastRow.keep({ key: row, keyStart: 0, keyLength: row.length });
+    this.#closeCursor();
+  }
+
   #leaveRange(): void {
     this.#closeCursor();
     this.#range++;
@@ -249,10 +259,13 @@ export class IndexCandidates implements Candidates {
     const values = await Promise.all(waiting.map(({ value }) => value));
     if (this.#isClosed) return;
     this.#mustHaveSameReplicas();
-    const { slice } = this.#read;
+    const { sink, slice } = this.#read;
     for (const [i, { row, key }] of waiting.entries()) {
       const value = values[i] ?? null;
-      if (value !== null) this.#offer(row, key, value.record, 0, value.record.length, value.revision);
+      // How far the read is ahead of a full page depends on the rows of other prefixes, so it must not count.
+      if (value !== null && !this.#rows!.hasReached(sink.bound, row)) {
+        this.#offer(row, key, value.record, 0, value.record.length, value.revision);
+      }
       this.#lastRow.keep(row);
       if (!slice.step()) continue;
       await slice.turn();

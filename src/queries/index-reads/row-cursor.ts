@@ -51,12 +51,12 @@ export class RowCursor {
     return (this.#hasMoved = isBackward ? cursor.seekToLast() : cursor.seekToFirst());
   }
 
-  /** Whether no item before the bound can come from the current row or a later one. */
-  hasReached(bound: Rank | null): boolean {
+  /** Whether no item before the bound can come from this row of the range or a later one. */
+  hasReached(bound: Rank | null, row: Pick<Cursor, 'key' | 'keyStart' | 'keyLength'> = this.cursor): boolean {
     if (bound === null || !this.#hasMoved) return false;
     if (bound !== this.#bound) this.#until = edgeBefore(this.#path, this.#range, bound);
     this.#bound = bound;
-    const { key, keyStart, keyLength } = this.cursor;
+    const { key, keyStart, keyLength } = row;
     return compareRanges(key, keyStart, keyLength, this.#until!, 0, this.#until!.length) < 0 === this.#path.isBackward;
   }
 }
