@@ -96,7 +96,7 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/data/query-command.js')).defineQuery,
   },
   {
-    usage: 'aggregate <prefix>',
+    usage: 'aggregate <prefix> [filter]',
     summary: 'count, sum and group JSON values',
     load: async () => (await import('./commands/data/aggregate-command.js')).defineAggregate,
   },

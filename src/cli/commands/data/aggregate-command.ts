@@ -2,7 +2,9 @@ import { InvalidArgumentError, type Command } from 'commander';
 import type { Compute, GroupBy } from '../../../client/index.js';
 import { JsonText } from '../../../json/json-text.js';
 import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
+import { UsageError } from '../../exit-code.js';
 import { positiveNumber, wholeNumber } from '../../input/numbers.js';
+import { warnOfOddPaths } from '../../input/path-warnings.js';
 import { printable, table, textOf, write, type Terminal } from '../../terminal/output.js';
 import {
   addSelectionOptions,
@@ -28,7 +30,7 @@ export function defineAggregate(aggregate: Command, terminal: Terminal): void {
   // The options share this object, so that the columns have the order of the command line.
   const compute: Record<string, Compute> = {};
   aggregate
-    .option('--filter <json>', 'only values that match, as in `cairn query`; - is standard input')
+    .option('--filter <json>', 'only values that match, as the argument does; - is standard input')
     .option('--group-by <path>', 'a group for each value; also PATH:chars=7 and PATH:step=10', repeated(groupByOf));
   for (const [name, description] of Object.entries(FIGURES)) {
     aggregate.option(`--${name} <path>`, description, (path) => {
@@ -47,11 +49,15 @@ The nodes count and compute, so no value is sent. --group-by and the figures may
 
 Examples:
   cairn aggregate order: --group-by status --sum total --quantile total:0.99
-  cairn aggregate order: --filter '{"status":"open"}' -o raw            how many match
+  cairn aggregate order: '{"status":"open"}' -o raw                     how many match
   cairn aggregate order: --group-by createdAt:chars=7 --avg total       by month
   cairn aggregate order: --group-by total:step=100                      a histogram`,
     )
-    .action((prefix: string, options: Options) => run(terminal, prefix, compute, options));
+    .action((prefix: string, filter: string | undefined, options: Options) => {
+      if (filter !== undefined && options.filter !== undefined)
+        throw new UsageError('expected one filter, found an argument and --filter');
+      return run(terminal, prefix, compute, { ...options, ...(filter !== undefined && { filter }) });
+    });
   addOutputOption(addConnectionOptions(aggregate), 'table');
 }
 
@@ -69,6 +75,11 @@ function quantileOf(text: string): Compute {
 
 function run(terminal: Terminal, prefix: string, compute: Record<string, Compute>, options: Options): Promise<void> {
   const { groupBy = [], output } = options;
+  const groupPaths = groupBy.map((each) => (typeof each === 'string' ? each : each.path));
+  const figurePaths = Object.values(compute).flatMap((figure) =>
+    Object.values(figure).filter((each) => typeof each === 'string'),
+  );
+  warnOfOddPaths(terminal, [...groupPaths, ...figurePaths]);
   return withSelection(terminal, prefix, options.filter, options, async (client, selection) => {
     const request = { ...selection, groupBy, compute };
     if (options.explain === true) return printExplanation(terminal, output, await client.explain(request));
@@ -77,7 +88,7 @@ function run(terminal: Terminal, prefix: string, compute: Record<string, Compute
     const names = Object.keys(compute);
     const rows = rowsOf(new JsonText(answer), names, output === 'raw');
     if (output === 'raw') return write(terminal, rows.map((row) => `${row.join('\t')}\n`).join(''));
-    const header = [...groupBy.map((each) => (typeof each === 'string' ? each : each.path)), 'count', ...names];
+    const header = [...groupPaths, 'count', ...names];
     return write(terminal, table(header.map(printable), rows));
   });
 }

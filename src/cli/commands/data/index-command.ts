@@ -12,6 +12,7 @@ import {
 } from '../../connect/index-calls.js';
 import { addAccessOptions } from '../../connect/token-option.js';
 import { NotFoundError, NotServingError } from '../../exit-code.js';
+import { warnOfOddPaths } from '../../input/path-warnings.js';
 import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 
@@ -42,6 +43,7 @@ Examples:
   add('create <name> <prefix> <field...>', 'create an index of 1 to 4 fields, and wait until it is ready')
     .option('--no-wait', 'return while the nodes build it')
     .action(async (name: string, prefix: string, fields: string[], options: Options & { readonly wait: boolean }) => {
+      warnOfOddPaths(terminal, fields);
       const created = await createIndex(options, name, { prefix, fields });
       const last = options.wait ? await whenReady(terminal, created, options) : created;
       await print(terminal, options, last, [last]);

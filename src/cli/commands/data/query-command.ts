@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
 import { wholeNumber } from '../../input/numbers.js';
+import { warnOfOddPaths } from '../../input/path-warnings.js';
 import type { Terminal } from '../../terminal/output.js';
 import {
   addSelectionOptions,
@@ -42,6 +43,7 @@ Examples:
 
 function run(terminal: Terminal, prefix: string, filter: string | undefined, options: Options): Promise<void> {
   const { sort, limit, keysOnly = false, output } = options;
+  warnOfOddPaths(terminal, sort ?? []);
   return withSelection(terminal, prefix, filter, options, async (client, selection) => {
     const request = { ...selection, keysOnly, ...(sort && { sort }), ...(limit && { limit }) };
     if (options.explain === true) await printExplanation(terminal, output, await client.explain(request));

@@ -10,7 +10,7 @@ import { filterArgument } from '../../input/filter-argument.js';
 import { readJson } from '../../input/json-input.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
 import { positiveSeconds } from '../../input/numbers.js';
-import { printable, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
+import { printable, warn, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
 import { keysOf } from './range-command.js';
 
 export type SelectionFlags = ConnectionOptions &
@@ -50,6 +50,11 @@ export async function withSelection(
   flags: SelectionFlags,
   work: (client: CairnClient, selection: SelectionOptions) => Promise<void>,
 ): Promise<void> {
+  if (filter === undefined && /^\s*\{\s*["}]/.test(prefix))
+    warn(
+      terminal,
+      "the first argument is the prefix, and this one looks like a filter. For all keys, put '' before it",
+    );
   const json = filter === undefined ? null : filter === '-' ? await readJson('-', terminal) : filterArgument(filter);
   const { timeout } = flags;
   const index = flags.anyIndex ?? flags.index;

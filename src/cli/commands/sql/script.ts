@@ -19,6 +19,14 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
     /^Binder Error: .*\bJSON\b/,
     'A member with values of several types is JSON. Write TRY_CAST(value.total AS DOUBLE).',
   ],
+  [
+    /^Conversion Error: Malformed JSON/,
+    "A member with values of several types is JSON. To compare it with text, write (value->>'status') = 'open'.",
+  ],
+  [
+    /^Binder Error: Referenced column/,
+    'A table has the columns key, value and revision. Write a member as value.status.',
+  ],
   [/^Out of Memory Error/, "Begin the script with SET memory_limit = '8GB'; or SET threads = 1;"],
 ];
 

@@ -52,6 +52,24 @@ test('aggregate prints exact figures in the order of its options, and tells a st
   assert.match(json, /^\{"groups":\[\{"by":\["a"\],"count":1,"values":\{\}\}\],"revision":\d+,"plan":.*\}\n$/);
 });
 
+test('aggregate takes its filter as an argument, as query does', async () => {
+  assert.equal(await output('aggregate', 'o:', '{"id":3}', '-o', 'raw'), '1\n');
+  assert.equal((await cairn('aggregate', 'o:', '{"id":3}', '--filter', '{}')).code, 2);
+});
+
+test('a habit from another store that would silently find nothing gets a warning', async () => {
+  const cases: [string[], RegExp][] = [
+    [['query', '{"id":3}'], /looks like a filter/],
+    [['query', 'o:', '--sort', 'kind,id'], /without commas/],
+    [['query', 'o:', '--sort', 'id DESC'], /Leave out the direction/],
+    [['aggregate', 'o:', '--group-by', 'kind,id'], /without commas/],
+    [['aggregate', 'o:', '--sum', 'items[0].count'], /no positions/],
+    [['index', 'create', 'a b', 'o:', 'id:-1'], /Leave out the direction/],
+    [['query', '{user}:', '--sort', '-/a,b', '--sort', 'id'], /^$/],
+  ];
+  for (const [words, warning] of cases) assert.match((await cairn(...words)).err, warning);
+});
+
 test('an index is created, used, listed and deleted', async () => {
   assert.equal(
     await output('index', 'create', 'by-id', 'o:', 'id', 'total', '-o', 'raw'),

@@ -103,6 +103,9 @@ test('mixed types are JSON, and so is a value for which DuckDB finds no type', a
   });
   assert.deepEqual(outcome(await sql('a', 'SELECT value.n FROM a ORDER BY key')), [0, '{"n":1}\n{"n":"x"}\n', '']);
   assert.match((await sql('a', 'SELECT sum(value.n) FROM a')).err, /TRY_CAST/);
+  assert.match((await sql('a', `SELECT key FROM a WHERE value.n = 'x'`)).err, /write \(value->>'status'\)/);
+  assert.equal((await sql('a', `SELECT key FROM a WHERE (value->>'n') = 'x'`)).out, '{"key":"a2"}\n');
+  assert.match((await sql('a', 'SELECT n FROM a')).err, /Write a member as value\.status/);
   assert.equal((await sql('a', 'SELECT sum(TRY_CAST(value.n AS DOUBLE)) n FROM a')).out, '{"n":1.0}\n');
   const { out, err } = await sql('bc', `SELECT value->'ID' AS id FROM b ORDER BY key`);
   assert.equal(out, '{"id":null}\n{"id":2}\n');
