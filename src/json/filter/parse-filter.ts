@@ -189,7 +189,7 @@ class FilterParser {
     if (text.isNull(value)) return null;
     const remedy = text.isArray(value)
       ? 'Use $in for one of several values, or $all and $size for the elements of an array'
-      : 'Compare each member by its path, as in {"address.city":"Oslo"}';
+      : objectRemedy([...text.children(value)].map((member) => text.string(member)));
     throw this.#unexpected(value, where, 'null, a boolean, a number or a string', `. ${remedy}`);
   }
 
@@ -245,4 +245,12 @@ function otherRemedy(name: string, path: Path): string {
 function tooManyConditions(where: string): Error {
   const remedy = 'Use $in for many values of one path';
   return queryTooLarge(where, `expected a filter of at most ${MAX_CONDITIONS} conditions, found more. ${remedy}`);
+}
+
+/** What to write in place of an operand that is an object with these members. */
+function objectRemedy(names: readonly string[]): string {
+  if (names.includes('')) return 'A shell removes an operator such as $gt in double quotes: put the filter in single quotes';
+  const bare = names.find((name) => OPERATORS.split(/, | or /).includes(`$${name}`));
+  const byPath = 'Compare each member by its path, as in {"address.city":"Oslo"}';
+  return bare === undefined ? byPath : `${byPath}, or write $${bare} for the operator`;
 }

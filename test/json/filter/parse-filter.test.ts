@@ -34,6 +34,8 @@ test('a wrong filter is refused with its place and a remedy', () => {
     ['{a:1}', '', /A filter is JSON/],
     ['[]', '', /expected a filter/],
     ['{"a":{"b":1}}', '/a', /by its path/],
+    ['{"a":{"gt":1}}', '/a', /write \$gt for the operator/],
+    ['{"a":{"":1}}', '/a', /single quotes/],
     ['{"a":{}}', '/a', /by its path/],
     ['{"a":[1]}', '/a', /Use \$in/],
     ['{"a":{"$in":[1,[2]]}}', '/a/$in/1', /a number or a string/],
