@@ -249,7 +249,8 @@ function tooManyConditions(where: string): Error {
 
 /** What to write in place of an operand that is an object with these members. */
 function objectRemedy(names: readonly string[]): string {
-  if (names.includes('')) return 'A shell removes an operator such as $gt in double quotes: put the filter in single quotes';
+  if (names.includes(''))
+    return 'A shell removes an operator such as $gt in double quotes: put the filter in single quotes';
   const bare = names.find((name) => OPERATORS.split(/, | or /).includes(`$${name}`));
   const byPath = 'Compare each member by its path, as in {"address.city":"Oslo"}';
   return bare === undefined ? byPath : `${byPath}, or write $${bare} for the operator`;
