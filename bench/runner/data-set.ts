@@ -17,12 +17,13 @@ export async function preload(
   node: CairnNode,
   keyCount = KEY_COUNT,
   keyOf = (number: number): string => `user:${number}`,
+  valueAt: (number: number) => unknown = valueOf,
 ): Promise<void> {
   const perBatch = 1000;
   const loadFrom = async (first: number): Promise<void> => {
     const values = Array.from({ length: Math.min(perBatch, keyCount - first) }, (_, i) => [
       keyOf(first + i),
-      valueOf(first + i),
+      valueAt(first + i),
     ]);
     await post(`${node.httpUrl}/api/v1/kv/batch`, Object.fromEntries(values));
   };

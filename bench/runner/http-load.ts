@@ -5,10 +5,10 @@ import { KEY_COUNT, valueOf } from './data-set.js';
 import { Unavailable } from './row.js';
 
 /**
- * `RANGE`: a GET of 100 items. `BATCH`: 100 puts. `KEYED-PUT`: a PUT with an Idempotency-Key, which
- * needs wrk.
+ * `RANGE`: a GET of 100 items. `BATCH`: 100 puts. `KEYED-PUT`: a PUT with an Idempotency-Key.
+ * `ORDER-PUT`: a PUT whose value differs each time. These two need wrk.
  */
-export type Call = 'GET' | 'PUT' | 'KEYED-PUT' | 'RANGE' | 'BATCH';
+export type Call = 'GET' | 'PUT' | 'KEYED-PUT' | 'ORDER-PUT' | 'RANGE' | 'BATCH';
 
 export const PUTS_PER_BATCH = 100;
 
@@ -42,7 +42,8 @@ async function wrk(call: Call, url: string, connections: number, seconds: number
 }
 
 async function cannon(call: Call, url: string, connections: number, seconds: number): Promise<Answered> {
-  if (call === 'KEYED-PUT') throw new Unavailable('a new Idempotency-Key for each request needs wrk, found none');
+  if (call === 'KEYED-PUT' || call === 'ORDER-PUT')
+    throw new Unavailable('requests that never repeat need wrk, found none');
   const headers = { 'content-type': 'application/json' };
   const requests = Array.from({ length: 1000 }, (_, i) => ({ headers, ...REQUESTS[call](i) }));
   const result = await autocannon({ url, connections, duration: seconds, requests });
@@ -52,7 +53,7 @@ async function cannon(call: Call, url: string, connections: number, seconds: num
 }
 
 /** The same requests as in bench/wrk/. */
-const REQUESTS: Readonly<Record<Exclude<Call, 'KEYED-PUT'>, (i: number) => autocannon.Request>> = {
+const REQUESTS: Readonly<Record<Exclude<Call, 'KEYED-PUT' | 'ORDER-PUT'>, (i: number) => autocannon.Request>> = {
   GET: (i) => ({ method: 'GET', path: `/api/v1/kv/${keyOf(i)}` }),
   PUT: (i) => ({ method: 'PUT', path: `/api/v1/kv/${keyOf(i)}`, body: JSON.stringify({ value: valueOf(30) }) }),
   RANGE: (i) => {

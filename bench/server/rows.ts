@@ -12,6 +12,10 @@ import { logSync } from './log-sync.js';
 import { longScans } from './long-scans.js';
 import { loopDelay } from './loop-delay.js';
 import { memory } from './memory.js';
+import { againstMongo } from './queries/against-mongodb.js';
+import { besideScan } from './queries/beside-scan.js';
+import { indexedPut } from './queries/indexed-put.js';
+import { queryMemory } from './queries/query-memory.js';
 import { range } from './range.js';
 import { restart } from './restart.js';
 import { retries } from './retries.js';
@@ -34,6 +38,10 @@ export const rows: readonly Row[] = [
   deletion,
   importExport,
   longScans,
+  againstMongo,
+  indexedPut,
+  besideScan,
+  queryMemory,
   engine,
   logSync,
   loopDelay,

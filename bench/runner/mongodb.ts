@@ -1,0 +1,53 @@
+import fs from 'node:fs';
+import path from 'node:path';
+import { BSON, MongoClient, type Db, type Document } from 'mongodb';
+import { Child, isInstalled } from './child.js';
+import { localPort } from './loopback.js';
+import { Unavailable } from './row.js';
+import type { Protocol } from './socket-load.js';
+
+export interface Mongo {
+  readonly port: number;
+  readonly database: Db;
+  stop(): Promise<void>;
+}
+
+const DATABASE = 'cairn';
+
+/** Starts one mongod with its default settings. */
+export async function startMongo(folder: string): Promise<Mongo> {
+  if (!isInstalled('mongod')) throw new Unavailable('mongod is not installed (conda-forge: mongodb)');
+  const directory = path.join(folder, 'mongodb');
+  fs.mkdirSync(directory, { recursive: true });
+  const port = await localPort();
+  const flags = ['--port', String(port), '--bind_ip', '127.0.0.1', '--nounixsocket', '--dbpath', directory];
+  const child = new Child('mongod', 'mongod', flags);
+  await child.line((line) => (line.includes('Waiting for connections') ? true : null));
+  const client = await MongoClient.connect(`mongodb://127.0.0.1:${port}`, { directConnection: true });
+  return {
+    port,
+    database: client.db(DATABASE),
+    async stop() {
+      await client.close();
+      await child.stop('SIGKILL');
+    },
+  };
+}
+
+const OP_MSG = 2013;
+/** The length, two ids, the operation, flags, and the kind of the only section. */
+const HEAD_BYTES = 21;
+
+/** A command as it goes over the wire. The driver would cost more CPU than the server does. */
+export function mongoRequest(command: Document): Buffer {
+  const message = Buffer.concat([Buffer.alloc(HEAD_BYTES), BSON.serialize({ ...command, $db: DATABASE })]);
+  message.writeInt32LE(message.length, 0);
+  message.writeInt32LE(OP_MSG, 12);
+  return message;
+}
+
+export const MONGO_PROTOCOL: Protocol = {
+  answerBytes: (begin) => (begin.length < 4 ? null : begin.readInt32LE(0)),
+  // Only an answer with results has `cursor` as its first member. Its name follows a length and a type.
+  isSuccess: (answer) => answer.toString('latin1', HEAD_BYTES + 5, HEAD_BYTES + 11) === 'cursor',
+};

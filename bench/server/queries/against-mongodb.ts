@@ -1,0 +1,151 @@
+import assert from 'node:assert/strict';
+import type { Document } from 'mongodb';
+import type { Filter, GroupsJson, QueryPageJson } from '../../../src/base/query-json.js';
+import { startCairn, type CairnNode } from '../../runner/cairn-node.js';
+import { compact, post } from '../../runner/data-set.js';
+import { MONGO_PROTOCOL, mongoRequest, startMongo, type Mongo } from '../../runner/mongodb.js';
+import type { Bar, Bench, Figure, Row } from '../../runner/row.js';
+import { HTTP_PROTOCOL, httpPost, socketLoad } from '../../runner/socket-load.js';
+import { interleave, plainFigure, ratioFigure } from '../../runner/statistics.js';
+import { createIndex, loadOrders, orderOf, PREFIX, RARE, REVENUE_BY_STATUS } from './orders.js';
+
+const ORDERS = 1_000_000;
+const COLLECTION = 'orders';
+const INDEXES = { 'by-customer': ['customer'], 'by-status': ['status', 'createdAt'] };
+/** So many different questions of a kind are asked in turn. */
+const VARIANTS = 10_000;
+const INSERTS_AT_ONCE = 10_000;
+const BY_INDEX: Bar = { reach: 0.5, aim: 1.5, better: 'higher' };
+const BY_SCAN: Bar = { reach: 0.25, aim: 1, better: 'higher' };
+
+/** The same question for both stores. */
+interface Question {
+  readonly call: 'query' | 'aggregate';
+  readonly body: object;
+  readonly command: Document;
+}
+
+interface Kind {
+  readonly name: string;
+  readonly title: string;
+  readonly bar: Bar;
+  readonly connections: number;
+  readonly questions: readonly Question[];
+}
+
+function find(filter: Filter, limit: number, newestFirst = false): Question {
+  return {
+    call: 'query',
+    body: { prefix: PREFIX, filter, limit, ...(newestFirst && { sort: ['-createdAt'] }) },
+    command: {
+      find: COLLECTION,
+      filter,
+      limit,
+      batchSize: limit,
+      singleBatch: true,
+      ...(newestFirst && { sort: { createdAt: -1 } }),
+    },
+  };
+}
+
+function kindsOf(count: number): Kind[] {
+  const some = Array.from({ length: VARIANTS }, (_, i) => orderOf((i * 7919) % count));
+  const byCustomer = some.map(({ customer }) => find({ customer }, 100));
+  const newest = some.map(({ status, createdAt }) => find({ status, createdAt: { $lte: createdAt } }, 100, true));
+  const pipeline = [{ $group: { _id: '$status', count: { $sum: 1 }, revenue: { $sum: '$total' } } }];
+  const revenue: Question = {
+    call: 'aggregate',
+    body: REVENUE_BY_STATUS,
+    command: { aggregate: COLLECTION, pipeline, cursor: {} },
+  };
+  return [
+    ...[1, 8].flatMap((connections) => [
+      { name: 'find', title: 'find one value by an index', bar: BY_INDEX, connections, questions: byCustomer },
+      { name: 'sorted', title: '100 sorted items by an index', bar: BY_INDEX, connections, questions: newest },
+    ]),
+    { name: 'scan', title: 'scan with a filter', bar: BY_SCAN, connections: 1, questions: [find(RARE, 1000)] },
+    { name: 'aggregate', title: 'sum in 5 groups', bar: BY_SCAN, connections: 1, questions: [revenue] },
+  ];
+}
+
+/** Resolves with the seconds that the indexes took. */
+async function fillCairn(node: CairnNode, count: number): Promise<number> {
+  await loadOrders(node, count);
+  const start = performance.now();
+  for (const [name, fields] of Object.entries(INDEXES)) await createIndex(node, name, PREFIX, fields);
+  const seconds = (performance.now() - start) / 1000;
+  await compact(node);
+  return seconds;
+}
+
+async function fillMongo({ database }: Mongo, count: number): Promise<void> {
+  const orders = database.collection<{ _id: string }>(COLLECTION);
+  for (let first = 0; first < count; first += INSERTS_AT_ONCE) {
+    const numbers = Array.from({ length: Math.min(INSERTS_AT_ONCE, count - first) }, (_, i) => first + i);
+    await orders.insertMany(numbers.map((number) => ({ _id: `${PREFIX}${number}`, ...orderOf(number) })));
+  }
+  for (const fields of Object.values(INDEXES)) await orders.createIndex(fields);
+  await database.admin().command({ fsync: 1 });
+}
+
+/** The load decodes no answer, so one of each kind is compared before. */
+async function expectSameAnswer(node: CairnNode, mongo: Mongo, { call, body, command }: Question): Promise<void> {
+  const ours: unknown = JSON.parse(await post(`${node.httpUrl}/api/v1/${call}`, body));
+  const { cursor } = (await mongo.database.command(command)) as { cursor: { firstBatch: Document[] } };
+  const theirs = cursor.firstBatch.map(({ _id, count }) => (call === 'query' ? String(_id) : `${_id} ${count}`));
+  const found =
+    call === 'query'
+      ? (ours as QueryPageJson<{ key: string }>).items.map(({ key }) => key)
+      : (ours as GroupsJson).groups.map(({ by, count }) => `${by[0]} ${count}`);
+  assert.ok(theirs.length > 0, `expected results for ${JSON.stringify(body)}`);
+  assert.deepEqual(found.sort(), theirs.sort());
+}
+
+async function run({ folder, quick, rounds, seconds, say }: Bench): Promise<readonly Figure[]> {
+  const count = quick ? 20_000 : ORDERS;
+  const size = `${count.toLocaleString('en')} values`;
+  const mongo = await startMongo(folder);
+  try {
+    await fillMongo(mongo, count);
+    const node = await startCairn(folder);
+    const buildSeconds = await fillCairn(node, count);
+    const figures: Figure[] = [];
+    for (const { name, title, bar, connections, questions } of kindsOf(count)) {
+      await expectSameAnswer(node, mongo, questions[0]!);
+      const loads = [
+        {
+          name: 'Cairn',
+          port: Number(new URL(node.httpUrl).port),
+          protocol: HTTP_PROTOCOL,
+          requests: questions.map(({ call, body }) => httpPost(`/api/v1/${call}`, body)),
+        },
+        {
+          name: 'MongoDB',
+          port: mongo.port,
+          protocol: MONGO_PROTOCOL,
+          requests: questions.map(({ command }) => mongoRequest(command)),
+        },
+      ];
+      const [unit, perAnswer] = bar === BY_SCAN ? ['values/s', count] : ['/s', 1];
+      const contestants = loads.map((load) => ({
+        name: `${title}, ${load.name}`,
+        run: async (duration: number) => perAnswer * (await socketLoad({ ...load, connections }, duration)),
+      }));
+      const [ours = [], theirs = []] = await interleave(rounds, seconds, contestants, say);
+      figures.push(
+        ratioFigure(
+          `query-${name}-${connections}`,
+          `${title}, ${size}, ${connections} in progress`,
+          bar,
+          { name: 'Cairn', unit, rounds: ours },
+          { name: 'MongoDB', unit, rounds: theirs },
+        ),
+      );
+    }
+    return [...figures, plainFigure('index-build', `building two indexes over ${size}`, 's', [buildSeconds])];
+  } finally {
+    await mongo.stop();
+  }
+}
+
+export const againstMongo: Row = { name: 'queries-mongodb', title: 'queries and aggregates beside MongoDB', run };
