@@ -1,0 +1,175 @@
+// A real MongoDB is the oracle of filters, sorts and aggregates. CAIRN_TEST_FIRST_SEED chooses other ones.
+
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import type { Collection, Document } from 'mongodb';
+import { startMongo } from '../../bench/runner/mongodb.js';
+import { Prng } from '../../src/base/prng.js';
+import type { GroupsJson, IndexJson, QueryPageJson } from '../../src/base/query-json.js';
+import { afterwards, inParallel, temporaryDirectory, until } from '../integration/data-directory.js';
+import { call, keepAliveAgent } from '../integration/http-call.js';
+import { startInProcess } from '../integration/node-in-process.js';
+import { RandomQuestions, type JsonObject } from './random-questions.js';
+import { missing } from './tool.js';
+
+const SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
+const VALUES = 300;
+const FILTERS = 3000;
+const SORTS = 1000;
+const AGGREGATES = 200;
+const AT_ONCE = 8;
+const INDEXES = [['a'], ['a[]', 'n'], ['b.a[]'], ['c[]'], ['n', 's'], ['mixed'], ['s'], ['flag', 'inner.n']];
+
+/** The rows of the guide's table, by their first column. `cairn` and `mongo` are the places of the values found. */
+const DIFFERENCES = [
+  { row: 'the order of types', values: [{ a: 1 }, { a: true }], sort: ['a'], cairn: [1, 0], mongo: [0, 1] },
+  { row: 'sorting by an array', values: [{ a: 2 }, { a: [1] }], sort: ['a'], cairn: [0, 1], mongo: [1, 0] },
+  {
+    row: 'sorting by an object',
+    values: [{ a: { b: 2 } }, { a: { b: 1 } }],
+    sort: ['a'],
+    cairn: [0, 1],
+    mongo: [1, 0],
+  },
+  {
+    row: 'sorting by a long string',
+    values: [{ a: `${'x'.repeat(256)}b` }, { a: `${'x'.repeat(256)}a` }],
+    sort: ['a'],
+    cairn: [0, 1],
+    mongo: [1, 0],
+  },
+  {
+    row: 'a number in a path, as `tags.0`',
+    values: [{ a: [5] }, { a: { 0: 5 } }],
+    filter: { 'a.0': 5 },
+    cairn: [1],
+    mongo: [0, 1],
+  },
+  { row: 'operands', values: [{ a: [1] }], filter: { a: [1] }, cairn: 400, mongo: [0] },
+  { row: 'operands', values: [{ a: true }], filter: { a: { $gt: false } }, cairn: 400, mongo: [0] },
+  { row: '`$regex`', values: [{ a: 'aa' }], filter: { a: { $regex: '(a)\\1' } }, cairn: 400, mongo: [0] },
+];
+
+type Values = Collection<{ _id: string }>;
+
+async function keysOfMongo(values: Values, filter: Document, sort: readonly string[] = []): Promise<string[]> {
+  const order = sort.map((path) => [path.replace(/^-/, ''), path.startsWith('-') ? -1 : 1] as [string, 1 | -1]);
+  const cursor = values.find(filter, { projection: { _id: 1 }, batchSize: VALUES + 1 });
+  return (await cursor.sort([...order, ['_id', order.at(-1)?.[1] ?? 1]]).toArray()).map(({ _id }) => _id);
+}
+
+test('Cairn and MongoDB', { skip: missing('mongod') }, async (t) => {
+  const mongo = await startMongo(temporaryDirectory(t));
+  afterwards(t, () => mongo.stop());
+  const node = await startInProcess(temporaryDirectory(t), ['--partitions', '8']);
+  afterwards(t, () => node.stop());
+  const agent = keepAliveAgent();
+  afterwards(t, () => agent.destroy());
+  const send = (method: string, path: string, body?: unknown) =>
+    call(agent, node.httpPort, method, `/api/v1/${path}`, JSON.stringify(body));
+
+  async function ask<T>(method: string, path: string, request?: unknown): Promise<T> {
+    const { status, body } = await send(method, path, request);
+    assert.ok(status < 300, `${JSON.stringify(request)}: ${body}`);
+    return JSON.parse(body) as T;
+  }
+
+  async function store(prefix: string, values: readonly object[]): Promise<Values> {
+    await ask('POST', 'kv/batch', Object.fromEntries(values.map((value, i) => [`${prefix}${i}`, value])));
+    const collection: Values = mongo.database.collection(prefix);
+    await collection.insertMany(values.map((value, i) => ({ _id: `${prefix}${i}`, ...value })));
+    return collection;
+  }
+
+  async function keysOfCairn(query: object): Promise<string[]> {
+    const keys: string[] = [];
+    let cursor: string | undefined;
+    do {
+      const page = await ask<QueryPageJson<{ key: string }>>('POST', 'query', { ...query, keysOnly: true, cursor });
+      keys.push(...page.items.map(({ key }) => key));
+      cursor = page.cursor;
+    } while (cursor !== undefined);
+    return keys;
+  }
+
+  const questions = new RandomQuestions(new Prng(SEED));
+  const values = await store(
+    'v:',
+    Array.from({ length: VALUES }, () => questions.value()),
+  );
+  for (const [i, fields] of INDEXES.entries()) await ask('PUT', `indexes/i${i}`, { prefix: 'v:', fields });
+  await until('the indexes are ready', async () =>
+    (await ask<{ items: IndexJson[] }>('GET', 'indexes')).items.every(({ state }) => state === 'ready'),
+  );
+
+  /** Asks by a scan, and by an index if one fits. Without `sort` the order does not count. */
+  async function compare(filter: JsonObject, sort?: string[]): Promise<{ found: number; hasIndex: boolean }> {
+    const query = { prefix: 'v:', filter, sort, limit: sort === undefined ? VALUES : 70 };
+    const [expected, explained] = await Promise.all([
+      keysOfMongo(values, filter, sort),
+      send('POST', 'query', { ...query, index: true, explain: true }),
+    ]);
+    const hasIndex = explained.status === 200 && !explained.body.includes('"index":null');
+    for (const index of hasIndex ? [false, true] : [false]) {
+      const found = await keysOfCairn({ ...query, index });
+      if (sort === undefined) found.sort();
+      assert.deepEqual(found, expected, `seed ${SEED}: ${JSON.stringify({ ...query, index })}`);
+    }
+    return { found: expected.length, hasIndex };
+  }
+
+  await t.test('find the same keys for random filters, by a scan and by an index', async () => {
+    const results: { found: number; hasIndex: boolean }[] = [];
+    await inParallel(FILTERS, AT_ONCE, async () => void results.push(await compare(questions.filter())));
+    assert.ok(results.filter(({ found }) => found > 0 && found < VALUES).length > FILTERS / 2);
+    assert.ok(results.filter(({ found, hasIndex }) => hasIndex && found > 0).length > FILTERS / 20);
+  });
+
+  await t.test('give the same order for random sorts, over several pages', async () => {
+    let byIndex = 0;
+    await inParallel(SORTS, AT_ONCE, async (i) => {
+      if ((await compare(i % 4 === 0 ? {} : questions.filter(), questions.sort())).hasIndex) byIndex++;
+    });
+    assert.ok(byIndex > SORTS / 10);
+  });
+
+  await t.test('give the same groups, counts, sums, minimums and maximums', async () => {
+    const compute = { sum: { $sum: 'cents' }, min: { $min: 'mixed' }, max: { $max: 'mixed' } };
+    for (let i = 0; i < AGGREGATES; i++) {
+      const filter = questions.filter();
+      const by = questions.sort()[0]!.replace(/^-/, '');
+      const group = {
+        _id: `$${by}`,
+        count: { $sum: 1 },
+        sum: { $sum: '$cents' },
+        min: { $min: '$mixed' },
+        max: { $max: '$mixed' },
+      };
+      const expected = await values.aggregate([{ $match: filter }, { $group: group }, { $sort: { _id: 1 } }]).toArray();
+      const { groups } = await ask<GroupsJson>('POST', 'aggregate', { prefix: 'v:', filter, groupBy: [by], compute });
+      // A sum of no numbers is null in Cairn.
+      const found = groups.map((each) => ({
+        _id: each.by[0],
+        count: each.count,
+        ...each.values,
+        sum: each.values['sum'] ?? 0,
+      }));
+      assert.deepEqual(found, expected, `seed ${SEED}: ${JSON.stringify({ filter, by })}`);
+    }
+  });
+
+  await t.test('differ as the guide says', async () => {
+    const guide = readFileSync('docs/guides/queries.md', 'utf8');
+    for (const [i, { row, filter = {}, sort, ...expected }] of DIFFERENCES.entries()) {
+      const prefix = `d${i}:`;
+      const keysAt = (places: number[]) => places.map((place) => `${prefix}${place}`);
+      const collection = await store(prefix, expected.values);
+      assert.deepEqual(await keysOfMongo(collection, filter, sort), keysAt(expected.mongo), row);
+      const query = { prefix, filter, sort };
+      if (Array.isArray(expected.cairn)) assert.deepEqual(await keysOfCairn(query), keysAt(expected.cairn), row);
+      else assert.equal((await send('POST', 'query', query)).status, expected.cairn, row);
+      assert.ok(guide.includes(`| ${row} |`), `expected a row "${row}" in docs/guides/queries.md`);
+    }
+  });
+});
