@@ -5,6 +5,7 @@ import { LockHeldError, SchemaError, type CairnClient } from '../../src/client/i
 import { TIMEOUT_MS } from '../integration/data-directory.js';
 import { assertRestored, restore } from './backups.js';
 import { TODAY } from './builds.js';
+import { checkIndexes } from './indexes.js';
 import type { Nodes } from './nodes.js';
 import { LATER, newestRevision, readEach, readState } from './stored-state.js';
 import { checkRestoredUsers, checkUsers } from './users.js';
@@ -19,6 +20,7 @@ export async function checkData(nodes: Nodes, written: Written): Promise<void> {
     await checkUsers(nodes, written.features.users);
     await checkSchemas(nodes, client, written.features);
     await checkLocks(client, written.features);
+    for (const prefix of written.features.indexed ?? []) await checkIndexes(nodes, prefix);
     for (const write of written.features.answered) assert.deepEqual(await send(nodes, write), write.answer);
   }
   // A compaction reads every old table, and today's build writes what it has found.
@@ -40,6 +42,7 @@ export async function checkBackup(nodes: Nodes, address: string, { state, featur
   const copied = Object.entries(state).filter(([, { revision }]) => revision <= backupRevision!);
   assertRestored(await readState(client), Object.fromEntries(copied));
   await checkRestoredUsers(nodes, users);
+  for (const prefix of features!.indexed ?? []) await checkIndexes(nodes, prefix);
   assert.deepEqual(withoutVersions(await nodes.ask('http', 'GET', '/schemas')), withoutVersions(features!.schemas));
 }
 

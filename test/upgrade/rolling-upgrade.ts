@@ -1,13 +1,15 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { featuresOf } from '../../src/base/versions.js';
 import { afterwards, listing, until } from '../integration/data-directory.js';
 import { assertRestored, backUpTo, restore, startBackup } from './backups.js';
 import { TODAY, type Build } from './builds.js';
 import { checkData } from './check-data.js';
 import { CheckedLoad } from './checked-load.js';
+import { checkIndexes, checkQueriesBeforeUpgrade, writeIndexes } from './indexes.js';
 import { nodesOf, type Nodes } from './nodes.js';
-import { newestRevision, readState } from './stored-state.js';
+import { LATER, newestRevision, readState } from './stored-state.js';
 import type { Written } from './write-data.js';
 
 /** Takes running nodes of a release to today's build, back, and forward for good. A backup runs all the time. */
@@ -21,6 +23,7 @@ export async function rollUnderLoad(t: TestContext, nodes: Nodes, old: Build, wr
       await nodes.stop(signal, [name]);
       await nodes.start(build, [name]);
       await load.goesOn();
+      if (build === TODAY && !featuresOf(old.version!).has('indexes')) await checkQueriesBeforeUpgrade(nodes, name);
     }
     await checkData(nodes, written);
   };
@@ -31,6 +34,8 @@ export async function rollUnderLoad(t: TestContext, nodes: Nodes, old: Build, wr
   await roll(old, 'SIGKILL');
   await roll(TODAY, 'SIGTERM');
   if (old.version !== TODAY.version) await upgradeCluster(nodes, old, load);
+  await writeIndexes(nodes, nodes.client(TODAY), LATER);
+  await checkIndexes(nodes, LATER);
   await load.finish();
   await checkData(nodes, written);
 

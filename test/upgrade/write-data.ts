@@ -4,10 +4,12 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { featuresOf } from '../../src/base/versions.js';
 import type { BatchOperation, CairnClient } from '../../src/client/index.js';
 import { until, valueOf } from '../integration/data-directory.js';
 import { backUpTo, startBackup } from './backups.js';
 import { clientUrl, type Build } from './builds.js';
+import { writeIndexes } from './indexes.js';
 import type { Nodes } from './nodes.js';
 import { newestRevision, readState, type State, type Stored } from './stored-state.js';
 import { writeUsers, type Users } from './users.js';
@@ -34,6 +36,8 @@ export interface Features {
   readonly answered: readonly Answered[];
   /** The backup has all keys up to here. Null without one. */
   readonly backupRevision: number | null;
+  /** The prefixes that have indexes. Versions below 8 have none. */
+  readonly indexed?: readonly string[];
 }
 
 interface Answered {
@@ -64,6 +68,8 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
   await writeValues(client, 'table:');
   const history = await writeHistory(client, ['first', null, 'second']);
   if (users !== null) await writeChanges(nodes, client, 'table:');
+  const hasIndexes = build.version !== null && featuresOf(build.version).has('indexes');
+  if (hasIndexes) await writeIndexes(nodes, client, 'table:');
   if (!isAlone) await replaceNode(nodes, build);
   await flush(nodes);
   const hasBackup = isAlone && users !== null;
@@ -82,6 +88,7 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
   }
 
   await writeChanges(nodes, client, 'log:');
+  if (hasIndexes) await writeIndexes(nodes, client, 'log:');
   const held = await holdLocks(nodes, build);
   const schemas = await nodes.ask('http', 'GET', '/schemas');
   const answered = [...answeredOf('table:'), ...answeredOf('log:')];
@@ -90,7 +97,14 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
   const backupRevision = hasBackup ? newestRevision(state) : null;
   if (backupRevision !== null) await backUpTo(nodes, backupRevision);
   const last = await dieInTransaction(nodes, client);
-  const features = { users, schemas, held, answered: answers, backupRevision };
+  const features = {
+    users,
+    schemas,
+    held,
+    answered: answers,
+    backupRevision,
+    indexed: hasIndexes ? ['table:', 'log:'] : [],
+  };
   return { state: { ...state, ...last }, absent, history, expiredRevision, features };
 }
 
