@@ -14,14 +14,13 @@ export interface Mongo {
 
 const DATABASE = 'cairn';
 
-/** Starts one mongod with its default settings. */
-export async function startMongo(folder: string): Promise<Mongo> {
+export async function startMongo(folder: string, settings: readonly string[] = []): Promise<Mongo> {
   if (!isInstalled('mongod')) throw new Unavailable('mongod is not installed (conda-forge: mongodb)');
   const directory = path.join(folder, 'mongodb');
   fs.mkdirSync(directory, { recursive: true });
   const port = await localPort();
   const flags = ['--port', String(port), '--bind_ip', '127.0.0.1', '--nounixsocket', '--dbpath', directory];
-  const child = new Child('mongod', 'mongod', flags);
+  const child = new Child('mongod', 'mongod', [...flags, ...settings]);
   await child.line((line) => (line.includes('Waiting for connections') ? true : null));
   const client = await MongoClient.connect(`mongodb://127.0.0.1:${port}`, { directConnection: true });
   return {

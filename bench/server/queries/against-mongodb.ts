@@ -15,6 +15,15 @@ const INDEXES = { 'by-customer': ['customer'], 'by-status': ['status', 'createdA
 /** So many different questions of a kind are asked in turn. */
 const VARIANTS = 10_000;
 const INSERTS_AT_ONCE = 10_000;
+/** The values and indexes fit into it. By default MongoDB takes half of the memory, and Cairn 256 MB. */
+const CACHE_GB = 1;
+/** Long enough to fill the caches. */
+const WARM_UP_SECONDS = 25;
+/** MongoDB 8.3 took ten times as long for the aggregate with its default engine. */
+const MONGO_SETTINGS = [
+  `--wiredTigerCacheSizeGB=${CACHE_GB}`,
+  '--setParameter=internalQueryFrameworkControl=forceClassicEngine',
+];
 const BY_INDEX: Bar = { reach: 0.5, aim: 1.5, better: 'higher' };
 const BY_SCAN: Bar = { reach: 0.25, aim: 1, better: 'higher' };
 
@@ -29,7 +38,6 @@ interface Kind {
   readonly name: string;
   readonly title: string;
   readonly bar: Bar;
-  readonly connections: number;
   readonly questions: readonly Question[];
 }
 
@@ -59,12 +67,10 @@ function kindsOf(count: number): Kind[] {
     command: { aggregate: COLLECTION, pipeline, cursor: {} },
   };
   return [
-    ...[1, 8].flatMap((connections) => [
-      { name: 'find', title: 'find one value by an index', bar: BY_INDEX, connections, questions: byCustomer },
-      { name: 'sorted', title: '100 sorted items by an index', bar: BY_INDEX, connections, questions: newest },
-    ]),
-    { name: 'scan', title: 'scan with a filter', bar: BY_SCAN, connections: 1, questions: [find(RARE, 1000)] },
-    { name: 'aggregate', title: 'sum in 5 groups', bar: BY_SCAN, connections: 1, questions: [revenue] },
+    { name: 'find', title: 'find one value by an index', bar: BY_INDEX, questions: byCustomer },
+    { name: 'sorted', title: '100 sorted items by an index', bar: BY_INDEX, questions: newest },
+    { name: 'scan', title: 'scan with a filter', bar: BY_SCAN, questions: [find(RARE, 1000)] },
+    { name: 'aggregate', title: 'sum in 5 groups', bar: BY_SCAN, questions: [revenue] },
   ];
 }
 
@@ -101,48 +107,64 @@ async function expectSameAnswer(node: CairnNode, mongo: Mongo, { call, body, com
   assert.deepEqual(found.sort(), theirs.sort());
 }
 
-async function run({ folder, quick, rounds, seconds, say }: Bench): Promise<readonly Figure[]> {
-  const count = quick ? 20_000 : ORDERS;
-  const size = `${count.toLocaleString('en')} values`;
-  const mongo = await startMongo(folder);
+async function measure(bench: Bench, node: CairnNode, mongo: Mongo, kind: Kind, count: number): Promise<Figure[]> {
+  const { name, title, bar, questions } = kind;
+  await expectSameAnswer(node, mongo, questions[0]!);
+  const loads = [
+    {
+      name: 'Cairn',
+      port: Number(new URL(node.httpUrl).port),
+      protocol: HTTP_PROTOCOL,
+      requests: questions.map(({ call, body }) => httpPost(`/api/v1/${call}`, body)),
+    },
+    {
+      name: 'MongoDB',
+      port: mongo.port,
+      protocol: MONGO_PROTOCOL,
+      requests: questions.map(({ command }) => mongoRequest(command)),
+    },
+  ];
+  const isScan = bar === BY_SCAN;
+  if (!isScan && !bench.quick) for (const load of loads) await socketLoad({ ...load, connections: 8 }, WARM_UP_SECONDS);
+  const [unit, perAnswer] = isScan ? ['values/s', count] : ['/s', 1];
+  const figures: Figure[] = [];
+  for (const connections of isScan ? [1] : [1, 8]) {
+    const contestants = loads.map((load) => ({
+      name: `${title}, ${load.name}`,
+      run: async (seconds: number) => perAnswer * (await socketLoad({ ...load, connections }, seconds)),
+    }));
+    const [ours = [], theirs = []] = await interleave(bench.rounds, bench.seconds, contestants, bench.say);
+    figures.push(
+      ratioFigure(
+        `query-${name}-${connections}`,
+        `${title}, ${count.toLocaleString('en')} values, ${connections} in progress`,
+        bar,
+        { name: 'Cairn', unit, rounds: ours },
+        { name: 'MongoDB', unit, rounds: theirs },
+      ),
+    );
+  }
+  return figures;
+}
+
+async function run(bench: Bench): Promise<readonly Figure[]> {
+  const count = bench.quick ? 20_000 : ORDERS;
+  const mongo = await startMongo(bench.folder, MONGO_SETTINGS);
   try {
     await fillMongo(mongo, count);
-    const node = await startCairn(folder);
+    const node = await startCairn(bench.folder, [`--block-cache-size-mb=${CACHE_GB * 1024}`]);
     const buildSeconds = await fillCairn(node, count);
     const figures: Figure[] = [];
-    for (const { name, title, bar, connections, questions } of kindsOf(count)) {
-      await expectSameAnswer(node, mongo, questions[0]!);
-      const loads = [
-        {
-          name: 'Cairn',
-          port: Number(new URL(node.httpUrl).port),
-          protocol: HTTP_PROTOCOL,
-          requests: questions.map(({ call, body }) => httpPost(`/api/v1/${call}`, body)),
-        },
-        {
-          name: 'MongoDB',
-          port: mongo.port,
-          protocol: MONGO_PROTOCOL,
-          requests: questions.map(({ command }) => mongoRequest(command)),
-        },
-      ];
-      const [unit, perAnswer] = bar === BY_SCAN ? ['values/s', count] : ['/s', 1];
-      const contestants = loads.map((load) => ({
-        name: `${title}, ${load.name}`,
-        run: async (duration: number) => perAnswer * (await socketLoad({ ...load, connections }, duration)),
-      }));
-      const [ours = [], theirs = []] = await interleave(rounds, seconds, contestants, say);
-      figures.push(
-        ratioFigure(
-          `query-${name}-${connections}`,
-          `${title}, ${size}, ${connections} in progress`,
-          bar,
-          { name: 'Cairn', unit, rounds: ours },
-          { name: 'MongoDB', unit, rounds: theirs },
-        ),
-      );
+    const kinds = kindsOf(count);
+    for (const kind of kinds) figures.push(...(await measure(bench, node, mongo, kind, count)));
+    await node.child.stop();
+    const withDefaults = await startCairn(bench.folder);
+    for (const kind of kinds.filter(({ bar }) => bar === BY_INDEX)) {
+      const named = { ...kind, name: `${kind.name}-default-cache`, title: `${kind.title}, Cairn's default cache` };
+      figures.push(...(await measure(bench, withDefaults, mongo, named, count)));
     }
-    return [...figures, plainFigure('index-build', `building two indexes over ${size}`, 's', [buildSeconds])];
+    const title = `building two indexes over ${count.toLocaleString('en')} values`;
+    return [...figures, plainFigure('index-build', title, 's', [buildSeconds])];
   } finally {
     await mongo.stop();
   }
