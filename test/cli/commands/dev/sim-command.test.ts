@@ -37,6 +37,8 @@ test('the package has every module that the simulator and the command load', () 
   visit('src/cli/cairn.ts');
   assert.ok(loaded.size > 100, `${loaded.size} modules`);
   for (const file of loaded) {
-    assert.ok(folders.some((folder) => file.startsWith(`${folder}/`)) && !file.endsWith('.test.ts'), file);
+    const isNamed = files.includes(`dist/${file.replace(/\.ts$/, '.js')}`);
+    const isInFolder = folders.some((folder) => file.startsWith(`${folder}/`));
+    assert.ok((isNamed || isInFolder) && !file.endsWith('.test.ts'), file);
   }
 });
