@@ -107,18 +107,24 @@ export class QueryRun implements PageReader {
     this.#page?.close();
   }
 
-  /** It has a pin of its own, as that of the query ends meanwhile. */
+  /**
+   * It has a pin of its own, as that of the query ends meanwhile. Many queries may time out at once,
+   * so the cursors of its sample need a seat.
+   */
   async #suggestion(): Promise<IndexDefinitionJson | null> {
-    const { engine, planner } = this.#options;
+    const { engine, planner, seats } = this.#options;
     const planning = this.#planning;
     if (planning === null || planning.revision < engine.historyFloor) return null;
     const pin = engine.pinRevision(planning.revision);
+    const seat = seats.seat();
     try {
+      await seat.take();
       return await planner.suggest(planning);
     } catch (error) {
       if (error instanceof CairnError || error instanceof DiskError) return null;
       throw error;
     } finally {
+      seat.leave();
       pin.release();
     }
   }
