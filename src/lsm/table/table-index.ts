@@ -5,6 +5,13 @@ import type { Revision } from '../../base/times.js';
 import { VarintReader, writeVarint, MAX_VARINT_BYTES } from '../../codec/varint.js';
 import { LATEST, MAX_ROW_KEY_BYTES } from '../row-key.js';
 import { BLOCK_TRAILER_BYTES, type BlockHandle } from './format.js';
+import {
+  countNotAfter,
+  groupsBytes,
+  groupSeparators,
+  type SeparatorGroups,
+  type Separators,
+} from './separator-groups.js';
 
 /**
  * One separator per data block. It is at or before every entry of the block and after every entry
@@ -55,9 +62,8 @@ export class TableIndexBuilder {
 
 /** The arrays of an index, in shared memory: other threads use them as they are. */
 export interface IndexArrays {
-  readonly keys: Uint8Array;
-  readonly keyEnds: Uint32Array;
-  readonly revisions: Float64Array;
+  readonly separators: Separators;
+  readonly groups: SeparatorGroups;
   /** Where each block begins, and where the last one ends. 8 bytes a block; an object took 40. */
   readonly offsets: Float64Array;
 }
@@ -70,17 +76,16 @@ export class TableIndex {
   readonly arrays: IndexArrays;
   readonly #keys: Uint8Array;
   readonly #keyEnds: Uint32Array;
-  readonly #revisions: Float64Array;
   readonly #offsets: Float64Array;
 
   constructor(arrays: IndexArrays) {
-    const { keys, keyEnds, revisions, offsets } = arrays;
+    const { offsets } = arrays;
+    const { keys, keyEnds } = arrays.separators;
     this.count = keyEnds.length;
     this.dataBytes = offsets[this.count]!;
     this.arrays = arrays;
     this.#keys = keys;
     this.#keyEnds = keyEnds;
-    this.#revisions = revisions;
     this.#offsets = offsets;
   }
 
@@ -129,12 +134,13 @@ export class TableIndex {
     }
     const kept = new Uint8Array(new SharedArrayBuffer(keysEnd));
     kept.set(keys.subarray(0, keysEnd));
-    return new TableIndex({ keys: kept, keyEnds, revisions, offsets });
+    const separators = { keys: kept, keyEnds, revisions };
+    return new TableIndex({ separators, groups: groupSeparators(separators), offsets });
   }
 
   /** Bytes of memory, about. */
   get memoryBytes(): number {
-    return this.#keys.length + this.count * 20;
+    return this.#keys.length + this.count * 20 + groupsBytes(this.arrays.groups);
   }
 
   handle(block: number): BlockHandle {
@@ -152,30 +158,8 @@ export class TableIndex {
    * The only block that can have the target: the last one whose separator is not after it, or -1.
    */
   find(key: Uint8Array, keyStart: number, keyLength: number, revision: Revision): number {
-    const keys = this.#keys;
-    const keyEnds = this.#keyEnds;
-    let low = 0;
-    let high = this.count;
-    // Leading bytes that the key shares with the separators on both sides are not compared again.
-    let sharedBelow = 0;
-    let sharedAbove = 0;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const start = middle === 0 ? 0 : keyEnds[middle - 1]!;
-      const length = keyEnds[middle]! - start;
-      const most = Math.min(length, keyLength);
-      let shared = Math.min(sharedBelow, sharedAbove);
-      while (shared < most && keys[start + shared] === key[keyStart + shared]) shared++;
-      const difference = shared < most ? keys[start + shared]! - key[keyStart + shared]! : length - keyLength;
-      if (difference < 0 || (difference === 0 && this.#revisions[middle]! >= revision)) {
-        low = middle + 1;
-        sharedBelow = shared;
-      } else {
-        high = middle;
-        sharedAbove = shared;
-      }
-    }
-    return low - 1;
+    const { separators, groups } = this.arrays;
+    return countNotAfter(separators, groups, key, keyStart, keyLength, revision) - 1;
   }
 
   /**
