@@ -26,6 +26,9 @@ const DROPPED = 0xffff_ffff;
 const MIN_GARBAGE_BYTES = 64 << 10;
 /** Small enough for the pool of `Buffer`. */
 const FIRST_BYTES = 2 << 10;
+/** A page that outgrows its first buffer gets room for `limit` items at once, but no more than this. */
+const MAX_EXPECTED_BYTES = 64 << 10;
+const COMMA = 0x2c;
 
 export class BestItems {
   count = 0;
@@ -110,19 +113,36 @@ export class BestItems {
     return end;
   }
 
-  /** The items with commas between them, and ASCII before and UTF-8 behind them. */
+  /** The items with commas between them, and ASCII before and UTF-8 behind them. It can't be used after that. */
   json(before: string, behind: string): Uint8Array {
-    const writer = new ByteWriter(before.length + this.#pageBytes + 3 * behind.length);
     const entries = this.#entries.room(0);
-    writer.ascii(before);
+    // An entry has more bytes before its item than the answer, so items that lie in order only move down.
+    const isInPlace = before.length <= SLOT_BYTES + LENGTHS_BYTES && this.#liesInOrder();
+    const writer = isInPlace ? this.#entries : new ByteWriter(before.length + this.#pageBytes + 3 * behind.length);
+    const answer = writer.room(0);
+    let length = before.length;
     for (let i = 0; i < this.count; i++) {
       const place = this.#places[i]!;
+      const end = place + sizeAt(entries, place);
       const itemBytes = itemBytesAt(entries, place);
-      if (i > 0) writer.ascii(',');
-      writer.bytes(entries, place + sizeAt(entries, place) - itemBytes, itemBytes);
+      if (i > 0) answer[length++] = COMMA;
+      if (isInPlace) answer.copyWithin(length, end - itemBytes, end);
+      else {
+        writer.length = length;
+        writer.bytes(entries, end - itemBytes, itemBytes);
+      }
+      length += itemBytes;
     }
+    writer.length = 0;
+    writer.ascii(before);
+    writer.length = length;
     writer.utf8(behind);
     return writer.view();
+  }
+
+  #liesInOrder(): boolean {
+    for (let i = 1; i < this.count; i++) if (this.#places[i]! < this.#places[i - 1]!) return false;
+    return true;
   }
 
   #boundView(): RankView | null {
@@ -138,10 +158,19 @@ export class BestItems {
   #begin(rank: RankView): number {
     const entries = this.#entries;
     if (this.#garbageBytes > MIN_GARBAGE_BYTES && 3 * this.#garbageBytes > entries.length) this.#compact();
+    if (this.count > 0 && entries.room(0).length === FIRST_BYTES) this.#expectFullPage();
     entries.room(SLOT_BYTES);
     const place = (entries.length += SLOT_BYTES);
     writeRank(entries, rank);
     return place;
+  }
+
+  /** Each larger buffer is memory outside of the heap, which costs a copy and brings the next full collection nearer. */
+  #expectFullPage(): void {
+    const { length } = this.#entries;
+    const entryBytes = Math.ceil((1.125 * this.bytes) / this.count);
+    if (length + entryBytes <= FIRST_BYTES) return;
+    this.#entries.room(Math.min(MAX_EXPECTED_BYTES, (this.#limit - this.count) * entryBytes));
   }
 
   /** Completes the entry that was written last, and drops what has no room any more. */
