@@ -97,10 +97,13 @@ export class PageCollector implements Collects {
     for (const { values, isDescending } of this.#order)
       length = writeSortKey(values, isDescending, rank.fields, length);
     rank.fieldsLength = length;
-    if (this.#after !== null && rank.compare(this.#after, this.#keyDirection) <= 0) return true;
-    if (!items.admits(rank)) return false;
-    items.add(rank, item, this.#request.keysOnly);
-    return items.admits(rank);
+    return this.#keep(item, rank);
+  }
+
+  offerMatch(item: ItemView, rank: RankView): boolean {
+    if (this.#order.length === 0 && !this.items.admits(rank)) return false;
+    this.examined++;
+    return this.#keep(item, rank);
   }
 
   partial(): Uint8Array {
@@ -109,6 +112,14 @@ export class PageCollector implements Collects {
 
   merge(partial: Uint8Array, at: number): number {
     return this.items.merge(partial, at);
+  }
+
+  #keep(item: ItemView, rank: RankView): boolean {
+    const { items } = this;
+    if (this.#after !== null && rank.compare(this.#after, this.#keyDirection) <= 0) return true;
+    if (!items.admits(rank)) return false;
+    items.add(rank, item, this.#request.keysOnly);
+    return items.admits(rank);
   }
 }
 
@@ -133,6 +144,11 @@ export class GroupCollector implements Collects {
     this.examined++;
     if (matches(this.#matcher, item)) this.#groups.add();
     return true;
+  }
+
+  /** The groups need the pass over the value that matching makes. */
+  offerMatch(item: ItemView): boolean {
+    return this.offer(item);
   }
 
   partial(): Uint8Array {

@@ -14,7 +14,7 @@ import type { Group } from '../groups/group.js';
 import type { AnyRequest } from '../json/query/request.js';
 import type { TimeSlice } from '../ports/slice.js';
 import type { ReadReplicas } from '../reads/replica-checks.js';
-import type { Order, Rank } from './rank.js';
+import type { Order, Rank, RankView } from './rank.js';
 
 /** How an index is read. It goes to other nodes as JSON. */
 export interface IndexPlan {
@@ -77,6 +77,8 @@ export interface Sink {
    * this one in the order gets in. Throws `query_too_slow` or `too_large`.
    */
   offer(item: ItemView): boolean;
+  /** The same for an item that is known to match, and to have this rank. */
+  offerMatch(item: ItemView, rank: RankView): boolean;
   /** Null until the page is full. Then only ranks before this one get in. */
   readonly bound: Rank | null;
   /** How many items the page lacks. Infinity for an aggregate. */

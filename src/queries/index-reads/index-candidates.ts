@@ -11,11 +11,9 @@ import { xxHash32 } from '../../base/hash.js';
 import { keyBehind } from '../../base/key-ranges.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { partitionOf } from '../../base/placement.js';
-import type { Revision } from '../../base/times.js';
 import type { ItemView } from '../../codec/versions.js';
 import { IndexRows, keyOfIndexRow, type Index } from '../../commands/index-rows.js';
 import { BLOCKED, FOUND } from '../../engine/engine.js';
-import type { FoundRecord } from '../../engine/point-read.js';
 import type { Indexes } from '../../indexes/indexes.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { isAbsentAt } from '../../lsm/record.js';
@@ -27,10 +25,14 @@ import { LastKey } from '../../reads/scan-items.js';
 import { indexUnreadable, type Candidates, type IndexPlan, type PlanRead } from '../plan.js';
 import { AccessPath, joined, wantedOf } from '../planner/access-path.js';
 import { RowCursor } from './row-cursor.js';
+import { rankOf, rowsProve } from './row-proof.js';
+import { WaitingRows, type RecordPlace, type RowPlace } from './waiting-rows.js';
 
 /** So many values that are not in memory are read from disk at the same time. */
 const MAX_VALUES_UNDER_WAY = 16;
-/** Fewer are if they would have more than this, to judge by the largest value so far. */
+/** So many rows may wait for them while the page has room. Behind a full page most rows are read in vain. */
+const MAX_WAITING_ROWS = 64;
+/** Fewer do if they would have more than this, to judge by the largest value so far. */
 const MAX_BYTES_UNDER_WAY = 1 << 20;
 /** A cursor keeps memtables and tables, so a long read opens a new one after so many rows. */
 const MAX_ROWS_OF_CURSOR = 65_536;
@@ -39,13 +41,6 @@ export interface IndexCandidatesOptions {
   readonly indexes: Pick<Indexes, 'known' | 'latest' | 'isWhole'>;
   /** All groups of the node, by partition. */
   readonly groups: readonly { readonly replicaId: number }[];
-}
-
-/** A row whose value is on its way from disk, or which waits behind such a row. */
-interface WaitingRow {
-  readonly row: RowPlace;
-  readonly key: Uint8Array;
-  readonly value: Promise<FoundRecord | null>;
 }
 
 class Item extends RecordView implements ItemView {
@@ -65,10 +60,11 @@ export class IndexCandidates implements Candidates {
   readonly #read: PlanRead;
   readonly #item = new Item();
   readonly #lastRow = new LastKey();
-  readonly #waiting: WaitingRow[] = [];
+  readonly #waiting = new WaitingRows();
   #path: AccessPath | null;
   /** The spaces INDEXES of the replicas that were found readable. Null before that. */
   #spaces: readonly number[] | null = null;
+  #rowsProve = false;
   #range: number;
   #rows: RowCursor | null = null;
   #rowsOfCursor = 0;
@@ -110,19 +106,19 @@ export class IndexCandidates implements Candidates {
         this.#mustHaveSameReplicas();
       }
       if (isOver || !cursor.valid || rows.hasReached(sink.bound)) {
-        if (this.#waiting.length > 0) await this.#offerWaiting();
+        if (this.#waiting.rows.length > 0) await this.#offerWaiting();
         this.#leaveRange();
         continue;
       }
       this.#take(cursor);
       count++;
-      if (this.#waiting.length > 0 && this.#waitsForEnough()) await this.#offerWaiting();
+      if (this.#waiting.rows.length > 0 && this.#waitsForEnough()) await this.#offerWaiting();
       if (slice.step()) {
         await slice.turn();
         break;
       }
     }
-    if (this.#waiting.length > 0) await this.#offerWaiting();
+    if (this.#waiting.rows.length > 0) await this.#offerWaiting();
     if (this.#rowsOfCursor >= MAX_ROWS_OF_CURSOR) this.#closeCursor();
   }
 
@@ -151,6 +147,7 @@ export class IndexCandidates implements Candidates {
     this.#mustHaveSameReplicas();
     if (index === null) throw indexUnreadable(name, `it is not ready in all partitions at revision ${revision}`);
     this.#path ??= new AccessPath(index, wantedOf(read.range.startKey, request.filter, read.order));
+    this.#rowsProve = request.kind === 'query' && rowsProve(this.#path, request.filter);
   }
 
   async #wholeIndex(): Promise<Index | null> {
@@ -187,7 +184,7 @@ export class IndexCandidates implements Candidates {
   }
 
   async #stopBehind(row: Uint8Array): Promise<void> {
-    if (this.#waiting.length > 0) await this.#offerWaiting();
+    if (this.#waiting.rows.length > 0) await this.#offerWaiting();
     this.#lastRow.keep({ key: row, keyStart: 0, keyLength: row.length });
     this.#closeCursor();
   }
@@ -208,19 +205,23 @@ export class IndexCandidates implements Candidates {
   #take(cursor: Cursor): void {
     const { engine, revision } = this.#read;
     const key = keyOfIndexRow(cursor);
-    const isFirst = this.#waiting.length === 0;
     this.#rowsOfCursor++;
+    let record: RecordPlace | null = null;
     if (this.#isWanted(cursor, key)) {
       const { groups } = this.#options;
       const hash = xxHash32(key, 0, key.length);
       const space = spaceOf(groups[partitionOf(key, 0, key.length, hash, groups.length)]!.replicaId, USER_DATA);
-      const found = isFirst ? engine.lookup(space, key, 0, key.length, hash, revision) : BLOCKED;
-      if (found === BLOCKED) return this.#wait(cursor, key, engine.read(space, key, hash, revision));
-      const { hit } = engine;
-      if (found === FOUND) this.#offer(cursor, key, hit.bytes, hit.start, hit.length, hit.revision);
+      const found = engine.lookup(space, key, 0, key.length, hash, revision);
+      if (found === BLOCKED) return this.#waiting.addReading(cursor, key, engine.read(space, key, hash, revision));
+      if (found === FOUND) record = engine.hit;
     }
-    if (isFirst) this.#lastRow.keep(cursor);
-    else this.#wait(cursor, key, Promise.resolve(null));
+    if (this.#waiting.rows.length > 0) {
+      this.#largestValueBytes = Math.max(this.#largestValueBytes, record?.length ?? 0);
+      this.#waiting.add(cursor, key, record);
+      return;
+    }
+    if (record !== null) this.#offer(cursor, key, record);
+    this.#lastRow.keep(cursor);
   }
 
   /** The keys of other prefixes are not looked at, so no count tells of them. */
@@ -230,42 +231,34 @@ export class IndexCandidates implements Candidates {
       const prefix = this.#read.range.startKey;
       if (key.length < prefix.length || !equalRanges(key, 0, prefix, 0, prefix.length)) return false;
     }
-    const isRegular = path.ranges[this.#range]!.constants.length > 0;
-    return !path.skipsRows || !isRegular || path.admits(cursor.key, cursor.keyStart);
+    return !path.skipsRows || !this.#readsRegularRows() || path.admits(cursor.key, cursor.keyStart);
   }
 
-  #wait(cursor: Cursor, key: Uint8Array, value: Promise<FoundRecord | null>): void {
-    // `#offerWaiting` sees a failure, unless the read has ended for another reason.
-    value.catch(() => {});
-    const { keyLength, revision } = cursor;
-    const row = { key: copyBytes(cursor.key, cursor.keyStart, keyLength), keyStart: 0, keyLength, revision };
-    this.#waiting.push({ row, key: copyBytes(key), value });
+  #readsRegularRows(): boolean {
+    return this.#path!.ranges[this.#range]!.constants.length > 0;
   }
 
   /** The first value comes alone, and shows how large they are. */
   #waitsForEnough(): boolean {
-    const { length } = this.#waiting;
+    const { rows, readCount } = this.#waiting;
+    const { room } = this.#read.sink;
     const largest = this.#largestValueBytes;
     return (
       largest === 0 ||
-      length >= MAX_VALUES_UNDER_WAY ||
-      length * largest >= MAX_BYTES_UNDER_WAY ||
-      length === this.#read.sink.room
+      readCount >= MAX_VALUES_UNDER_WAY ||
+      rows.length >= (room === 0 ? MAX_VALUES_UNDER_WAY : Math.min(room, MAX_WAITING_ROWS)) ||
+      rows.length * largest >= MAX_BYTES_UNDER_WAY
     );
   }
 
   async #offerWaiting(): Promise<void> {
-    const waiting = this.#waiting.splice(0);
-    const values = await Promise.all(waiting.map(({ value }) => value));
+    const rows = await this.#waiting.take();
     if (this.#isClosed) return;
     this.#mustHaveSameReplicas();
     const { sink, slice } = this.#read;
-    for (const [i, { row, key }] of waiting.entries()) {
-      const value = values[i] ?? null;
+    for (const row of rows) {
       // How far the read is ahead of a full page depends on the rows of other prefixes, so it must not count.
-      if (value !== null && !this.#rows!.hasReached(sink.bound, row)) {
-        this.#offer(row, key, value.record, 0, value.record.length, value.revision);
-      }
+      if (row.record !== null && !this.#rows!.hasReached(sink.bound, row)) this.#offer(row, row.userKey, row.record);
       this.#lastRow.keep(row);
       if (!slice.step()) continue;
       await slice.turn();
@@ -274,14 +267,17 @@ export class IndexCandidates implements Candidates {
     }
   }
 
-  #offer(row: RowPlace, key: Uint8Array, record: Uint8Array, start: number, length: number, revision: Revision): void {
+  #offer(row: RowPlace, key: Uint8Array, { bytes, start, length, revision }: RecordPlace): void {
     if (length > this.#largestValueBytes) this.#largestValueBytes = length;
-    if (isAbsentAt(record, start, this.#read.revision)) return;
+    if (isAbsentAt(bytes, start, this.#read.revision)) return;
     const item = this.#item;
-    item.set(record, start, length, revision);
+    item.set(bytes, start, length, revision);
     item.key = key;
     item.keyLength = key.length;
-    if (item.contentType === '' && this.#countsAt(row, item)) this.#read.sink.offer(item);
+    if (item.contentType !== '' || !this.#countsAt(row, item)) return;
+    const { sink } = this.#read;
+    if (!this.#rowsProve || !this.#readsRegularRows()) sink.offer(item);
+    else sink.offerMatch(item, rankOf(this.#path!, row.key, row.keyStart, row.keyStart + row.keyLength));
   }
 
   /** Whether this is the first of the value's own rows that the access path admits. */
@@ -305,5 +301,3 @@ export class IndexCandidates implements Candidates {
     return false;
   }
 }
-
-type RowPlace = Pick<Cursor, 'key' | 'keyStart' | 'keyLength' | 'revision'>;
