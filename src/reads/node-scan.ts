@@ -1,6 +1,6 @@
 import { copyBytes } from '../base/bytes.js';
 import { groupOf } from '../base/key-groups.js';
-import { successorOfPrefix } from '../base/key-ranges.js';
+import { successorOfPrefix, type KeyRange } from '../base/key-ranges.js';
 import type { Revision } from '../base/times.js';
 import type { PartRange } from '../codec/part-protocol.js';
 import type { Engine } from '../engine/engine.js';
@@ -22,8 +22,10 @@ const OLDEST_CURSOR_MS = 5_000;
 
 /** Limits how many scans have a cursor open. */
 export interface CursorSeat {
-  /** Call it before a cursor is opened. Null if there is no need to wait. */
-  take(): Promise<void> | null;
+  /** The cursor has not yet given the items that make up for opening it, so its age does not count. */
+  readonly isEarlyInTurn: boolean;
+  /** Call it before a cursor is opened, with the range of a scan. Null if there is no need to wait. */
+  take(range?: KeyRange): Promise<void> | null;
   /** Tells it what a read has given. False: the scan must close its cursor. */
   keeps(items: number, bytes: number): boolean;
   leave(): void;
@@ -100,14 +102,14 @@ export class NodeScan implements Scan {
     this.#idle?.cancel();
     if (this.#slice?.isOver === true) await this.#slice.turn();
     const slice = (this.#slice ??= new Slice(this.#clock));
-    if (slice.startedMs - this.#openedMs > OLDEST_CURSOR_MS) this.#giveUpCursor();
     const { seat } = this.#options;
+    if (slice.startedMs - this.#openedMs > OLDEST_CURSOR_MS && seat?.isEarlyInTurn !== true) this.#giveUpCursor();
     const item = this.#item;
     let count = 0;
     let bytes = 0;
     while (!this.done && !this.#closed && count < limit && (count === 0 || bytes < maxBytes)) {
       if (this.#cursor === null) {
-        const seating = seat?.take() ?? null;
+        const seating = seat?.take(this.#range) ?? null;
         if (seating !== null) await seating;
         const passing = this.#closed ? null : passLocks(this.#options, this.#range);
         // Other scans must not wait for these intents.
