@@ -121,11 +121,6 @@ export class SkippingScanCursor extends ScanCursor {
     return surveying === null ? super.load() : Promise.all([surveying, super.load()]).then(() => undefined);
   }
 
-  /** A survey that is given up saves later scans nothing. */
-  override restingKey(): Uint8Array | null {
-    return this.#shortcuts.isSurveying ? null : super.restingKey();
-  }
-
   override close(): void {
     this.#shortcuts.close();
     super.close();

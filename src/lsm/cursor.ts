@@ -34,7 +34,7 @@ export interface Cursor {
   load(): Promise<void>;
   /**
    * Only of a visible cursor whose move has returned false to rest: a copy of the row key that the
-   * move has reached. All rows on its way there are invisible. Null if the move should not be given up.
+   * move has reached. All rows on its way there are invisible. Null if the move lacks a block.
    */
   restingKey?(): Uint8Array | null;
   /** Releases pinned files and blocks. */

@@ -6,7 +6,7 @@ const MAX_RUN_MS = 100;
 
 /**
  * One move of a cursor through rows that its timestamp does not show, such as millions of keys that
- * were written later. A query must be able to stop in there, and to go on from that place.
+ * were deleted, or written later. A query must be able to stop in there, and to go on from that place.
  */
 export class InvisibleRun {
   #beganMs = 0;

@@ -130,9 +130,21 @@ class World {
       pin.release();
       return true;
     };
+    let rested: string | null = null;
+    /** A query asks where it rests, and often stops there. */
+    const stopsAtRest = (): boolean => {
+      const key = cursor.restingKey!();
+      if (key === null) return false;
+      const name = Buffer.from(key).toString();
+      const way = [rested ?? name, name, expected[0] === undefined ? name : nameOf(expected[0].index)];
+      assert.deepEqual(isForward ? way : way.toReversed(), way.toSorted(), `scan at ${at} rests`);
+      rested = name;
+      return prng.chance(0.1);
+    };
     const step = async (): Promise<boolean> => {
       if (prng.chance(0.005)) return close();
-      if (!move()) return cursor.load().then(() => false);
+      if (!move()) return at % 2 === 0 && stopsAtRest() ? close() : cursor.load().then(() => false);
+      rested = null;
       const wanted = expected.shift();
       const found = cursor.valid ? [keyAt(cursor), cursor.revision] : null;
       assert.deepEqual(found, wanted === undefined ? null : [nameOf(wanted.index), wanted.revision], `scan at ${at}`);

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Node } from '../../src/node/node.js';
+import { batch, deletionOf } from '../sim/writing.js';
 import { createIndexes, fill, ROOMY, valuesOf } from './planner/indexed-world.js';
-import { keysOf, query, QueryWorld } from './query-world.js';
+import { keysOf, PARTITIONS, query, QueryWorld } from './query-world.js';
 
 const prefix = 'order:';
 const VALUES = valuesOf(3000, (n) => ({ n, kind: 1 }));
@@ -35,6 +36,17 @@ function slowDown(world: QueryWorld, { engine }: Node, restMs: number): { rests:
   return count;
 }
 
+/** Returns a function that tells the rests of each step since its last call. */
+function watchSteps({ queries: { steps } }: Node, count: { rests: number }): () => number[] {
+  const handle = steps.handle.bind(steps);
+  const restsOfSteps: number[] = [];
+  steps.handle = async (step) => {
+    const before = count.rests;
+    return handle(step).finally(() => restsOfSteps.push(count.rests - before));
+  };
+  return () => restsOfSteps.splice(0);
+}
+
 test('a step ends among keys that were written after its timestamp, and the next one goes on there', async () => {
   const { world, at } = await worldWithLaterKeys(2);
   const other = world.nodes[1]!;
@@ -43,13 +55,7 @@ test('a step ends among keys that were written after its timestamp, and the next
     valuesOf(3000, (n) => ({ n: 200 + n / 4 }), `${prefix}00200`),
   );
   const count = slowDown(world, other, 300);
-  const { steps } = other.queries;
-  const handle = steps.handle.bind(steps);
-  let restsOfSteps: number[] = [];
-  steps.handle = async (step) => {
-    const before = count.rests;
-    return handle(step).finally(() => restsOfSteps.push(count.rests - before));
-  };
+  const takeRestsOfSteps = watchSteps(other, count);
   const keys = EARLY.map(([key]) => key);
   for (const [more, expected] of [
     [{ index: false }, keys],
@@ -57,10 +63,32 @@ test('a step ends among keys that were written after its timestamp, and the next
     [{ index: 'n', sort: ['-n'] }, keys.toReversed()],
   ] as const) {
     assert.deepEqual(keysOf(await world.run(query(world.service, { prefix, at, ...more }))), expected);
+    const restsOfSteps = takeRestsOfSteps();
     assert.ok(restsOfSteps.length > 2 && Math.max(...restsOfSteps) <= 1, restsOfSteps.join());
-    restsOfSteps = [];
   }
 });
+
+for (const more of [{ index: false }, { index: 'n', sort: ['n'] }, { index: 'n', sort: ['-n'] }]) {
+  test(`a step ends among deleted keys, and later queries seek over them: ${JSON.stringify(more)}`, async () => {
+    const world = await QueryWorld.start(2, { ...ROOMY, replicationFactor: 1 });
+    const other = world.nodes[1]!;
+    await createIndexes(world, { n: { prefix, fields: ['n'] } });
+    await fill(world, VALUES);
+    const keys = [VALUES[0]![0], VALUES[2900]![0]];
+    const deletions = VALUES.flatMap(([key]) => (keys.includes(key) ? [] : [deletionOf(PARTITIONS, key)]));
+    while (deletions.length > 0) await world.run(batch(world.service, deletions.splice(0, 400)));
+    const takeRestsOfSteps = watchSteps(other, slowDown(world, other, 300));
+    const ask = async (): Promise<number[]> => {
+      const found = keysOf(await world.run(query(world.service, { prefix, ...more })));
+      assert.deepEqual(found, more.sort?.[0] === '-n' ? keys.toReversed() : keys);
+      return takeRestsOfSteps();
+    };
+    const first = await ask();
+    assert.ok(first.length > 2 && Math.max(...first) <= 2, first.join());
+    await ask();
+    assert.deepEqual(await ask(), [0]);
+  });
+}
 
 test('a timeout holds although the search for a better index is slow, and ends that search', async () => {
   const { world, at } = await worldWithLaterKeys(1);

@@ -51,8 +51,9 @@ export class ScanShortcuts implements AbsentRows {
     return known === null ? 'step' : farEnd(known, isForward);
   }
 
-  get isSurveying(): boolean {
-    return this.#survey !== null;
+  furthest(key: Uint8Array, isForward: boolean): Uint8Array {
+    const reached = this.#survey?.checkpoint();
+    return reached !== undefined && isBeyond(reached, key, key.length, isForward) ? reached : key;
   }
 
   /** Does one turn's work of the running survey. Null without one. */

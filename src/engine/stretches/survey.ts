@@ -49,6 +49,7 @@ export class Survey implements AbsentRows {
   readonly #reached = new Uint8Array(MAX_USER_KEY_BYTES);
   #reachedLength = 0;
   #since: Revision;
+  #hasCheckpoint = false;
 
   private constructor(context: SurveyContext, range: ScanRange, draft: Draft) {
     this.#context = context;
@@ -76,19 +77,22 @@ export class Survey implements AbsentRows {
     const cursor = this.#cursor;
     const { origin, isForward } = this.#draft;
     if (!(isForward ? cursor.seek(origin, LATEST) : cursor.seekBefore(origin, LATEST))) return cursor.load();
-    const end = copyBytes(this.#reached, 0, this.#reachedLength);
-    const isLong = 2 * this.rows >= this.#context.limits.surveyRows;
-    this.#context.stretches.end(this.#draft, isLong ? { end, since: this.#since, rows: this.rows } : null);
-    cursor.close();
-    this.end = end;
+    this.#finish(true);
     return Promise.resolve();
+  }
+
+  /**
+   * What `end` would be if the survey ended here. The scan may stop there and go on with another
+   * cursor, so from now on `close` keeps what was found. Otherwise each such scan would read the run again.
+   */
+  checkpoint(): Uint8Array {
+    this.#hasCheckpoint = true;
+    return copyBytes(this.#reached, 0, this.#reachedLength);
   }
 
   /** Gives up, unless it has ended. */
   close(): void {
-    if (this.end !== null) return;
-    this.#context.stretches.end(this.#draft, null);
-    this.#cursor.close();
+    if (this.end === null) this.#finish(this.#hasCheckpoint);
   }
 
   passed(key: Uint8Array, length: number, since: Revision, count: number, isForward: boolean): Shortcut {
@@ -105,6 +109,14 @@ export class Survey implements AbsentRows {
     const end = farEnd(known, isForward);
     this.#reach(end, end.length);
     return end;
+  }
+
+  #finish(isKept: boolean): void {
+    const end = copyBytes(this.#reached, 0, this.#reachedLength);
+    const isLong = 2 * this.rows >= this.#context.limits.surveyRows;
+    this.#context.stretches.end(this.#draft, isKept && isLong ? { end, since: this.#since, rows: this.rows } : null);
+    this.#cursor.close();
+    this.end = end;
   }
 
   #reach(key: Uint8Array, length: number): void {

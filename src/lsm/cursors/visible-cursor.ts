@@ -39,6 +39,8 @@ export interface AbsentRows {
    * `count`th of this call.
    */
   passed(key: Uint8Array, length: number, since: Revision, count: number, isForward: boolean): Shortcut;
+  /** The call rests at `key`. Returns it, or a further key if all rows before that one are known to be absent. */
+  furthest?(key: Uint8Array, isForward: boolean): Uint8Array;
 }
 
 const EMPTY = new Uint8Array(0);
@@ -221,14 +223,21 @@ export class VisibleCursor implements Cursor {
   restingKey(): Uint8Array | null {
     if (!this.#isTired) return null;
     const isForward = this.#operation === 'next' || this.#operation === 'seek' || this.#operation === 'seekToFirst';
-    const { key, keyStart, keyLength } = this.#child;
-    return isForward ? copyBytes(key, keyStart, keyLength) : copyBytes(this.#looking.view());
+    const key = this.#reachedKey(isForward);
+    return this.#absentCount === 0 ? key : (this.#absentRows?.furthest?.(key, isForward) ?? key);
   }
 
   close(): void {
     this.#child.close();
     this.valid = false;
     this.#operation = 'none';
+  }
+
+  /** A seek that is still to be done counts, so the key never goes back behind the end of a shortcut. */
+  #reachedKey(isForward: boolean): Uint8Array {
+    if (this.#move === 'seek' || this.#move === 'seekBefore') return copyBytes(this.#seekKey);
+    const { key, keyStart, keyLength } = this.#child;
+    return isForward ? copyBytes(key, keyStart, keyLength) : copyBytes(this.#looking.view());
   }
 
   #resumes(operation: Operation, rowKey: Uint8Array, revision: Revision): boolean {
