@@ -150,6 +150,8 @@ function install() {
   say('installing dependencies');
   // `npm ci` can't leave out one package. Without saving, `uninstall` installs all the others of the lock file.
   const command = hasDuckDb() ? ['ci'] : ['uninstall', '--no-save', DUCKDB];
+  // But it would take from the registry whatever the lock file lacks, where `npm ci` refuses.
+  if (!hasDuckDb()) npm(['ci', '--no-audit'], 'The dependencies could not be checked against package-lock.json.', true);
   const modules = path.join(root, 'node_modules');
   // As for `npm ci`, nothing stays of an install that was interrupted. The folder itself may be a mount point.
   for (const name of fs.existsSync(modules) ? fs.readdirSync(modules) : []) {
@@ -158,10 +160,12 @@ function install() {
   npm(command, 'The dependencies could not be installed.');
 }
 
-function npm(command, sentence) {
+function npm(command, sentence, isDryRun = false) {
   // An npm that runs this script hands its own settings down, as those of `npm install --global --omit=dev`.
-  const here = ['--global=false', '--location=project', '--dry-run=false', '--include=dev', '--include=optional'];
-  run('npm', [...command, '--ignore-scripts', '--package-lock=true', ...here, '--loglevel=error'], sentence);
+  const here = ['--global=false', '--location=project', `--dry-run=${isDryRun}`, '--include=dev', '--include=optional'];
+  const args = [...command, '--ignore-scripts', '--package-lock=true', ...here, '--loglevel=error'];
+  // A dry run lists every package.
+  run('npm', args, sentence, isDryRun ? 'ignore' : 2);
 }
 
 function generate() {
@@ -285,8 +289,8 @@ function byName(a, b) {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-function run(command, args, sentence) {
-  const { status, error } = spawnSync(command, args, { cwd: root, stdio: ['ignore', 2, 2] });
+function run(command, args, sentence, output = 2) {
+  const { status, error } = spawnSync(command, args, { cwd: root, stdio: ['ignore', output, 2] });
   if (status === 0) return;
   fail(`${sentence} ${command} ${args[0]}: ${error?.message ?? `exit code ${status}`}.`);
 }
