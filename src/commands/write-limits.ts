@@ -63,9 +63,13 @@ export function firstProblem<T>(list: readonly T[], problemOf: (each: T) => Cair
 export function entryProblem(bytes: number, indexRows: number, maxEntryBytes: number): CairnError | null {
   if (indexRows <= MAX_INDEX_ROWS) return bytes <= maxEntryBytes ? null : tooLarge(bytes, maxEntryBytes);
   const expected = `expected a write that changes at most ${MAX_INDEX_ROWS} index rows in one partition`;
-  return new CairnError('too_large', `${expected}, found more; write fewer keys at once`);
+  return new CairnError('too_large', `${expected}, found more; write fewer keys at once`, {
+    extra: { maxIndexRows: MAX_INDEX_ROWS },
+  });
 }
 
 export function tooLarge(found: number, maxEntryBytes: number): CairnError {
-  return new CairnError('too_large', `expected at most ${maxEntryBytes} bytes for one partition, found ${found}`);
+  return new CairnError('too_large', `expected at most ${maxEntryBytes} bytes for one partition, found ${found}`, {
+    extra: { maxEntryBytes },
+  });
 }

@@ -241,7 +241,7 @@ function mayPass({ code, outcome, cause }: ClientError): boolean {
 
 /** A key or a value above its limit has the same code, but would be refused again. */
 function exceedsEntry({ error }: BatchResult): boolean {
-  return error?.code === 'too_large' && error.message.includes('one partition');
+  return error?.code === 'too_large' && ('maxIndexRows' in error.extra || 'maxEntryBytes' in error.extra);
 }
 
 export function keyBytesOf(operation: BatchOperation): Buffer {

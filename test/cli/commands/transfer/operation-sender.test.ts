@@ -5,9 +5,9 @@ import fc from 'fast-check';
 import { xxHash32 } from '../../../../src/base/hash.js';
 import { partitionOf } from '../../../../src/base/placement.js';
 import { keyBytesOf, OperationSender } from '../../../../src/cli/commands/transfer/operation-sender.js';
-import { invalid } from '../../../../src/client/errors.js';
+import { clientError } from '../../../../src/client/errors.js';
 import { UnavailableError, type BatchOperation, type BatchResult } from '../../../../src/client/index.js';
-import { entryProblem } from '../../../../src/commands/write-limits.js';
+import { entryProblem, valueProblem } from '../../../../src/commands/write-limits.js';
 
 interface Asked {
   readonly operations: readonly BatchOperation[];
@@ -109,8 +109,7 @@ async function sendToSmallEntries(bytesOf: (line: number) => number, rowsOfLine:
     const bytes = lines.reduce((sum, line) => sum + bytesOf(line), 0);
     const problem = entryProblem(bytes, lines.length * rowsOfLine, 1000);
     if (problem === null) stored.push(...lines);
-    const result =
-      problem === null ? { revision: 1, deleted: false } : { error: invalid('too_large', problem.message) };
+    const result = problem === null ? { revision: 1, deleted: false } : { error: clientError(problem) };
     return Promise.resolve(lines.map(() => result));
   };
   const sender = new OperationSender({ batch }, { batchSize: 500, parallel: 1 }, (text) => said.push(text));
@@ -123,6 +122,19 @@ async function sendToSmallEntries(bytesOf: (line: number) => number, rowsOfLine:
 
 test('lines with too many index rows for one entry are sent in smaller requests', async () => {
   assert.deepEqual(await sendToSmallEntries(() => 1, 200), { written: 500, failed: 0, said: [] });
+});
+
+test('a refusal for another limit is final, whatever its message says', async () => {
+  let requests = 0;
+  const batch = (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
+    requests++;
+    const error = clientError(valueProblem(2, 1, 'value for one partition')!);
+    return Promise.resolve(operations.map(() => ({ error })));
+  };
+  const sender = new OperationSender({ batch }, { batchSize: 10, parallel: 1 }, () => {});
+  await addAll(sender, distinct(10));
+  await sender.finish();
+  assert.deepEqual([requests, sender.failed], [1, 10]);
 });
 
 test('a line that is too large for an entry by itself fails alone', async () => {
