@@ -59,11 +59,6 @@ export class BestItems {
     return this.#entries.length - this.#garbageBytes;
   }
 
-  /** The memory that it holds. */
-  get capacityBytes(): number {
-    return this.#entries.room(0).length + this.#places.byteLength;
-  }
-
   /** Null until the page is full. Then only ranks before this one get in. */
   get bound(): Rank | null {
     return (this.#bound ??= this.#boundView()?.copy() ?? null);

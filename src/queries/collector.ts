@@ -34,7 +34,7 @@ interface Collects extends Sink {
 }
 
 /** Groups of this size take about 0.1 ms. */
-const MERGED_AT_ONCE_BYTES = 1024;
+const GROUPS_AT_ONCE_BYTES = 1024;
 
 export type Collector = PageCollector | GroupCollector;
 
@@ -156,7 +156,17 @@ export class GroupCollector implements Collects {
   }
 
   merge(partial: Uint8Array, at: number): number {
-    return this.#groups.merge(partial, at, MERGED_AT_ONCE_BYTES);
+    return this.#groups.merge(partial, at, GROUPS_AT_ONCE_BYTES);
+  }
+
+  /** As `partial`, for the main thread. */
+  async slicedPartial(slice: TimeSlice): Promise<Uint8Array> {
+    const writer = new ByteWriter(this.bytes);
+    for (let next: number | null = 0; next !== null;) {
+      if (slice.step()) await slice.turn();
+      next = this.#groups.writePartial(writer, next, GROUPS_AT_ONCE_BYTES);
+    }
+    return writer.view();
   }
 
   /** The groups with commas between them, and text before and behind them. */
@@ -165,8 +175,10 @@ export class GroupCollector implements Collects {
     writer.utf8(before);
     let separator = '';
     for (const text of this.#groups.groupTexts()) {
-      writer.utf8(separator + text);
-      separator = ',';
+      if (text !== null) {
+        writer.utf8(separator + text);
+        separator = ',';
+      }
       if (slice.step()) await slice.turn();
     }
     writer.utf8(behind);

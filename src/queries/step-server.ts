@@ -2,7 +2,7 @@ import { CairnError } from '../base/errors.js';
 import { failpoint } from '../base/failpoints.js';
 import { readReplicas } from '../reads/parts/part-server.js';
 import { PinCache } from '../reads/parts/pin-cache.js';
-import { collectorOf, type Collector } from './collector.js';
+import { collectorOf, GroupCollector, type Collector } from './collector.js';
 import type { QueryStats } from './query-options.js';
 import type { QueryTurns } from './query-turns.js';
 import { KEYS_AT_ONCE, openCandidates, type ReplicaReadsOptions } from './replica-reads.js';
@@ -72,7 +72,8 @@ export class StepServer {
     const maxKeys = Math.min(this.#limits.stepKeys, isLater ? Infinity : scanPool.limits.ownKeys);
     const untilMs = clock.monotonicMs() + STEP_MS;
     const isFull = (): boolean => collector.examined >= maxKeys || collector.bytes >= this.#limits.stepBytes;
-    const candidates = openCandidates(this.#options, step, collector, turns.slice(isLater), isLater);
+    const slice = turns.slice(isLater);
+    const candidates = openCandidates(this.#options, step, collector, slice, isLater);
     try {
       while (!candidates.done) {
         if (this.#isClosed) throw new CairnError('shutting_down', 'this node is shutting down');
@@ -81,7 +82,8 @@ export class StepServer {
       }
       if (isLater && !candidates.done) this.#pins.keep(step.revision);
       const position = candidates.done ? null : candidates.position;
-      return { partial: collector.partial(), examined: collector.examined, position };
+      const partial = collector instanceof GroupCollector ? await collector.slicedPartial(slice) : collector.partial();
+      return { partial, examined: collector.examined, position };
     } finally {
       candidates.close();
     }

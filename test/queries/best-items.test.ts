@@ -79,12 +79,12 @@ test('an item of more than 4 MiB has a page of its own', () => {
   assert.notEqual(page.bound, null);
 });
 
-test('a page of 10,000 holds a few MiB when each value of 1 MiB is better than all before it', () => {
+test('a page of 10,000 holds a few MiB when each value of 1 MiB is better than all before it', (t) => {
+  const allocate = t.mock.method(Buffer, 'allocUnsafe');
   const page = new BestItems(10_000, 1, null);
-  for (let rank = 60; rank > 0; rank--) {
-    offer(page, rank, MIB);
-    assert.ok(page.capacityBytes <= 3 * MAX_PAGE_BYTES, `${page.capacityBytes} bytes`);
-  }
+  for (let rank = 60; rank > 0; rank--) offer(page, rank, MIB);
+  const largest = Math.max(...allocate.mock.calls.map(({ arguments: [bytes] }) => bytes));
+  assert.ok(largest > MAX_PAGE_BYTES && largest <= 3 * MAX_PAGE_BYTES, `${largest} bytes`);
   assert.deepEqual(ranksOf(page), [1, 2, 3]);
 });
 

@@ -8,11 +8,12 @@ import { ByteWriter } from '../../codec/items/byte-writer.js';
 import { VarintReader } from '../../codec/varint.js';
 import { PathReader } from '../filter/path-reader.js';
 import { textAt } from '../filter/values.js';
-import { byJson, compareKeys, isKey, KeyPart } from './group-key.js';
+import { byJson, isKey, KeyPart } from './group-key.js';
 import { type Group, GroupTable } from './group-table.js';
 import { type Measure, writeBytes, writeUnsigned } from './partial.js';
 import type { AggregateRequest } from './request.js';
 import { Results } from './results.js';
+import { sortGroups } from './sort-groups.js';
 
 export const MAX_GROUPS = 10_000;
 export const MAX_GROUPS_BYTES = 16 << 20;
@@ -59,14 +60,27 @@ export class Accumulator {
   /** Returns the groups for `merge` of another accumulator, and forgets them. */
   takePartial(): Uint8Array<ArrayBuffer> {
     const writer = new ByteWriter(1024);
-    for (const { key, count, measures } of this.#table.groups) {
+    this.writePartial(writer);
+    this.#table = new GroupTable();
+    this.#bytes = 0;
+    return copyBytes(writer.view());
+  }
+
+  /**
+   * Appends the groups from number `from` on to a partial result, until it has grown by `maxBytes`.
+   * Returns the number of the next group, or null if none is left.
+   */
+  writePartial(writer: ByteWriter, from = 0, maxBytes = Infinity): number | null {
+    const { groups } = this.#table;
+    const until = writer.length + maxBytes;
+    for (let i = from; i < groups.length; i++) {
+      if (writer.length >= until) return i;
+      const { key, count, measures } = groups[i]!;
       writeBytes(writer, key);
       writeUnsigned(writer, count);
       for (const measure of measures) measure.write(writer);
     }
-    this.#table = new GroupTable();
-    this.#bytes = 0;
-    return copyBytes(writer.view());
+    return null;
   }
 
   /**
@@ -84,18 +98,13 @@ export class Accumulator {
     return reader.at;
   }
 
-  /** The elements of the answer's `groups`, one by one, as all together may take long. */
-  *groupTexts(): Generator<string> {
+  /** The elements of the answer's `groups`, one by one, as all together may take long. Null is only a pause. */
+  *groupTexts(): Generator<string | null> {
     // Without `groupBy` there is one group, even if no value has matched.
     if (this.#parts.length === 0) this.#groupOf(new Uint8Array(0), 0, 0);
-    for (const { key, count, measures } of this.#table.groups.toSorted((a, b) => compareKeys(a.key, b.key))) {
+    for (const { key, count, measures } of yield* sortGroups(this.#table.groups)) {
       yield `{"by":${byJson(key)},"count":${count},"values":${this.#results.json(measures)}}`;
     }
-  }
-
-  /** The member `groups` of the answer. */
-  groupsJson(): string {
-    return `[${[...this.groupTexts()].join()}]`;
   }
 
   /** Gives the value to the measures, and returns by how many bytes they have grown. */

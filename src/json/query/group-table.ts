@@ -22,6 +22,8 @@ export class GroupTable {
   readonly groups: Group[] = [];
   /** A position in `groups`, plus 1; 0 is an empty slot. */
   #slots = new Uint32Array(MIN_SLOTS);
+  /** Of each group, so that growing reads no key again. Keys may have 16 MiB in all. */
+  readonly #hashes: number[] = [];
   readonly #crowded = new Map<string, Group>();
 
   find(bytes: Uint8Array, start: number, length: number): Group | undefined {
@@ -39,6 +41,7 @@ export class GroupTable {
   /** No other group may have its key. */
   insert(group: Group): void {
     this.groups.push(group);
+    this.#hashes.push(hashOf(group.key, 0, group.key.length));
     if (this.groups.length * SLOTS_PER_GROUP <= this.#slots.length) {
       this.#place(group, this.groups.length - 1);
       return;
@@ -50,7 +53,7 @@ export class GroupTable {
 
   #place(group: Group, position: number): void {
     const slots = this.#slots;
-    const hash = hashOf(group.key, 0, group.key.length);
+    const hash = this.#hashes[position]!;
     for (let probe = 0; probe < MAX_PROBES; probe++) {
       const slot = (hash + probe) & (slots.length - 1);
       if (slots[slot] !== 0) continue;

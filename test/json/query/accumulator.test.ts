@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { ComputeJson, GroupByJson, GroupJson } from '../../../src/base/query-json.js';
 import { hashOf } from '../../../src/json/query/group-table.js';
-import { accumulated, type Grouping, merged } from './aggregating.js';
+import { accumulated, type Grouping, groupsJson, merged } from './aggregating.js';
 
 function resultOf(compute: ComputeJson, values: readonly string[]): string {
-  return /"x":(.*)\}\}\]$/.exec(accumulated({ compute: { x: compute } }, values).groupsJson())![1]!;
+  return /"x":(.*)\}\}\]$/.exec(groupsJson(accumulated({ compute: { x: compute } }, values)))![1]!;
 }
 
 /** Each group as `by × count`. */
 function counts(groupBy: readonly GroupByJson[], values: readonly string[]): string {
-  const groups = accumulated({ groupBy }, values).groupsJson();
+  const groups = groupsJson(accumulated({ groupBy }, values));
   return [...groups.matchAll(/"by":\[(.*?)\],"count":(\d+)/g)].map(([, by, count]) => `${by}×${count}`).join(' ');
 }
 
@@ -21,10 +21,10 @@ const tooLarge = (message: RegExp): object => ({ code: 'too_large', message });
 test('without groupBy there is one group, also of no values, and with it there is none', () => {
   const compute = { s: { $sum: 'a' }, m: { $min: 'a' }, q: { $quantile: 'a', q: 0.5 } };
   assert.equal(
-    merged({ compute }, [[], []]).groupsJson(),
+    groupsJson(merged({ compute }, [[], []])),
     '[{"by":[],"count":0,"values":{"s":null,"m":null,"q":null}}]',
   );
-  assert.equal(accumulated({ groupBy: ['a'], compute }, []).groupsJson(), '[]');
+  assert.equal(groupsJson(accumulated({ groupBy: ['a'], compute }, [])), '[]');
 });
 
 test('a key counts once for each distinct value, and what is no scalar is null', () => {
@@ -85,7 +85,7 @@ test('10,000 groups are allowed and one more is not, also when partial results m
   const values = times(10_000, String);
   const full = accumulated({ groupBy: [''] }, values);
   assert.deepEqual(
-    (JSON.parse(full.groupsJson()) as GroupJson[]).map(({ by }) => JSON.stringify(by[0])),
+    (JSON.parse(groupsJson(full)) as GroupJson[]).map(({ by }) => JSON.stringify(by[0])),
     values,
   );
   assert.throws(() => full.merge(accumulated({ groupBy: [''] }, ['-1']).takePartial()), tooLarge(/10000 groups/));
@@ -128,4 +128,21 @@ test('a partial result that is cut short, or is of another aggregate, is refused
     assert.throws(() => accumulated(grouping, []).merge(partial.subarray(0, length)), { code: 'corruption' });
   }
   assert.throws(() => accumulated({ groupBy: ['a', 'b'] }, []).merge(partial), { code: 'corruption' });
+});
+
+test('the sort of many groups pauses often, and more often for long keys', () => {
+  const pausesWith = (stem: string): number => {
+    const names = Array.from({ length: 1001 }, (_, i) => `${stem}${(i * 389) % 1001}`);
+    const texts = [
+      ...accumulated(
+        { groupBy: [''] },
+        names.map((name) => `"${name}"`),
+      ).groupTexts(),
+    ];
+    const found = texts.flatMap((text) => (text === null ? [] : (JSON.parse(text) as GroupJson).by));
+    assert.deepEqual(found, names.toSorted());
+    return texts.length - names.length;
+  };
+  assert.ok(pausesWith('') >= 10);
+  assert.ok(pausesWith('x'.repeat(100)) >= 200);
 });

@@ -25,3 +25,8 @@ export function merged(grouping: Grouping, pieces: readonly (readonly string[])[
   for (const piece of pieces) whole.merge(accumulated(grouping, piece).takePartial());
   return whole;
 }
+
+/** The member `groups` of the answer. */
+export function groupsJson(accumulator: Accumulator): string {
+  return `[${[...accumulator.groupTexts()].filter((text) => text !== null).join()}]`;
+}

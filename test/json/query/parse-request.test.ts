@@ -5,6 +5,7 @@ import { Accumulator } from '../../../src/json/query/accumulator.js';
 import { parseAggregate, parseQuery } from '../../../src/json/query/parse-request.js';
 import { MAX_PREFIX_BYTES } from '../../../src/json/query/request-object.js';
 import { MAX_USER_KEY_BYTES } from '../../../src/lsm/row-key.js';
+import { groupsJson } from './aggregating.js';
 
 const body = (members: string): Buffer => Buffer.from(`{"prefix":"a:",${members}}`);
 const DEFAULTS = { prefix: '', filter: MATCH_ALL, at: null, index: null, explain: false, timeoutMs: 10_000 };
@@ -51,7 +52,7 @@ test('any text is the name of a result, in the order of the request', () => {
   const names = ['"__proto__"', '"2"', '"1"', '""', '"a\\"\\n"'];
   const request = parseAggregate(body(`"compute":{${names.map((name) => `${name}:{"$sum":"a"}`).join()}}`));
   const values = names.map((name) => `${name}:null`).join();
-  assert.equal(new Accumulator(request).groupsJson(), `[{"by":[],"count":0,"values":{${values}}}]`);
+  assert.equal(groupsJson(new Accumulator(request)), `[{"by":[],"count":0,"values":{${values}}}]`);
 });
 
 test('a prefix must be there, and must be the start of a key', () => {

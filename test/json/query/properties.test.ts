@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
 import type { ComputeJson, GroupByJson } from '../../../src/base/query-json.js';
-import { accumulated, type Grouping, merged } from './aggregating.js';
+import { accumulated, type Grouping, groupsJson, merged } from './aggregating.js';
 import { absolute, aligned, exact, modelGroups, ranked } from './model.js';
 
 const PATHS = ['a', 'b', 'c.d', 'c', ''];
@@ -76,8 +76,8 @@ test('groups and their size are those of the model, for every order and split of
     // After `takePartial` the accumulator is as good as new.
     split.merge(partial);
     const expected = modelGroups(request, values);
-    assert.equal(direct.groupsJson(), expected, `seed ${seed}`);
-    assert.equal(split.groupsJson(), expected, `seed ${seed}`);
+    assert.equal(groupsJson(direct), expected, `seed ${seed}`);
+    assert.equal(groupsJson(split), expected, `seed ${seed}`);
   }
 });
 
@@ -86,7 +86,7 @@ test('each step rounds each kind of number as the model does', () => {
   for (const step of STEPS) {
     const request = { groupBy: [{ path: '', step }] };
     const values = [...EDGES, ...Array.from({ length: 100 }, () => number(random))];
-    assert.equal(accumulated(request, values).groupsJson(), modelGroups(request, values), `step ${step}`);
+    assert.equal(groupsJson(accumulated(request, values)), modelGroups(request, values), `step ${step}`);
   }
 });
 
@@ -98,7 +98,7 @@ test('quantiles of dense numbers are within 1 % of the true ones, and are those 
     const values = Array.from({ length: 120 }, draw);
     for (const q of [0, 0.1, 0.29, 0.5, 0.77, 1]) {
       const request = { compute: { x: { $quantile: '', q } } };
-      const groups = merged(request, pieces(random, values)).groupsJson();
+      const groups = groupsJson(merged(request, pieces(random, values)));
       assert.equal(groups, modelGroups(request, values), `seed ${seed}, q ${q}`);
       const [sorted, position] = ranked(values, q);
       const [found, expected] = aligned(exact(/"x":([^}]+)/.exec(groups)![1]!), sorted[position]!);
@@ -112,7 +112,7 @@ test('the middle of the widest bucket is within 1 % of both its ends, at each fi
     const [least, greatest] = [first, Math.min(9999, first + Math.floor((first * 17) / 1000)) + 0.999];
     for (const median of [least, greatest]) {
       const values = [least, median, greatest].map(String);
-      const groups = accumulated({ compute: { x: { $quantile: '', q: 0.5 } } }, values).groupsJson();
+      const groups = groupsJson(accumulated({ compute: { x: { $quantile: '', q: 0.5 } } }, values));
       assert.ok(Math.abs(Number(/"x":([^}]+)/.exec(groups)![1]) - median) < 0.0096 * median, groups);
     }
   }
