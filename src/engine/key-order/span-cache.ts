@@ -1,8 +1,11 @@
 import { compareBytes } from '../../base/bytes.js';
 import type { Span } from './span.js';
 
-/** Adding a span moves the later ones in their array, which takes microseconds with so many. */
-const MAX_SPANS = 16_384;
+/**
+ * Adding a span moves the later ones in their array, which takes about 10 us with so many. So many
+ * spans of index rows take 200 MiB. With fewer, a large cache would leave most of its share unused.
+ */
+const MAX_SPANS = 65_536;
 /** An eviction leaves this share of the bytes. */
 const KEPT_SHARE = 255 / 256;
 
