@@ -9,6 +9,8 @@ import { keyHead } from '../key-head.js';
 
 /** The heads of a group take two cache lines. */
 const GROUP_SIZE = 32;
+/** Fewer separators are searched faster without their groups. */
+const MIN_GROUPED = 256;
 
 /** Ascending row keys. Key i ends at `keyEnds[i]`, where the next one begins. */
 export interface Separators {
@@ -63,6 +65,7 @@ export function countNotAfter(
   keyLength: number,
   revision: Revision,
 ): number {
+  if (heads.length < MIN_GROUPED) return firstAfter(all, 0, heads.length, key, keyStart, keyLength, revision);
   const group = firstAfter(firsts, 0, common.length, key, keyStart, keyLength, revision) - 1;
   if (group < 0) return 0;
   const head = keyHead(key, keyStart + common[group]!, keyStart + keyLength);

@@ -17,7 +17,7 @@ test('the index finds the last separator that is not after the target, in any gr
     const end = Array.from({ length: random.below(7) }, () => '\0a\xff'[random.below(3)]).join('');
     return { key: Buffer.from(stems[random.below(stems.length)] + end, 'latin1'), revision: 1 + random.below(40) };
   };
-  for (const count of [1, 32, 33, 65, 1500]) {
+  for (const count of [1, 255, 256, 257, 1500]) {
     const separators = Array.from({ length: count }, place).sort(compare);
     const builder = new TableIndexBuilder();
     for (const { key, revision } of separators) builder.add(key, revision, 100);
