@@ -23,6 +23,7 @@ const START = 0;
 const END = 1;
 const LINK = 2;
 const FIELDS = 3;
+const MAX_POOLED_NUMBERS = 256;
 
 /**
  * Valid JSON text and the position of every value in it, found in one pass. The values are numbered
@@ -41,7 +42,7 @@ export class JsonText {
     this.bytes = bytes;
     // Room for as many values as a text can have. Unused pages are never touched and take no
     // memory.
-    const outline = new Uint32Array(FIELDS * ((bytes.length >> 1) + 1));
+    const outline = zeros(FIELDS * ((bytes.length >> 1) + 1));
     this.#outline = outline;
     const open: number[] = [];
     let count = 0;
@@ -149,6 +150,15 @@ export class JsonText {
     return this.bytes.toString('utf8', start + 1, end - 1);
   }
 
+  /** Whether a string equals this ASCII text. Without escapes it makes no JavaScript string. */
+  isAscii(string: number, ascii: string): boolean {
+    if (this.hasEscapes(string)) return this.string(string) === ascii;
+    const start = this.start(string) + 1;
+    if (this.end(string) - 1 - start !== ascii.length) return false;
+    for (let i = 0; i < ascii.length; i++) if (this.bytes[start + i] !== ascii.charCodeAt(i)) return false;
+    return true;
+  }
+
   /** The unchanged text of a value. */
   source(value: number): string {
     return this.bytes.toString('utf8', this.start(value), this.end(value));
@@ -160,6 +170,13 @@ export class JsonText {
     while (at > 0 && this.bytes[at - 1]! <= SPACE) at--;
     return at;
   }
+}
+
+/** A short array comes from the pool of `Buffer`: memory of its own costs more than outlining a request. */
+function zeros(length: number): Uint32Array {
+  if (length > MAX_POOLED_NUMBERS) return new Uint32Array(length);
+  const { buffer, byteOffset } = Buffer.allocUnsafe(length * Uint32Array.BYTES_PER_ELEMENT);
+  return new Uint32Array(buffer, byteOffset, length).fill(0);
 }
 
 function endsWord(byte: number): boolean {

@@ -26,7 +26,9 @@ function refusal(text: string, expected: string): CairnError {
 }
 
 export function pointerTo(steps: readonly string[]): string {
-  return steps.map((step) => `/${step.replaceAll('~', '~0').replaceAll('/', '~1')}`).join('');
+  let pointer = '';
+  for (const step of steps) pointer += `/${/[~/]/.test(step) ? step.replaceAll('~', '~0').replaceAll('/', '~1') : step}`;
+  return pointer;
 }
 
 /** Shortens a text for an error: a pointer may have a megabyte. */

@@ -33,7 +33,8 @@ export function conjuncts(filter: FilterNode): readonly FilterNode[] {
 }
 
 export function allOf(filters: readonly FilterNode[]): FilterNode {
-  const children = filters.flatMap(conjuncts);
+  const children: FilterNode[] = [];
+  for (const filter of filters) children.push(...conjuncts(filter));
   return children.length === 1 ? children[0]! : { op: '$and', children };
 }
 

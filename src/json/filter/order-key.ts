@@ -2,6 +2,7 @@
 // another, so keys can be joined, and inverting a key's bytes reverses its order. Index rows store
 // these keys: README.md has the format, which must never change.
 
+import { copyBytes } from '../../base/bytes.js';
 import { operandText, type Operand } from './filter.js';
 import { NumberParts } from './number-parts.js';
 import type { PathValues } from './path-values.js';
@@ -40,6 +41,7 @@ export const NUMBER_KEYS: KeyBounds = { start: Uint8Array.of(NEGATIVE), end: Uin
 export const STRING_KEYS: KeyBounds = { start: Uint8Array.of(STRING), end: Uint8Array.of(STRING + 1) };
 
 const NUMBER = new NumberParts();
+const KEY = new Uint8Array(MAX_ORDER_KEY_BYTES);
 const CHARACTERS = new Uint8Array(MAX_ORDERED_LENGTH + 3);
 
 /** Writes the key of the value at a span to `out`, and returns the offset after it. */
@@ -66,8 +68,7 @@ export function writeSortKey(values: PathValues, isDescending: boolean, out: Uin
 
 export function operandKey(operand: Operand): Uint8Array {
   const json = Buffer.from(operandText(operand));
-  const key = new Uint8Array(MAX_ORDER_KEY_BYTES);
-  return key.slice(0, writeOrderKey(json, 0, json.length, key, 0));
+  return copyBytes(KEY, 0, writeOrderKey(json, 0, json.length, KEY, 0));
 }
 
 /** The offset after the ascending key that begins at `at`. */

@@ -28,16 +28,16 @@ function pointerSteps(text: string, where: string): readonly string[] {
 
 function dottedSteps(text: string, where: string): readonly string[] {
   const steps = text.split('.', MAX_JSON_DEPTH + 1);
-  const found = `found ${JSON.stringify(shortened(text))}`;
+  const found = (): string => `found ${JSON.stringify(shortened(text))}`;
   if (steps.length > MAX_JSON_DEPTH)
-    throw invalidQuery(where, `expected a path of at most ${MAX_JSON_DEPTH} steps, ${found}`);
+    throw invalidQuery(where, `expected a path of at most ${MAX_JSON_DEPTH} steps, ${found()}`);
   if (steps.includes('')) {
     const remedy = 'For a name that is empty or has a dot, write the path as a JSON pointer, such as "/a.b"';
-    throw invalidQuery(where, `expected a name before and after each dot, ${found}. ${remedy}`);
+    throw invalidQuery(where, `expected a name before and after each dot, ${found()}. ${remedy}`);
   }
   if (text.startsWith('$')) {
     const remedy = 'Leave out the "$", or write a JSON pointer such as "/$ref" if the name has it';
-    throw invalidQuery(where, `expected a path that does not begin with "$", ${found}. ${remedy}`);
+    throw invalidQuery(where, `expected a path that does not begin with "$", ${found()}. ${remedy}`);
   }
   return steps;
 }

@@ -25,9 +25,11 @@ const AGGREGATE_MEMBERS = [...SELECTION_MEMBERS, 'groupBy', 'compute'];
 export function parseQuery(body: Uint8Array): QueryRequest {
   const members = readRequest(body).object(QUERY_MEMBERS, QUERY_HINTS);
   const [sort, cursor] = [members.get('sort'), members.get('cursor')];
+  // The members are named, as a spread among others takes V8's slow path.
+  const { prefix, filter, at, index, explain, timeoutMs } = parseSelection(members);
   return {
     kind: 'query',
-    ...parseSelection(members),
+    prefix, filter, at, index, explain, timeoutMs,
     sort: sort === undefined ? [] : parseSort(sort),
     limit: members.get('limit')?.wholeNumber(1, MAX_LIMIT) ?? DEFAULT_LIMIT,
     keysOnly: members.get('keysOnly')?.flag() ?? false,

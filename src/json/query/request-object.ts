@@ -106,18 +106,34 @@ export class Member {
     });
   }
 
-  /** An object that has no other members than `names`. */
+  /** An object that has no other members than `names`, which are ASCII without "/" and "~". */
   object(names: readonly string[], hints?: Hints): Members {
+    const members = this.#knownMembers(names);
+    if (members === null) throw this.#wrongObject(names, hints);
+    return new Members(this, names, members);
+  }
+
+  /** The member for each of `names`. Null if this is no object, or has a name that is unknown or repeated. */
+  #knownMembers(names: readonly string[]): (Member | undefined)[] | null {
+    if (!this.isObject) return null;
+    const { text, value } = this;
+    const members = new Array<Member | undefined>(names.length);
+    for (let child = value + 1; child < text.next(value); child = text.next(child + 1)) {
+      const at = names.findIndex((name) => text.isAscii(child, name));
+      if (at < 0 || members[at] !== undefined) return null;
+      members[at] = new Member(text, child + 1, `${this.where}/${names[at]}`);
+    }
+    return members;
+  }
+
+  /** `entries` throws the errors that are not about an unknown name. */
+  #wrongObject(names: readonly string[], hints?: Hints): CairnError {
     const list = names.map((name) => `"${name}"`).join(', ');
-    const entries = this.entries(`an object with ${list}`);
-    for (const [name, member] of entries) {
-      if (names.includes(name)) continue;
+    const [name, member] = this.entries(`an object with ${list}`).find(([each]) => !names.includes(each))!;
       const plain = name.toLowerCase().replaceAll(/[-_]/g, '');
       const similar = names.find((known) => [plain, `$${plain}`].includes(known.toLowerCase()));
       const remedy = similar === undefined ? hints?.get(plain) : `Write "${similar}"`;
-      throw member.refusal(`expected one of ${list}, found ${JSON.stringify(shortened(name))}`, remedy);
-    }
-    return new Members(this, new Map(entries));
+      return member.refusal(`expected one of ${list}, found ${JSON.stringify(shortened(name))}`, remedy);
   }
 
   wrong(expected: string, remedy?: string): CairnError {
@@ -131,15 +147,18 @@ export class Member {
 
 export class Members {
   readonly #object: Member;
-  readonly #members: ReadonlyMap<string, Member>;
+  readonly #names: readonly string[];
+  /** For each name. */
+  readonly #members: readonly (Member | undefined)[];
 
-  constructor(object: Member, members: ReadonlyMap<string, Member>) {
+  constructor(object: Member, names: readonly string[], members: readonly (Member | undefined)[]) {
     this.#object = object;
+    this.#names = names;
     this.#members = members;
   }
 
   get(name: string): Member | undefined {
-    return this.#members.get(name);
+    return this.#members[this.#names.indexOf(name)];
   }
 
   required(name: string, remedy: string): Member {
