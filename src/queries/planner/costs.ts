@@ -14,6 +14,8 @@ const PARTIAL_ORDER_FACTOR = 2;
 const MAX_RANGES_FACTOR = 4;
 /** On a few keys all plans are fast, and the index is what the user has made for the query. */
 const SCAN_HANDICAP_KEYS = 50;
+/** An index in the order of the query with at most so many rows beats a scan of any number of keys. */
+export const FEW_ROWS = Math.floor(SCAN_HANDICAP_KEYS / (ROW_COST + VALUE_COST));
 
 export interface Counts {
   /** The data are so many times as large as these counts. */

@@ -13,7 +13,7 @@ import type { FilterNode } from '../../json/filter/filter.js';
 import { Matcher } from '../../json/filter/matcher.js';
 import type { TimeSlice } from '../../ports/slice.js';
 import type { AccessPath } from './access-path.js';
-import { byPromise, priced, rowsCost, type Counts, type Demand, type PricedPlan } from './costs.js';
+import { byPromise, FEW_ROWS, priced, rowsCost, type Counts, type Demand, type PricedPlan } from './costs.js';
 import type { RowCount, Sample, SampledValue, SampledValues } from './sample.js';
 
 const FIRST_MAX_ROWS = 200;
@@ -42,6 +42,18 @@ export interface Contest extends Demand {
 export function idealPath({ paths, isSorted }: Pick<Contest, 'paths' | 'isSorted'>): AccessPath | undefined {
   if (!isSorted) return undefined;
   return paths.filter((path) => path.isTight && path.ordering === 'whole' && !path.meetsOtherKeys).sort(byPromise)[0];
+}
+
+/**
+ * Whether an only index has so few rows in all partitions that `rankPlans` would choose it, whatever
+ * the keys are. The engine keeps the merged rows, so the read that follows does not seek them again.
+ */
+export async function hasFewRows(narrow: Sample, path: AccessPath): Promise<boolean> {
+  const sample = narrow.wide ?? narrow;
+  const isOneRange = path.ranges.length === 2 && path.ranges[1]!.fixed === path.allowed.length;
+  if (!isOneRange || path.ordering !== 'whole' || path.meetsOtherKeys || sample.scale > 1) return false;
+  const { irregular, isExact } = await sample.countRows(path, FEW_ROWS + 1);
+  return isExact && irregular === 0;
 }
 
 /** All plans, the cheapest first. */

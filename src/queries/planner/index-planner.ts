@@ -13,7 +13,7 @@ import type { Candidates, IndexPlan, Plan, Planner, Planning, PlanRead } from '.
 import { rangeOf } from '../replica-reads.js';
 import { AccessPath, wantedOf, type Wanted } from './access-path.js';
 import type { PricedPlan } from './costs.js';
-import { idealPath, rankPlans, type Contest } from './estimates.js';
+import { hasFewRows, idealPath, rankPlans, type Contest } from './estimates.js';
 import { Sample } from './sample.js';
 import { suggestIndex } from './suggestion.js';
 
@@ -120,7 +120,9 @@ export class IndexPlanner implements Planner {
       for (const path of paths) if (path !== ideal) rejected.set(path.index, reason);
       return { path: ideal, rejected };
     }
-    const [winner, ...losers] = await rankPlans(this.#sampleOf(planning), contest);
+    const sample = this.#sampleOf(planning);
+    if (paths.length === 1 && (await hasFewRows(sample, paths[0]!))) return { path: paths[0]!, rejected };
+    const [winner, ...losers] = await rankPlans(sample, contest);
     for (const loser of losers)
       if (loser.path !== null) rejected.set(loser.path.index, () => whyDearer(loser, winner!));
     return { path: winner!.path, rejected };
