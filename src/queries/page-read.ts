@@ -82,7 +82,9 @@ export class PageRead {
 
   async #readFrom(partitions: readonly number[], from: Progress): Promise<void> {
     const byNode = await this.#options.parts.chooseNodes(this.#timestamp, partitions, this.#failures, from.deadlineMs);
-    await Promise.all(Array.from(byNode, ([nodeId, own]) => this.#readOn(nodeId, own, { ...from })));
+    const reads: Promise<void>[] = [];
+    for (const [nodeId, own] of byNode) reads.push(this.#readOn(nodeId, own, { ...from }));
+    await (reads.length === 1 ? reads[0] : Promise.all(reads));
   }
 
   async #readOn(nodeId: string, partitions: readonly number[], progress: Progress): Promise<void> {

@@ -4,6 +4,7 @@ import { partitionOfRange } from '../base/placement.js';
 import type { Principal } from '../base/principal.js';
 import type { IndexDefinitionJson, PlanJson } from '../base/query-json.js';
 import type { Revision } from '../base/times.js';
+import type { Group } from '../groups/group.js';
 import type { AnyRequest, QueryRequest } from '../json/query/request.js';
 import { DiskError } from '../ports/disk.js';
 import type { TimeSlice } from '../ports/slice.js';
@@ -151,9 +152,11 @@ export class QueryRun implements PageReader {
 
   #planningAt({ revision, indexes }: PinnedTimestamp, unreadable: ReadonlySet<string>): Planning {
     const partitions = this.#partitions;
-    const groups = partitions
-      .map((partition) => this.#options.host.groups[partition]!)
-      .filter((group) => group.isPresent && group.appliedIndex >= indexes.get(group.partition)!);
+    const groups: Group[] = [];
+    for (const partition of partitions) {
+      const group = this.#options.host.groups[partition]!;
+      if (group.isPresent && group.appliedIndex >= indexes.get(partition)!) groups.push(group);
+    }
     const { maySee } = this.#client;
     return {
       request: this.#request,

@@ -209,7 +209,8 @@ export class RoutedService implements Service {
     const { queries } = this.#options;
     if (queries === undefined) return Promise.reject(new CairnError('not_implemented', 'this node has no queries'));
     const guard = this.#guardOf(options);
-    return queries.run(request, guard === undefined ? options : { ...options, refusal: guard.refusal });
+    // A spread that adds a member takes V8's slow path.
+    return queries.run(request, guard === undefined ? options : Object.assign({}, options, { refusal: guard.refusal }));
   }
 
   async openWatch(options: WatchOptions): Promise<Watch> {
