@@ -27,7 +27,8 @@ function refusal(text: string, expected: string): CairnError {
 
 export function pointerTo(steps: readonly string[]): string {
   let pointer = '';
-  for (const step of steps) pointer += `/${/[~/]/.test(step) ? step.replaceAll('~', '~0').replaceAll('/', '~1') : step}`;
+  for (const step of steps)
+    pointer += `/${/[~/]/.test(step) ? step.replaceAll('~', '~0').replaceAll('/', '~1') : step}`;
   return pointer;
 }
 

@@ -29,7 +29,12 @@ export function parseQuery(body: Uint8Array): QueryRequest {
   const { prefix, filter, at, index, explain, timeoutMs } = parseSelection(members);
   return {
     kind: 'query',
-    prefix, filter, at, index, explain, timeoutMs,
+    prefix,
+    filter,
+    at,
+    index,
+    explain,
+    timeoutMs,
     sort: sort === undefined ? [] : parseSort(sort),
     limit: members.get('limit')?.wholeNumber(1, MAX_LIMIT) ?? DEFAULT_LIMIT,
     keysOnly: members.get('keysOnly')?.flag() ?? false,

@@ -130,10 +130,10 @@ export class Member {
   #wrongObject(names: readonly string[], hints?: Hints): CairnError {
     const list = names.map((name) => `"${name}"`).join(', ');
     const [name, member] = this.entries(`an object with ${list}`).find(([each]) => !names.includes(each))!;
-      const plain = name.toLowerCase().replaceAll(/[-_]/g, '');
-      const similar = names.find((known) => [plain, `$${plain}`].includes(known.toLowerCase()));
-      const remedy = similar === undefined ? hints?.get(plain) : `Write "${similar}"`;
-      return member.refusal(`expected one of ${list}, found ${JSON.stringify(shortened(name))}`, remedy);
+    const plain = name.toLowerCase().replaceAll(/[-_]/g, '');
+    const similar = names.find((known) => [plain, `$${plain}`].includes(known.toLowerCase()));
+    const remedy = similar === undefined ? hints?.get(plain) : `Write "${similar}"`;
+    return member.refusal(`expected one of ${list}, found ${JSON.stringify(shortened(name))}`, remedy);
   }
 
   wrong(expected: string, remedy?: string): CairnError {

@@ -69,6 +69,15 @@ test('the index with the fewest rows wins, and a scan where the filter keeps mos
   assert.deepEqual(await countBy({ n: { $gt: 300 } }), { index: null, examined: COUNT });
 });
 
+test('an only index wins with few rows even if all keys match, and loses with many', async () => {
+  const planUnder = async (start: string): Promise<unknown[]> => {
+    const { plan } = await world.run(query(world.service, { prefix: start, filter: { tags: 'all' } }));
+    return [plan.index, plan.examined];
+  };
+  assert.deepEqual(await planUnder('order:0000'), ['tags', 10]);
+  assert.deepEqual(await planUnder('order:000'), [null, 100]);
+});
+
 test('an index for the order loses where few keys match', async () => {
   assert.deepEqual(await planOf({ filter: { user: 7 }, sort: ['n'], limit: 10 }), ['user', true, 12]);
   assert.deepEqual(await planOf({ filter: { total: -1 }, sort: ['n'] }), [null, true, COUNT]);
