@@ -117,7 +117,7 @@ export class Member {
   #knownMembers(names: readonly string[]): (Member | undefined)[] | null {
     if (!this.isObject) return null;
     const { text, value } = this;
-    const members = new Array<Member | undefined>(names.length);
+    const members = names.map((): Member | undefined => undefined);
     for (let child = value + 1; child < text.next(value); child = text.next(child + 1)) {
       const at = names.findIndex((name) => text.isAscii(child, name));
       if (at < 0 || members[at] !== undefined) return null;
