@@ -16,7 +16,7 @@ import type { PathValues } from '../json/filter/path-values.js';
 import { parsePath, type Path } from '../json/filter/path.js';
 import type { Cursor } from '../lsm/cursor.js';
 import { recordPayloadStart } from '../lsm/record.js';
-import { readSpace, writeSpace } from '../lsm/row-key.js';
+import { writeSpace } from '../lsm/row-key.js';
 
 export interface IndexDefinition extends IndexDefinitionJson {
   readonly name: string;
@@ -83,8 +83,8 @@ export class Index {
   }
 
   /** Finds the values of each field in JSON text. They are valid until the next call. */
-  read(value: Uint8Array, start: number, end: number): readonly PathValues[] {
-    this.#reader.read(value, start, end);
+  read(value: Uint8Array, start: number, end: number, words?: DataView): readonly PathValues[] {
+    this.#reader.read(value, start, end, words);
     return this.#fields;
   }
 }
@@ -144,6 +144,9 @@ export class IndexRows {
   /** Whether the value is irregular for the index that was added last. */
   isIrregular = false;
   #ends: number[] = [];
+  /** Old values mostly lie in the same memtable, so one view serves many. */
+  #viewed: Uint8Array | null = null;
+  #words: DataView | undefined;
 
   start(row: number): number {
     return row === 0 ? 0 : this.#ends[row - 1]!;
@@ -153,9 +156,18 @@ export class IndexRows {
     return this.#ends[row]!;
   }
 
-  /** The id of the index that a row belongs to. */
-  idOf(row: number): number {
-    return readSpace(this.bytes, this.start(row));
+  /** Compares a row with one of `other`. */
+  compare(row: number, other: IndexRows, otherRow: number): number {
+    const start = this.start(row);
+    const otherStart = other.start(otherRow);
+    return compareRanges(
+      this.bytes,
+      start,
+      this.end(row) - start,
+      other.bytes,
+      otherStart,
+      other.end(otherRow) - otherStart,
+    );
   }
 
   clear(): void {
@@ -171,7 +183,11 @@ export class IndexRows {
 
   /** Does what `fill` does, but keeps the rows of indexes with lower ids. */
   add(index: Index, key: Uint8Array, value: Uint8Array, start: number, end: number): void {
-    const fields = index.read(value, start, end);
+    if (value !== this.#viewed) {
+      this.#viewed = value;
+      this.#words = new DataView(value.buffer, value.byteOffset, value.length);
+    }
+    const fields = index.read(value, start, end, this.#words);
     const { arrayField } = index;
     let isRegular = key.length <= MAX_INDEXED_KEY_BYTES;
     for (let i = 0; i < fields.length; i++) if (i !== arrayField && fields[i]!.hasArray) isRegular = false;
@@ -180,6 +196,19 @@ export class IndexRows {
     if (!isRegular) this.#addIrregular(index, key);
     else if (arrayField < 0) this.#addRegular(index, fields, 0, key);
     else for (let i = 0; i < elements.count; i++) this.#addRegular(index, fields, i, key);
+  }
+
+  /** Calls `add` for each index. Their ids must ascend. */
+  addAll(indexes: readonly Index[], key: Uint8Array, value: Uint8Array, start: number, end: number): void {
+    for (let i = 0; i < indexes.length; i++) this.add(indexes[i]!, key, value, start, end);
+  }
+
+  /** Adds a row of `other`, which must be above all rows here. */
+  append(other: IndexRows, row: number): void {
+    const bytes = other.bytes.subarray(other.start(row), other.end(row));
+    const at = this.#reserve(bytes.length);
+    this.bytes.set(bytes, at);
+    this.#ends[this.count++] = at + bytes.length;
   }
 
   /** Returns a copy that takes no more memory than it needs. */
@@ -215,15 +244,21 @@ export class IndexRows {
 
   /** Begins a row that has at most `maxBytes` behind its head, and returns where those go. */
   #begin(head: Uint8Array, maxBytes: number): number {
+    const at = this.#reserve(HEAD_BYTES + maxBytes);
+    copyInto(this.bytes, at, head);
+    return at + HEAD_BYTES;
+  }
+
+  /** Makes room for another row, and returns where it begins. */
+  #reserve(maxBytes: number): number {
     const at = this.start(this.count);
-    const needed = at + HEAD_BYTES + maxBytes;
+    const needed = at + maxBytes;
     if (needed > this.bytes.length) {
       const larger = new Uint8Array(2 * needed);
       larger.set(this.bytes);
       this.bytes = larger;
     }
-    copyInto(this.bytes, at, head);
-    return at + HEAD_BYTES;
+    return at;
   }
 }
 

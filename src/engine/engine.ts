@@ -11,10 +11,12 @@ import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
 import type { Cursor } from '../lsm/cursor.js';
 import type { PrefetchList } from '../lsm/memtable/hash-index.js';
+import type { Memtable } from '../lsm/memtable/memtable.js';
 import { isTombstone } from '../lsm/record.js';
 import {
   isScannedByUsers,
   isShortLived,
+  LATEST,
   MAX_ROW_KEY_BYTES,
   makeRowKey,
   readSpace,
@@ -454,6 +456,17 @@ export class Engine {
   }
 
   /**
+   * Looks for the newest version of a user's key in the memtables alone, also in the one that was
+   * flushed last (memtable-set.ts). If it returns true, `hit` has the version.
+   */
+  lookupRecent(space: number, key: Uint8Array, hash: number): boolean {
+    this.#blockedAt = -1;
+    const flushed = this.#memtables.wantFlushed();
+    if (this.#lookupMemtables(space, key, 0, key.length, hash, LATEST)) return true;
+    return flushed !== null && this.#takeHit(flushed, flushed.find(space, key, 0, key.length, hash, LATEST));
+  }
+
+  /**
    * Does the same as `lookup`, and reads blocks that are not in memory. Rejects with
    * CorruptionError or DiskError. Directly after a BLOCKED look-up of the same key it continues
    * that.
@@ -679,6 +692,10 @@ export class Engine {
       memtable = frozen[i]!.memtable;
       handle = memtable.find(space, key, keyStart, keyLength, hash, at);
     }
+    return this.#takeHit(memtable, handle);
+  }
+
+  #takeHit(memtable: Memtable, handle: number): boolean {
     if (handle === 0) return false;
     const { hit } = this;
     hit.bytes = memtable.bytes;

@@ -109,18 +109,60 @@ export class RowWriter {
     revision: Revision = 0,
   ): void {
     const recordLength = recordHeaderBytes(expiresAt > 0, contentType.length) + value.length;
-    const recordStart = this.#head(namespace, key, recordLength, revision);
+    const recordStart = this.#headAndKey(namespace, key, recordLength, revision);
     copyInto(this.#bytes, writeRecordHeader(this.#bytes, recordStart, expiresAt, contentType), value);
   }
 
   delete(namespace: number, key: RowKey, revision: Revision = 0): void {
-    const recordStart = this.#head(namespace, key, TOMBSTONE_RECORD.length, revision);
+    const recordStart = this.#headAndKey(namespace, key, TOMBSTONE_RECORD.length, revision);
     this.#bytes.set(TOMBSTONE_RECORD, recordStart);
   }
 
+  /**
+   * Puts a row that is never the only one of its entry, and so needs no hash. Its key is
+   * `keys[start .. end)`, which saves a view.
+   */
+  putDerived(
+    namespace: number,
+    keys: Uint8Array,
+    start: number,
+    end: number,
+    value: Uint8Array,
+    expiresAt: Revision,
+    revision: Revision,
+  ): void {
+    const recordLength = recordHeaderBytes(expiresAt > 0, 0) + value.length;
+    const recordStart = this.#copyKey(
+      this.#head(namespace, end - start, MANY_KEYS, recordLength, revision),
+      keys,
+      start,
+      end,
+    );
+    copyInto(this.#bytes, writeRecordHeader(this.#bytes, recordStart, expiresAt, ''), value);
+  }
+
+  deleteDerived(namespace: number, keys: Uint8Array, start: number, end: number, revision: Revision): void {
+    const keyStart = this.#head(namespace, end - start, MANY_KEYS, TOMBSTONE_RECORD.length, revision);
+    copyInto(this.#bytes, this.#copyKey(keyStart, keys, start, end), TOMBSTONE_RECORD);
+  }
+
   /** Returns where the record goes. */
-  #head(namespace: number, { bytes: key, hash }: RowKey, recordLength: number, revision: Revision): number {
-    const { length } = key;
+  #copyKey(keyStart: number, keys: Uint8Array, start: number, end: number): number {
+    const target = this.#bytes;
+    let at = keyStart;
+    for (let from = start; from < end; from++) target[at++] = keys[from]!;
+    return at;
+  }
+
+  /** Returns where the record goes. */
+  #headAndKey(namespace: number, { bytes, hash }: RowKey, recordLength: number, revision: Revision): number {
+    const keyStart = this.#head(namespace, bytes.length, hash, recordLength, revision);
+    copyInto(this.#bytes, keyStart, bytes);
+    return keyStart + bytes.length;
+  }
+
+  /** Returns where the key of `length` bytes goes. */
+  #head(namespace: number, length: number, hash: number, recordLength: number, revision: Revision): number {
     const revisionBytes = revision === 0 ? 0 : REVISION_BYTES;
     const rowBytes = ROW_HEADER_BYTES + revisionBytes + length + recordLength;
     if (this.#at + rowBytes > this.#end) this.reserve(Math.max(rowBytes, Math.min(this.length, MAX_SPARE_BYTES)));
@@ -133,12 +175,10 @@ export class RowWriter {
     writeUint32(target, at + 3, recordLength);
     at += ROW_HEADER_BYTES;
     if (revision !== 0) writeUint53(target, at, revision);
-    at += revisionBytes;
-    copyInto(target, at, key);
     this.keyHash = this.count === 0 ? hash : MANY_KEYS;
     this.count++;
     this.#at += rowBytes;
-    return at + length;
+    return at + revisionBytes;
   }
 }
 

@@ -9,7 +9,8 @@ import type { GroupHost } from '../groups/group-host.js';
 import type { ValueToStore } from '../commands/state.js';
 import { NOT_HERE, type State, type Version } from '../commands/state.js';
 import type { Key } from '../commands/key.js';
-import { IndexChanges, type FetchedIndexRows } from './index-changes.js';
+import type { FetchedRows } from './fetched-rows.js';
+import { IndexChanges } from './index-changes.js';
 import type { ValueValidator } from './value-validator.js';
 
 /** What a write has waited for between its evaluations. */
@@ -20,7 +21,7 @@ export interface Fetched {
   /** What `ValueValidator.checkInWorker` has found. */
   checked: unknown;
   /** The index rows of the values that it replaces. */
-  indexRows: FetchedIndexRows | null;
+  indexRows: FetchedRows | null;
 }
 
 interface MissingKey {

@@ -3,46 +3,26 @@
 // computed, and those that differ join the entry. If the old value is on disk, the evaluation goes on
 // to find all such keys. The writer then drops it, has them read, and evaluates again.
 
-import { compareRanges } from '../base/bytes.js';
+import { copyBytes } from '../base/bytes.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
 import { indexRowPayload, IndexRows, type Index } from '../commands/index-rows.js';
 import { IndexSet } from '../commands/index-set.js';
-import { keyName, type Key } from '../commands/key.js';
+import type { Key } from '../commands/key.js';
 import type { IndexRowsSize, IndexUpkeep, ValueToStore } from '../commands/state.js';
 import { MAX_INDEX_ROWS } from '../commands/write-limits.js';
-import { ABSENT, BLOCKED, type Engine } from '../engine/engine.js';
+import { ABSENT, BLOCKED, FOUND, type Engine } from '../engine/engine.js';
 import type { Group } from '../groups/group.js';
-import { ROW_OVERHEAD_BYTES, type RowWriter } from '../groups/rows.js';
-import { FLAG_CONTENT_TYPE, FLAG_TOMBSTONE, recordExpiresAt, recordPayloadStart } from '../lsm/record.js';
+import type { RowWriter } from '../groups/rows.js';
 import { INDEXES, LATEST, spaceOf, USER_DATA } from '../lsm/row-key.js';
-
-/** The index rows of a stored value. */
-interface StoredRows {
-  readonly rows: IndexRows;
-  expiresAt: Revision;
-}
-
-/**
- * The rows of a value that was read from disk. The value itself is not kept, as a batch may replace
- * 10,000 large ones.
- */
-interface FetchedRows extends StoredRows {
-  readonly set: IndexSet;
-  readonly replicaId: number;
-  /**
-   * The memtable that was active when the read began. While that is not flushed, every later write
-   * of the key is in memory. So writes of other keys force no second read.
-   */
-  readonly memtable: number;
-}
-
-/** What a write has fetched, by the names of its keys. */
-export type FetchedIndexRows = Map<string, FetchedRows>;
+import type { FetchedRows, FetchedValue, MissingValue } from './fetched-rows.js';
+import { hasExpired, sizeOf, StoredRows } from './stored-rows.js';
 
 /** It is above every id, and still a small integer for V8. */
 const ANY_EPOCH = 2 ** 30 - 1;
-const NO_ROWS: StoredRows = { rows: new IndexRows(), expiresAt: 0 };
+const NO_SIZE: IndexRowsSize = { rowCount: 0, bytes: 0 };
+/** Up to this size a copy of a value costs less than a new DataView of it. */
+const COPIED_VALUE_BYTES = 2048;
 
 /** Adds index rows to the entries of a leader. One object serves one evaluation after the other. */
 export class IndexChanges implements IndexUpkeep {
@@ -50,19 +30,20 @@ export class IndexChanges implements IndexUpkeep {
   /** The index rows of all entries that were appended. */
   rowsWritten = 0;
   readonly #engine: Engine;
-  readonly #before: StoredRows = { rows: new IndexRows(), expiresAt: 0 };
+  readonly #before = new StoredRows();
+  readonly #value = new Uint8Array(COPIED_VALUE_BYTES);
   readonly #after = new IndexRows();
   #set = new IndexSet();
   #epoch = ANY_EPOCH;
   #group: Group | null = null;
-  #fetched: FetchedIndexRows | null = null;
-  #missing: Key[] = [];
+  #fetched: FetchedRows | null = null;
+  #missing: MissingValue[] = [];
 
   constructor(engine: Engine) {
     this.#engine = engine;
   }
 
-  open(group: Group, set: IndexSet, fetched: FetchedIndexRows | null): void {
+  open(group: Group, set: IndexSet, fetched: FetchedRows | null): void {
     this.#group = group;
     this.#set = set;
     this.#epoch = ANY_EPOCH;
@@ -81,23 +62,9 @@ export class IndexChanges implements IndexUpkeep {
     this.rowsWritten += this.rowCount;
   }
 
-  /** The keys whose values the last evaluation missed. Later evaluations do not add to the list. */
-  takeMissing(): readonly Key[] {
+  /** The values that the last evaluation missed. Later evaluations do not add to the list. */
+  takeMissing(): readonly MissingValue[] {
     return this.#missing.splice(0);
-  }
-
-  /** Reads the values of these keys, and adds their rows to `fetched`. */
-  async fetch(group: Group, keys: readonly Key[], fetched: FetchedIndexRows): Promise<void> {
-    const { replicaId } = group;
-    const set = this.#set;
-    const memtable = this.#engine.activeMemtable;
-    const read = async ({ bytes, hash }: Key): Promise<void> => {
-      const found = await this.#engine.read(spaceOf(replicaId, USER_DATA), bytes, hash, LATEST);
-      const { rows, expiresAt } =
-        found === null ? NO_ROWS : this.#rowsOf(set.covering(bytes), bytes, found.record, 0, found.record.length);
-      fetched.set(keyName(bytes), { rows: rows.copy(), expiresAt, set, replicaId, memtable });
-    };
-    await Promise.all(keys.map(read));
   }
 
   change(
@@ -108,25 +75,23 @@ export class IndexChanges implements IndexUpkeep {
     revision: Revision,
     own: Revision,
   ): void {
-    const indexes = this.#set.covering(key.bytes);
-    const epoch = this.#epoch;
-    if (indexes.length === 0 || indexes[0]!.id > epoch) return;
+    const covering = this.#set.covering(key.bytes);
+    if (covering.length === 0) return;
+    const indexes = this.#epoch === ANY_EPOCH ? covering : createdUpTo(covering, this.#epoch);
     // The caller refuses a write above the limit, so further rows would only take time and memory.
-    if (this.rowCount > MAX_INDEX_ROWS) return;
-    // This comes first, as `value` may be a view that the next read invalidates.
-    const after = this.#newRows(indexes, key, hasExpired(expiresAt, revision) ? null : value);
-    const isBlind = value !== null && bugPlanted('index-put-stays-blind');
-    const stored = isBlind ? NO_ROWS : this.#stored(indexes, key, revision);
-    const before = stored.rows;
-    const isExpirySame = stored.expiresAt === expiresAt || bugPlanted('index-rows-keep-old-expiry');
-    const beforeCount = countUpTo(before, epoch);
-    const afterCount = countUpTo(after, epoch);
+    if (indexes.length === 0 || this.rowCount > MAX_INDEX_ROWS) return;
+    const json = hasExpired(expiresAt, revision) ? null : jsonOf(value);
+    const after = this.#newRows(indexes, key, json);
+    if (value !== null && bugPlanted('index-put-stays-blind')) this.#before.clear();
+    else if (!this.#readStored(indexes, key, revision, json)) return;
+    const before = this.#before.rows;
+    const isExpirySame = this.#before.expiresAt === expiresAt || bugPlanted('index-rows-keep-old-expiry');
     const rowRevision = bugPlanted('index-rows-at-resolve') ? 0 : own;
     // Both lists are sorted, so one merge finds what differs.
-    for (let b = 0, a = 0; b < beforeCount || a < afterCount;) {
-      const order = b === beforeCount ? 1 : a === afterCount ? -1 : compareRows(before, b, after, a);
-      if (order < 0) this.remove(rows, viewOf(before, b), rowRevision);
-      else if (order > 0 || !isExpirySame) this.#put(rows, viewOf(after, a), key, expiresAt, rowRevision);
+    for (let b = 0, a = 0; b < before.count || a < after.count;) {
+      const order = b === before.count ? 1 : a === after.count ? -1 : before.compare(b, after, a);
+      if (order < 0) this.#delete(rows, before.bytes, before.start(b), before.end(b), rowRevision);
+      else if (order > 0 || !isExpirySame) this.#put(rows, after, a, key, expiresAt, rowRevision);
       if (order <= 0) b++;
       if (order >= 0) a++;
     }
@@ -143,101 +108,103 @@ export class IndexChanges implements IndexUpkeep {
   worstChange(key: Key, value: ValueToStore | null, revision: Revision): IndexRowsSize | null {
     const indexes = this.#set.covering(key.bytes);
     if (indexes.length === 0) return null;
-    const after = this.#newRows(indexes, key, value);
-    const before = this.#stored(indexes, key, revision).rows;
-    const bytes = maxBytesOf(before, 0, before.count, key) + maxBytesOf(after, 0, after.count, key);
-    return { rowCount: before.count + after.count, bytes };
+    const after = sizeOf(this.#newRows(indexes, key, jsonOf(value)), key);
+    const before = this.#storedSize(indexes, key, revision);
+    return { rowCount: before.rowCount + after.rowCount, bytes: before.bytes + after.bytes };
   }
 
   build(rows: RowWriter, index: Index, key: Key, revision: Revision, maxBytes: number): boolean {
-    const { rows: stored, expiresAt } = this.#stored([index], key, revision);
-    // Fetched rows are those of all indexes.
-    const from = countUpTo(stored, index.id - 1);
-    const to = countUpTo(stored, index.id);
-    if (rows.count > 0 && rows.length + maxBytesOf(stored, from, to, key) > maxBytes) return false;
-    for (let row = from; row < to; row++) this.#put(rows, viewOf(stored, row), key, expiresAt, 0);
+    this.#after.clear();
+    this.#readStored([index], key, revision, null);
+    const { rows: stored, expiresAt } = this.#before;
+    if (rows.count > 0 && rows.length + sizeOf(stored, key).bytes > maxBytes) return false;
+    for (let row = 0; row < stored.count; row++) this.#put(rows, stored, row, key, expiresAt, 0);
     return true;
   }
 
-  // Index rows need no hash, because they are never the only row of an entry.
+  remove(rows: RowWriter, row: Uint8Array): void {
+    this.#delete(rows, row, 0, row.length, 0);
+  }
 
-  remove(rows: RowWriter, row: Uint8Array, own: Revision = 0): void {
-    rows.delete(INDEXES, { bytes: row, hash: 0 }, own);
+  #delete(rows: RowWriter, bytes: Uint8Array, start: number, end: number, own: Revision): void {
+    rows.deleteDerived(INDEXES, bytes, start, end, own);
     this.rowCount++;
   }
 
-  #put(rows: RowWriter, row: Uint8Array, key: Key, expiresAt: Revision, own: Revision): void {
-    rows.put(INDEXES, { bytes: row, hash: 0 }, indexRowPayload(key.bytes), expiresAt, '', own);
+  #put(rows: RowWriter, from: IndexRows, row: number, key: Key, expiresAt: Revision, own: Revision): void {
+    rows.putDerived(INDEXES, from.bytes, from.start(row), from.end(row), indexRowPayload(key.bytes), expiresAt, own);
     this.rowCount++;
   }
 
-  #newRows(indexes: readonly Index[], key: Key, content: ValueToStore | null): IndexRows {
+  #newRows(indexes: readonly Index[], key: Key, json: Uint8Array | null): IndexRows {
     const rows = this.#after;
     rows.clear();
-    if (content === null || content.contentType !== '') return rows;
-    for (const index of indexes) rows.add(index, key.bytes, content.value, 0, content.value.length);
+    if (json === null) return rows;
+    const isCopied = json.length <= COPIED_VALUE_BYTES;
+    if (isCopied) this.#value.set(json);
+    rows.addAll(indexes, key.bytes, isCopied ? this.#value : json, 0, json.length);
     return rows;
   }
 
   /**
-   * The rows of the key's value at `revision`. That is the time of a transaction's commit, not of
-   * its resolve: a value that expires in between still loses its rows.
+   * Fills `#before` with the rows of the key's value at `revision`. That is the time of a
+   * transaction's commit, not of its resolve: a value that expires in between still loses its rows.
+   * `#after` must have the rows of `successor`. Returns false if the value has to be read first.
    */
-  #stored(indexes: readonly Index[], key: Key, revision: Revision): StoredRows {
-    const stored = this.#newest(indexes, key);
-    return hasExpired(stored.expiresAt, revision) ? NO_ROWS : stored;
+  #readStored(indexes: readonly Index[], key: Key, revision: Revision, successor: Uint8Array | null): boolean {
+    if (this.#readFromMemory(indexes, key, revision)) return true;
+    const fetched = this.#fromDisk(indexes, key, revision, successor);
+    if (fetched === null || hasExpired(fetched.expiresAt, revision)) this.#before.clear();
+    else fetched.restore(this.#after, this.#before);
+    return fetched !== null;
   }
 
-  #newest(indexes: readonly Index[], key: Key): StoredRows {
+  #storedSize(indexes: readonly Index[], key: Key, revision: Revision): IndexRowsSize {
+    if (this.#readFromMemory(indexes, key, revision)) return sizeOf(this.#before.rows, key);
+    const fetched = this.#fromDisk(indexes, key, revision, 'size-only');
+    return fetched === null || hasExpired(fetched.expiresAt, revision) ? NO_SIZE : fetched.size;
+  }
+
+  /** Returns false if the value is on disk. */
+  #readFromMemory(indexes: readonly Index[], key: Key, revision: Revision): boolean {
     const group = this.#group!;
+    if (!bugPlanted('index-unapplied-ignored') && group.findUnapplied(USER_DATA, key)) {
+      this.#before.read(indexes, key, group.foundBytes, group.foundStart, group.foundLength, revision);
+      return true;
+    }
     const engine = this.#engine;
     const { bytes, hash } = key;
-    if (!bugPlanted('index-unapplied-ignored') && group.findUnapplied(USER_DATA, key)) {
-      return this.#rowsOf(indexes, bytes, group.foundBytes, group.foundStart, group.foundLength);
-    }
-    const code = engine.lookup(spaceOf(group.replicaId, USER_DATA), bytes, 0, bytes.length, hash, LATEST);
-    if (code === ABSENT) return NO_ROWS;
-    if (code !== BLOCKED) return this.#rowsOf(indexes, bytes, engine.hit.bytes, engine.hit.start, engine.hit.length);
-    const fetched = this.#fetched?.get(keyName(bytes));
-    const isValid = fetched?.set === this.#set && fetched.replicaId === group.replicaId;
-    if (isValid && (fetched.memtable >= engine.oldestMemtable || bugPlanted('index-fetched-outlives-flush')))
-      return fetched;
-    this.#missing.push(key);
-    return NO_ROWS;
+    const space = spaceOf(group.replicaId, USER_DATA);
+    const code = engine.lookupRecent(space, bytes, hash)
+      ? FOUND
+      : engine.lookup(space, bytes, 0, bytes.length, hash, LATEST);
+    if (code === BLOCKED) return false;
+    if (code === ABSENT) this.#before.clear();
+    else this.#before.read(indexes, key, engine.hit.bytes, engine.hit.start, engine.hit.length, revision);
+    return true;
   }
 
-  /** The result is valid until the next call. */
-  #rowsOf(indexes: readonly Index[], key: Uint8Array, record: Uint8Array, start: number, length: number): StoredRows {
-    if ((record[start]! & (FLAG_TOMBSTONE | FLAG_CONTENT_TYPE)) !== 0) return NO_ROWS;
-    const stored = this.#before;
-    const payload = recordPayloadStart(record, start, length);
-    stored.expiresAt = recordExpiresAt(record, start);
-    stored.rows.clear();
-    for (const index of indexes) stored.rows.add(index, key, record, payload, start + length);
-    return stored;
+  /** Returns null if the value has to be read first. */
+  #fromDisk(
+    indexes: readonly Index[],
+    key: Key,
+    revision: Revision,
+    successor: MissingValue['successor'],
+  ): FetchedValue | null {
+    const wanted = { key, replicaId: this.#group!.replicaId, set: this.#set, indexes, revision, successor };
+    const fetched = this.#fetched?.find(wanted) ?? null;
+    if (fetched !== null) return fetched;
+    // The new value may be a view that does not outlive this evaluation.
+    this.#missing.push(successor instanceof Uint8Array ? { ...wanted, successor: copyBytes(successor) } : wanted);
+    return null;
   }
 }
 
-function hasExpired(expiresAt: Revision, revision: Revision): boolean {
-  return expiresAt !== 0 && expiresAt <= revision;
+function createdUpTo(indexes: readonly Index[], epoch: number): readonly Index[] {
+  return indexes.filter(({ id }) => id <= epoch);
 }
 
-/** How many rows belong to indexes up to this id. They come first. */
-function countUpTo(rows: IndexRows, id: number): number {
-  let { count } = rows;
-  while (count > 0 && rows.idOf(count - 1) > id) count--;
-  return count;
-}
-
-function compareRows(a: IndexRows, i: number, b: IndexRows, k: number): number {
-  return compareRanges(a.bytes, a.start(i), a.end(i) - a.start(i), b.bytes, b.start(k), b.end(k) - b.start(k));
-}
-
-function viewOf(rows: IndexRows, row: number): Uint8Array {
-  return rows.bytes.subarray(rows.start(row), rows.end(row));
-}
-
-/** The most bytes that the rows from `from` to before `to` take in an entry. */
-function maxBytesOf(rows: IndexRows, from: number, to: number, key: Key): number {
-  return rows.start(to) - rows.start(from) + (to - from) * (ROW_OVERHEAD_BYTES + indexRowPayload(key.bytes).length);
+/** A raw value has no index rows. */
+function jsonOf(value: ValueToStore | null): Uint8Array | null {
+  return value === null || value.contentType !== '' ? null : value.value;
 }

@@ -26,6 +26,7 @@ import { LATEST, spaceOf } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
 import { CheckTurns, type CheckTurn } from './check-turns.js';
 import { EvaluationState, type Fetched } from './evaluation-state.js';
+import { FetchedRows } from './fetched-rows.js';
 import { Idempotency } from './idempotency/idempotency.js';
 import { keyLocked, type JoinedResolves, type LockTable } from './lock-table.js';
 import { neededRecord } from './needed-record.js';
@@ -258,12 +259,11 @@ export class Writer {
    * check.
    */
   async #fetch(group: Group, work: Work, fetched: Fetched): Promise<void> {
-    const { indexes } = this.#state;
     const missing = this.#state.takeMissing();
-    const replaced = indexes.takeMissing();
+    const replaced = this.#state.indexes.takeMissing();
     if (this.#validator.uncheckedKeys.length > 0)
       fetched.checked = await this.#validator.checkInWorker(fetched.checked);
-    if (replaced.length > 0) await indexes.fetch(group, replaced, (fetched.indexRows ??= new Map()));
+    if (replaced.length > 0) await (fetched.indexRows ??= new FetchedRows(this.#engine)).fetch(replaced);
     const found = await Promise.all(
       missing.map(({ key, namespace }) =>
         this.#engine

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
 import type { Command } from '../../src/commands/command.js';
+import { IndexRows } from '../../src/commands/index-rows.js';
 import type { Patch } from '../../src/commands/patch.js';
 import type { TxnOperation } from '../../src/commands/txn-operation.js';
 import { BLOCKED } from '../../src/engine/engine.js';
@@ -97,9 +98,9 @@ test('a write adds only the rows that differ, and one outside of all indexes rea
   assert.equal(await rowsOf('k', { tags: [1, 2, 3] }), 3);
   assert.equal(await rowsOf('k', { tags: [3, 2, 1.0, 1], other: true }), 0);
   assert.equal(await rowsOf('k', { tags: [2, 3, 4] }), 2);
-  const lookup = mock.method(engine, 'lookup');
+  const lookups = [mock.method(engine, 'lookup'), mock.method(engine, 'lookupRecent')];
   assert.equal(await rowsOf('j', { tags: [1] }), 0);
-  assert.equal(lookup.mock.callCount(), 0);
+  for (const lookup of lookups) assert.equal(lookup.mock.callCount(), 0);
   world.cluster.stopAll();
 });
 
@@ -159,6 +160,7 @@ test('a put whose old value is on disk reads it again only if a newer one may ha
     // As with a value that the cache does not keep: only what is in memtables is found at once.
     const space = spaceOf(host.groups[0]!.replicaId, USER_DATA);
     const [lookup, read] = [engine.lookup.bind(engine), engine.read.bind(engine)];
+    mock.method(engine, 'lookupRecent', () => false);
     let isReading = false;
     let meanwhile = (): Promise<unknown> => put(service, other, '1', { contentType: 'text/plain' });
     mock.method(engine, 'lookup', (...given: Parameters<typeof lookup>) => {
@@ -183,6 +185,27 @@ test('a put whose old value is on disk reads it again only if a newer one may ha
     await world.check();
     world.cluster.stopAll();
   }, 'index-fetched-outlives-flush'));
+
+test('a put finds its old value in the memtable that was flushed last, and never in an earlier one', async () => {
+  const world = await IndexWorld.started(11);
+  await world.build('n', 'n');
+  const [a, b] = world.keysOf(0, 2) as [string, string];
+  const { engine } = world.node;
+  const lookup = mock.method(engine, 'lookup');
+  const looksIntoTables = async (key: string, n: number): Promise<boolean> => {
+    lookup.mock.resetCalls();
+    await world.store(key, { n });
+    return lookup.mock.calls.some((call) => Buffer.from(key).equals(call.arguments[1]));
+  };
+  for (const key of [a, b]) await world.store(key, { n: 0 });
+  for (let n = 1; n <= 3; n++) {
+    await world.run(engine.flush());
+    assert.equal(await looksIntoTables(a, n), false);
+  }
+  assert.equal(await looksIntoTables(b, 1), true);
+  await world.check();
+  world.cluster.stopAll();
+});
 
 const MANY_TAGS = { tags: Array.from({ length: 100 }, (_, i) => i) };
 
@@ -213,6 +236,39 @@ test('a write may change 20,000 index rows in a partition, and no more', async (
   assert.equal(await outcomeOf(200), 'it was taken');
   assert.match(await outcomeOf(201), /at most 20000 index rows in one partition/);
   assert.equal(append.mock.callCount(), 1);
+  world.cluster.stopAll();
+});
+
+test('a write holds only the rows of values on disk that it deletes, and reads on only below the limit', async () => {
+  const world = await IndexWorld.started(12);
+  await world.build('tags', 'tags[]');
+  const { writer, engine, host } = world.node;
+  Object.assign(writer.limits, { maxEntryBytes: 8 << 20 });
+  // The simulator's disk is too small for 100,000 index rows, so the engine only claims to have the values.
+  const record = Buffer.from(`\0${JSON.stringify(MANY_TAGS)}`);
+  const space = spaceOf(host.groups[0]!.replicaId, USER_DATA);
+  const lookup = engine.lookup.bind(engine);
+  mock.method(engine, 'lookup', (...given: Parameters<typeof lookup>) =>
+    given[0] === space ? BLOCKED : lookup(...given),
+  );
+  const reads = mock.method(engine, 'read', () => Promise.resolve({ record, revision: 1 }));
+  const copies = mock.method(IndexRows.prototype, 'copy');
+  mock.method(host.proposing, 'append', () => new CairnError('disk_full', 'it was taken'));
+  const keys = world.keysOf(0, 1000);
+  const replaceBy = async (value: unknown) => {
+    reads.mock.resetCalls();
+    copies.mock.resetCalls();
+    const operations = keys.map((key) => putting(key, value));
+    const { message } = (await world.run(writer.execute(0, { kind: 'batch', operations }))) as CairnError;
+    const heldRows = copies.mock.calls.reduce((sum, { result }) => sum + result!.count, 0);
+    return { message, heldRows, readCount: reads.mock.callCount() };
+  };
+  const oneChanged = { tags: MANY_TAGS.tags.with(50, 1000) };
+  assert.deepEqual(await replaceBy(oneChanged), { message: 'it was taken', heldRows: 1000, readCount: 1000 });
+  const refused = await replaceBy({ tags: [] });
+  assert.match(refused.message, /at most 20000 index rows in one partition/);
+  assert.ok(refused.heldRows <= 20_000 + 32 * 100, `${refused.heldRows} rows`);
+  assert.equal(refused.readCount, refused.heldRows / 100);
   world.cluster.stopAll();
 });
 

@@ -15,12 +15,19 @@ export interface HeldMemtable {
  * The active memtable, and the frozen ones that are not in tables yet. A spare arena is kept ready
  * for the next rotation, so that the main thread has no page faults and no zeroing. There may be a
  * second spare: the one that a flush gives back, for the rotation after that.
+ *
+ * Writes under an index read the values that they replace. After a flush each of them would load a
+ * block that is of no use once its keys are overwritten. So for them the flushed memtable stays
+ * readable until the next rotation, in place of the second spare.
  */
 export class MemtableSet {
   readonly #sizeBytes: number;
   readonly #prepareArena: (buffer: SharedArrayBuffer, recycled: boolean) => Promise<void>;
   #active: HeldMemtable;
   readonly #frozen: HeldMemtable[] = [];
+  #flushed: HeldMemtable | null = null;
+  /** Somebody has asked for `flushed` since the last flush. */
+  #isFlushedWanted = false;
   /** Zeroed arenas that nobody uses. */
   readonly #spares: SharedArrayBuffer[] = [];
   #preparing = 0;
@@ -46,6 +53,15 @@ export class MemtableSet {
   /** Oldest first. */
   get frozen(): readonly HeldMemtable[] {
     return this.#frozen;
+  }
+
+  /**
+   * Returns the memtable before the active one, if it is flushed and was kept. A call has the next
+   * one kept.
+   */
+  wantFlushed(): Memtable | null {
+    this.#isFlushedWanted = true;
+    return this.#flushed === null ? null : this.#flushed.memtable;
   }
 
   /** The arenas of all memtables, including spare ones and those that only a reader still holds. */
@@ -77,6 +93,9 @@ export class MemtableSet {
     this.#rotationCount++;
     failpoint('engine-memtable-frozen');
     this.#active = { memtable: this.#newMemtable(sizeFor(bytes, count)), pins: 1 };
+    const flushed = this.#flushed;
+    this.#flushed = null;
+    if (flushed !== null) this.unpin(flushed);
     return full;
   }
 
@@ -84,7 +103,10 @@ export class MemtableSet {
   removeOldest(held: HeldMemtable): void {
     assert(this.#frozen[0] === held, 'memtables are flushed in the order in which they were filled');
     this.#frozen.shift();
-    this.unpin(held);
+    const hasPlace = this.#frozen.length === 0 && this.#spares.length + this.#preparing < MAX_SPARE_ARENAS;
+    if (this.#isFlushedWanted && hasPlace && held.memtable.sizeBytes === this.#sizeBytes) this.#flushed = held;
+    else this.unpin(held);
+    this.#isFlushedWanted = false;
   }
 
   pin(held: HeldMemtable): void {
@@ -112,7 +134,8 @@ export class MemtableSet {
   }
 
   #recycle(buffer: SharedArrayBuffer): void {
-    const keep = buffer.byteLength === this.#sizeBytes && this.#spares.length + this.#preparing < MAX_SPARE_ARENAS;
+    const idle = this.#spares.length + this.#preparing + (this.#flushed === null ? 0 : 1);
+    const keep = buffer.byteLength === this.#sizeBytes && idle < MAX_SPARE_ARENAS;
     if (keep) this.#prepare(buffer, true);
     else this.#arenaBytes -= buffer.byteLength;
   }

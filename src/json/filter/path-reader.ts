@@ -65,12 +65,12 @@ export class PathReader {
     return step.values;
   }
 
-  /** The bytes must be valid JSON. */
-  read(bytes: Uint8Array, start: number, end: number): void {
+  /** The bytes must be valid JSON. `words` is a view of them, if the caller keeps one. */
+  read(bytes: Uint8Array, start: number, end: number, words?: DataView): void {
     const all = this.#all;
     if (all.length === 0) return;
     for (let i = 0; i < all.length; i++) all[i]!.reset(bytes);
-    this.#value(this.#root, bytes, wordsOf(bytes), skipSpace(bytes, start, end), end);
+    this.#value(this.#root, bytes, words ?? wordsOf(bytes), skipSpace(bytes, start, end), end);
   }
 
   /** Lets go of the last value and of the room that it needed. For a reader that will be idle. */
