@@ -27,6 +27,7 @@ const KINDS: Readonly<Record<ErrorCode, ProblemKind>> = {
   method_not_allowed: { status: 405, title: 'Method not allowed' },
   access_refused: { status: 409, title: 'Change of rights refused' },
   backup_refused: { status: 409, title: 'Backup refused' },
+  feed_refused: { status: 409, title: 'Feed refused' },
   membership_refused: { status: 409, title: 'Change of members refused' },
   upgrade_refused: { status: 409, title: 'Upgrade refused' },
   leadership_refused: { status: 409, title: 'Change of leadership refused' },

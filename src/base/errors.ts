@@ -48,6 +48,8 @@ export type ErrorCode =
   | 'origin_not_allowed'
   /** The request names a host that is not this machine. */
   | 'host_not_allowed'
+  /** The feed can't be made or changed in this way, or its sink is not allowed. */
+  | 'feed_refused'
   /** The cluster's members can't be changed in this way now. */
   | 'membership_refused'
   /** The node that should become the leader of a partition can't do so now. */

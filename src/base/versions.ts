@@ -90,6 +90,20 @@ const VERSIONS = {
      */
     'indexes',
   ],
+  9: [
+    /**
+     * The zones of nodes and the leader zone in the cluster map. An earlier release would compute
+     * another placement from the same map, and move replicas back.
+     */
+    'zones',
+  ],
+  10: [
+    /**
+     * The definitions and checkpoints of feeds in the meta group. An earlier release would neither
+     * run them nor keep their history.
+     */
+    'feeds',
+  ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];
