@@ -48,6 +48,8 @@ export interface TxnLoad {
 }
 
 export interface BinaryLoadResult {
+  /** Those that were answered. */
+  readonly requests: number;
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;

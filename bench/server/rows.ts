@@ -5,6 +5,7 @@ import { batch, deletion } from './batch.js';
 import { binaryGetPlain, binaryGetRedis } from './binary-get.js';
 import { binaryPut } from './binary-put.js';
 import { engine } from './engine.js';
+import { feeds } from './feeds.js';
 import { httpGet } from './http-get.js';
 import { httpPut } from './http-put.js';
 import { importExport } from './import-export.js';
@@ -54,6 +55,7 @@ export const rows: readonly Row[] = [
   ...retries,
   ...watch,
   backup,
+  feeds,
   scaling,
   writeAmplification,
 ];
