@@ -116,6 +116,11 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/data/watch-command.js')).defineWatch,
   },
   {
+    usage: 'feed',
+    summary: 'have the cluster deliver changes to a webhook, to NATS or to files',
+    load: async () => (await import('./commands/feeds/feed-command.js')).defineFeed,
+  },
+  {
     usage: 'batch [file]',
     summary: 'put and delete many keys, one JSON object per line',
     load: async () => (await import('./commands/data/batch-command.js')).defineBatch,
@@ -259,6 +264,7 @@ Examples:
   cairn query user: '{"age":{"$gte":18}}'         values that match a filter
   cairn log user:123                              what the key has been, and when
   cairn watch user:                               what happens to keys, as it happens
+  cairn feed list                                 what delivers changes to other systems
   cairn schema set user: user.schema.json         refuse values that do not fit
   cairn lock nightly -- ./backup.sh               on one machine at a time
   cairn cluster status                            nodes, leaders, lag

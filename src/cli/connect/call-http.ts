@@ -83,7 +83,7 @@ export async function errorOf(response: Response): Promise<Error> {
   const { code = '' } = answer;
   if (status === 401 || status === 403) return new AuthError(code, text, 'refused');
   if (status === 404 && code.endsWith('_not_found')) return new NotFoundError(text);
-  if (['access_refused', 'upgrade_refused', 'index_refused'].includes(code))
+  if (['access_refused', 'upgrade_refused', 'index_refused', 'feed_refused'].includes(code))
     return new ConflictError(code, text, 'refused');
   if (status === 503 || status === 429) return new NotServingError(text);
   if (status < 500) return new UsageError(text);

@@ -1,0 +1,209 @@
+import { Option, type Command } from 'commander';
+import type { SinkJson } from '../../../base/feed-json.js';
+import { ConflictError } from '../../../client/errors.js';
+import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
+import {
+  deleteFeed,
+  getFeed,
+  listFeeds,
+  pauseFeed,
+  putFeed,
+  resumeFeed,
+  type FeedAnswer,
+} from '../../connect/feed-calls.js';
+import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
+import { filterArgument } from '../../input/filter-argument.js';
+import { momentOption, type Moment } from '../../input/moment-option.js';
+import { wholeNumber } from '../../input/numbers.js';
+import { jsonObject, printable, say, timeOf, write, type Terminal } from '../../terminal/output.js';
+import { printFeed, printList, sinkText } from './print-feeds.js';
+import { addSinkOptions, changesSink, hasSecret, sinkOf, type SinkOptions } from './sink-options.js';
+
+type StartOptions = ManagementOptions & { readonly since?: Moment; readonly initial?: true };
+type UpdateOptions = ManagementOptions & SinkOptions & { readonly maxBytes?: number };
+type CreateOptions = UpdateOptions &
+  StartOptions & { readonly prefix: string; readonly filter?: string; readonly prev?: true; readonly keysOnly?: true };
+
+/** A node has this long to reach a distant store, retries included. */
+const PUT_MS = 30_000;
+
+const CREATE_HELP = `
+For a webhook, standard output has the secret that signs the batches, and nothing else. It is not
+shown again. The exit code is 4 if the feed exists, or if --feed-allow of the nodes lacks the sink.
+
+Examples:
+  cairn feed create orders --prefix orders/ --to https://hooks.example/cairn > orders.secret
+  cairn feed create paid --prefix orders/ --filter '{"status":"paid"}' --initial --to https://hooks.example/paid
+  cairn feed create users --prefix user: --to nats://bus:4222 --subject cairn.users
+  cairn feed create lake --prefix '' --since 5m --to s3://lake/cairn`;
+
+const UPDATE_HELP = `
+The feed keeps its checkpoint, and what the options do not name. After a change of the secret, the
+old and the new one both sign each batch for a day.
+
+Examples:
+  cairn feed update orders --to https://hooks.example/cairn/v2
+  cairn feed update orders --new-secret > orders.secret
+  cairn feed update orders --max-bytes 1048576`;
+
+const RESUME_HELP = `
+--since and --initial also work on a feed that runs. They begin a new run, which repeats or skips
+changes. A lost feed needs one of them.
+
+Examples:
+  cairn feed resume orders                   go on at the checkpoint
+  cairn feed resume orders --since 5m        send the last 5 minutes again
+  cairn feed resume orders --since now       skip what was not delivered
+  cairn feed resume orders --initial         send all keys as they are, then their changes`;
+
+export function defineFeed(feed: Command, terminal: Terminal): void {
+  feed.addHelpText(
+    'after',
+    `
+A feed delivers every change of a prefix to a sink: at least once, in order, with transactions whole.
+The nodes deliver, and connect only to what their --feed-allow names.
+
+Examples:
+  cairn feed create orders --prefix orders/ --to https://hooks.example/cairn > orders.secret
+  cairn feed list                            state and lag of each
+  cairn feed show orders
+  cairn feed update orders --new-secret
+  cairn feed pause orders
+  cairn feed resume orders --since 5m        send the last 5 minutes again
+  cairn feed delete orders`,
+  );
+  const add = (name: string, description: string, timeoutMs?: number): Command =>
+    addManagementOptions(feed.command(name).description(description), { timeoutMs });
+  defineCreate(add('create <name>', 'deliver the changes of a prefix to a sink', PUT_MS), terminal);
+  add('list', 'list the feeds, with state and lag').action(async (options: ManagementOptions) =>
+    printList(terminal, options.output, await listFeeds(options)),
+  );
+  add('show <name>', 'show a feed; exit code 1 while it has an error, 3 if there is none').action(
+    (name: string, options: ManagementOptions) => show(terminal, name, options),
+  );
+  addSinkOptions(add('update <name>', 'change the sink, its secret or the size of batches', PUT_MS))
+    .addOption(new Option('--new-secret', 'make and print a new secret for a webhook').conflicts('secretFile'))
+    .addOption(maxBytesOption())
+    .addHelpText('after', UPDATE_HELP)
+    .action((name: string, options: UpdateOptions) => update(terminal, name, options));
+  add('pause <name>', 'deliver nothing until the feed is resumed').action((name: string, options: ManagementOptions) =>
+    pause(terminal, name, options),
+  );
+  addStartOptions(add('resume <name>', 'go on after a pause; replay or skip changes'))
+    .addHelpText('after', RESUME_HELP)
+    .action((name: string, options: StartOptions) => resume(terminal, name, options));
+  add('delete <name>', 'delete a feed; exit code 3 if there is none').action(
+    async (name: string, options: ManagementOptions) =>
+      report(terminal, options, await deleteFeed(options, name), `deleted the feed ${name}`),
+  );
+}
+
+function defineCreate(command: Command, terminal: Terminal): void {
+  command
+    .requiredOption('--prefix <prefix>', "the keys; '' for all")
+    .option('--filter <json>', 'only values that match this filter, as in a query')
+    .option('--prev', 'also send what each key had before')
+    .addOption(new Option('--keys-only', 'send no values').conflicts('prev'))
+    .addOption(maxBytesOption());
+  addSinkOptions(addStartOptions(command))
+    .addHelpText('after', CREATE_HELP)
+    .action((name: string, options: CreateOptions) => create(terminal, name, options));
+}
+
+function addStartOptions(command: Command): Command {
+  return command
+    .addOption(momentOption('--since', 'begin after'))
+    .addOption(new Option('--initial', 'first send what the keys have now').conflicts('since'));
+}
+
+function maxBytesOption(): Option {
+  const description = 'size at which a batch ends; a larger transaction stays whole';
+  return new Option('--max-bytes <bytes>', description).argParser(wholeNumber(1));
+}
+
+async function create(terminal: Terminal, name: string, options: CreateOptions): Promise<void> {
+  const { prefix, prev, keysOnly, maxBytes } = options;
+  const filter = options.filter === undefined ? undefined : filterArgument(options.filter).toString();
+  const sink = sinkOf(terminal, options);
+  // A second PUT would move the feed to this sink, and a script would get no secret.
+  if ((await listFeeds(options)).json.items.some((feed) => feed.name === name)) {
+    const text = `the feed ${name} exists; \`cairn feed update\` changes its sink`;
+    throw new ConflictError('feed_refused', text, 'refused');
+  }
+  const answer = await put(options, name, { prefix, sink, prev, keysOnly, maxBytes, ...startOf(options) }, filter);
+  await reportStored(terminal, options, answer, answer.json.secret);
+}
+
+async function update(terminal: Terminal, name: string, options: UpdateOptions): Promise<void> {
+  if (!changesSink(options) && options.maxBytes === undefined) {
+    throw new UsageError('expected something to change, such as --to, --new-secret or --max-bytes');
+  }
+  const stored = await getFeed(options, name);
+  const sink = changesSink(options) ? sinkOf(terminal, options, stored.json.sink) : undefined;
+  const answer = await put(options, name, { sink, maxBytes: options.maxBytes });
+  const made = options.newSecret && sink?.type === 'webhook' ? sink.secret : undefined;
+  if (made === undefined) return reportStored(terminal, options, answer, answer.json.secret);
+  const text = `${answer.text.slice(0, -1)},"secret":${JSON.stringify(made)}}`;
+  return reportStored(terminal, options, { ...answer, text }, made);
+}
+
+/** `filter` is JSON text, which keeps every digit. */
+function put(
+  options: ManagementOptions,
+  name: string,
+  definition: Readonly<Record<string, unknown>> & { readonly sink: SinkJson | undefined },
+  filter?: string,
+): Promise<FeedAnswer> {
+  const members = Object.entries(definition).map(([member, value]) => [member, JSON.stringify(value)] as const);
+  const port = { ...options, ...(definition.sink && hasSecret(definition.sink) && { hasPassword: true as const }) };
+  return putFeed(port, name, jsonObject({ ...Object.fromEntries(members), filter }));
+}
+
+async function show(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
+  const answer = await getFeed(options, name);
+  await printFeed(terminal, options.output, answer);
+  if (answer.json.error !== undefined) throw new SaidError(EXIT_CODES.error);
+}
+
+async function pause(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
+  const answer = await pauseFeed(options, name);
+  const cost = 'the nodes keep the old versions of all keys for it, for at most 24 hours';
+  const isLost = answer.json.state === 'lost';
+  await report(terminal, options, answer, `the feed ${name} is ${isLost ? 'lost' : `paused; ${cost}`}`);
+}
+
+async function resume(terminal: Terminal, name: string, options: StartOptions): Promise<void> {
+  const answer = await resumeFeed(options, name, JSON.stringify(startOf(options)));
+  const { run, revision } = answer.json;
+  const begin = options.initial ? 'with the state of its keys' : `after ${timeOf(revision)}`;
+  await report(terminal, options, answer, `the feed ${name} goes on ${begin}, in run ${run}`);
+}
+
+/** A time goes as a time, because one from before the store began is valid, and its revision is not. */
+function startOf({ since, initial }: StartOptions): object {
+  return { since: since && (since.isExact ? since.revision : timeOf(since.revision)), initial };
+}
+
+async function reportStored(
+  terminal: Terminal,
+  options: ManagementOptions,
+  answer: FeedAnswer,
+  secret: string | undefined,
+): Promise<void> {
+  const { name, state, sink } = answer.json;
+  if (secret !== undefined && options.output !== 'json') await write(terminal, `${secret}\n`);
+  const next = state === 'paused' || state === 'lost' ? `; it is ${state} until \`cairn feed resume\`` : '';
+  const once = secret === undefined ? '' : '\nThe secret signs its batches. It is not shown again.';
+  const message = `the feed ${name} delivers to ${printable(sinkText(sink))}${next}${once}`;
+  await report(terminal, options, answer, message);
+}
+
+async function report(
+  terminal: Terminal,
+  { output }: ManagementOptions,
+  { text }: Pick<FeedAnswer, 'text'>,
+  message: string,
+): Promise<void> {
+  if (output === 'json') await write(terminal, `${text}\n`);
+  say(terminal, message);
+}

@@ -1,0 +1,78 @@
+import type { FeedJson, FeedListJson, ShownSinkJson } from '../../../base/feed-json.js';
+import { JsonScanner } from '../../../codec/json-scan.js';
+import type { Answer, FeedAnswer } from '../../connect/feed-calls.js';
+import { UPGRADE_REMEDY } from '../../connect/index-calls.js';
+import { printable, say, table, timeOf, warn, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
+import { addressOf } from './sink-options.js';
+
+const HEADER = ['NAME', 'STATE', 'LAG', 'PREFIX', 'SINK'];
+
+export async function printList(terminal: Terminal, output: OutputFormat, list: Answer<FeedListJson>): Promise<void> {
+  const { items, allowed, needsUpgrade } = list.json;
+  if (needsUpgrade) say(terminal, `this cluster can't have feeds yet: ${UPGRADE_REMEDY}`);
+  if (output === 'json') return write(terminal, `${list.text}\n`);
+  const rows = items.map(({ name, state, lagSeconds, prefix, sink }) => {
+    return [name, state, output === 'raw' ? String(lagSeconds) : lagText(lagSeconds), prefix, sinkText(sink)];
+  });
+  await write(terminal, output === 'raw' ? tabbed(rows) : table(HEADER, rows));
+  // A cell of the table would cut an error short.
+  for (const feed of items) if (feed.error !== undefined) warn(terminal, troubleText(feed));
+  if (allowed.length === 0) say(terminal, 'this node may connect to no sink: start the nodes with --feed-allow');
+}
+
+export function printFeed(terminal: Terminal, output: OutputFormat, answer: FeedAnswer): Promise<void> {
+  if (output === 'json') return write(terminal, `${answer.text}\n`);
+  const { name, state, error, revision, lagSeconds, run, prefix, sink, maxBytes, user, node } = answer.json;
+  const facts = Object.entries({
+    name,
+    state,
+    error,
+    checkpoint: `${revision} (${timeOf(revision)})`,
+    lag: lagText(lagSeconds),
+    run: String(run),
+    prefix: JSON.stringify(prefix),
+    filter: filterOf(answer),
+    content: answer.json.keysOnly ? 'keys' : answer.json.prev ? 'values and previous values' : 'values',
+    sink: sinkText(sink),
+    'max bytes': String(maxBytes),
+    user,
+    node,
+  }).filter((fact): fact is [string, string] => typeof fact[1] === 'string');
+  if (output === 'raw') return write(terminal, tabbed(facts));
+  const width = Math.max(...facts.map(([label]) => label.length));
+  return write(terminal, facts.map(([label, text]) => `${label.padEnd(width)}  ${printable(text)}\n`).join(''));
+}
+
+/** The filter of a feed as JSON text, with every digit. */
+export function filterOf({ text }: FeedAnswer): string | undefined {
+  const bytes = Buffer.from(text);
+  const scanner = new JsonScanner();
+  scanner.reset(bytes, 0, bytes.length);
+  scanner.enterObject();
+  while (scanner.nextMember()) {
+    const name = scanner.name();
+    scanner.value();
+    if (name === 'filter') return bytes.toString('utf8', scanner.valueStart, scanner.valueEnd);
+  }
+  return undefined;
+}
+
+export function troubleText({ name, state, lagSeconds, error }: FeedJson): string {
+  const cause = error === undefined ? '' : `: ${error}`;
+  return printable(`the feed ${name} is ${state}, and ${lagText(lagSeconds)} behind${cause}`);
+}
+
+export function sinkText(sink: ShownSinkJson): string {
+  if (sink.type === 'nats') return `${sink.url} ${sink.subject}`;
+  return sink.type === 'files' && sink.endpoint !== undefined ? `${sink.address} at ${sink.endpoint}` : addressOf(sink);
+}
+
+function lagText(seconds: number): string {
+  if (seconds < 120) return `${Math.round(seconds)} s`;
+  return seconds < 7200 ? `${Math.floor(seconds / 60)} min` : `${Math.floor(seconds / 3600)} h`;
+}
+
+/** A prefix may have tabs and line breaks, which would break the rows. */
+function tabbed(rows: readonly (readonly string[])[]): string {
+  return rows.map((row) => `${row.map(printable).join('\t')}\n`).join('');
+}

@@ -1,0 +1,133 @@
+// Turns `--to` and the options of a sink into its JSON. Everybody on a machine can see the command
+// line of a process, so secrets come from files and variables. No error shows the address, which
+// may have a secret too.
+
+import { randomBytes } from 'node:crypto';
+import path from 'node:path';
+import { Option, type Command } from 'commander';
+import type { ShownSinkJson, SinkJson } from '../../../base/feed-json.js';
+import { readToken } from '../../connect/token-option.js';
+import { UsageError } from '../../exit-code.js';
+import { warn, type Terminal } from '../../terminal/output.js';
+import { addTargetOptions, locationForNodes, type BackupTargetOptions } from '../backup/backup-target.js';
+
+export interface SinkOptions extends BackupTargetOptions {
+  readonly to?: string;
+  readonly toFile?: string;
+  readonly secretFile?: string;
+  readonly newSecret?: true;
+  readonly subject?: string;
+  readonly natsTokenFile?: string;
+  readonly accessKeyId?: string;
+  readonly secretKeyFile?: string;
+}
+
+const SINK_NAMES = { webhook: 'a webhook', nats: 'NATS', s3: 'S3', folder: 'a folder' } as const;
+type SinkKind = keyof typeof SINK_NAMES;
+
+/** The options that only one kind of sink has. */
+const OWN_OPTIONS: readonly (readonly [keyof SinkOptions, flag: string, SinkKind])[] = [
+  ['secretFile', '--secret-file', 'webhook'],
+  ['newSecret', '--new-secret', 'webhook'],
+  ['subject', '--subject', 'nats'],
+  ['natsTokenFile', '--nats-token-file', 'nats'],
+  ['s3Endpoint', '--s3-endpoint', 's3'],
+  ['s3Region', '--s3-region', 's3'],
+  ['s3Addressing', '--s3-addressing', 's3'],
+  ['accessKeyId', '--access-key-id', 's3'],
+  ['secretKeyFile', '--secret-key-file', 's3'],
+];
+
+const FORMS = 'https://host/path, nats://host:4222, s3://bucket/prefix or a folder';
+const SCHEME = /^([a-z][a-z0-9+.-]*):\/\//i;
+const SECRET_BYTES = 32;
+
+export function addSinkOptions(command: Command): Command {
+  command
+    .option('--to <target>', `the sink: ${FORMS}`)
+    .addOption(new Option('--to-file <file>', 'file with the URL of the sink, if that has a secret').conflicts('to'))
+    .option('--secret-file <file>', 'file with your own secret for a webhook; or put it into CAIRN_FEED_SECRET')
+    .option('--subject <subject>', 'for NATS: the subject, which a JetStream stream must take')
+    .option('--nats-token-file <file>', 'file with the token of the NATS server; or put it into CAIRN_NATS_TOKEN');
+  return addTargetOptions(command)
+    .option('--access-key-id <id>', 'for S3; without it, each node takes its own variables, ~/.aws or role')
+    .option('--secret-key-file <file>', 'file with the secret of that key; all nodes store it unencrypted');
+}
+
+export function changesSink(options: SinkOptions): boolean {
+  return (options.to ?? options.toFile) !== undefined || OWN_OPTIONS.some(([name]) => options[name] !== undefined);
+}
+
+/**
+ * The sink that the options describe. What they leave out is taken from `stored`, whose secrets the
+ * node keeps. Variables count only beside `--to`: one that is left in a shell must not replace the
+ * secret of a feed. Throws a UsageError.
+ */
+export function sinkOf(terminal: Terminal, options: SinkOptions, stored?: ShownSinkJson): SinkJson {
+  const named = namedAddress(terminal, options);
+  const address = named ?? (stored && addressOf(stored));
+  if (address === undefined) throw new UsageError(`expected --to with the sink: ${FORMS}`);
+  const kind = kindOf(address);
+  refuseOptionsOfOthers(options, kind);
+  const variables = named === undefined ? {} : terminal.environment;
+  if (kind === 'webhook') {
+    const secret = options.newSecret
+      ? `whsec_${randomBytes(SECRET_BYTES).toString('base64')}`
+      : secretOf(options.secretFile, '--secret-file', variables['CAIRN_FEED_SECRET']);
+    return { type: 'webhook', url: address, ...(secret !== undefined && { secret }) };
+  }
+  if (kind === 'nats') {
+    const subject = options.subject ?? (stored?.type === 'nats' ? stored.subject : undefined);
+    if (subject === undefined) throw new UsageError('expected --subject for NATS, such as --subject cairn.orders');
+    const token = secretOf(options.natsTokenFile, '--nats-token-file', variables['CAIRN_NATS_TOKEN']);
+    return { type: 'nats', url: address, subject, ...(token !== undefined && { token }) };
+  }
+  // A node has another working directory.
+  if (kind === 'folder') return { type: 'files', address: SCHEME.test(address) ? address : path.resolve(address) };
+  const isSame = stored?.type === 'files' && stored.address === address;
+  const { s3Endpoint: endpoint, s3Region: region, s3Addressing: addressing } = options;
+  const location = isSame ? { endpoint, region, addressing } : locationForNodes(terminal, address, options);
+  const secretAccessKey = secretOf(options.secretKeyFile, '--secret-key-file');
+  const given = Object.entries({ ...location, accessKeyId: options.accessKeyId, secretAccessKey });
+  return { ...(isSame && stored), type: 'files', address, ...Object.fromEntries(given.filter(([, text]) => text)) };
+}
+
+/** Whether the request for this sink, or its answer, may have a secret. */
+export function hasSecret(sink: SinkJson): boolean {
+  return sink.type !== 'files' || sink.secretAccessKey !== undefined;
+}
+
+export function addressOf(sink: ShownSinkJson): string {
+  return sink.type === 'files' ? sink.address : sink.url;
+}
+
+function namedAddress(terminal: Terminal, { to, toFile }: SinkOptions): string | undefined {
+  if (toFile !== undefined) return readToken(toFile, '--to-file');
+  if (to !== undefined && /^\w+:\/\/[^/]*@/.test(to)) {
+    const remedy = 'put a URL with a password into a file for --to-file';
+    warn(terminal, `--to: everybody on this machine can see the command line of a process; ${remedy}`);
+  }
+  return to;
+}
+
+function kindOf(address: string): SinkKind {
+  const scheme = SCHEME.exec(address)?.[1]?.toLowerCase();
+  if (scheme === 'http' || scheme === 'https') return 'webhook';
+  if (scheme === 'nats' || scheme === 'tls') return 'nats';
+  if (scheme === 's3') return 's3';
+  // `hooks.example/cairn` is a URL without its scheme, and not a folder.
+  if (scheme === 'file' || path.isAbsolute(address) || /^\.\.?(?:\/|$)/.test(address)) return 'folder';
+  const found = scheme === undefined ? 'no scheme' : `${scheme}://`;
+  throw new UsageError(`--to: expected ${FORMS} that begins with / or ./; found ${found}`);
+}
+
+function refuseOptionsOfOthers(options: SinkOptions, kind: SinkKind): void {
+  for (const [name, flag, owner] of OWN_OPTIONS) {
+    if (options[name] === undefined || owner === kind) continue;
+    throw new UsageError(`${flag} is for ${SINK_NAMES[owner]}, and this sink is ${SINK_NAMES[kind]}`);
+  }
+}
+
+function secretOf(file: string | undefined, flag: string, variable = ''): string | undefined {
+  return file === undefined ? variable.trim() || undefined : readToken(file, flag);
+}
