@@ -7,6 +7,7 @@ import { clusterError, currentCluster, followCluster, currentHealth } from './cl
 import { ClusterView } from './cluster/cluster-view.js';
 import { DataView } from './data/data-view.js';
 import { hasDrafts } from './data/open-key.js';
+import { FeedsView } from './feeds/feeds-view.js';
 import { IndexesView } from './indexes/indexes-view.js';
 import { Login } from './login.js';
 import { Button } from './parts/button.js';
@@ -38,6 +39,7 @@ const VIEWS: Readonly<Record<View, ViewEntry>> = {
   schemas: { title: 'Schemas', shortcut: '3', Page: SchemasView },
   access: { title: 'Access', shortcut: '4', Page: AccessView },
   backups: { title: 'Backups', shortcut: '5', Page: BackupsView },
+  feeds: { title: 'Feeds', shortcut: '6', Page: FeedsView },
 };
 const VIEW_NAMES = Object.keys(VIEWS) as View[];
 

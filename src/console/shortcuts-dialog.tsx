@@ -13,6 +13,7 @@ const GROUPS = [
       ['3', 'Schemas'],
       ['4', 'Access'],
       ['5', 'Backups'],
+      ['6', 'Feeds'],
       ['Esc', 'Close, or go back'],
     ],
   ],

@@ -180,7 +180,7 @@ function withoutLogin(url: string): string {
   return url.replace(/^(s3|https?):\/\/[^@]*:[^@]*@/i, '$1://');
 }
 
-function snippets(call: Call, cli: string): Snippets {
+export function snippets(call: Call, cli: string): Snippets {
   return { curl: curl(call), typescript: typescript(call), cli };
 }
 
@@ -219,7 +219,7 @@ function portAddress(): string {
   return location.protocol === 'https:' ? location.origin : location.host;
 }
 
-function manage(words: string, operands: readonly string[] = [], options: Options = {}): string {
+export function manage(words: string, operands: readonly string[] = [], options: Options = {}): string {
   return command(words, operands, { ...options, management: portAddress() });
 }
 

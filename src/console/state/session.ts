@@ -27,7 +27,7 @@ interface Rule {
   readonly rights?: readonly string[];
 }
 
-type Right = 'read' | 'write' | 'metrics' | 'backup' | 'admin';
+type Right = 'read' | 'write' | 'metrics' | 'backup' | 'feeds' | 'admin';
 
 const READ_ONLY = 'The console is in read-only mode';
 
@@ -100,10 +100,10 @@ export function useBlocked(right: Right, target: Target = {}): string | null {
 }
 
 /**
- * Why the user may not change users, roles, tokens or the backup, or null. `right` null: every user
- * may.
+ * Why the user may not change users, roles, tokens, feeds or the backup, or null. `right` null:
+ * every user may.
  */
-export function useAccessBlocked(right: 'admin' | 'backup' | null): string | null {
+export function useAccessBlocked(right: 'admin' | 'backup' | 'feeds' | null): string | null {
   const { user = null, initialized = false } = session.value ?? {};
   const reason = useRefusal(user, right, {});
   if (settings.isReadOnly.value) return READ_ONLY;

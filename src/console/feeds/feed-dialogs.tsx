@@ -1,0 +1,69 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { deleteFeed, resumeFeed, type Feed } from '../api/feeds.js';
+import { clusterNow, timeOf } from '../api/instants.js';
+import { deleteFeedSnippets, resumeFeedSnippets } from '../code/feed-snippets.js';
+import { Confirm } from '../parts/confirm.js';
+import { clockTime } from '../parts/text.js';
+import { say } from '../parts/toasts.js';
+import { startOf, whyNoStart, type StartForm } from './feed-form.js';
+import { StartFields } from './start-fields.js';
+
+interface FeedDialogProps {
+  readonly feed: Feed;
+  readonly onChanged: () => void;
+  readonly onClose: () => void;
+}
+
+export function ReplayDialog({ feed, onChanged, onClose }: FeedDialogProps): JSX.Element {
+  const { name, revision, lagSeconds, state } = feed;
+  const isFiles = feed.sink.type === 'files';
+  const [form, setForm] = useState<StartForm>({
+    start: state === 'lost' && !isFiles ? 'initial' : 'since',
+    since: '',
+  });
+  // The clock of this machine may be ahead of the cluster's, which refuses a time in its future.
+  const nowMs = revision === 0 ? clusterNow() : timeOf(revision) + lagSeconds * 1000;
+  const start = form.start === 'now' ? { since: new Date(nowMs).toISOString() } : startOf(form);
+  const blocked = whyNoStart(form);
+  return (
+    <Confirm
+      title={`Replay the feed ${name}`}
+      action={form.start === 'now' ? 'Skip to the present' : 'Replay'}
+      isDangerous
+      blocked={blocked}
+      {...(blocked === null && { snippets: resumeFeedSnippets(name, start) })}
+      onClose={onClose}
+      onConfirm={async () => {
+        await resumeFeed(name, start);
+        onChanged();
+        say(`The feed ${name} has begun a new run`);
+      }}
+    >
+      <p>
+        {revision > 0 && `The sink has all changes up to ${clockTime(timeOf(revision))}. `}
+        An earlier begin sends changes again. A later one skips changes for good.
+      </p>
+      <StartFields form={form} isFiles={isFiles} onChange={(change) => setForm((last) => ({ ...last, ...change }))} />
+    </Confirm>
+  );
+}
+
+export function DeleteFeedDialog({ feed: { name }, onChanged, onClose }: FeedDialogProps): JSX.Element {
+  return (
+    <Confirm
+      title={`Delete the feed ${name}`}
+      action="Delete"
+      isDangerous
+      snippets={deleteFeedSnippets(name)}
+      onClose={onClose}
+      onConfirm={async () => {
+        await deleteFeed(name);
+        onChanged();
+        say(`Deleted the feed ${name}`);
+      }}
+    >
+      <p>Its checkpoint and its secrets are deleted, and nothing more is delivered. What the sink has stays there.</p>
+    </Confirm>
+  );
+}

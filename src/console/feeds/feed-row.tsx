@@ -1,0 +1,85 @@
+import type { JSX } from 'preact';
+import type { FeedState } from '../../base/feed-json.js';
+import { pauseFeed, resumeFeed, type Feed } from '../api/feeds.js';
+import { Button } from '../parts/button.js';
+import { duration, visible } from '../parts/text.js';
+import { say, sayError } from '../parts/toasts.js';
+
+export type FeedAction = 'replay' | 'delete';
+
+interface FeedRowProps {
+  readonly feed: Feed;
+  readonly blocked: string | null;
+  readonly onChanged: () => void;
+  readonly onAsk: (action: FeedAction) => void;
+}
+
+const LEVELS: Readonly<Record<FeedState, string>> = {
+  running: 'good',
+  retrying: 'warning',
+  paused: 'moving',
+  lost: 'bad',
+};
+/** The checkpoint of a feed that keeps up is a second or two old. */
+const UP_TO_DATE_SECONDS = 5;
+
+export function FeedRow({ feed, blocked, onChanged, onAsk }: FeedRowProps): JSX.Element {
+  const { name, state, lagSeconds, error } = feed;
+  const isCurrent = state === 'running' && lagSeconds < UP_TO_DATE_SECONDS;
+  const change = (call: (name: string) => Promise<void>, done: string): void =>
+    void call(name)
+      .then(() => say(done), sayError)
+      .then(onChanged);
+  return (
+    <div role="listitem" class="feed">
+      <div class="feed-text">
+        <div class="entry-name">
+          <span title={name}>{name}</span>
+          <span class={`label ${LEVELS[state]}`}>{state}</span>
+          <span class="note">{isCurrent ? 'up to date' : `${duration(lagSeconds * 1000)} behind`}</span>
+        </div>
+        <p>{visible(routeText(feed))}</p>
+        <p class="note">{visible(factsText(feed))}</p>
+      </div>
+      <div class="actions">
+        {state === 'paused' && (
+          <Button
+            icon="play"
+            label={`Resume ${name}`}
+            blocked={blocked}
+            onClick={() => change(resumeFeed, `Resumed the feed ${name}`)}
+          />
+        )}
+        {(state === 'running' || state === 'retrying') && (
+          <Button
+            icon="pause"
+            label={`Pause ${name}`}
+            blocked={blocked}
+            onClick={() => change(pauseFeed, `Paused ${name}. The nodes keep its changes for at most 24 hours`)}
+          />
+        )}
+        <Button icon="restore" label={`Replay ${name}`} blocked={blocked} onClick={() => onAsk('replay')} />
+        <Button icon="trash" label={`Delete ${name}`} blocked={blocked} onClick={() => onAsk('delete')} />
+      </div>
+      {error !== undefined && <p class="failure">{visible(error)}</p>}
+    </div>
+  );
+}
+
+function routeText({ prefix, filter, sink }: Feed): string {
+  const keys = `${prefix === '' ? 'All keys' : `Prefix ${prefix}`}${filter === undefined ? '' : ` with ${filter}`}`;
+  if (sink.type === 'nats') return `${keys} → ${sink.url}, subject ${sink.subject}`;
+  if (sink.type === 'webhook') return `${keys} → ${sink.url}`;
+  return `${keys} → ${sink.address}${sink.endpoint === undefined ? '' : ` at ${sink.endpoint}`}`;
+}
+
+function factsText({ run, prev, keysOnly, user, node }: Feed): string {
+  const facts = [
+    `Run ${run}`,
+    prev && 'with previous values',
+    keysOnly && 'only keys',
+    user !== null && `reads as ${user}`,
+    node !== null && `on node ${node}`,
+  ];
+  return facts.filter(Boolean).join(' · ');
+}

@@ -1,0 +1,126 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { readFeeds, type FeedList } from '../api/feeds.js';
+import { isLoginNeeded } from '../api/request.js';
+import { Code } from '../code/code-block.js';
+import { CodeButton, type Action } from '../code/code-button.js';
+import {
+  createFeedSnippets,
+  deleteFeedSnippets,
+  listFeedsSnippets,
+  pauseFeedSnippets,
+  resumeFeedSnippets,
+} from '../code/feed-snippets.js';
+import { Button } from '../parts/button.js';
+import { PageHead } from '../parts/page-head.js';
+import { Empty, Failure, Pending } from '../parts/states.js';
+import { usePolled } from '../state/poll.js';
+import { session, useAccessBlocked } from '../state/session.js';
+import { DeleteFeedDialog, ReplayDialog } from './feed-dialogs.js';
+import { FeedRow, type FeedAction } from './feed-row.js';
+import { NewFeedDialog } from './new-feed-dialog.js';
+
+const EVERY_MS = 2_000;
+const DIALOGS = { replay: ReplayDialog, delete: DeleteFeedDialog };
+
+export function FeedsView(): JSX.Element {
+  const { value: list, error, again } = usePolled(readFeeds, EVERY_MS);
+  const [isNew, setNew] = useState(false);
+  const [asked, setAsked] = useState<{ readonly action: FeedAction; readonly name: string } | null>(null);
+  const blocked = useAccessBlocked('feeds');
+
+  if (list === null) {
+    return (
+      <main class="page">
+        <Pending what="the feeds" error={error} onRetry={again} />
+      </main>
+    );
+  }
+  const askedFeed = list.items.find(({ name }) => name === asked?.name);
+  const AskedDialog = asked === null ? null : DIALOGS[asked.action];
+  return (
+    <main class="page admin">
+      <PageHead title="Feeds" text="A feed delivers every change of a prefix to a webhook, to NATS or to files.">
+        {session.value?.initialized === true && session.value.user === null && (
+          <Button onClick={() => (isLoginNeeded.value = true)}>Log in</Button>
+        )}
+        <Button kind="primary" icon="plus" blocked={blocked ?? whyNoFeed(list)} onClick={() => setNew(true)}>
+          New feed
+        </Button>
+        <CodeButton actions={codeActions} />
+      </PageHead>
+      {error !== null && <Failure error={error} isSmall />}
+      <FirstSteps list={list} />
+      {list.items.length > 0 && (
+        <section class="card" role="list" aria-label="feeds">
+          {list.items.map((feed) => (
+            <FeedRow
+              key={feed.name}
+              feed={feed}
+              blocked={blocked}
+              onChanged={again}
+              onAsk={(action) => setAsked({ action, name: feed.name })}
+            />
+          ))}
+        </section>
+      )}
+      {isNew && <NewFeedDialog list={list} onCreated={again} onClose={() => setNew(false)} />}
+      {AskedDialog !== null && askedFeed !== undefined && (
+        <AskedDialog feed={askedFeed} onChanged={again} onClose={() => setAsked(null)} />
+      )}
+    </main>
+  );
+}
+
+function whyNoFeed({ needsUpgrade, allowed }: FeedList): string | null {
+  if (needsUpgrade) return 'Feeds need a newer cluster version';
+  return allowed.length === 0 ? 'This node was started without --feed-allow' : null;
+}
+
+/** What has to happen before there can be a feed. */
+function FirstSteps({ list }: { readonly list: FeedList }): JSX.Element {
+  const { items, allowed, needsUpgrade } = list;
+  return (
+    <>
+      {needsUpgrade && (
+        <section class="card" aria-labelledby="feed-upgrade-title">
+          <h2 id="feed-upgrade-title">Feeds need a newer cluster version</h2>
+          <div class="card-body">
+            <Code text="cairn cluster upgrade" />
+            <p>Start every node with this release first. After the command, no node can go back to an earlier one.</p>
+          </div>
+        </section>
+      )}
+      {allowed.length === 0 && (
+        <section class="card" aria-labelledby="feed-allow-title">
+          <h2 id="feed-allow-title">This node may connect to no sink</h2>
+          <div class="card-body">
+            <Code text="cairn serve --feed-allow https://hooks.example/cairn,nats://bus:4222,s3://lake/cairn,/mnt/feeds" />
+            <p>
+              A node connects only to what <code>--feed-allow</code> names. Restart the nodes one after the other, each
+              with the same list: any of them may have to deliver.
+            </p>
+          </div>
+        </section>
+      )}
+      {items.length === 0 && whyNoFeed(list) === null && (
+        <section class="card">
+          <Empty icon="pulse" title="No feeds yet">
+            <p>Each change arrives at least once and in order, also after the sink or a node was down.</p>
+          </Empty>
+        </section>
+      )}
+    </>
+  );
+}
+
+function codeActions(): readonly Action[] {
+  const sink = { type: 'webhook', url: 'https://HOST/PATH' } as const;
+  return [
+    ['List the feeds', listFeedsSnippets()],
+    ['Create one', createFeedSnippets('NAME', { prefix: 'PREFIX', filter: undefined, sink })],
+    ['Pause one', pauseFeedSnippets('NAME')],
+    ['Resume one', resumeFeedSnippets('NAME')],
+    ['Delete one', deleteFeedSnippets('NAME')],
+  ];
+}

@@ -1,0 +1,160 @@
+import type { JSX } from 'preact';
+import { useRef, useState } from 'preact/hooks';
+import { createFeed, readFeeds, type FeedList } from '../api/feeds.js';
+import { Code } from '../code/code-block.js';
+import { createFeedSnippets } from '../code/feed-snippets.js';
+import { Button } from '../parts/button.js';
+import { Confirm } from '../parts/confirm.js';
+import { Dialog } from '../parts/dialog.js';
+import { Field, Select } from '../parts/fields.js';
+import { visible } from '../parts/text.js';
+import { say } from '../parts/toasts.js';
+import { ApiError } from '../api/request.js';
+import {
+  asShown,
+  definitionOf,
+  EMPTY_FORM,
+  hasSecret,
+  isFiles,
+  kindOf,
+  whyNotCreated,
+  type FeedForm,
+  type SinkKind,
+} from './feed-form.js';
+import { StartFields } from './start-fields.js';
+
+interface NewFeedDialogProps {
+  readonly list: FeedList;
+  readonly onCreated: () => void;
+  readonly onClose: () => void;
+}
+
+type Bind = (name: keyof FeedForm) => { readonly value: string; readonly onInput: (value: string) => void };
+
+const CONTENTS = { values: 'The value', prev: 'The value and the previous value', keysOnly: 'Only the key' };
+
+/** Creates a feed and shows its secret, which is only in the state of this dialog. */
+export function NewFeedDialog({ list, onCreated, onClose }: NewFeedDialogProps): JSX.Element {
+  const [typed, setTyped] = useState(EMPTY_FORM);
+  const [secret, setSecret] = useState<string | null>(null);
+  const isSent = useRef(false);
+  const form = asShown(typed);
+  if (secret !== null) return <ShownOnce name={form.name} secret={secret} onClose={onClose} />;
+
+  const change = (members: Partial<FeedForm>): void => setTyped((last) => ({ ...last, ...members }));
+  const field: Bind = (name) => ({ value: form[name], onInput: (value) => change({ [name]: value }) });
+  const kind = kindOf(form.to);
+  const definition = definitionOf(form);
+  const taken = list.items.map(({ name }) => name);
+  const blocked = whyNotCreated(form, taken);
+  const create = async (): Promise<void> => {
+    isSent.current = true;
+    let made: string | undefined;
+    try {
+      await refuseExisting(form.name);
+      made = await createFeed(form.name, definition);
+    } finally {
+      isSent.current = made !== undefined;
+    }
+    onCreated();
+    if (made === undefined) say(`Created the feed ${form.name}`);
+    else setSecret(made);
+  };
+  return (
+    <Confirm
+      title="New feed"
+      action="Create the feed"
+      blocked={blocked}
+      {...(blocked === null && !hasSecret(definition.sink) && { snippets: createFeedSnippets(form.name, definition) })}
+      // Once the request is sent the dialog stays, or there would be a secret that nobody has seen.
+      onClose={() => isSent.current || onClose()}
+      onConfirm={create}
+    >
+      <div class="field-row">
+        <Field label="Name" {...field('name')} placeholder="orders" isFirst />
+        <Field label="Prefix" {...field('prefix')} placeholder="Empty: all keys" />
+      </div>
+      <Field label="Filter" {...field('filter')} placeholder='{"status":"paid"}' hint="Optional, as in a query." />
+      <Field
+        label="Sink"
+        {...field('to')}
+        suggestions={list.allowed}
+        hint={visible(`This node allows ${list.allowed.join(', ')}, and what lies below.`)}
+      />
+      <SinkFields kind={kind} field={field} />
+      <StartFields form={form} isFiles={isFiles(kind)} onChange={change} />
+      {!isFiles(kind) && (
+        <Select
+          label="Each change has"
+          value={form.content}
+          options={CONTENTS}
+          onChange={(content) => change({ content })}
+        />
+      )}
+    </Confirm>
+  );
+}
+
+/** The PUT would move a feed that somebody has just created to this sink. */
+async function refuseExisting(name: string): Promise<void> {
+  const { items } = await readFeeds(new AbortController().signal);
+  if (items.some((feed) => feed.name === name))
+    throw new ApiError(0, 'changed_meanwhile', `Somebody has created the feed ${name} meanwhile.`);
+}
+
+function SinkFields({ kind, field }: { readonly kind: SinkKind | null; readonly field: Bind }): JSX.Element | null {
+  const stored = 'Optional. All nodes store it unencrypted.';
+  if (kind === 'nats') {
+    return (
+      <>
+        <Field label="Subject" {...field('subject')} hint="A JetStream stream must take it." />
+        <Field label="Token" type="password" {...field('token')} hint={stored} />
+      </>
+    );
+  }
+  if (kind !== 's3') return null;
+  return (
+    <>
+      <Field
+        label="Endpoint"
+        {...field('endpoint')}
+        hint="The URL of the store. Empty: that of the nodes, or Amazon."
+      />
+      <Field label="Region" {...field('region')} />
+      <Field
+        label="Access key ID"
+        {...field('accessKeyId')}
+        hint="Empty: each node takes its own variables, ~/.aws or role."
+      />
+      <Field label="Secret access key" type="password" {...field('secretAccessKey')} hint={stored} />
+    </>
+  );
+}
+
+interface ShownOnceProps {
+  readonly name: string;
+  readonly secret: string;
+  readonly onClose: () => void;
+}
+
+function ShownOnce({ name, secret, onClose }: ShownOnceProps): JSX.Element {
+  return (
+    <Dialog title={`The secret of the feed ${name}`} onClose={onClose}>
+      <div class="prose">
+        <p>
+          <strong>Copy it now: it is not shown again.</strong> Your receiver verifies each batch with it and any library
+          for Standard Webhooks.
+        </p>
+        <Code text={secret} label="Copy the secret" />
+        <p class="note">
+          <code>cairn feed update {name} --new-secret</code> makes another one.
+        </p>
+      </div>
+      <footer class="dialog-actions">
+        <Button kind="primary" onClick={onClose}>
+          Done
+        </Button>
+      </footer>
+    </Dialog>
+  );
+}
