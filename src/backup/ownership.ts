@@ -41,8 +41,13 @@ export async function clusterOf(target: BackupTarget): Promise<string> {
 
 /** Parses a marker, which may lack `id` (FORMAT.md). Throws `backup_refused` for anything else. */
 export function ownerIn(marker: Uint8Array): Owner {
-  const { version, clusterId, id = '' } = objectIn(marker) ?? {};
+  const { version, clusterId, id = '', feed } = objectIn(marker) ?? {};
   if (version === 1 && typeof clusterId === 'string' && typeof id === 'string') return { clusterId, id };
+  if (feed !== undefined)
+    throw new CairnError(
+      'backup_refused',
+      `${MARKER}: expected a backup, found the files of a feed; choose another folder or prefix`,
+    );
   const expected = 'version 1 and the id of a cluster';
   throw new CairnError('backup_refused', `${MARKER}: expected ${expected}, found ${excerpt(marker)}`);
 }

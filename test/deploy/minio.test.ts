@@ -4,9 +4,14 @@ import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { gunzipSync } from 'node:zlib';
 import { AwsClient } from 'aws4fetch';
 import { localPort } from '../../bench/runner/loopback.js';
+import { claim } from '../../src/backup/ownership.js';
+import { claimFolder, FileSender } from '../../src/feeds/sinks/file-sender.js';
 import { openTarget } from '../../src/platform/backup/open-target.js';
+import { NodeClock } from '../../src/platform/node-clock.js';
+import { NodeSinks } from '../../src/platform/sinks/node-sinks.js';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
 import { startServer } from '../integration/server-process.js';
 import { placeBehaviours } from '../platform/backup/target-conformance.js';
@@ -117,6 +122,32 @@ test('backups in MinIO', { skip }, async (suite) => {
     assert.match(await done(fresh, 'get', 'in-base'), /"value":1,/);
     assert.match(await done(fresh, 'get', 'in-changes'), /"value":2,/);
   });
+
+  await suite.test(
+    "a feed writes its files to MinIO, and neither into a backup's prefix nor a backup into its own",
+    async () => {
+      const endpoint = store['AWS_ENDPOINT_URL']!;
+      const sinks = new NodeSinks({ allow: [`s3://${BUCKET}/lake`, endpoint], dataDir: '', clock: new NodeClock() });
+      const owner = { clusterId: 'c1', feed: 'orders' };
+      const at = (prefix: string) =>
+        ({ type: 'files', address: `s3://${BUCKET}/lake/${prefix}`, endpoint, ...KEYS }) as const;
+      const target = (prefix: string) => openTarget(at(prefix).address, {}, store);
+      await claimFolder(sinks, at('a b+é'), owner);
+      await new FileSender(sinks, at('a b+é'), owner).send(Buffer.from('{"delete":"a","revision":2}\n'), 1, 2);
+      const file = await target('a b+é').read('changes/0000000000000001-0000000000000002.ndjson.gz');
+      assert.equal(gunzipSync(file!).toString(), '{"delete":"a","revision":2}\n');
+
+      await assert.rejects(claim(target('a b+é'), { clusterId: 'c1', id: 'b' }), { code: 'backup_refused' });
+      await claim(target('backup'), { clusterId: 'c1', id: 'b' });
+      for (const [spec, message] of [
+        [at('backup'), /has a backup/],
+        [at('backup/changes'), /has a backup/],
+        [{ ...at('b'), secretAccessKey: 'another secret' }, /belongs to the access key id, found status 403$/],
+      ] as const) {
+        await assert.rejects(claimFolder(sinks, spec, owner), { code: 'feed_refused', message });
+      }
+    },
+  );
 
   await suite.test('a wrong secret is an error that does not ask for another try', async () => {
     const wrong = { ...store, AWS_SECRET_ACCESS_KEY: 'another secret' };

@@ -8,6 +8,7 @@ import { afterwards, until } from '../integration/data-directory.js';
 const PACKAGES = {
   chromium: 'chromium',
   haproxy: 'haproxy',
+  'nats-server': 'nats-server',
   nginx: 'nginx-light',
   prometheus: 'prometheus',
   promtool: 'prometheus',

@@ -6,18 +6,20 @@ const LIMIT_MS = 60_000;
 
 /**
  * Calls on a mounted folder. They may hang for as long as the folder's server is gone, and each
- * keeps a thread of libuv's pool, which the node needs for other work. So at most two run at a
+ * keeps a thread of libuv's pool, which the node needs for other work. So only a few run at a
  * time, and each caller gets an error after a minute without progress. While a call waits for its
  * turn, the progress of the others counts.
  */
 export class FolderCalls {
   readonly #folder: string;
   readonly #clock: Clock;
+  readonly #atOnce: number;
   /** Maps the function that starts a waiting call to the one that resets its time limit. */
   readonly #waiting = new Map<() => void, () => void>();
   #running = 0;
 
-  constructor(folder: string, clock: Clock) {
+  constructor(folder: string, clock: Clock, atOnce = AT_ONCE) {
+    this.#atOnce = atOnce;
     this.#folder = folder;
     this.#clock = clock;
   }
@@ -60,7 +62,7 @@ export class FolderCalls {
 
   #startNext(): void {
     const [next] = this.#waiting.keys();
-    if (next === undefined || this.#running === AT_ONCE) return;
+    if (next === undefined || this.#running === this.#atOnce) return;
     this.#waiting.delete(next);
     next();
   }

@@ -17,22 +17,32 @@ import { folderError } from './folder-error.js';
 const TEMPORARY = '.cairn-part-';
 const OLD_MS = 24 * 3_600_000;
 /** The umask decides about the group. Others may never read a backup. */
-const [FILE_MODE, FOLDER_MODE] = [0o660, 0o770];
+const FILE_MODE = 0o660;
+export const FOLDER_MODE = 0o770;
 const ATTEMPTS = 3;
 /** A file is read in pieces of this size, and each one counts as progress. */
 const PIECE_BYTES = 256 << 10;
+
+/** How a target gets to its folder. A feed has its own way, which checks the allow list. */
+export interface FolderAccess {
+  readonly calls: FolderCalls;
+  /** Resolves with the path without links. Each call on a file begins with it. */
+  readonly realPath: () => Promise<string>;
+}
 
 /** A folder that all nodes mount. Works on a local disk and on NFS. */
 export class FolderTarget implements BackupTarget {
   readonly address: string;
   readonly #calls: FolderCalls;
+  readonly #realPath: () => Promise<string>;
   /** Which folder the last file was written to. */
   #folderId = '';
 
   /** `folder` is an absolute path. It must exist: a new one would hide that a mount is missing. */
-  constructor(folder: string, clock: Clock) {
+  constructor(folder: string, clock: Clock, access?: FolderAccess) {
     this.address = folder;
-    this.#calls = new FolderCalls(folder, clock);
+    this.#calls = access?.calls ?? new FolderCalls(folder, clock);
+    this.#realPath = access?.realPath ?? (() => fs.realpath(folder));
   }
 
   async list(prefix: string): Promise<readonly BackupFile[]> {
@@ -69,7 +79,7 @@ export class FolderTarget implements BackupTarget {
   async read(name: string): Promise<Uint8Array | null> {
     checkFileName(name);
     return await this.#run(async (progress) => {
-      const file = await unlessMissing(this.#locate(await fs.realpath(this.address), name));
+      const file = await unlessMissing(this.#locate(await this.#realPath(), name));
       return file === null ? null : await unlessMissing(readWhole(file, progress));
     });
   }
@@ -82,7 +92,7 @@ export class FolderTarget implements BackupTarget {
   async create(name: string, bytes: Uint8Array): Promise<boolean> {
     checkFileName(name);
     return await this.#run(async (progress) => {
-      const file = await unlessMissing(this.#locate(await fs.realpath(this.address), name));
+      const file = await unlessMissing(this.#locate(await this.#realPath(), name));
       if (file !== null && (await unlessMissing(fs.lstat(file))) !== null) return false;
       return await this.#store(name, bytes, linkNew, progress);
     });
@@ -91,7 +101,7 @@ export class FolderTarget implements BackupTarget {
   async remove(name: string): Promise<void> {
     checkFileName(name);
     await this.#run(async () => {
-      const root = await fs.realpath(this.address);
+      const root = await this.#realPath();
       const file = await unlessMissing(this.#locate(root, name));
       if (file === null) return;
       await unlessMissing(fs.unlink(file));
@@ -135,7 +145,7 @@ export class FolderTarget implements BackupTarget {
     give: (from: string, to: string) => Promise<T>,
     progress: () => void,
   ): Promise<T> {
-    const root = await fs.realpath(this.address);
+    const root = await this.#realPath();
     const temporary = path.join(root, `${TEMPORARY}${randomUUID()}`);
     try {
       const writtenMs = await writeWhole(temporary, bytes, progress);
@@ -189,7 +199,7 @@ function isMissing(error: unknown): boolean {
   return code === 'ENOENT' || code === 'ENOTDIR' || code === 'EISDIR';
 }
 
-async function unlessMissing<T>(call: Promise<T>): Promise<T | null> {
+export async function unlessMissing<T>(call: Promise<T>): Promise<T | null> {
   try {
     return await call;
   } catch (error) {
@@ -251,7 +261,7 @@ async function syncFolders(root: string, file: string): Promise<void> {
   }
 }
 
-async function syncFolder(folder: string): Promise<void> {
+export async function syncFolder(folder: string): Promise<void> {
   const handle = await fs.open(folder, constants.O_RDONLY);
   try {
     await handle.sync();

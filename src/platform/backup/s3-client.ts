@@ -17,6 +17,17 @@ export interface S3ClientOptions extends S3Location {
   readonly credentials: CredentialSource;
   readonly clock: Clock;
   readonly random: Random;
+  /** Is set for a store that a user of the API has named. Errors then repeat no text of its answers. */
+  readonly untrusted?: UntrustedStore;
+}
+
+export interface UntrustedStore {
+  readonly attempts: number;
+  /** A request may take so long, and more for a large body. */
+  readonly answerMs: number;
+  readonly maxAnswerBytes: number;
+  /** Ends the request under way, and prevents further ones. */
+  readonly signal: AbortSignal;
 }
 
 export interface S3Request {
@@ -54,7 +65,13 @@ export class S3Client {
     this.#isAmazon = /\.amazonaws\.com(\.cn)?$/.test(hostname);
     // Cloudflare refuses the region that the user may have set for Amazon.
     this.#region = hostname.endsWith('.r2.cloudflarestorage.com') ? 'auto' : region;
-    this.#target = { address, bucket, region: region ?? DEFAULT_REGION, secrets: [] };
+    this.#target = {
+      address,
+      bucket,
+      region: region ?? DEFAULT_REGION,
+      secrets: [],
+      quotesAnswers: options.untrusted === undefined,
+    };
   }
 
   /**
@@ -62,7 +79,8 @@ export class S3Client {
    * if the store can't be reached, or if there are no credentials.
    */
   async send({ body, ...rest }: S3Request): Promise<S3Answer> {
-    const { clock, random, credentials } = this.#options;
+    const { clock, random, credentials, untrusted } = this.#options;
+    const attempts = untrusted?.attempts ?? ATTEMPTS;
     // Neither WebCrypto nor fetch takes shared memory.
     const request =
       body === undefined ? rest : { ...rest, body: body.buffer instanceof SharedArrayBuffer ? copyBytes(body) : body };
@@ -70,12 +88,12 @@ export class S3Client {
       const used = await credentials.current();
       this.#hide(used);
       const answer = await this.#attempt(request, used).catch((error: unknown) => {
-        if (failures === ATTEMPTS) throw error;
+        if (failures === attempts) throw error;
         return null;
       });
       if (answer !== null) {
-        if (failures < ATTEMPTS && REFUSED.has(answer.status) && (await credentials.renew(used))) continue;
-        if (failures === ATTEMPTS || !isTransient(answer)) return answer;
+        if (failures < attempts && REFUSED.has(answer.status) && (await credentials.renew(used))) continue;
+        if (failures === attempts || !isTransient(answer)) return answer;
       }
       await sleep(clock, backOffMs(random, FIRST_PAUSE_MS, LAST_PAUSE_MS, failures));
     }
@@ -99,10 +117,13 @@ export class S3Client {
   }
 
   async #attempt(request: S3Request, credentials: S3Credentials): Promise<S3Answer> {
-    const { clock } = this.#options;
+    const { clock, untrusted } = this.#options;
+    const { answerMs = ANSWER_MS, maxAnswerBytes = Infinity } = untrusted ?? {};
     const controller = new AbortController();
-    const limit = (bytes: number): { cancel(): void } =>
-      clock.setTimer(ANSWER_MS + bytes / SLOWEST_BYTES_PER_MS, () => controller.abort());
+    const abort = (): void => controller.abort();
+    if (untrusted?.signal.aborted === true) abort();
+    untrusted?.signal.addEventListener('abort', abort);
+    const limit = (bytes: number): { cancel(): void } => clock.setTimer(answerMs + bytes / SLOWEST_BYTES_PER_MS, abort);
     let timer = limit(request.body?.length ?? 0);
     try {
       const { method, body } = request;
@@ -114,11 +135,17 @@ export class S3Client {
       const response = await fetch(url, { method, headers, body: body ?? null, redirect: 'manual', signal });
       const expectedBytes = Number(response.headers.get('content-length') ?? Number.NaN);
       timer.cancel();
-      timer = limit(expectedBytes || 0);
-      const received = new Uint8Array(await response.arrayBuffer());
+      timer = limit(Math.min(expectedBytes || 0, maxAnswerBytes));
+      const received =
+        untrusted === undefined
+          ? new Uint8Array(await response.arrayBuffer())
+          : await readUpTo(response, maxAnswerBytes);
       if (received.length !== expectedBytes && !Number.isNaN(expectedBytes)) {
         const encoding = response.headers.get('content-encoding');
-        const why = encoding === null ? '' : `; its Content-Encoding is ${encoding}, and Cairn sets none`;
+        const why =
+          encoding === null || untrusted !== undefined
+            ? ''
+            : `; its Content-Encoding is ${encoding}, and Cairn sets none`;
         throw new Error(`an answer of ${received.length} bytes instead of ${expectedBytes}${why}`);
       }
       return { status: response.status, headers: response.headers, body: received };
@@ -128,6 +155,7 @@ export class S3Client {
       throw new CairnError('unavailable', text, { cause: error, extra: { mayPass: true } });
     } finally {
       timer.cancel();
+      untrusted?.signal.removeEventListener('abort', abort);
     }
   }
 
@@ -159,6 +187,16 @@ export class S3Client {
     this.#target.region = signer.region;
     return await signer.sign();
   }
+}
+
+async function readUpTo({ body }: Response, maxBytes: number): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) {
+    if ((bytes += chunk.length) > maxBytes) throw new Error(`one of more than ${maxBytes} bytes`);
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
 }
 
 function secretsOf({ accessKeyId, secretAccessKey, sessionToken = '' }: S3Credentials): string[] {

@@ -10,6 +10,8 @@ export interface S3ErrorContext {
   region: string;
   /** These must not appear in any message. */
   readonly secrets: string[];
+  /** A message may repeat text from the body of an answer. */
+  readonly quotesAnswers: boolean;
 }
 
 const TRANSIENT_STATUS: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
@@ -36,17 +38,22 @@ export function isTransient(answer: S3Answer): boolean {
 export function s3Error(target: S3ErrorContext, answer: S3Answer, nowMs: number): CairnError {
   const { status, body } = answer;
   const code = errorCode(answer);
-  const said = [`status ${status}`, code, elementText(Buffer.from(body).toString(), 'Message') ?? ''];
+  const quoted = target.quotesAnswers ? [code, elementText(Buffer.from(body).toString(), 'Message') ?? ''] : [];
+  const said = [`status ${status}`, ...quoted];
   const found = hideSecrets(said.filter((text) => text !== '').join(', '), target.secrets);
   const isFull = status === 507 || /Full|Quota/.test(code);
   const text = `${target.address}: expected ${isFull ? 'free space' : expectation(target, answer, code, nowMs)}, found ${found}`;
   return new CairnError(isFull ? 'disk_full' : 'unavailable', text, { extra: { mayPass: isTransient(answer) } });
 }
 
-function expectation({ bucket, region }: S3ErrorContext, answer: S3Answer, code: string, nowMs: number): string {
+function expectation(target: S3ErrorContext, answer: S3Answer, code: string, nowMs: number): string {
+  const { bucket, region, quotesAnswers } = target;
   const rightRegion =
     answer.headers.get('x-amz-bucket-region') ?? elementText(Buffer.from(answer.body).toString(), 'Region');
-  if (rightRegion !== null && rightRegion !== region) return `region ${rightRegion} to be given, not ${region}`;
+  if (rightRegion !== null && rightRegion !== region) {
+    const isShown = quotesAnswers || /^[a-z]{2,4}(?:-[a-z]{1,12}){1,2}-\d$/.test(rightRegion);
+    return `${isShown ? `region ${rightRegion}` : "the bucket's region"} to be given, not ${region}`;
+  }
   switch (code) {
     case 'InvalidAccessKeyId':
       return 'an access key id that this store knows';

@@ -1,0 +1,160 @@
+// The files of feeds are written by the backup's targets. This file adds what a sink needs beyond
+// a target: the allow list at each call, errors without the store's text, and an end at `close`.
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import type { Clock } from '../../ports/clock.js';
+import { SINK_TIMEOUT_MS, SinkError, type FileSink, type FilesSpec } from '../../ports/sink.js';
+import { AwsProfile, type Environment } from '../backup/aws-profile.js';
+import { FolderCalls } from '../backup/folder-calls.js';
+import { folderError } from '../backup/folder-error.js';
+import { FolderTarget } from '../backup/folder-target.js';
+import { bucketUrl, locate } from '../backup/s3-address.js';
+import { AwsCredentials } from '../backup/s3-credentials.js';
+import { S3Target, type S3TargetOptions } from '../backup/s3-target.js';
+import { NodeRandom } from '../node-random.js';
+import { notAllowed, type AllowedAddress, type AllowList } from './allow-list.js';
+import { AllowedFolder } from './allowed-folder.js';
+
+export interface FileSinksOptions {
+  readonly allowList: AllowList;
+  readonly dataDir: string;
+  readonly clock: Clock;
+  readonly environment: Environment;
+}
+
+type Target = Pick<FileSink, 'read' | 'write' | 'create'>;
+
+/** The feed has its own retries. The second attempt is for renewed credentials and stale connections. */
+const S3_LIMITS = { attempts: 2, answerMs: SINK_TIMEOUT_MS, maxAnswerBytes: 64 << 10 };
+
+export class FileSinks {
+  readonly #options: FileSinksOptions;
+  /**
+   * A call on a mount that hangs keeps one of libuv's four threads. So all feeds below one entry of
+   * `--feed-allow` make one call at a time.
+   */
+  readonly #calls = new Map<string, FolderCalls>();
+
+  constructor(options: FileSinksOptions) {
+    this.#options = options;
+  }
+
+  /** Rejects with `feed_refused`. */
+  async check(spec: FilesSpec): Promise<void> {
+    try {
+      const allowed = this.#options.allowList.require(spec.address, 's3', 'folder');
+      if (allowed.address.kind === 's3') return void this.#locate(spec, allowed);
+      const folder = new AllowedFolder(allowed, this.#options.dataDir);
+      await this.#callsIn(folder.top).run(() => folder.realPath());
+    } catch (error) {
+      throw new CairnError('feed_refused', problemOf(folderError(spec.address, error)));
+    }
+  }
+
+  open(spec: FilesSpec): FileSink {
+    return new TargetSink(spec.address, (signal) => this.#openTarget(spec, signal));
+  }
+
+  #openTarget(spec: FilesSpec, signal: AbortSignal): Target {
+    const { allowList, dataDir, clock, environment } = this.#options;
+    const allowed = allowList.require(spec.address, 's3', 'folder');
+    if (allowed.address.kind === 's3') {
+      return new S3Target({
+        ...this.#locate(spec, allowed),
+        credentials: new AwsCredentials(spec, environment, clock),
+        clock,
+        random: new NodeRandom(),
+        untrusted: { ...S3_LIMITS, signal },
+      });
+    }
+    const folder = new AllowedFolder(allowed, dataDir);
+    const calls = this.#callsIn(folder.top);
+    const realPath = (): Promise<string> =>
+      signal.aborted ? Promise.reject(stopped(spec.address)) : folder.realPath();
+    const target = new FolderTarget(folder.address, clock, { calls, realPath });
+    return {
+      read: (name) => target.read(name),
+      write: (name, bytes) => target.write(name, bytes),
+      async create(name, bytes) {
+        await calls
+          .run(() => folder.make())
+          .catch((error: unknown) => Promise.reject(folderError(folder.address, error)));
+        return await target.create(name, bytes);
+      },
+    };
+  }
+
+  /** The store that the node's own environment names is the operator's choice, and needs no entry. */
+  #locate(
+    spec: FilesSpec,
+    { address }: AllowedAddress,
+  ): Pick<S3TargetOptions, 'bucket' | 'prefix' | 'endpoint' | 'region' | 'addressing'> {
+    const { allowList, environment } = this.#options;
+    if (address.segments.includes('')) throw notAllowed(spec.address, 'its prefix has an empty part');
+    const bucket = address.origin.slice('s3://'.length);
+    const location = locate(spec, new AwsProfile(environment));
+    // With virtual addressing, the bucket is part of the host that the node connects to.
+    const url = [bucketUrl(bucket, location), ...address.segments.map((part) => encodeURIComponent(part))].join('/');
+    if (spec.endpoint !== undefined) allowList.require(url, 'http');
+    return { bucket, prefix: address.segments.join('/'), ...location };
+  }
+
+  #callsIn(top: string): FolderCalls {
+    let calls = this.#calls.get(top);
+    if (calls === undefined) this.#calls.set(top, (calls = new FolderCalls(top, this.#options.clock, 1)));
+    return calls;
+  }
+}
+
+/** Opens its target at the first call that it can, as the operator may correct `~/.aws` meanwhile. */
+class TargetSink implements FileSink {
+  readonly address: string;
+  readonly #open: (signal: AbortSignal) => Target;
+  readonly #controller = new AbortController();
+  #target: Target | null = null;
+
+  constructor(address: string, open: (signal: AbortSignal) => Target) {
+    this.address = address;
+    this.#open = open;
+  }
+
+  read(name: string): Promise<Uint8Array | null> {
+    return this.#call((target) => target.read(name));
+  }
+
+  write(name: string, bytes: Uint8Array): Promise<void> {
+    return this.#call((target) => target.write(name, bytes));
+  }
+
+  create(name: string, bytes: Uint8Array): Promise<boolean> {
+    return this.#call((target) => target.create(name, bytes));
+  }
+
+  close(): void {
+    this.#controller.abort();
+  }
+
+  /** A call of the file system can't be aborted, so after `close` it ends unseen. */
+  async #call<T>(call: (target: Target) => Promise<T>): Promise<T> {
+    const { signal } = this.#controller;
+    if (signal.aborted) throw stopped(this.address);
+    let onAbort!: () => void;
+    try {
+      return await new Promise<T>((resolve, reject) => {
+        signal.addEventListener('abort', (onAbort = () => reject(stopped(this.address))));
+        call((this.#target ??= this.#open(signal))).then(resolve, reject);
+      });
+    } catch (error) {
+      throw new SinkError(problemOf(errorOrThrow(error)));
+    } finally {
+      signal.removeEventListener('abort', onAbort);
+    }
+  }
+}
+
+function stopped(address: string): SinkError {
+  return new SinkError(`${address}: the feed was stopped`);
+}
+
+function problemOf({ message }: CairnError): string {
+  return message.replace(/^backup target: /, 'sink: ');
+}

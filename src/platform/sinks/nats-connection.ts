@@ -1,0 +1,128 @@
+// Loads the NATS libraries, so only a node that delivers to NATS imports this file.
+//
+// The library's own `connect` can't be aborted, and leaves its socket open if a server accepts the
+// connection and then says nothing. With an IP address it checks the certificate for `localhost`.
+// So its transport gets a socket and a host from here. That relies on its internals, and the
+// version in package.json is exact.
+import net from 'node:net';
+import { jetstream } from '@nats-io/jetstream';
+import { errors, NatsConnectionImpl, setTransportFactory, type ConnectionOptions } from '@nats-io/transport-node';
+import { NodeTransport } from '@nats-io/transport-node/lib/node_transport.js';
+import { credentialsOf, hostOf, parseSinkAddress } from '../../base/sink-address.js';
+import { SINK_TIMEOUT_MS, type NatsSpec } from '../../ports/sink.js';
+import { networkReason } from './network-reason.js';
+
+export interface NatsConnection {
+  readonly isClosed: boolean;
+  /** Resolves when a stream has stored the message. Rejects with an error for `natsProblem`. */
+  publish(id: string, body: Uint8Array): Promise<void>;
+}
+
+interface OwnOptions extends ConnectionOptions {
+  readonly own: { readonly host: string; readonly port: number; readonly signal: AbortSignal };
+}
+
+class AbortableTransport extends NodeTransport {
+  override dial(): Promise<net.Socket> {
+    const { host, port, signal } = (this.options as OwnOptions).own;
+    return new Promise((resolve, reject) => {
+      signal.throwIfAborted();
+      const socket = net.connect({ host, port, noDelay: true }, () => resolve(socket));
+      socket.on('error', reject).on('close', () => reject(new Error('closed')));
+      signal.addEventListener('abort', () => socket.destroy(), { once: true });
+    });
+  }
+
+  override startTLS(): ReturnType<NodeTransport['startTLS']> {
+    const { host } = (this.options as OwnOptions).own;
+    const tls = net.isIP(host) === 0 ? { host, servername: host } : { host };
+    this.options = { ...this.options, tls: tls as NonNullable<ConnectionOptions['tls']> };
+    return super.startTLS();
+  }
+}
+
+/** A failure that this file has found. Its message may be shown. */
+class NatsProblem extends Error {}
+
+/** The header with the id takes so much of the server's `max_payload`. */
+const HEADER_BYTES = 'NATS/1.0\r\nNats-Msg-Id: \r\n\r\n'.length;
+/** The sink's own limit comes first. */
+const LIBRARY_TIMEOUT_MS = 2 * SINK_TIMEOUT_MS;
+
+/** `signal` closes the connection at once, in any state. */
+export async function connectNats({ url, subject, token }: NatsSpec, signal: AbortSignal): Promise<NatsConnection> {
+  const server = new URL(parseSinkAddress(url)!.origin);
+  const options: OwnOptions = {
+    own: { host: hostOf(server), port: Number(server.port), signal },
+    servers: server.host,
+    name: 'cairn',
+    ...loginOf(new URL(url), token),
+    ...(server.protocol === 'tls:' && { tls: {} }),
+    // A server must not send the node to other addresses, and the feed decides when to try again.
+    ignoreClusterUpdates: true,
+    reconnect: false,
+    resolve: false,
+    noAsyncTraces: true,
+    timeout: LIBRARY_TIMEOUT_MS,
+  };
+  setTransportFactory({ factory: () => new AbortableTransport() });
+  const connection = await NatsConnectionImpl.connect(options);
+  const client = jetstream(connection, { timeout: LIBRARY_TIMEOUT_MS });
+  return {
+    get isClosed() {
+      return connection.isClosed();
+    },
+    async publish(id, body) {
+      const [bytes, maxBytes] = [body.length + HEADER_BYTES + id.length, connection.info?.max_payload ?? Infinity];
+      if (bytes > maxBytes) {
+        const advice = 'raise it on the server, or lower maxBytes of the feed (one revision is never split)';
+        throw new NatsProblem(`a max_payload of at least ${bytes} bytes, found ${maxBytes}; ${advice}`);
+      }
+      const { stream, seq } = await client.publish(subject, body, { msgID: id });
+      // Any subscriber may answer, and the library takes all JSON for a confirmation.
+      if (typeof stream !== 'string' || typeof seq !== 'number') throw new NatsProblem(NO_CONFIRMATION);
+    },
+  };
+}
+
+/** In a URL, a user without a password is a token, as for NATS' own tools. */
+function loginOf(url: URL, token: string | undefined): Pick<ConnectionOptions, 'token' | 'user' | 'pass'> {
+  const credentials = credentialsOf(url);
+  if (credentials === null) return token === undefined ? {} : { token };
+  return credentials.password === ''
+    ? { token: credentials.user }
+    : { user: credentials.user, pass: credentials.password };
+}
+
+const NO_CONFIRMATION = 'the confirmation of a stream, found another answer';
+const STREAM_ERRORS: Readonly<Record<number, string>> = {
+  10_002: 'the account has no room left',
+  10_023: 'the server has no room left',
+  10_054: "the batch exceeds the stream's max_msg_size; raise it, or lower maxBytes of the feed",
+  10_077: 'the stream is full, or could not store it',
+};
+
+/** Says what was expected and what was found, without any text of the server. */
+export function natsProblem(error: unknown, subject: string): string {
+  if (error instanceof NatsProblem) return error.message;
+  const { name, message, code, cause } = (error ?? {}) as {
+    name?: string;
+    message?: string;
+    code?: unknown;
+    cause?: unknown;
+  };
+  if (name === 'JetStreamNotEnabled') {
+    const advice = `start the server with JetStream, and make one: nats stream add --subjects ${subject}`;
+    return `a stream for the subject ${subject}, found none; ${advice}`;
+  }
+  if (name === 'JetStreamApiError' && typeof code === 'number')
+    return `the stream to store the batch, found JetStream's error ${code}${code in STREAM_ERRORS ? `: ${STREAM_ERRORS[code]}` : ''}`;
+  if (error instanceof errors.AuthorizationError || error instanceof errors.UserAuthenticationExpiredError)
+    return 'the server to accept the token or the credentials, found that it refuses them';
+  if (error instanceof errors.PermissionViolationError || cause instanceof errors.PermissionViolationError)
+    return `the permission to publish to ${subject} and to subscribe to _INBOX.>, found that it is missing`;
+  if (message === "server does not support 'tls'") return 'a server with TLS, found one without';
+  if (message === 'unexpected response from server') return 'a NATS server, found another protocol';
+  if (error instanceof SyntaxError) return NO_CONFIRMATION;
+  return `the confirmation of a stream, found ${networkReason(error) ?? 'that the connection was closed'}`;
+}

@@ -1,0 +1,80 @@
+import { shownAddress } from '../../base/sink-address.js';
+import type { Clock } from '../../ports/clock.js';
+import { SINK_TIMEOUT_MS, SinkError, type MessageSink, type NatsSpec } from '../../ports/sink.js';
+import { messageId } from './message-id.js';
+import type { NatsConnection } from './nats-connection.js';
+
+/**
+ * Publishes each batch as one message of JetStream. Any failure ends the connection, so the next
+ * attempt begins with a new one, and learns the server's current limits.
+ */
+export class NatsSink implements MessageSink {
+  readonly #spec: NatsSpec;
+  readonly #clock: Clock;
+  /** Ends the connection, or the attempt to make one. Each connection has its own. */
+  #controller = new AbortController();
+  #connection: NatsConnection | null = null;
+  /** Rejects the attempt under way. */
+  #fail: ((found: string) => void) | null = null;
+  #isClosed = false;
+
+  constructor(spec: NatsSpec, clock: Clock) {
+    this.#spec = spec;
+    this.#clock = clock;
+  }
+
+  async send(body: Uint8Array): Promise<void> {
+    if (this.#isClosed) throw this.#error(STOPPED);
+    if (this.#connection?.isClosed === true) this.#disconnect();
+    const timer = this.#clock.setTimer(SINK_TIMEOUT_MS, () => {
+      const advice = this.#connection === null ? '' : `; does a stream have the subject ${this.#spec.subject}?`;
+      this.#fail?.(`the confirmation of a stream, found none within ${SINK_TIMEOUT_MS / 1000} s${advice}`);
+    });
+    try {
+      await new Promise<void>((resolve, reject) => {
+        this.#fail = (problem) => reject(this.#error(problem));
+        this.#publish(body, this.#controller.signal).then(resolve, reject);
+      });
+    } catch (error) {
+      this.#disconnect();
+      throw error;
+    } finally {
+      timer.cancel();
+      this.#fail = null;
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#fail?.(STOPPED);
+    this.#disconnect();
+  }
+
+  /** After `signal` has aborted, this sends nothing and leaves the sink as it is. */
+  async #publish(body: Uint8Array, signal: AbortSignal): Promise<void> {
+    const { connectNats, natsProblem } = await (library ??= import('./nats-connection.js'));
+    try {
+      const connection = this.#connection ?? (await connectNats(this.#spec, signal));
+      signal.throwIfAborted();
+      this.#connection = connection;
+      const id = await messageId(body);
+      signal.throwIfAborted();
+      await connection.publish(id, body);
+    } catch (error) {
+      throw this.#error(natsProblem(error, this.#spec.subject));
+    }
+  }
+
+  #disconnect(): void {
+    this.#controller.abort();
+    this.#controller = new AbortController();
+    this.#connection = null;
+  }
+
+  #error(problem: string): SinkError {
+    return new SinkError(`${shownAddress(this.#spec.url)}: expected ${problem}`);
+  }
+}
+
+const STOPPED = 'the confirmation of a stream, found that the feed was stopped';
+let library: Promise<typeof import('./nats-connection.js')> | undefined;

@@ -1,0 +1,129 @@
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import net from 'node:net';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { connect } from '@nats-io/transport-node';
+import { SINK_TIMEOUT_MS, type NatsSpec } from '../../src/ports/sink.js';
+import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
+import { NatsServer } from '../platform/sinks/nats-server.js';
+import {
+  failureOf,
+  listen,
+  openSink,
+  privateCertificate,
+  sendTrusting,
+  SinkClock,
+  UNSHOWN,
+} from '../platform/sinks/receiver.js';
+import { missing } from './tool.js';
+
+const skip = missing('nats-server');
+const BODY = Buffer.from('{}');
+
+function nats(url: string, subject: string, token?: string): NatsSpec {
+  return { type: 'nats', url, subject, ...(token !== undefined && { token }) };
+}
+
+test('feeds to NATS', { skip }, async (suite) => {
+  const token = `${UNSHOWN}/right`;
+  const other = await listen(suite, net.createServer());
+  const config = `max_payload: 4096\nclient_advertise: "127.0.0.1:${other.port}"`;
+  const server = await NatsServer.start(suite, { token, config });
+  const problem = async (t: typeof suite, spec: NatsSpec, body = BODY): Promise<string> =>
+    (await failureOf(openSink(t, spec).send(body))).message;
+
+  await suite.test('a stream stores each batch once, under the hash of its body', async (t) => {
+    await server.addStream('once', ['once']);
+    const sink = openSink(t, nats(server.url, 'once', token));
+    for (const body of ['1', '2', '2']) await sink.send(Buffer.from(body));
+    await openSink(t, nats(server.url.replace('//', `//${encodeURIComponent(token)}@`), 'once')).send(Buffer.from('3'));
+    const expected = ['1', '2', '3'].map((body) => ({ id: createHash('sha256').update(body).digest('hex'), body }));
+    assert.deepEqual(await server.messages('once'), expected);
+  });
+
+  await suite.test('a wrong token, a missing stream and missing TLS are named', async (t) => {
+    for (const spec of [nats(server.url, 'a'), nats(server.url, 'a', UNSHOWN)])
+      assert.match(await problem(t, spec), /to accept the token or the credentials/);
+    assert.match(await problem(t, nats(server.url, 'a', token)), /expected a stream for the subject a, found none/);
+    assert.match(await problem(t, nats(server.url.replace('nats', 'tls'), 'a', token)), /with TLS, found one without/);
+  });
+
+  await suite.test('the limits of the server and of the stream are named', async (t) => {
+    await server.addStream('large', ['large']);
+    await server.addStream('small', ['small'], { max_msg_size: 200 });
+    const spec = nats(server.url, 'large', token);
+    const message = await problem(t, spec, Buffer.alloc(4096));
+    const [, needed] = /expected a max_payload of at least (\d+) bytes, found 4096; raise it/.exec(message) ?? [];
+    await openSink(t, spec).send(Buffer.alloc(2 * 4096 - Number(needed)));
+    assert.match(await problem(t, nats(server.url, 'small', token), Buffer.alloc(300)), /max_msg_size/);
+  });
+
+  await suite.test("a subscriber's answer is no confirmation", async (t) => {
+    const connection = await connect({ servers: server.url, token, reconnect: false });
+    afterwards(t, () => connection.close());
+    connection.subscribe('plain', { callback: (_, message) => void message.respond(message.data) });
+    await connection.flush();
+    for (const answer of ['{}', UNSHOWN])
+      assert.match(await problem(t, nats(server.url, 'plain', token), Buffer.from(answer)), /found another answer/);
+  });
+
+  await suite.test('a sink outlives its server, and calls no address that the server names', async (t) => {
+    await server.addStream('again', ['again']);
+    const sink = openSink(t, nats(server.url, 'again', token));
+    await sink.send(Buffer.from('1'));
+    await server.kill();
+    await failureOf(sink.send(Buffer.from('2')));
+    assert.match((await failureOf(sink.send(Buffer.from('2')))).message, /the connection was refused/);
+    await server.restart();
+    await sink.send(Buffer.from('2'));
+    assert.equal((await server.messages('again')).at(-1)!.body, '2');
+    assert.equal(other.sockets.length, 0);
+  });
+});
+
+test(
+  'NATS with TLS is trusted by NODE_EXTRA_CA_CERTS and its host, and names a missing permission',
+  { skip },
+  async (t) => {
+    const certificate = await privateCertificate(t);
+    const file = join(temporaryDirectory(t), 'server.pem');
+    writeFileSync(file, `${certificate.cert}\n${certificate.key}`);
+    const { url, port } = await NatsServer.start(t, {
+      config: `tls { cert_file: "${file}", key_file: "${file}", timeout: 60 }
+      authorization { timeout: 60, users: [{ user: me, password: ${UNSHOWN}, permissions: { publish: "a" } }] }`,
+    });
+    assert.match((await failureOf(openSink(t, nats(url, 'a')).send(BODY))).message, /set NODE_EXTRA_CA_CERTS/);
+    const at = (scheme: string, host: string): string => `${scheme}://me:${UNSHOWN}@${host}:${port}`;
+    const specs = [
+      nats(at('tls', '127.0.0.1'), 'a'),
+      nats(at('nats', '127.0.0.1'), 'b'),
+      nats(at('tls', 'localhost'), 'a'),
+    ];
+    const [allowed, forbidden, otherHost] = await sendTrusting(certificate, specs);
+    // Only a server that has taken the login and the message says this.
+    assert.match(allowed!, /expected a stream for the subject a/);
+    assert.match(forbidden!, /the permission to publish to b/);
+    assert.match(otherHost!, /a certificate for another host/);
+  },
+);
+
+test('a server that says nothing loses its connection after 15 s, and at close', async (t) => {
+  const { port, sockets } = await listen(
+    t,
+    net.createServer((socket) => socket.resume()),
+  );
+  const clock = new SinkClock();
+  const sink = openSink(t, nats(`nats://127.0.0.1:${port}`, 'a'), { clock });
+  for (const [at, end, expected] of [
+    [0, () => clock.advance(SINK_TIMEOUT_MS), /none within 15 s/],
+    [1, () => sink.close(), /the feed was stopped/],
+  ] as const) {
+    const failure = failureOf(sink.send(BODY));
+    await until('the sink has connected', () => sockets.length > at);
+    end();
+    assert.match((await failure).message, expected);
+    await until('the connection is closed', () => sockets[at]!.closed);
+  }
+});
