@@ -125,6 +125,13 @@ export const OPTIONS = {
     parse: parseAddresses,
     isList: true,
   },
+  zone: {
+    flag: 'zone',
+    placeholder: '<name>',
+    defaultText: '',
+    help: 'rack, data centre or region of this node; replicas are spread over zones once every node has one',
+    parse: matching(/^([A-Za-z0-9][A-Za-z0-9._-]{0,62})?$/, '1 to 63 letters, digits, dots, dashes or underscores'),
+  },
   deadAfterMs: {
     flag: 'dead-after',
     placeholder: '<duration>',

@@ -21,6 +21,8 @@ import type { SyncDisk } from '../ports/disk.js';
 /** The options that say which node this is, and in which cluster. */
 export interface BootstrapOptions {
   readonly nodeId: string;
+  /** What may fail together with this node; '' or absent for none. */
+  readonly zone?: string;
   readonly dataDir: string;
   /** 0: as the data directory says. */
   readonly partitions: number;

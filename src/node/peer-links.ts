@@ -45,6 +45,7 @@ export function openPeerLinks(options: NodeOptions, identity: NodeIdentity): Pee
     version,
     mapEpoch: () => known.mapEpoch,
     advertised: address,
+    zone: options.zone ?? '',
     addresses: () => known.addresses,
     otherAddresses: (other) => configuredAddresses(options, other, isAlone()),
     admit: (peer) => known.admit(peer),

@@ -15,6 +15,8 @@ export interface PeerSelf {
   readonly mapEpoch: number;
   /** Where other nodes reach it. Port 0 if unknown. */
   readonly address: PeerAddress;
+  /** '' or absent for none. */
+  readonly zone?: string;
   /** Its wall clock, or 0 if unknown. */
   readonly wallClock: Revision;
   /** The highest cluster version that it can run. */
@@ -36,6 +38,8 @@ export interface PeerIdentity {
   readonly purpose: Purpose;
   readonly mapEpoch: number;
   readonly address: PeerAddress;
+  /** Absent if it has none. */
+  readonly zone?: string;
   /** The highest cluster version that it can run, and the one that it knows. */
   readonly highestVersion: number;
   readonly clusterVersion: number;
@@ -56,6 +60,7 @@ export function helloFields(self: PeerSelf, toNodeId: string, purpose: Purpose):
     mapEpoch: self.mapEpoch,
     host: self.address.host,
     port: self.address.port,
+    zone: self.zone || null,
     clusterVersion: self.clusterVersion === LOWEST_VERSION ? null : self.clusterVersion,
   };
 }
@@ -119,12 +124,17 @@ export function checkHello(
   if (address.host.length > MAX_ID_CHARS || address.port > 65_535) {
     return { code: 'protocol', text: `expected an address, found ${address.host.slice(0, 50)}:${address.port}` };
   }
+  const { zone } = hello;
+  if (zone && zone.length > MAX_ID_CHARS) {
+    return { code: 'protocol', text: `expected a zone of at most ${MAX_ID_CHARS} characters, found ${zone.length}` };
+  }
   return {
     nodeId,
     incarnation,
     purpose,
     mapEpoch: hello.mapEpoch ?? 0,
     address,
+    ...(zone ? { zone } : {}),
     highestVersion: versionMinor ?? 0,
     clusterVersion: Math.max(LOWEST_VERSION, hello.clusterVersion ?? 0),
   };

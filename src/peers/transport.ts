@@ -46,6 +46,8 @@ export interface PeerTransportOptions {
   /** The hello names this epoch and this address. Without the options it names none. */
   readonly mapEpoch?: () => number;
   readonly advertised?: () => PeerAddress;
+  /** The zone in the hello; '' or absent for none. */
+  readonly zone?: string;
   /** The versions in the hello. By default both are the highest version of this release. */
   readonly version?: { readonly highest: number; readonly current: number };
   /** Where to listen; port 0 picks a free one. */
@@ -128,6 +130,7 @@ export class PeerTransport implements IncomingHost {
       nodeId,
       clusterId,
       incarnation,
+      zone: options.zone ?? '',
       get mapEpoch() {
         return mapEpoch?.() ?? 0;
       },
@@ -260,6 +263,11 @@ export class PeerTransport implements IncomingHost {
   /** The highest cluster version that the node can run; null while there is no connection to it. */
   highestVersionOf(nodeId: string): number | null {
     return this.#outgoing.get(nodeId)?.peer?.highestVersion ?? null;
+  }
+
+  /** The zone in the node's hello; null if it has none, or while there is no connection to it. */
+  zoneOf(nodeId: string): string | null {
+    return this.#outgoing.get(nodeId)?.peer?.zone ?? null;
   }
 
   /** Smoothed; null until measured. */

@@ -23,6 +23,7 @@ import { CONSOLE } from './management/console.js';
 import { DESCRIPTION } from './management/description.js';
 import { HEALTH } from './management/health.js';
 import { RECENT_HISTORY } from './management/history.js';
+import { LEADER_ZONE } from './management/leader-zone.js';
 import { ROLES } from './management/roles.js';
 import { SETTINGS } from './management/settings.js';
 import { TOKENS } from './management/tokens.js';
@@ -76,6 +77,7 @@ const OPERATIONS = {
   ports: PORTS,
   health: HEALTH,
   cluster: CLUSTER,
+  leaderZone: LEADER_ZONE,
   compact: COMPACT,
   history: RECENT_HISTORY,
   description: DESCRIPTION,

@@ -1,8 +1,10 @@
 import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
-import { LOWEST_VERSION } from '../../base/versions.js';
+import { featuresOf, LOWEST_VERSION, requireFeature } from '../../base/versions.js';
 import type { PeerAddress } from '../../peers/host.js';
 import { defineSetting, type SettingDefinition } from '../settings.js';
+import { isZone, nodesWithoutZone, zonesCount, zonesOf } from './zones.js';
 
 /**
  * The state of a node in the cluster.
@@ -23,6 +25,8 @@ export interface MapNode extends PeerAddress {
   readonly incarnation: string;
   /** The port of the binary client protocol on the same host, or 0 if unknown. */
   readonly clientPort: number;
+  /** See zones.ts. Absent if it has none, and below the cluster version that has zones. */
+  readonly zone?: string;
   readonly weight: number;
   readonly state: NodeState;
 }
@@ -54,6 +58,8 @@ export interface ClusterMap {
   readonly beganAt?: Revision;
   /** The cluster version (base/versions.ts). It only rises. Absent for the lowest one. */
   readonly version?: number;
+  /** The zone whose nodes lead. It is set only while zones count, and a node is in it. */
+  readonly leaderZone?: string;
 }
 
 const NODE_STATES: readonly NodeState[] = ['active', 'draining', 'leaving', 'lost'];
@@ -67,7 +73,8 @@ export function firstMap(
   beganAt?: Revision,
   version: number = LOWEST_VERSION,
 ): ClusterMap {
-  const active = sorted(nodes.map((node) => ({ ...node, weight: 1, state: 'active' })));
+  // Each node announces its zone afterwards, if the version allows it.
+  const active = sorted(nodes.map(({ zone: _, ...node }) => ({ ...node, weight: 1, state: 'active' })));
   return {
     epoch: 1,
     nodes: active,
@@ -106,25 +113,64 @@ export function nonMemberReason(map: ClusterMap, { nodeId, incarnation }: Remove
 // --- Changes. Each returns the next map, or null when there is nothing to change. It throws a
 // CairnError when the change is not possible.
 
-/** Adds a node, or changes the address of a known one. */
+/** Adds a node, or changes the address and the zone of a known one. */
 export function withNode(map: ClusterMap, node: NodeDescriptor): ClusterMap | null {
   const known = nodeOf(map, node.nodeId);
+  const zone = zoneAfter(map, node);
+  const inZone = zone === undefined ? {} : { zone };
   if (known === undefined) {
     const wasRemoved = map.removed.some(({ incarnation }) => incarnation === node.incarnation);
     if (wasRemoved) throw refusal(nonMemberReason(map, node)!);
     if (map.nodes.length >= MAX_NODES) throw refusal(`expected at most ${MAX_NODES} nodes, found one more`);
     refuseTakenAddress(map, node);
     refuseUnreachable(map, node);
+    if (zone === undefined) refuseWithoutZone(map, node);
     const { nodeId, incarnation, host, port, clientPort } = node;
-    return changed(map, [...map.nodes, { nodeId, incarnation, host, port, clientPort, weight: 1, state: 'active' }]);
+    const added = { nodeId, incarnation, host, port, clientPort, ...inZone, weight: 1, state: 'active' } as const;
+    return changed(map, [...map.nodes, added]);
   }
   const reason = nonMemberReason(map, node);
   if (reason !== null) throw refusal(reason);
+  if (!isNews(map, node)) return null;
   const { host, port, clientPort } = node;
-  if (known.host === host && known.port === port && known.clientPort === clientPort) return null;
+  const { zone: _, ...kept } = known;
   // The map may still name another node at this address, as machines can get each other's
   // addresses. That node tells its new one too.
-  return changedNode(map, node.nodeId, { host, port, clientPort });
+  const moved = { ...kept, host, port, clientPort, ...inZone };
+  return changed(map, [...map.nodes.filter((other) => other !== known), moved]);
+}
+
+/** Whether a member says something of itself that changes the map. */
+export function isNews(map: ClusterMap, node: NodeDescriptor): boolean {
+  const { host, port, clientPort, zone } = mustKnow(map, node.nodeId);
+  return host !== node.host || port !== node.port || clientPort !== node.clientPort || zone !== zoneAfter(map, node);
+}
+
+/**
+ * The zone that the map gives a node that says this of itself. Once zones count, a member keeps its
+ * zone if it names none. Otherwise one forgotten flag would end zones, and move most of the data.
+ */
+function zoneAfter(map: ClusterMap, { nodeId, zone }: NodeDescriptor): string | undefined {
+  const known = nodeOf(map, nodeId)?.zone;
+  if (!featuresOf(versionOf(map)).has('zones') && !bugPlanted('zones-before-version')) return known;
+  return zone ?? (zonesCount(map) && !bugPlanted('zones-forgotten') ? known : undefined);
+}
+
+/** Names the zone whose nodes lead, or with null none. */
+export function withLeaderZone(map: ClusterMap, zone: string | null): ClusterMap | null {
+  requireFeature(featuresOf(versionOf(map)), 'zones', 'a leader zone');
+  const { leaderZone = null, ...rest } = map;
+  if (zone === leaderZone) return null;
+  if (zone === null) return { ...rest, epoch: map.epoch + 1 };
+  if (!zonesCount(map)) {
+    const found = `found none for ${nodesWithoutZone(map).join(', ')}`;
+    throw refusal(`a leader zone needs a zone for every node, ${found}: restart these nodes with --zone`);
+  }
+  const zones = zonesOf(map);
+  if (!zones.includes(zone)) {
+    throw refusal(`expected a zone of this cluster (${zones.join(', ')}), found "${zone.slice(0, 100)}"`);
+  }
+  return { ...map, epoch: map.epoch + 1, leaderZone: zone };
 }
 
 export function withWeight(map: ClusterMap, nodeId: string, weight: number): ClusterMap | null {
@@ -153,12 +199,8 @@ export function withoutNode(map: ClusterMap, nodeId: string): ClusterMap | null 
   const node = nodeOf(map, nodeId);
   if (node === undefined) return null;
   const removed = [...map.removed, { nodeId, incarnation: node.incarnation }].slice(-REMEMBERED_REMOVALS);
-  return {
-    ...map,
-    epoch: map.epoch + 1,
-    nodes: map.nodes.filter((other) => other !== node),
-    removed,
-  };
+  const others = map.nodes.filter((other) => other !== node);
+  return { ...changed(map, others), removed };
 }
 
 /** Throws `node_not_found`. */
@@ -173,6 +215,12 @@ function refuseTakenAddress(map: ClusterMap, { nodeId, host, port }: Pick<MapNod
   const other = map.nodes.find((node) => node.nodeId !== nodeId && node.host === host && node.port === port);
   if (other !== undefined)
     throw refusal(`node "${other.nodeId}" has the address ${host}:${port} already; "${nodeId}" needs another one`);
+}
+
+function refuseWithoutZone(map: ClusterMap, { nodeId }: NodeDescriptor): void {
+  if (!zonesCount(map)) return;
+  const zones = zonesOf(map).join(', ');
+  throw refusal(`every node of this cluster has a zone (${zones}), but "${nodeId}" has none: start it with --zone`);
 }
 
 /** Whether the host name means another machine on each node. */
@@ -202,8 +250,10 @@ function changedNode(map: ClusterMap, nodeId: string, fields: Partial<MapNode>):
   );
 }
 
-function changed(map: ClusterMap, nodes: readonly MapNode[]): ClusterMap {
-  return { ...map, epoch: map.epoch + 1, nodes: sorted(nodes) };
+/** The leader zone ends with its last node. */
+function changed({ leaderZone, ...map }: ClusterMap, nodes: readonly MapNode[]): ClusterMap {
+  const stays = leaderZone !== undefined && nodes.some(({ zone }) => zone === leaderZone);
+  return { ...map, epoch: map.epoch + 1, nodes: sorted(nodes), ...(stays && { leaderZone }) };
 }
 
 function sorted(nodes: readonly MapNode[]): MapNode[] {
@@ -220,6 +270,7 @@ export const CLUSTER_MAP: SettingDefinition<ClusterMap> = defineSetting({
   isValid: (map) =>
     Number.isSafeInteger(map.beganAt ?? 0) &&
     Number.isSafeInteger(versionOf(map)) &&
+    [map.leaderZone, ...map.nodes.map(({ zone }) => zone)].every((zone) => zone === undefined || isZone(zone)) &&
     map.removed.every(({ nodeId, incarnation }) => typeof nodeId === 'string' && typeof incarnation === 'string') &&
     map.nodes.every(
       ({ nodeId, incarnation, host, port, clientPort, weight, state }) =>

@@ -1,5 +1,7 @@
+import type { ClusterMap, MapNode } from './cluster-map.js';
 import { placePartitions } from './ring.js';
-import type { ClusterMap } from './cluster-map.js';
+import { chooseVoters, oddCount } from './voters.js';
+import { zonesCount, zonesOf } from './zones.js';
 
 /** Where a group's replicas belong. */
 export interface DesiredPlacement {
@@ -10,6 +12,8 @@ export interface DesiredPlacement {
    */
   readonly candidates: readonly string[];
   readonly maxVoters: number;
+  /** Zones have chosen the candidates and their order. Otherwise those that vote come first. */
+  readonly isByZones?: true;
   /** The preferred leader when all nodes are well and writes come evenly; null if any will do. */
   readonly leader: string | null;
 }
@@ -22,28 +26,54 @@ export interface DesiredPlacements {
   readonly meta: DesiredPlacement;
   /** The index is the partition. */
   readonly partitions: readonly DesiredPlacement[];
+  /** The active nodes of the leader zone. Empty if any node may lead. */
+  readonly leaders: readonly string[];
 }
 
 /** A pure function of the map, so that all leaders move towards the same goals. */
-export function desiredPlacementsOf(
-  { nodes }: ClusterMap,
-  partitions: number,
-  replicationFactor: number,
-): DesiredPlacements {
-  const active = nodes.filter(({ state }) => state === 'active');
-  const placements = placePartitions(active, partitions, replicationFactor);
+export function desiredPlacementsOf(map: ClusterMap, partitions: number, replicationFactor: number): DesiredPlacements {
+  const active = map.nodes.filter(({ state }) => state === 'active');
+  const isSpread = zonesCount(map) && zonesOf({ nodes: active }).length > 1;
+  const members = isSpread ? active : active.map(({ nodeId, weight }) => ({ nodeId, weight }));
+  const leaders = isSpread && map.leaderZone !== undefined ? active.filter(({ zone }) => zone === map.leaderZone) : [];
+  const leaderZone = leaders[0]?.zone;
+  // Without a leader zone, nothing is gained by moving the votes of an even number of nodes.
+  const chosen = (voters: readonly string[] | undefined): Partial<DesiredPlacement> | undefined =>
+    voters && (voters.length % 2 === 1 || leaderZone !== undefined)
+      ? { candidates: voters, isByZones: true }
+      : undefined;
   return {
     meta: {
-      nodes: nodes.map(({ nodeId }) => nodeId),
-      candidates: active.map(({ nodeId }) => nodeId),
+      nodes: idsOf(map.nodes),
+      candidates: idsOf(active),
       maxVoters: META_VOTERS,
       leader: null,
+      ...chosen(isSpread ? idsOf(chooseVoters(active, META_VOTERS, leaderZone)) : undefined),
     },
-    partitions: placements.map(({ replicas, preferredLeader }) => ({
-      nodes: replicas,
-      candidates: replicas,
+    partitions: placePartitions(members, partitions, replicationFactor, leaderZone).map((place) => ({
+      nodes: place.replicas,
+      candidates: place.replicas,
       maxVoters: replicationFactor,
-      leader: preferredLeader,
+      leader: place.preferredLeader,
+      ...chosen(place.voters),
     })),
+    leaders: idsOf(leaders),
   };
+}
+
+/**
+ * The nodes that should vote, given those that do. If an even number is left and all of them vote,
+ * none is demoted: what was written to two disks stays on both.
+ */
+export function wantedVoters(
+  { candidates, maxVoters, isByZones }: DesiredPlacement,
+  isVoter: (nodeId: string) => boolean,
+): readonly string[] {
+  const inOrder = isByZones ? candidates : [...candidates.filter(isVoter), ...candidates.filter((id) => !isVoter(id))];
+  const first = inOrder.slice(0, maxVoters);
+  return first.every(isVoter) ? first : first.slice(0, oddCount(first.length));
+}
+
+function idsOf(nodes: readonly MapNode[]): string[] {
+  return nodes.map(({ nodeId }) => nodeId);
 }

@@ -25,6 +25,8 @@ export interface JoinClusterOptions {
   readonly dataDir: string;
   /** Where the others reach this node. */
   readonly own: PeerAddress;
+  /** '' or absent for none. */
+  readonly zone?: string;
   /** 0 if not configured. Otherwise these must equal the cluster's values. */
   readonly partitions: number;
   readonly replicationFactor: number;
@@ -73,14 +75,14 @@ export async function joinCluster(options: JoinClusterOptions): Promise<void> {
 }
 
 async function askUntilAnswered(
-  { addresses, nodeId, own, network, clock, logger, highestVersion = HIGHEST_VERSION }: JoinClusterOptions,
+  { addresses, nodeId, own, zone = '', network, clock, logger, highestVersion = HIGHEST_VERSION }: JoinClusterOptions,
   incarnation: string,
 ): Promise<ClusterResponse> {
   // The node tells its client port later, when that is open.
   const { host, port } = own;
   const question = { kind: 'join', nodeId, incarnation, host, port, clientPort: 0 } as const;
   const versions = { highestVersion, clusterVersion: LOWEST_VERSION };
-  const self = { nodeId, clusterId: '', incarnation, mapEpoch: 0, address: own, wallClock: 0, ...versions };
+  const self = { nodeId, clusterId: '', incarnation, mapEpoch: 0, address: own, zone, wallClock: 0, ...versions };
   const attempts = new Backoff(clock, TIMEOUT_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
   for (;;) {
     const reasons: string[] = [];

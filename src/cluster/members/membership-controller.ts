@@ -7,6 +7,7 @@ import { storeBegin } from './bootstrap.js';
 import { firstMap, withState, withoutNode, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
 import type { Setting } from '../settings.js';
+import { zonesCount } from './zones.js';
 
 export interface MembershipControllerOptions {
   readonly host: GroupHost;
@@ -22,6 +23,9 @@ export interface MembershipControllerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
 }
+
+/** What the log says of a node after a change. */
+type News = readonly [nodeId: string, what: string];
 
 /**
  * The leader of the meta group runs this control loop over the cluster map: it makes the first map,
@@ -48,26 +52,38 @@ export class MembershipController {
       return;
     }
     const seen = map.current;
-    for (const { nodeId, state } of seen.nodes) {
-      if (state === 'lost' && this.#isBack(nodeId)) {
-        await this.#change(nodeId, 'is back', seen, withState(seen, nodeId, 'active'));
-        return;
-      }
-      // Even if other nodes are leaving or lost: their replicas might wait for this node to take
-      // them.
-      if (state === 'active' && this.#isSilent(nodeId) && this.#hasRoomWithout(nodeId)) {
-        const what = 'has been silent for too long: its replicas move to other nodes';
-        await this.#change(nodeId, what, seen, withState(seen, nodeId, 'lost'));
-        return;
-      }
-    }
+    const { next, news } = this.#lostAndBack(seen);
+    if (news.length > 0) return this.#change(seen, next, news);
     // This comes last, as it can fail while a partition has no quorum.
     const leaving = seen.nodes.filter(({ state }) => state === 'leaving');
     const holders = leaving.length === 0 ? null : await this.#holders();
     const left = leaving.find(({ nodeId }) => holders?.has(nodeId) === false);
     if (left !== undefined) {
-      await this.#change(left.nodeId, 'has left the cluster', seen, withoutNode(seen, left.nodeId));
+      await this.#change(seen, withoutNode(seen, left.nodeId)!, [[left.nodeId, 'has left the cluster']]);
     }
+  }
+
+  /**
+   * The nodes of a zone go and come back together, so with zones one change names them all.
+   * Otherwise the first node that is back would begin to copy all that belongs in its zone.
+   */
+  #lostAndBack(seen: ClusterMap): { readonly next: ClusterMap; readonly news: readonly News[] } {
+    let next = seen;
+    const news: News[] = [];
+    for (const { nodeId, state } of seen.nodes) {
+      if (news.length > 0 && !zonesCount(seen)) break;
+      if (state === 'lost' && this.#isBack(nodeId)) {
+        next = withState(next, nodeId, 'active')!;
+        news.push([nodeId, 'is back']);
+      }
+      // Even if other nodes are leaving or lost: their replicas might wait for this node to take
+      // them.
+      if (state === 'active' && this.#isSilent(nodeId) && this.#hasRoomWithout(next, nodeId)) {
+        next = withState(next, nodeId, 'lost')!;
+        news.push([nodeId, 'has been silent for too long: its replicas move to other nodes']);
+      }
+    }
+    return { next, news };
   }
 
   /** Silent for `deadAfterMs`, all of it under this leader. */
@@ -87,10 +103,9 @@ export class MembershipController {
   }
 
   /** The other active nodes are enough to hold all replicas. */
-  #hasRoomWithout(nodeId: string): boolean {
-    const { map, replicationFactor } = this.#options;
-    const others = map.current!.nodes.filter((node) => node.state === 'active' && node.nodeId !== nodeId);
-    return others.length >= replicationFactor;
+  #hasRoomWithout({ nodes }: ClusterMap, nodeId: string): boolean {
+    const others = nodes.filter((node) => node.state === 'active' && node.nodeId !== nodeId);
+    return others.length >= this.#options.replicationFactor;
   }
 
   /**
@@ -127,13 +142,13 @@ export class MembershipController {
    * Changes nothing if the map is no longer the one that was seen: an operator may have decided
    * otherwise.
    */
-  async #change(nodeId: string, what: string, seen: ClusterMap, next: ClusterMap | null): Promise<void> {
+  async #change(seen: ClusterMap, next: ClusterMap, news: readonly News[]): Promise<void> {
     const { map, logger } = this.#options;
     let isChanged = false;
     await map.change((current) => {
-      isChanged = current === seen && next !== null;
+      isChanged = current === seen;
       return isChanged ? next : null;
     });
-    if (isChanged) logger.warn({ node: nodeId }, `node ${nodeId} ${what}`);
+    if (isChanged) for (const [nodeId, what] of news) logger.warn({ node: nodeId }, `node ${nodeId} ${what}`);
   }
 }

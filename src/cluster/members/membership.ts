@@ -5,7 +5,7 @@
 import { bugPlanted } from '../../base/mutations.js';
 import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
-import { LOWEST_VERSION } from '../../base/versions.js';
+import { LOWEST_VERSION, requireFeature } from '../../base/versions.js';
 import type { Timer } from '../../ports/clock.js';
 import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.js';
 import type { Group } from '../../groups/group.js';
@@ -16,8 +16,10 @@ import type { LeaderCache } from './leader-cache.js';
 import { placeOf } from './node-report.js';
 import { MembershipController } from './membership-controller.js';
 import {
+  isNews,
   mustKnow,
   nodeOf,
+  withLeaderZone,
   withNode,
   withState,
   withWeight,
@@ -148,6 +150,8 @@ export class Membership {
    * `deadline_exceeded` the change may have happened. It is safe to ask again.
    */
   async request(request: MapRequest): Promise<ClusterResponse> {
+    // An older leader would take the request for a damaged one.
+    if (request.kind === 'leader-zone') requireFeature(this.#options.version, 'zones', 'a leader zone');
     return (await this.#endpoint.callLeader(request)) as ClusterResponse;
   }
 
@@ -285,17 +289,16 @@ export class Membership {
   }
 
   /**
-   * Tells the others where this node is now. A node hears of no leader while the leader can't reach
-   * it at its new address. Then another node passes the request on.
+   * Tells the others the address and the zone of this node. A node hears of no leader while the
+   * leader can't reach it at its new address. Then another node passes the request on.
    */
   async #announce(): Promise<void> {
     const { host, isUp } = this.#options;
     const descriptor = this.#options.descriptor();
-    const known = this.map?.nodes.find(({ nodeId }) => nodeId === descriptor.nodeId);
-    if (known === undefined || known.incarnation !== descriptor.incarnation) return;
-    if (known.host === descriptor.host && known.port === descriptor.port && known.clientPort === descriptor.clientPort)
-      return;
-    const other = host.leaderOf(host.meta) === null ? this.map?.nodes.find(({ nodeId }) => isUp(nodeId)) : undefined;
+    const { map } = this;
+    if (map === null || nodeOf(map, descriptor.nodeId)?.incarnation !== descriptor.incarnation) return;
+    if (!isNews(map, descriptor)) return;
+    const other = host.leaderOf(host.meta) === null ? map.nodes.find(({ nodeId }) => isUp(nodeId)) : undefined;
     await this.#endpoint.callLeader({ kind: 'join', ...descriptor }, host.meta, other?.nodeId);
   }
 
@@ -357,6 +360,8 @@ function changeOf(request: MapRequest, map: ClusterMap | null): ClusterMap | nul
       return withState(map, request.nodeId, request.state);
     case 'weight':
       return withWeight(map, request.nodeId, request.weight);
+    case 'leader-zone':
+      return withLeaderZone(map, request.zone);
   }
 }
 

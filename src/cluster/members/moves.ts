@@ -1,5 +1,5 @@
 import type { LedPartition } from '../../codec/report-protocol.js';
-import type { DesiredPlacement } from './desired-placement.js';
+import { wantedVoters, type DesiredPlacement } from './desired-placement.js';
 
 /** Where a group's replicas are. */
 export type Placement = Pick<LedPartition, 'members' | 'isChanging'>;
@@ -53,15 +53,16 @@ export interface Move {
  * What is left to do for one partition, in the order of `nextChange`: new members are added, then
  * they become voters and the others leave.
  */
-export function moveOf({ nodes, candidates, maxVoters }: DesiredPlacement, { members, isChanging }: Placement): Move {
+export function moveOf(goal: DesiredPlacement, { members, isChanging }: Placement): Move {
+  const { nodes } = goal;
   const present = members.filter(({ role }) => role !== 'leaving').map(({ nodeId }) => nodeId);
   const voting = members.filter(({ nodeId, role }) => role === 'voter' && nodes.includes(nodeId));
   const voters = new Set(voting.map(({ nodeId }) => nodeId));
-  const most = Math.min(maxVoters, candidates.length);
-  // Of an even number of nodes, one has only a copy.
-  const isShort = voters.size < (most % 2 === 0 ? most - 1 : most);
+  const wanted = wantedVoters(goal, (nodeId) => voters.has(nodeId));
+  const isShort = wanted.some((nodeId) => !voters.has(nodeId));
   const coming = nodes.filter((nodeId) => !present.includes(nodeId) || (isShort && !voters.has(nodeId)));
   const going = members.map(({ nodeId }) => nodeId).filter((nodeId) => !nodes.includes(nodeId));
   if (!nodes.every((nodeId) => present.includes(nodeId))) return { stage: 'waiting', coming, going };
-  return { stage: coming.length + going.length > 0 || isChanging ? 'moving' : 'settled', coming, going };
+  const isMoving = coming.length + going.length > 0 || voters.size > wanted.length || isChanging;
+  return { stage: isMoving ? 'moving' : 'settled', coming, going };
 }

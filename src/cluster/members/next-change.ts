@@ -1,7 +1,8 @@
+import { bugPlanted } from '../../base/mutations.js';
 import type { ConfigChange, Configuration, Member } from '../../raft/configuration.js';
 import type { MemberId } from '../../raft/entry.js';
 import { nodeOf, wasRemoved, type ClusterMap } from './cluster-map.js';
-import type { DesiredPlacement } from './desired-placement.js';
+import { wantedVoters, type DesiredPlacement } from './desired-placement.js';
 
 /**
  * The next change that brings a group closer to its goal. Null if the goal is reached, or if
@@ -27,23 +28,32 @@ export function nextChange(
     return { addLearners: missing.map((nodeId) => ({ nodeId, incarnation: nodeOf(map, nodeId)!.incarnation })) };
   }
   const surplus = members.filter(({ nodeId }) => !goal.nodes.includes(nodeId));
-  const candidates = goal.candidates.map((nodeId) => members.find((member) => member.nodeId === nodeId)!);
-  // If there is a choice, voters stay voters.
-  const inOrder = [...candidates.filter(isVoter), ...candidates.filter((member) => !isVoter(member))];
-  const most = Math.min(goal.maxVoters, candidates.length);
-  const promote = inOrder.slice(0, most % 2 === 0 ? most - 1 : most).filter((member) => !isVoter(member));
-  if (!promote.every(({ id }) => isCaughtUp(id))) {
-    // Learners without a place can leave at once.
-    const learners = surplus.filter((member) => !isVoter(member));
+  const memberOn = (nodeId: string): Member => members.find((member) => member.nodeId === nodeId)!;
+  const voters = wantedVoters(goal, (nodeId) => isVoter(memberOn(nodeId))).map(memberOn);
+  const promote = voters.filter((member) => !isVoter(member));
+  // If an even number is left, a lost node keeps its vote: it may come back before the next one
+  // fails.
+  const isEven = Math.min(goal.maxVoters, goal.candidates.length) % 2 === 0;
+  const mayReturn = ({ nodeId }: Member): boolean => isEven && nodeOf(map, nodeId)?.state === 'lost';
+  const demote = members.filter(
+    (member) => isVoter(member) && !surplus.includes(member) && !voters.includes(member) && !mayReturn(member),
+  );
+  const awaited = [...promote];
+  const isCareful = goal.isByZones === true && !bugPlanted('zones-move-weakens');
+  if (isCareful) {
+    // Zones may want fewer voters than there are, and copies without a vote. A member that is well
+    // gives up its vote or its copy only for members that are well (rule moves-never-weaken).
+    const areWell = (some: readonly Member[]): number => some.filter(({ id }) => isCaughtUp(id)).length;
+    if (areWell([...demote, ...surplus.filter(isVoter)]) > promote.length) awaited.push(...voters);
+    if (areWell(surplus) > 0) awaited.push(...goal.nodes.map(memberOn).filter((member) => !isVoter(member)));
+  }
+  if (!awaited.every(({ id }) => isCaughtUp(id))) {
+    // Learners without a place can leave at once, unless they are copies that others replace.
+    const isCopy = ({ id }: Member): boolean =>
+      isCareful && goal.candidates.length < goal.nodes.length && isCaughtUp(id);
+    const learners = surplus.filter((member) => !isVoter(member) && !isCopy(member));
     return learners.length > 0 ? { remove: learners.map(({ id }) => id) } : null;
   }
-  // If an even number is left, none of it is demoted: what was written to two disks stays on both.
-  // And a lost node keeps its vote then: it may come back before the next one fails.
-  const staying = new Set(inOrder.slice(0, most));
-  const mayReturn = ({ nodeId }: Member): boolean => most % 2 === 0 && nodeOf(map, nodeId)?.state === 'lost';
-  const demote = members.filter(
-    (member) => isVoter(member) && !surplus.includes(member) && !staying.has(member) && !mayReturn(member),
-  );
   if (promote.length + demote.length + surplus.length === 0) return null;
   return { promote: promote.map(idOf), demote: demote.map(idOf), remove: surplus.map(idOf) };
 }

@@ -13,6 +13,7 @@ import type { NodeIdentity } from './node-identity.js';
 import { nodeReport, REPORT } from './node-report.js';
 import { MEMBERSHIP } from './requests.js';
 import { Upgrade } from './upgrade.js';
+import { ZoneWarnings } from './zone-warnings.js';
 
 /** When a node is silent for this long, other nodes get its replicas. */
 const DEAD_AFTER_MS = 5 * 60_000;
@@ -27,6 +28,8 @@ export interface MembersOptions extends ClusterContext {
   /** Where other nodes reach this one. */
   readonly address: () => PeerAddress;
   readonly clientPort: () => number;
+  /** '' or absent for none. */
+  readonly zone?: string;
   readonly deadAfterMs?: number;
   readonly onRemoved: () => void;
 }
@@ -37,13 +40,23 @@ export interface MembersOptions extends ClusterContext {
 export async function openMembers(
   options: MembersOptions,
 ): Promise<{ readonly membership: Membership; readonly upgrade: Upgrade }> {
-  const { nodeId, host, identity, settings, peers, version, known } = options;
+  const { nodeId, host, identity, settings, peers, version, known, zone = '', logger } = options;
+  const warnings = new ZoneWarnings(nodeId, zone, logger);
   const map = await settings.open(CLUSTER_MAP, (changed) => {
     known.mapChanged(changed);
     peers.refresh();
+    warnings.mapChanged(changed);
   });
   const self = { nodeId, incarnation: identity.incarnation };
-  const descriptor = (): NodeDescriptor => ({ ...self, ...options.address(), clientPort: options.clientPort() });
+  // No request names a zone while the leader may be of a release that has none.
+  const inZone = (name = ''): Pick<NodeDescriptor, 'zone'> =>
+    name !== '' && version.has('zones') ? { zone: name } : {};
+  const descriptor = (): NodeDescriptor => ({
+    ...self,
+    ...options.address(),
+    clientPort: options.clientPort(),
+    ...inZone(zone),
+  });
   const membership = new Membership({
     ...options,
     self,
@@ -59,7 +72,8 @@ export async function openMembers(
   });
   peers.serve(REPORT, async () => nodeReport(host.groups));
   // A node that wants to join calls any node, which passes the request on to the leader.
-  peers.serveJoining(MEMBERSHIP, async (request, { highestVersion }) => {
+  peers.serveJoining(MEMBERSHIP, async (request, hello) => {
+    const { highestVersion } = hello;
     if (request.kind !== 'join') {
       throw new CairnError('protocol_error', `expected a request to join, found ${request.kind}`);
     }
@@ -67,7 +81,7 @@ export async function openMembers(
     if (highestVersion < LOWEST_VERSION) {
       throw new CairnError('membership_refused', version.tooOldReason(request.nodeId, highestVersion)!);
     }
-    return membership.request({ ...request, highestVersion });
+    return membership.request({ ...request, highestVersion, ...inZone(hello.zone) });
   });
   return { membership, upgrade: new Upgrade({ ...options, map }) };
 }

@@ -5,6 +5,7 @@ import type { ClusterMap } from './cluster-map.js';
 import { desiredPlacementsOf, type DesiredPlacement, type DesiredPlacements } from './desired-placement.js';
 import type { Setting } from '../settings.js';
 import { nextChange } from './next-change.js';
+import { inOtherZones } from './zones.js';
 
 /**
  * Partitions that a node copies to new members at a time. Their snapshots share its disk and its
@@ -64,12 +65,13 @@ export class Rebalancer {
 
   /** The goals of the current cluster map, or null if there is none yet. */
   get goals(): DesiredPlacements | null {
-    const { map, partitions, replicationFactor } = this.#options;
+    const { host, map, partitions, replicationFactor } = this.#options;
     const { current } = map;
     if (current !== this.#goalsFor && current !== null) {
       this.#goals = desiredPlacementsOf(current, partitions, replicationFactor);
       this.#goalsFor = current;
-      this.#options.host.leadership.want(this.#goals.partitions);
+      const { partitions: places, leaders } = this.#goals;
+      host.leadership.want(places, { leaders, distant: inOtherZones(current, host.nodeId) });
     }
     return this.#goals;
   }

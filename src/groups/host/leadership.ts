@@ -1,5 +1,6 @@
 import { CairnError } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
+import { bugPlanted } from '../../base/mutations.js';
 import type { Clock } from '../../ports/clock.js';
 import { NO_MEMBER, type MemberId } from '../../raft/entry.js';
 import type { MemberProgress, Raft } from '../../raft/raft.js';
@@ -22,9 +23,19 @@ export interface LeaderGoal {
   readonly leader: string | null;
 }
 
+/** What zones mean for the leaders of all groups. */
+export interface LeaderZones {
+  /** The nodes of the leader zone. Empty if any node may lead. */
+  readonly leaders: readonly string[];
+  /** The nodes in other zones than this one. */
+  readonly distant: readonly string[];
+}
+
+const NO_ZONES: LeaderZones = { leaders: [], distant: [] };
+
 /**
- * Hands groups over to other leaders: to the node where the writes come in, to give each node its
- * share, or because this node shuts down or can't write.
+ * Hands groups over to other leaders: to the leader zone, to the node where the writes come in, to
+ * give each node its share, or because this node shuts down or can't write.
  */
 export class Leadership {
   readonly #groups: readonly Group[];
@@ -39,6 +50,7 @@ export class Leadership {
   readonly #kept = new Map<Group, number>();
   /** The goals by partition. There are none before the first cluster map. */
   #goals: readonly LeaderGoal[] = [];
+  #zones = NO_ZONES;
   #tick = 0;
   /** This node shuts down: it hands its groups over and takes none. */
   isLeaving = false;
@@ -51,15 +63,17 @@ export class Leadership {
   }
 
   /** Sets the goals of the cluster map. */
-  want(goals: readonly LeaderGoal[]): void {
+  want(goals: readonly LeaderGoal[], zones: LeaderZones = NO_ZONES): void {
     this.#goals = goals;
+    this.#zones = zones;
   }
 
   /**
    * Hands groups to the nodes that should lead them. That is the node through which nearly all
-   * writes of the group come in, or else the one that the ring names. Only a voter that has all
-   * committed entries but the deferred ones gets a group, and only a few groups move at a time, so
-   * that clients don't notice. `tick`: Raft's ticks since the start.
+   * writes of the group come in, or else the one that the ring names. If there is a leader zone,
+   * only its nodes get groups (rule leaders-reach-their-zone). Only a voter that keeps up gets a
+   * group, and only a few groups move at a time, so that clients don't notice. `tick`: Raft's ticks
+   * since the start.
    */
   balance(tick: number): void {
     this.#tick = tick;
@@ -70,8 +84,10 @@ export class Leadership {
       if (this.#offered.length >= MOVES_AT_A_TIME || this.#keeps(group)) continue;
       if (!group.isServing || raft.configuration.joint || raft.transferee !== NO_MEMBER) continue;
       const preferred = this.#preferredVoter(group, origin);
-      const heir = raft.progress.find(({ id }) => id === preferred);
-      if (heir !== undefined && this.#canTake(group, heir)) this.#offer(group, heir);
+      const heir =
+        raft.progress.find((member) => member.id === preferred && this.#canTake(group, member)) ??
+        this.#heirInLeaderZone(group);
+      if (heir !== undefined) this.#offer(group, heir);
     }
   }
 
@@ -129,7 +145,10 @@ export class Leadership {
       const stays = goal?.nodes.includes(member.nodeId) === true && raft.configuration.voters.includes(member.id);
       return stays && this.#canTake(group, member);
     });
-    const heir = heirs.find(({ nodeId }) => nodeId === goal?.leader) ?? heirs[group.partition % heirs.length];
+    const heir =
+      heirs.find(({ nodeId }) => nodeId === goal?.leader) ??
+      heirs.find(({ nodeId }) => this.#zones.leaders.includes(nodeId)) ??
+      heirs[group.partition % heirs.length];
     if (heir === undefined) return false;
     this.#offer(group, heir);
     return true;
@@ -145,8 +164,14 @@ export class Leadership {
     });
   }
 
+  /**
+   * A node nearby must have all committed entries but the deferred ones. A node in another zone
+   * never has them while writes come, as nearer ones commit first. It gets the rest in the round
+   * trip with which the hand-over begins.
+   */
   #canTake({ raft }: Group, heir: MemberProgress): boolean {
-    const keepsUp = heir.match + heir.deferredEntries >= raft.commitIndex;
+    const isDistant = this.#zones.distant.includes(heir.nodeId) && !bugPlanted('zones-heir-must-match');
+    const keepsUp = isDistant || heir.match + heir.deferredEntries >= raft.commitIndex;
     return isHeir(heir) && keepsUp && (this.#unwilling.get(heir.nodeId) ?? 0) <= this.#tick;
   }
 
@@ -165,7 +190,31 @@ export class Leadership {
       if (nodeId === null || goal?.nodes.includes(nodeId) === false) return undefined;
       return members.find((member) => member.nodeId === nodeId && voters.includes(member.id))?.id;
     };
-    return voterOn(origin) ?? voterOn(goal?.leader ?? null) ?? raft.id;
+    const isFollowed = origin !== null && (this.#mayLead(origin) || bugPlanted('zones-leader-follows-writes'));
+    return voterOn(isFollowed ? origin : null) ?? voterOn(goal?.leader ?? null) ?? raft.id;
+  }
+
+  #mayLead(nodeId: string): boolean {
+    const { leaders } = this.#zones;
+    return leaders.length === 0 || leaders.includes(nodeId);
+  }
+
+  /**
+   * Any voter in the leader zone that can take the group, if this node is outside. The meta group
+   * has no preferred leader, and that of a partition may be down.
+   */
+  #heirInLeaderZone(group: Group): MemberProgress | undefined {
+    const { raft, partition } = group;
+    const { configuration } = raft;
+    const self = configuration.member(raft.id);
+    if (self === undefined || this.#mayLead(self.nodeId)) return undefined;
+    return raft.progress.find(
+      (member) =>
+        this.#mayLead(member.nodeId) &&
+        this.#goals[partition]?.nodes.includes(member.nodeId) !== false &&
+        configuration.voters.includes(member.id) &&
+        this.#canTake(group, member),
+    );
   }
 
   /**

@@ -40,7 +40,8 @@ async function startFixture(t: TestContext): Promise<Fixture> {
     moves: { waiting: 4, moving: 3, nodes: new Map([['n2', { toCome: 7, toGo: 0 }]]) },
     request(question) {
       asked.push(question);
-      if (question.nodeId === 'n9') return Promise.reject(new CairnError('node_not_found', 'there is no n9'));
+      if ('nodeId' in question && question.nodeId === 'n9')
+        return Promise.reject(new CairnError('node_not_found', 'there is no n9'));
       return Promise.resolve({ clusterId: '', partitions: 64, replicationFactor: 3, map });
     },
     lead(partition, nodeId) {

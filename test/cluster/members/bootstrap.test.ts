@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
+import { initialReplicas } from '../../../src/cluster/members/bootstrap.js';
 import { SimMachine } from '../../sim/sim-machine.js';
 import { SimNode } from '../../node/sim-node.js';
 
@@ -28,6 +30,16 @@ test('five founders agree on the three of them that have each partition, and the
     assert.equal(place, holders.map((nodeId, i) => `${i + 1}=${nodeId}`).join());
     assert.equal(holders.length, 3);
   }
+});
+
+test('the first configurations are those of release 21ecdda, as each start computes them again', () => {
+  const places = [1, 2, 3, 5, 9].flatMap((nodes) => {
+    const members = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
+    return [1, 2, 3, 4, 5, 7].flatMap((replicationFactor) =>
+      [1, 16, 64, 256].map((partitions) => initialReplicas({ members, partitions, replicationFactor })),
+    );
+  });
+  assert.equal(createHash('sha256').update(JSON.stringify(places)).digest('hex').slice(0, 16), 'b987ee0a4d013ab1');
 });
 
 test('a start finds the places again, from what was flushed and from what was not', async () => {

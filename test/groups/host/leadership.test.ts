@@ -177,3 +177,32 @@ test('a leader that is to be removed gives its group to a member that stays', ()
   settle(hosts);
   assert.equal(hosts[2]!.raft.role, 'leader');
 });
+
+test('Rule leaders-reach-their-zone: a group follows its writes only within the leader zone', () => {
+  for (const [leaders, heir] of [
+    [['n2'], 2],
+    [['n2', 'n3'], 3],
+  ] as const) {
+    const { hosts, leadership, origins, group } = cluster();
+    const goals = [group, group].map(() => ({ nodes: ['n1', 'n2', 'n3'], leader: 'n2' }));
+    leadership.want(goals, { leaders, distant: [] });
+    for (let i = 0; i < 100; i++) origins.cameThrough(1, 'n3');
+    leadership.balance(5);
+    assert.equal(hosts[0]!.raft.transferee, heir);
+  }
+});
+
+test('a group goes to another node of the leader zone while its preferred one is away, unless it is in that zone', () => {
+  for (const [leaders, heir] of [
+    [['n2', 'n3'], 3],
+    [['n1', 'n2', 'n3'], NO_MEMBER],
+    [['n2'], NO_MEMBER],
+  ] as const) {
+    const { hosts, leadership, group } = cluster();
+    const goals = [group, group].map(() => ({ nodes: ['n1', 'n2', 'n3'], leader: 'n2' }));
+    leadership.want(goals, { leaders, distant: [] });
+    hosts[0]!.raft.reportUnreachable(2);
+    leadership.balance(5);
+    assert.equal(hosts[0]!.raft.transferee, heir);
+  }
+});
