@@ -11,6 +11,8 @@ import { SessionSlots } from './session-slots.js';
 
 /** The deadline is longer than a node's --request-timeout (10 s), so that its answer arrives. */
 const DEFAULT_DEADLINE_MS = 15_000;
+/** A silent node is left after twice this time, as its peers leave it. */
+const DEFAULT_SILENCE_MS = 1500;
 /** The default of every `options`. A call that has it skips their check. */
 export const NO_OPTIONS = {};
 /** The `Calls` of each client, for bulk.ts. A member of the client would be in its published types. */
@@ -34,7 +36,7 @@ export class Calls {
     const {
       deadlineMs = DEFAULT_DEADLINE_MS,
       connectTimeoutMs = 5000,
-      silenceMs = 2000,
+      silenceMs = DEFAULT_SILENCE_MS,
       backoffMs = 50,
       maxBackoffMs = 2000,
     } = options;
@@ -56,9 +58,19 @@ export class Calls {
       backoffMs,
       maxBackoffMs,
       isOnly: false,
+      onSilence: () => this.#suspectAll(),
     };
     this.pool = new EndpointPool({ ...pool, isOnly: endpoints.length === 1 }, ports);
     this.#leaders = options.routing === false ? null : new Leaders(pool, ports, this.pool);
+  }
+
+  /**
+   * Nodes fall silent together when their zone is lost. Without a ping to each, a call would go from
+   * one dead connection to the next, and wait at each.
+   */
+  #suspectAll(): void {
+    this.pool.suspect();
+    this.#leaders?.suspect();
   }
 
   wayTo(key: Uint8Array, start = 0, length = key.length): Channels {

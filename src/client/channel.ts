@@ -14,9 +14,9 @@ import {
   maxWatchFrameBytes,
 } from '../codec/client-protocol.js';
 import { FRAME_HEADER_BYTES, FrameSplitter } from '../codec/frame.js';
-import type { Clock, Timer } from '../ports/clock.js';
 import type { Connection, Network } from '../ports/network.js';
 import { AuthError, invalid } from './errors.js';
+import { SilenceWatch, type SilenceOptions } from './silence-watch.js';
 
 /** One request under way on a channel. */
 export interface Call {
@@ -33,18 +33,13 @@ export interface Call {
   lost(executed: 'no' | 'unknown', cause: Error): void;
 }
 
-export interface ChannelOptions {
+export interface ChannelOptions extends SilenceOptions {
   readonly network: Network;
-  readonly clock: Clock;
   readonly host: string;
   readonly port: number;
   readonly token: string;
   readonly clientName: string;
   readonly connectTimeoutMs: number;
-  /** A node that is silent for this long gets a ping. */
-  readonly silenceMs: number;
-  /** There is one endpoint only. A silent node is then pinged only after a call's deadline. */
-  readonly isOnly: boolean;
 }
 
 /** A connection that is being made. */
@@ -80,23 +75,21 @@ export class Channel {
   #ending = false;
   /** The server has said that it executed only the requests that it answered. */
   #drained = false;
-  readonly #clock: Clock;
-  readonly #silenceMs: number;
-  readonly #isOnly: boolean;
-  #receivedChunks = 0;
-  #silenceTimer: Timer | null = null;
+  readonly #silence: SilenceWatch;
 
   private constructor(
     stream: Connection,
     splitter: FrameSplitter,
     endpoint: string,
     server: ServerHello,
-    { clock, silenceMs, isOnly }: ChannelOptions,
+    options: ChannelOptions,
   ) {
-    this.#isOnly = isOnly;
-    this.#clock = clock;
-    this.openedMs = clock.monotonicMs();
-    this.#silenceMs = silenceMs;
+    this.openedMs = options.clock.monotonicMs();
+    this.#silence = new SilenceWatch(options, {
+      hasCalls: () => this.#calls.size > 0,
+      ping: () => this.#ping(),
+      giveUp: () => this.destroy(new Error(`${endpoint} has not answered a ping for ${options.silenceMs} ms`)),
+    });
     this.#stream = stream;
     this.#splitter = splitter;
     this.endpoint = endpoint;
@@ -190,36 +183,13 @@ export class Channel {
     }
     this.#calls.set(id, call);
     this.#stream.write(frame);
-    if (this.#silenceTimer === null && !this.#isOnly) this.#watchSilence(false);
+    this.#silence.sent();
     return id;
   }
 
-  /**
-   * After a call without an answer: sends a ping, and closes the connection if that gets none
-   * either.
-   */
+  /** Sends a ping, and closes the connection if the node stays silent. */
   suspect(): void {
-    if (this.#silenceTimer !== null) return;
-    this.#watchSilence(true);
-    this.#ping();
-  }
-
-  /** A node that hangs does not close its connections. Only a ping tells it from a slow one. */
-  #watchSilence(wasAsked: boolean): void {
-    const chunksBefore = this.#receivedChunks;
-    this.#silenceTimer = this.#clock.setTimer(this.#silenceMs, () => {
-      this.#silenceTimer = null;
-      if (this.#calls.size === 0) return;
-      const isSilent = this.#receivedChunks === chunksBefore;
-      if (isSilent && wasAsked) {
-        this.destroy(new Error(`${this.endpoint} has not answered a ping for ${this.#silenceMs} ms`));
-        return;
-      }
-      // Without another endpoint, calls wait for the silent node until their deadline.
-      if (this.#isOnly) return;
-      this.#watchSilence(isSilent);
-      if (isSilent) this.#ping();
-    });
+    if (this.usable || this.#calls.size > 0) this.#silence.suspect();
   }
 
   #ping(): void {
@@ -260,7 +230,7 @@ export class Channel {
   }
 
   #receive(chunk: Uint8Array): void {
-    this.#receivedChunks++;
+    this.#silence.heard();
     const splitter = this.#splitter;
     try {
       splitter.push(chunk);
@@ -298,7 +268,7 @@ export class Channel {
 
   #broken(cause: Error): void {
     this.usable = false;
-    this.#silenceTimer?.cancel();
+    this.#silence.stop();
     const calls = [...this.#calls.values()];
     this.#calls.clear();
     for (const call of calls) call.lost(this.#drained ? 'no' : 'unknown', cause);

@@ -48,6 +48,11 @@ export class Leaders {
     return this.#leaders[partition] ?? this.#others;
   }
 
+  /** Pings each leader, and closes the connections of those that are silent. */
+  suspect(): void {
+    for (const node of this.#nodes.values()) node.suspect();
+  }
+
   close(): void {
     this.#isClosed = true;
     for (const node of this.#nodes.values()) node.close();
@@ -148,6 +153,10 @@ class LeaderNode implements Channels {
 
   pause(failures: number, retryAfterMs?: number): Promise<void> {
     return this.#others.pause(failures, retryAfterMs);
+  }
+
+  suspect(): void {
+    this.#own.suspect();
   }
 
   close(): void {

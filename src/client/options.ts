@@ -34,7 +34,7 @@ export interface ClientOptions<GivenToken extends Token = any> {
   readonly connectTimeoutMs?: number;
   /**
    * When a node with calls under way is silent for this time, the client pings it. Without an
-   * answer in the same time again, it tries the next node. Default: 2,000.
+   * answer in the same time again, it tries the next node. Default: 1,500.
    */
   readonly silenceMs?: number;
   /** Attempts for one call, the first included. Default: as many as the deadline allows. */

@@ -1,14 +1,20 @@
-import { CairnError } from '../base/errors.js';
 import { backOffMs, sleep } from '../ports/backoff.js';
-import { Channel, type ChannelOptions, type Connecting } from './channel.js';
+import { Channel, type ChannelOptions } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
-import { AuthError, type ClientError, UnavailableError, clientError, outcomeOf } from './errors.js';
+import { UnavailableError } from './errors.js';
+import { FirstChannel, type Endpoint } from './first-channel.js';
 import type { Token } from './options.js';
 import { requestToken, type TokenRequest } from './token.js';
 
+/**
+ * How long an endpoint is tried alone. The first connection respects the order of the list, unless
+ * an endpoint seems lost. After that, calls have waited already.
+ */
+const HEAD_START_MS = { first: 1000, later: 250 };
+
 export interface PoolOptions extends Omit<ChannelOptions, keyof ClientPorts | 'host' | 'port' | 'token'> {
   readonly token: Token | undefined;
-  readonly endpoints: readonly { readonly host: string; readonly port: number }[];
+  readonly endpoints: readonly Endpoint[];
   readonly backoffMs: number;
   readonly maxBackoffMs: number;
 }
@@ -36,10 +42,11 @@ export class EndpointPool implements Channels {
   readonly #options: PoolOptions;
   #channel: Channel | null = null;
   #connecting: Promise<Channel> | null = null;
-  #attempt: Connecting | TokenRequest | null = null;
+  #attempt: FirstChannel | TokenRequest | null = null;
   /** The endpoint to try next. */
   #next = 0;
   #failedRounds = 0;
+  #headStartMs = HEAD_START_MS.first;
   #closed = false;
 
   constructor(options: PoolOptions, ports: ClientPorts) {
@@ -73,6 +80,11 @@ export class EndpointPool implements Channels {
     channel.end();
   }
 
+  /** Pings the node, and leaves it if it is silent. The only endpoint is not left. */
+  suspect(): void {
+    if (!this.#options.isOnly) this.ready?.suspect();
+  }
+
   get isClosed(): boolean {
     return this.#closed;
   }
@@ -90,24 +102,21 @@ export class EndpointPool implements Channels {
     // Until it succeeds.
     this.#failedRounds++;
     const { endpoints } = this.#options;
-    const errors: ClientError[] = [];
     const token = await this.#token();
-    for (let i = 0; i < endpoints.length && !this.#closed; i++) {
-      const endpoint = endpoints[this.#next]!;
-      this.#next = (this.#next + 1) % endpoints.length;
-      try {
-        this.#attempt = Channel.connect({ ...this.#options, ...this.#ports, ...endpoint, token });
-        const channel = await this.#attempt.channel;
-        this.#failedRounds = 0;
-        this.#channel = channel;
-        return channel;
-      } catch (error) {
-        errors.push(connectError(`${endpoint.host}:${endpoint.port}`, error as Error));
-        // All nodes know the same users.
-        if (errors.at(-1) instanceof AuthError) break;
-      }
-    }
-    throw asOne(errors);
+    if (this.#closed) throw new UnavailableError('unavailable', 'the client was closed', 'not_executed');
+    const attempt = new FirstChannel(
+      [...endpoints.slice(this.#next), ...endpoints.slice(0, this.#next)],
+      (endpoint) => Channel.connect({ ...this.#options, ...this.#ports, ...endpoint, token }),
+      this.#ports.clock,
+      this.#headStartMs,
+    );
+    this.#attempt = attempt;
+    const { channel, index } = await attempt.opened;
+    this.#next = (this.#next + index + 1) % endpoints.length;
+    this.#failedRounds = 0;
+    this.#headStartMs = HEAD_START_MS.later;
+    this.#channel = channel;
+    return channel;
   }
 
   #token(): Promise<string> {
@@ -124,21 +133,4 @@ export class EndpointPool implements Channels {
     if (retryAfterMs > 0) return sleep(clock, retryAfterMs * (1 + random.uint32() / 0x1_0000_0000));
     return sleep(clock, backOffMs(random, backoffMs, maxBackoffMs, failures));
   }
-}
-
-/** Reports a refusal before nodes that can't be reached, because it does not go away by itself. */
-function asOne(errors: readonly ClientError[]): ClientError {
-  if (errors.length === 0) return new UnavailableError('unavailable', 'the client was closed', 'not_executed');
-  const refusal = errors.find(({ outcome }) => outcome === 'refused');
-  if (refusal !== undefined || errors.length === 1) return refusal ?? errors[0]!;
-  const messages = errors.map(({ message }) => message).join('; ');
-  return new UnavailableError('unavailable', messages, 'not_executed', { cause: errors.at(-1) });
-}
-
-/** A refusal keeps its code. Any other error means that the node can't be reached. */
-function connectError(endpoint: string, error: Error): ClientError {
-  if (error instanceof CairnError && outcomeOf(error.code) === 'refused') return clientError(error);
-  return new UnavailableError('unavailable', `${endpoint} can't be reached: ${error.message}`, 'not_executed', {
-    cause: error,
-  });
 }

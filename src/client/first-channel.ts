@@ -1,0 +1,105 @@
+import { CairnError } from '../base/errors.js';
+import type { Clock, Timer } from '../ports/clock.js';
+import type { Channel, Connecting } from './channel.js';
+import { AuthError, type ClientError, UnavailableError, clientError, outcomeOf } from './errors.js';
+
+export interface Endpoint {
+  readonly host: string;
+  readonly port: number;
+}
+
+/**
+ * Connects to the endpoints in their order, and keeps the first channel that opens. An attempt
+ * begins when the one before has failed or has had its head start (as in RFC 8305), because each
+ * endpoint in a zone that drops packets would otherwise cost a whole `connectTimeoutMs`.
+ */
+export class FirstChannel {
+  /**
+   * Rejects with a ClientError that has the reason for each endpoint, or at once when a node refuses
+   * the token.
+   */
+  readonly opened: Promise<{ readonly channel: Channel; readonly index: number }>;
+  readonly #endpoints: readonly Endpoint[];
+  readonly #connect: (endpoint: Endpoint) => Connecting;
+  readonly #clock: Clock;
+  readonly #headStartMs: number;
+  readonly #attempts: Connecting[] = [];
+  readonly #errors: ClientError[] = [];
+  #resolve!: (opened: Awaited<FirstChannel['opened']>) => void;
+  #reject!: (error: ClientError) => void;
+  #timer: Timer | null = null;
+  #isOver = false;
+
+  constructor(
+    endpoints: readonly Endpoint[],
+    connect: (endpoint: Endpoint) => Connecting,
+    clock: Clock,
+    headStartMs: number,
+  ) {
+    this.#endpoints = endpoints;
+    this.#connect = connect;
+    this.#clock = clock;
+    this.#headStartMs = headStartMs;
+    this.opened = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+    });
+    this.#tryNext();
+  }
+
+  cancel(cause: Error): void {
+    this.#end(cause, null);
+    this.#reject(new UnavailableError('unavailable', cause.message, 'not_executed', { cause }));
+  }
+
+  #tryNext(): void {
+    this.#timer?.cancel();
+    const index = this.#attempts.length;
+    const endpoint = this.#endpoints[index];
+    if (endpoint === undefined) return;
+    const attempt = this.#connect(endpoint);
+    this.#attempts.push(attempt);
+    if (index + 1 < this.#endpoints.length)
+      this.#timer = this.#clock.setTimer(this.#headStartMs, () => this.#tryNext());
+    attempt.channel.then(
+      (channel) => {
+        if (this.#isOver) return;
+        this.#end(new Error('another endpoint was faster'), attempt);
+        this.#resolve({ channel, index });
+      },
+      (error: Error) => this.#failed(connectError(endpoint, error)),
+    );
+  }
+
+  #failed(error: ClientError): void {
+    if (this.#isOver) return;
+    this.#errors.push(error);
+    // All nodes know the same users.
+    if (error instanceof AuthError || this.#errors.length === this.#endpoints.length) {
+      this.#end(error, null);
+      this.#reject(asOne(this.#errors));
+    } else this.#tryNext();
+  }
+
+  #end(cause: Error, kept: Connecting | null): void {
+    this.#isOver = true;
+    this.#timer?.cancel();
+    for (const attempt of this.#attempts) if (attempt !== kept) attempt.cancel(cause);
+  }
+}
+
+/** Reports a refusal before nodes that can't be reached, because it does not go away by itself. */
+function asOne(errors: readonly ClientError[]): ClientError {
+  const refusal = errors.find(({ outcome }) => outcome === 'refused');
+  if (refusal !== undefined || errors.length === 1) return refusal ?? errors[0]!;
+  const messages = errors.map(({ message }) => message).join('; ');
+  return new UnavailableError('unavailable', messages, 'not_executed', { cause: errors.at(-1) });
+}
+
+/** A refusal keeps its code. Any other error means that the node can't be reached. */
+function connectError({ host, port }: Endpoint, error: Error): ClientError {
+  if (error instanceof CairnError && outcomeOf(error.code) === 'refused') return clientError(error);
+  return new UnavailableError('unavailable', `${host}:${port} can't be reached: ${error.message}`, 'not_executed', {
+    cause: error,
+  });
+}

@@ -1,0 +1,86 @@
+// A node that hangs, or whose zone is cut off, does not close its connections. Only a ping tells it
+// from a slow one. So a node that has calls and sends nothing for `silenceMs` gets a ping, and it is
+// given up when it sends nothing for that time again.
+
+import type { Clock, Timer } from '../ports/clock.js';
+
+/**
+ * Silence is counted in checks, so a chunk costs no timer, and a pause of this process counts as
+ * one check at most.
+ */
+const CHECKS_PER_SILENCE = 6;
+
+export interface SilenceOptions {
+  readonly clock: Clock;
+  readonly silenceMs: number;
+  /** There is one endpoint only. A silent node is then pinged only after a call's deadline. */
+  readonly isOnly: boolean;
+  /** Called when a node gets a ping because it is silent. */
+  readonly onSilence: () => void;
+}
+
+/** The connection that is watched. */
+export interface Watched {
+  hasCalls(): boolean;
+  ping(): void;
+  giveUp(): void;
+}
+
+export class SilenceWatch {
+  readonly #options: SilenceOptions;
+  readonly #watched: Watched;
+  #timer: Timer | null = null;
+  /** Checks since the last chunk, or since the ping. */
+  #silentChecks = 0;
+  #isPinged = false;
+  #hasHeard = false;
+
+  constructor(options: SilenceOptions, watched: Watched) {
+    this.#options = options;
+    this.#watched = watched;
+  }
+
+  sent(): void {
+    if (this.#timer === null && !this.#options.isOnly) this.#begin(false);
+  }
+
+  heard(): void {
+    this.#hasHeard = true;
+  }
+
+  /** Pings now, unless a ping is under way. */
+  suspect(): void {
+    if (this.#timer !== null && this.#isPinged && !this.#hasHeard) return;
+    this.#begin(true);
+    this.#watched.ping();
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+
+  #begin(isPinged: boolean): void {
+    this.stop();
+    this.#isPinged = isPinged;
+    this.#hasHeard = false;
+    this.#silentChecks = 0;
+    this.#checkLater();
+  }
+
+  #checkLater(): void {
+    const { clock, silenceMs } = this.#options;
+    this.#timer = clock.setTimer(silenceMs / CHECKS_PER_SILENCE, () => this.#check());
+  }
+
+  #check(): void {
+    this.#timer = null;
+    if (!this.#watched.hasCalls()) return;
+    if (this.#hasHeard) this.sent();
+    else if (++this.#silentChecks < CHECKS_PER_SILENCE) this.#checkLater();
+    else if (this.#isPinged) this.#watched.giveUp();
+    else {
+      this.suspect();
+      this.#options.onSilence();
+    }
+  }
+}
