@@ -8,6 +8,7 @@ import type { OptionDefinition } from './option-definition.js';
 import { normalOrigin } from './origins.js';
 import {
   anyText,
+  checkAllowed,
   durationMs,
   host,
   integer,
@@ -240,6 +241,14 @@ export const OPTIONS = {
     defaultText: '',
     help: 'names by which clients and proxies call this node, separated by commas: db.example',
     parse: parseHosts,
+    isList: true,
+  },
+  feedAllow: {
+    flag: 'feed-allow',
+    placeholder: '<addresses>',
+    defaultText: '',
+    help: 'URLs, S3 prefixes and folders to which feeds may deliver, separated by commas; each allows the paths below it (default: none)',
+    parse: (text: string) => commaList(text).map(checkAllowed),
     isList: true,
   },
   tlsCert: optionalFile(

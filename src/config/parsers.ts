@@ -3,6 +3,7 @@
 
 import { commaList } from '../base/comma-list.js';
 import { hostName } from '../base/host-name.js';
+import { parseAllowed } from '../base/sink-address.js';
 import { parseDuration, type DurationUnit } from '../base/times.js';
 
 const MEBIBYTE = 1 << 20;
@@ -46,6 +47,12 @@ export function parseHosts(text: string): string[] {
     if (hostName(entry) !== '' && !hasPort) return entry;
     throw new Error(`expected names of hosts without a port, such as db.example, found "${entry}"`);
   });
+}
+
+/** An entry of `--feed-allow` stays as it was written, so the operator knows it in a list. */
+export function checkAllowed(entry: string): string {
+  parseAllowed(entry);
+  return entry;
 }
 
 export const port = integer(0, 65_535);

@@ -1,7 +1,8 @@
+import { createHash } from 'node:crypto';
 import { shownAddress } from '../../base/sink-address.js';
 import type { Clock } from '../../ports/clock.js';
 import { SINK_TIMEOUT_MS, SinkError, type MessageSink, type NatsSpec } from '../../ports/sink.js';
-import { messageId } from './message-id.js';
+import { digest } from './digest.js';
 import type { NatsConnection } from './nats-connection.js';
 
 /**
@@ -57,7 +58,7 @@ export class NatsSink implements MessageSink {
       const connection = this.#connection ?? (await connectNats(this.#spec, signal));
       signal.throwIfAborted();
       this.#connection = connection;
-      const id = await messageId(body);
+      const id = await digest(createHash('sha256'), body, 'hex');
       signal.throwIfAborted();
       await connection.publish(id, body);
     } catch (error) {

@@ -20,7 +20,6 @@ export function networkReason(error: unknown): string | null {
   if (typeof code !== 'string') return cause === undefined ? null : networkReason(cause);
   if (/UNABLE_TO_(?:VERIFY|GET_ISSUER)|SELF_SIGNED/.test(code))
     return 'a certificate that this node does not trust; set NODE_EXTRA_CA_CERTS to the file of the authority that has signed it';
-  if (code.startsWith('HPE_')) return `no valid HTTP (${code})`;
   if (code === 'EPROTO') return 'that the TLS handshake has failed; does the port speak TLS?';
   return REASONS[code] ?? `the error ${code}`;
 }

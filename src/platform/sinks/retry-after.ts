@@ -1,13 +1,11 @@
-import type { IncomingHttpHeaders } from 'node:http';
-
 /** A wrong header must not hold a feed back until its history is gone. */
 export const MAX_RETRY_AFTER_MS = 3_600_000;
 
 /** The pause that `Retry-After` asks for, in seconds or as a date. Null without a valid one. */
-export function retryAfterMs(headers: IncomingHttpHeaders, nowMs: number): number | null {
-  const text = headers['retry-after'] ?? '';
-  // The receiver means the date by its own clock.
-  const pauseMs = /^\d+$/.test(text) ? Number(text) * 1000 : dateMs(text) - (dateMs(headers.date ?? '') || nowMs);
+export function retryAfterMs(text: string | undefined, date: string | undefined, nowMs: number): number | null {
+  if (text === undefined) return null;
+  // The receiver means the date by its own clock, which its header `Date` shows.
+  const pauseMs = /^\d+$/.test(text) ? Number(text) * 1000 : dateMs(text) - (dateMs(date ?? '') || nowMs);
   return Number.isNaN(pauseMs) ? null : Math.min(Math.max(pauseMs, 0), MAX_RETRY_AFTER_MS);
 }
 

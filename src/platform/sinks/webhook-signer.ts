@@ -1,11 +1,16 @@
-import { createHmac, createSecretKey, type KeyObject } from 'node:crypto';
+import { createCipheriv, createHash, createHmac, createSecretKey, hkdfSync, type KeyObject } from 'node:crypto';
 import type { Clock } from '../../ports/clock.js';
 import type { WebhookSpec } from '../../ports/sink.js';
-import { digest, messageId } from './message-id.js';
+import { digest } from './digest.js';
+
+/** From this size on, GMAC saves more than it takes to set it up. */
+const GMAC_BYTES = 4096;
+const NONCE = new Uint8Array(12);
 
 /** Signs requests as Standard Webhooks says (standardwebhooks.com), with the scheme `v1`. */
 export class WebhookSigner {
   readonly #keys: readonly { readonly key: KeyObject; readonly untilMs: number }[];
+  readonly #idKey: KeyObject;
   readonly #clock: Clock;
 
   constructor({ secret, previous }: WebhookSpec, clock: Clock) {
@@ -14,19 +19,33 @@ export class WebhookSigner {
       key: createSecretKey(each.secret.slice('whsec_'.length), 'base64'),
       untilMs: each.untilMs,
     }));
+    this.#idKey = createSecretKey(new Uint8Array(hkdfSync('sha256', this.#keys[0]!.key, '', 'webhook-id', 16)));
     this.#clock = clock;
   }
 
-  /** Resolves with the names and values of the headers for one attempt. */
-  async headers(body: Uint8Array): Promise<string[]> {
-    const id = await messageId(body);
+  /** Resolves with the lines of the three headers, for one attempt. */
+  async headers(body: Uint8Array): Promise<string> {
+    const id = this.#idOf(body);
     const nowMs = this.#clock.wallMs();
-    const timestamp = String(Math.floor(nowMs / 1000));
-    const signatures: string[] = [];
+    const timestamp = Math.floor(nowMs / 1000);
+    let signatures = '';
     for (const { key, untilMs } of this.#keys) {
       if (nowMs >= untilMs) continue;
-      signatures.push(`v1,${await digest(createHmac('sha256', key).update(`${id}.${timestamp}.`), body, 'base64')}`);
+      signatures += ` v1,${await digest(createHmac('sha256', key).update(`${id}.${timestamp}.`), body, 'base64')}`;
     }
-    return ['webhook-id', id, 'webhook-timestamp', timestamp, 'webhook-signature', signatures.join(' ')];
+    return `webhook-id: ${id}\r\nwebhook-timestamp: ${timestamp}\r\nwebhook-signature:${signatures}\r\n`;
+  }
+
+  /**
+   * The signature covers the id, so the body is read twice. SHA-256 for both would double the cost
+   * of a byte, and GMAC is over ten times as fast. Nobody without the key can make two bodies with
+   * the same tag, as long as no tag is known. So the id is a hash of the tag, and the nonce may repeat.
+   */
+  #idOf(body: Uint8Array): string {
+    const hash = createHash('sha256');
+    if (body.length < GMAC_BYTES) return hash.update(body).digest('hex');
+    const gmac = createCipheriv('aes-128-gcm', this.#idKey, NONCE).setAAD(body);
+    gmac.final();
+    return hash.update(gmac.getAuthTag()).digest('hex');
   }
 }

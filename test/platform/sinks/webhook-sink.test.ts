@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';
@@ -42,10 +41,33 @@ test('the library of Standard Webhooks verifies small and large batches, which s
   for (const [at, { url: path, headers, body }] of received.entries()) {
     assert.deepEqual(new Webhook(SECRET).verify(body, headers), JSON.parse(bodies[at]!.toString()));
     assert.throws(() => new Webhook(OLD_SECRET).verify(body, headers));
-    assert.equal(headers['webhook-id'], createHash('sha256').update(body).digest('hex'));
     assert.deepEqual([path, headers['content-type'], `http://${headers['host']}`], ['/hook', 'application/json', url]);
   }
   assert.deepEqual([received.length, sockets.length], [3, 1]);
+});
+
+test('the id depends on each byte of the body, and is the same on every node', async (t) => {
+  const { url, received } = await startReceiver(t);
+  const bodies = [10, 10_000].flatMap((size) => [' '.repeat(size), '1'.padEnd(size), '1'.padStart(size)]);
+  for (const sink of [openSink(t, hook(url)), openSink(t, hook(url))])
+    for (const body of bodies) await sink.send(Buffer.from(body));
+  const ids = received.map(({ headers }) => headers['webhook-id']);
+  assert.deepEqual(ids.slice(bodies.length), ids.slice(0, bodies.length));
+  assert.equal(new Set(ids).size, bodies.length);
+});
+
+test('a connection that the receiver closes or writes to between two requests is not used again', async (t) => {
+  const { url, received, sockets } = await startReceiver(t, (response, _, count) =>
+    response.writeHead(count < 3 ? 200 : 503).end(),
+  );
+  const sink = openSink(t, hook(url));
+  await sink.send(BODY);
+  await once(sockets[0]!.end(), 'close');
+  await sink.send(BODY);
+  sockets[1]!.write('HTTP/1.1 204 No Content\r\n\r\n');
+  await until('the sink has closed the connection', () => sockets[1]!.closed);
+  assert.match((await failureOf(sink.send(BODY))).message, /found 503/);
+  assert.deepEqual([received.length, sockets.length], [3, 3]);
 });
 
 test('a retry has the same id and a new timestamp; the old secret signs too until its time is over', async (t) => {
@@ -100,7 +122,7 @@ test('only 2xx is a success, no redirect is followed, and only 410 is gone', asy
 
 test("Retry-After is seconds or a date by the receiver's clock, and at most an hour", () => {
   const nowMs = Date.parse('2026-11-06T08:49:00Z');
-  const pauseMs = (text: string, date?: string): number | null => retryAfterMs({ 'retry-after': text, date }, nowMs);
+  const pauseMs = (text: string, date?: string): number | null => retryAfterMs(text, date, nowMs);
   for (const date of ['Fri, 06 Nov 2026 08:49:37 GMT', 'Friday, 06-Nov-26 08:49:37 GMT', 'Fri Nov  6 08:49:37 2026']) {
     assert.deepEqual([pauseMs(date), pauseMs(date, 'Fri, 06 Nov 2026 08:49:30 GMT')], [37_000, 7000], date);
   }
@@ -170,13 +192,13 @@ test('an answer that is long or does not end loses its connection, and its statu
 
 test('what is no answer of HTTP fails without being shown', async (t) => {
   const upgrade = 'HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: x\r\n\r\n';
-  for (const answer of [`${UNSHOWN}\r\n\r\n`, upgrade, `HTTP/1.1 200 OK\r\nlong: ${UNSHOWN.repeat(9000)}\r\n\r\n`]) {
+  for (const answer of [`${UNSHOWN}\r\n\r\n`, upgrade, `HTTP/1.1 200 OK\r\nlong: ${UNSHOWN.repeat(20_000)}\r\n\r\n`]) {
     const { port } = await listen(
       t,
       net.createServer((socket) => socket.once('data', () => socket.write(answer))),
     );
     const { message } = await failureOf(openSink(t, hook(`http://127.0.0.1:${port}`)).send(BODY));
-    assert.match(message, /found (no valid HTTP|that the connection was closed)/);
+    assert.match(message, /found no valid HTTP$/);
   }
 });
 
