@@ -138,8 +138,9 @@ export class Access {
 
   /** The nodes that do not know these rights after `KNOWN_MS`. */
   async #pendingNodes(epoch: number): Promise<readonly string[]> {
-    const { nodeId, others, clock } = this.#options;
-    const { pending } = await barrier(clock, [nodeId, ...others()], KNOWN_MS, async (node, leftMs) => {
+    const { nodeId, others, clock, roundTrips } = this.#options;
+    const timeoutMs = KNOWN_MS + 2 * roundTrips.longestMs;
+    const { pending } = await barrier(clock, [nodeId, ...others()], timeoutMs, async (node, leftMs) => {
       const known = await this.#endpoint.call(node, { kind: 'known' }, leftMs);
       if (known.epoch < epoch) throw new CairnError('not_ready', `node "${node}" has not applied epoch ${epoch} yet`);
     });

@@ -235,6 +235,11 @@ export const MUTATIONS = {
   'job-owner-ignored': 'the leader of the meta group runs a job although its setting names another node',
   'job-dead-owner-kept': 'a job stays with a named owner that does not answer',
   'job-moves-leader': 'a hand-over moves the leadership of the meta group, also at cluster version 6',
+  'latency-fence-too-short': 'the commit fences of a scan are as short over slow links as over fast ones',
+  'latency-rivals-both-stand': 'two pre-candidates whose requests cross both stand, and split the vote',
+  'latency-round-asks-far-voter': 'over slow links a ReadIndex round asks only the voter that replied first',
+  'latency-pair-read-stays-far': 'after one failure of the nearest follower, reads ask a far one for ever',
+  'latency-resolve-waits': 'over slow links a resolve waits for an entry to share',
 } as const satisfies Readonly<Record<string, string>>;
 
 export type Mutation = keyof typeof MUTATIONS;

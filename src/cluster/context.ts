@@ -2,6 +2,7 @@ import type { Logger } from '../base/logger.js';
 import type { Features } from '../base/versions.js';
 import type { Engine } from '../engine/engine.js';
 import type { GroupHost } from '../groups/group-host.js';
+import type { RoundTrips } from '../peers/round-trips.js';
 import type { PeerCall } from '../peers/rpc.js';
 import type { PeerTransport } from '../peers/transport.js';
 import type { Clock } from '../ports/clock.js';
@@ -18,6 +19,8 @@ export interface ClusterContext {
   readonly others: () => readonly string[];
   /** Calls another node. */
   readonly ask: PeerCall;
+  /** For timeouts of work that waits for other nodes. `ask` adds its own round trip by itself. */
+  readonly roundTrips: RoundTrips;
   /** Registers the handler of an RPC that other nodes call. */
   readonly serve: PeerTransport['serve'];
   readonly clock: Clock;

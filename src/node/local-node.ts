@@ -6,6 +6,7 @@ import { Engine } from '../engine/engine.js';
 import type { EngineOptions } from '../engine/engine-options.js';
 import { Log } from '../log/log.js';
 import type { LogOptions } from '../log/log-options.js';
+import type { RoundTrips } from '../peers/round-trips.js';
 import type { BlockReaderThread } from '../ports/block-reader-thread.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Disk } from '../ports/disk.js';
@@ -85,6 +86,7 @@ export interface LocalNodeOptions {
   readonly blockReaderThread?: BlockReaderThread;
   readonly logger: Logger;
   readonly transport: RaftTransport;
+  readonly roundTrips: RoundTrips;
   /** Knows the leaders of partitions that other nodes hold. */
   readonly directory: Leaders;
   /** The initial members that a new node has not connected to yet. */
@@ -357,7 +359,7 @@ function openGroups(options: LocalNodeOptions, parts: Parts, open: OpenParts): G
  * Makes the Raft cores of this node. They share the limits of what they keep and have uncommitted.
  */
 function coreFactory(
-  { random, tuning, memoryShare = 1 }: LocalNodeOptions,
+  { random, roundTrips, tuning, memoryShare = 1 }: LocalNodeOptions,
   parts: Parts,
   revisionClock: RevisionClock,
   pacing: Pacing,
@@ -382,6 +384,7 @@ function coreFactory(
       },
       nextRevision: (above) => parts.host!.nextRevisionAbove(partition, above),
       readToken: () => parts.host!.readToken,
+      hasSlowLinks: () => roundTrips.longestMs > 0,
       uncommitted,
       // Every node acts on what the meta group commits.
       pacing: partition < 0 ? undefined : pacing,

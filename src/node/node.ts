@@ -48,7 +48,9 @@ import { listen, openPeerLinks, type PeerLinks } from './peer-links.js';
 import { registerRpcs } from './register-rpcs.js';
 
 export interface NodeOptions
-  extends BootstrapOptions, Omit<LocalNodeOptions, 'identity' | 'transport' | 'directory' | 'missingMembers'> {
+  extends
+    BootstrapOptions,
+    Omit<LocalNodeOptions, 'identity' | 'transport' | 'roundTrips' | 'directory' | 'missingMembers'> {
   readonly network: Network;
   /** Where this node listens for the others; port 0: any free one. */
   readonly host: string;
@@ -136,6 +138,7 @@ export async function openNode(options: NodeOptions): Promise<Node> {
     ...options,
     identity,
     transport: tuning?.carry?.(peers) ?? peers,
+    roundTrips: peers.roundTrips,
     directory,
     missingMembers: () => known.missingMembers,
     // Compactions drop no history before the consumers have their holds.
@@ -162,6 +165,7 @@ function contextOf(options: NodeOptions, local: LocalNode, links: PeerLinks): No
     features: version,
     others: () => known.others,
     ask: peers.call.bind(peers),
+    roundTrips: peers.roundTrips,
     serve: peers.serve.bind(peers),
   };
   const map = partitionMap(options.nodeId, host, directory);
@@ -203,6 +207,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     ...options,
     ...local,
     ...reads,
+    roundTrips: peers.roundTrips,
     historyBegin,
     writer,
     transactions,

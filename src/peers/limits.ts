@@ -29,6 +29,8 @@ export const DEFAULT_PEER_LIMITS = {
   /** A frame must be complete within this time after its first byte. */
   frameTimeoutMs: 60_000,
   pingIntervalMs: 500,
+  /** Timeouts have room for a round trip below this, and follow a longer one. */
+  nearMs: 10,
   /** A connection without a sign of life ends after this time. */
   silentMs: 3000,
   minBackOffMs: 50,

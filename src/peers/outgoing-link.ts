@@ -17,11 +17,10 @@ import { writeBytes, writeMessage, writeNumber } from './message-writer.js';
 import type { PeerSocket, SocketOwner } from './peer-socket.js';
 import { PendingRequests, notDelivered } from './pending-requests.js';
 import { refusalOf, type Refusal } from './refusal.js';
+import { RoundTripSamples } from './round-trips.js';
 import type { Rpc } from './rpc.js';
 import type { PeerState } from './stats.js';
 
-/** Weight of the newest round trip in the smoothed one, as TCP has it (RFC 6298). */
-const NEWEST_WEIGHT = 1 / 8;
 const MAX_REQUEST_FIELDS_BYTES = 40;
 
 /**
@@ -61,7 +60,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
   #pingId = 0;
   #pingSentMs = 0;
   #isPingUnderWay = false;
-  #roundTripMs: number | null = null;
+  #roundTrips: RoundTripSamples;
 
   constructor(host: PeerHost, nodeId: string, address: PeerAddress) {
     this.#host = host;
@@ -69,6 +68,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     this.address = address;
     this.#queue = new FrameQueue(host.limits.partBytes);
     this.#requests = new PendingRequests(nodeId, host.counters);
+    this.#roundTrips = new RoundTripSamples(host.limits.nearMs);
   }
 
   /** Who is at the other end; null while there is no connection. */
@@ -81,14 +81,19 @@ export class OutgoingLink implements SocketOwner, Flushable {
   }
 
   get roundTripMs(): number | null {
-    return this.#roundTripMs;
+    return this.#roundTrips.medianMs;
+  }
+
+  /** The round trip that timeouts add. */
+  get travelMs(): number {
+    return this.#roundTrips.travelMs;
   }
 
   get state(): PeerState {
     return {
       nodeId: this.nodeId,
       up: this.isUp,
-      roundTripMs: this.#roundTripMs,
+      roundTripMs: this.roundTripMs,
       queuedBytes: this.#pendingBytes + this.#waitingBytes,
       requests: this.#requests.size,
     };
@@ -181,7 +186,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     this.#urgent.clear();
     this.#heartbeats.clear();
     this.#isPingUnderWay = false;
-    this.#roundTripMs = null;
+    this.#roundTrips = new RoundTripSamples(limits.nearMs);
     counters.lostConnections++;
     if (clock.monotonicMs() - this.#upSinceMs >= limits.healthyMs) this.#failures = 0;
     this.#connectLater();
@@ -256,7 +261,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
       return Promise.reject(problem);
     }
     return new Promise((resolve, reject) => {
-      const deadlineMs = clock.monotonicMs() + timeoutMs;
+      const deadlineMs = clock.monotonicMs() + timeoutMs + this.travelMs;
       const onResponse = (response: Uint8Array): void => {
         try {
           resolve(rpc.response.decode(response));
@@ -415,9 +420,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
   #ponged(): void {
     this.#isPingUnderWay = false;
     if (this.#reader.pongClock > 0) this.#host.listeners.onClock?.(this.nodeId, this.#reader.pongClock);
-    const tookMs = this.#host.clock.monotonicMs() - this.#pingSentMs;
-    const smoothedMs = this.#roundTripMs;
-    this.#roundTripMs = smoothedMs === null ? tookMs : smoothedMs + (tookMs - smoothedMs) * NEWEST_WEIGHT;
+    this.#roundTrips.add(this.#host.clock.monotonicMs() - this.#pingSentMs);
   }
 
   #complain(code: string, text: string): void {

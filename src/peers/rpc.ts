@@ -20,7 +20,8 @@ export interface Rpc<Request, Response> {
 /**
  * Calls another node. Rejects with the error that the node responded with; with `unavailable` when
  * it certainly did not get the request; with `deadline_exceeded` and the extra `outcome: 'unknown'`
- * when nobody knows. A request is never delivered twice.
+ * when nobody knows. A request is never delivered twice. `timeoutMs` is the time that the node has to
+ * respond. The round trip to it is added.
  */
 export type PeerCall = <Request, Response>(
   rpc: Rpc<Request, Response>,

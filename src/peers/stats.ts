@@ -37,7 +37,7 @@ export function newCounters(): PeerCounters {
 export interface PeerState {
   readonly nodeId: string;
   readonly up: boolean;
-  /** Smoothed; null until measured. */
+  /** The median of the last pings; null until measured. */
   readonly roundTripMs: number | null;
   /** Output that waits. */
   readonly queuedBytes: number;

@@ -96,6 +96,8 @@ export class PeerTransport implements IncomingHost {
   readonly limits: PeerLimits;
   readonly complaints: Complaints;
   readonly counters = newCounters();
+  /** Each sweep renews `longestMs`. */
+  readonly roundTrips = { toMs: (nodeId: string): number => this.#outgoing.get(nodeId)?.travelMs ?? 0, longestMs: 0 };
   readonly #options: PeerTransportOptions;
   readonly #bandwidth: Bandwidth;
   #listener: Listener | null = null;
@@ -270,7 +272,7 @@ export class PeerTransport implements IncomingHost {
     return this.#outgoing.get(nodeId)?.peer?.zone ?? null;
   }
 
-  /** Smoothed; null until measured. */
+  /** The median of the last pings; null until measured. */
   roundTripMs(nodeId: string): number | null {
     return this.#outgoing.get(nodeId)?.roundTripMs ?? null;
   }
@@ -331,7 +333,12 @@ export class PeerTransport implements IncomingHost {
     const nowMs = this.clock.monotonicMs();
     // After a pause a response may still lie in the socket. So a request times out only if its
     // deadline had passed at the previous sweep.
-    for (const link of this.#outgoing.values()) link.sweep(this.#sweptMs);
+    let longestMs = 0;
+    for (const link of this.#outgoing.values()) {
+      link.sweep(this.#sweptMs);
+      longestMs = Math.max(longestMs, link.travelMs);
+    }
+    this.roundTrips.longestMs = longestMs;
     this.#sweptMs = nowMs;
     for (const link of this.#incoming) link.sweep();
     for (const bulk of this.#bulkSenders) bulk.sweep();

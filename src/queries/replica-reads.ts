@@ -3,6 +3,7 @@ import type { Revision } from '../base/times.js';
 import type { Engine } from '../engine/engine.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { AnyRequest } from '../json/query/request.js';
+import type { RoundTrips } from '../peers/round-trips.js';
 import type { TimeSlice } from '../ports/slice.js';
 import type { Gate } from '../transactions/lock-gate.js';
 import type { Collector, Task } from './collector.js';
@@ -12,6 +13,7 @@ import { ScanCandidates, type ScanCandidatesOptions } from './scan-candidates.js
 export interface ReplicaReadsOptions extends ScanCandidatesOptions {
   readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
   readonly engine: Engine;
+  readonly roundTrips: RoundTrips;
   /** Makes a read wait for the intents of transactions. */
   readonly gate: Gate;
   readonly planner: Planner;

@@ -477,7 +477,9 @@ export class Leader implements Role {
 
   #sendRound(): void {
     const token = this.#nextRound();
-    if (this.#helper !== NO_MEMBER) {
+    // Over slow links the first reply may be that of the farthest voter to an earlier heartbeat.
+    const asksAll = this.#core.environment.hasSlowLinks?.() === true && !bugPlanted('latency-round-asks-far-voter');
+    if (this.#helper !== NO_MEMBER && !asksAll) {
       this.#sendHeartbeat(this.#helper, token);
       return;
     }

@@ -31,6 +31,8 @@ export interface RaftEnvironment {
    * restart, so begin at a random one, for example.
    */
   readToken(): number;
+  /** Whether some node is so far away that a message is worth less than a round trip. Default: no. */
+  hasSlowLinks?(): boolean;
   /** The cores of a node share it. */
   readonly uncommitted: UncommittedBytes;
   /** Without it a leader sends everything at once. */

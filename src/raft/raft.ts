@@ -32,7 +32,7 @@ import type {
   TransferRefusal,
 } from './ready.js';
 import type { ProgressState } from './progress.js';
-import { answerVote } from './voting.js';
+import { answerVote, givesWay } from './voting.js';
 
 /** What a leader knows of another member. */
 export interface MemberProgress {
@@ -93,7 +93,8 @@ export class Raft implements Transitions {
       return;
     }
     if (type === 'vote') {
-      answerVote(core, message);
+      const hasRival = answerVote(core, message) && this.#role.name === 'pre_candidate';
+      if (hasRival && givesWay(core, message)) this.becomeFollower(core.term, NO_MEMBER);
       return;
     }
     if (isFromLeader(type)) this.#meetLeader(from);

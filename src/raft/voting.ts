@@ -8,9 +8,9 @@ import type { VoteMessage } from './message.js';
 /**
  * Answers a vote or pre-vote request in any role. Before that, `Raft.step` has entered the term of
  * the candidate, or dropped the request because a leader is heard. A learner answers too, as the
- * candidate may know a newer configuration.
+ * candidate may know a newer configuration. Returns whether the request is granted.
  */
-export function answerVote(core: Core, message: VoteMessage): void {
+export function answerVote(core: Core, message: VoteMessage): boolean {
   const granted = message.term >= core.term && mayGrant(core, message) && isUpToDate(core, message);
   if (granted && !message.pre) {
     core.voteFor(message.from);
@@ -33,6 +33,17 @@ export function answerVote(core: Core, message: VoteMessage): void {
   if (message.pre) core.send(reply);
   else core.sendWhenDurable(reply);
   if (message.pre && !granted) offerTail(core, message, term);
+  return granted;
+}
+
+/**
+ * Whether a pre-candidate gives up for a rival whose pre-vote it has granted (rule
+ * rivals-give-way). Their requests have crossed, which is likely only over slow links. If both went
+ * on, each would vote for itself, and the group would wait for another election timeout.
+ */
+export function givesWay(core: Core, rival: VoteMessage): boolean {
+  if (core.environment.hasSlowLinks?.() !== true || bugPlanted('latency-rivals-both-stand')) return false;
+  return rival.pre && rival.from < core.id;
 }
 
 function mayGrant(core: Core, message: VoteMessage): boolean {

@@ -1,5 +1,6 @@
 import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
+import type { RoundTrips } from '../peers/round-trips.js';
 import { succeedsWithin } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import { revisionToMs } from '../groups/revision-clock.js';
@@ -20,7 +21,7 @@ const REFRESH_ALL_MS = 1000;
 const REFRESH_BEFOREHAND_MS = 10_000;
 /**
  * If the last confirmation is older than this, a stale read waits for the round that is in
- * progress, until TIMEOUT_MS after its start.
+ * progress, until TIMEOUT_MS and two round trips after its start: to the leader, and to its voters.
  */
 const OLD_MS = 2 * REFRESH_ALL_MS;
 const TIMEOUT_MS = 250;
@@ -74,13 +75,15 @@ interface State {
 export class Freshness<G extends Replica> {
   readonly #host: Rounds<G>;
   readonly #clock: Clock;
+  readonly #roundTrips: RoundTrips;
   readonly #states: State[];
   readonly #startedMs: number;
   #refreshedAllMs = -Infinity;
 
-  constructor(host: Rounds<G>, clock: Clock) {
+  constructor(host: Rounds<G>, clock: Clock, roundTrips: RoundTrips) {
     this.#host = host;
     this.#clock = clock;
+    this.#roundTrips = roundTrips;
     this.#startedMs = clock.monotonicMs();
     this.#states = host.groups.map(({ generation }) => ({
       generation,
@@ -102,7 +105,7 @@ export class Freshness<G extends Replica> {
     const { confirmed, round } = state;
     if (confirmed === null && group.appliedRevision === 0) return round ?? this.#round(group);
     const isOld = confirmed === null || nowMs - confirmed.asOfMs > OLD_MS;
-    const leftMs = state.triedMs + TIMEOUT_MS - nowMs;
+    const leftMs = state.triedMs + TIMEOUT_MS + 2 * this.#roundTrips.longestMs - nowMs;
     if (isOld && round !== null && leftMs > 0) {
       await succeedsWithin(this.#clock, round, leftMs);
       if (state !== this.#stateOf(group)) return this.last(group);

@@ -11,6 +11,7 @@ import { ABSENT, BLOCKED, type Engine } from '../engine/engine.js';
 import type { FoundRecord } from '../engine/point-read.js';
 import { isAbsentAt, recordExpiresAt } from '../lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../lsm/row-key.js';
+import { NO_ROUND_TRIPS, type RoundTrips } from '../peers/round-trips.js';
 import type { Clock } from '../ports/clock.js';
 import type { Group } from '../groups/group.js';
 import type { RevisionClock } from '../groups/revision-clock.js';
@@ -51,6 +52,8 @@ export interface NodeServiceOptions {
   readonly writer: Writer;
   readonly transactions: Transactions;
   readonly clock: Clock;
+  /** Default: none. */
+  readonly roundTrips?: RoundTrips;
   /** Why the node can't tell who may do what, or null. */
   readonly accessProblem?: () => CairnError | null;
   readonly status: () => NodeStatus;
@@ -61,7 +64,7 @@ export interface NodeServiceOptions {
  * notice it at once, so a load balancer would have no ready node left.
  */
 const ELECTION_MS = 3000;
-/** Most transactions end much sooner. */
+/** Most transactions end much sooner. It takes three round trips more to ask, resolve and commit. */
 const LOCK_TIMEOUT_MS = 250;
 
 type Since = Pick<OpenIntent, 'revision' | 'sinceMs'>;
@@ -82,6 +85,7 @@ export class NodeService implements LocalService {
   readonly #engine: Engine;
   readonly #revisionClock: RevisionClock;
   readonly #clock: Clock;
+  readonly #roundTrips: RoundTrips;
   readonly #groups: readonly Group[];
   readonly #writer: Writer;
   readonly #transactions: Transactions;
@@ -102,6 +106,7 @@ export class NodeService implements LocalService {
     this.#engine = options.engine;
     this.#revisionClock = options.revisionClock;
     this.#clock = options.clock;
+    this.#roundTrips = options.roundTrips ?? NO_ROUND_TRIPS;
     this.#groups = options.host.groups;
     this.#transactions = options.transactions;
     this.#writer = options.writer;
@@ -116,7 +121,7 @@ export class NodeService implements LocalService {
       gate: options.transactions.gate,
     });
     this.#historyBegin = options.historyBegin;
-    this.#freshness = new Freshness(options.host, options.clock);
+    this.#freshness = new Freshness(options.host, options.clock, this.#roundTrips);
     this.#pairReads = options.pairReads;
     this.#accessProblem = options.accessProblem ?? (() => null);
     this.#status = options.status;
@@ -228,8 +233,9 @@ export class NodeService implements LocalService {
     const { records, gate } = this.#transactions;
     const { partition } = group;
     const isKey = (locked: Uint8Array): boolean => compareBytes(locked, key) === 0;
-    const passing = gate.pass([group], now, isKey, LATEST, LOCK_TIMEOUT_MS);
-    if (passing === null || (await succeedsWithin(this.#clock, passing, LOCK_TIMEOUT_MS))) return null;
+    const timeoutMs = LOCK_TIMEOUT_MS + 3 * this.#roundTrips.longestMs;
+    const passing = gate.pass([group], now, isKey, LATEST, timeoutMs);
+    if (passing === null || (await succeedsWithin(this.#clock, passing, timeoutMs))) return null;
     return records.isRead(partition) ? records.holderOf(partition, key) : NOT_KNOWN;
   }
 

@@ -11,6 +11,7 @@ import { bugPlanted } from '../base/mutations.js';
 import type { Logger } from '../base/logger.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Group } from '../groups/group.js';
+import type { RoundTrips } from '../peers/round-trips.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Done, Retry } from '../commands/command.js';
 import type { Txn } from '../commands/txn.js';
@@ -39,7 +40,15 @@ const POLL_INTERVAL_MS = 20;
 const WAITS_PER_AGE = 3;
 const SHORTEST_WAIT_MS = 10;
 const LONGEST_WAIT_MS = 50;
-/** An intent of this age is asked about. Normally the coordinator has resolved it long before. */
+/**
+ * From this round trip on a resolve waits for nothing. It then commits while the next read of its
+ * keys passes its ReadIndex round, and not after that.
+ */
+const FAR_MS = 20;
+/**
+ * An intent of this age is asked about, after the two round trips of the vote, the commit and the
+ * outcome. Normally the coordinator has resolved it long before.
+ */
 const OLD_INTENT_MS = 100;
 /** The same age when a write waits for the intent. */
 const OLD_WAIT_MS = 20;
@@ -59,6 +68,7 @@ export interface ParticipantsOptions {
   readonly calls: LeaderCalls;
   readonly outcomes: Outcomes;
   readonly clock: Clock;
+  readonly roundTrips: RoundTrips;
   readonly logger: Logger;
 }
 
@@ -185,12 +195,13 @@ export class Participants {
 
   /** Returns null if `done` will be called, otherwise why nothing was executed. */
   #beginResolve({ partition, attempt, committed, canWait }: ResolveRequest, done: Done): CairnError | null {
-    const { host, locks, records, writer, clock } = this.#options;
+    const { host, locks, records, writer, clock, roundTrips } = this.#options;
     const group = this.#groupOf(partition);
     const refusal = host.refusalFor(group);
     if (refusal !== null) return refusal;
     const step = new ResolveStep({ group, attempt, committed, host, locks });
-    if (!canWait || locks.oldestWaitMs(partition) < Infinity) {
+    const isFar = roundTrips.longestMs >= FAR_MS && !bugPlanted('latency-resolve-waits');
+    if (!canWait || isFar || locks.oldestWaitMs(partition) < Infinity) {
       // A resolve of the same intent may be pending.
       locks.resolves.flush(partition, writer);
       return writer.write(partition, step, done);
@@ -244,10 +255,11 @@ export class Participants {
   }
 
   #recover({ partition, raft }: Group, nowMs: number): void {
-    const { records, locks } = this.#options;
+    const { records, locks, roundTrips } = this.#options;
     const isWaitedFor = nowMs - locks.oldestWaitMs(partition) >= OLD_WAIT_MS;
+    const oldMs = (isWaitedFor ? OLD_WAIT_MS : OLD_INTENT_MS) + 2 * roundTrips.longestMs;
     for (const intent of records.of(partition).intents.values) {
-      const isOld = nowMs - intent.sinceMs >= (isWaitedFor ? OLD_WAIT_MS : OLD_INTENT_MS);
+      const isOld = nowMs - intent.sinceMs >= oldMs;
       if (!isOld || nowMs < intent.askDueMs || bugPlanted('txn-orphan-lock-stays')) continue;
       const isResolving = intent.resolvingTerm === raft.term || nowMs < intent.resolveDueMs;
       if (!isResolving) this.#askAbout(partition, intent);

@@ -138,7 +138,7 @@ export class ChangeFeed {
 
   /** The partitions whose resolved revision has not advanced for so long. */
   stalled(partitions: readonly number[], forMs: number): readonly number[] {
-    const sinceMs = this.#clock.monotonicMs() - forMs;
+    const sinceMs = this.#clock.monotonicMs() - forMs - this.resolver.travelMs;
     return partitions.filter((partition) => this.#followed[partition]!.advancedMs < sinceMs);
   }
 
@@ -265,7 +265,8 @@ export class ChangeFeed {
    * The partitions without a round, by the node that leads them: one that hangs holds up no other.
    */
   #byLeader(watched: readonly Followed[], nowMs: number): Iterable<Followed[]> {
-    const due = watched.filter(({ roundMs, isAlone }) => roundMs <= nowMs - ALONE_AFTER_MS && !isAlone);
+    const slowMs = nowMs - ALONE_AFTER_MS - this.resolver.travelMs;
+    const due = watched.filter(({ roundMs, isAlone }) => roundMs <= slowMs && !isAlone);
     for (const followed of due) {
       followed.isAlone = followed.roundMs > -Infinity;
       followed.roundMs = nowMs;

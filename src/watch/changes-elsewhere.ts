@@ -4,6 +4,7 @@ import type { Engine } from '../engine/engine.js';
 import type { GroupHost } from '../groups/group-host.js';
 import { LATEST } from '../lsm/row-key.js';
 import type { PeerCall } from '../peers/rpc.js';
+import type { RoundTrips } from '../peers/round-trips.js';
 import type { Clock } from '../ports/clock.js';
 import { allReached, TIMEOUT_MS } from '../reads/timestamps/all-reached.js';
 import { presentGroups } from '../reads/parts/part-server.js';
@@ -19,6 +20,7 @@ export interface ChangesElsewhereOptions {
   readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
   readonly engine: Pick<Engine, 'historyFloor'>;
   readonly clock: Clock;
+  readonly roundTrips: RoundTrips;
   /** Knows which nodes have a partition. */
   readonly parts: PartReads;
   readonly ask: PeerCall;

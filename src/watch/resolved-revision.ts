@@ -11,6 +11,7 @@ import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
 import type { Group } from '../groups/group.js';
 import { LATEST } from '../lsm/row-key.js';
+import type { RoundTrips } from '../peers/round-trips.js';
 import type { Clock } from '../ports/clock.js';
 import type { CompleteIndexes, ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
 import type { OpenRecords } from '../transactions/open-records.js';
@@ -19,6 +20,8 @@ import { Expiries, reportExpiries, type ExpiryScanOptions } from './expiry-scan.
 
 /** A partition that takes longer than this is resolved alone, so that it delays no other. */
 export const ALONE_AFTER_MS = 1000;
+/** A round closes a timestamp at the leaders, waits for a replica and polls it: up to four round trips. */
+const ROUND_TRIPS = 4;
 
 /** A partition whose changes another node knows. */
 export interface PolledPart {
@@ -42,6 +45,7 @@ export interface ResolverOptions extends ExpiryScanOptions {
     poll(parts: readonly PolledPart[], upTo: Revision, changed: ChangedKey, onPolled: OnPolled): Promise<void>;
   };
   readonly clock: Clock;
+  readonly roundTrips: RoundTrips;
 }
 
 /** A partition that the change feed follows. */
@@ -78,6 +82,11 @@ export class Resolver {
     this.#options = options;
   }
 
+  /** The time that a round may spend on the network. */
+  get travelMs(): number {
+    return ROUND_TRIPS * this.#options.roundTrips.longestMs;
+  }
+
   /**
    * Advances these partitions towards `upTo`. Resolves to true if other nodes have more changes
    * than fit into their responses.
@@ -91,7 +100,7 @@ export class Resolver {
     await this.#resolveHere(part.filter(isHere), upTo);
     const others = part.filter((followed) => !isHere(followed));
     // A response goes only as far as the slowest of its partitions.
-    const slowMs = clock.monotonicMs() - ALONE_AFTER_MS;
+    const slowMs = clock.monotonicMs() - ALONE_AFTER_MS - this.travelMs;
     const isSlow = ({ advancedMs }: Followed): boolean => advancedMs < slowMs;
     const polls = others.filter(isSlow).map((each) => [each]);
     if (polls.length < others.length) polls.push(others.filter((each) => !isSlow(each)));

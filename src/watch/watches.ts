@@ -14,6 +14,7 @@ import type { Revision } from '../base/times.js';
 import type { Engine } from '../engine/engine.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { PeerCall } from '../peers/rpc.js';
+import type { RoundTrips } from '../peers/round-trips.js';
 import { sleep } from '../ports/backoff.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
@@ -66,6 +67,7 @@ export interface WatchesOptions {
   /** Knows which nodes have a partition. */
   readonly parts: PartReads;
   readonly ask: PeerCall;
+  readonly roundTrips: RoundTrips;
   readonly openScan: (options: ScanOptions) => Promise<Scan>;
   readonly clock: Clock;
 }

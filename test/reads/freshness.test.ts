@@ -4,6 +4,7 @@ import { CairnError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import { revisionAtMs } from '../../src/groups/revision-clock.js';
 import { Freshness, type Confirmed } from '../../src/reads/freshness.js';
+import { NO_ROUND_TRIPS } from '../../src/peers/round-trips.js';
 import { Scheduler } from '../sim/ports/scheduler.js';
 import { SimClock } from '../sim/ports/sim-clock.js';
 
@@ -16,7 +17,7 @@ class World {
   roundMs = 10;
   hasQuorum = true;
   timestamp = 1000;
-  readonly freshness = new Freshness(this, this.clock);
+  readonly freshness = new Freshness(this, this.clock, NO_ROUND_TRIPS);
 
   async linearize({ partition }: { readonly partition: number }): Promise<number> {
     this.rounds.push(partition);

@@ -11,6 +11,7 @@ import { ChangeFeed } from '../../src/watch/change-feed.js';
 import type { PolledPart } from '../../src/watch/resolved-revision.js';
 import { RecentChanges } from '../../src/watch/recent-changes.js';
 import type { StoredChanges } from '../../src/watch/stored-changes.js';
+import { NO_ROUND_TRIPS } from '../../src/peers/round-trips.js';
 import { Scheduler } from '../sim/ports/scheduler.js';
 import { SimClock } from '../sim/ports/sim-clock.js';
 
@@ -47,6 +48,7 @@ class World {
         isRead: () => true,
       },
       recent: this.recent,
+      roundTrips: NO_ROUND_TRIPS,
       stored: { eachExpiring } as unknown as StoredChanges,
       elsewhere: {
         poll: async (parts, upTo, _changed, risen) => {

@@ -19,6 +19,13 @@ import { isPair } from './confirm-terms.js';
 
 /** A node that is silent for this long delays no more reads: they pass a ReadIndex round. */
 export const CONFIRM_TIMEOUT_MS = 250;
+/**
+ * Over slow links a rank counts this long, and then the measured round trip does. Otherwise one
+ * late response of the nearest node would send all later reads to a far one.
+ */
+const RANK_MS = 1000;
+
+type PairRoundsOptions = Pick<ClusterContext, 'host' | 'clock' | 'ask' | 'roundTrips'>;
 
 /** Exactly one of these is called for the reads of a partition and turn. */
 export interface RoundListener<Read> {
@@ -40,7 +47,7 @@ interface Question<Read> extends TermQuestion {
 }
 
 export class PairRounds<Read> {
-  readonly #options: Pick<ClusterContext, 'host' | 'clock' | 'ask'>;
+  readonly #options: PairRoundsOptions;
   readonly #listener: RoundListener<Read>;
   /** The reads of this turn. */
   #gathered = new Map<Group, Read[]>();
@@ -49,9 +56,10 @@ export class PairRounds<Read> {
    * failures. A leader asks the follower with the lowest rank.
    */
   readonly #ranks = new Map<string, number>();
+  readonly #rankedMs = new Map<string, number>();
   #failures = 0;
 
-  constructor(options: Pick<ClusterContext, 'host' | 'clock' | 'ask'>, listener: RoundListener<Read>) {
+  constructor(options: PairRoundsOptions, listener: RoundListener<Read>) {
     this.#options = options;
     this.#listener = listener;
   }
@@ -98,7 +106,15 @@ export class PairRounds<Read> {
   }
 
   #rankOf({ nodeId }: Member): number {
-    return this.#ranks.get(nodeId) ?? 0;
+    const { clock, roundTrips } = this.#options;
+    if (roundTrips.longestMs === 0 || bugPlanted('latency-pair-read-stays-far')) return this.#ranks.get(nodeId) ?? 0;
+    const isRecent = clock.monotonicMs() - (this.#rankedMs.get(nodeId) ?? -Infinity) < RANK_MS;
+    return isRecent ? this.#ranks.get(nodeId)! : roundTrips.toMs(nodeId);
+  }
+
+  #rank(nodeId: string, rank: number): void {
+    this.#ranks.set(nodeId, rank);
+    this.#rankedMs.set(nodeId, this.#options.clock.monotonicMs());
   }
 
   #ask(nodeId: string, questions: readonly Question<Read>[]): void {
@@ -106,7 +122,7 @@ export class PairRounds<Read> {
     const askedMs = clock.monotonicMs();
     void ask(CONFIRM, nodeId, questions, CONFIRM_TIMEOUT_MS).then(
       (confirmation) => {
-        this.#ranks.set(nodeId, Math.min(clock.monotonicMs() - askedMs, CONFIRM_TIMEOUT_MS));
+        this.#rank(nodeId, Math.min(clock.monotonicMs() - askedMs, CONFIRM_TIMEOUT_MS));
         this.#answered(nodeId, questions, confirmation);
       },
       (error: unknown) => {
@@ -118,7 +134,7 @@ export class PairRounds<Read> {
   }
 
   #rankLast(nodeId: string): void {
-    this.#ranks.set(nodeId, CONFIRM_TIMEOUT_MS + ++this.#failures);
+    this.#rank(nodeId, CONFIRM_TIMEOUT_MS + ++this.#failures);
   }
 
   #answered(nodeId: string, questions: readonly Question<Read>[], { clock, indexes }: Confirmation): void {

@@ -9,6 +9,7 @@ import { failpoint } from '../../base/failpoints.js';
 import type { PartResponse, PartPage, PartRequest } from '../../codec/part-protocol.js';
 import type { StoredItem } from '../../codec/versions.js';
 import type { Engine } from '../../engine/engine.js';
+import type { RoundTrips } from '../../peers/round-trips.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Group } from '../../groups/group.js';
 import { pinHistory } from '../history-gone.js';
@@ -23,6 +24,7 @@ export interface PartServerOptions {
   readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
   readonly engine: Engine;
   readonly clock: Clock;
+  readonly roundTrips: RoundTrips;
   /** Makes the read wait for the intents of transactions. Without it no key has one. */
   readonly gate?: Gate;
   /** Counts with workers. Without it the main thread does. */

@@ -1,6 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
 import type { Engine } from '../../engine/engine.js';
+import type { RoundTrips } from '../../peers/round-trips.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Group } from '../../groups/group.js';
 import type { GroupHost } from '../../groups/group-host.js';
@@ -22,15 +23,16 @@ export interface ReachingHost {
   readonly host: Pick<GroupHost, 'whenReached'>;
   readonly engine: Pick<Engine, 'historyFloor'>;
   readonly clock: Clock;
+  readonly roundTrips: RoundTrips;
 }
 
 /**
  * Resolves when the replicas here have applied these indexes, one for each group; null if they
- * have. Rejects with the code IS_BEHIND after `patienceMs`, and with `unavailable` if the history
- * at `revision`, which the caller has pinned, must go.
+ * have. Rejects with the code IS_BEHIND after `timeoutMs` and a round trip, and with `unavailable`
+ * if the history at `revision`, which the caller has pinned, must go.
  */
 export function allReached(
-  { host, engine, clock }: ReachingHost,
+  { host, engine, clock, roundTrips }: ReachingHost,
   groups: readonly Group[],
   indexes: readonly number[],
   revision: Revision,
@@ -40,7 +42,7 @@ export function allReached(
   if (behind.length === 0) return null;
   return new Promise((resolve, reject) => {
     let timer: Timer;
-    const untilMs = clock.monotonicMs() + timeoutMs;
+    const untilMs = clock.monotonicMs() + timeoutMs + roundTrips.longestMs;
     const check = (): void => {
       if (engine.historyFloor > revision) reject(overtaken());
       else if (clock.monotonicMs() >= untilMs) reject(new CairnError(IS_BEHIND, 'the replica on this node is behind'));

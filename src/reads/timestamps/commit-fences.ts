@@ -15,6 +15,7 @@ import {
   type TimestampRequest,
   EMPTY_TIMESTAMP_RESPONSE,
 } from '../../codec/timestamp-protocol.js';
+import { MAX_ROUND_TRIP_MS } from '../../peers/round-trips.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Group } from '../../groups/group.js';
 import { REVISIONS_PER_MS } from '../../groups/revision-clock.js';
@@ -23,7 +24,7 @@ import { AHEAD } from '../../groups/host/cluster-clocks.js';
 import { FENCE_ENDED } from './timestamp-round.js';
 
 /** This is longer than any reader requests. */
-const MAX_FENCE_MS = 1000;
+const MAX_FENCE_MS = 1000 + 4 * MAX_ROUND_TRIP_MS;
 /**
  * A read timestamp that is further behind this node's clock is moved to that. The clocks of honest
  * leaders differ by less.

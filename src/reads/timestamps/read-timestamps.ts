@@ -14,6 +14,7 @@ import type { Revision } from '../../base/times.js';
 import type { TimestampResponse, TimestampRequest } from '../../codec/timestamp-protocol.js';
 import type { Engine } from '../../engine/engine.js';
 import type { RevisionPin } from '../../engine/tree/history.js';
+import type { RoundTrips } from '../../peers/round-trips.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
 import type { LeaderCache } from '../../cluster/members/leader-cache.js';
@@ -44,6 +45,11 @@ const SETTLE_MS = MAX_FENCE_MS;
  * A response may take this much longer than the fence. Then a new attempt may find a new leader.
  */
 const RESPONSE_MS = 450;
+/**
+ * Fences and responses get so many round trips more. A leader commits what it has, responds, is
+ * advanced, commits again, responds and is asked to confirm: that takes four.
+ */
+const ROUND_TRIPS = 4;
 const FIRST_PAUSE_MS = 5;
 const LAST_PAUSE_MS = 100;
 
@@ -66,6 +72,7 @@ export interface ReadTimestampsOptions {
   /** Calls another node. */
   readonly ask: CallNode;
   readonly clock: Clock;
+  readonly roundTrips: RoundTrips;
   readonly random: Random;
   readonly requestTimeoutMs: number;
   /**
@@ -234,7 +241,8 @@ export class ReadTimestamps {
     const restMs = this.#restUntilMs - this.#clock.monotonicMs();
     if (restMs > 0) await sleep(this.#clock, restMs);
     const from = Math.max(host.now(), engine.historyFloor);
-    const holdMs = this.#fenceMs;
+    const fenceMs = this.#fenceMs;
+    const holdMs = fenceMs + this.#travelMs;
     const pin = engine.pinRevision(from);
     this.rounds++;
     try {
@@ -243,18 +251,18 @@ export class ReadTimestamps {
           leaders: this.#leaders(fenced),
           from,
           holdMs,
-          timeoutMs: holdMs + RESPONSE_MS,
+          timeoutMs: fenceMs + RESPONSE_MS,
           call: (nodeId, request, timeoutMs) => this.#call(nodeId, request, timeoutMs),
           onFenced,
         }).run();
       const confirmed = await this.#withPrimaries(partitions, run);
-      this.#fenceMs = Math.max(FENCE_MS, holdMs / 2);
+      this.#fenceMs = Math.max(FENCE_MS, fenceMs / 2);
       return confirmed;
     } catch (error) {
       this.failedRounds++;
       if (error instanceof CairnError && error.code === FENCE_ENDED) {
         this.endedFences++;
-        this.#fenceMs = Math.max(this.#fenceMs, Math.min(2 * holdMs, MAX_FENCE_MS));
+        this.#fenceMs = Math.max(this.#fenceMs, Math.min(2 * fenceMs, MAX_FENCE_MS));
         this.#restUntilMs = this.#clock.monotonicMs() + holdMs;
       }
       throw error;
@@ -353,8 +361,13 @@ export class ReadTimestamps {
     );
   }
 
-  #call(nodeId: string, request: TimestampRequest, timeoutMs: number): Promise<TimestampResponse> {
+  get #travelMs(): number {
+    return bugPlanted('latency-fence-too-short') ? 0 : ROUND_TRIPS * this.#options.roundTrips.longestMs;
+  }
+
+  #call(nodeId: string, request: TimestampRequest, workMs: number): Promise<TimestampResponse> {
     const { nodeId: self, fences, ask } = this.#options;
+    const timeoutMs = workMs + this.#travelMs;
     failpoint('cluster-instant-asked');
     const response = nodeId === self ? fences.handle(request) : ask(nodeId, request, timeoutMs).catch(lost);
     return new Promise((resolve, reject) => {

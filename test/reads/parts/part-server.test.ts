@@ -6,6 +6,7 @@ import type { PartResponse, PartPage, PartRequest } from '../../../src/codec/par
 import { PartServer } from '../../../src/reads/parts/part-server.js';
 import { SimNode } from '../../node/sim-node.js';
 import { SimMachine } from '../../sim/sim-machine.js';
+import { NO_ROUND_TRIPS } from '../../../src/peers/round-trips.js';
 
 const ALL: PartPage = {
   range: { startKey: new Uint8Array(0), endKey: null, reverse: false, keysOnly: false },
@@ -21,7 +22,12 @@ class World {
 
   constructor(at: SimNode) {
     this.at = at;
-    this.server = new PartServer({ host: at.node.host, engine: at.node.engine, clock: at.machine.clock });
+    this.server = new PartServer({
+      host: at.node.host,
+      engine: at.node.engine,
+      clock: at.machine.clock,
+      roundTrips: NO_ROUND_TRIPS,
+    });
   }
 
   static async start(options: Parameters<typeof SimNode.start>[1] = {}): Promise<World> {

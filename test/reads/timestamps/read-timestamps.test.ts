@@ -10,6 +10,7 @@ import {
 } from '../../../src/codec/timestamp-protocol.js';
 import { Prng } from '../../../src/base/prng.js';
 import type { Group } from '../../../src/groups/group.js';
+import { NO_ROUND_TRIPS } from '../../../src/peers/round-trips.js';
 import { Scheduler } from '../../sim/ports/scheduler.js';
 import { SimClock } from '../../sim/ports/sim-clock.js';
 
@@ -49,6 +50,7 @@ class World {
       clock,
       random: { uint32: () => 2 ** 31, fill: () => undefined },
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
+      roundTrips: NO_ROUND_TRIPS,
       directory: { hurry: () => {} },
       fences: { handle: (request) => ask('n1', request) },
       ask,

@@ -61,6 +61,7 @@ class PickyJob {
       features: node.version,
       others: () => [],
       ask: node.peers.call.bind(node.peers),
+      roundTrips: node.peers.roundTrips,
       serve: node.peers.serve.bind(node.peers),
       clock: machine.clock,
       random: machine.random,

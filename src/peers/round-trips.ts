@@ -1,0 +1,45 @@
+// A timeout that suits a rack is too short between regions: at 150 ms the reply is still on its way
+// when it ends. So timeouts have two parts. A constant says how long the work may take, and the
+// measured round trip is added for each exchange that the work needs.
+//
+// Pings measure the round trip, but they also wait while a process stalls. A stall only ever adds
+// time, so the lowest of the last samples is the time of the network.
+
+/** The round trips that timeouts add. Both are 0 on fast links, and for nodes that are not connected. */
+export interface RoundTrips {
+  toMs(nodeId: string): number;
+  /** To the farthest node. */
+  readonly longestMs: number;
+}
+
+/** For a node without peers. */
+export const NO_ROUND_TRIPS: RoundTrips = { toMs: () => 0, longestMs: 0 };
+
+/** Timeouts follow no longer round trip. Raft's election timeout is only twice as long. */
+export const MAX_ROUND_TRIP_MS = 500;
+/** The pings of four seconds. */
+const SAMPLES = 8;
+
+/** The last round trips of one connection. */
+export class RoundTripSamples {
+  readonly #samples: number[] = [];
+  /** What operators see. Null until measured. */
+  medianMs: number | null = null;
+  /** What timeouts add. It is 0 after the first sample, which alone may be a stall. */
+  travelMs = 0;
+  readonly #nearMs: number;
+
+  /** A round trip below `nearMs` adds nothing to timeouts. */
+  constructor(nearMs: number) {
+    this.#nearMs = nearMs;
+  }
+
+  add(tookMs: number): void {
+    if (this.#samples.push(tookMs) > SAMPLES) this.#samples.shift();
+    const sorted = this.#samples.toSorted((a, b) => a - b);
+    const lowestMs = sorted[0]!;
+    this.medianMs = sorted[(sorted.length - 1) >> 1]!;
+    const isFar = sorted.length > 1 && lowestMs >= this.#nearMs;
+    this.travelMs = isFar ? Math.min(Math.ceil(lowestMs), MAX_ROUND_TRIP_MS) : 0;
+  }
+}
