@@ -37,6 +37,8 @@ export interface ClusterNetworkOptions {
   readonly maxAppendBytes: number;
   /** Of all clients' calls at a time. */
   readonly callsBytes: number;
+  /** The round trip between two nodes, beside the weather. Without it they share a rack. */
+  readonly roundTripMs?: ((a: string, b: string) => number) | undefined;
 }
 
 /**
@@ -83,8 +85,19 @@ export class ClusterNetwork {
   /** A process starts on the node's machine. */
   attach(nodeId: string, machine: SimMachine): Network {
     this.#machines.set(nodeId, machine);
+    this.#setDistances(nodeId);
     this.streams.startHost(nodeId);
     return this.streams.host(nodeId);
+  }
+
+  #setDistances(nodeId: string): void {
+    const { roundTripMs } = this.#options;
+    if (roundTripMs === undefined) return;
+    for (const other of this.#machines.keys()) {
+      const distanceMs = roundTripMs(nodeId, other) / 2;
+      this.streams.link(nodeId, other).distanceMs = distanceMs;
+      this.streams.link(other, nodeId).distanceMs = distanceMs;
+    }
   }
 
   /** It has ended, or the whole machine has: then nobody is told. */
@@ -189,6 +202,8 @@ export class ClusterNetwork {
       partBytes: Math.min(limits.windowBytes, MAX_PART_BYTES),
       maxBulkBufferedBytes: limits.windowBytes,
       maxRequests: limits.requestsUnderWay,
+      // In a rack, bad weather is a fault that timeouts must meet unprepared.
+      ...(this.#options.roundTripMs === undefined && { nearMs: Infinity }),
     };
   }
 }

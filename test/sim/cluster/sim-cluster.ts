@@ -28,6 +28,7 @@ import type { Reached } from './reached.js';
 import { BACKUP_TUNING } from './shared-target.js';
 import { SimClient } from './sim-client.js';
 import { MIN_KEPT_ENTRIES, type Swarm } from './swarm.js';
+import { roundTripMs, zoneOf, type ZoneLayout } from './zones/zone-layout.js';
 
 const REQUEST_TIMEOUT_MS = 2_000;
 const MAX_VALUE_BYTES = 14 * 1024;
@@ -76,6 +77,8 @@ export interface Running {
 /** One machine of the cluster and the process on it, if one is up. */
 export class Host {
   readonly name: string;
+  /** As `--zone`, from its next start on. '' is none. */
+  zone = '';
   machine: SimMachine;
   running: Running | null = null;
   isStarting = false;
@@ -135,6 +138,8 @@ export interface SimClusterOptions {
   /** By default tiny times and sizes. */
   readonly backupTuning?: BackupTuning;
   readonly queries?: QuerySetup;
+  /** By default all nodes share a rack, and ticks are five times as fast as in production. */
+  readonly zones?: ZoneLayout;
 }
 
 /**
@@ -169,6 +174,7 @@ export class SimCluster {
   readonly #backups: SimClusterOptions['backups'];
   readonly #backupTuning: BackupTuning;
   readonly #queries: QuerySetup | undefined;
+  readonly #zones: ZoneLayout | undefined;
   /** Clients repeat their writes with an Idempotency-Key instead of a session. */
   usesIdempotencyKeys = false;
   /** Most scans are exports and counts, and workers read all but their first key. */
@@ -187,6 +193,7 @@ export class SimCluster {
   constructor(options: SimClusterOptions) {
     const { scheduler, prng, swarm, reached, ringBytes = 64 * 1024, backups, backupTuning } = options;
     this.#queries = options.queries;
+    this.#zones = options.zones;
     this.#ringBytes = ringBytes;
     this.#backups = backups;
     this.#backupTuning = backupTuning ?? BACKUP_TUNING;
@@ -209,12 +216,16 @@ export class SimCluster {
         else this.#lastReplaced = node;
       },
     );
-    this.#hosts = Array.from({ length: swarm.nodes }, (_, i) => {
-      return new Host(nameOf(i), SimMachine.inWorld(scheduler, prng.fork()));
-    });
+    this.#hosts = Array.from({ length: swarm.nodes }, (_, i) => this.#newHost(nameOf(i)));
     // A clock may be set back before anybody asks.
     this.clocks.look();
     this.network = this.#makeNetwork();
+  }
+
+  #newHost(name: string): Host {
+    const host = new Host(name, SimMachine.inWorld(this.#scheduler, this.#prng.fork()));
+    if (this.#zones !== undefined && this.#zones.startsUnnamed !== true) host.zone = zoneOf(this.#zones, name);
+    return host;
   }
 
   /** All machines but those whose nodes were removed. */
@@ -232,7 +243,7 @@ export class SimCluster {
    */
   #clockVoters(): readonly (readonly string[])[] | number {
     const { nodes, groups: partitions, replicationFactor, faults } = this.#swarm;
-    if (faults.has('node-change')) return Math.max(MIN_NODES, replicationFactor);
+    if (faults.has('node-change') || this.#zones !== undefined) return Math.max(MIN_NODES, replicationFactor);
     const members = Array.from({ length: nodes }, (_, i) => nameOf(i));
     if (replicationFactor === 1) return [members];
     return initialReplicas({ members, partitions, replicationFactor });
@@ -251,7 +262,9 @@ export class SimCluster {
 
   #makeNetwork(): ClusterNetwork {
     const { hasMessageFaults, limits, workload } = this.#swarm;
+    const zones = this.#zones;
     return new ClusterNetwork({
+      roundTripMs: zones && ((a, b) => roundTripMs(zones, a, b)),
       scheduler: this.#scheduler,
       prng: this.#prng,
       hasMessageFaults,
@@ -332,6 +345,7 @@ export class SimCluster {
     const node = await openNode({
       ...place,
       nodeId: name,
+      zone: host.zone,
       highestVersion: host.highestVersion,
       dataDir: DATA_DIR,
       host: name,
@@ -345,7 +359,7 @@ export class SimCluster {
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
       maxValueBytes: MAX_VALUE_BYTES,
       maxEntryBytes: this.#maxEntryBytes,
-      deadAfterMs: DEAD_AFTER_MS,
+      deadAfterMs: this.#zones === undefined ? DEAD_AFTER_MS : (this.#zones.deadAfterMs ?? Infinity),
       disk,
       network: this.network.attach(name, machine),
       clock,
@@ -374,7 +388,7 @@ export class SimCluster {
           this.#watch.started(groups, log, !host.hasBegun);
         },
         ringBytes: this.#ringBytes === 'smallest' ? smallestRingBytes(this.#maxEntryBytes) : this.#ringBytes,
-        tickMs: 10,
+        ...(this.#zones === undefined && { tickMs: 10 }),
         readersStayMs: limits.readersStayMs,
         // Runs have few keys, so each deleted one begins a stretch.
         stretches: { lookRows: 1, surveyRows: 1 },
@@ -419,7 +433,7 @@ export class SimCluster {
 
   /** A machine with an empty disk, whose node is to join. */
   add(name: string): Host {
-    const host = new Host(name, SimMachine.inWorld(this.#scheduler, this.#prng.fork()));
+    const host = this.#newHost(name);
     host.isJoiner = true;
     this.#hosts.push(host);
     this.clocks.look();

@@ -8,6 +8,7 @@ import { Scheduler } from '../ports/scheduler.js';
 import { Reached } from './reached.js';
 import { SimCluster, type Host, type QuerySetup } from './sim-cluster.js';
 import { drawSwarm, type Swarm } from './swarm.js';
+import type { ZoneLayout } from './zones/zone-layout.js';
 
 const LIMIT_MS = 120_000;
 
@@ -29,7 +30,7 @@ export class StagedCluster {
   readonly scheduler: Scheduler;
   readonly cluster: SimCluster;
 
-  constructor(seed: number, shape: Partial<Swarm>, ringBytes = 64 * 1024, queries?: QuerySetup) {
+  constructor(seed: number, shape: Partial<Swarm>, ringBytes = 64 * 1024, queries?: QuerySetup, zones?: ZoneLayout) {
     const prng = new Prng(seed);
     this.scheduler = new Scheduler(prng);
     const drawn = drawSwarm(prng);
@@ -37,7 +38,7 @@ export class StagedCluster {
     const calm = { replicationFactor: 3, hasMessageFaults: false, limits: ROOMY, faults: new Set<never>() } as const;
     const swarm = { ...drawn, workload, ...calm, ...shape };
     const options = { scheduler: this.scheduler, prng, swarm, reached: new Reached(), ringBytes };
-    this.cluster = new SimCluster({ ...options, ...(queries && { queries }) });
+    this.cluster = new SimCluster({ ...options, ...(queries && { queries }), ...(zones && { zones }) });
   }
 
   async start(): Promise<void> {

@@ -96,6 +96,12 @@ export class Workload {
     return outcome.kind === 'written';
   }
 
+  /** Reads this key. Returns whether the read was answered. */
+  async read(number: number, client: ClusterClient, key: string): Promise<boolean> {
+    const { kind } = await this.#call(number, key, { kind: 'get' }, () => client.get(key));
+    return kind === 'found' || kind === 'absent';
+  }
+
   /** Clients begin no more calls. */
   stop(): void {
     this.#isStopped = true;

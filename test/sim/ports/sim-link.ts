@@ -25,6 +25,8 @@ export class SimLink {
   profile: LinkProfile;
   /** Since when it drops everything, if it does. */
   cutSinceMs: number | undefined;
+  /** The time that each segment needs for the way, whatever the profile. */
+  distanceMs = 0;
   #busyUntilMs = 0;
   readonly #prng: Prng;
 
@@ -49,7 +51,7 @@ export class SimLink {
     for (let tries = 0; tries < MAX_RETRANSMITS && lossProbability > 0 && this.#prng.chance(lossProbability); tries++) {
       lostMs += FIRST_RETRANSMIT_MS * 2 ** tries;
     }
-    return this.#busyUntilMs - nowMs + drawDelayMs(latency, this.#prng) + lostMs;
+    return this.#busyUntilMs - nowMs + drawDelayMs(latency, this.#prng) + lostMs + this.distanceMs;
   }
 
   /** The segment as it arrives: itself, or now and then a copy with a flipped bit. */
