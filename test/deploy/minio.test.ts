@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
-import { AwsClient } from 'aws4fetch';
 import { localPort } from '../../bench/runner/loopback.js';
 import { claim } from '../../src/backup/ownership.js';
 import { claimFolder, FileSender } from '../../src/feeds/sinks/file-sender.js';
@@ -15,11 +13,10 @@ import { NodeSinks } from '../../src/platform/sinks/node-sinks.js';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
 import { startServer } from '../integration/server-process.js';
 import { placeBehaviours } from '../platform/backup/target-conformance.js';
-import { missing, startTool } from './tool.js';
+import { MINIO_BUCKET as BUCKET, MINIO_KEYS as KEYS, MinioServer } from './minio-server.js';
+import { missing } from './tool.js';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
-const KEYS = { accessKeyId: 'cairn-test', secretAccessKey: 'secret/of+the=test' };
-const BUCKET = 'backups';
 const skip = missing('minio');
 
 type Variables = Record<string, string>;
@@ -47,26 +44,6 @@ function storeAt(endpoint: string): Variables {
   };
 }
 
-/** Resolves when the bucket is there. */
-async function startMinio(t: TestContext): Promise<Variables> {
-  const directory = temporaryDirectory(t);
-  const address = `127.0.0.1:${await localPort()}`;
-  const client = new AwsClient({ ...KEYS, service: 's3', region: 'us-east-1', retries: 0 });
-  await startTool(
-    t,
-    'minio',
-    ['server', join(directory, 'data'), '--address', address, '--certs-dir', join(directory, 'certs')],
-    async () => (await client.fetch(`http://${address}/${BUCKET}`, { method: 'PUT' })).ok,
-    {
-      MINIO_ROOT_USER: KEYS.accessKeyId,
-      MINIO_ROOT_PASSWORD: KEYS.secretAccessKey,
-      MINIO_BROWSER: 'off',
-      MINIO_UPDATE: 'off',
-    },
-  );
-  return storeAt(`http://${address}`);
-}
-
 async function startNode(t: TestContext, store: Variables): Promise<Variables> {
   const node = await startServer(temporaryDirectory(t), [], store);
   afterwards(t, () => node.stop('SIGKILL'));
@@ -79,7 +56,7 @@ async function startNode(t: TestContext, store: Variables): Promise<Variables> {
 }
 
 test('backups in MinIO', { skip }, async (suite) => {
-  const store = await startMinio(suite);
+  const store = storeAt((await MinioServer.start(suite)).endpoint);
 
   await suite.test('MinIO does what every place must do', async (t) => {
     for (const [behaviour, check] of placeBehaviours()) {

@@ -22,7 +22,8 @@ export function elementText(xml: string, name: string): string | null {
 function unescapeXml(text: string): string {
   return text.replaceAll(/&(?:#x([0-9a-f]{1,6})|#(\d{1,7})|([a-z]+));/gi, (all, hex, decimal, name) => {
     if (name !== undefined) return ENTITIES[name as string] ?? all;
-    return String.fromCodePoint(hex === undefined ? Number(decimal) : Number.parseInt(hex as string, 16));
+    const codePoint = hex === undefined ? Number(decimal) : Number.parseInt(hex as string, 16);
+    return codePoint > 0x10_ffff ? all : String.fromCodePoint(codePoint);
   });
 }
 

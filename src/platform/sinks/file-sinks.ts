@@ -1,6 +1,6 @@
 // The files of feeds are written by the backup's targets. This file adds what a sink needs beyond
 // a target: the allow list at each call, errors without the store's text, and an end at `close`.
-import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import { SINK_TIMEOUT_MS, SinkError, type FileSink, type FilesSpec } from '../../ports/sink.js';
 import { AwsProfile, type Environment } from '../backup/aws-profile.js';
@@ -144,7 +144,9 @@ class TargetSink implements FileSink {
         call((this.#target ??= this.#open(signal))).then(resolve, reject);
       });
     } catch (error) {
-      throw new SinkError(problemOf(errorOrThrow(error)));
+      if (error instanceof CairnError) throw new SinkError(problemOf(error));
+      // No setting of a user and no answer of a store may end the node. The message could quote either.
+      throw new SinkError(`${this.address}: expected a store that can be used, found a ${(error as Error).name}`);
     } finally {
       signal.removeEventListener('abort', onAbort);
     }

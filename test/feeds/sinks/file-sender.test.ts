@@ -82,7 +82,7 @@ test('nothing is written to a folder that is not mounted, through a new link, or
 });
 
 test("a store's redirect is not followed, and its answers are bounded and never shown", async (t) => {
-  const xml = `<Error><Code>${UNSHOWN}</Code><Message>${UNSHOWN}</Message><Region>${UNSHOWN}</Region></Error>`;
+  const xml = `<Error><Code>&#x110000;${UNSHOWN}</Code><Message>${UNSHOWN}</Message><Region>${UNSHOWN}</Region></Error>`;
   for (const [status, body, expected] of [
     [307, '', /found status 307$/],
     [400, xml, /found status 400$/],
