@@ -35,6 +35,7 @@ import { NodeNetwork } from './platform/node-network.js';
 import { NodeRandom } from './platform/node-random.js';
 import { NodeTls } from './platform/node-tls.js';
 import { PiscinaExecutor } from './platform/piscina-executor.js';
+import { NodeSinks } from './platform/sinks/node-sinks.js';
 import { Complaints } from './peers/complaints.js';
 import { sleep } from './ports/backoff.js';
 import type { NodeService } from './service/node-service.js';
@@ -167,6 +168,7 @@ export async function startNode(
       onLogWrite: (durationMs, bytes, records) => metrics.logWrite(durationMs, bytes, records),
       onRemoved,
       backups: { openTarget, compressor: new GzipCompressor() },
+      feeds: { sinks: new NodeSinks({ allow: config.feedAllow, dataDir: config.dataDir, clock }) },
     });
     running = node;
     open.push(() => node.close());

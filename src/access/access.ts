@@ -113,6 +113,12 @@ export class Access {
       const what = 'a user name with a space or more than 100 characters behind its "#"';
       requireFeature(this.#options.features, 'long-subjects', what);
     }
+    if (
+      change.what === 'role' &&
+      change.role.allow.some((rule) => 'cluster' in rule && rule.cluster.includes('feeds'))
+    ) {
+      requireFeature(this.#options.features, 'feeds', 'the right "feeds"');
+    }
     if (change.what === 'enabled' && change.isEnabled) await this.#mustAllKnowUsers();
     const request = { kind: 'change', by: userField(by)!, roles: rolesField(by), change } as const;
     const { epoch } = await this.#setting.submit(this.#endpoint, (epoch) => ({ ...request, epoch }));

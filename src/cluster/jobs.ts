@@ -99,9 +99,9 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
   }
 
   start(): void {
-    this.#reconcile();
+    this.reconcile();
     this.#timers = [
-      every(this.#context.clock, TICK_MS, () => this.#reconcile()),
+      every(this.#context.clock, TICK_MS, () => this.reconcile()),
       everyOnMetaLeader(this.#context, TICK_MS, () => this.#supervise()),
     ];
   }
@@ -144,8 +144,8 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
     if (owner !== nodeId) throw new CairnError('not_ready', `the ${this.#spec.name} has moved to node ${owner}; retry`);
   }
 
-  /** Starts and stops the run of this node. */
-  #reconcile(): void {
+  /** Starts and stops the run of this node. Each tick does that, and a job may for a new plan at once. */
+  reconcile(): void {
     const { host, nodeId, clock } = this.#context;
     const { namedOwner } = this;
     const plan = this.#spec.wanted();

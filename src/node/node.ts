@@ -15,6 +15,8 @@ import { openMembers } from '../cluster/members/open-members.js';
 import type { Upgrade } from '../cluster/members/upgrade.js';
 import { partitionMap, type PartitionMap } from '../cluster/partition-map.js';
 import { Settings } from '../cluster/settings.js';
+import { Feeds, type FeedsOptions } from '../feeds/feeds.js';
+import type { FeedTuning } from '../feeds/tuning.js';
 import type { RaftTransport } from '../groups/host/raft-transport.js';
 import { Indexes, type IndexTuning } from '../indexes/indexes.js';
 import type { PeerLimits } from '../peers/limits.js';
@@ -70,6 +72,8 @@ export interface NodeOptions
   readonly onOpened?: (node: LocalNode) => Promise<void> | void;
   /** Where backups can be kept. Without it this node keeps none. */
   readonly backups?: Pick<BackupsOptions, 'openTarget' | 'compressor'>;
+  /** What feeds deliver to. Without it this node has none. */
+  readonly feeds?: Pick<FeedsOptions, 'sinks'>;
   /** The node was removed from its cluster and must be stopped. */
   readonly onRemoved: () => void;
   /** Sizes that users have no option for; the simulator makes them tiny. */
@@ -81,6 +85,7 @@ export interface NodeOptions
     readonly queries?: Partial<StepLimits>;
     readonly indexes?: IndexTuning;
     readonly backups?: Partial<BackupTuning>;
+    readonly feeds?: Partial<FeedTuning>;
     /** Wraps the transport of the groups. The simulator loses single messages there. */
     readonly carry?: (transport: RaftTransport) => RaftTransport;
   };
@@ -107,6 +112,7 @@ export interface Node extends LocalNode, Reads {
   readonly indexes: Indexes;
   readonly access: Access;
   readonly backups: Backups | null;
+  readonly feeds: Feeds | null;
 }
 
 /** All that a feature may take when it opens. Its own options name the members that it needs. */
@@ -241,9 +247,13 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   const backups =
     options.backups && (await Backups.open({ ...context, ...options.backups, service: localService, consumers }));
   const features = { localService, membership, writer, transactions, queries, watches, access, ...reads };
+  const feeds =
+    options.feeds &&
+    (await Feeds.open({ ...context, ...features, sinks: options.feeds.sinks, historyBegin, service, consumers }));
   registerRpcs({ ...context, ...features, claims });
   access.start();
   backups?.start();
+  feeds?.start();
   consumers.start();
   indexes.start();
   await listen(options, links, host, membership);
@@ -263,7 +273,9 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     schemas,
     indexes,
     backups: backups ?? null,
+    feeds: feeds ?? null,
     async close() {
+      feeds?.close();
       backups?.close();
       access.close();
       consumers.close();

@@ -20,6 +20,7 @@ import { EXPIRIES, TRANSACTIONS, USER_DATA } from '../lsm/row-key.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Entry } from '../raft/entry.js';
 import { readExpiryKey } from '../commands/expiry-rows.js';
+import type { ChangedKey } from './change.js';
 import type { RecentChanges } from './recent-changes.js';
 import { ALONE_AFTER_MS, Followed, Resolver, type ResolverOptions } from './resolved-revision.js';
 
@@ -39,6 +40,8 @@ const POLLERS_LAG_MS = 2000;
 const PINNED_MS = 60_000;
 
 export interface ChangeFeedOptions extends ResolverOptions {
+  /** Returns whether a topic has the key. */
+  readonly onChange: (...change: Parameters<ChangedKey>) => boolean;
   readonly host: Pick<GroupHost, 'groups' | 'now' | 'leaderOf'>;
   readonly engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
   readonly recent: RecentChanges;
@@ -88,6 +91,7 @@ export class ChangeFeed {
     for (const partition of partitions) {
       const followed = (this.#followed[partition] ??= this.#begin(partition));
       if (followed.topics++ === 0) followed.advancedMs = nowMs;
+      followed.isSelective = false;
     }
     this.#soon();
   }
@@ -101,16 +105,21 @@ export class ChangeFeed {
   /** Keeps recent changes of these partitions for a while, as another node polls them. */
   remember(partitions: readonly number[]): void {
     const leftMs = this.#clock.monotonicMs();
-    for (const partition of partitions) (this.#followed[partition] ??= this.#begin(partition)).leftMs = leftMs;
+    for (const partition of partitions) {
+      const followed = (this.#followed[partition] ??= this.#begin(partition));
+      followed.leftMs = leftMs;
+      followed.isSelective = false;
+    }
     if (this.#pin === null) this.#movePin(leftMs);
     if (this.#timer === null) this.#later(UNWATCHED_MS);
   }
 
-  unfollow(partitions: readonly number[]): void {
+  /** `mayComeBack`: recent changes are kept for a while all the same. */
+  unfollow(partitions: readonly number[], mayComeBack = true): void {
     for (const partition of partitions) {
       const followed = this.#followed[partition]!;
       followed.topics--;
-      followed.leftMs = this.#clock.monotonicMs();
+      if (mayComeBack) followed.leftMs = this.#clock.monotonicMs();
     }
   }
 
@@ -167,7 +176,7 @@ export class ChangeFeed {
     if (followed === undefined || kind !== 'normal') return;
     const rows = this.#rows.open(data, 0, data.length, revision);
     while (rows.next()) {
-      if (rows.namespace === USER_DATA) this.#changed(group, revision);
+      if (rows.namespace === USER_DATA) this.#changed(followed, revision);
       else if (rows.namespace === EXPIRIES) {
         followed.expiries.next = Math.min(followed.expiries.next, readExpiryKey(data, rows.keyStart).expiry);
       } else if (rows.namespace === TRANSACTIONS && followed.resolved < this.#wanted) this.#soon();
@@ -175,11 +184,12 @@ export class ChangeFeed {
   }
 
   /** Records the current row of `#rows`. */
-  #changed({ partition }: Group, entryRevision: Revision): void {
+  #changed({ group: { partition }, isSelective }: Followed, entryRevision: Revision): void {
     const { bytes, keyStart, keyLength } = this.#rows;
     const revision = bugPlanted('watch-entry-revision') ? entryRevision : this.#rows.revision;
-    this.#options.recent.add(partition, revision, this.#rows);
-    this.#options.onChange(bytes, keyStart, keyLength, revision);
+    const { recent, onChange } = this.#options;
+    if (onChange(bytes, keyStart, keyLength, revision) || !isSelective) recent.add(partition, revision, this.#rows);
+    else recent.skip(partition, revision);
   }
 
   /** A snapshot has replaced the replica, or its data were dropped. */
@@ -235,6 +245,7 @@ export class ChangeFeed {
         // Otherwise a backup would keep 64 MB, and their growth would cause full garbage
         // collections.
         this.#options.recent.dropUpTo(partition, consumedUpTo);
+        followed.isSelective = true;
       }
     });
   }

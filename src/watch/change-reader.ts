@@ -27,6 +27,8 @@ export interface ChangesRequest {
   readonly maxBytes: number;
   /** If all changes are in memory here, the list has only a small part of them. */
   readonly inSlices?: boolean;
+  /** Above this revision, the memory of this node has skipped no change of these ranges. */
+  readonly recordedFrom?: Revision;
 }
 
 /**
@@ -101,7 +103,7 @@ export class ChangeReader {
     const { recent, stored, mayHaveExpired } = this.#options;
     const { partitions, after, within, withPrevious, maxBytes } = request;
     const checkReplicas = this.#replicaCheck(partitions);
-    const inMemory = partitions.filter((partition) => recent.hasAllAfter(partition, after));
+    const inMemory = partitions.filter((partition) => recent.hasAllAfter(partition, after, request.recordedFrom));
     const others = without(partitions, inMemory);
     const lists: ChangeList[] = [];
     if (inMemory.length > 0) {

@@ -1,4 +1,5 @@
 import { readUint32, writeUint32 } from '../base/bytes.js';
+import { bugPlanted } from '../base/mutations.js';
 import { PayloadSlabs } from '../base/payload-slabs.js';
 import type { Revision } from '../base/times.js';
 import type { RowReader } from '../groups/rows.js';
@@ -24,6 +25,8 @@ export type ChangedRow = Pick<RowReader, 'bytes' | 'keyStart' | 'keyLength' | 'r
 class Recent {
   /** All changes above this revision are here. */
   from: Revision;
+  /** The newest change that was left out, as no topic had its key. */
+  skipped: Revision = 0;
   bytes = 0;
   readonly revisions: Revision[] = [];
   /** For each revision: in which slab its change is, and where. */
@@ -41,6 +44,8 @@ export class RecentChanges {
   readonly #partitions: (Recent | undefined)[] = [];
   readonly #maxBytes: number;
   #bytes = 0;
+  /** The newest change of any partition that was left out. */
+  newestSkipped: Revision = 0;
 
   constructor(maxBytes = MAX_BYTES) {
     this.#maxBytes = maxBytes;
@@ -50,7 +55,7 @@ export class RecentChanges {
     return this.#bytes;
   }
 
-  /** The caller adds each change of the partition above `from`. Forgets what was here. */
+  /** The caller adds or skips each change of the partition above `from`. Forgets what was here. */
   begin(partition: number, from: Revision): void {
     this.end(partition);
     this.#partitions[partition] = new Recent(from);
@@ -61,10 +66,21 @@ export class RecentChanges {
     this.#partitions[partition] = undefined;
   }
 
-  /** Whether all changes above `after` are here. */
-  hasAllAfter(partition: number, after: Revision): boolean {
+  /**
+   * Whether all changes above `after` are here. A reader that knows that none of its keys was
+   * skipped above some revision passes that as `recordedFrom`.
+   */
+  hasAllAfter(partition: number, after: Revision, recordedFrom: Revision = Infinity): boolean {
     const recent = this.#partitions[partition];
-    return recent !== undefined && recent.from <= after;
+    if (recent === undefined || recent.from > after) return false;
+    return Math.min(recent.skipped, recordedFrom) <= after || bugPlanted('watch-skipped-change-unnoticed');
+  }
+
+  /** Notes a change that is not copied. Who needs it after all reads it from the tables. */
+  skip(partition: number, revision: Revision): void {
+    const recent = this.#partitions[partition]!;
+    if (revision > recent.skipped) recent.skipped = revision;
+    if (revision > this.newestSkipped) this.newestSkipped = revision;
   }
 
   /** Each partition must have all changes above `after`. */

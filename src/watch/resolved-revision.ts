@@ -56,6 +56,8 @@ export class Followed {
   topics = 0;
   /** When a topic last ended, or another node last read its changes. */
   leftMs = -Infinity;
+  /** Only consumers read its changes, so those of other keys need no copy. */
+  isSelective = false;
   /**
    * All changes that will ever be at or below it are in the first `index` entries. 0: not known.
    */

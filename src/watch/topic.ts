@@ -2,12 +2,14 @@ import type { KeyRange } from '../base/key-ranges.js';
 import type { Revision } from '../base/times.js';
 import type { Clock } from '../ports/clock.js';
 import type { ChangeList } from './change.js';
+import type { RoundDemand } from './round-demand.js';
 
 /** So many watches are woken in one loop turn. Each then writes to its connection. */
 const WOKEN_AT_ONCE = 256;
 
 /** A watch that waits for the next list. */
 export interface Waiting {
+  readonly deliveredRevision: Revision;
   wake(): void;
   /** Delivers a progress event, if it is time for that. False if it waits no longer. */
   tick(): boolean;
@@ -28,6 +30,10 @@ export class Topic {
   gathered = 0;
   /** A consumer has read all changes up to this revision. */
   consumedUpTo: Revision = 0;
+  /** Only the topic of a prompt consumer has one. */
+  demand: RoundDemand | null = null;
+  /** Above this revision, `RecentChanges` has skipped no change of these keys. */
+  recordedFrom: Revision = 0;
   watches = 0;
   /** A key has changed, up to the revision `newest`. All changes up to `after` were published. */
   isMarked = false;
@@ -77,6 +83,10 @@ export class Topic {
   /** The watch has read everything, and waits for the next list. */
   wait(watch: Waiting): void {
     this.#waiting.push(watch);
+    if (this.demand === null) return;
+    // Without changes there is no read that would say so.
+    this.consumedUpTo = watch.deliveredRevision;
+    this.demand.waits(watch.deliveredRevision);
   }
 
   wake(): void {

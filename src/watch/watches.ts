@@ -30,6 +30,7 @@ import { ChangeFeed } from './change-feed.js';
 import { ChangeReader, type ChangesRequest, type IndexOf } from './change-reader.js';
 import { ChangesElsewhere } from './changes-elsewhere.js';
 import { RecentChanges } from './recent-changes.js';
+import { RoundDemand } from './round-demand.js';
 import { SharedReads } from './shared-reads.js';
 import { StateScan } from './state-scan.js';
 import { StoredChanges } from './stored-changes.js';
@@ -54,6 +55,8 @@ export interface WatchOptions {
    * lists, so it takes more memory and catches up faster. New ones come up to half a second late.
    */
   readonly consumer?: string;
+  /** The consumer passes each change on at once, so it gets new ones as soon as it waits for them. */
+  readonly isPrompt?: boolean;
   /** The user for whom it is done. A node that it is forwarded to checks the rights again. */
   readonly user?: string;
 }
@@ -77,6 +80,8 @@ const MAX_WATCHES = 100_000;
 const PUBLISHED_AT_ONCE = 4096;
 /** A consumer reads at most so many bytes of changes at once. */
 const CONSUMER_BYTES = 32 << 20;
+/** Dozens of prompt consumers may each hold a list of this size. */
+const PROMPT_BYTES = 4 << 20;
 /** So many changes are worth a round for a consumer. */
 const CONSUMER_CHANGES = 1024;
 /** A consumer pauses before each list, so that most requests of clients wait for at most one. */
@@ -114,6 +119,13 @@ export class Watches implements WatchHost {
   #visit: 'none' | 'running' | 'again' = 'none';
   /** Watches that wait until the feed has reached their begin. */
   readonly #beginning = new Set<() => void>();
+  /** The change whose topics are being marked. A closure for each would burden every write. */
+  #changedAt: Revision = 0;
+  #isWatched = false;
+  readonly #markChanged = (topic: Topic): void => {
+    this.#isWatched = true;
+    this.#mark(topic, this.#changedAt);
+  };
   /** Changes that were delivered, each counted for each watch. */
   deliveredChanges = 0;
   #count = 0;
@@ -142,7 +154,10 @@ export class Watches implements WatchHost {
       recent,
       stored,
       onChange: (bytes, start, length, revision) => {
-        this.#keys.find(bytes, start, length, (topic) => this.#mark(topic, revision));
+        this.#changedAt = revision;
+        this.#isWatched = false;
+        this.#keys.find(bytes, start, length, this.#markChanged);
+        return this.#isWatched;
       },
       onUnknown: (revision) => {
         for (const topic of this.#topics.values()) this.#mark(topic, revision);
@@ -176,7 +191,7 @@ export class Watches implements WatchHost {
    * `unavailable`, or with the errors of a filter. The caller closes the watch.
    */
   async open(options: WatchOptions): Promise<Watch> {
-    const { ranges, since, withPrevious, consumer = '' } = options;
+    const { ranges, since, withPrevious } = options;
     if (this.#count >= MAX_WATCHES) throw new CairnError('overloaded', `this node has ${this.#count} watches already`);
     const own = disjoint(ranges);
     if (own.length === 0) throw new CairnError('invalid_request', 'expected keys to watch, found an empty range');
@@ -185,7 +200,7 @@ export class Watches implements WatchHost {
     let state: StateScan | null = null;
     try {
       // Changes are recorded from here on, so that nothing is missing behind the first state.
-      topic = this.#join(own, withPrevious || filter !== null, consumer);
+      topic = this.#join(own, withPrevious || filter !== null, options);
       const unread = options.withState ? rangesFrom(topic.ranges, options.stateFrom) : [];
       if (unread.length > 0) state = await StateScan.open(unread, this.#options.openScan, since, filter);
       const from = state?.revision ?? (since > 0 ? await this.#past(since, topic) : await this.#now(topic));
@@ -219,7 +234,7 @@ export class Watches implements WatchHost {
     return since;
   }
 
-  #join(ranges: readonly KeyRange[], withPrevious: boolean, consumer: string): Topic {
+  #join(ranges: readonly KeyRange[], withPrevious: boolean, { consumer = '', isPrompt }: WatchOptions): Topic {
     const name = `${withPrevious} ${consumer} ${ranges.map(nameOf).join(' ')}`;
     let topic = this.#topics.get(name);
     if (topic === undefined) {
@@ -233,6 +248,8 @@ export class Watches implements WatchHost {
       }
       this.#topics.set(name, topic);
       if (isConsumer) this.#consumerTopics.add(topic);
+      if (isConsumer && isPrompt === true) topic.demand = new RoundDemand(this.feed, this.clock);
+      topic.recordedFrom = this.recent.newestSkipped;
     }
     if (topic.watches++ === 0) {
       this.feed.follow(topic.partitions);
@@ -247,7 +264,8 @@ export class Watches implements WatchHost {
   ended(topic: Topic): void {
     this.#count--;
     if (--topic.watches > 0) return;
-    this.feed.unfollow(topic.partitions);
+    topic.demand?.close();
+    this.feed.unfollow(topic.partitions, topic.demand === null);
     this.#topics.delete(topic.name);
     this.#consumerTopics.delete(topic);
     this.#keys.remove(topic);
@@ -293,11 +311,12 @@ export class Watches implements WatchHost {
   read(topic: Topic, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList> {
     const from = bugPlanted('watch-since-included') ? after - 1 : after;
     if (!topic.isConsumer) return this.#watchReads.read(topic, from, within, upTo);
-    const { ranges, partitions, withPrevious } = topic;
-    const request = { ranges, partitions, withPrevious, after: from, within, upTo, maxBytes: CONSUMER_BYTES };
+    const { ranges, partitions, withPrevious, recordedFrom } = topic;
+    const request = { ranges, partitions, withPrevious, after: from, within, upTo, recordedFrom };
     topic.consumedUpTo = after;
+    if (topic.demand !== null) return this.#readList({ ...request, maxBytes: PROMPT_BYTES }, this.#indexOf);
     return sleep(this.clock, CONSUMER_PAUSE_MS).then(() =>
-      this.#readList({ ...request, inSlices: true }, this.#indexOf),
+      this.#readList({ ...request, maxBytes: CONSUMER_BYTES, inSlices: true }, this.#indexOf),
     );
   }
 
@@ -332,7 +351,8 @@ export class Watches implements WatchHost {
       this.#marked.add(topic);
     }
     if (revision > topic.newest) topic.newest = revision;
-    if (topic.isConsumer && ++topic.gathered < CONSUMER_CHANGES) this.feed.wantLater(revision);
+    if (topic.demand !== null) topic.demand.changed(revision);
+    else if (topic.isConsumer && ++topic.gathered < CONSUMER_CHANGES) this.feed.wantLater(revision);
     else {
       topic.gathered = 0;
       this.feed.want(revision);

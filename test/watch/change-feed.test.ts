@@ -58,7 +58,7 @@ class World {
         },
       },
       clock: new SimClock(this.scheduler),
-      onChange: () => undefined,
+      onChange: () => true,
       onUnknown: (revision) => void this.unknown.push(revision),
       onAdvanced: () => undefined,
       consumedUpTo: () => null,

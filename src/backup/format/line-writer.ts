@@ -17,10 +17,41 @@ class ChangedItem extends RecordView implements ItemView {
   keyLength = 0;
 }
 
+const changed = new ChangedItem();
+
+function writeItemLine(writer: ByteWriter, item: ItemView): void {
+  const start = writer.length;
+  writeListItem(writer, item, false);
+  // Text that a user has stored may have line breaks between its tokens.
+  makeOneLine(writer, start);
+  writer.ascii('\n');
+}
+
+/** Returns false if the change has no line. */
+export function writeChangeLine(writer: ByteWriter, change: Change): boolean {
+  const { kind, bytes, keyStart, keyLength, recordStart, recordLength, revision, place } = change;
+  if (kind === 'put') {
+    changed.set(bytes, recordStart, recordLength, revision);
+    if (bugPlanted('backup-expiry-left-out')) changed.expiresAtMs = 0;
+    changed.key = bytes;
+    changed.keyStart = keyStart;
+    changed.keyLength = keyLength;
+    writeItemLine(writer, changed);
+    return true;
+  }
+  // The put of a key says when it expires. A write that expires at once is a delete.
+  if ((kind === 'expire' && place !== null) || bugPlanted('backup-deletes-left-out')) return false;
+  const key = Buffer.from(copyBytes(bytes, keyStart, keyLength).buffer);
+  const name = isUtf8(key)
+    ? `"delete":${JSON.stringify(key.toString())}`
+    : `"deleteBase64":"${key.toString('base64')}"`;
+  writer.utf8(`{${name},"revision":${revision}}\n`);
+  return true;
+}
+
 /** Collects the lines of one file (FORMAT.md). */
 export class LineWriter {
   readonly #writer: ByteWriter;
-  readonly #item = new ChangedItem();
   lines = 0;
 
   /** `reset` keeps up to `keptBytes` of the buffer. */
@@ -33,39 +64,12 @@ export class LineWriter {
   }
 
   item(item: ItemView): void {
-    const start = this.#writer.length;
-    writeListItem(this.#writer, item, false);
-    this.#end(start);
+    writeItemLine(this.#writer, item);
+    this.lines++;
   }
 
   change(change: Change): void {
-    const { kind, bytes, keyStart, keyLength, recordStart, recordLength, revision, place } = change;
-    if (kind === 'put') {
-      const item = this.#item;
-      item.set(bytes, recordStart, recordLength, revision);
-      if (bugPlanted('backup-expiry-left-out')) item.expiresAtMs = 0;
-      item.key = bytes;
-      item.keyStart = keyStart;
-      item.keyLength = keyLength;
-      this.item(item);
-      return;
-    }
-    // The put of a key says when it expires. A write that expires at once is a delete.
-    if ((kind === 'expire' && place !== null) || bugPlanted('backup-deletes-left-out')) return;
-    const key = Buffer.from(copyBytes(bytes, keyStart, keyLength).buffer);
-    const name = isUtf8(key)
-      ? `"delete":${JSON.stringify(key.toString())}`
-      : `"deleteBase64":"${key.toString('base64')}"`;
-    const start = this.#writer.length;
-    this.#writer.utf8(`{${name},"revision":${revision}}`);
-    this.#end(start);
-  }
-
-  /** Text that a user has stored may have line breaks between its tokens. */
-  #end(start: number): void {
-    makeOneLine(this.#writer, start);
-    this.#writer.ascii('\n');
-    this.lines++;
+    if (writeChangeLine(this.#writer, change)) this.lines++;
   }
 
   /** The lines so far, until the next `reset`. */

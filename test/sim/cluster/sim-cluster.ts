@@ -6,6 +6,8 @@ import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { HIGHEST_VERSION } from '../../../src/base/versions.js';
 import { initialReplicas } from '../../../src/cluster/members/bootstrap.js';
+import type { FeedTuning } from '../../../src/feeds/tuning.js';
+import type { Sinks } from '../../../src/ports/sink.js';
 import type { LocalNode } from '../../../src/node/local-node.js';
 import { openNode, type Node, type NodeOptions } from '../../../src/node/node.js';
 import type { Member } from '../../../src/cluster/members/members.js';
@@ -161,6 +163,8 @@ export class SimCluster {
   authMaxAgeMs = 60_000;
   /** What a client gets that comes to the node as this user. */
   enter: (running: Running, user: string) => ClientCalls = ({ node }) => node.service;
+  /** What the feeds of a process deliver to. Null: the nodes have no feeds. */
+  feeds: ((machine: SimMachine) => { readonly sinks: Sinks; readonly tuning?: Partial<FeedTuning> }) | null = null;
   /** There are users, so nodes refuse requests when they can't hear of changes of rights. */
   hasUsers = false;
   /** Since when the administrator has a login that counts; Infinity without one. */
@@ -342,6 +346,7 @@ export class SimCluster {
       : { cluster: this.#founders.map(addressOf), join: [], partitions: groups, replicationFactor };
     // An answer fits in an empty queue, as those to other calls do.
     const pageBytes = Math.ceil(this.#maxEntryBytes / 4);
+    const feeds = this.feeds?.(machine);
     const node = await openNode({
       ...place,
       nodeId: name,
@@ -374,6 +379,7 @@ export class SimCluster {
       logger: SILENT_LOGGER,
       about: { version: '0', startedAtMs: 0, httpLibrary: '' },
       ...(this.#backups && { backups: this.#backups(machine) }),
+      ...(feeds && { feeds }),
       onOpened: (opened) => this.#opened(host, machine, opened),
       onFatal: (error) => this.#ended(host, machine, error),
       onHangingDisk: () => this.#endedHanging(host, machine),
@@ -406,6 +412,7 @@ export class SimCluster {
           queries: { stepKeys: this.#queries.queryStepKeys, stepBytes: pageBytes },
         }),
         backups: this.#backupTuning,
+        feeds: feeds?.tuning ?? {},
         routed: { maxCalls: limits.requestsUnderWay },
         carry: (transport) => this.network.carry(machine, transport),
       },

@@ -1,0 +1,202 @@
+// Delivers one version of one feed, on the owner of the job.
+//
+// One batch is under way at a time. It is sent again, with the same bytes, until the sink confirms
+// it. Only then does the position pass it (rule feeds-skip-nothing). Each run has its own watch,
+// connection and pauses, so a sink that is slow or dead delays nothing but its own feed.
+import { errorOrThrow, type CairnError } from '../base/errors.js';
+import type { Logger } from '../base/logger.js';
+import { bugPlanted } from '../base/mutations.js';
+import type { Revision } from '../base/times.js';
+import { backOffMs, succeedsWithin } from '../ports/backoff.js';
+import type { Random } from '../ports/random.js';
+import { SinkError } from '../ports/sink.js';
+import { BatchReader, type BatchReaderOptions } from './batch-reader.js';
+import type { Batch } from './batches.js';
+import { positionOf, type Checkpoint, type Position } from './checkpoints.js';
+import type { Feed, Halt } from './definition.js';
+import { isDenial } from './rights.js';
+import type { FeedCounters } from './status.js';
+
+/** A sink of any type. */
+export interface Sender {
+  /** One attempt. The body has the changes above `from` up to `to`. Rejects with a SinkError. */
+  send(body: Uint8Array, from: Revision, to: Revision): Promise<void>;
+  /** Aborts the attempt that is under way. */
+  close(): void;
+}
+
+export interface FeedRunOptions extends BatchReaderOptions {
+  readonly openSender: (feed: Feed) => Sender;
+  /** Why the feed's user may not read now, or null. */
+  readonly refusal: (feed: Feed) => CairnError | null;
+  readonly countersOf: (feed: Feed) => FeedCounters;
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+/** After so many failures in a row, or before a pause of so many shortest ones, the watch is closed. */
+const PATIENCE = 3;
+const MAX_ERROR_CHARACTERS = 500;
+
+export class FeedRun {
+  readonly feed: Feed;
+  /** Resolves when no batch is under way any more, after `stop` or a halt. */
+  readonly ended: Promise<void>;
+  /** The error that no retry can mend, if one has ended the run. */
+  fatal: CairnError | null = null;
+  /** The sink has confirmed all that the watch has found. */
+  isIdle = false;
+  readonly #options: FeedRunOptions;
+  readonly #sender: Sender;
+  readonly #counters: FeedCounters;
+  #position: Position;
+  #reader: BatchReader | null = null;
+  #error: string | null = null;
+  #failures = 0;
+  #isStopped = false;
+  #endPause: (() => void) | null = null;
+
+  /** `before` is the stopped run of the same feed on this node, which may have got further. */
+  constructor(options: FeedRunOptions, feed: Feed, stored: readonly Checkpoint[] | undefined, before?: FeedRun) {
+    this.#options = options;
+    this.feed = feed;
+    this.#sender = options.openSender(feed);
+    this.#counters = options.countersOf(feed);
+    this.#position = positionOf(feed, stored, before && [before.checkpoint]);
+    this.ended = this.#follow(before).then(() => this.#run());
+  }
+
+  get checkpoint(): Checkpoint {
+    const { name, id, run } = this.feed;
+    return { name, id, run, position: this.#position, error: this.#isStopped ? null : this.#error };
+  }
+
+  /** What the definition has to say after `fatal`. */
+  get halt(): Halt | null {
+    return this.fatal && haltFor(this.fatal, this.#position);
+  }
+
+  /** A batch that is under way has `graceMs` to be confirmed, which saves its repetition. */
+  stop(graceMs = 0): void {
+    const wasStopped = this.#isStopped;
+    this.#isStopped = true;
+    this.#closeReader();
+    this.#endPause?.();
+    if (graceMs === 0) this.#sender.close();
+    else if (!wasStopped)
+      void succeedsWithin(this.#options.clock, this.ended, graceMs).then(() => this.#sender.close());
+  }
+
+  /** Ends a run whose user has lost the right to read, also amid a long pause. */
+  checkRights(): void {
+    const refusal = this.#isStopped ? null : this.#options.refusal(this.feed);
+    if (refusal !== null && isDenial(refusal)) this.end(refusal);
+  }
+
+  /** Ends the run with an error that no retry can mend. */
+  end(fatal: CairnError): void {
+    this.fatal ??= fatal;
+    this.stop();
+  }
+
+  async #follow(before: FeedRun | undefined): Promise<void> {
+    if (before === undefined) return;
+    await before.ended;
+    this.#position = positionOf(this.feed, [this.checkpoint], [before.checkpoint]);
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#isStopped) {
+      let batch: Batch | null;
+      try {
+        batch = await (this.#reader ??= new BatchReader(this.#options, this.feed, this.#position)).next();
+      } catch (error) {
+        this.#closeReader();
+        await this.#failed(errorOrThrow(error), null);
+        continue;
+      }
+      if (batch === null) continue;
+      if (batch.body === null) this.#confirmed(batch);
+      else await this.#deliver(batch, batch.body);
+    }
+  }
+
+  async #deliver(batch: Batch, body: Uint8Array): Promise<void> {
+    const from = this.#position.batchRevision;
+    this.isIdle = false;
+    if (bugPlanted('feed-checkpoint-before-confirm')) this.#position = batch.position;
+    while (!this.#isStopped) {
+      try {
+        const refusal = this.#options.refusal(this.feed);
+        if (refusal !== null) throw refusal;
+        await this.#sender.send(body, from, batch.position.batchRevision);
+        this.#counters.batches++;
+        this.#counters.changes += batch.changes;
+        this.#counters.bytes += body.length;
+        return this.#confirmed(batch);
+      } catch (error) {
+        await this.#failed(errorOrThrow(error), batch);
+        if (bugPlanted('feed-failed-batch-dropped')) return this.#confirmed(batch);
+      }
+    }
+  }
+
+  #confirmed({ position, body }: Batch): void {
+    this.#position = position;
+    this.isIdle = body === null;
+    if (this.#failures > 0) this.#options.logger.info({ feed: this.feed.name }, 'the feed delivers again');
+    this.#failures = 0;
+    this.#error = null;
+  }
+
+  /** Ends the run, or waits until the next attempt. `batch` is null if the watch has failed. */
+  async #failed(error: CairnError, batch: Batch | null): Promise<void> {
+    if (this.#isStopped) return;
+    const { random, logger, tuning } = this.#options;
+    this.#counters.failures++;
+    this.isIdle = false;
+    if (haltFor(error, this.#position) !== null) return this.end(error);
+    const reason = error.message.slice(0, MAX_ERROR_CHARACTERS);
+    if (this.#failures++ === 0) logger.warn({ feed: this.feed.name, reason }, 'the feed can not deliver, and retries');
+    this.#error = reason;
+    // The jitter takes up to a half.
+    const ownMs = backOffMs(random, 2 * tuning.firstRetryMs, tuning.lastRetryMs, this.#failures);
+    const pauseMs = Math.max(ownMs, (error instanceof SinkError && error.retryAfterMs) || 0);
+    // An open watch keeps recent changes in memory, and its state scan pins the history without a
+    // limit. But a new watch would repeat the expiries of an instant from their begin.
+    const isLong = this.#failures >= PATIENCE || pauseMs > PATIENCE * 2 * tuning.firstRetryMs;
+    if (isLong && batch?.isAmid === false) this.#closeReader();
+    await this.#pause(pauseMs);
+  }
+
+  #pause(pauseMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#options.clock.setTimer(pauseMs, resolve);
+      this.#endPause = () => {
+        timer.cancel();
+        resolve();
+      };
+    });
+  }
+
+  #closeReader(): void {
+    this.#reader?.close();
+    this.#reader = null;
+  }
+}
+
+/** Null if a retry may help. */
+function haltFor(error: CairnError, { revision }: Position): Halt | null {
+  const paused = (text: string): Halt => ({ state: 'paused', error: text.slice(0, MAX_ERROR_CHARACTERS) });
+  if (error instanceof SinkError) return error.isGone ? paused(error.message) : null;
+  if (isDenial(error) || error.code === 'too_large') return paused(error.message);
+  if (error.code === 'history_gone') return lostAt(revision);
+  if (error.code !== 'query_too_slow') return null;
+  // The error names a key, and whoever sees the status need not have the right to read it.
+  const remedy = 'a watch with the same filter shows which one; to skip it, resume since its revision';
+  return paused(`the filter needs too many steps for a value from revision ${revision} on: ${remedy}`);
+}
+
+export function lostAt(revision: Revision): Halt {
+  return { state: 'lost', error: `the history behind revision ${revision} is gone; resume with since or initial` };
+}

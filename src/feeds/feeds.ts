@@ -1,0 +1,255 @@
+// A feed is a stored watch that the cluster itself delivers to another system, and that goes on
+// when any one node fails. So the definitions and the checkpoints are cluster settings, the
+// delivery is a singleton job, and every node holds the history behind each checkpoint. This file
+// joins them. Until the first feed exists, nothing here runs or has a timer.
+import type { Access } from '../access/access.js';
+import type { Identity } from '../access/identity.js';
+import { errorOrThrow } from '../base/errors.js';
+import { bugPlanted } from '../base/mutations.js';
+import { requireFeature } from '../base/versions.js';
+import { singletonJob, type SingletonJob } from '../cluster/jobs.js';
+import { RpcEndpoint } from '../cluster/leader-rpc.js';
+import type { Setting, Settings, Versioned } from '../cluster/settings.js';
+import type { Service } from '../service/service.js';
+import type { Consumers } from '../watch/consumer.js';
+import type { Watch } from '../watch/watch.js';
+import type { Watches, WatchOptions } from '../watch/watches.js';
+import { FEED_CHECKPOINTS, type FeedCheckpoints } from './checkpoints.js';
+import {
+  FEED_DEFINITIONS,
+  feedNamed,
+  type Feed,
+  type FeedDefinitions,
+  type FeedRequest,
+  type FeedStart,
+} from './definition.js';
+import { FeedEdits, noFeed, type FeedEditsOptions } from './feed-edits.js';
+import type { Sender } from './feed-run.js';
+import { FeedRuns } from './feed-runs.js';
+import { Holds } from './holds.js';
+import { FEEDS, type FeedsResponse } from './requests.js';
+import { readRefusal } from './rights.js';
+import { FileSender } from './sinks/file-sender.js';
+import { statusOf, type FeedCounters, type FeedStatus } from './status.js';
+import { DEFAULT_FEED_TUNING, type FeedTuning } from './tuning.js';
+
+export interface FeedsOptions extends Omit<FeedEditsOptions, 'definitions' | 'checkpoints' | 'known'> {
+  readonly settings: Settings;
+  readonly consumers: Consumers;
+  readonly access: Pick<Access, 'known' | 'latest'>;
+  readonly service: Service;
+  readonly watches: Pick<Watches, 'open'>;
+  readonly tuning?: { readonly feeds?: Partial<FeedTuning> };
+}
+
+export interface PutFeed {
+  readonly isNew: boolean;
+  /** The secret of a webhook, if Cairn has just made it. Nothing shows it again. */
+  readonly secret: string | null;
+  readonly status: FeedStatus;
+}
+
+type Job = SingletonJob<Versioned, FeedRuns, FeedsResponse>;
+
+/** The plan of the job is only that there are feeds. */
+const PLAN: Versioned = { epoch: 1 };
+/** A status waits so long for the owner, and then shows what is stored. */
+const CALL_TIMEOUT_MS = 1000;
+
+/** The feeds of the cluster, as one node sees them. `by` is the caller; null if it has no user. */
+export class Feeds {
+  job!: Job;
+  readonly #options: FeedsOptions;
+  readonly #tuning: FeedTuning;
+  readonly #definitions: Setting<FeedDefinitions>;
+  readonly #checkpoints: Setting<FeedCheckpoints>;
+  readonly #edits: FeedEdits;
+  readonly #holds: Holds;
+  readonly #rpc: RpcEndpoint<Parameters<Job['handle']>[0], FeedsResponse>;
+  /** By the id of the feed. */
+  readonly #counters = new Map<string, FeedCounters>();
+  #phase: 'opened' | 'without feeds' | 'with job' | 'closed' = 'opened';
+
+  private constructor(
+    options: FeedsOptions,
+    definitions: Setting<FeedDefinitions>,
+    checkpoints: Setting<FeedCheckpoints>,
+  ) {
+    this.#options = options;
+    this.#tuning = { ...DEFAULT_FEED_TUNING, ...options.tuning?.feeds };
+    this.#definitions = definitions;
+    this.#checkpoints = checkpoints;
+    this.#edits = new FeedEdits({ ...options, definitions, checkpoints, known: options.access.known });
+    this.#holds = new Holds({ ...options, checkpoints, tuning: this.#tuning });
+    const handle: Job['handle'] = (request) => this.job.handle(request);
+    this.#rpc = new RpcEndpoint(
+      options,
+      FEEDS,
+      CALL_TIMEOUT_MS,
+      async (request) => (await handle(request)) ?? this.#report(null),
+    );
+  }
+
+  static async open(options: FeedsOptions): Promise<Feeds> {
+    const { settings } = options;
+    let opened: Feeds | null = null;
+    const onChanged = (): void => {
+      if (opened !== null) opened.#follow();
+    };
+    const definitions = await settings.open(FEED_DEFINITIONS, onChanged);
+    const feeds = new Feeds(options, definitions, await settings.open(FEED_CHECKPOINTS));
+    feeds.job = await singletonJob<Versioned, FeedRuns, FeedsResponse>(options, settings, {
+      name: 'feeds',
+      wanted: () => (feeds.#all.length > 0 ? PLAN : null),
+      run: () => feeds.#run(),
+      canRunHere: () => feeds.#mustBeAllowed(),
+      status: (runs) => feeds.#report(runs),
+      isFailing: (response) => response.feeds.some(({ error }) => error !== null),
+      call: (nodeId, request, timeoutMs) => feeds.#rpc.call(nodeId, request, timeoutMs),
+      probeIntervalMs: feeds.#tuning.probeMs,
+    });
+    opened = feeds;
+    return feeds;
+  }
+
+  /** Adds the holds, so it comes before `Consumers.start`. */
+  start(): void {
+    this.#phase = 'without feeds';
+    this.#follow();
+  }
+
+  close(): void {
+    this.#phase = 'closed';
+    this.job.close();
+  }
+
+  /** Whether the cluster version has feeds. */
+  get isAvailable(): boolean {
+    return this.#options.features.has('feeds');
+  }
+
+  /** What this node may connect to. */
+  get allowed(): readonly string[] {
+    return this.#options.sinks.allowed;
+  }
+
+  /** Creates a feed, or changes its sink and `maxBytes`. */
+  async put(by: Identity | null, name: string, request: FeedRequest): Promise<PutFeed> {
+    const { feed, isNew, secret } = await this.#edits.put(by, name, request);
+    return { isNew, secret, status: await this.#status(feed) };
+  }
+
+  async pause(by: Identity | null, name: string): Promise<FeedStatus> {
+    return this.#status(await this.#edits.pause(by, name));
+  }
+
+  /** Goes on from the checkpoint. With `since` or `initial` it begins a new run instead. */
+  async resume(by: Identity | null, name: string, start: FeedStart = {}): Promise<FeedStatus> {
+    return this.#status(await this.#edits.resume(by, name, start));
+  }
+
+  delete(by: Identity | null, name: string): Promise<void> {
+    return this.#edits.delete(by, name);
+  }
+
+  /** All feeds, in the order of their names. */
+  async list(): Promise<FeedStatus[]> {
+    const feeds = (this.isAvailable ? await this.#definitions.read() : null)?.feeds ?? [];
+    const owner = feeds.length > 0 ? await this.#askOwner() : null;
+    return feeds.map((feed) => this.#statusOf(feed, owner));
+  }
+
+  async get(name: string): Promise<FeedStatus> {
+    requireFeature(this.#options.features, 'feeds', 'a feed');
+    const feed = feedNamed(await this.#definitions.read(), name);
+    if (feed === null) throw noFeed(name);
+    return this.#status(feed);
+  }
+
+  /** All feeds, as far as this node knows without asking. */
+  get known(): FeedStatus[] {
+    const runs = this.job.duty?.run;
+    const owner = runs ? this.#report(runs) : null;
+    return this.#all.map((feed) => this.#statusOf(feed, owner));
+  }
+
+  get counters(): readonly Readonly<FeedCounters>[] {
+    return this.#all.map((feed) => this.#countersOf(feed));
+  }
+
+  get #all(): readonly Feed[] {
+    return this.#definitions.current?.feeds ?? [];
+  }
+
+  /** Brings the holds and the job in line with the definitions. */
+  #follow(): void {
+    if (this.#phase === 'opened' || this.#phase === 'closed') return;
+    const feeds = this.#all;
+    this.#holds.follow(feeds);
+    for (const id of this.#counters.keys()) if (!feeds.some((feed) => feed.id === id)) this.#counters.delete(id);
+    if (this.#phase === 'with job') this.job.reconcile();
+    else if (feeds.length > 0) {
+      this.#phase = 'with job';
+      this.job.start();
+    }
+    this.job.duty?.run?.reconcile();
+  }
+
+  #run(): FeedRuns {
+    return new FeedRuns({
+      ...this.#options,
+      definitions: this.#definitions,
+      checkpoints: this.#checkpoints,
+      tuning: this.#tuning,
+      openWatch: (feed, watch) => this.#openWatch(feed, watch),
+      openSender: (feed) => this.#openSender(feed),
+      refusal: (feed) => readRefusal(this.#options.access.known, feed),
+      countersOf: (feed) => this.#countersOf(feed),
+    });
+  }
+
+  #openWatch({ user }: Feed, options: WatchOptions): Promise<Watch> {
+    const { access, service, watches } = this.#options;
+    if (user === null || bugPlanted('feed-rights-unchecked')) return watches.open(options);
+    return access.known.ofUser(user).over(service).openWatch(options);
+  }
+
+  #openSender({ name, sink }: Feed): Sender {
+    const { sinks, clusterId } = this.#options;
+    return sink.type === 'files' ? new FileSender(sinks, sink, { clusterId, feed: name }) : sinks.open(sink);
+  }
+
+  /** Each node has its own allow list and mounts. The job moves only to one that has all sinks. */
+  async #mustBeAllowed(): Promise<void> {
+    for (const { halt, sink } of this.#all) if (halt === null) await this.#options.sinks.check(sink);
+  }
+
+  #countersOf({ id, name }: Feed): FeedCounters {
+    const counters = this.#counters.get(id) ?? { name, batches: 0, changes: 0, bytes: 0, failures: 0 };
+    this.#counters.set(id, counters);
+    return counters;
+  }
+
+  #report(runs: FeedRuns | null): FeedsResponse {
+    return { node: this.#options.nodeId, feeds: runs?.reports ?? [] };
+  }
+
+  async #status(feed: Feed): Promise<FeedStatus> {
+    return this.#statusOf(feed, await this.#askOwner());
+  }
+
+  #statusOf(feed: Feed, owner: FeedsResponse | null): FeedStatus {
+    return statusOf(feed, this.#checkpoints.current?.feeds, owner, this.#options.host.now());
+  }
+
+  /** Null if the owner does not answer. */
+  async #askOwner(): Promise<FeedsResponse | null> {
+    const { host } = this.#options;
+    const owner = this.job.namedOwner ?? host.leaderOf(host.meta);
+    if (owner === null) return null;
+    return this.#rpc.call(owner, { kind: 'progress' }).catch((error: unknown) => {
+      errorOrThrow(error);
+      return null;
+    });
+  }
+}
