@@ -7,6 +7,8 @@ export interface ReportedMember {
   readonly role: 'voter' | 'learner' | 'leaving';
   /** Its disk has nearly all of the leader's log. */
   readonly isCaughtUp: boolean;
+  /** It votes in the older half of a joint configuration. Only a cluster with zones reports this. */
+  readonly isOutgoing?: true;
 }
 
 /** A partition, reported by the node that leads and serves it. */
@@ -35,10 +37,11 @@ export function encodeNodeReport({ led, held }: NodeReport): Uint8Array {
     led: led.map(({ isChanging, members, ...fields }) => ({
       ...fields,
       changing: isChanging,
-      members: members.map(({ nodeId, role, isCaughtUp }) => ({
+      members: members.map(({ nodeId, role, isCaughtUp, isOutgoing }) => ({
         nodeId,
         role: WIRE_ROLE[role],
         caughtUp: isCaughtUp,
+        ...(isOutgoing && { outgoing: true }),
       })),
     })),
     held: [...held],
@@ -53,10 +56,11 @@ export function decodeNodeReport(bytes: Uint8Array): NodeReport {
       partition: partition ?? 0,
       term: term ?? 0,
       configurationIndex: configurationIndex ?? 0,
-      members: (members ?? []).map(({ nodeId, role, caughtUp }) => ({
+      members: (members ?? []).map(({ nodeId, role, caughtUp, outgoing }) => ({
         nodeId: nodeId ?? '',
         role: role === VOTER ? 'voter' : role === LEARNER ? 'learner' : 'leaving',
         isCaughtUp: caughtUp ?? false,
+        ...(outgoing === true && { isOutgoing: true }),
       })),
       isChanging: changing ?? false,
     })),

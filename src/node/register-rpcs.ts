@@ -69,6 +69,6 @@ export function registerRpcs(handlers: RpcHandlers): void {
     Promise.all(attempts.map((attempt) => coordinator.outcomeOf(attempt, readTimestamp))),
   );
   serve(STATUS, async () =>
-    clusterStatus(localService.status(), localService.readiness().ready, membersStatus(membership)),
+    clusterStatus(localService.status(), localService.readiness().ready, membersStatus(membership), membership.zones),
   );
 }

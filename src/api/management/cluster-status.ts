@@ -1,4 +1,5 @@
 import { peerWire } from '../../codec/peer-protocol.js';
+import type { ZoneStatus } from '../../cluster/zones/zone-status.js';
 import { jsonCodec, NOTHING, type Rpc } from '../../peers/rpc.js';
 import type { NodeStatus } from '../../service/service.js';
 import type { MembersStatus } from './members.js';
@@ -18,10 +19,13 @@ export interface ClusterStatus {
   readonly partitions: readonly PartitionEntry[];
   /** The members of the cluster; null while it has no cluster map. */
   readonly members: MembersStatus | null;
+  /** Absent while no node has a zone. Its round trips are those from the node that answers. */
+  readonly zones?: ZoneStatus;
 }
 
 export interface NodeEntry {
   readonly id: string;
+  readonly zone?: string;
   readonly state: 'serving' | 'not_ready' | 'connected' | 'not_reached';
   readonly partitionsLed: number;
   readonly roundTripMs?: number;
@@ -65,19 +69,31 @@ export const STATUS: Rpc<null, ClusterStatus> = {
   response: jsonCodec('the status of a node'),
 };
 
-export function clusterStatus(status: NodeStatus, isReady: boolean, members: MembersStatus | null): ClusterStatus {
+export function clusterStatus(
+  status: NodeStatus,
+  isReady: boolean,
+  members: MembersStatus | null,
+  zones: ZoneStatus | null = null,
+): ClusterStatus {
   const { nodeId, storage } = status;
   const tableBytes = storage.levels.reduce((sum, { bytes }) => sum + bytes, 0);
   const ledBy = (id: string): number => status.partitions.filter(({ leader }) => leader === id).length;
+  const zoneOf = (id: string): { zone?: string } => {
+    const zone = zones?.items.find(({ nodes }) => nodes.includes(id));
+    return zone === undefined ? {} : { zone: zone.name };
+  };
   return {
     nodeId,
     clusterId: status.clusterId,
     ...(status.clusterVersion === undefined ? {} : { clusterVersion: status.clusterVersion }),
     revision: status.revision,
-    members,
+    // Before the upgrade the nodes have zones that the map does not have.
+    members: members && { ...members, nodes: members.nodes.map((node) => ({ ...node, ...zoneOf(node.id) })) },
+    ...(zones === null ? {} : { zones }),
     nodes: [
       {
         id: nodeId,
+        ...zoneOf(nodeId),
         state: isReady ? 'serving' : 'not_ready',
         ...(status.highestVersion === undefined ? {} : { highestVersion: status.highestVersion }),
         version: status.version,
@@ -91,6 +107,7 @@ export function clusterStatus(status: NodeStatus, isReady: boolean, members: Mem
       },
       ...status.peers.map((peer): NodeEntry => ({
         id: peer.nodeId,
+        ...zoneOf(peer.nodeId),
         state: peer.isUp ? 'connected' : 'not_reached',
         partitionsLed: ledBy(peer.nodeId),
         ...(peer.highestVersion === undefined ? {} : { highestVersion: peer.highestVersion }),

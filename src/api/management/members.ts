@@ -4,7 +4,7 @@ import type { Membership } from '../../cluster/members/membership.js';
 import type { NodeMoves } from '../../cluster/members/moves.js';
 
 /** The part of `Membership` that the management port uses. */
-export type Members = Pick<Membership, 'request' | 'lead' | 'map' | 'moves'>;
+export type Members = Pick<Membership, 'request' | 'lead' | 'map' | 'moves' | 'zones'>;
 
 const NOTHING: NodeMoves = { toCome: 0, toGo: 0 };
 
@@ -15,6 +15,7 @@ export interface MemberEntry {
   readonly weight: number;
   /** The address at which the other nodes reach it. */
   readonly address: string;
+  readonly zone?: string;
 }
 
 /** `members` in the answer to `GET /api/v1/cluster`. */
@@ -28,7 +29,7 @@ export interface MembersStatus {
 }
 
 /** Null: the cluster has no map yet. */
-export function membersStatus({ map, moves }: Members): MembersStatus | null {
+export function membersStatus({ map, moves }: Pick<Members, 'map' | 'moves'>): MembersStatus | null {
   if (map === null || moves === null) return null;
   const { waiting, moving } = moves;
   const nodes = memberEntries(map).map((node) => ({ ...node, ...(moves.nodes.get(node.id) ?? NOTHING) }));
@@ -36,10 +37,11 @@ export function membersStatus({ map, moves }: Members): MembersStatus | null {
 }
 
 export function memberEntries({ nodes }: ClusterMap): MemberEntry[] {
-  return nodes.map(({ nodeId, state, weight, host, port }) => ({
+  return nodes.map(({ nodeId, state, weight, host, port, zone }) => ({
     id: nodeId,
     state,
     weight,
     address: addressText({ host, port }),
+    ...(zone !== undefined && { zone }),
   }));
 }

@@ -1,4 +1,5 @@
 import { CairnError } from '../../base/errors.js';
+import { withRoundTripsOf, type ZoneStatus } from '../../cluster/zones/zone-status.js';
 import type { ClusterStatus } from './cluster-status.js';
 
 /** The responses of all nodes to one request. */
@@ -10,7 +11,22 @@ export interface NodeAnswers<Answer> {
 }
 
 /** What `GET /api/v1/cluster/nodes` answers: the cluster as each of its nodes knows it. */
-export type NodeStatuses = NodeAnswers<ClusterStatus>;
+export interface NodeStatuses extends NodeAnswers<ClusterStatus> {
+  /** The zones as the first node knows them, with the round trips from all nodes. */
+  readonly zones?: ZoneStatus;
+}
+
+export function nodeStatuses(answers: NodeAnswers<ClusterStatus>): NodeStatuses {
+  const [own, ...others] = answers.items;
+  if (own?.zones === undefined) return answers;
+  return {
+    ...answers,
+    zones: withRoundTripsOf(
+      own.zones,
+      others.flatMap(({ zones }) => zones ?? []),
+    ),
+  };
+}
 
 /** A healthy node answers at once, and one that hangs must not delay the answer. */
 const ANSWER_MS = 1000;

@@ -12,6 +12,8 @@ import type { Group } from '../../groups/group.js';
 import type { ClusterContext } from '../context.js';
 import { everyOnMetaLeader } from '../jobs.js';
 import { RpcEndpoint } from '../leader-rpc.js';
+import { nodeZones, type NodeZonesOptions } from '../zones/node-zones.js';
+import type { ZoneStatus } from '../zones/zone-status.js';
 import type { LeaderCache } from './leader-cache.js';
 import { placeOf } from './node-report.js';
 import { MembershipController } from './membership-controller.js';
@@ -50,7 +52,7 @@ const SILENT_TICKS = 4;
 /** The data of a replica that has left stay for this long, for reads that began before. */
 const KEPT_MS = 30_000;
 
-export interface MembershipOptions extends ClusterContext {
+export interface MembershipOptions extends ClusterContext, Pick<NodeZonesOptions, 'zone' | 'peers'> {
   readonly self: RemovedNode;
   readonly clusterId: string;
   readonly partitions: number;
@@ -136,6 +138,11 @@ export class Membership {
    */
   get ledMoves(): Moves | null {
     return this.#movesOf((group) => (group.isServing ? placeOf(group.raft) : null));
+  }
+
+  /** The zones, and which of them may fail. Null while no node has one. */
+  get zones(): ZoneStatus | null {
+    return nodeZones(this.#options, this.map);
   }
 
   #movesOf(place: (group: Group) => Placement | null): Moves | null {

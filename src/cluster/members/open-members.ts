@@ -70,7 +70,8 @@ export async function openMembers(
     isUp: (other) => peers.isUp(other),
     deadAfterMs: options.deadAfterMs ?? DEAD_AFTER_MS,
   });
-  peers.serve(REPORT, async () => nodeReport(host.groups));
+  const hasZones = (): boolean => zone !== '' || map.current?.nodes.some((node) => node.zone !== undefined) === true;
+  peers.serve(REPORT, async () => nodeReport(host.groups, hasZones()));
   // A node that wants to join calls any node, which passes the request on to the leader.
   peers.serveJoining(MEMBERSHIP, async (request, hello) => {
     const { highestVersion } = hello;

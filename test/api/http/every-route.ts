@@ -78,7 +78,7 @@ export async function startApi(
     metrics: data.metrics,
     accessCalls,
     backups: { set: () => change('backup'), status: backupStatus },
-    members: { map: null, moves: null, request: () => change('request'), lead: () => change('lead') },
+    members: { map: null, moves: null, zones: null, request: () => change('request'), lead: () => change('lead') },
     compact: () => change('compact'),
     settings: { restore: () => change('setting') },
   });

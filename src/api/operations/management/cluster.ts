@@ -2,7 +2,7 @@ import type { ClusterResponse } from '../../../cluster/members/requests.js';
 import { writeJson } from '../../http/response/answer.js';
 import { clusterStatus, type ClusterStatus } from '../../management/cluster-status.js';
 import { memberEntries, membersStatus } from '../../management/members.js';
-import { askAllNodes } from '../../management/node-statuses.js';
+import { askAllNodes, nodeStatuses } from '../../management/node-statuses.js';
 import { invalidRequest } from '../../problem.js';
 import {
   array,
@@ -19,13 +19,16 @@ import {
 } from '../openapi-parts.js';
 import type { ManagementCalls } from './calls.js';
 import { Accepted, IDEMPOTENT, jsonRoute, managementOperation, type JsonCall } from './json-route.js';
+import { zonesSchema } from './zone-schema.js';
 
 const PATH = '/api/v1/cluster';
 const MAX_BODY_BYTES = 4096;
 
+const zone = { ...string, description: 'absent if the node has none' };
 const clusterNode = object(
   {
     id: string,
+    zone,
     state: { enum: ['serving', 'not_ready', 'connected', 'not_reached'] },
     partitionsLed: integer,
     highestVersion: { ...integer, description: 'the highest cluster version that it can run; absent if not reached' },
@@ -68,8 +71,11 @@ const memberProperties = {
   weight: { type: 'integer', minimum: 1, description: 'share of the data, relative to the other nodes' },
   address: { ...string, description: 'address at which the other nodes reach it' },
 };
-const memberList = object({ epoch: integer, nodes: array(object(memberProperties)) });
-const memberStatus = object({
+/** Only the zone may be absent. */
+const member = (properties: Readonly<Record<string, Schema>>): Schema =>
+  object({ ...properties, zone }, Object.keys(properties));
+const memberList = object({ epoch: integer, nodes: array(member(memberProperties)) });
+const memberStatus = member({
   ...memberProperties,
   toCome: { ...integer, description: 'replicas that still have to come to the node' },
   toGo: { ...integer, description: 'replicas that still have to leave the node' },
@@ -95,6 +101,7 @@ const statusSchema = object(
       type: ['object', 'null'],
       description: 'null: the first nodes of a new cluster have not all met yet',
     },
+    zones: zonesSchema,
   },
   ['nodeId', 'clusterId', 'revision', 'nodes', 'partitions', 'members'],
 );
@@ -126,16 +133,20 @@ export const CLUSTER = managementOperation(
       200: {
         description: 'the cluster as each of its nodes knows it',
         content: json(
-          object({
-            items: { ...array(statusSchema), description: 'the node that answers comes first' },
-            unreachable,
-          }),
+          object(
+            {
+              items: { ...array(statusSchema), description: 'the node that answers comes first' },
+              unreachable,
+              zones: { ...zonesSchema, description: 'as in the first item, with the round trips from all nodes' },
+            },
+            ['items', 'unreachable'],
+          ),
         ),
       },
     },
     async answer(_, calls) {
       const status = ownStatus(calls);
-      return askAllNodes(status, status, calls.askStatus);
+      return nodeStatuses(await askAllNodes(status, status, calls.askStatus));
     },
   }),
   jsonRoute({
@@ -206,7 +217,7 @@ export const CLUSTER = managementOperation(
 );
 
 export function ownStatus({ service, members }: ManagementCalls): ClusterStatus {
-  return clusterStatus(service.status(), service.readiness().ready, membersStatus(members));
+  return clusterStatus(service.status(), service.readiness().ready, membersStatus(members), members.zones);
 }
 
 async function changeNode({ members: body }: JsonCall, { members }: ManagementCalls): Promise<object> {

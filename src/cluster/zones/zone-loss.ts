@@ -1,0 +1,37 @@
+import type { ReportedMember } from '../../codec/report-protocol.js';
+
+/**
+ * The voters of a Raft group, by node id. A joint configuration has two sets, and the group needs a
+ * majority of each.
+ */
+export type VoterSets = readonly (readonly string[])[];
+
+/** The voters that the groups have, which differ from their goals while replicas move. */
+export interface ActualVoters {
+  /** Null: this node does not know them. */
+  readonly meta: VoterSets | null;
+  readonly partitions: readonly (VoterSets | null)[];
+}
+
+/** The groups that have no majority without some nodes. Groups with unknown voters are left out. */
+export interface Loss {
+  readonly partitions: number;
+  readonly meta: boolean;
+}
+
+export function voterSetsOf(members: readonly ReportedMember[]): VoterSets | null {
+  const incoming = members.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId);
+  const outgoing = members.filter(({ isOutgoing }) => isOutgoing === true).map(({ nodeId }) => nodeId);
+  if (incoming.length === 0) return null;
+  return outgoing.length === 0 ? [incoming] : [incoming, outgoing];
+}
+
+export function lossWithout({ meta, partitions }: ActualVoters, isGone: (nodeId: string) => boolean): Loss {
+  const lacksMajority = (voters: readonly string[]): boolean => 2 * voters.filter(isGone).length >= voters.length;
+  const stops = (sets: VoterSets | null): boolean => sets !== null && sets.some(lacksMajority);
+  return { partitions: partitions.filter(stops).length, meta: stops(meta) };
+}
+
+export function isHarmless({ partitions, meta }: Loss): boolean {
+  return partitions === 0 && !meta;
+}

@@ -1,0 +1,22 @@
+/** A round trip from a node of one zone to a node of another, or of the same zone. */
+export interface ZoneRoundTrip {
+  readonly from: string;
+  readonly to: string;
+  readonly ms: number;
+}
+
+/**
+ * Returns one round trip for each pair of zones, sorted by name. It is the lower median of the
+ * measurements, so that one busy node does not pass for a slow link.
+ */
+export function medianRoundTrips(measured: readonly ZoneRoundTrip[]): ZoneRoundTrip[] {
+  const byPair = new Map<string, ZoneRoundTrip[]>();
+  for (const trip of measured) {
+    const pair = `${trip.from} ${trip.to}`;
+    byPair.set(pair, [...(byPair.get(pair) ?? []), trip]);
+  }
+  return [...byPair.keys()].toSorted().map((pair) => {
+    const trips = byPair.get(pair)!.toSorted((a, b) => a.ms - b.ms);
+    return trips[(trips.length - 1) >> 1]!;
+  });
+}

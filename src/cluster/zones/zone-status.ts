@@ -1,0 +1,123 @@
+// An operator asks one thing of zones: which of them may fail right now? The goals of placement can't
+// answer that, as replicas may still be moving and nodes may be down already. So the answer comes
+// from the voters that the groups have. The node computes it here, with its sentences, and the
+// `cairn` command, the console and the metrics only show it.
+import { isHarmless, lossWithout, type ActualVoters, type Loss } from './zone-loss.js';
+import { medianRoundTrips, type ZoneRoundTrip } from './zone-round-trips.js';
+import { summaryOf, warningsOf, type ZoneWarning } from './zone-words.js';
+
+/** A member of the cluster as this node sees it. */
+export interface ZoneNode {
+  readonly id: string;
+  /** Null: it has none, or this node does not know it. */
+  readonly zone: string | null;
+  readonly isUp: boolean;
+  /** 0 for a node that drains or leaves. */
+  readonly weight: number;
+  /** From this node; null if it is not measured. */
+  readonly roundTripMs: number | null;
+}
+
+export interface ZoneInputs {
+  readonly self: string;
+  readonly nodes: readonly ZoneNode[];
+  readonly voters: ActualVoters;
+  /** The leader of each partition, or null. */
+  readonly leaders: readonly (string | null)[];
+  readonly leaderZone: string | null;
+  /** The cluster version has the feature `zones`. */
+  readonly isUpgraded: boolean;
+}
+
+export interface ZoneEntry {
+  readonly name: string;
+  readonly nodes: readonly string[];
+  /** Its nodes that the answering node does not reach. */
+  readonly down: readonly string[];
+  /** The sum of the weights of its nodes, without those that drain or leave. */
+  readonly weight: number;
+  readonly partitionsLed: number;
+  /** Every group keeps a majority without this zone and without the nodes that are down. */
+  readonly mayFail: boolean;
+  /** The groups that would have none. */
+  readonly stops: Loss;
+}
+
+export interface ZoneFacts {
+  /** Placement follows the zones only in the state `active`. */
+  readonly state: 'active' | 'incomplete' | 'needs_upgrade';
+  readonly leaderZone: string | null;
+  readonly nodesWithoutZone: readonly string[];
+  /** Sorted by name. */
+  readonly items: readonly ZoneEntry[];
+  /** The groups that have no majority already. */
+  readonly stopped: Loss;
+  /** Groups whose voters the answering node does not know. No zone may fail while there are any. */
+  readonly unknownGroups: number;
+  readonly roundTrips: readonly ZoneRoundTrip[];
+}
+
+/** `zones` in the answer to `GET /api/v1/cluster`. */
+export interface ZoneStatus extends ZoneFacts {
+  /** Says which zones may fail. */
+  readonly summary: string;
+  readonly warnings: readonly ZoneWarning[];
+}
+
+/** Needs at least one node with a zone. */
+export function zoneStatus(inputs: ZoneInputs): ZoneStatus {
+  const { nodes, voters, leaderZone } = inputs;
+  const names = [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].toSorted();
+  const nodesWithoutZone = nodes.filter(({ zone }) => zone === null).map(({ id }) => id);
+  const unknownGroups = [voters.meta, ...voters.partitions].filter((sets) => sets === null).length;
+  const complete = nodesWithoutZone.length === 0 ? 'active' : 'incomplete';
+  return withWords({
+    state: inputs.isUpgraded ? complete : 'needs_upgrade',
+    leaderZone,
+    nodesWithoutZone,
+    items: names.map((name) => entryOf(name, inputs, unknownGroups === 0)),
+    stopped: lossWithOnly(nodes, voters),
+    unknownGroups,
+    roundTrips: medianRoundTrips(measuredRoundTrips(inputs)),
+  });
+}
+
+/** A node measures only its own round trips. This adds those in the statuses of other nodes. */
+export function withRoundTripsOf(own: ZoneStatus, others: readonly ZoneStatus[]): ZoneStatus {
+  return withWords({ ...own, roundTrips: medianRoundTrips([own, ...others].flatMap(({ roundTrips }) => roundTrips)) });
+}
+
+function withWords(facts: ZoneFacts): ZoneStatus {
+  return { ...facts, summary: summaryOf(facts), warnings: warningsOf(facts) };
+}
+
+function entryOf(name: string, { nodes, voters, leaders }: ZoneInputs, areVotersKnown: boolean): ZoneEntry {
+  const inside = nodes.filter(({ zone }) => zone === name);
+  const ids = inside.map(({ id }) => id);
+  // A node without a zone may stand in any of them, so it is no survivor.
+  const outside = nodes.filter(({ zone }) => zone !== name && zone !== null);
+  const stops = lossWithOnly(outside, voters);
+  return {
+    name,
+    nodes: ids,
+    down: inside.filter(({ isUp }) => !isUp).map(({ id }) => id),
+    weight: inside.reduce((sum, { weight }) => sum + weight, 0),
+    partitionsLed: leaders.filter((leader) => leader !== null && ids.includes(leader)).length,
+    mayFail: areVotersKnown && isHarmless(stops),
+    stops,
+  };
+}
+
+/** What stops if only those of `nodes` go on that are up. */
+function lossWithOnly(nodes: readonly ZoneNode[], voters: ActualVoters): Loss {
+  const survivors = new Set(nodes.filter(({ isUp }) => isUp).map(({ id }) => id));
+  return lossWithout(voters, (nodeId) => !survivors.has(nodeId));
+}
+
+function measuredRoundTrips({ self, nodes }: ZoneInputs): ZoneRoundTrip[] {
+  const from = nodes.find(({ id }) => id === self)?.zone ?? null;
+  if (from === null) return [];
+  return nodes.flatMap(({ zone: to, isUp, roundTripMs: ms }) =>
+    to === null || ms === null || !isUp ? [] : { from, to, ms },
+  );
+}
