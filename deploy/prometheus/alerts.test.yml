@@ -39,7 +39,30 @@ tests:
         eval_time: 20m
         exp_samples: [{ labels: '{}', value: 0 }]
 
-  # Each rule fires.
+  # Zone c is cut off. Its node n3 is still scraped, and takes zone a for lost.
+  - interval: 15s
+    input_series:
+      - { series: 'cairn_zone_nodes{instance="n1:8081",cluster_id="c1",zone="a",state="up"}', values: '1x80' }
+      - { series: 'cairn_zone_nodes{instance="n2:8081",cluster_id="c1",zone="a",state="up"}', values: '1x80' }
+      - { series: 'cairn_zone_nodes{instance="n3:8081",cluster_id="c1",zone="a",state="up"}', values: '0x80' }
+      - { series: 'cairn_zone_nodes{instance="n1:8081",cluster_id="c1",zone="c",state="up"}', values: '0x80' }
+      - { series: 'cairn_zone_nodes{instance="n2:8081",cluster_id="c1",zone="c",state="up"}', values: '0x80' }
+      - { series: 'cairn_zone_nodes{instance="n3:8081",cluster_id="c1",zone="c",state="up"}', values: '1x80' }
+      - { series: 'cairn_zone_may_fail{instance="n1:8081",cluster_id="c1",zone="a"}', values: '0x80' }
+      - { series: 'cairn_zone_may_fail{instance="n3:8081",cluster_id="c1",zone="a"}', values: '0x80' }
+      - { series: 'cairn_zone_may_fail{instance="n1:8081",cluster_id="c1",zone="c"}', values: '1x80' }
+      - { series: 'cairn_zone_may_fail{instance="n3:8081",cluster_id="c1",zone="c"}', values: '0x80' }
+    promql_expr_test:
+      - expr: count by (alertname, zone) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{ labels: '{alertname="CairnZoneDown",zone="c"}', value: 1 }]
+      - expr: count by (alertname, zone) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="CairnZoneDown",zone="c"}', value: 1 }
+          - { labels: '{alertname="CairnZoneMustNotFail",zone="a"}', value: 1 }
+
+  # Each other rule fires.
   - interval: 15s
     input_series:
       - { series: 'up{job="cairn",instance="n1:8081"}', values: '1x80' }

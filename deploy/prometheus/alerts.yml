@@ -81,6 +81,22 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot reach {{ $labels.node }}.'
 
+      # A node that is cut off takes all other zones for lost, so the median of the nodes counts.
+      - alert: CairnZoneDown
+        expr: quantile by (cluster_id, zone) (0.5, cairn_zone_nodes{state="up"}) == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'No node of zone {{ $labels.zone }} of cluster {{ $labels.cluster_id }} answers. `cairn cluster status` says whether another zone may fail.'
+
+      # It waits longer than a restart of a node takes.
+      - alert: CairnZoneMustNotFail
+        expr: max by (cluster_id, zone) (cairn_zone_may_fail) == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Cluster {{ $labels.cluster_id }} would not survive the loss of zone {{ $labels.zone }}. `cairn doctor --management HOST:8081` says why.'
+
       # Messages to a node that is down are dropped too. CairnPeerNotReached reports that.
       - alert: CairnMessagesDropped
         expr: rate(cairn_peer_dropped_messages_total[5m]) > 1 and on (instance) min by (instance) (min_over_time(cairn_peer_up[5m])) == 1

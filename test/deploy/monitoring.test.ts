@@ -54,7 +54,11 @@ cairn_wait_ms 1
 
 test('what a cluster under load tells Prometheus', async (t) => {
   const directory = temporaryDirectory(t);
-  const cluster = await DeployedCluster.start(t, directory, { CAIRN_MEMTABLE_SIZE_MB: '1', CAIRN_PARTITIONS: '8' });
+  const cluster = await DeployedCluster.start(t, directory, {
+    CAIRN_MEMTABLE_SIZE_MB: '1',
+    CAIRN_PARTITIONS: '8',
+    CAIRN_ZONE: 'a',
+  });
   const agent = keepAliveAgent();
   afterwards(t, () => agent.destroy());
   let written = 0;
@@ -87,6 +91,7 @@ test('what a cluster under load tells Prometheus', async (t) => {
       'docs/operate/alerts.md',
       'docs/operate/cluster.md',
       'docs/operate/deploy.md',
+      'docs/operate/zones.md',
     ]) {
       for (const [name] of readFileSync(join(root, text), 'utf8').matchAll(/\b(?:cairn|process)_[a-z_]+/g)) {
         const family = name.replace(/_(?:bucket|count|sum)$/, '');
