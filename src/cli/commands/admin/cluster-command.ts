@@ -1,5 +1,6 @@
 import { Option, type Command } from 'commander';
 import { fetchOverview } from './cluster/fetch-status.js';
+import { defineLeaderZone } from './cluster/leader-zone.js';
 import { renderOverview, renderRaw } from './cluster/render.js';
 import { defineUpgrade } from './cluster/upgrade.js';
 import { addOutputOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
@@ -53,6 +54,7 @@ export function defineCluster(cluster: Command, terminal: Terminal): void {
       `
 One address is enough: that node asks all others. Nodes that do not answer are named first.
 VERSION is the release of a node, and CAN RUN the highest cluster version that it knows.
+If nodes have zones, a second table says which zone may fail, and has the round trips between them.
 
 The exit code is 6 when no node answers, or when a partition has no leader: a majority of its nodes
 is down, or an election is running.
@@ -65,6 +67,7 @@ Examples:
     )
     .action((options: Options) => runStatus(terminal, options));
   addOutputOption(addAccessOptions(status), 'table');
+  defineLeaderZone(cluster, terminal);
   defineUpgrade(cluster, terminal);
 }
 

@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import { complete, wordsOf, type Candidate } from './completion/candidates.js';
+import { complete, matching, wordsOf, type Candidate } from './completion/candidates.js';
 import { SCRIPTS, type Shell } from './completion/scripts.js';
 import { write, type Terminal } from '../../terminal/output.js';
 import { readContexts } from '../../connect/contexts.js';
@@ -14,8 +14,8 @@ export function defineCompletion(completion: Command, terminal: Terminal, build:
     .addHelpText(
       'after',
       `
-Tab then completes commands, flags, their choices, files and the names of contexts. \`cairn\` has to be
-on the PATH.
+Tab then completes commands, flags, their choices, files, the names of contexts, and the zones of
+the cluster. \`cairn\` has to be on the PATH.
 
 Examples:
   source <(cairn completion bash)       in ~/.bashrc
@@ -33,7 +33,11 @@ async function answer(terminal: Terminal, line: string, build: Build): Promise<s
   const program = await build(words.length > 1 && words[0]!.startsWith('-') ? [...words, 'get'] : words, terminal);
   const contexts = (): Candidate[] =>
     [...readContexts(terminal).byName].map(([word, { url }]) => ({ word, description: url }));
-  const found = complete(program, words, contexts);
+  let found = complete(program, words, contexts);
+  if (found === 'zones') {
+    const { zoneCandidates } = await import('./completion/zones.js');
+    found = matching(await zoneCandidates(words.slice(0, -1), terminal, build), words.at(-1)!);
+  }
   if (typeof found === 'string') return `${found}\n`;
   const lines = found.map(({ word, description }) => `${word}\t${description.replaceAll(/\s+/g, ' ')}\n`);
   return `words\n${lines.join('')}`;

@@ -8,21 +8,13 @@ import { HTTP_SERVERS, type HttpServerName } from '../../../config/options.js';
 import { descriptorLimit } from '../../../platform/descriptor-reserve.js';
 import { chooseServer } from '../../../platform/http/choose-server.js';
 import { glibcVersion } from '../../../platform/http/uws-library.js';
-import { fetchOverview } from './cluster/fetch-status.js';
-import { upgradeState } from './cluster/versions.js';
 import { addOutputOption, dataDirOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
-import { messageOf, UsageError } from '../../exit-code.js';
 import { addTrustOptions } from '../../connect/fetch-node.js';
+import { clusterFindings, type Finding } from './doctor-cluster.js';
 import { format1Warning } from './doctor-format-1.js';
 import { portList, wholeNumber } from '../../input/numbers.js';
 import { colour, warn, writeRows, type Terminal } from '../../terminal/output.js';
 import { addAccessOptions, type AccessOptions } from '../../connect/token-option.js';
-
-interface Finding {
-  readonly check: string;
-  readonly status: 'ok' | 'warn' | 'fail';
-  readonly detail: string;
-}
 
 type Options = OutputOptions &
   AccessOptions & {
@@ -41,7 +33,6 @@ const SLOW_SYNC_P99_MS = 20;
 const LITTLE_SPACE_BYTES = 2 * GIBIBYTE;
 const FEW_DESCRIPTORS = 4096;
 const HTTP_CHECK = 'http library';
-const CLUSTER_CHECK = 'cluster version';
 const PROBE_BYTES = 1 << 20;
 const SECTOR_BYTES = 4096;
 
@@ -61,13 +52,14 @@ export function defineDoctor(doctor: Command, terminal: Terminal): void {
         .default(HTTP_SERVERS.find((name) => name === terminal.environment['CAIRN_HTTP_SERVER']) ?? 'auto'),
     )
     .addOption(new Option('--tls-cert <file>', 'as for the node: TLS can change its HTTP server').env('CAIRN_TLS_CERT'))
-    .option('--management <address>', 'also ask a running cluster whether its upgrade is finished; host:port')
+    .option('--management <address>', 'also check the upgrade and the zones of a running cluster; host:port')
     .addOption(timeoutOption(5000))
     .addHelpText(
       'after',
       `
 The exit code is 1 when something would keep a node from running. A port that is taken is a warning
-only: the node may be running already. So is an upgrade that is not finished.
+only: the node may be running already. So is all that --management finds: an upgrade that is not
+finished, a zone that must not fail, too few or unequal zones, and round trips above 150 ms.
 
 Examples:
   cairn doctor
@@ -79,7 +71,7 @@ Examples:
 }
 
 async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
-  const findings: Finding[] = [
+  const machine: Finding[] = [
     nodeVersion(),
     glibc(),
     httpServer(options),
@@ -88,8 +80,10 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
     ...dataFormat(options.dataDir),
     clock(),
     ...(await Promise.all(options.ports.map((port) => portFinding(options.host, port)))),
-    ...(options.management === undefined ? [] : [await clusterVersion(options.management, options)]),
   ];
+  const { management, timeoutMs } = options;
+  const cluster = management === undefined ? [] : await clusterFindings(management, timeoutMs, options);
+  const findings = [...machine, ...cluster];
   const rows = findings.map(({ check, status, detail }) => [check, status, detail]);
   const raw = findings.map(({ check, status, detail }) => `${status}\t${check}\t${detail}\n`).join('');
   await writeRows(terminal, options.output, findings, ['CHECK', 'STATUS', 'DETAIL'], rows, raw);
@@ -99,22 +93,8 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
     throw new Error(failed.map(({ check, detail }) => `${check}: ${detail}`).join('; '));
   const http = findings.find(({ check }) => check === HTTP_CHECK)!;
   if (options.output === 'table') terminal.stderr.write(`The HTTP port gets ${http.detail}.\n`);
-  const cluster = findings.find(({ check }) => check === CLUSTER_CHECK);
-  if (options.output === 'table' && cluster?.status === 'warn') warn(terminal, cluster.detail);
+  for (const { status, detail } of cluster) if (options.output === 'table' && status === 'warn') warn(terminal, detail);
   terminal.stderr.write(`${colour(terminal, 'green', 'A node can run here.')}\n`);
-}
-
-/** Never a failure: a node can run here whatever the cluster says. */
-async function clusterVersion(management: string, options: Options): Promise<Finding> {
-  const check = CLUSTER_CHECK;
-  try {
-    const state = upgradeState(await fetchOverview(management, options.timeoutMs, options));
-    if (state === null) return { check, status: 'warn', detail: 'the nodes run an earlier release than this command' };
-    return { check, status: state.step === 'done' ? 'ok' : 'warn', detail: state.sentence };
-  } catch (error) {
-    if (error instanceof UsageError) throw error;
-    return { check, status: 'warn', detail: messageOf(error) };
-  }
 }
 
 function nodeVersion(): Finding {

@@ -30,7 +30,7 @@ Examples:
   );
   const add = (name: string, description: string): Command =>
     addManagementOptions(node.command(name).description(description)).setOptionValue('mayOmitToken', true);
-  add('list', 'show nodes, their states and weights').action(async (options: Options) => {
+  add('list', 'show nodes, their states, weights and zones').action(async (options: Options) => {
     const { members } = await callManagement<{ members: MembersStatus | null }>(options, 'GET', '/api/v1/cluster');
     if (members === null)
       throw new NotServingError('the initial nodes of the cluster have not all reached each other yet');
@@ -111,6 +111,11 @@ async function othersThan(
 }
 
 async function show(terminal: Terminal, { output }: Options, nodes: readonly MemberEntry[]): Promise<void> {
-  const rows = nodes.map(({ id, state, weight, address }) => [id, state, String(weight), address]);
-  await writeRows(terminal, output, nodes, ['NODE', 'STATE', 'WEIGHT', 'ADDRESS'], rows);
+  const hasZones = nodes.some(({ zone }) => zone !== undefined);
+  // The zone comes last, so that scripts find the other columns in their places.
+  const rows = nodes.map(({ id, state, weight, address, zone = '-' }) => [
+    ...[id, state, String(weight), address],
+    ...(hasZones ? [zone] : []),
+  ]);
+  await writeRows(terminal, output, nodes, ['NODE', 'STATE', 'WEIGHT', 'ADDRESS', ...(hasZones ? ['ZONE'] : [])], rows);
 }

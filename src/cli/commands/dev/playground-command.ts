@@ -9,10 +9,12 @@ import { colour, table, write, type Terminal } from '../../terminal/output.js';
 import { openHome, type Home } from './playground/home.js';
 import { Playground, quoted, type PlaygroundNode } from './playground/playground.js';
 import { admitAdministrator, makeCertificates, passwordIn, type Administrator } from './playground/secure.js';
+import { zoneList } from './playground/zones.js';
 import { asWrittenTo } from '../../terminal/terminal-guard.js';
 
 type Options = OutputOptions & {
   readonly nodes?: string;
+  readonly zones?: readonly string[];
   readonly port?: number;
   readonly dir?: string;
   readonly keep?: true;
@@ -21,13 +23,17 @@ type Options = OutputOptions & {
 };
 
 const DEFAULT_NODES = 3;
+const MAX_NODES = 9;
 const KEY = 'user:123';
 
 export function definePlayground(playground: Command, terminal: Terminal): void {
   playground
     .addOption(
-      new Option('--nodes <count>', `number of nodes (default: ${DEFAULT_NODES})`).choices(['1', '2', '3', '4', '5']),
+      new Option('--nodes <count>', `number of nodes (default: ${DEFAULT_NODES}, or one for each zone)`).choices(
+        Array.from({ length: MAX_NODES }, (_, i) => String(i + 1)),
+      ),
     )
+    .option('--zones <list>', 'zones that the nodes get in turn, such as a,b,c', (text) => zoneList(text, MAX_NODES))
     .option('--port <first>', 'first of the ports, four for each node; 0: any free ones', wholeNumber(0))
     .option('--dir <path>', 'keep data and logs here (default: a temporary directory, removed at the end)')
     .option('--keep', 'keep the temporary directory')
@@ -49,6 +55,7 @@ Examples:
   cairn playground
   cairn playground --secure                  prints how to log in
   cairn playground --nodes 5 --port 7000
+  cairn playground --zones a,b,c --nodes 6   prints how to lose a zone
   cairn playground --dir ./playground        the next run has the same data and ports
   cairn playground -- --memtable-size-mb 100 --log-level debug`,
     )
@@ -63,7 +70,8 @@ async function runPlayground(terminal: Terminal, serveFlags: readonly string[], 
     directory: options.dir ?? null,
     keep: options.keep === true,
     nodes: options.nodes === undefined ? undefined : Number(options.nodes),
-    defaultNodes: DEFAULT_NODES,
+    defaultNodes: options.zones?.length ?? DEFAULT_NODES,
+    zones: options.zones,
     firstPort: options.port,
     secure: options.secure === true,
   });
@@ -143,10 +151,20 @@ async function tell(
   } else if (output === 'raw') {
     await write(terminal, nodes.map(({ http }) => `${http}\n`).join(''));
   } else {
-    const rows = nodes.map(({ id, http, management, client, pid, dataDir }) => [
+    const rows = nodes.map(({ zone, id, http, management, client, pid, dataDir }) => [
+      ...(zone === undefined ? [] : [zone]),
       ...[id, http, management, client, String(pid), dataDir],
     ]);
-    await write(terminal, table(['NODE', 'HTTP', 'MANAGEMENT', 'CLIENT', 'PID', 'DATA'], rows));
+    const header = [
+      ...(home.zones.length === 0 ? [] : ['ZONE']),
+      'NODE',
+      'HTTP',
+      'MANAGEMENT',
+      'CLIENT',
+      'PID',
+      'DATA',
+    ];
+    await write(terminal, table(header, rows));
     await write(terminal, `\n${examples(nodes, commandName(terminal.environment), administrator)}\n`);
     if (administrator !== null) await write(terminal, `${consoleLogin(nodes[0]!, administrator)}\n`);
   }
@@ -173,11 +191,23 @@ export function examples(
     `${curl} ${last.http}/api/v1/kv/${KEY}`,
     `${cairn} get ${KEY}`,
     `${cairn} cluster status`,
-    ...(nodes.length < 3 ? [] : [`kill -9 ${last.pid}    # ${last.id} dies, the others go on`]),
+    ...(first.zone === undefined ? [] : [`${cairn} cluster leader-zone ${first.zone}`]),
+    ...failureExample(nodes),
   ];
   // In another directory npx would install a foreign package of that name.
   const where = cairn === 'cairn' ? 'another terminal' : 'another terminal, in the same directory';
   return `Try, in ${where}:\n${lines.map((line) => `  ${line}\n`).join('')}`;
+}
+
+/** Kills what the cluster can lose: a zone, or else a node. */
+function failureExample(nodes: readonly PlaygroundNode[]): string[] {
+  const zones = [...new Set(nodes.map(({ zone }) => zone))];
+  if (zones.length >= 3) {
+    const pids = nodes.filter(({ zone }) => zone === zones.at(-1)).map(({ pid }) => pid);
+    return [`kill -9 ${pids.join(' ')}    # zone ${zones.at(-1)!} dies, the others go on`];
+  }
+  const last = nodes.at(-1)!;
+  return nodes.length < 3 ? [] : [`kill -9 ${last.pid}    # ${last.id} dies, the others go on`];
 }
 
 function consoleLogin({ management }: PlaygroundNode, { caFile, user, passwordFile }: Administrator): string {

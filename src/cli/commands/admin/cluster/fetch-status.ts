@@ -1,5 +1,6 @@
 import type { ClusterStatus } from '../../../../api/management/cluster-status.js';
 import type { NodeStatuses } from '../../../../api/management/node-statuses.js';
+import type { ZoneStatus } from '../../../../cluster/zones/zone-status.js';
 import { NotServingError, UsageError } from '../../../exit-code.js';
 import { AuthError } from '../../../../client/errors.js';
 import { errorOf, reasonOf } from '../../../connect/call-http.js';
@@ -25,10 +26,12 @@ export async function fetchOverview(
   const unreachable = new Map<string, string>();
   const failures: { endpoint: string; reason: string }[] = [];
   const refusals: AuthError[] = [];
+  const responses: NodeStatuses[] = [];
   await Promise.all(
     urls.map(async (url, i) => {
       try {
         const statuses = await fetchStatuses(url, timeoutMs, access);
+        responses.push(statuses);
         for (const status of statuses.items) answers.set(`${status.clusterId} ${status.nodeId}`, status);
         for (const { id, reason } of statuses.unreachable) unreachable.set(id, reason);
       } catch (error) {
@@ -48,7 +51,17 @@ export async function fetchOverview(
   if (clusters.size > 1) {
     throw new UsageError(`expected nodes of one cluster, found ${clusters.size}: ${[...clusters.values()].join(', ')}`);
   }
-  return overviewOf(statuses, unreachable, failures);
+  const zones = zonesOf(responses);
+  return { ...overviewOf(statuses, unreachable, failures), ...(zones !== undefined && { zones }) };
+}
+
+/**
+ * The node that reaches the most others is believed. If it runs a release without zones, it still
+ * passes on what newer nodes say.
+ */
+function zonesOf(responses: readonly NodeStatuses[]): ZoneStatus | undefined {
+  const inOrder = responses.toSorted((a, b) => b.items.length - a.items.length);
+  return inOrder.flatMap((response) => [response, ...response.items]).find(({ zones }) => zones !== undefined)?.zones;
 }
 
 async function fetchStatuses(url: URL, timeoutMs: number, access: AccessOptions): Promise<NodeStatuses> {

@@ -1,6 +1,7 @@
 import type { ClusterStatus, NodeEntry, PartitionEntry } from '../../../../api/management/cluster-status.js';
 import type { MembersStatus } from '../../../../api/management/members.js';
 import { LOWEST_VERSION } from '../../../../base/versions.js';
+import type { ZoneStatus } from '../../../../cluster/zones/zone-status.js';
 
 export interface NodeView extends Omit<NodeEntry, 'storage'> {
   /** Whether the node itself has answered. */
@@ -41,6 +42,8 @@ export interface Overview {
   readonly moving: number;
   /** Given addresses that did not answer, and why. */
   readonly failures: readonly { readonly endpoint: string; readonly reason: string }[];
+  /** Absent while no node has a zone. */
+  readonly zones?: ZoneStatus;
 }
 
 /**
@@ -110,8 +113,10 @@ function nodeOf(
   const trips = entries.flatMap(({ roundTripMs }) => roundTripMs ?? []);
   const { storage: _, ...said } = own ?? entries[0]!;
   const reason = own === undefined ? unreachable.get(id) : undefined;
+  const zone = said.zone ?? entries.find((entry) => entry.zone !== undefined)?.zone;
   return {
     ...said,
+    ...(zone === undefined ? {} : { zone }),
     state,
     answered: own !== undefined,
     ...(reason === undefined ? {} : { reason }),

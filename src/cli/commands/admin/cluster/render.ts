@@ -1,5 +1,6 @@
 import { table } from '../../../terminal/output.js';
 import type { GroupView, NodeView, Overview } from './overview.js';
+import { byZone, renderZones } from './render-zones.js';
 import { upgradeState } from './versions.js';
 
 const MEBIBYTE = 1 << 20;
@@ -8,11 +9,11 @@ const NODE_COLUMNS = ['NODE', 'STATE', 'LEADS', 'ROUND TRIP', 'VERSION', 'CAN RU
 const MAX_GROUPS = 5;
 
 /**
- * Says what is wrong, then lists the nodes, then the partitions: all of them, or a few of those in
- * trouble.
+ * Says what is wrong, then lists the nodes, their zones, and the partitions: all of them, or a few
+ * of those in trouble.
  */
 export function renderOverview(overview: Overview, allGroups: boolean, nowMs: number): string {
-  const { clusterId, revision, nodes, groups, waiting, moving } = overview;
+  const { clusterId, revision, groups, waiting, moving, zones } = overview;
   const isMoving = waiting + moving > 0;
   const unhealthy = unhealthyGroups(overview);
   const shown = allGroups ? groups : unhealthy.slice(0, MAX_GROUPS);
@@ -20,10 +21,8 @@ export function renderOverview(overview: Overview, allGroups: boolean, nowMs: nu
   const parts = [
     causes(overview),
     `cluster ${clusterId}, revision ${revision}\n${upgrade === null ? '' : `${upgrade.sentence}\n`}`,
-    table(
-      [...NODE_COLUMNS, ...(isMoving ? ['TO COME', 'TO GO'] : [])],
-      nodes.map((node) => [...nodeRow(node, nowMs), ...(isMoving ? [String(node.toCome), String(node.toGo)] : [])]),
-    ),
+    nodeTable(overview, isMoving, nowMs),
+    zones === undefined ? '' : renderZones(zones),
     `${groupsInWords(overview)}\n`,
     ...(isMoving ? [`partitions that move to other nodes: ${moving} now, ${waiting} waiting\n`] : []),
   ];
@@ -33,6 +32,18 @@ export function renderOverview(overview: Overview, allGroups: boolean, nowMs: nu
     parts.push(table(['PARTITION', 'LEADER', 'TERM', 'COMMITTED', 'LAG'], shown.map(groupRow)) + more);
   }
   return parts.filter((part) => part !== '').join('\n');
+}
+
+function nodeTable({ nodes, zones }: Overview, isMoving: boolean, nowMs: number): string {
+  const hasZones = zones !== undefined;
+  return table(
+    [...(hasZones ? ['ZONE'] : []), ...NODE_COLUMNS, ...(isMoving ? ['TO COME', 'TO GO'] : [])],
+    byZone(nodes).map((node) => [
+      ...(hasZones ? [node.zone ?? '-'] : []),
+      ...nodeRow(node, nowMs),
+      ...(isMoving ? [String(node.toCome), String(node.toGo)] : []),
+    ]),
+  );
 }
 
 /** The nodes that are silent, and what follows from that; '' if all answer. */

@@ -5,8 +5,8 @@ export interface Candidate {
   readonly description: string;
 }
 
-/** The shell itself completes files and folders. */
-export type Completion = 'files' | 'folders' | readonly Candidate[];
+/** The shell itself completes files and folders. Only the cluster knows its zones. */
+export type Completion = 'files' | 'folders' | 'zones' | readonly Candidate[];
 
 /** Names of values, as in `--tls-ca <file>`. */
 const FILES = /\bfiles?\b|^(?:target|path)$|backup$|^command$/;
@@ -36,6 +36,7 @@ export function complete(program: Command, words: readonly string[], contexts: (
     const name = 'flags' in source ? (/[<[](.*)[>\]]/.exec(source.flags)?.[1] ?? '') : source.name();
     if (source.argChoices !== undefined) return matching(source.argChoices.map(plain), begin);
     if (name === 'context') return matching(contexts(), begin);
+    if (command.name() === 'leader-zone' && name === 'zone') return 'zones';
     if (FOLDERS.test(source.name())) return 'folders';
     return FILES.test(name) ? 'files' : [];
   };
@@ -95,6 +96,6 @@ function plain(word: string): Candidate {
   return { word, description: '' };
 }
 
-function matching(candidates: readonly Candidate[], begin: string): Candidate[] {
+export function matching(candidates: readonly Candidate[], begin: string): Candidate[] {
   return candidates.filter(({ word }) => word.startsWith(begin));
 }

@@ -6,6 +6,7 @@ import { DataDirectoryLock } from '../../../../platform/data-directory-lock.js';
 import { NodeSyncDisk } from '../../../../platform/node-disk.js';
 import { UsageError } from '../../../exit-code.js';
 import { checkPorts, choosePorts, PORT_NAMES, type Ports } from './addresses.js';
+import { checkNodesFor } from './zones.js';
 
 const PLAN_FILE = 'playground.json';
 
@@ -21,12 +22,16 @@ export interface HomeOptions {
   readonly firstPort: number | undefined;
   /** This applies to a new directory. One of an earlier run stays as it is. */
   readonly secure?: boolean;
+  /** Undefined: those that the directory has, or none for a new one. */
+  readonly zones?: readonly string[] | undefined;
 }
 
 /** Where a playground lives: below one directory, a folder and a log file for each node. */
 export interface Home {
   readonly directory: string;
   readonly ports: readonly Ports[];
+  /** The nodes get these zones in turn. It is empty for nodes without zones. */
+  readonly zones: readonly string[];
   readonly staysBehind: boolean;
   /** The nodes have TLS and authentication. */
   readonly isSecure: boolean;
@@ -52,12 +57,16 @@ export async function openHome(options: HomeOptions): Promise<Home> {
       `--secure: ${given} has a playground without it; leave --secure out, or take another directory`,
     );
   }
+  const zones = (plan === null ? options.zones : plan.zones) ?? [];
   if (known !== null) {
+    refuseOther('--zones', options.zones?.join(), zones.join() || 'no zones', given!);
     refuseOther('--nodes', options.nodes, known.length, given!);
     refuseOther('--port', options.firstPort, known[0]!.http, given!);
     await checkPorts(known);
   }
-  const ports = known ?? (await choosePorts(options.nodes ?? options.defaultNodes, options.firstPort));
+  const nodes = known?.length ?? options.nodes ?? options.defaultNodes;
+  checkNodesFor(zones, nodes);
+  const ports = known ?? (await choosePorts(nodes, options.firstPort));
   const directory = given ?? mkdtempSync(path.join(tmpdir(), 'cairn-playground-'));
   const staysBehind = given !== null || options.keep;
   if (known === null) {
@@ -65,7 +74,7 @@ export async function openHome(options: HomeOptions): Promise<Home> {
       makeDirectoryDurablySync(new NodeSyncDisk(), directory);
       writeFileSync(
         path.join(directory, PLAN_FILE),
-        `${JSON.stringify({ nodes: ports, ...(isSecure && { secure: true }) })}\n`,
+        `${JSON.stringify({ nodes: ports, ...(isSecure && { secure: true }), ...(zones.length > 0 && { zones }) })}\n`,
       );
     } catch (error) {
       throw new UsageError(`${directory} can't be used: ${(error as Error).message}`);
@@ -78,6 +87,7 @@ export async function openHome(options: HomeOptions): Promise<Home> {
   return {
     directory,
     ports,
+    zones,
     staysBehind,
     isSecure,
     dataDirectory,
@@ -104,7 +114,12 @@ function isInUse(data: string): boolean {
   }
 }
 
-function refuseOther(flag: string, wanted: number | undefined, known: number, directory: string): void {
+function refuseOther<T extends number | string>(
+  flag: string,
+  wanted: T | undefined,
+  known: T,
+  directory: string,
+): void {
   if (wanted === undefined || wanted === known) return;
   throw new UsageError(
     `${flag} ${wanted}: ${directory} has a playground with ${known}; leave ${flag} out, or take another directory`,
@@ -114,6 +129,7 @@ function refuseOther(flag: string, wanted: number | undefined, known: number, di
 interface Plan {
   readonly nodes: Ports[];
   readonly secure?: true;
+  readonly zones?: readonly string[];
 }
 
 /** Null when no playground was here before. */
@@ -122,10 +138,12 @@ function readPlan(directory: string): Plan | null {
   if (!existsSync(file)) return null;
   try {
     const plan = JSON.parse(readFileSync(file, 'utf8')) as Plan;
-    const { nodes } = plan;
+    const { nodes, zones = [] } = plan;
     const isWhole = (ports: Ports): boolean => PORT_NAMES.every((name) => Number.isInteger(ports[name]));
     if (!Array.isArray(nodes) || nodes.length === 0 || !nodes.every(isWhole))
       throw new Error('expected ports of nodes');
+    if (!Array.isArray(zones) || !zones.every((zone) => typeof zone === 'string'))
+      throw new Error('expected names of zones');
     return plan;
   } catch (error) {
     throw new UsageError(`${file} is not from a playground: ${(error as Error).message}`);

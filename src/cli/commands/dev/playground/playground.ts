@@ -1,3 +1,4 @@
+import type { ClusterStatus } from '../../../../api/management/cluster-status.js';
 import { OPTIONS } from '../../../../config/options.js';
 import { commandName } from '../../../command-name.js';
 import { fetchNode } from '../../../connect/fetch-node.js';
@@ -6,6 +7,7 @@ import type { Home } from './home.js';
 import { readLogLine } from './log-line.js';
 import { NodeProcess } from './node-process.js';
 import { caFileOf, tlsFlags } from './secure.js';
+import { isSpread } from './zones.js';
 
 const READY_LIMIT_MS = 60_000;
 const READY_POLL_MS = 100;
@@ -31,6 +33,7 @@ export interface PlaygroundOptions {
 
 export interface PlaygroundNode {
   readonly id: string;
+  readonly zone?: string;
   readonly http: string;
   readonly management: string;
   readonly client: string;
@@ -57,9 +60,11 @@ export class Playground {
     const inherited = { ...SMALL_NODE, ...Object.fromEntries(settings) };
     this.#processes = home.ports.map(({ http, management, client, peer }, i) => {
       const nodeId = ids[i]!;
+      const zone = zoneOf(home, i);
       const flags = [
         ...serveFlags,
         ...['--node-id', nodeId, '--data-dir', home.dataDirectory(nodeId)],
+        ...(zone === undefined ? [] : [`--${OPTIONS.zone.flag}`, zone]),
         ...['--http-port', String(http), '--management-port', String(management)],
         ...['--client-port', String(client), '--peer-port', String(peer)],
         ...(ids.length === 1 ? [] : [`--${OPTIONS.cluster.flag}`, members]),
@@ -83,8 +88,10 @@ export class Playground {
     const scheme = home.isSecure ? 'https' : 'http';
     return this.#processes.map(({ nodeId, pid }, i) => {
       const { http, management, client, peer } = home.ports[i]!;
+      const zone = zoneOf(home, i);
       return {
         id: nodeId,
+        ...(zone !== undefined && { zone }),
         http: `${scheme}://${HOST}:${http}`,
         management: `${scheme}://${HOST}:${management}`,
         client: `${HOST}:${client}`,
@@ -96,33 +103,44 @@ export class Playground {
   }
 
   /**
-   * Resolves when all nodes serve; rejects when one ends before that, or when it takes too long.
+   * Resolves when all nodes serve and their replicas are spread over the zones. Rejects when a node
+   * ends before that, or when it takes too long.
    */
   async ready(): Promise<void> {
     const waiting = new Map(this.nodes.map(({ id, management }) => [id, management]));
     const until = performance.now() + READY_LIMIT_MS;
-    const { home } = this.#options;
-    const trust = home.isSecure ? { tlsCa: caFileOf(home) } : {};
     let found = '';
     while (waiting.size > 0) {
       const dead = this.#processes.find(({ hasEnded }) => hasEnded);
       if (dead !== undefined) throw new Error(`node ${dead.nodeId} ended before the playground was ready`);
       for (const [id, management] of waiting) {
-        const [answer, body] = await fetchNode(
-          new URL('/readyz', management),
-          { signal: AbortSignal.timeout(1000) },
-          trust,
-        )
-          .then(async (response) => [response.ok, await response.text()] as const)
-          .catch((error: Error) => [false, error.message] as const);
-        if (answer) waiting.delete(id);
-        else found = `${id}: ${body}`;
+        const problem = await this.#problemOf(management).catch((error: Error) => error.message);
+        if (problem === null) waiting.delete(id);
+        else found = `${id}: ${problem}`;
       }
       if (performance.now() > until) {
         throw new Error(`expected all nodes to be ready within ${READY_LIMIT_MS / 1000} s, found ${found}`);
       }
       if (waiting.size > 0) await new Promise((resolve) => setTimeout(resolve, READY_POLL_MS));
     }
+  }
+
+  /** Why a node is not ready, or null. */
+  async #problemOf(management: string): Promise<string | null> {
+    const { home } = this.#options;
+    const trust = home.isSecure ? { tlsCa: caFileOf(home) } : {};
+    const get = async (path: string): Promise<{ ok: boolean; body: string }> => {
+      const response = await fetchNode(new URL(path, management), { signal: AbortSignal.timeout(1000) }, trust);
+      return { ok: response.ok, body: await response.text() };
+    };
+    const readiness = await get('/readyz');
+    if (!readiness.ok) return readiness.body;
+    if (home.zones.length === 0) return null;
+    const { ok, body } = await get('/api/v1/cluster');
+    // Only a cluster of an earlier run asks for a token, and that run has waited.
+    if (!ok) return null;
+    const status = JSON.parse(body) as ClusterStatus;
+    return isSpread(status) ? null : (status.zones?.summary ?? 'no zones');
   }
 
   /** Stops one node after the other, so that each can hand its leaderships to the others. */
@@ -154,6 +172,10 @@ export class Playground {
         `To start it again: ${cairn} serve ${flags.map(quoted).join(' ')}`,
     );
   }
+}
+
+function zoneOf({ zones }: Home, index: number): string | undefined {
+  return zones.length === 0 ? undefined : zones[index % zones.length];
 }
 
 /** Quotes a word for a shell. */

@@ -1,0 +1,61 @@
+import type { Command } from 'commander';
+import type { ClusterStatus } from '../../../../api/management/cluster-status.js';
+import type { ZoneStatus } from '../../../../cluster/zones/zone-status.js';
+import { FEATURE_VERSIONS } from '../../../../base/versions.js';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../../connect/call-management.js';
+import { UsageError } from '../../../exit-code.js';
+import { say, writeRows, type Terminal } from '../../../terminal/output.js';
+
+type Options = ManagementOptions & { readonly unset?: true };
+
+export function defineLeaderZone(cluster: Command, terminal: Terminal): void {
+  const command = cluster
+    .command('leader-zone')
+    .description('show or set the zone whose nodes lead all partitions')
+    .argument('[zone]', 'a zone that nodes of the cluster have (cairn serve --zone)')
+    .option('--unset', 'spread the leaders over all zones again')
+    .addHelpText(
+      'after',
+      `
+Choose the zone of your application: a write there takes one round trip to the nearest other zone.
+While the leader zone is down, the other zones lead. The leaders move within seconds after the
+command has returned.
+
+A change needs an administrator. The exit code is 2 when the cluster has no such zone.
+
+Examples:
+  cairn cluster leader-zone
+  cairn cluster leader-zone eu
+  cairn cluster leader-zone --unset`,
+    )
+    .action((zone: string | undefined, options: Options) => runLeaderZone(terminal, zone, options));
+  addManagementOptions(command).setOptionValue('mayOmitToken', true);
+}
+
+async function runLeaderZone(terminal: Terminal, wanted: string | undefined, options: Options): Promise<void> {
+  if (wanted !== undefined && options.unset === true) throw new UsageError('expected a zone or --unset, found both');
+  const zones = await fetchZones(options);
+  const isChange = wanted !== undefined || options.unset === true;
+  const zone = isChange ? (wanted ?? null) : (zones?.leaderZone ?? null);
+  if (isChange) await callManagement(options, 'PUT', '/api/v1/cluster/leader-zone', { zone });
+  await writeRows(
+    terminal,
+    options.output,
+    { zone },
+    ['LEADER ZONE'],
+    [[zone ?? '-']],
+    zone === null ? '' : `${zone}\n`,
+  );
+  if (isChange || zone !== null || options.output !== 'table') return;
+  const names = zones?.items.map(({ name }) => name).join(', ');
+  say(terminal, names === undefined ? 'No node has a zone: see `cairn serve --zone`.' : `The zones are ${names}.`);
+}
+
+/** Null: no node has a zone. Rejects if the node runs a release without zones. */
+export async function fetchZones(options: ManagementOptions): Promise<ZoneStatus | null> {
+  const { nodeId, nodes, zones } = await callManagement<ClusterStatus>(options, 'GET', '/api/v1/cluster');
+  if ((nodes[0]?.highestVersion ?? 0) >= FEATURE_VERSIONS.zones) return zones ?? null;
+  throw new Error(
+    `node ${nodeId} runs a release without zones: restart all nodes with this release, then run \`cairn cluster upgrade\``,
+  );
+}
