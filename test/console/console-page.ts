@@ -26,6 +26,8 @@ const REFUSED_CALL = /^Failed to load resource: the server responded with a stat
 export interface ConsolePageOptions {
   /** Default 1. They are called n1, n2 and n3, and the page comes from n1. */
   readonly nodes?: 1 | 3;
+  /** The zone of each node. Only `openConsole` takes it. */
+  readonly zones?: Readonly<Record<string, string>>;
   /** What the address has behind the host, for example `#/data?prefix=user:`. Default: nothing. */
   readonly view?: string;
   /** Such as `{ colorScheme: 'dark', viewport: { width: 390, height: 844 } }`. */
@@ -59,9 +61,13 @@ after(async () => {
   for (const cleanUp of sharedCleanUps.reverse()) await cleanUp();
 });
 
-async function startCluster(nodes: number, directory: string, atEnd: (stop: () => unknown) => void): Promise<Cluster> {
+async function startCluster(
+  { nodes = 1, zones = {} }: Pick<ConsolePageOptions, 'nodes' | 'zones'>,
+  directory: string,
+  atEnd: (stop: () => unknown) => void,
+): Promise<Cluster> {
   const names = NODES.slice(0, nodes);
-  const cluster = await Cluster.start(directory, { members: names, requestTimeout: '5s' });
+  const cluster = await Cluster.start(directory, { members: names, requestTimeout: '5s', zones });
   atEnd(() => cluster.stopAll());
   for (const name of names) {
     await until(`${name} is ready`, async () => (await cluster.manage(name, '/readyz')).status === 200);
@@ -72,13 +78,13 @@ async function startCluster(nodes: number, directory: string, atEnd: (stop: () =
   return cluster;
 }
 
-async function emptySharedCluster(nodes: number): Promise<Cluster> {
+async function emptySharedCluster(nodes: 1 | 3): Promise<Cluster> {
   if (!sharedClusters.has(nodes)) {
     const directory = fs.mkdtempSync(join(tmpdir(), 'cairn-console-'));
     sharedCleanUps.push(() => fs.rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
     sharedClusters.set(
       nodes,
-      startCluster(nodes, directory, (stop) => sharedCleanUps.push(stop)),
+      startCluster({ nodes }, directory, (stop) => sharedCleanUps.push(stop)),
     );
   }
   const cluster = await sharedClusters.get(nodes)!;
@@ -100,7 +106,7 @@ export async function openSharedConsole(t: TestContext, options: ConsolePageOpti
 
 /** Starts nodes on a loopback address of their own, and opens the console in a browser. Both end with the test. */
 export async function openConsole(t: TestContext, options: ConsolePageOptions = {}): Promise<ConsolePage> {
-  const cluster = await startCluster(options.nodes ?? 1, temporaryDirectory(t), (stop) => afterwards(t, stop));
+  const cluster = await startCluster(options, temporaryDirectory(t), (stop) => afterwards(t, stop));
   return openPage(t, cluster, options);
 }
 

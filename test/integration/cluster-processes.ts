@@ -24,6 +24,8 @@ export interface ClusterOptions {
   readonly partitions?: number;
   /** The default is so long that a busy machine does not reach it. */
   readonly requestTimeout?: string;
+  /** The zone of each node that has one. */
+  readonly zones?: Readonly<Record<string, string>>;
 }
 
 /** Real nodes in directories of their own, three unless told. */
@@ -38,6 +40,7 @@ export class Cluster {
   readonly #host: string;
   readonly #firstPort: number;
   readonly #requestTimeout: string;
+  readonly #zones: Readonly<Record<string, string>>;
 
   private constructor(directory: string, host: string, firstPort: number, options: ClusterOptions) {
     this.names = options.members ?? NODES;
@@ -46,6 +49,7 @@ export class Cluster {
     this.#host = host;
     this.#firstPort = firstPort;
     this.#requestTimeout = options.requestTimeout ?? '30s';
+    this.#zones = options.zones ?? {};
   }
 
   static async start(directory: string, options: ClusterOptions = {}): Promise<Cluster> {
@@ -67,6 +71,8 @@ export class Cluster {
   flags(name: string): string[] {
     const peerPort = String(this.#peerPort(name));
     const settings = ['--partitions', String(this.partitions), '--request-timeout', this.#requestTimeout];
+    const zone = this.#zones[name];
+    if (zone !== undefined) settings.push('--zone', zone);
     return ['--node-id', name, '--peer-port', peerPort, '--cluster', this.members, ...settings];
   }
 

@@ -1,4 +1,5 @@
 // What the management port answers (docs/reference/http-api.md).
+import type { ZoneStatus } from '../../cluster/zones/zone-status.js';
 
 /** The response of `GET /api/v1/cluster`: the cluster as one of its nodes knows it. */
 export interface NodeView {
@@ -42,6 +43,8 @@ export interface Member {
 }
 
 export interface NodeViews {
+  /** Absent while no node has a zone. */
+  readonly zones?: ZoneStatus;
   /** The node that was asked comes first. */
   readonly items: readonly NodeView[];
   readonly unreachable: readonly { readonly id: string; readonly reason: string }[];

@@ -2,6 +2,7 @@ import type { Histories, NodeViews, Sample, SlowRequest } from './cluster-answer
 import { request, requestJson } from './request.js';
 
 const CLUSTER = '/api/v1/cluster';
+export const LEADER_ZONE = `${CLUSTER}/leader-zone`;
 
 export function readCluster(signal: AbortSignal): Promise<NodeViews> {
   return requestJson('GET', `${CLUSTER}/nodes`, { signal });
@@ -30,6 +31,10 @@ export async function removeNode(id: string): Promise<void> {
 
 export async function lead(partition: number, node: string): Promise<void> {
   await request('POST', `${CLUSTER}/partitions/${partition}/leader`, { body: JSON.stringify({ node }) });
+}
+
+export async function setLeaderZone(zone: string | null): Promise<void> {
+  await request('PUT', LEADER_ZONE, { body: JSON.stringify({ zone }) });
 }
 
 export async function compactTables(): Promise<{ readonly durationMs: number }> {

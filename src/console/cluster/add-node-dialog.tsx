@@ -1,6 +1,8 @@
 import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
 import { Code } from '../code/code-block.js';
 import { Dialog } from '../parts/dialog.js';
+import { Field } from '../parts/fields.js';
 import type { ClusterState } from './health.js';
 import { joining } from './join-command.js';
 
@@ -12,7 +14,13 @@ export function AddNodeDialog({
   readonly state: ClusterState;
   readonly onClose: () => void;
 }): JSX.Element {
-  const { isReachable, command } = joining(state.nodes, location);
+  const zones = state.zones?.items ?? [];
+  const [zone, setZone] = useState(zones.toSorted((a, b) => a.weight - b.weight)[0]?.name ?? '');
+  const { isReachable, command } = joining(
+    state.nodes,
+    location,
+    zones.length === 0 ? null : zone.trim() || 'ITS_ZONE',
+  );
   const isSecure = location.protocol === 'https:';
   return (
     <Dialog title="Add a node" onClose={onClose} isWide>
@@ -32,6 +40,15 @@ export function AddNodeDialog({
           <p>This cluster has only loopback addresses, so a new node can join only on the same machine:</p>
         )}
         <Code text={command} label="Copy the command" />
+        {zones.length > 0 && (
+          <Field
+            label="Zone"
+            value={zone}
+            onInput={setZone}
+            suggestions={zones.map(({ name }) => name)}
+            hint="Where the new node runs: a zone of the cluster, or a new one. Zones should be of equal size."
+          />
+        )}
         <p>
           The node joins by itself, and takes over its part of the data while the cluster serves. This page shows how
           far that is.

@@ -17,6 +17,7 @@ import { NodeTable } from './node-table.js';
 import { PartitionMap } from './partition-map.js';
 import { SlowRequests } from './slow-requests.js';
 import { UpgradeReminder } from './upgrade-reminder.js';
+import { ZoneTable } from './zone-table.js';
 
 export function ClusterView(): JSX.Element {
   const [dialog, setDialog] = useState<'compact' | 'add' | null>(null);
@@ -47,6 +48,7 @@ export function ClusterView(): JSX.Element {
         </Button>
       </PageHead>
       <UpgradeReminder state={state} />
+      {state.zones !== null && <ZoneTable zones={state.zones} />}
       <NodeTable state={state} />
       <LastHour state={state} />
       <PartitionMap state={state} />

@@ -1,3 +1,4 @@
+import type { ZoneStatus } from '../../cluster/zones/zone-status.js';
 import type { Member, NodeViews } from '../api/cluster-answers.js';
 
 /** The cluster version of release 21ecdda, whose nodes report none. */
@@ -6,6 +7,7 @@ const UNREPORTED_VERSION = 5;
 /** A node as all others together know it. */
 export interface NodeState {
   readonly id: string;
+  readonly zone: string | null;
   readonly state: 'serving' | 'not ready' | 'no answer';
   /** Why it does not answer. */
   readonly reason: string | null;
@@ -41,6 +43,8 @@ export interface ClusterState {
   /** Partitions that still have to move, and those under way. */
   readonly waiting: number;
   readonly moving: number;
+  /** Null while no node has a zone. */
+  readonly zones: ZoneStatus | null;
 }
 
 export interface Health {
@@ -50,7 +54,7 @@ export interface Health {
 }
 
 /** Puts together what the nodes have answered. A leader knows most about its partition. */
-export function clusterState({ items, unreachable }: NodeViews): ClusterState {
+export function clusterState({ items, unreachable, zones }: NodeViews): ClusterState {
   const own = items[0]!;
   const partitions = own.partitions.map(({ partition }, i): PartitionState => {
     const views = items.flatMap((item) => item.partitions[i] ?? []);
@@ -74,6 +78,7 @@ export function clusterState({ items, unreachable }: NodeViews): ClusterState {
       const seen = own.nodes.find((node) => node.id === id);
       return {
         id,
+        zone: zones?.items.find((zone) => zone.nodes.includes(id))?.name ?? null,
         state: itself === undefined ? 'no answer' : itself.state === 'serving' ? 'serving' : 'not ready',
         reason: unreachable.find((node) => node.id === id)?.reason ?? null,
         leads: partitions.filter(({ leader }) => leader === id).length,
@@ -95,11 +100,12 @@ export function clusterState({ items, unreachable }: NodeViews): ClusterState {
     partitions,
     waiting: own.members?.waiting ?? 0,
     moving: own.members?.moving ?? 0,
+    zones: zones ?? null,
   };
 }
 
 /** The state in one sentence, the worst first. */
-export function healthOf({ nodes, partitions, waiting, moving }: ClusterState): Health {
+export function healthOf({ nodes, partitions, waiting, moving, zones }: ClusterState): Health {
   const silent = nodes.filter(({ state }) => state === 'no answer').map(({ id }) => id);
   const leaderless = partitions.filter(({ leader }) => leader === null).length;
   const all = `${partitions.length} partitions`;
@@ -149,7 +155,15 @@ export function healthOf({ nodes, partitions, waiting, moving }: ClusterState): 
     fewest < 3
       ? 'With a third node, the cluster also serves while one of them is gone.'
       : 'Any node can fail: the others go on, and no data is lost.';
-  return { level: 'good', sentence: `All ${all} have ${fewest} replicas`, advice };
+  const sentence = `All ${all} have ${fewest} replicas`;
+  if (zones === null) return { level: 'good', sentence, advice };
+  const isSafe = zones.state === 'active' && zones.items.every(({ mayFail }) => mayFail);
+  return { level: isSafe ? 'good' : 'warning', sentence, advice: quotingCommands(zones.summary) };
+}
+
+/** A node sets commands in backticks, and the console in quotes. */
+export function quotingCommands(text: string): string {
+  return text.replaceAll(/`([^`]*)`/g, '“$1”');
 }
 
 /** What is left to do of an upgrade; null when no node can run more than the cluster version. */

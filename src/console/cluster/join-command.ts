@@ -15,10 +15,11 @@ const DEFAULT_PORTS = { http: 8080, management: 8081, client: 9090, peer: 9091 }
 /** Between the ports of two nodes on one machine, as in `cairn playground`. */
 const PORT_STEP = 100;
 
-/** `page` is where the browser has the console from. */
+/** `page` is where the browser has the console from. `zone` is null in a cluster without zones. */
 export function joining(
   nodes: readonly Pick<NodeState, 'id' | 'state' | 'member'>[],
   page: { readonly protocol: string; readonly hostname: string },
+  zone: string | null = null,
 ): Joining {
   const number = Math.max(nodes.length, ...nodes.map(({ id }) => Number(/^n(\d+)$/.exec(id)?.[1] ?? 0))) + 1;
   const name = `n${number}`;
@@ -33,7 +34,7 @@ export function joining(
     ([kind, port]) => `--${kind}-port ${port + PORT_STEP * (number - 1)}`,
   );
   const lines = [
-    `cairn serve --node-id ${name} --data-dir ./data-${name}`,
+    `cairn serve --node-id ${name} --data-dir ./data-${name}${zone === null ? '' : ` --zone ${shell(zone)}`}`,
     ...(isReachable
       ? [`--host ITS_ADDRESS --join ${shell(reachable.slice(0, 2).join(',') || 'NODE_ADDRESS:9091')}`, safety]
       : [ports.join(' '), `--join ${shell(all.slice(0, 2).join(','))}`, ...(isSecure ? [safety] : [])]),

@@ -41,59 +41,75 @@ export function NodeTable({ state }: { readonly state: ClusterState }): JSX.Elem
               <span class="hidden">Actions</span>
             </th>
           </TableHead>
-          <tbody>
-            {failedFirst.map((node) => (
-              <tr key={node.id}>
-                <th scope="row">
-                  <span class={`node-dot ${colorOf(state, node.id)}`} aria-hidden="true" />
-                  {node.id}
-                  {node.id === state.asked && <small>this node</small>}
-                </th>
-                <td title={node.reason ?? undefined}>
-                  <StateLabel node={node} />
-                </td>
-                <td class="number">{node.leads}</td>
-                <td class="number">{node.replicas}</td>
-                <td class="number">{node.lag === 0 ? '0' : count(node.lag, 'entry', 'entries')}</td>
-                <td class="number">{node.roundTripMs === null ? '–' : `${node.roundTripMs.toFixed(1)} ms`}</td>
-                <td class="number">{node.sizeBytes === null ? '–' : bytes(node.sizeBytes)}</td>
-                <td class="number">{node.startedAtMs === null ? '–' : roughly(now - node.startedAtMs)}</td>
-                <td>
-                  {node.version ?? '–'}
-                  {node.highestVersion !== null && node.highestVersion > state.clusterVersion && (
-                    <small>can run {node.highestVersion}</small>
-                  )}
-                </td>
-                <td class="row-actions">
-                  {node.member?.state === 'active' ? (
-                    <Button kind="quiet" blocked={blocked} onClick={() => setPlanned({ what: 'drain', node })}>
-                      Drain
-                    </Button>
-                  ) : (
+          {byZone(failedFirst).map(([zone, nodes]) => (
+            <tbody key={zone ?? ''}>
+              {state.zones !== null && (
+                <tr class="row-group">
+                  <th scope="rowgroup" colSpan={Object.keys(COLUMNS).length + 1}>
+                    {zone === null ? 'Without a zone' : `Zone ${zone}`}
+                  </th>
+                </tr>
+              )}
+              {nodes.map((node) => (
+                <tr key={node.id}>
+                  <th scope="row">
+                    <span class={`node-dot ${colorOf(state, node.id)}`} aria-hidden="true" />
+                    {node.id}
+                    {node.id === state.asked && <small>this node</small>}
+                  </th>
+                  <td title={node.reason ?? undefined}>
+                    <StateLabel node={node} />
+                  </td>
+                  <td class="number">{node.leads}</td>
+                  <td class="number">{node.replicas}</td>
+                  <td class="number">{node.lag === 0 ? '0' : count(node.lag, 'entry', 'entries')}</td>
+                  <td class="number">{node.roundTripMs === null ? '–' : `${node.roundTripMs.toFixed(1)} ms`}</td>
+                  <td class="number">{node.sizeBytes === null ? '–' : bytes(node.sizeBytes)}</td>
+                  <td class="number">{node.startedAtMs === null ? '–' : roughly(now - node.startedAtMs)}</td>
+                  <td>
+                    {node.version ?? '–'}
+                    {node.highestVersion !== null && node.highestVersion > state.clusterVersion && (
+                      <small>can run {node.highestVersion}</small>
+                    )}
+                  </td>
+                  <td class="row-actions">
+                    {node.member?.state === 'active' ? (
+                      <Button kind="quiet" blocked={blocked} onClick={() => setPlanned({ what: 'drain', node })}>
+                        Drain
+                      </Button>
+                    ) : (
+                      <Button
+                        kind="quiet"
+                        blocked={blocked ?? (node.member === null ? 'The cluster has no map yet' : null)}
+                        onClick={() => setPlanned({ what: 'undrain', node })}
+                      >
+                        Undrain
+                      </Button>
+                    )}
                     <Button
                       kind="quiet"
-                      blocked={blocked ?? (node.member === null ? 'The cluster has no map yet' : null)}
-                      onClick={() => setPlanned({ what: 'undrain', node })}
+                      blocked={blocked ?? (state.nodes.length === 1 ? 'The only node can not leave' : null)}
+                      onClick={() => setPlanned({ what: 'remove', node })}
                     >
-                      Undrain
+                      Remove
                     </Button>
-                  )}
-                  <Button
-                    kind="quiet"
-                    blocked={blocked ?? (state.nodes.length === 1 ? 'The only node can not leave' : null)}
-                    onClick={() => setPlanned({ what: 'remove', node })}
-                  >
-                    Remove
-                  </Button>
-                </td>
-              </tr>
-            ))}
-          </tbody>
+                  </td>
+                </tr>
+              ))}
+            </tbody>
+          ))}
         </table>
       </div>
       {planned !== null && <ChangeDialog planned={planned} state={state} onClose={() => setPlanned(null)} />}
     </section>
   );
+}
+
+/** Groups nodes by zone, in the order of the names. Nodes without a zone come last. */
+function byZone(nodes: readonly NodeState[]): [zone: string | null, nodes: NodeState[]][] {
+  const names = [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].toSorted();
+  const zones = nodes.some(({ zone }) => zone === null) ? [...names, null] : names;
+  return zones.map((name) => [name, nodes.filter(({ zone }) => zone === name)]);
 }
 
 function StateLabel({ node }: { readonly node: NodeState }): JSX.Element {
