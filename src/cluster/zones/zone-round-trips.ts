@@ -15,8 +15,10 @@ export function medianRoundTrips(measured: readonly ZoneRoundTrip[]): ZoneRoundT
     const pair = `${trip.from} ${trip.to}`;
     byPair.set(pair, [...(byPair.get(pair) ?? []), trip]);
   }
-  return [...byPair.keys()].toSorted().map((pair) => {
-    const trips = byPair.get(pair)!.toSorted((a, b) => a.ms - b.ms);
-    return trips[(trips.length - 1) >> 1]!;
-  });
+  return [...byPair.keys()]
+    .toSorted((a, b) => (a < b ? -1 : 1))
+    .map((pair) => {
+      const trips = byPair.get(pair)!.toSorted((a, b) => a.ms - b.ms);
+      return trips[(trips.length - 1) >> 1]!;
+    });
 }

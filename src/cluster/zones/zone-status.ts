@@ -67,7 +67,7 @@ export interface ZoneStatus extends ZoneFacts {
 /** Needs at least one node with a zone. */
 export function zoneStatus(inputs: ZoneInputs): ZoneStatus {
   const { nodes, voters, leaderZone } = inputs;
-  const names = [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].toSorted();
+  const names = [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].toSorted((a, b) => (a < b ? -1 : 1));
   const nodesWithoutZone = nodes.filter(({ zone }) => zone === null).map(({ id }) => id);
   const unknownGroups = [voters.meta, ...voters.partitions].filter((sets) => sets === null).length;
   const complete = nodesWithoutZone.length === 0 ? 'active' : 'incomplete';

@@ -109,7 +109,7 @@ function unequalZones({ items }: ZoneFacts): string | null {
 function slowRoundTrip({ roundTrips }: ZoneFacts): string | null {
   const slow = roundTrips.filter(({ ms }) => ms > MAX_ROUND_TRIP_MS).toSorted((a, b) => b.ms - a.ms);
   const pairs = slow.map(({ from, to }) =>
-    from === to ? `within ${from}` : `between ${listed([from, to].toSorted())}`,
+    from === to ? `within ${from}` : `between ${listed(from < to ? [from, to] : [to, from])}`,
   );
   const links = slow.flatMap(({ ms }, i) => (pairs.indexOf(pairs[i]!) < i ? [] : `${Math.ceil(ms)} ms ${pairs[i]!}`));
   if (links.length === 0) return null;

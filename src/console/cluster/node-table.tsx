@@ -107,7 +107,7 @@ export function NodeTable({ state }: { readonly state: ClusterState }): JSX.Elem
 
 /** Groups nodes by zone, in the order of the names. Nodes without a zone come last. */
 function byZone(nodes: readonly NodeState[]): [zone: string | null, nodes: NodeState[]][] {
-  const names = [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].toSorted();
+  const names = [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].toSorted((a, b) => (a < b ? -1 : 1));
   const zones = nodes.some(({ zone }) => zone === null) ? [...names, null] : names;
   return zones.map((name) => [name, nodes.filter(({ zone }) => zone === name)]);
 }

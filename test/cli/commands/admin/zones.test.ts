@@ -91,7 +91,9 @@ test('the playground refuses zones that it could not give its nodes', async (t) 
 });
 
 test('the playground prints the command that kills a whole zone', () => {
-  const nodes = [...'abcabc'].map((zone, i) => ({ id: `n${i + 1}`, zone, pid: 100 + i }) as PlaygroundNode);
+  const nodes = ['a', 'b', 'c', 'a', 'b', 'c'].map(
+    (zone, i) => ({ id: `n${i + 1}`, zone, pid: 100 + i }) as PlaygroundNode,
+  );
   assert.match(examples(nodes, 'cairn'), /\n {2}kill -9 102 105 +# zone c dies/);
 });
 

@@ -25,6 +25,6 @@ function mayFail(zone: ZoneEntry): string {
 
 /** Sorts nodes by zone, and keeps their order within one. Nodes without a zone come last. */
 export function byZone<Node extends { readonly zone?: string }>(nodes: readonly Node[]): Node[] {
-  const names = [...new Set(nodes.map(({ zone }) => zone))].toSorted();
-  return names.flatMap((name) => nodes.filter(({ zone }) => zone === name));
+  const names = [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].toSorted((a, b) => (a < b ? -1 : 1));
+  return [...names, undefined].flatMap((name) => nodes.filter(({ zone }) => zone === name));
 }
