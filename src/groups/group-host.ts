@@ -261,6 +261,7 @@ export class GroupHost {
    * again.
    */
   peerDown(nodeId: string): void {
+    this.leadership.peerDown(nodeId);
     for (const group of this.allGroups) {
       for (const member of group.raft.configuration.members) {
         if (member.nodeId !== nodeId) continue;

@@ -154,6 +154,16 @@ export class Leadership {
     return true;
   }
 
+  /**
+   * The connection to the node is lost. A node of the leader zone is offered its groups while it
+   * shuts down, and takes none. That must not keep them from it when it is back.
+   */
+  peerDown(nodeId: string): void {
+    if (!this.#zones.leaders.includes(nodeId)) return;
+    this.#offered = this.#offered.filter((offer) => offer.nodeId !== nodeId);
+    this.#unwilling.delete(nodeId);
+  }
+
   #noteRefusals(): void {
     this.#offered = this.#offered.filter(({ group: { raft }, nodeId, term }) => {
       if (raft.role !== 'leader' || raft.term !== term) return false;

@@ -206,3 +206,18 @@ test('a group goes to another node of the leader zone while its preferred one is
     assert.equal(hosts[0]!.raft.transferee, heir);
   }
 });
+
+test('a node of the leader zone that took no group gets the next one at once if it has been away since', () => {
+  for (const wasAway of [false, true]) {
+    const { hosts, leadership, group } = cluster();
+    const { raft } = hosts[0]!;
+    const goals = [group, group].map(() => ({ nodes: ['n1', 'n2', 'n3'], leader: 'n2' }));
+    leadership.want(goals, { leaders: ['n2'], distant: ['n2'] });
+    leadership.balance(5);
+    for (let i = 0; i < DEFAULT_RAFT_OPTIONS.electionTicks; i++) raft.tick();
+    leadership.balance(10);
+    if (wasAway) leadership.peerDown('n2');
+    leadership.balance(15);
+    assert.equal(raft.transferee, wasAway ? 2 : NO_MEMBER);
+  }
+});
