@@ -73,8 +73,7 @@ export function firstMap(
   beganAt?: Revision,
   version: number = LOWEST_VERSION,
 ): ClusterMap {
-  // Each node announces its zone afterwards, if the version allows it.
-  const active = sorted(nodes.map(({ zone: _, ...node }) => ({ ...node, weight: 1, state: 'active' })));
+  const active = sorted(nodes.map((node) => ({ ...node, weight: 1, state: 'active' })));
   return {
     epoch: 1,
     nodes: active,
