@@ -65,7 +65,10 @@ export async function openMembers(
     replicationFactor: identity.replicationFactor,
     map,
     descriptor,
-    initialMembers: () => known.initialMembersMet(descriptor()),
+    // The first map has the zones of the hellos, so that they count from the beginning.
+    initialMembers: () =>
+      known.initialMembersMet(descriptor())?.map((node) => ({ ...node, ...inZone(peers.zoneOf(node.nodeId) ?? '') })) ??
+      null,
     createdAt: identity.createdAt,
     isUp: (other) => peers.isUp(other),
     deadAfterMs: options.deadAfterMs ?? DEAD_AFTER_MS,
