@@ -22,6 +22,7 @@ import type { LeaderCalls } from '../cluster/leader-rpc.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Group } from '../groups/group.js';
 import { TRANSACTIONS } from '../lsm/row-key.js';
+import type { RoundTrips } from '../peers/round-trips.js';
 import { sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import type { Random } from '../ports/random.js';
@@ -64,6 +65,7 @@ export interface CoordinatorOptions {
   readonly calls: LeaderCalls;
   readonly features: Features;
   readonly clock: Clock;
+  readonly roundTrips: RoundTrips;
   readonly random: Random;
   readonly requestTimeoutMs: number;
 }
@@ -178,12 +180,23 @@ export class Coordinator {
       const isComing = group.findUnapplied(TRANSACTIONS, recordKey('decision', attempt.primary, attempt));
       if (!isComing || bugPlanted('txn-given-up-after-deciding')) return 'over';
       if (bugPlanted('txn-outcome-before-commit') && live?.commitRecord) return live.commitRecord;
-      const isApplied = await host.whenApplied(group).then(
+      const isApplied = await this.#whenDecided(group, live).then(
         () => true,
         () => false,
       );
       if (!isApplied) return 'not-known';
     }
+  }
+
+  /**
+   * Resolves when the entry of the attempt's commit record is applied. Over slow links the entries
+   * behind it would take up to a round trip more.
+   */
+  #whenDecided(group: Group, live: LiveAttempt | undefined): Promise<void> {
+    const { host, roundTrips } = this.#options;
+    const revision = live?.commitRecord?.revision;
+    if (revision === undefined || roundTrips.longestMs === 0) return host.whenApplied(group);
+    return host.whenReached(group, group.raft.indexToCommit(revision)) ?? host.whenApplied(group);
   }
 
   #admit(bytes: number): CairnError | null {

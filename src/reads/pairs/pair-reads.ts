@@ -62,6 +62,9 @@ export class PairReads {
   }
 
   get(group: Group, key: Key, bound: Revision, withRound: ReadWithRound): Promise<StoredVersion | null> {
+    const { roundTrips, engine } = this.#context;
+    // An absent key would need a ReadIndex round after the confirmation: a second round trip.
+    if (roundTrips.longestMs > 0 && engine.historyFloor > bound) return withRound(key);
     return new Promise((resolve, reject) => this.#rounds.add(group, { key, bound, withRound, resolve, reject }));
   }
 
