@@ -1,14 +1,14 @@
 import { parseArgs } from 'node:util';
 import { MUTATIONS, plantMutations, type Mutation } from '../../src/base/mutations.js';
-import { campaign, Totals } from './cluster/campaign.js';
-import { FAULTS_MS, runCluster, type RunResult } from './cluster/run.js';
+import { campaign, runSeed, Totals } from './cluster/campaign.js';
+import { FAULTS_MS, type RunResult } from './cluster/run.js';
 import { shrink } from './cluster/shrink.js';
 import { FAULTS, type Fault } from './cluster/swarm.js';
 
 const usage = (
   command: string,
-): string => `${command} [--seeds N] [--first-seed K] [--minutes M] [--fault KIND] [--queries yes|no] [--mutation NAME] [--json] [--verbose]
-${command} --replay SEED [--faults 3,7] [--until MS] [--queries yes|no] [--mutation NAME] [--json] [--verbose]
+): string => `${command} [--seeds N] [--first-seed K] [--minutes M] [--fault KIND] [--zones yes|no] [--queries yes|no] [--mutation NAME] [--json] [--verbose]
+${command} --replay SEED [--faults 3,7] [--until MS] [--zones yes|no] [--queries yes|no] [--mutation NAME] [--json] [--verbose]
 ${command} --list-mutations
 Runs whole clusters in this process: production code over a simulated clock, network, disk and
 thread pool. A seed decides the cluster, the clients, the faults and the order of all events, so the
@@ -17,7 +17,8 @@ It checks Raft's safety after every event, that all groups serve and all keys ar
 the healing, that no acknowledged write is lost, and that each key's history is linearizable.
   --seeds N         number of seeds (100)
   --first-seed K    first seed (1)
-  --fault KIND      only seeds whose runs may have this fault: node-change, power-loss, ...
+  --fault KIND      only seeds whose runs may have this fault, without zones: node-change, power-loss, ...
+  --zones yes|no    zones 30 to 150 ms apart, lost one after the other, in every run or in none (in one of ten)
   --queries yes|no  indexes and queries in every run, or in none (in three of ten)
   --minutes M       stop after M minutes, and report what was done
   --replay SEED     run one seed and print its faults
@@ -86,6 +87,7 @@ function read(parameters: readonly string[]) {
       seed: { type: 'string' },
       minutes: { type: 'string' },
       fault: { type: 'string' },
+      zones: { type: 'string' },
       queries: { type: 'string' },
       replay: { type: 'string' },
       faults: { type: 'string' },
@@ -102,12 +104,17 @@ function read(parameters: readonly string[]) {
     const value = values[name];
     if (value !== undefined && !(Number(value) >= 0)) throw new Error(`--${name}: expected a number, found "${value}"`);
   }
-  const { fault, mutation, queries } = values;
-  if (queries !== undefined && queries !== 'yes' && queries !== 'no') {
-    throw new Error(`--queries: expected yes or no, found "${queries}"`);
+  for (const name of ['zones', 'queries'] as const) {
+    const value = values[name] ?? 'no';
+    if (value !== 'yes' && value !== 'no') throw new Error(`--${name}: expected yes or no, found "${value}"`);
   }
+  const { fault, mutation } = values;
   if (fault !== undefined && !(FAULTS as readonly string[]).includes(fault)) {
     throw new Error(`--fault: expected one of ${FAULTS.join(', ')}; found "${fault}"`);
+  }
+  if (fault !== undefined) {
+    if (values.zones === 'yes') throw new Error('--fault: it chooses among runs without zones; leave out --zones yes');
+    values.zones = 'no';
   }
   if (mutation !== undefined && !Object.hasOwn(MUTATIONS, mutation)) {
     throw new Error(`--mutation: no bug is named "${mutation}"; --list-mutations names them`);
@@ -115,8 +122,8 @@ function read(parameters: readonly string[]) {
   return values;
 }
 
-function hasQueriesOf({ queries }: Values): boolean | undefined {
-  return queries === undefined ? undefined : queries === 'yes';
+function isYes(value: string | undefined): boolean | undefined {
+  return value === undefined ? undefined : value === 'yes';
 }
 
 async function runMany(values: Values, output: Output): Promise<number> {
@@ -128,7 +135,8 @@ async function runMany(values: Values, output: Output): Promise<number> {
     first: Number(values['first-seed'] ?? values.seed ?? DEFAULT_FIRST_SEED),
     count: Number(values.seeds ?? DEFAULT_SEEDS),
     fault: values.fault as Fault | undefined,
-    hasQueries: hasQueriesOf(values),
+    hasQueries: isYes(values.queries),
+    hasZones: isYes(values.zones),
   };
   let saidMs = startedMs;
   const failed = await campaign(
@@ -184,7 +192,7 @@ async function tellFailure(
 }
 
 function replayCommand(seed: number, values: Values, command: string): string {
-  const given = (['queries', 'mutation'] as const).filter((name) => values[name] !== undefined);
+  const given = (['zones', 'queries', 'mutation'] as const).filter((name) => values[name] !== undefined);
   return [`${command} --replay ${seed}`, ...given.map((name) => `--${name} ${values[name]}`)].join(' ');
 }
 
@@ -207,12 +215,10 @@ function totalsJson({ seeds, operations, answered, virtualMs, reached }: Totals,
 async function replay(values: Values, seed: string, { command, out }: Output): Promise<number> {
   const faults = values.faults?.split(',').filter((text) => text !== '');
   const only = faults === undefined ? {} : { only: new Set(faults.map(Number)) };
-  const result = await runCluster({
-    seed: Number(seed),
-    untilMs: Number(values.until),
-    hasQueries: hasQueriesOf(values),
-    ...only,
-  });
+  const result = await runSeed(
+    { seed: Number(seed), untilMs: Number(values.until), hasQueries: isYes(values.queries), ...only },
+    isYes(values.zones),
+  );
   const { swarm } = result;
   if (values.json === true) {
     const { digest, plan, operations, answered, virtualMs, failure } = result;
@@ -222,6 +228,7 @@ async function replay(values: Values, seed: string, { command, out }: Output): P
     return failure === null ? 0 : 1;
   }
   out(`seed ${seed}: ${swarm.nodes} nodes, ${swarm.groups} groups, ${result.plan.length} faults\n${planText(result)}`);
+  if (result.zones !== undefined) out(`${result.zones}\n`);
   if (values.verbose === true) out(`${result.reached.table()}\n`);
   out(`${seedLine(result)}\n`);
   if (result.failure === null) return 0;

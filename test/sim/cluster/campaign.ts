@@ -1,7 +1,8 @@
 import { DETOURS, FAILPOINTS } from '../../../src/base/failpoints.js';
 import { Reached } from './reached.js';
-import { runCluster, swarmOf, type RunResult } from './run.js';
+import { runCluster, swarmOf, type RunOptions, type RunResult } from './run.js';
 import type { Fault } from './swarm.js';
+import { isZoneSeed, runZones } from './zones/run-zones.js';
 
 /** A long campaign that did not reach all of these shows little, so it fails. */
 export const MUST_REACH = [
@@ -90,6 +91,10 @@ export const MUST_REACH = [
   'fault flipped-table-byte',
   'fault slow-reader',
   'fault long-pause',
+  'fault zone-kill',
+  'fault zone-power-loss',
+  'fault zone-cut',
+  'leaders gathered in the leader zone',
   'majorities that did without a node',
   'logs that lost their tail',
   'disks set back',
@@ -171,11 +176,18 @@ export interface Seeds {
   readonly fault: Fault | undefined;
   /** As in `RunOptions`. */
   readonly hasQueries: boolean | undefined;
+  /** As in `runSeed`. */
+  readonly hasZones: boolean | undefined;
+}
+
+/** Runs a seed with zones or without. By default the seed decides. */
+export function runSeed(options: RunOptions, hasZones = isZoneSeed(options.seed)): Promise<RunResult> {
+  return hasZones ? runZones(options) : runCluster(options);
 }
 
 /** Runs seeds in their order until one fails, all are done or `isOver`. */
 export async function campaign(
-  { first, count, fault, hasQueries }: Seeds,
+  { first, count, fault, hasZones, hasQueries }: Seeds,
   totals: Totals,
   isOver: () => boolean,
   onSeed: (result: RunResult) => void,
@@ -183,7 +195,7 @@ export async function campaign(
   for (let seed = first, done = 0; done < count && !isOver(); seed++) {
     if (fault !== undefined && !swarmOf(seed).faults.has(fault)) continue;
     done++;
-    const result = await runCluster({ seed, hasQueries });
+    const result = await runSeed({ seed, hasQueries }, hasZones);
     totals.add(result);
     onSeed(result);
     if (result.failure !== null) return result;

@@ -109,6 +109,8 @@ export interface RunResult {
   readonly digest: string;
   readonly swarm: Swarm;
   readonly hasQueries: boolean;
+  /** Describes the zones of a run that has some. */
+  readonly zones?: string;
   readonly plan: readonly PlannedFault[];
   readonly reached: Reached;
   /** Calls that clients made. */
@@ -406,7 +408,7 @@ async function live(
   await checkLogsShrink(cluster, scheduler);
 }
 
-function shortened<Kind extends string>(
+export function shortened<Kind extends string>(
   plan: readonly PlannedFault<Kind>[],
   only: ReadonlySet<number> | undefined,
   untilMs: number,

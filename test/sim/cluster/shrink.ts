@@ -1,4 +1,5 @@
-import { FAULTS_MS, runCluster, type RunResult } from './run.js';
+import { runSeed } from './campaign.js';
+import { FAULTS_MS, type RunResult } from './run.js';
 
 export interface Shrunk {
   /** The smallest failing run that was found. */
@@ -19,7 +20,7 @@ export async function shrink(failed: RunResult, isOver: () => boolean): Promise<
   const { seed, hasQueries } = failed;
   const attempt = async (plan: RunResult['plan'], until: number): Promise<boolean> => {
     runs++;
-    const result = await runCluster({ seed, hasQueries, only: numbers(plan), untilMs: until });
+    const result = await runSeed({ seed, hasQueries, only: numbers(plan), untilMs: until }, failed.zones !== undefined);
     if (result.failure === null) return false;
     best = result;
     untilMs = until;

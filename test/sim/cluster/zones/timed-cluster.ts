@@ -3,7 +3,7 @@ import { hashKey } from '../../../../src/commands/key.js';
 import type { RoutedService } from '../../../../src/service/routing/routed-service.js';
 import { keyed, named, put } from '../../writing.js';
 import { askTransaction } from '../client-transaction.js';
-import { StagedCluster } from '../staged-cluster.js';
+import { ROOMY, StagedCluster } from '../staged-cluster.js';
 import { keyIn } from './key-in.js';
 import type { ZoneLayout } from './zone-layout.js';
 import { ZonedCluster } from './zoned-cluster.js';
@@ -53,8 +53,9 @@ export class TimedCluster extends StagedCluster {
   #isLoaded = false;
   #number = 0;
 
-  constructor(layout: ZoneLayout, seed = 1, groups = PARTITIONS) {
-    super(seed, { nodes: layout.zones.length, groups }, undefined, undefined, layout);
+  constructor(layout: ZoneLayout) {
+    const limits = { ...ROOMY, historyWindowMs: 600_000 };
+    super(1, { nodes: layout.zones.length, groups: PARTITIONS, limits }, undefined, undefined, layout);
     this.zones = new ZonedCluster(this.cluster, this.scheduler, layout);
   }
 

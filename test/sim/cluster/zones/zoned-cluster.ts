@@ -15,7 +15,7 @@ const SETTLE_MS = 90_000;
 /** By then all leaders have moved to the leader zone, also under load. */
 const LEADERS_MS = 20_000;
 /** Placement is over when no configuration has changed for this long. */
-const CALM_MS = 2_000;
+const CALM_MS = 1_500;
 const POLL_INTERVAL_MS = 100;
 const ANSWER_MS = 2_000;
 

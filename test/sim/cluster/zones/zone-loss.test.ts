@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict';
+import { afterEach, test } from 'node:test';
+import { plantMutations } from '../../../../src/base/mutations.js';
+import { Prng } from '../../../../src/base/prng.js';
+import { runZones } from './run-zones.js';
+import { drawScenario } from './scenario.js';
+
+afterEach(() => plantMutations([]));
+
+/** Zone a has three of five nodes and leads. It is cut off, so nobody is told of its loss. */
+async function verdict(): Promise<string> {
+  const { swarm } = drawScenario(new Prng(1));
+  const { failure } = await runZones(
+    { seed: 1, hasQueries: false },
+    {
+      layout: { zones: 'aaabc', roundTripsMs: { ab: 30, ac: 80, bc: 150 } },
+      swarm: { ...swarm, nodes: 5, groups: 2, faults: new Set(), workload: { ...swarm.workload, clients: 1, keys: 3 } },
+      leaderZone: 'a',
+      losses: [{ zone: 'a', loss: 'zone-cut', extraMs: 0 }],
+    },
+  );
+  return failure?.message ?? 'passed';
+}
+
+test('rule zones-bear-one-loss: two nodes serve with every write within 5 s after the loss of the other three', async () => {
+  assert.equal(await verdict(), 'passed');
+});
+
+test('the checker finds a zone that has the majority of a partition, and of the meta group', async () => {
+  plantMutations(['zones-cap-ignored', 'zones-voters-unspread']);
+  assert.match(await verdict(), /zones-bear-one-loss: .* partition \d does not serve, .*the meta group does not serve/);
+});
