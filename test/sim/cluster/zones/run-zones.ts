@@ -22,6 +22,7 @@ const ZONES_EVERY = 10;
 const QUERY_SHARE = 0.3;
 /** The mean time between two calls of all clients together. A run lasts about 40 s. */
 const CALL_EVERY_MS = 80;
+const SHORT_PAUSE_MS = 1000;
 const QUERY_SLOWNESS = 20;
 /** The losses of zones have the numbers from here on in the plan. */
 const FIRST_LOSS = 101;
@@ -67,6 +68,8 @@ class ZoneRun {
   readonly #queries: QueryWorkload | null;
   /** A loss is added when it comes, as its time is not known before. */
   readonly #plan: PlannedFault[] = [];
+  /** Ends the long pauses of clients, which can last a minute. */
+  #wakeClients: () => void = () => undefined;
 
   constructor(options: RunOptions, prng: Prng, scenario: ZoneScenario) {
     this.#options = options;
@@ -81,11 +84,12 @@ class ZoneRun {
     const cluster = (this.#cluster = new SimCluster({ ...shared, prng: prng.fork(), swarm, zones: layout, ...setup }));
     this.#queries = setup && new QueryWorkload({ cluster, scheduler, prng: queryDice });
     this.#zones = new ZonedCluster(cluster, scheduler, layout);
+    const stopped = new Promise<void>((resolve) => (this.#wakeClients = resolve));
     this.#workload = new Workload({
       ...shared,
       prng: prng.fork(),
       shape: swarm.workload,
-      sleep: (ms) => scheduler.sleep(ms),
+      sleep: (ms) => (ms < SHORT_PAUSE_MS ? scheduler.sleep(ms) : Promise.race([scheduler.sleep(ms), stopped])),
       nowMs: () => scheduler.nowMs,
       callEveryMs: CALL_EVERY_MS * swarm.workload.clients,
     });
@@ -107,6 +111,7 @@ class ZoneRun {
     await this.#run(Promise.all([this.#inflictFaults(), this.#arrange()]));
     await this.#run(this.#loseZones());
     workload.stop();
+    this.#wakeClients();
     await this.#run(Promise.all([running, this.#queries?.stop(), this.#check.ended()]));
     await this.#checkEnd(watching);
   }

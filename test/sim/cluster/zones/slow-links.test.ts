@@ -7,6 +7,8 @@ import { CALLS, TimedCluster } from './timed-cluster.js';
 afterEach(() => plantMutations([]));
 
 const FAR = { zones: 'abc', roundTripsMs: { ab: 150, ac: 150, bc: 150 } };
+/** A leader that follows the writes has gone after half of this time. */
+const STAY_MS = 2000;
 
 async function farCluster(): Promise<TimedCluster> {
   const staged = new TimedCluster(FAR);
@@ -45,4 +47,19 @@ test('rule rivals-give-way: at 150 ms one election is enough although both follo
   assert.equal(await splitsVote(await farCluster()), false);
   plantMutations(['latency-rivals-both-stand']);
   assert.equal(await splitsVote(await farCluster()), true, 'the planted bug is found');
+});
+
+test('rule leaders-reach-their-zone: leaders go to a far leader zone and stay, while another zone writes', async () => {
+  const staged = await new TimedCluster({ zones: 'abc', roundTripsMs: { ab: 150, ac: 150, bc: 10 } }).settle('b');
+  const { zones } = staged;
+  staged.load('b', CALLS.put, 10);
+  plantMutations(['zones-heir-must-match']);
+  await staged.run(zones.setLeaderZone('a'));
+  await assert.rejects(staged.run(zones.ledFrom('a', 1500)), /zone a leads all groups/);
+  plantMutations([]);
+  await staged.run(zones.ledFrom('a'));
+  assert.equal(await staged.scheduler.runUntil(() => !zones.leadsAll('a'), STAY_MS), false);
+  plantMutations(['zones-leader-follows-writes']);
+  await staged.until('a leader follows the writes', () => !zones.leadsAll('a'), STAY_MS);
+  await staged.endLoad();
 });

@@ -96,13 +96,14 @@ export class ZonedCluster {
     return nodes.map(({ host }) => host.allGroups.map(({ raft }) => raft.configurationIndex)).join();
   }
 
-  /** Resolves when the zone leads all groups. */
-  ledFrom(zone: string): Promise<void> {
-    const groupsOf = ({ running }: Host) => running?.node.host.allGroups ?? [];
-    return this.#until(`zone ${zone} leads all groups`, LEADERS_MS, () => {
-      const led = this.hostsIn(zone).flatMap(groupsOf);
-      return led.filter(({ isServing }) => isServing).length > this.#cluster.groups;
-    });
+  leadsAll(zone: string): boolean {
+    const groups = this.hostsIn(zone).flatMap(({ running }) => running?.node.host.allGroups ?? []);
+    return groups.filter(({ isServing }) => isServing).length > this.#cluster.groups;
+  }
+
+  /** Rule leaders-reach-their-zone: resolves when the zone leads all groups. */
+  ledFrom(zone: string, limitMs = LEADERS_MS): Promise<void> {
+    return this.#until(`zone ${zone} leads all groups`, limitMs, () => this.leadsAll(zone));
   }
 
   /** The result brings the zone back. */
