@@ -50,9 +50,9 @@ export interface FeedDefinitionJson extends FeedStartJson {
 export interface FeedJson {
   readonly name: string;
   readonly state: FeedState;
-  /** The sink has confirmed all changes up to this revision. */
+  /** The sink has confirmed all changes up to this revision. 0 until it has the whole first state. */
   readonly revision: number;
-  /** How old `revision` is. */
+  /** No change that the sink lacks is older than this. */
   readonly lagSeconds: number;
   /** Why the feed does not run, unless a user has paused it. */
   readonly error?: string;

@@ -33,6 +33,7 @@ import {
   observeVersion,
   observeWatches,
 } from '../observability/cluster-metrics.js';
+import { observeFeeds } from '../observability/feed-metrics.js';
 import { LeaderMonitor } from './leader-monitor.js';
 import type { Node } from './node.js';
 import { observeProcess, residentBytes, type ObservedProcess } from '../observability/process-metrics.js';
@@ -163,6 +164,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
       members: membership,
       settings: node.settings,
       backups: node.backups,
+      feeds: node.feeds,
       accessCalls: {
         access,
         logins,
@@ -258,6 +260,7 @@ function observe(node: Node, { metrics, audit, loopDelay, clock, startedAtMs, di
   observeQueries(metrics, node.queries);
   observeIndexes(metrics, node.indexes);
   if (node.backups !== null) observeBackup(metrics, node.identity.clusterId, node.backups);
+  if (node.feeds !== null) observeFeeds(metrics, node.identity.clusterId, node.feeds);
   metrics.observeNode({ node, loopDelay });
   observeGroups(metrics, node.host.groups);
   observeMoves(metrics, node.membership);

@@ -32,6 +32,8 @@ export interface ConsolePageOptions {
   readonly view?: string;
   /** Such as `{ colorScheme: 'dark', viewport: { width: 390, height: 844 } }`. */
   readonly browser?: BrowserContextOptions;
+  /** Variables of the nodes. Only `openConsole` takes them. */
+  readonly environment?: Readonly<Record<string, string>>;
 }
 
 export interface ConsolePage {
@@ -62,12 +64,12 @@ after(async () => {
 });
 
 async function startCluster(
-  { nodes = 1, zones = {} }: Pick<ConsolePageOptions, 'nodes' | 'zones'>,
+  { nodes = 1, zones = {}, environment = {} }: Pick<ConsolePageOptions, 'nodes' | 'zones' | 'environment'>,
   directory: string,
   atEnd: (stop: () => unknown) => void,
 ): Promise<Cluster> {
   const names = NODES.slice(0, nodes);
-  const cluster = await Cluster.start(directory, { members: names, requestTimeout: '5s', zones });
+  const cluster = await Cluster.start(directory, { members: names, requestTimeout: '5s', zones, environment });
   atEnd(() => cluster.stopAll());
   for (const name of names) {
     await until(`${name} is ready`, async () => (await cluster.manage(name, '/readyz')).status === 200);

@@ -24,6 +24,8 @@ export interface ClusterOptions {
   readonly partitions?: number;
   /** The default is so long that a busy machine does not reach it. */
   readonly requestTimeout?: string;
+  /** For the nodes that `start` starts. */
+  readonly environment?: Readonly<Record<string, string>>;
   /** The zone of each node that has one. */
   readonly zones?: Readonly<Record<string, string>>;
 }
@@ -56,7 +58,7 @@ export class Cluster {
     const { members = NODES, started = members } = options;
     const loopback = await Loopback.claim();
     const cluster = new Cluster(directory, loopback.host, await loopback.port(2 * members.length), options);
-    await Promise.all(started.map((name) => cluster.startNode(name)));
+    await Promise.all(started.map((name) => cluster.startNode(name, options.environment)));
     return cluster;
   }
 

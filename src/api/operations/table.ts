@@ -21,6 +21,7 @@ import { CLUSTER } from './management/cluster.js';
 import { COMPACT } from './management/compact.js';
 import { CONSOLE } from './management/console.js';
 import { DESCRIPTION } from './management/description.js';
+import { FEEDS } from './management/feeds.js';
 import { HEALTH } from './management/health.js';
 import { RECENT_HISTORY } from './management/history.js';
 import { LEADER_ZONE } from './management/leader-zone.js';
@@ -73,6 +74,7 @@ const OPERATIONS = {
   tokens: TOKENS,
   console: CONSOLE,
   backup: BACKUP,
+  feeds: FEEDS,
   settings: SETTINGS,
   ports: PORTS,
   health: HEALTH,

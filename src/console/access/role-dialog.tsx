@@ -31,7 +31,8 @@ const KEY_RIGHTS: readonly KeyRight[] = ['read', 'write'];
 const CLUSTER_RIGHTS: readonly (readonly [ClusterRight, string])[] = [
   ['metrics', 'metrics and the status of the cluster'],
   ['backup', 'start and stop backups, which have all keys'],
-  ['admin', 'users, roles, schemas, nodes, and the two above'],
+  ['feeds', 'see all feeds, and create feeds of readable keys'],
+  ['admin', 'users, roles, schemas, nodes, and the three above'],
 ];
 
 export function RoleDialog({ role, blocked, onSaved, onClose }: RoleDialogProps): JSX.Element {

@@ -52,7 +52,7 @@ export function FeedsView(): JSX.Element {
       {error !== null && <Failure error={error} isSmall />}
       <FirstSteps list={list} />
       {list.items.length > 0 && (
-        <section class="card" role="list" aria-label="feeds">
+        <div class="card" role="list" aria-label="feeds">
           {list.items.map((feed) => (
             <FeedRow
               key={feed.name}
@@ -62,7 +62,7 @@ export function FeedsView(): JSX.Element {
               onAsk={(action) => setAsked({ action, name: feed.name })}
             />
           ))}
-        </section>
+        </div>
       )}
       {isNew && <NewFeedDialog list={list} onCreated={again} onClose={() => setNew(false)} />}
       {AskedDialog !== null && askedFeed !== undefined && (

@@ -6,6 +6,7 @@ import type { BrowserGuardOptions } from '../../../src/api/http/browser-guard.js
 import type { HttpServerOptions } from '../../../src/api/http/http-server.js';
 import type { BackupCalls } from '../../../src/api/operations/management/backup.js';
 import { OPENAPI } from '../../../src/api/operations/openapi.js';
+import { CairnError } from '../../../src/base/errors.js';
 import { memoryAccess, type MemoryAccess } from '../../access/memory-access.js';
 import { startMemoryManagement } from '../management/memory-management.js';
 import { startFixture, type Fixture } from './http-fixture.js';
@@ -78,6 +79,16 @@ export async function startApi(
     metrics: data.metrics,
     accessCalls,
     backups: { set: () => change('backup'), status: backupStatus },
+    feeds: {
+      isAvailable: true,
+      allowed: [],
+      list: async () => [],
+      get: () => Promise.reject(new CairnError('name_not_found', 'there is no such feed')),
+      put: () => change('feed'),
+      pause: () => change('feed'),
+      resume: () => change('feed'),
+      delete: () => change('feed'),
+    },
     members: { map: null, moves: null, zones: null, request: () => change('request'), lead: () => change('lead') },
     compact: () => change('compact'),
     settings: { restore: () => change('setting') },

@@ -31,6 +31,7 @@ export async function startMemoryManagement(
     members: { map: null, moves: null, zones: null, request: unexpected, lead: unexpected },
     accessCalls: memoryAccess(),
     backups: null,
+    feeds: null,
     settings: { restore: unexpected },
     upgrade: unexpected,
     askStatus: unexpected,

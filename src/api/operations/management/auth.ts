@@ -99,7 +99,7 @@ export const AUTH = managementOperation(
     operationId: 'canI',
     parameters: [
       parameter('user', 'without it: who asks', string),
-      parameter('right', 'read or write, with key or prefix; admin, backup or metrics', string),
+      parameter('right', 'read or write, with key or prefix; admin, backup, feeds or metrics', string),
       parameter('key', 'one key', string),
       parameter('prefix', 'all keys that begin with this', string),
     ],

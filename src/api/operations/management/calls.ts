@@ -9,6 +9,7 @@ import type { DataCalls } from '../operation.js';
 import type { AccessCalls } from './access-changes.js';
 import type { BackupCalls } from './backup.js';
 import type { ConsoleFile } from './console.js';
+import type { FeedCalls } from './feeds.js';
 
 /** The parts of a node that the management operations use. */
 export interface ManagementCalls extends DataCalls {
@@ -19,6 +20,8 @@ export interface ManagementCalls extends DataCalls {
   readonly accessCalls: AccessCalls;
   /** Null if the node was opened without backups. */
   readonly backups: BackupCalls | null;
+  /** Null if the node was opened without feeds. */
+  readonly feeds: FeedCalls | null;
   /** Asks another node for its status. */
   readonly askStatus: (nodeId: string, timeoutMs: number) => Promise<ClusterStatus>;
   /** Asks another node for its last hour. */

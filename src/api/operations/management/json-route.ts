@@ -23,12 +23,14 @@ export interface JsonCall {
 }
 
 export interface JsonRoute extends Omit<ManagementRoute, 'handle' | 'requestBody'> {
-  readonly body?: { readonly schema: ObjectSchema; readonly maxBytes: number };
+  /** With `isOptional`, no body and `{}` are both a body without members. */
+  readonly body?: { readonly schema: ObjectSchema; readonly maxBytes: number; readonly isOptional?: true };
   /** Caches must not keep the answer. */
   readonly isPrivate?: true;
   /** Reads and checks the request before its body is taken. The default is the path's variable. */
   readonly argument?: (request: HttpRequest, target: AnswerTarget, calls: ManagementCalls) => string;
-  readonly answer: (call: JsonCall, calls: ManagementCalls) => Promise<object>;
+  /** A string is JSON text already. */
+  readonly answer: (call: JsonCall, calls: ManagementCalls) => Promise<object | string>;
 }
 
 /** An answer with the status 202: the change is stored, and is not in force everywhere yet. */
@@ -45,6 +47,8 @@ export class Accepted {
  */
 export const IDEMPOTENT = { right: 'admin', ignoresQuery: true, ignoresIdempotencyKey: true } as const;
 
+const NO_MEMBERS = /^\s*(?:\{\s*\}\s*)?$/;
+
 export function managementOperation(...managementRoutes: ManagementRoute[]): HttpOperation {
   return { label: 'management', traffic: 'management', routes: [], managementRoutes };
 }
@@ -53,19 +57,22 @@ export function jsonRoute({ body, isPrivate, argument: argumentOf, answer, ...ro
   const headers = isPrivate ? 'application/json\r\nCache-Control: no-store' : 'application/json';
   return {
     ...route,
-    ...(body && { requestBody: jsonBody(body.schema) }),
+    ...(body && { requestBody: { ...jsonBody(body.schema), required: body.isOptional !== true } }),
     handle(target, request, query, calls) {
       const argument = argumentOf?.(request, target, calls) ?? request.getParameter(0) ?? '';
       const exchange = new Exchange(target);
       const run = async (members: JsonMembers): Promise<void> => {
         const result = await answer({ exchange, query, argument, members }, calls);
         const isAccepted = result instanceof Accepted;
-        exchange.answer(isAccepted ? 202 : 200, headers, JSON.stringify(isAccepted ? result.body : result));
+        const text = typeof result === 'string' ? result : JSON.stringify(isAccepted ? result.body : result);
+        exchange.answer(isAccepted ? 202 : 200, headers, text);
       };
       if (body === undefined) return exchange.failOn(run(new JsonMembers()));
-      readBody(exchange, body.maxBytes, (bytes) =>
-        exchange.failOn(run(readManagementMembers(target.context.scanner, bytes, body.schema))),
-      );
+      readBody(exchange, body.maxBytes, (bytes) => {
+        const isEmpty = body.isOptional === true && NO_MEMBERS.test(Buffer.from(bytes).toString());
+        const { scanner } = target.context;
+        exchange.failOn(run(isEmpty ? new JsonMembers() : readManagementMembers(scanner, bytes, body.schema)));
+      });
     },
   };
 }

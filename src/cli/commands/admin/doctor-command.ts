@@ -11,6 +11,7 @@ import { glibcVersion } from '../../../platform/http/uws-library.js';
 import { addOutputOption, dataDirOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
 import { addTrustOptions } from '../../connect/fetch-node.js';
 import { clusterFindings, type Finding } from './doctor-cluster.js';
+import { feedFindings } from './doctor-feeds.js';
 import { format1Warning } from './doctor-format-1.js';
 import { portList, wholeNumber } from '../../input/numbers.js';
 import { colour, warn, writeRows, type Terminal } from '../../terminal/output.js';
@@ -52,14 +53,15 @@ export function defineDoctor(doctor: Command, terminal: Terminal): void {
         .default(HTTP_SERVERS.find((name) => name === terminal.environment['CAIRN_HTTP_SERVER']) ?? 'auto'),
     )
     .addOption(new Option('--tls-cert <file>', 'as for the node: TLS can change its HTTP server').env('CAIRN_TLS_CERT'))
-    .option('--management <address>', 'also check the upgrade and the zones of a running cluster; host:port')
+    .option('--management <address>', 'also check the upgrade, the zones and the feeds of a running cluster; host:port')
     .addOption(timeoutOption(5000))
     .addHelpText(
       'after',
       `
 The exit code is 1 when something would keep a node from running. A port that is taken is a warning
 only: the node may be running already. So is all that --management finds: an upgrade that is not
-finished, a zone that must not fail, too few or unequal zones, and round trips above 150 ms.
+finished, a zone that must not fail, too few or unequal zones, round trips above 150 ms, and a feed
+that is lost, failing or more than 5 minutes behind.
 
 Examples:
   cairn doctor
@@ -82,7 +84,11 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
     ...(await Promise.all(options.ports.map((port) => portFinding(options.host, port)))),
   ];
   const { management, timeoutMs } = options;
-  const cluster = management === undefined ? [] : await clusterFindings(management, timeoutMs, options);
+  const checks =
+    management === undefined
+      ? []
+      : [clusterFindings(management, timeoutMs, options), feedFindings({ ...options, management })];
+  const cluster = (await Promise.all(checks)).flat();
   const findings = [...machine, ...cluster];
   const rows = findings.map(({ check, status, detail }) => [check, status, detail]);
   const raw = findings.map(({ check, status, detail }) => `${status}\t${check}\t${detail}\n`).join('');

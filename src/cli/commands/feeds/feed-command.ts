@@ -175,7 +175,7 @@ async function pause(terminal: Terminal, name: string, options: ManagementOption
 async function resume(terminal: Terminal, name: string, options: StartOptions): Promise<void> {
   const answer = await resumeFeed(options, name, JSON.stringify(startOf(options)));
   const { run, revision } = answer.json;
-  const begin = options.initial ? 'with the state of its keys' : `after ${timeOf(revision)}`;
+  const begin = options.initial || revision === 0 ? 'with the state of its keys' : `after ${timeOf(revision)}`;
   await report(terminal, options, answer, `the feed ${name} goes on ${begin}, in run ${run}`);
 }
 

@@ -27,7 +27,7 @@ export function printFeed(terminal: Terminal, output: OutputFormat, answer: Feed
     name,
     state,
     error,
-    checkpoint: `${revision} (${timeOf(revision)})`,
+    checkpoint: revision === 0 ? 'none until the sink has the first state' : `${revision} (${timeOf(revision)})`,
     lag: lagText(lagSeconds),
     run: String(run),
     prefix: JSON.stringify(prefix),

@@ -1,0 +1,220 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import fs from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { after, test } from 'node:test';
+import { Webhook } from 'standardwebhooks';
+import type { FeedJson, StoredFeedJson } from '../../../../src/base/feed-json.js';
+import { SILENT_LOGGER } from '../../../../src/base/logger.js';
+import { findingsOf } from '../../../../src/cli/commands/admin/doctor-feeds.js';
+import { startReceiver } from '../../../api/webhook-receiver.js';
+import { SMALL, until } from '../../../integration/data-directory.js';
+import { startInProcess } from '../../../integration/node-in-process.js';
+import { runCli, type Ran } from '../../run-cli.js';
+
+const folder = fs.mkdtempSync(path.join(tmpdir(), 'cairn-feed-'));
+const [auditLog, lake] = [path.join(folder, 'audit.log'), path.join(folder, 'lake')];
+fs.mkdirSync(lake);
+const receiver = await startReceiver();
+const hook = receiver.origin;
+// No key of this feed is written, so the node never connects there.
+const nats = hook.replace('http', 'nats');
+const logged: string[] = [];
+const log = (...parts: unknown[]): void => void logged.push(JSON.stringify(parts));
+const node = await startInProcess(
+  path.join(folder, 'data'),
+  [...SMALL, '--partitions', '2', '--feed-allow', [hook, nats, lake].join(), '--audit-log', auditLog],
+  { ...SILENT_LOGGER, info: log, warn: log, error: log },
+);
+after(async () => {
+  await node.stop();
+  receiver.close();
+  fs.rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
+});
+const management = `127.0.0.1:${node.managementPort}`;
+
+function feed(words: string, variables: Record<string, string> = {}, more: string[] = []): Promise<Ran> {
+  return runCli(['feed', ...words.split(' '), ...more, '--management', management], '', variables);
+}
+
+async function done(...call: Parameters<typeof feed>): Promise<string> {
+  const { code, out, err } = await feed(...call);
+  assert.equal(code, 0, err);
+  assert.doesNotMatch(err, /unknown variables/);
+  return out;
+}
+
+async function fails(words: string, expectedCode: number, reason: RegExp): Promise<void> {
+  const { code, out, err } = await feed(words);
+  assert.deepEqual([code, out], [expectedCode, ''], `${words}: ${err}`);
+  assert.match(err, reason);
+}
+
+async function statusOf(name: string): Promise<FeedJson> {
+  return JSON.parse((await feed(`show ${name} -o json`)).out) as FeedJson;
+}
+
+function call(method: string, address: string, body?: string): Promise<Response> {
+  const init = { method, headers: { 'Content-Type': 'application/json' }, ...(body !== undefined && { body }) };
+  return fetch(`http://${management}${address}`, init);
+}
+
+async function put(key: string, value = '1'): Promise<number> {
+  const response = await call('PUT', `/api/v1/kv/${key}`, `{"value":${value}}`);
+  return ((await response.json()) as { revision: number }).revision;
+}
+
+const metrics = async (): Promise<string> => (await call('GET', '/metrics')).text();
+
+test('without a feed there is no sample of its metrics, and the list is empty', async () => {
+  assert.doesNotMatch(await metrics(), /^cairn_feed_/m);
+  assert.deepEqual((JSON.parse(await done('list -o json')) as { items: unknown }).items, []);
+});
+
+test('create prints only the secret that signs the batches, and a new secret signs beside the old one', async () => {
+  const secret = await done(`create signed --prefix signed/ --to ${hook}/signed?key=in-the-query`);
+  assert.match(secret, /^whsec_\S+\n$/);
+  await put('signed/1');
+  const first = await receiver.deliveryOf('signed/1');
+  new Webhook(secret.trim()).verify(first.body, first.headers);
+
+  const updated = JSON.parse(await done('update signed --new-secret -o json')) as StoredFeedJson;
+  assert.notEqual(updated.secret, secret.trim());
+  await put('signed/2');
+  const second = await receiver.deliveryOf('signed/2', ({ headers }) => headers['webhook-signature']!.includes(' '));
+  for (const each of [secret.trim(), updated.secret!]) new Webhook(each).verify(second.body, second.headers);
+  assert.equal(second.url, '/signed?key=in-the-query', 'the hidden part of the URL stays');
+
+  assert.equal(await done(`update signed --to ${hook}/moved --max-bytes 2000`), '');
+  await put('signed/3');
+  await receiver.deliveryOf('signed/3', ({ url }) => url === '/moved');
+  assert.equal((await statusOf('signed')).maxBytes, 2000);
+  const counted = /^cairn_feed_changes_total\{cluster_id="[^"]+",feed="signed"\} [1-9]/m;
+  await until('the changes are counted', async () => counted.test(await metrics()));
+  assert.match(await metrics(), /^cairn_feed_state\{cluster_id="[^"]+",feed="signed",state="running"\} 1$/m);
+});
+
+test('secrets come from files and variables, and are in no answer, log or metric', async () => {
+  const secret = `whsec_${Buffer.alloc(32, 7).toString('base64')}`;
+  const [urlFile, tokenFile] = [path.join(folder, 'url'), path.join(folder, 'token')];
+  fs.writeFileSync(urlFile, `${hook}/own?key=in-the-query\n`);
+  fs.writeFileSync(tokenFile, 'token-of-the-bus\n');
+  const answers = [
+    await done(`create own --prefix own/ --to-file ${urlFile} -o json`, { CAIRN_FEED_SECRET: secret }),
+    // A variable that is left in the shell replaces no secret.
+    await done('update own --max-bytes 5000 -o json', { CAIRN_FEED_SECRET: 'whsec_wrong' }),
+    await done(`create bus --prefix bus/ --to ${nats} --subject a.b --nats-token-file ${tokenFile} -o json`),
+    await done('update bus --subject a.c -o json'),
+    await done('show own'),
+    await done('list -o json'),
+  ];
+  assert.deepEqual((await statusOf('bus')).sink, { type: 'nats', url: nats, subject: 'a.c' });
+  await put('own/1');
+  const { body, headers } = await receiver.deliveryOf('own/1');
+  new Webhook(secret).verify(body, headers);
+  await done('delete bus');
+  const audited = (): string => fs.readFileSync(auditLog, 'utf8');
+  await until('the audit log has the last call', async () => audited().includes('DELETE /api/v1/feeds/{name}'));
+  assert.match(audited(), /"what":"PUT \/api\/v1\/feeds\/\{name\}","name":"own","prefix":"own\/","sink":"http:/);
+  assert.match(logged.join('\n'), /"feed":"own","change":"created"/);
+  for (const text of [...answers, audited(), logged.join('\n'), await metrics()]) {
+    assert.doesNotMatch(text, /whsec_|in-the-query|token-of-the-bus/);
+  }
+});
+
+test('a filter keeps every digit, and a prefix stays one line', async () => {
+  const filter = '{"n":12345678901234567890}';
+  await done(`create exact --filter ${filter} --keys-only --to ${hook}/exact`, {}, ['--prefix', 'a\x1b[2J\n\t']);
+  assert.ok((await done('show exact -o json')).includes(`"filter":${filter}`));
+  assert.ok((await done('show exact')).includes(` ${filter}\n`));
+  for (const words of ['list', 'list -o raw']) assert.match(await done(words), /^exact\b.*a·\[2J··.*\/exact$/m);
+});
+
+test('a feed begins with the state, pauses, goes on, and replays from a revision or a time', async () => {
+  const begin = await put('replay/1');
+  await done(`create replay --prefix replay/ --initial --prev --to ${hook}/replay`);
+  assert.equal((await receiver.deliveryOf('replay/1')).data.changes[0]!.type, 'state');
+  await done('pause replay');
+  assert.equal((await statusOf('replay')).state, 'paused');
+  await put('replay/2');
+  assert.equal((await call('POST', '/api/v1/feeds/replay/resume')).status, 200, 'the body is optional');
+  await receiver.deliveryOf('replay/2', ({ data }) => data.run === 1);
+  assert.match((await feed(`resume replay --since ${begin}`)).err, /in run 2\n/);
+  await receiver.deliveryOf('replay/2', ({ data }) => data.run === 2);
+  await done('resume replay --since 2025-06-01T00:00:00Z');
+  await receiver.deliveryOf('replay/1', ({ data }) => data.run === 3);
+});
+
+test('list, show, doctor and the metrics tell of a sink that fails', async () => {
+  await done(`create failing --prefix failing/ --to ${hook}/500`);
+  await put('failing/1');
+  await until('the feed retries', async () => (await statusOf('failing')).state === 'retrying');
+  const shown = await feed('show failing');
+  assert.equal(shown.code, 1);
+  assert.match(shown.out, /^error +.*500/m);
+  assert.match((await feed('list')).err, /^warning: the feed failing is retrying, .*500/m);
+  const checks = ['--data-dir', folder, '--syncs', '1', '--ports', '0', '--management', management];
+  const doctor = await runCli(['doctor', ...checks]);
+  assert.equal(doctor.code, 0, doctor.err);
+  assert.match(doctor.err, /^warning: the feed failing is retrying, .*500/m);
+  assert.match(await metrics(), /^cairn_feed_failing\{.*feed="failing"\} 1$/m);
+  assert.match(await metrics(), /^cairn_feed_failures_total\{.*feed="failing"\} [1-9]/m);
+  await done('delete failing');
+  assert.doesNotMatch(await metrics(), /feed="failing"/);
+});
+
+test('doctor warns of a feed that is lost, far behind or paused for long', () => {
+  const statusFor = (state: string, lagSeconds: number): string =>
+    findingsOf([{ name: 'a', state, lagSeconds } as FeedJson])[0]!.status;
+  assert.deepEqual(findingsOf([]), []);
+  assert.deepEqual([statusFor('running', 300), statusFor('paused', 3600)], ['ok', 'ok']);
+  assert.deepEqual([statusFor('running', 301), statusFor('paused', 3601), statusFor('lost', 1)], Array(3).fill('warn'));
+});
+
+test('each mistake has its exit code and names its cause', async () => {
+  await done(`create files --prefix files/ --to ${lake}/files`);
+  await fails(`create files --prefix files/ --to ${hook}`, 4, /exists; `cairn feed update`/);
+  await fails(`create a --prefix a --to ${folder}/elsewhere`, 4, /--feed-allow/);
+  await fails('create a --prefix a', 2, /expected --to/);
+  await fails('create a --prefix a --to hooks/cairn', 2, /found no scheme/);
+  await fails(`create a --prefix a --to ${nats}`, 2, /expected --subject/);
+  await fails(`create a --prefix a --to ${hook} --subject a`, 2, /--subject is for NATS, and this sink is a webhook/);
+  await fails(`create a --prefix a --to ${hook} --filter {"a":{"$near":1}}`, 2, /\$near/);
+  await fails(`create a --prefix a --to ${hook} --since 1m --initial`, 2, /--initial/);
+  await fails(`create a --prefix a --to ${lake}/a --initial`, 2, /initial/);
+  await fails(`create a/b --prefix a --to ${hook}`, 2, /name/);
+  await fails('update files', 2, /expected something to change/);
+  await fails('update files --new-secret', 2, /is for a webhook/);
+  for (const word of ['show', 'pause', 'resume', 'delete']) await fails(`${word} none`, 3, /none/);
+});
+
+test('the routes refuse members of a wrong type, and a change of the prefix', async () => {
+  const sink = JSON.stringify({ type: 'webhook', url: `${hook}/typed` });
+  const created = await call('PUT', '/api/v1/feeds/typed', `{"prefix":"typed/","sink":${sink}}`);
+  assert.deepEqual([created.status, created.headers.get('cache-control')], [200, 'no-store']);
+  for (const member of ['"since":"yesterday"', '"since":-1', '"initial":1', '"maxBytes":"1"', '"prefix":1']) {
+    const response = await call('PUT', '/api/v1/feeds/other', `{"prefix":"a","sink":${sink},${member}}`);
+    const { detail } = (await response.json()) as { detail: string };
+    assert.equal(response.status, 400, member);
+    assert.ok(detail.startsWith(`${member.split(':')[0]!}: expected`), detail);
+  }
+  assert.equal((await call('PUT', '/api/v1/feeds/typed', `{"prefix":"other/","sink":${sink}}`)).status, 409);
+});
+
+test('a node of an earlier release is not taken for one that lacks the feed', async (t) => {
+  const old = createServer((_, response) => response.writeHead(404).end('{"code":"route_not_found"}'));
+  await once(old.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => old.close().closeAllConnections());
+  const { code, err } = await runCli([
+    'feed',
+    'show',
+    'a',
+    '--management',
+    `127.0.0.1:${(old.address() as AddressInfo).port}`,
+  ]);
+  assert.equal(code, 1);
+  assert.match(err, /found an earlier release; .*cairn cluster upgrade/);
+});
