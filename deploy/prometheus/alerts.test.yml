@@ -62,6 +62,34 @@ tests:
           - { labels: '{alertname="CairnZoneDown",zone="c"}', value: 1 }
           - { labels: '{alertname="CairnZoneMustNotFail",zone="a"}', value: 1 }
 
+  # Feeds. n1 delivers and ends after 12 minutes; n3 is cut off, and knows only old checkpoints.
+  - interval: 15s
+    input_series:
+      - { series: 'cairn_feed_lag_seconds{instance="n1",cluster_id="c1",feed="slow"}', values: '0+15x48 stale' }
+      - { series: 'cairn_feed_lag_seconds{instance="n2",cluster_id="c1",feed="slow"}', values: '0+15x80' }
+      - { series: 'cairn_feed_state{instance="n3",cluster_id="c1",feed="slow",state="paused"}', values: '1x80' }
+      - { series: 'cairn_feed_state{instance="n2",cluster_id="c1",feed="slow",state="paused"}', values: '0x80' }
+      - { series: 'cairn_feed_lag_seconds{instance="n2",cluster_id="c1",feed="fine"}', values: '1x80' }
+      - { series: 'cairn_feed_lag_seconds{instance="n3",cluster_id="c1",feed="fine"}', values: '0+15x80' }
+      - { series: 'cairn_feed_lag_seconds{instance="n2",cluster_id="c1",feed="rest"}', values: '0+15x80' }
+      - { series: 'cairn_feed_state{instance="n2",cluster_id="c1",feed="rest",state="paused"}', values: '1x80' }
+      - { series: 'cairn_feed_failing{instance="n2",cluster_id="c1",feed="rest"}', values: '0x80' }
+      - { series: 'cairn_feed_lag_seconds{instance="n2",cluster_id="c1",feed="old"}', values: '3600+15x80' }
+      - { series: 'cairn_feed_state{instance="n2",cluster_id="c1",feed="old",state="paused"}', values: '1x80' }
+      - { series: 'cairn_feed_lag_seconds{instance="n2",cluster_id="c1",feed="gone"}', values: '0+15x80' }
+      - { series: 'cairn_feed_state{instance="n2",cluster_id="c1",feed="gone",state="paused"}', values: '1x80' }
+      - { series: 'cairn_feed_failing{instance="n2",cluster_id="c1",feed="gone"}', values: '1x80' }
+      - { series: 'cairn_feed_lag_seconds{instance="n2",cluster_id="c1",feed="lost"}', values: '90000x80' }
+      - { series: 'cairn_feed_state{instance="n2",cluster_id="c1",feed="lost",state="lost"}', values: '1x80' }
+    promql_expr_test:
+      - expr: count by (alertname, feed) (ALERTS{alertstate="firing"})
+        eval_time: 13m
+        exp_samples:
+          - { labels: '{alertname="CairnFeedBehind",feed="slow"}', value: 1 }
+          - { labels: '{alertname="CairnFeedPaused",feed="old"}', value: 1 }
+          - { labels: '{alertname="CairnFeedPaused",feed="gone"}', value: 1 }
+          - { labels: '{alertname="CairnFeedLost",feed="lost"}', value: 1 }
+
   # Each other rule fires.
   - interval: 15s
     input_series:

@@ -141,3 +141,31 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'What was written in the last minutes to cluster {{ $labels.cluster_id }} is not in its backup. `cairn backup status` says why.'
+
+      # Every node reports lag and state of a feed, so these alerts outlast a takeover. A node that is
+      # cut off has an old checkpoint and an old state, so the lowest value counts.
+      - alert: CairnFeedBehind
+        expr: |
+          min by (cluster_id, feed) (cairn_feed_lag_seconds) > 300
+            unless on (cluster_id, feed) min by (cluster_id, feed, state) (cairn_feed_state{state=~"paused|lost"}) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The feed {{ $labels.feed }} of cluster {{ $labels.cluster_id }} is {{ $value | humanizeDuration }} behind. `cairn feed show {{ $labels.feed }}` says why.'
+
+      # An error has paused the feed, or a user has for more than an hour.
+      - alert: CairnFeedPaused
+        expr: |
+          min by (cluster_id, feed) (cairn_feed_state{state="paused"}) == 1
+            and (max by (cluster_id, feed) (cairn_feed_failing) == 1 or min by (cluster_id, feed) (cairn_feed_lag_seconds) > 3600)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The feed {{ $labels.feed }} of cluster {{ $labels.cluster_id }} is paused, and the nodes keep old versions for it. Resume or delete it.'
+
+      - alert: CairnFeedLost
+        expr: max by (cluster_id, feed) (cairn_feed_state{state="lost"}) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The sink of the feed {{ $labels.feed }} of cluster {{ $labels.cluster_id }} lacks changes whose history is gone. The feed delivers nothing until it is resumed.'

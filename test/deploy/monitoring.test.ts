@@ -3,6 +3,7 @@ import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { localPort } from '../../bench/runner/loopback.js';
+import { startReceiver } from '../api/webhook-receiver.js';
 import { afterwards, temporaryDirectory, until, valueOf } from '../integration/data-directory.js';
 import { call, keepAliveAgent } from '../integration/http-call.js';
 import { projectRoot } from '../tidy/source-tree.js';
@@ -54,13 +55,21 @@ cairn_wait_ms 1
 
 test('what a cluster under load tells Prometheus', async (t) => {
   const directory = temporaryDirectory(t);
+  const receiver = await startReceiver();
+  t.after(() => receiver.close());
   const cluster = await DeployedCluster.start(t, directory, {
+    CAIRN_FEED_ALLOW: receiver.origin,
     CAIRN_MEMTABLE_SIZE_MB: '1',
     CAIRN_PARTITIONS: '8',
     CAIRN_ZONE: 'a',
   });
   const agent = keepAliveAgent();
   afterwards(t, () => agent.destroy());
+  const feed = JSON.stringify({ prefix: 'key:1', keysOnly: true, sink: { type: 'webhook', url: receiver.origin } });
+  await until('there is a feed', async () => {
+    const { host, management } = cluster.ports.get('n1')!;
+    return (await call(agent, management, 'PUT', '/api/v1/feeds/keys', feed, host)).status === 200;
+  });
   let written = 0;
   /** Enough for flushes, and reads of what is in tables by then. */
   const load = async (): Promise<void> => {
@@ -78,6 +87,12 @@ test('what a cluster under load tells Prometheus', async (t) => {
     assert.deepEqual(metricComplaints(metrics), []);
   });
 
+  await t.test('every node reports the lag of a feed, whichever delivers it', async () => {
+    for (const name of NODES) {
+      await until(`${name} reports it`, async () => /^cairn_feed_lag_seconds\{/m.test(await cluster.metrics(name)));
+    }
+  });
+
   await t.test('promtool check metrics', { skip: missing('promtool') }, () => {
     const { status, output } = runTool('promtool', ['check', 'metrics'], root, metrics);
     assert.deepEqual([status, output], [0, '']);
@@ -92,6 +107,7 @@ test('what a cluster under load tells Prometheus', async (t) => {
       'docs/operate/cluster.md',
       'docs/operate/deploy.md',
       'docs/operate/zones.md',
+      'docs/guides/feeds.md',
     ]) {
       for (const [name] of readFileSync(join(root, text), 'utf8').matchAll(/\b(?:cairn|process)_[a-z_]+/g)) {
         const family = name.replace(/_(?:bucket|count|sum)$/, '');

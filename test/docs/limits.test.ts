@@ -8,6 +8,7 @@ import { MAX_TTL_SECONDS } from '../../src/commands/command.js';
 import { MAX_READ_BYTES, MAX_PART_READ_BYTES } from '../../src/commands/effort.js';
 import { MAX_BATCH_KEYS } from '../../src/commands/write-limits.js';
 import { loadConfig } from '../../src/config/load.js';
+import { MAX_BATCH_BYTES, MAX_FEEDS } from '../../src/feeds/definition.js';
 import { MAX_CONDITIONS, MAX_IN_VALUES, MAX_QUERY_BYTES } from '../../src/json/filter/parse-filter.js';
 import { MAX_REGEX_INSTRUCTIONS } from '../../src/json/filter/regex.js';
 import { MAX_PATCH_MEMBERS } from '../../src/json/merge-patch.js';
@@ -57,6 +58,8 @@ test('limits.md has the limits and defaults of the code', () => {
     'paths of `groupBy`': MAX_GROUP_PATHS,
     'results of `compute`': MAX_COMPUTED,
     'time of a query': MAX_TIMEOUT_SECONDS,
+    feeds: MAX_FEEDS,
+    'batch of a feed': MAX_BATCH_BYTES,
     'queries that run on a node': MAX_RUNNING_QUERIES,
     indexes: MAX_INDEXES,
     'indexes over one key': MAX_INDEXES_OVER_KEY,
