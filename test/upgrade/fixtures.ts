@@ -6,9 +6,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { revisionToMs } from '../../src/base/times.js';
+import { startReceiver } from '../platform/sinks/receiver.js';
 import { projectRoot } from '../tidy/source-tree.js';
 import { buildOf, TODAY, type Build } from './builds.js';
 import { checkBackup, checkData } from './check-data.js';
+import { checkFeed } from './feeds.js';
 import { Nodes, nodesOf } from './nodes.js';
 import { RELEASES, type Release } from './releases.js';
 import { newestRevision } from './stored-state.js';
@@ -39,9 +41,15 @@ export async function checkFixture(t: TestContext, name: string): Promise<void> 
   const written = JSON.parse(fs.readFileSync(join(nodes.folder, 'written.json'), 'utf8')) as Written;
   nodes.clockShiftMs = Math.round(revisionToMs(newestRevision(written.state))) + AGE_MS - Date.now();
   nodes.token = written.features?.users.adminToken ?? '';
+  const receiver = await startReceiver(t);
+  nodes.flags = ['--feed-allow', receiver.url];
   await nodes.start(TODAY, ['n1']);
   await checkData(nodes, written);
   if (written.features === undefined) return;
+  if (written.features.feedSecret !== undefined) {
+    await checkFeed(nodes, receiver, written.features.feedSecret, written.state);
+    assert.equal((await nodes.ask<{ leaderZone?: string }>('management', 'GET', '/cluster')).leaderZone, 'a');
+  }
   const restored = await nodesOf(t, ['n1']);
   restored.clockShiftMs = nodes.clockShiftMs;
   await checkBackup(restored, join(nodes.folder, 'backup'), written);

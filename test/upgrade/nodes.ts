@@ -62,6 +62,8 @@ export class Nodes {
   token = '';
   /** The wall clock of nodes and commands is ahead by so much. */
   clockShiftMs = 0;
+  /** Each node starts with these too. */
+  flags: readonly string[] = [];
   readonly #host: string;
   readonly #firstPort: number;
   readonly #founders: readonly string[];
@@ -195,7 +197,7 @@ export class Nodes {
     const own = ['--node-id', name, '--data-dir', this.directory(name)];
     const hosts = ['--host', this.#host, '--management-host', this.#host];
     const ports = PORTS.flatMap((port) => [`--${port}-port`, String(this.#port(name, port))]);
-    return [commandOf(build), 'serve', ...own, ...hosts, ...ports, ...this.#membership(name), ...FLAGS];
+    return [commandOf(build), 'serve', ...own, ...hosts, ...ports, ...this.#membership(name), ...FLAGS, ...this.flags];
   }
 
   #membership(name: string): string[] {

@@ -7,6 +7,7 @@ import { assertRestored, backUpTo, restore, startBackup } from './backups.js';
 import { TODAY, type Build } from './builds.js';
 import { checkData } from './check-data.js';
 import { CheckedLoad } from './checked-load.js';
+import { checkFeedsAndZonesBeforeUpgrade } from './feeds.js';
 import { checkIndexes, checkQueriesBeforeUpgrade, writeIndexes } from './indexes.js';
 import { nodesOf, type Nodes } from './nodes.js';
 import { LATER, newestRevision, readState } from './stored-state.js';
@@ -24,6 +25,7 @@ export async function rollUnderLoad(t: TestContext, nodes: Nodes, old: Build, wr
       await nodes.start(build, [name]);
       await load.goesOn();
       if (build === TODAY && !featuresOf(old.version!).has('indexes')) await checkQueriesBeforeUpgrade(nodes, name);
+      if (build === TODAY && !featuresOf(old.version!).has('zones')) await checkFeedsAndZonesBeforeUpgrade(nodes, name);
     }
     await checkData(nodes, written);
   };

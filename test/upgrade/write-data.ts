@@ -9,6 +9,7 @@ import type { BatchOperation, CairnClient } from '../../src/client/index.js';
 import { until, valueOf } from '../integration/data-directory.js';
 import { backUpTo, startBackup } from './backups.js';
 import { clientUrl, type Build } from './builds.js';
+import { writeFeed } from './feeds.js';
 import { writeIndexes } from './indexes.js';
 import type { Nodes } from './nodes.js';
 import { newestRevision, readState, type State, type Stored } from './stored-state.js';
@@ -38,6 +39,8 @@ export interface Features {
   readonly backupRevision: number | null;
   /** The prefixes that have indexes. Versions below 8 have none. */
   readonly indexed?: readonly string[];
+  /** Of a paused feed. Its node has the zone `a`, which is the leader zone. Versions below 10 have neither. */
+  readonly feedSecret?: string;
 }
 
 interface Answered {
@@ -52,6 +55,8 @@ interface Answered {
 const LONG_TTL = { ttlSeconds: 1e9 };
 /** They lie in several partitions. */
 const LAST_KEYS = Array.from({ length: 8 }, (_, i) => `last:${i}`);
+/** The feed is paused before it has anything to send. */
+const UNUSED_URL = 'http://sink.invalid';
 const HOLDER = fileURLToPath(new URL('./dying-holder.js', import.meta.url));
 
 /**
@@ -59,8 +64,10 @@ const HOLDER = fileURLToPath(new URL('./dying-holder.js', import.meta.url));
  * on the way. A node alone keeps a backup in `backup` beside its directory, if its build can.
  */
 export async function writeData(nodes: Nodes, build: Build, founders: readonly string[]): Promise<Written> {
-  await nodes.start(build, founders);
   const isAlone = founders.length === 1;
+  const hasFeed = isAlone && build.version !== null && featuresOf(build.version).has('feeds');
+  if (hasFeed) nodes.flags = ['--zone', 'a', '--feed-allow', UNUSED_URL];
+  await nodes.start(build, founders);
   const users = build.version === null ? null : await writeUsers(nodes);
   const client = nodes.client(build);
 
@@ -74,6 +81,9 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
   await flush(nodes);
   const hasBackup = isAlone && users !== null;
   if (hasBackup) await startBackup(nodes, join(nodes.folder, 'backup'));
+
+  if (hasFeed) await nodes.ask('management', 'PUT', '/cluster/leader-zone', { body: { zone: 'a' } });
+  const feedSecret = hasFeed ? await writeFeed(nodes, UNUSED_URL) : null;
 
   await writeValues(client, 'log:');
   history.push(...(await writeHistory(client, [null, 'third'])));
@@ -104,6 +114,7 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
     answered: answers,
     backupRevision,
     indexed: hasIndexes ? ['table:', 'log:'] : [],
+    ...(feedSecret !== null && { feedSecret }),
   };
   return { state: { ...state, ...last }, absent, history, expiredRevision, features };
 }

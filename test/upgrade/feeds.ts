@@ -1,0 +1,46 @@
+// A feed is stored data too: its definition, its secret, its checkpoint and the history that it holds.
+import assert from 'node:assert/strict';
+import { Webhook } from 'standardwebhooks';
+import type { FeedJson, StoredFeedJson } from '../../src/base/feed-json.js';
+import { until } from '../integration/data-directory.js';
+import type { Receiver } from '../platform/sinks/receiver.js';
+import type { Nodes } from './nodes.js';
+import type { State } from './stored-state.js';
+
+const PATH = '/feeds/accounts';
+const PREFIX = 'log:account:';
+
+/** Leaves a paused feed, before any of its keys is written. Resolves with its secret. */
+export async function writeFeed(nodes: Nodes, url: string): Promise<string> {
+  const body = { prefix: PREFIX, filter: { closed: { $exists: false } }, sink: { type: 'webhook', url } };
+  const { secret } = (await nodes.call<StoredFeedJson>('management', 'PUT', PATH, { body })).body;
+  assert.ok(secret !== undefined);
+  await nodes.ask('management', 'POST', `${PATH}/pause`);
+  return secret;
+}
+
+/** The feed goes on at its checkpoint, and signs with its secret. */
+export async function checkFeed(nodes: Nodes, receiver: Receiver, secret: string, state: State): Promise<void> {
+  assert.equal((await nodes.ask<FeedJson>('management', 'GET', PATH)).state, 'paused');
+  await nodes.ask('management', 'PUT', PATH, { body: { sink: { type: 'webhook', url: receiver.url } } });
+  await nodes.ask('management', 'POST', `${PATH}/resume`);
+  const keys = Object.keys(state).filter((key) => key.startsWith(PREFIX));
+  assert.equal(keys.length, 8);
+  await until('the feed has delivered the last change of each key', () => {
+    const changes = receiver.received.flatMap(({ body, headers }) => {
+      // `verify` would refuse the shifted clock of the node.
+      const sent = new Date(1000 * Number(headers['webhook-timestamp']));
+      assert.equal(headers['webhook-signature'], new Webhook(secret).sign(headers['webhook-id']!, sent, body));
+      return (JSON.parse(body) as { data: { changes: { key: string; revision: number }[] } }).data.changes;
+    });
+    return keys.every((key) => changes.some((one) => one.key === key && one.revision === state[key]!.revision));
+  });
+}
+
+/** A node of a release would neither run a feed, nor place replicas by zones. */
+export async function checkFeedsAndZonesBeforeUpgrade(nodes: Nodes, node: string): Promise<void> {
+  const body = { prefix: PREFIX, sink: { type: 'files', address: nodes.folder } };
+  assert.equal((await nodes.call('management', 'PUT', PATH, { node, body })).status, 501);
+  const zone = await nodes.call('management', 'PUT', '/cluster/leader-zone', { node, body: { zone: 'a' } });
+  assert.equal(zone.status, 501);
+}
