@@ -1,8 +1,9 @@
 import type { ClusterMap, MapNode } from '../members/cluster-map.js';
 import type { LeaderCache } from '../members/leader-cache.js';
 import { placeOf } from '../members/node-report.js';
-import { voterSetsOf, type VoterSets } from './zone-loss.js';
+import type { VoterSets } from './zone-loss.js';
 import { zoneStatus, type ZoneNode, type ZoneStatus } from './zone-status.js';
+import type { ReportedMember } from '../../codec/report-protocol.js';
 import type { Group } from '../../groups/group.js';
 import type { PeerTransport } from '../../peers/transport.js';
 import type { ClusterContext } from '../context.js';
@@ -54,4 +55,11 @@ function newestVoters(group: Group, directory: NodeZonesOptions['directory']): V
   const report = directory.report(group.partition);
   if (report === null || (own !== null && group.raft.configurationIndex >= report.configurationIndex)) return own;
   return voterSetsOf(report.members);
+}
+
+function voterSetsOf(members: readonly ReportedMember[]): VoterSets | null {
+  const incoming = members.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId);
+  const outgoing = members.filter(({ isOutgoing }) => isOutgoing === true).map(({ nodeId }) => nodeId);
+  if (incoming.length === 0) return null;
+  return outgoing.length === 0 ? [incoming] : [incoming, outgoing];
 }

@@ -1,5 +1,3 @@
-import type { ReportedMember } from '../../codec/report-protocol.js';
-
 /**
  * The voters of a Raft group, by node id. A joint configuration has two sets, and the group needs a
  * majority of each.
@@ -17,13 +15,6 @@ export interface ActualVoters {
 export interface Loss {
   readonly partitions: number;
   readonly meta: boolean;
-}
-
-export function voterSetsOf(members: readonly ReportedMember[]): VoterSets | null {
-  const incoming = members.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId);
-  const outgoing = members.filter(({ isOutgoing }) => isOutgoing === true).map(({ nodeId }) => nodeId);
-  if (incoming.length === 0) return null;
-  return outgoing.length === 0 ? [incoming] : [incoming, outgoing];
 }
 
 export function lossWithout({ meta, partitions }: ActualVoters, isGone: (nodeId: string) => boolean): Loss {
