@@ -2,6 +2,7 @@ import { errorOrThrow, type CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { Clock } from '../ports/clock.js';
 import { Slice } from '../ports/slice.js';
+import type { Change } from '../watch/change.js';
 import type { Watch } from '../watch/watch.js';
 import type { WatchOptions } from '../watch/watches.js';
 import { Batches, type Batch } from './batches.js';
@@ -19,10 +20,13 @@ export interface BatchReaderOptions {
 /** The first state is read in steps of this size. */
 const STATE_ITEMS = 1000;
 const STATE_BYTES = 128 << 10;
+/** So many full batches may wait, to keep the sink busy while a list is read. One always may. */
+const MAX_WAITING = 4;
+const MAX_WAITING_BYTES = 256 << 10;
 
 /**
  * Reads the batches of a feed from a position on. It runs ahead of its caller, so the next batch is
- * built while one is under way. When a full batch waits, it reads no further: the history is the
+ * built while one is under way. When a few batches wait, it reads no further: the history is the
  * queue of a slow sink.
  */
 export class BatchReader {
@@ -30,6 +34,8 @@ export class BatchReader {
   readonly #feed: Feed;
   readonly #batches: Batches;
   readonly #slice: Slice;
+  readonly #maxWaiting: number;
+  readonly #onFull: (body: Uint8Array) => void;
   #watch: Watch | null = null;
   /** What has ended the watch. The caller gets it after the batches that are complete. */
   #error: CairnError | null = null;
@@ -39,7 +45,10 @@ export class BatchReader {
   #wakeCaller: (() => void) | null = null;
   #wakeReader: (() => void) | null = null;
 
-  constructor(options: BatchReaderOptions, feed: Feed, position: Position) {
+  /** `onFull` gets the body of a full batch of changes before it is its turn. */
+  constructor(options: BatchReaderOptions, feed: Feed, position: Position, onFull: (body: Uint8Array) => void) {
+    this.#onFull = onFull;
+    this.#maxWaiting = Math.min(MAX_WAITING, Math.ceil(MAX_WAITING_BYTES / feed.maxBytes));
     this.#options = options;
     this.#feed = feed;
     this.#batches = new Batches(feed, position, options.tuning.maxRevisionBytes);
@@ -88,29 +97,44 @@ export class BatchReader {
   async #readState({ state }: Watch): Promise<void> {
     while (state?.done === false && !this.#isClosed) {
       await state.read(STATE_ITEMS, STATE_BYTES, (item) => this.#batches.addItem(item));
-      await this.#handOver();
+      await this.#handOver(true);
     }
     this.#batches.endState();
-    await this.#handOver();
+    await this.#handOver(true);
   }
 
   async #readChanges(watch: Watch): Promise<void> {
     while (!this.#isClosed) {
       const event = await watch.next();
       if (event === null) return;
-      if (event.kind === 'changes') for (const change of event.changes) this.#batches.add(change);
+      const changes = event.kind === 'changes' ? event.changes : [];
+      for (let next = 0; next < changes.length && !this.#isClosed;) {
+        next = this.#fill(changes, next);
+        if (next < changes.length) await this.#handOver(true);
+      }
       this.#batches.reach(watch.deliveredRevision);
-      await this.#handOver();
+      // Changes in memory come without a wait, so a large batch would be built in one loop turn.
+      await this.#handOver(this.#batches.waiting > 0 || this.#slice.isOver);
     }
   }
 
-  async #handOver(): Promise<void> {
+  /** Adds changes until one more batch is full, and returns the index of the next change. */
+  #fill(changes: readonly Change[], from: number): number {
+    const batches = this.#batches;
+    const { waiting } = batches;
+    let next = from;
+    while (next < changes.length && batches.waiting === waiting) batches.add(changes[next++]!);
+    if (batches.waiting > waiting) this.#onFull(batches.lastFull!.body!);
+    return next;
+  }
+
+  /** With `yields`, a batch goes out and the sink's answer comes in before more is built. */
+  async #handOver(yields: boolean): Promise<void> {
     this.#wakeCaller?.();
-    while (this.#batches.waiting > 0 && !this.#isClosed) {
+    while (this.#batches.waiting >= this.#maxWaiting && !this.#isClosed) {
       await new Promise<void>((resolve) => (this.#wakeReader = resolve));
     }
-    // Changes in memory come without a wait, and a large batch takes many lists of them.
-    if (this.#slice.isOver) await this.#slice.turn();
+    if (yields) await this.#slice.turn();
   }
 }
 

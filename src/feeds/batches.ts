@@ -58,6 +58,11 @@ export class Batches {
     this.#cutUpTo = position.revision;
   }
 
+  /** The full batch that was made last, while it waits. */
+  get lastFull(): Batch | undefined {
+    return this.#full.length > 0 ? this.#full.at(this.#full.length - 1) : undefined;
+  }
+
   /** How many full batches wait. */
   get waiting(): number {
     return this.#full.length;

@@ -9,7 +9,7 @@ import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
 import { backOffMs, succeedsWithin } from '../ports/backoff.js';
 import type { Random } from '../ports/random.js';
-import { SinkError } from '../ports/sink.js';
+import { SinkError, type MessageSink } from '../ports/sink.js';
 import { BatchReader, type BatchReaderOptions } from './batch-reader.js';
 import type { Batch } from './batches.js';
 import { positionOf, type Checkpoint, type Position } from './checkpoints.js';
@@ -18,7 +18,7 @@ import { isDenial } from './rights.js';
 import type { FeedCounters } from './status.js';
 
 /** A sink of any type. */
-export interface Sender {
+export interface Sender extends Pick<MessageSink, 'prepare'> {
   /** One attempt. The body has the changes above `from` up to `to`. Rejects with a SinkError. */
   send(body: Uint8Array, from: Revision, to: Revision): Promise<void>;
   /** Aborts the attempt that is under way. */
@@ -109,7 +109,10 @@ export class FeedRun {
     while (!this.#isStopped) {
       let batch: Batch | null;
       try {
-        batch = await (this.#reader ??= new BatchReader(this.#options, this.feed, this.#position)).next();
+        this.#reader ??= new BatchReader(this.#options, this.feed, this.#position, (body) =>
+          this.#sender.prepare?.(body),
+        );
+        batch = await this.#reader.next();
       } catch (error) {
         this.#closeReader();
         await this.#failed(errorOrThrow(error), null);

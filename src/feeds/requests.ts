@@ -1,6 +1,7 @@
 import type { JobRequest } from '../cluster/jobs.js';
 import { jsonRpc } from '../cluster/leader-rpc.js';
 import type { Versioned } from '../cluster/settings.js';
+import { peerWire } from '../codec/peer-protocol.js';
 import type { Rpc } from '../peers/rpc.js';
 import { isCheckpoint, type Checkpoint } from './checkpoints.js';
 
@@ -17,7 +18,7 @@ export interface FeedsResponse {
 
 /** The requests of the job. They have no definitions, so no secrets: each node has its own copy. */
 export const FEEDS: Rpc<JobRequest<Versioned>, FeedsResponse> = jsonRpc<JobRequest<Versioned>, FeedsResponse>(
-  25,
+  peerWire.Rpc.FEEDS,
   'feeds',
   { progress: () => true, find: () => true },
   ({ node, feeds }) => typeof node === 'string' && Array.isArray(feeds) && feeds.every(isCheckpoint),

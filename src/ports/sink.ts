@@ -52,6 +52,11 @@ export interface MessageSink {
    * `body`. The id of the message is a hash of `body`, so a retry must have the same bytes.
    */
   send(body: Uint8Array): Promise<void>;
+  /**
+   * Announces a body that will be sent soon, and does not change until then. So the sink can work on
+   * it while another attempt is under way.
+   */
+  prepare?(body: Uint8Array): void;
   /** The attempt under way rejects, and so do later ones. */
   close(): void;
 }

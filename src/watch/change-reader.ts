@@ -27,6 +27,8 @@ export interface ChangesRequest {
   readonly maxBytes: number;
   /** If all changes are in memory here, the list has only a small part of them. */
   readonly inSlices?: boolean;
+  /** If all replicas are here, a list from tables has no more changes than one from memory. */
+  readonly isShort?: boolean;
   /** Above this revision, the memory of this node has skipped no change of these ranges. */
   readonly recordedFrom?: Revision;
 }
@@ -81,8 +83,11 @@ export class ChangeReader {
     const lists: Promise<ChangeList>[] = [];
     // Lists are cut to the shortest one, so other nodes would send the same changes for each slice.
     const inSlices = request.inSlices === true && others.length === 0;
-    if (here.length > 0) lists.push(this.#readHereOrElsewhere({ ...request, partitions: here, inSlices }, indexOf));
-    if (others.length > 0) lists.push(elsewhere.read({ ...request, partitions: others }, indexOf));
+    const isShort = request.isShort === true && others.length === 0;
+    if (here.length > 0) {
+      lists.push(this.#readHereOrElsewhere({ ...request, partitions: here, inSlices, isShort }, indexOf));
+    }
+    if (others.length > 0) lists.push(elsewhere.read({ ...request, partitions: others, isShort }, indexOf));
     return mergeLists(await Promise.all(lists));
   }
 
@@ -113,7 +118,10 @@ export class ChangeReader {
           : MAX_CHANGES;
       lists.push(recent.read(inMemory, { maxChanges, ...request }));
     }
-    if (others.length > 0) lists.push(await stored.versions(others, request, lists[0]?.to));
+    if (others.length > 0) {
+      const limited = request.isShort === true ? { ...request, maxChanges: MAX_CHANGES } : request;
+      lists.push(await stored.versions(others, limited, lists[0]?.to));
+    }
     const written = mergeLists(lists);
     const expiring = partitions.filter((partition) => within !== null || mayHaveExpired(partition, after, written.to));
     const expired = expiring.length === 0 ? [] : [await stored.expiries(expiring, { ...request, upTo: written.to })];
@@ -181,5 +189,6 @@ function takeWhile<T>(items: readonly T[], holds: (item: T, index: number) => bo
 
 /** `some` is a part of `all`, and mostly the whole. */
 function without(all: readonly number[], some: readonly number[]): readonly number[] {
+  if (some.length === 0) return all;
   return some.length === all.length ? [] : all.filter((partition) => !some.includes(partition));
 }

@@ -97,7 +97,10 @@ export function mergeLists(lists: readonly ChangeList[]): ChangeList {
   }
   const isCovered = ({ revision, place }: Change): boolean =>
     revision < to || (revision === to && (within === null || place === null || compareBytes(place, within) <= 0));
-  const changes = lists.flatMap((list) => list.changes.filter(isCovered));
+  const filled = lists.filter((list) => list.changes.length > 0);
+  // Mostly nothing has expired, and what was written is in order already.
+  if (filled.length === 1 && isCovered(filled[0]!.changes.at(-1)!)) return { changes: filled[0]!.changes, to, within };
+  const changes = ([] as Change[]).concat(...filled.map((list) => list.changes.filter(isCovered)));
   return { changes: bugPlanted('watch-unsorted') ? changes : changes.sort(inOrder), to, within };
 }
 

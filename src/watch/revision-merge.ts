@@ -13,38 +13,57 @@ export class RevisionMerge {
   /** For each list: the index of its next revision, and that revision. */
   readonly #nexts: number[];
   readonly #heads: Revision[];
+  /** The lists as a binary heap, by their heads. There are 64 partitions, each with several runs. */
+  readonly #heap: number[];
 
   /** Begins at the first revision above `after`. */
   constructor(lists: readonly ArrayLike<Revision>[], after: Revision) {
     this.#lists = lists;
     this.#nexts = lists.map((revisions) => firstAbove(revisions, after));
-    this.#heads = lists.map((revisions, i) => revisions[this.#nexts[i]!] ?? Infinity);
+    this.#heads = lists.map((revisions, i) => revisionAt(revisions, this.#nexts[i]!));
+    this.#heap = lists.map((_, i) => i);
+    for (let at = (lists.length >> 1) - 1; at >= 0; at--) this.#sink(at);
     if (lists.length > 0) this.#toLowest();
   }
 
   next(): void {
-    const revisions = this.#lists[this.list]!;
     const index = ++this.index;
-    const head = index < revisions.length ? revisions[index]! : Infinity;
+    const head = revisionAt(this.#lists[this.list]!, index);
     if (head === this.revision) return;
     this.#nexts[this.list] = index;
     this.#heads[this.list] = head;
+    this.#sink(0);
     this.#toLowest();
   }
 
   #toLowest(): void {
-    const heads = this.#heads;
-    let list = 0;
-    let lowest = heads[0]!;
-    for (let i = 1; i < heads.length; i++) {
-      if (heads[i]! >= lowest) continue;
-      lowest = heads[i]!;
-      list = i;
-    }
-    this.revision = lowest;
+    const list = this.#heap[0]!;
+    this.revision = this.#heads[list]!;
     this.list = list;
     this.index = this.#nexts[list]!;
   }
+
+  #sink(from: number): void {
+    const heap = this.#heap;
+    const list = heap[from]!;
+    let at = from;
+    for (let child = 2 * at + 1; child < heap.length; child = 2 * at + 1) {
+      if (child + 1 < heap.length && this.#isBefore(heap[child + 1]!, heap[child]!)) child++;
+      if (!this.#isBefore(heap[child]!, list)) break;
+      heap[at] = heap[child]!;
+      at = child;
+    }
+    heap[at] = list;
+  }
+
+  #isBefore(a: number, b: number): boolean {
+    const heads = this.#heads;
+    return heads[a]! < heads[b]! || (heads[a] === heads[b] && a < b);
+  }
+}
+
+function revisionAt(revisions: ArrayLike<Revision>, index: number): Revision {
+  return index < revisions.length ? revisions[index]! : Infinity;
 }
 
 /** The index of the first of the sorted revisions that is above `revision`. */

@@ -38,6 +38,8 @@ export interface StoredRequest {
   readonly upTo: Revision;
   /** The list ends after about so many bytes, but has whole revisions. */
   readonly maxBytes: number;
+  /** The same for the number of written changes. By default it follows from `maxBytes`. */
+  readonly maxChanges?: number;
 }
 
 export interface StoredChangesOptions {
@@ -69,7 +71,7 @@ export class StoredChanges {
    * ends at `listUpTo` at the latest.
    */
   versions(partitions: readonly number[], request: StoredRequest, listUpTo = request.upTo): Promise<ChangeList> {
-    const { ranges, after, upTo, maxBytes } = request;
+    const { ranges, after, upTo, maxBytes, maxChanges = maxBytes / BYTES_OF_CHANGE } = request;
     return this.#pinning(after, async (pin) => {
       if (upTo <= after) return { changes: [], to: upTo, within: null };
       const replicas = new Map(partitions.map((partition) => [partition, this.#groups[partition]!.replicaId]));
@@ -81,9 +83,9 @@ export class StoredChanges {
       let index = await this.indexes.covering(scope, maxBytes, fill);
       // The pass of another reader may have halved it meanwhile.
       while (index.to <= after) index = await this.indexes.covering(scope, maxBytes, fill);
-      const maxChanges = maxBytes / BYTES_OF_CHANGE;
       const { versions, to } = index.read(partitions, { ranges, after, upTo: listUpTo, maxChanges, maxBytes });
-      return { changes: await this.#changesOf(versions, slice, pin), to, within: null };
+      await this.#complete(versions, slice, pin);
+      return { changes: versions, to, within: null };
     });
   }
 
@@ -103,7 +105,8 @@ export class StoredChanges {
       while (cursor.valid && compareRanges(cursor.key, cursor.keyStart, cursor.keyLength, upper, 0, upper.length) < 0) {
         this.rowsRead++;
         const { key, revision } = cursor;
-        const [start, length] = [cursor.keyStart + SPACE_BYTES, cursor.keyLength - SPACE_BYTES];
+        const start = cursor.keyStart + SPACE_BYTES;
+        const length = cursor.keyLength - SPACE_BYTES;
         const { startKey } = ranges[firstRangeFrom(ranges, key, start, length)]!;
         if (compareRanges(key, start, length, startKey, 0, startKey.length) < 0) {
           const next = makeRowKey(space, startKey);
@@ -123,41 +126,47 @@ export class StoredChanges {
     }
   }
 
-  /** Copies the versions, so that a list does not keep the memory of its index. */
-  async #changesOf(versions: readonly IndexedVersion[], slice: Slice, pin: RevisionPin): Promise<Change[]> {
-    const changes: Change[] = [];
+  /** Copies the bytes of the versions, so that a list does not keep the memory of its index. */
+  async #complete(versions: readonly IndexedVersion[], slice: Slice, pin: RevisionPin): Promise<void> {
     const memory = new PayloadSlabs(versions.length < READ_AT_ONCE ? 0 : SLAB_BYTES);
-    /** The versions whose record needs a block from the disk, by their index in `changes`. */
-    const missing = new Map<number, IndexedVersion>();
+    /** The versions whose record needs a block from the disk. */
+    const missing: IndexedVersion[] = [];
     const readMissing = async (): Promise<void> => {
-      const reads = Array.from(missing, async ([i, version]) => {
-        changes[i] = changeOfVersion(version, await this.#readRecord(version, pin), memory);
+      const reads = missing.splice(0).map(async (version) => {
+        moveTo(memory, version, await this.#readRecord(version, pin));
       });
-      missing.clear();
       await Promise.all(reads);
     };
-    for (const [i, version] of versions.entries()) {
-      const record = version.record ?? this.#recordInMemory(version);
-      if (record !== null) changes[i] = changeOfVersion(version, record, memory);
-      else if (missing.set(i, version).size >= READ_AT_ONCE) await readMissing();
+    for (let i = 0; i < versions.length; i++) {
+      const version = versions[i]!;
+      const record = version.recordLength > 0 ? null : this.#recordInMemory(version);
+      if (version.recordLength > 0 || record !== null) moveTo(memory, version, record);
+      else if (missing.push(version) >= READ_AT_ONCE) await readMissing();
       if (slice.step()) await slice.turn();
     }
     await readMissing();
-    return changes;
   }
 
   /**
    * A view that is valid until the next read. It saves the copy and the promise of `#readRecord`.
    */
-  #recordInMemory({ partition, key, revision }: IndexedVersion): Uint8Array | null {
+  #recordInMemory({ partition, bytes, keyStart, keyLength, revision }: IndexedVersion): Uint8Array | null {
     const space = spaceOf(this.#groups[partition]!.replicaId, USER_DATA);
-    const found = this.#engine.lookup(space, key, 0, key.length, xxHash32(key, 0, key.length), revision);
+    const found = this.#engine.lookup(
+      space,
+      bytes,
+      keyStart,
+      keyLength,
+      xxHash32(bytes, keyStart, keyLength),
+      revision,
+    );
     const { hit } = this.#engine;
     return found === FOUND && hit.revision === revision ? hit.bytes.subarray(hit.start, hit.start + hit.length) : null;
   }
 
-  async #readRecord({ partition, key, revision }: IndexedVersion, pin: RevisionPin): Promise<Uint8Array> {
-    const found = await this.#read(partition, key, revision);
+  async #readRecord(version: IndexedVersion, pin: RevisionPin): Promise<Uint8Array> {
+    const { partition, revision } = version;
+    const found = await this.#read(partition, keyOf(version), revision);
     if (found?.revision === revision) return found.record;
     this.#mustKeep(pin);
     throw replicaLeft();
@@ -316,21 +325,21 @@ export function replicaLeft(): CairnError {
   return new CairnError('not_ready', 'a replica left this node while its changes were read');
 }
 
-function changeOfVersion(
-  { partition, revision, key }: IndexedVersion,
-  record: Uint8Array,
-  memory: PayloadSlabs,
-): Change {
-  const { length: keyLength } = key;
-  const { length: recordLength } = record;
+/** Copies the version into `memory`. `record` is given if the index has none. */
+function moveTo(memory: PayloadSlabs, version: IndexedVersion, record: Uint8Array | null): void {
+  const { bytes: source, keyStart: from, keyLength, recordLength: keptLength } = version;
+  const recordLength = record?.length ?? keptLength;
   const keyStart = memory.reserve(keyLength + recordLength);
   memory.take(keyLength + recordLength);
   const { bytes } = memory;
   const recordStart = keyStart + keyLength;
-  bytes.set(key, keyStart);
-  bytes.set(record, recordStart);
-  const kind = kindOfRecord(bytes, recordStart, revision);
-  return { kind, revision, partition, bytes, keyStart, keyLength, recordStart, recordLength, place: null };
+  bytes.set(source.subarray(from, from + keyLength + keptLength), keyStart);
+  if (record !== null) bytes.set(record, recordStart);
+  version.bytes = bytes;
+  version.keyStart = keyStart;
+  version.recordStart = recordStart;
+  version.recordLength = recordLength;
+  version.kind = kindOfRecord(bytes, recordStart, version.revision);
 }
 
 /** The user's key in an expiry row. */

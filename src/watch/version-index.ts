@@ -1,9 +1,10 @@
 import { readUint32, writeUint32 } from '../base/bytes.js';
 import type { KeyRange } from '../base/key-ranges.js';
 import type { Revision } from '../base/times.js';
+import { dataViewOf, WordCopier } from '../codec/items/word-copier.js';
 import type { Cursor } from '../lsm/cursor.js';
 import { SPACE_BYTES } from '../lsm/row-key.js';
-import { MAX_LOOKED_AT, type ListRequest } from './change.js';
+import { MAX_LOOKED_AT, type Change, type ListRequest } from './change.js';
 import { coversRanges, isInRanges } from './range-index.js';
 import { firstAbove, RevisionMerge } from './revision-merge.js';
 
@@ -29,13 +30,11 @@ export interface VersionScope {
   readonly upTo: Revision;
 }
 
-export interface IndexedVersion {
-  readonly partition: number;
-  readonly revision: Revision;
-  readonly key: Uint8Array;
-  /** Null if it has to be read from the engine. */
-  readonly record: Uint8Array | null;
-}
+/**
+ * A change as a view of the index, which its reader completes in place. `recordLength` is 0 if the
+ * record has to be read from the engine, and `kind` is not known yet.
+ */
+export type IndexedVersion = { -readonly [Member in keyof Change]: Change[Member] };
 
 /** Some versions of one partition, by revision. They are no objects, as there may be a million. */
 interface Run {
@@ -63,6 +62,8 @@ export class VersionIndex {
   #revisions: Revision[] = [];
   #starts = [0];
   #unsorted = new Uint8Array(0);
+  #unsortedView = dataViewOf(this.#unsorted);
+  readonly #copier = new WordCopier();
 
   /** `recordBytes`: if the large records take no more than this, none has to be read again. */
   constructor(scope: VersionScope, recordBytes: number) {
@@ -90,12 +91,14 @@ export class VersionIndex {
       const larger = new Uint8Array(2 * end);
       larger.set(this.#unsorted);
       this.#unsorted = larger;
+      this.#unsortedView = dataViewOf(larger);
     }
     const bytes = this.#unsorted;
     writeUint32(bytes, start, keyLength - SPACE_BYTES);
     writeUint32(bytes, start + 4, valueLength);
-    bytes.set(key.subarray(keyStart + SPACE_BYTES, keyStart + keyLength), start + HEAD_BYTES);
-    if (isKept) bytes.set(value.subarray(valueStart, valueStart + valueLength), recordStart);
+    const view = this.#unsortedView;
+    this.#copier.copy(bytes, view, start + HEAD_BYTES, key, keyStart + SPACE_BYTES, keyLength - SPACE_BYTES);
+    if (isKept) this.#copier.copy(bytes, view, recordStart, value, valueStart, valueLength);
     this.#starts.push(end);
     return this.#revisions.push(revision) >= RUN_VERSIONS || end >= RUN_BYTES;
   }
@@ -104,16 +107,18 @@ export class VersionIndex {
   endRun(partition: number): void {
     const [added, addedStarts] = [this.#revisions, this.#starts];
     if (added.length === 0) return;
-    const order = added.map((_, i) => i).sort((a, b) => added[a]! - added[b]!);
+    const order = orderOf(added);
     const revisions = new Float64Array(order.length);
     const starts = new Uint32Array(order.length + 1);
     const bytes = new Uint8Array(addedStarts.at(-1)!);
-    order.forEach((from, i) => {
-      const version = this.#unsorted.subarray(addedStarts[from], addedStarts[from + 1]);
-      bytes.set(version, starts[i]);
+    const view = dataViewOf(bytes);
+    for (let i = 0; i < order.length; i++) {
+      const from = order[i]!;
+      const length = addedStarts[from + 1]! - addedStarts[from]!;
+      this.#copier.copy(bytes, view, starts[i]!, this.#unsorted, addedStarts[from]!, length);
       revisions[i] = added[from]!;
-      starts[i + 1] = starts[i]! + version.length;
-    });
+      starts[i + 1] = starts[i]! + length;
+    }
     this.#keep({ partition, revisions, starts, bytes });
     this.#revisions = [];
     this.#starts = [0];
@@ -122,6 +127,8 @@ export class VersionIndex {
   /** Nothing more is added. */
   finish(): void {
     this.#unsorted = new Uint8Array(0);
+    this.#unsortedView = dataViewOf(this.#unsorted);
+    this.#copier.clear();
   }
 
   /** Drops about the newer half, whole revisions only. False if there is only one revision. */
@@ -161,12 +168,23 @@ export class VersionIndex {
       if (isFull && revision > last) return { versions, to: revision - 1 };
       last = revision;
       const { partition, starts, bytes } = runs[merge.list]!;
-      const [start, end] = [starts[index]!, starts[index + 1]!];
+      const start = starts[index]!;
+      const keyStart = start + HEAD_BYTES;
       const keyLength = readUint32(bytes, start);
-      if (!isInRanges(ranges, bytes, start + HEAD_BYTES, keyLength)) continue;
-      const recordStart = start + HEAD_BYTES + keyLength;
-      const record = recordStart < end ? bytes.subarray(recordStart, end) : null;
-      versions.push({ partition, revision, key: bytes.subarray(start + HEAD_BYTES, recordStart), record });
+      if (!isInRanges(ranges, bytes, keyStart, keyLength)) continue;
+      const recordStart = keyStart + keyLength;
+      const recordLength = starts[index + 1]! - recordStart;
+      versions.push({
+        kind: 'put',
+        revision,
+        partition,
+        bytes,
+        keyStart,
+        keyLength,
+        recordStart,
+        recordLength,
+        place: null,
+      });
       listBytes += keyLength + readUint32(bytes, start + 4);
     }
     return { versions, to: upTo };
@@ -176,4 +194,22 @@ export class VersionIndex {
     this.#runs.push(run);
     this.bytes += run.revisions.byteLength + run.starts.byteLength + run.bytes.length;
   }
+}
+
+/**
+ * The indexes of at most RUN_VERSIONS revisions, in the order of these. Equal ones keep their order.
+ * Where revision and index fit one number, a typed array sorts several times as fast.
+ */
+function orderOf(revisions: readonly Revision[]): ArrayLike<number> {
+  const lowest = Math.min(...revisions);
+  if (Math.max(...revisions) - lowest >= Number.MAX_SAFE_INTEGER / RUN_VERSIONS - 1) {
+    return revisions.map((_, i) => i).sort((a, b) => revisions[a]! - revisions[b]!);
+  }
+  const packed = new Float64Array(revisions.length);
+  for (let i = 0; i < packed.length; i++) packed[i] = (revisions[i]! - lowest) * RUN_VERSIONS + i;
+  packed.sort();
+  const order = new Uint16Array(packed.length);
+  // The low bits survive the conversion to 32 bits.
+  for (let i = 0; i < packed.length; i++) order[i] = packed[i]! & (RUN_VERSIONS - 1);
+  return order;
 }

@@ -314,7 +314,10 @@ export class Watches implements WatchHost {
     const { ranges, partitions, withPrevious, recordedFrom } = topic;
     const request = { ranges, partitions, withPrevious, after: from, within, upTo, recordedFrom };
     topic.consumedUpTo = after;
-    if (topic.demand !== null) return this.#readList({ ...request, maxBytes: PROMPT_BYTES }, this.#indexOf);
+    if (topic.demand !== null) {
+      // A short list is read in the time that the consumer's destination needs for the one before.
+      return this.#readList({ ...request, maxBytes: PROMPT_BYTES, isShort: true }, this.#indexOf);
+    }
     return sleep(this.clock, CONSUMER_PAUSE_MS).then(() =>
       this.#readList({ ...request, maxBytes: CONSUMER_BYTES, inSlices: true }, this.#indexOf),
     );
@@ -390,8 +393,8 @@ export class Watches implements WatchHost {
   }
 
   async #readFor(topic: Topic, upTo: Revision): Promise<void> {
-    // At the begin nobody knows yet what came before. A consumer reads at its own pace.
-    if (topic.after === 0 || topic.isConsumer) {
+    // At the begin nobody knows yet what came before, or it was not copied. A consumer reads at its own pace.
+    if (topic.after === 0 || topic.after < topic.recordedFrom || topic.isConsumer) {
       topic.skipTo(upTo);
       return;
     }

@@ -3,7 +3,8 @@ import { test } from 'node:test';
 import { Prng } from '../../src/base/prng.js';
 import type { Cursor } from '../../src/lsm/cursor.js';
 import { makeRowKey } from '../../src/lsm/row-key.js';
-import type { VersionIndex, VersionScope } from '../../src/watch/version-index.js';
+import { keyOf } from '../../src/watch/change.js';
+import { VersionIndex, type VersionScope } from '../../src/watch/version-index.js';
 import { VersionIndexes } from '../../src/watch/version-indexes.js';
 import { EVERYTHING } from '../sim/cluster/staged-watch.js';
 import { Scheduler } from '../sim/ports/scheduler.js';
@@ -81,4 +82,19 @@ test('a pass that has failed leaves no index, and one that nobody reads is dropp
   assert.ok(world.indexes.bytes > 0);
   await world.scheduler.runFor(21_000);
   assert.equal(world.indexes.bytes, 0);
+});
+
+test('a run is in the order of its revisions, also if they are years apart', () => {
+  for (const step of [1, 2 ** 38, 2 ** 47]) {
+    const scope = { replicas: new Map([[0, 1]]), ranges: EVERYTHING, after: 0, upTo: Infinity };
+    const index = new VersionIndex(scope, 0);
+    for (const [name, steps] of Object.entries({ a: 7, b: 0, c: 7, d: 3 })) {
+      const key = makeRowKey(1, Buffer.from(name));
+      const row = { key, keyStart: 0, keyLength: key.length, value: VALUE, valueStart: 0, valueLength: 1 };
+      index.add({ ...row, revision: 2 ** 47 + 1 + steps * step } as unknown as Cursor);
+    }
+    index.endRun(0);
+    const { versions } = index.read([0], { ...scope, upTo: 2 ** 52, maxChanges: 10, maxBytes: 1000 });
+    assert.equal(Buffer.concat(versions.map(keyOf)).toString(), 'bdac');
+  }
 });

@@ -5,6 +5,8 @@ import { digest } from './digest.js';
 
 /** From this size on, GMAC saves more than it takes to set it up. */
 const GMAC_BYTES = 4096;
+/** A signature that was made ahead counts for so long. Then its timestamp is still that of the attempt. */
+const PREPARED_MS = 500;
 const NONCE = new Uint8Array(12);
 
 /** Signs requests as Standard Webhooks says (standardwebhooks.com), with the scheme `v1`. */
@@ -12,6 +14,7 @@ export class WebhookSigner {
   readonly #keys: readonly { readonly key: KeyObject; readonly untilMs: number }[];
   readonly #idKey: KeyObject;
   readonly #clock: Clock;
+  readonly #prepared = new WeakMap<Uint8Array, { readonly atMs: number; readonly headers: Promise<string> }>();
 
   constructor({ secret, previous }: WebhookSpec, clock: Clock) {
     const secrets = [{ secret, untilMs: Infinity }, ...(previous === undefined ? [] : [previous])];
@@ -23,8 +26,20 @@ export class WebhookSigner {
     this.#clock = clock;
   }
 
+  /** Signs a body ahead of its first attempt. */
+  prepare(body: Uint8Array): void {
+    this.#prepared.set(body, { atMs: this.#clock.monotonicMs(), headers: this.#sign(body) });
+  }
+
   /** Resolves with the lines of the three headers, for one attempt. */
-  async headers(body: Uint8Array): Promise<string> {
+  headers(body: Uint8Array): Promise<string> {
+    const prepared = this.#prepared.get(body);
+    this.#prepared.delete(body);
+    const isFresh = prepared !== undefined && this.#clock.monotonicMs() - prepared.atMs < PREPARED_MS;
+    return isFresh ? prepared.headers : this.#sign(body);
+  }
+
+  async #sign(body: Uint8Array): Promise<string> {
     const id = this.#idOf(body);
     const nowMs = this.#clock.wallMs();
     const timestamp = Math.floor(nowMs / 1000);

@@ -41,6 +41,10 @@ export class WebhookSink implements MessageSink {
     if (failure !== null) throw new SinkError(`${this.#name}: expected an answer with status 2xx, found ${failure}`);
   }
 
+  prepare(body: Uint8Array): void {
+    this.#signer.prepare(body);
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#connection?.close(STOPPED);

@@ -268,3 +268,17 @@ test('the receiver of the guide runs, skips repeats and refuses another secret',
   await until('the last change is printed', () => output.includes('2/5'));
   assert.deepEqual(output.match(/\d\/\d/g), ['1/5', '1/6', '1/7', '2/5']);
 });
+
+test('a body that was signed ahead verifies, and is signed again if it has waited', async (t) => {
+  const { url, received } = await startReceiver(t);
+  const clock = new SinkClock();
+  const sink = openSink(t, hook(url), { clock });
+  const later = Buffer.from(BODY);
+  for (const body of [BODY, later]) sink.prepare!(body);
+  await sink.send(BODY);
+  clock.advance(60_000);
+  await sink.send(later);
+  const [first, second] = received.map(({ headers }) => Number(headers['webhook-timestamp']));
+  for (const { headers, body } of received) new Webhook(SECRET).verify(body, headers);
+  assert.ok(second! >= first! + 60);
+});
