@@ -246,7 +246,7 @@ export function observePeers(metrics: Metrics, stats: () => PeerStats): void {
   const count = (name: string, help: string, counter: keyof PeerCounters): void =>
     metrics.counterOf(name, help, () => stats()[counter]);
   read('cairn_peer_up', '1 while messages can be sent to that peer', ({ up }) => Number(up));
-  read('cairn_peer_round_trip_seconds', 'Smoothed round-trip time to that peer', ({ roundTripMs }) =>
+  read('cairn_peer_round_trip_seconds', 'Median round-trip time of the last pings to that peer', ({ roundTripMs }) =>
     roundTripMs === null ? null : roundTripMs / 1000,
   );
   read('cairn_peer_queued_bytes', 'Bytes that wait to be sent to that peer', ({ queuedBytes }) => queuedBytes);

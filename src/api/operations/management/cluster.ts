@@ -32,7 +32,10 @@ const clusterNode = object(
     state: { enum: ['serving', 'not_ready', 'connected', 'not_reached'] },
     partitionsLed: integer,
     highestVersion: { ...integer, description: 'the highest cluster version that it can run; absent if not reached' },
-    roundTripMs: { type: 'number', description: 'between this node and the node that answers, smoothed' },
+    roundTripMs: {
+      type: 'number',
+      description: 'between this node and the node that answers; the median of the last pings',
+    },
     version: { ...string, description: 'this and the next fields: only for the node that answers' },
     startedAt: time,
     sizeBytes: integer,
