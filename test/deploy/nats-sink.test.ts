@@ -13,6 +13,7 @@ import {
   listen,
   openSink,
   privateCertificate,
+  sendFromProcess,
   sendTrusting,
   SinkClock,
   UNSHOWN,
@@ -126,4 +127,32 @@ test('a server that says nothing loses its connection after 15 s, and at close',
     assert.match((await failure).message, expected);
     await until('the connection is closed', () => sockets[at]!.closed);
   }
+});
+
+test('a port that sends bytes without the end of a line is left early', async (t) => {
+  const { port } = await listen(
+    t,
+    net.createServer((socket) => socket.write(Buffer.alloc(256 << 10))),
+  );
+  const { message } = await failureOf(openSink(t, nats(`nats://127.0.0.1:${port}`, 'a')).send(BODY));
+  assert.match(message, /expected a NATS server, found another protocol/);
+});
+
+test('a library that does not load fails the attempt, and the next one loads it', async (t) => {
+  const { port } = await listen(
+    t,
+    net.createServer((socket) => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n')),
+  );
+  const hooks = `
+    let isGone = true;
+    export function resolve(name, context, next) {
+      if (!isGone || !name.endsWith('nats-connection.js')) return next(name, context);
+      isGone = false;
+      return next('./gone.js', context);
+    }`;
+  const url = JSON.stringify(`data:text/javascript,${encodeURIComponent(hooks)}`);
+  const spec = nats(`nats://127.0.0.1:${port}`, 'a');
+  const [first, second] = await sendFromProcess([spec, spec], {}, `(await import('node:module')).register(${url});`);
+  assert.match(first!, /the library of NATS to load, found ERR_MODULE_NOT_FOUND; restart this node/);
+  assert.match(second!, /found another protocol/);
 });

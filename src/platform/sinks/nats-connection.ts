@@ -33,6 +33,16 @@ class AbortableTransport extends NodeTransport {
     });
   }
 
+  /** The library keeps all bytes until the first line ends, and copies them again for each chunk. */
+  override peekInfo(): ReturnType<NodeTransport['peekInfo']> {
+    const { socket } = this;
+    socket.on('data', () => {
+      if (socket.bytesRead > MAX_GREETING_BYTES) socket.destroy(new NatsProblem(OTHER_PROTOCOL));
+    });
+    // It removes all listeners when it has the line.
+    return super.peekInfo();
+  }
+
   override startTLS(): ReturnType<NodeTransport['startTLS']> {
     const { host } = (this.options as OwnOptions).own;
     const tls = net.isIP(host) === 0 ? { host, servername: host } : { host };
@@ -46,6 +56,8 @@ class NatsProblem extends Error {}
 
 /** The header with the id takes so much of the server's `max_payload`. */
 const HEADER_BYTES = 'NATS/1.0\r\nNats-Msg-Id: \r\n\r\n'.length;
+/** A server begins with one line, which names the other servers of its cluster. */
+const MAX_GREETING_BYTES = 128 << 10;
 /** The sink's own limit comes first. */
 const LIBRARY_TIMEOUT_MS = 2 * SINK_TIMEOUT_MS;
 
@@ -94,6 +106,7 @@ function loginOf(url: URL, token: string | undefined): Pick<ConnectionOptions, '
     : { user: credentials.user, pass: credentials.password };
 }
 
+const OTHER_PROTOCOL = 'a NATS server, found another protocol';
 const NO_CONFIRMATION = 'the confirmation of a stream, found another answer';
 const STREAM_ERRORS: Readonly<Record<number, string>> = {
   10_002: 'the account has no room left',
@@ -122,7 +135,7 @@ export function natsProblem(error: unknown, subject: string): string {
   if (error instanceof errors.PermissionViolationError || cause instanceof errors.PermissionViolationError)
     return `the permission to publish to ${subject} and to subscribe to _INBOX.>, found that it is missing`;
   if (message === "server does not support 'tls'") return 'a server with TLS, found one without';
-  if (message === 'unexpected response from server') return 'a NATS server, found another protocol';
+  if (message === 'unexpected response from server') return OTHER_PROTOCOL;
   if (error instanceof SyntaxError) return NO_CONFIRMATION;
   return `the confirmation of a stream, found ${networkReason(error) ?? 'that the connection was closed'}`;
 }

@@ -5,6 +5,8 @@ import { SINK_TIMEOUT_MS, SinkError, type MessageSink, type NatsSpec } from '../
 import { digest } from './digest.js';
 import type { NatsConnection } from './nats-connection.js';
 
+type Library = typeof import('./nats-connection.js');
+
 /**
  * Publishes each batch as one message of JetStream. Any failure ends the connection, so the next
  * attempt begins with a new one, and learns the server's current limits.
@@ -53,7 +55,7 @@ export class NatsSink implements MessageSink {
 
   /** After `signal` has aborted, this sends nothing and leaves the sink as it is. */
   async #publish(body: Uint8Array, signal: AbortSignal): Promise<void> {
-    const { connectNats, natsProblem } = await (library ??= import('./nats-connection.js'));
+    const { connectNats, natsProblem } = library ?? (await this.#load());
     try {
       const connection = this.#connection ?? (await connectNats(this.#spec, signal));
       signal.throwIfAborted();
@@ -63,6 +65,17 @@ export class NatsSink implements MessageSink {
       await connection.publish(id, body);
     } catch (error) {
       throw this.#error(natsProblem(error, this.#spec.subject));
+    }
+  }
+
+  /** An update may have replaced the files of a node that runs. That must not end it. */
+  async #load(): Promise<Library> {
+    try {
+      return (library = await import('./nats-connection.js'));
+    } catch (error) {
+      const { code, name } = error as NodeJS.ErrnoException;
+      const advice = 'restart this node if Cairn was updated, or else install it again';
+      throw this.#error(`the library of NATS to load, found ${code ?? name}; ${advice}`);
     }
   }
 
@@ -78,4 +91,4 @@ export class NatsSink implements MessageSink {
 }
 
 const STOPPED = 'the confirmation of a stream, found that the feed was stopped';
-let library: Promise<typeof import('./nats-connection.js')> | undefined;
+let library: Library | undefined;

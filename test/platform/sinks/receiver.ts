@@ -138,22 +138,32 @@ export async function privateCertificate(t: TestContext): Promise<PrivateCertifi
  * Sends `{}` to each sink from a process that trusts the authority: Node reads NODE_EXTRA_CA_CERTS only at its start.
  * Resolves with "sent" or the error of each, when that process has ended by itself.
  */
-export async function sendTrusting(
+export function sendTrusting(
   { authorityFile }: PrivateCertificate,
   specs: readonly (WebhookSpec | NatsSpec)[],
+): Promise<string[]> {
+  return sendFromProcess(specs, { NODE_EXTRA_CA_CERTS: authorityFile });
+}
+
+/** Does the same in a process with these variables, which runs `prologue` first. */
+export async function sendFromProcess(
+  specs: readonly (WebhookSpec | NatsSpec)[],
+  variables: NodeJS.ProcessEnv,
+  prologue = '',
 ): Promise<string[]> {
   const moduleOf = (file: string): string =>
     JSON.stringify(new URL(`../../../src/platform/${file}.js`, import.meta.url));
   const script = `
     import { NodeClock } from ${moduleOf('node-clock')};
     import { NodeSinks } from ${moduleOf('sinks/node-sinks')};
+    ${prologue}
     const sinks = new NodeSinks({ allow: ${JSON.stringify(specs.map(originOf))}, dataDir: '', clock: new NodeClock() });
     for (const spec of ${JSON.stringify(specs)}) {
       const sink = sinks.open(spec);
       console.log(await sink.send(Buffer.from('{}')).then(() => 'sent', (error) => error.message));
       sink.close();
     }`;
-  const env = { ...process.env, NODE_EXTRA_CA_CERTS: authorityFile };
+  const env = { ...process.env, ...variables };
   const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', script], { env });
   return stdout.trimEnd().split('\n');
 }
