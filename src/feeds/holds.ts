@@ -13,6 +13,12 @@ export interface HoldsOptions extends Pick<ClusterContext, 'host' | 'clock' | 'l
   readonly tuning: FeedTuning;
 }
 
+/**
+ * After a start, a node holds the history of any age for this share of the limit: about 15 minutes. A
+ * cluster that was shut down for days has missed no change, but its first compaction would lose all feeds.
+ */
+const START_SHARE = 0.01;
+
 interface Hold {
   feed: Feed;
   warnedMs: number;
@@ -27,9 +33,11 @@ export class Holds {
   readonly #options: HoldsOptions;
   /** By the name of the feed. */
   readonly #holds = new Map<string, Hold>();
+  readonly #limitedFromMs: number;
 
   constructor(options: HoldsOptions) {
     this.#options = options;
+    this.#limitedFromMs = options.clock.monotonicMs() + START_SHARE * options.tuning.historyMs;
   }
 
   /** A new run gets a new hold. That keeps everything until it has looked up where the run begins. */
@@ -53,16 +61,17 @@ export class Holds {
       isOn: () => this.#isOn(hold.feed),
       fetchCheckpoint: () => Promise.resolve(this.#poll(hold)),
       pollIntervalMs: tuning.historyPollMs,
-      maxHistoryMs: tuning.historyMs,
+      // `isOn` has the limit.
+      maxHistoryMs: Infinity,
       minFreeBytes: tuning.minFreeBytes,
     });
   }
 
   /** A feed beyond the limit holds nothing: the history of the last day could not save it. */
   #isOn(feed: Feed): boolean {
-    const { host, tuning } = this.#options;
+    const { host, clock, tuning } = this.#options;
     if (feed.halt?.state === 'lost' || (feed.halt !== null && bugPlanted('feed-paused-hold-dropped'))) return false;
-    return lagMs(this.#positionOf(feed), host.now()) <= tuning.historyMs;
+    return lagMs(this.#positionOf(feed), host.now()) <= tuning.historyMs || clock.monotonicMs() < this.#limitedFromMs;
   }
 
   #poll(hold: Hold): Revision {
@@ -71,7 +80,8 @@ export class Holds {
     const behindMs = lagMs(position, host.now());
     if (behindMs >= tuning.warnMs && clock.monotonicMs() - hold.warnedMs >= tuning.warnMs) {
       hold.warnedMs = clock.monotonicMs();
-      const [lagSeconds, lostInSeconds] = [behindMs, tuning.historyMs - behindMs].map((ms) => Math.round(ms / 1000));
+      const leftMs = Math.max(tuning.historyMs - behindMs, this.#limitedFromMs - hold.warnedMs);
+      const [lagSeconds, lostInSeconds] = [behindMs, leftMs].map((ms) => Math.round(ms / 1000));
       const text = 'a feed is far behind, and keeps the old versions of all keys: mend its sink, resume or delete it';
       logger.warn({ feed: hold.feed.name, lagSeconds, lostInSeconds }, text);
     }

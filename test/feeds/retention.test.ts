@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import type { Mutation } from '../../src/base/mutations.js';
-import { FeedWorld } from './feed-world.js';
+import { FeedWorld, type Receiver } from './feed-world.js';
 
 async function longPause(t: TestContext, nodes: number, bug?: Mutation): Promise<void> {
   const world = await FeedWorld.start(t, { nodes, bug });
@@ -62,4 +62,34 @@ test('a feed whose history a full disk has taken is lost when it reads', async (
   await world.run(world.feeds.resume(null, 'f'));
   await world.becomes('f', 'lost');
   assert.deepEqual(receiver.attempts, []);
+});
+
+async function afterLongShutdown(t: TestContext): Promise<{ world: FeedWorld; receiver: Receiver; last: number }> {
+  const historyMs = 600_000;
+  const world = await FeedWorld.start(t, { tuning: { historyMs } });
+  const receiver = await world.create('f');
+  receiver.fail();
+  const last = await world.write('k', 1, 2);
+  const { cluster } = world.staged;
+  const host = world.leader;
+  cluster.kill(host, 'power-loss');
+  await world.runFor(2 * historyMs);
+  await world.run(cluster.start(host));
+  await world.compact();
+  return { world, receiver, last };
+}
+
+test('a feed goes on after its cluster was shut down for longer than the limit of the hold', async (t) => {
+  const { world, receiver, last } = await afterLongShutdown(t);
+  receiver.mend();
+  await world.delivered('f', last);
+  await world.delivered('f', await world.write('k', 3));
+  assert.deepEqual(receiver.values, [1, 2, 3]);
+});
+
+test('a start keeps the history of a feed beyond the limit only for a short time', async (t) => {
+  const { world } = await afterLongShutdown(t);
+  await world.runFor(6000);
+  await world.compact();
+  await world.becomes('f', 'lost');
 });
