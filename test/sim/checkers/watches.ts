@@ -21,7 +21,8 @@ export interface WatchedEvent {
 
 /** What a client was told of the keys in a range. It may have reconnected and gone on. */
 export interface Watched {
-  readonly client: number;
+  /** The number of the client, or the name of a feed's run. */
+  readonly client: number | string;
   readonly startKey: string;
   readonly endKey: string | null;
   /** It was to be told of all changes above this revision, */
@@ -61,7 +62,8 @@ export function checkWatches(
       findWrongStory(watch, writes);
     if (problem !== null) {
       const range = `[${watch.startKey}, ${watch.endKey ?? 'end'})`;
-      return `watch of client ${watch.client} on ${range} behind @${watch.from}, told up to @${watch.told}: ${problem}`;
+      const who = typeof watch.client === 'string' ? watch.client : `watch of client ${watch.client}`;
+      return `${who} on ${range} behind @${watch.from}, told up to @${watch.told}: ${problem}`;
     }
   }
   return null;
@@ -130,7 +132,7 @@ function findWrongStory(watch: Watched, writes: KnownWrites): string | null {
 }
 
 /** When the value expires; 0 for never. It may be later if the clock of its leader lagged behind. */
-function leastEndOf({ value, revision }: WatchedEvent, writes: KnownWrites): number {
+export function leastEndOf({ value, revision }: Pick<WatchedEvent, 'value' | 'revision'>, writes: KnownWrites): number {
   const call = writes.writerOf(value!)!.call;
   const ttlMs = call.kind === 'put' ? (call.ttlMs ?? 0) : 0;
   return endOf({ ttlSeconds: ttlMs / 1000, expiresAtMs: 0 }, revision, 0);

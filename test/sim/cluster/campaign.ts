@@ -1,6 +1,7 @@
 import { DETOURS, FAILPOINTS } from '../../../src/base/failpoints.js';
+import { TROUBLES } from './feeds/receivers.js';
 import { Reached } from './reached.js';
-import { runCluster, swarmOf, type RunOptions, type RunResult } from './run.js';
+import { isFeedSeed, runCluster, swarmOf, type RunOptions, type RunResult } from './run.js';
 import type { Fault } from './swarm.js';
 import { isZoneSeed, runZones } from './zones/run-zones.js';
 
@@ -110,6 +111,12 @@ export const MUST_REACH = [
   'backup place fails',
   'backup place fails-when-done',
   'backup place is-full',
+  ...TROUBLES.map((trouble) => `receiver ${trouble}`),
+  ...['put', 'delete', 'expire', 'leave', 'state'].map((kind) => `feed sent ${kind}`),
+  'batches of feeds that came after later ones',
+  'feeds resumed',
+  'feeds replayed',
+  'feeds replaced',
   'ranges open across a snapshot',
   'pauses that outlasted a data directory',
   'one wrong clock of two',
@@ -177,17 +184,20 @@ export interface Seeds {
   /** As in `RunOptions`. */
   readonly hasQueries: boolean | undefined;
   /** As in `runSeed`. */
+  readonly hasFeeds: boolean | undefined;
   readonly hasZones: boolean | undefined;
 }
 
-/** Runs a seed with zones or without. By default the seed decides. */
-export function runSeed(options: RunOptions, hasZones = isZoneSeed(options.seed)): Promise<RunResult> {
-  return hasZones ? runZones(options) : runCluster(options);
+/** Runs a seed with zones, with feeds, or with neither. By default the seed decides. */
+export function runSeed(options: RunOptions, hasZones?: boolean): Promise<RunResult> {
+  const { seed, hasFeeds = isFeedSeed(seed) } = options;
+  const isZoned = hasZones ?? (options.hasFeeds !== true && isZoneSeed(seed));
+  return isZoned ? runZones(options) : runCluster({ ...options, hasFeeds });
 }
 
 /** Runs seeds in their order until one fails, all are done or `isOver`. */
 export async function campaign(
-  { first, count, fault, hasZones, hasQueries }: Seeds,
+  { first, count, fault, hasZones, hasQueries, hasFeeds }: Seeds,
   totals: Totals,
   isOver: () => boolean,
   onSeed: (result: RunResult) => void,
@@ -195,7 +205,7 @@ export async function campaign(
   for (let seed = first, done = 0; done < count && !isOver(); seed++) {
     if (fault !== undefined && !swarmOf(seed).faults.has(fault)) continue;
     done++;
-    const result = await runSeed({ seed, hasQueries }, hasZones);
+    const result = await runSeed({ seed, hasQueries, hasFeeds }, hasZones);
     totals.add(result);
     onSeed(result);
     if (result.failure !== null) return result;

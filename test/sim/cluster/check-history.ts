@@ -21,7 +21,8 @@ export class HistoryViolation extends Error {
     | 'schema'
     | 'access'
     | 'watch'
-    | 'backup';
+    | 'backup'
+    | 'feed';
 
   constructor(promise: HistoryViolation['promise'], message: string) {
     super(`${promise}: ${message}`);

@@ -11,6 +11,7 @@ import { ClientHistory } from './client-history.js';
 import { drawFaultPlan, type PlannedFault } from './fault-plan.js';
 import { DAMAGES, inflict } from './faults.js';
 import { endOutage, outlastsHealing } from './faults/outage.js';
+import { Feeding } from './feeds/feeding.js';
 import { HotKeys } from './hot-keys.js';
 import { KeyReuse } from './key-reuse.js';
 import { drawQuerySetup, QueryWorkload } from './queries/query-workload.js';
@@ -81,6 +82,10 @@ const HOT_KEY_SEEDS = 2 ** 47;
 /** The same for documents, indexes and queries. */
 const QUERY_SEEDS = 2 ** 51;
 const QUERY_SHARE = 0.3;
+/** The same for feeds. Runs with feeds have a further chance of a backup. */
+const FEED_SEEDS = 2 ** 49;
+const FEED_SHARE = 0.25;
+const BACKUP_BESIDE_FEEDS_SHARE = 0.4;
 /** The same for clients that watch. */
 const WATCH_SEEDS = 2 ** 42;
 const WATCH_CLIENT = 2000;
@@ -101,6 +106,8 @@ export interface RunOptions {
   readonly filtersWatches?: boolean;
   /** Whether clients write documents and ask about them. By default the seed decides. */
   readonly hasQueries?: boolean | undefined;
+  /** Whether the cluster has feeds. By default it has none; in a campaign, `isFeedSeed` decides. */
+  readonly hasFeeds?: boolean | undefined;
 }
 
 export interface RunResult {
@@ -109,6 +116,7 @@ export interface RunResult {
   readonly digest: string;
   readonly swarm: Swarm;
   readonly hasQueries: boolean;
+  readonly hasFeeds?: boolean;
   /** Describes the zones of a run that has some. */
   readonly zones?: string;
   readonly plan: readonly PlannedFault[];
@@ -128,6 +136,7 @@ export async function runCluster({
   untilMs = FAULTS_MS,
   filtersWatches = false,
   hasQueries,
+  hasFeeds = false,
 }: RunOptions): Promise<RunResult> {
   const prng = new Prng(seed);
   const swarm = swarmOf(seed, prng);
@@ -141,7 +150,9 @@ export async function runCluster({
   const reached = new Reached();
   const history = new ClientHistory(() => scheduler.nowMs);
   const backupDice = new Prng(BACKUP_SEEDS + seed);
-  const target = keepsBackup(seed) ? new SharedTarget({ scheduler, prng: backupDice.fork(), reached }) : null;
+  const feedDice = new Prng(FEED_SEEDS + seed).fork();
+  const hasBackup = keepsBackup(seed) || (hasFeeds && feedDice.chance(BACKUP_BESIDE_FEEDS_SHARE));
+  const target = hasBackup ? new SharedTarget({ scheduler, prng: backupDice.fork(), reached }) : null;
   const backups = target === null ? {} : { backups: (machine: SimMachine) => target.of(machine) };
   const ring = seed % SMALLEST_RING_EVERY === 0 ? ({ ringBytes: 'smallest' } as const) : {};
   const queryDice = new Prng(QUERY_SEEDS + seed);
@@ -154,6 +165,7 @@ export async function runCluster({
   cluster.exportsWithWorkers = seed % EXPORTS_EVERY === 1 && target === null;
   const backingUp =
     target === null ? null : new BackingUp({ cluster, target, scheduler, prng: backupDice, history, reached });
+  const feeding = hasFeeds ? new Feeding({ cluster, scheduler, prng: feedDice, history }) : null;
   const { workload: shape } = swarm;
   const workload = new Workload({
     prng: prng.fork(),
@@ -184,7 +196,7 @@ export async function runCluster({
   const hotKeys = keyReuse && new HotKeys({ cluster, scheduler, prng: new Prng(HOT_KEY_SEEDS + seed), reached });
   let failure: Error | null = null;
   try {
-    const others = { watchings, schemas, access, backingUp, keyReuse, hotKeys, queries };
+    const others = { watchings, schemas, access, backingUp, feeding, keyReuse, hotKeys, queries };
     await live(scheduler, cluster, workload, swarm, plan, untilMs, reached, history, others);
   } catch (error) {
     failure = error instanceof Error ? error : new Error(String(error));
@@ -203,6 +215,7 @@ export async function runCluster({
     digest: trace.digest,
     swarm,
     hasQueries: queries !== null,
+    hasFeeds,
     plan: [...plan.faults, ...plan.ambushes],
     reached,
     operations: history.asked,
@@ -237,6 +250,11 @@ export function keepsBackup(seed: number): boolean {
   return new Prng(BACKUP_SEEDS + seed).chance(BACKUP_SHARE);
 }
 
+/** Whether the seed's run in a campaign has feeds. */
+export function isFeedSeed(seed: number): boolean {
+  return new Prng(FEED_SEEDS + seed).chance(FEED_SHARE);
+}
+
 /** What the seed's run is like; `prng` is the seed's. */
 export function swarmOf(seed: number, prng = new Prng(seed)): Swarm {
   const drawn = asSmallCluster(seed, drawSwarm(prng));
@@ -269,6 +287,7 @@ interface Others {
   readonly schemas: SchemaChanges | null;
   readonly access: AccessChanges | null;
   readonly backingUp: BackingUp | null;
+  readonly feeding: Feeding | null;
   readonly keyReuse: KeyReuse | null;
   readonly hotKeys: HotKeys | null;
   readonly queries: QueryWorkload | null;
@@ -283,7 +302,7 @@ async function live(
   untilMs: number,
   reached: Reached,
   history: ClientHistory,
-  { watchings, schemas, access, backingUp, keyReuse, hotKeys, queries }: Others,
+  { watchings, schemas, access, backingUp, feeding, keyReuse, hotKeys, queries }: Others,
 ): Promise<void> {
   const probes: Promise<void>[] = [];
   cluster.probe = (node, withinMs = PROBE_WITHIN_MS) => {
@@ -306,6 +325,7 @@ async function live(
   schemas?.start();
   access?.start();
   backingUp?.start();
+  feeding?.start();
   keyReuse?.start();
   hotKeys?.start();
   queries?.start();
@@ -325,6 +345,7 @@ async function live(
   await scheduler.runFor(Math.max(0, untilMs - scheduler.nowMs));
   cluster.healAll();
   backingUp?.heal();
+  feeding?.heal();
   const isOneOut = await scheduler.run(outlastsHealing(cluster), STUCK_MS);
   // A leaving node may end during a call, which its client gives up after 4 s.
   const healMs = (faults.has('node-change') ? 2 : 1) * HEAL_MS;
@@ -386,6 +407,12 @@ async function live(
   if (backingUp !== null) {
     await backingUp.restore();
     checkRestored(history);
+  }
+  if (feeding !== null) {
+    feeding.finishAt(newest);
+    const isFed = await scheduler.runUntil(() => feeding.isFinished, REPLACE_MS);
+    if (!isFed) throw new Error(`liveness: ${feeding.unfinished}, ${REPLACE_MS} ms after the last write @${newest}`);
+    feeding.check();
   }
   const levelMs = faults.has('node-change') ? REPLACE_MS : HEAL_MS;
   const isLevel = await scheduler.runUntil(() => areLevel(cluster), levelMs);

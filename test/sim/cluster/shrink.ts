@@ -17,10 +17,13 @@ export async function shrink(failed: RunResult, isOver: () => boolean): Promise<
   let best = failed;
   let untilMs = FAULTS_MS;
   let runs = 0;
-  const { seed, hasQueries } = failed;
+  const { seed, hasQueries, hasFeeds } = failed;
   const attempt = async (plan: RunResult['plan'], until: number): Promise<boolean> => {
     runs++;
-    const result = await runSeed({ seed, hasQueries, only: numbers(plan), untilMs: until }, failed.zones !== undefined);
+    const result = await runSeed(
+      { seed, hasQueries, hasFeeds, only: numbers(plan), untilMs: until },
+      failed.zones !== undefined,
+    );
     if (result.failure === null) return false;
     best = result;
     untilMs = until;

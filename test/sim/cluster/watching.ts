@@ -19,7 +19,7 @@ const LONGEST_BACK_OFF_MS = 100;
 /** A client that reads slowly waits up to so long between two parts. */
 const LONGEST_PAUSES_MS = [0, 0, 20, 700];
 /** Values are strings such as `v17`. Each filter matches some of the values that follow each other. */
-const FILTERS = [
+export const FILTERS: string[] = [
   '{"$or":[{"":{"$regex":"1"}},{"":{"$regex":"4"}}]}',
   '{"":{"$not":{"$regex":"\\\\."}}}',
   '{"":{"$gte":"v2","$not":{"$regex":"5"}}}',

@@ -1,0 +1,47 @@
+// Reads what feeds send, as a receiver would.
+import { gunzipSync } from 'node:zlib';
+import type { FedFile } from '../../checkers/feed-files.js';
+import type { FedBatch, FedChange } from '../../checkers/feeds.js';
+
+interface ChangeJson {
+  readonly type: FedChange['kind'];
+  readonly key?: string;
+  /** The key of a delete in a file. */
+  readonly delete?: string;
+  readonly value?: string;
+  readonly revision: number;
+  readonly expiresAt?: string;
+  readonly previous?: string;
+}
+
+/** Whether the checkers know this key. They know no documents. */
+export type IsChecked = (key: string) => boolean;
+
+export interface Message extends Omit<FedBatch, 'claimedBefore'> {
+  readonly run: number;
+}
+
+export function messageOf(body: string, hasPrevious: boolean, isChecked: IsChecked): Message {
+  const { data } = JSON.parse(body) as { data: { run: number; revision: number; changes: ChangeJson[] } };
+  const changes = data.changes.flatMap(({ type: kind, key, value = null, revision, expiresAt, previous = null }) => {
+    if (key === undefined || !isChecked(key)) return [];
+    const expiresAtMs = expiresAt === undefined ? 0 : Date.parse(expiresAt);
+    return [{ kind, key, value, revision, expiresAtMs, ...(hasPrevious && kind !== 'state' && { previous }) }];
+  });
+  return { run: data.run, revision: data.revision, changes };
+}
+
+/** In the order of their names. */
+export function filesOf(folder: ReadonlyMap<string, Uint8Array>, isChecked: IsChecked): FedFile[] {
+  return [...folder.keys()].sort().flatMap((name) => {
+    const [, from, to] = /^changes\/(\d+)-(\d+)\.ndjson\.gz$/.exec(name) ?? [];
+    if (from === undefined) return [];
+    const lines = gunzipSync(folder.get(name)!).toString().split('\n').slice(0, -1);
+    const changes = lines.flatMap((line) => {
+      const json = JSON.parse(line) as ChangeJson;
+      const key = json.key ?? json.delete;
+      return key !== undefined && isChecked(key) ? [{ key, value: json.value ?? null, revision: json.revision }] : [];
+    });
+    return [{ from: Number(from), to: Number(to), changes }];
+  });
+}

@@ -1,0 +1,95 @@
+import type { Prng } from '../../../../src/base/prng.js';
+import type { FeedStatus } from '../../../../src/feeds/status.js';
+import type { FeedTuning } from '../../../../src/feeds/tuning.js';
+import type { Node } from '../../../../src/node/node.js';
+import { checkFeedFolders } from '../../checkers/feed-files.js';
+import { checkFeeds } from '../../checkers/feeds.js';
+import { InvariantViolation } from '../../checkers/invariant-violation.js';
+import { JobOwners } from '../../checkers/job-owners.js';
+import { checkRetention } from '../../checkers/retention.js';
+import type { Scheduler } from '../../ports/scheduler.js';
+import { HistoryViolation } from '../check-history.js';
+import type { ClientHistory } from '../client-history.js';
+import type { SimCluster } from '../sim-cluster.js';
+import { OperatedFeed, type FeedShape } from './operated-feed.js';
+import { Receivers } from './receivers.js';
+
+const LISTEN_MS = 20;
+
+/** So short that a run has many retries and checkpoints, and that some feeds lose their history. */
+export const FEED_TUNING = {
+  checkpointMs: 150,
+  firstRetryMs: 20,
+  lastRetryMs: 400,
+  graceMs: 50,
+  fileMs: 300,
+  historyMs: 6000,
+  minFreeBytes: 0,
+  historyPollMs: 100,
+  probeMs: 300,
+} satisfies Partial<FeedTuning>;
+
+export interface FeedWorldOptions {
+  readonly cluster: SimCluster;
+  readonly scheduler: Scheduler;
+  readonly prng: Prng;
+  readonly history: ClientHistory;
+}
+
+/** The feeds of a simulated cluster, their receivers, and the checks of both. Make it before the nodes start. */
+export class FeedWorld {
+  readonly receivers: Receivers;
+  readonly #options: FeedWorldOptions;
+  /** By the address of the sink. Those that were deleted stay. */
+  readonly #feeds = new Map<string, OperatedFeed>();
+  readonly #owners = new JobOwners();
+
+  constructor(options: FeedWorldOptions) {
+    this.#options = options;
+    const { cluster, scheduler, prng } = options;
+    this.receivers = new Receivers({ scheduler, prng: prng.fork(), reached: cluster.reached });
+    cluster.feeds = (machine) => ({ sinks: this.receivers.sinksOf(machine), tuning: FEED_TUNING });
+    scheduler.schedule(LISTEN_MS, () => this.#listen());
+  }
+
+  /** A feed with a receiver of its own, also if an earlier one had its name. It is not created yet. */
+  add(shape: FeedShape): OperatedFeed {
+    const address = `${shape.hasFiles ? '' : 'https://receiver.invalid'}/${shape.name}-${this.#feeds.size + 1}`;
+    const feed = new OperatedFeed({ ...this.#options, shape, address, receiver: this.receivers.at(address) });
+    this.#feeds.set(address, feed);
+    return feed;
+  }
+
+  /** Throws a `HistoryViolation` if a receiver has not got what the clients have written. */
+  check(): void {
+    const { operations, scans, transactions, watches } = this.#options.history;
+    const calls = { operations, scans, transactions };
+    const feeds = [...this.#feeds.values()];
+    const [runs, folders] = [feeds.flatMap((feed) => feed.runs), feeds.flatMap((feed) => feed.folder ?? [])];
+    const problem = checkFeeds(runs, watches, calls) ?? checkFeedFolders(folders, calls);
+    if (problem !== null) throw new HistoryViolation('feed', problem);
+  }
+
+  /** Notes what each node says of the feeds, and checks who runs them and what history is held. */
+  #listen(): void {
+    const { cluster, scheduler } = this.#options;
+    for (const { name, running } of cluster.hosts) {
+      const feeds = running?.node.feeds;
+      if (!feeds) continue;
+      this.#owners.see(name, feeds.job.duty);
+      for (const status of feeds.known) {
+        this.#feeds.get('url' in status.sink ? status.sink.url : status.sink.address)!.hear(status);
+        const problem = findDroppedHistory(running.node, status);
+        if (problem !== null) throw new InvariantViolation('retention', `${name} ${problem}: feed ${status.name}`);
+      }
+    }
+    scheduler.schedule(LISTEN_MS, () => this.#listen());
+  }
+}
+
+/** A hold follows the stored checkpoint. The status shows that one on all nodes but the owner. */
+function findDroppedHistory(node: Node, { state, revision, lagSeconds, node: owner }: FeedStatus): string | null {
+  const mustHold =
+    owner === null && state !== 'lost' && revision > 0 && lagSeconds * 1000 < FEED_TUNING.historyMs - 100;
+  return mustHold ? checkRetention(node, revision) : null;
+}

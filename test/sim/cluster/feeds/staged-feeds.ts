@@ -1,0 +1,64 @@
+import { Prng } from '../../../../src/base/prng.js';
+import { ClientHistory } from '../client-history.js';
+import type { Host } from '../sim-cluster.js';
+import { StagedCluster } from '../staged-cluster.js';
+import type { CallKind } from '../swarm.js';
+import { Workload } from '../workload.js';
+import { FeedWorld } from './feed-world.js';
+import type { FeedShape, OperatedFeed } from './operated-feed.js';
+
+const SEED = 1;
+const CALLS = new Map<CallKind, number>([
+  ['put', 3],
+  ['delete', 1],
+  ['transaction', 3],
+]);
+const ONE_CLIENT = { clients: 1, keys: 8, calls: CALLS, hotShare: 0, longestPauseMs: 0, lulls: false };
+const SHAPE = { ...ONE_CLIENT, longestBatch: 1, longestValueBytes: 0, ttlShare: 0 };
+
+/** A staged cluster whose client, receivers and checkers are those of a run with feeds. */
+export class StagedFeeds extends StagedCluster {
+  readonly world: FeedWorld;
+  readonly #history = new ClientHistory(() => this.scheduler.nowMs);
+  readonly #workload: Workload;
+
+  constructor(nodes: number) {
+    super(SEED, { nodes, groups: 2, replicationFactor: nodes });
+    const { cluster, scheduler } = this;
+    const [prng, history] = [new Prng(SEED), this.#history];
+    this.world = new FeedWorld({ cluster, scheduler, prng, history });
+    this.world.receivers.trouble = 'none';
+    const time = { sleep: (ms: number) => scheduler.sleep(ms), nowMs: () => scheduler.nowMs };
+    this.#workload = new Workload({ prng, shape: SHAPE, history, reached: cluster.reached, ...time });
+  }
+
+  /** The revision of the last write that was answered. */
+  get newest(): number {
+    return Math.max(
+      0,
+      ...this.#history.operations.map(({ outcome }) => (outcome.kind === 'written' ? outcome.revision : 0)),
+    );
+  }
+
+  /** The node that runs the feeds. */
+  get owner(): Host {
+    return this.cluster.hosts.find(({ running }) => running?.node.feeds?.job.duty)!;
+  }
+
+  /** A webhook of all keys unless told, in which each revision is a batch. */
+  async create(shape: Partial<FeedShape> = {}, initial = false): Promise<OperatedFeed> {
+    const feed = this.world.add({ name: 'feed', prefix: '', maxBytes: 1, ...shape });
+    await this.run(feed.create(initial));
+    return feed;
+  }
+
+  write(calls = 12): Promise<void> {
+    return this.run(this.#workload.run(0, this.cluster.client(), calls));
+  }
+
+  /** Waits until a node says that the feed has delivered all that was written. */
+  async catchUp(feed: OperatedFeed): Promise<void> {
+    const { newest } = this;
+    await this.until('the feed catches up', () => feed.reach >= newest, 10_000);
+  }
+}
