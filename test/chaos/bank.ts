@@ -36,6 +36,8 @@ export class Bank {
   /** Each begins with another node. */
   readonly #clients: readonly CairnClient[];
   readonly #known = LEDGERS.map(() => new KnownTransfers());
+  /** The number of each mover's last transfer. */
+  readonly #numbers = LEDGERS.map(() => 0);
   #isStopped = false;
 
   /** `refused` is told why calls fail, except for transfers that others were faster than. */
@@ -79,6 +81,7 @@ export class Bank {
 
   /** Runs until `stop`; rejects with the first violation. */
   async run(): Promise<void> {
+    this.#isStopped = false;
     const movers = LEDGERS.map((_, i) => this.#move(i));
     const readers = Array.from({ length: READERS }, (_, i) => this.#read(this.#clientOf(i)));
     try {
@@ -133,7 +136,8 @@ export class Bank {
   async #move(mover: number): Promise<void> {
     const prng = this.#prng.fork();
     const known = this.#known[mover]!;
-    for (let number = 1; !this.#isStopped; number++) {
+    while (!this.#isStopped) {
+      const number = ++this.#numbers[mover]!;
       const from = prng.below(ACCOUNTS.length);
       const to = (from + prng.between(1, ACCOUNTS.length - 1)) % ACCOUNTS.length;
       const transfer = { mover, number, from, to, most: prng.between(1, LARGEST_AMOUNT), first: prng.below(3) };

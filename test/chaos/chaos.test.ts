@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { sandboxObstacle } from './sandbox.js';
+import { NETWORK_NEEDS } from './zones/network.js';
 
 const COMMAND = fileURLToPath(new URL('./command.js', import.meta.url));
 /** Longer runs: `npm run chaos`. */
@@ -42,10 +43,25 @@ if (obstacle === null) {
   });
 }
 
+test('Rule answered-is-durable: real nodes in three zones go on while their leader zone is cut off', async (t) => {
+  const missing = sandboxObstacle(NETWORK_NEEDS);
+  if (missing !== null) return t.skip(`no network of zones on this machine: ${missing}`);
+  const short = '--nodes 3 --round-trips 30,30,60 --no-rolling-restart --leader-zones a --lose a --faults cut';
+  const { code, output } = await chaos(t, '--zones', ...short.split(' '), '--clients', '4', '--ignore-times');
+  for (const line of output.trimEnd().split('\n')) t.diagnostic(line);
+  assert.equal(code, 0, output);
+  assert.match(output, /packets are delayed by (?:netem|a process)/);
+  assert.match(output, /^ {2}serving after cut of leader zone a .* acknowledged writes found$/m);
+  assert.match(output, /no answer was wrong, and no write was lost/);
+});
+
 test('a wrong option names the right ones, and --help lists the faults', async (t) => {
   const wrong = await chaos(t, '--faults', 'kill,flood');
   assert.equal(wrong.code, 2);
   assert.match(wrong.output, /--faults: expected some of kill, .*found "flood"/);
+  const zones = await chaos(t, '--zones', '--round-trips', '30,60');
+  assert.equal(zones.code, 2);
+  assert.match(zones.output, /--round-trips: expected 3 numbers from 1 to 1000, found "30,60"/);
   const help = await chaos(t, '--help');
   assert.equal(help.code, 0);
   assert.match(help.output, /flip-log +the same with a byte of its log/);

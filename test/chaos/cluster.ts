@@ -50,16 +50,21 @@ export interface Beginning {
 export class Cluster {
   readonly directory: string;
   readonly places: ReadonlyMap<string, NodePlace>;
-  /** Called with a node's last lines when it ends by itself. */
-  onCrash: (name: string, lastLines: string) => void = () => undefined;
   /** A bug that the nodes are to have. */
   mutation: string | null = null;
+  /** The zone with which each node starts from now on. */
+  readonly zones = new Map<string, string>();
+  /** Rejects with a node's last lines when it ends by itself. */
+  readonly crashed: Promise<never>;
+  #onCrash: (violation: ChaosViolation) => void = () => undefined;
   readonly #running = new Map<string, NodeProcess>();
   /** The nodes that belong to it, and the flags by which each finds the others. */
   readonly #members: Map<string, readonly string[]>;
 
   constructor({ directory, places, first }: Beginning) {
     this.directory = directory;
+    this.crashed = new Promise((_, reject) => (this.#onCrash = reject));
+    this.crashed.catch(() => undefined);
     this.places = new Map(places.map((place) => [place.name, place]));
     const together = ['--cluster', places.map(({ name, reachedAt }) => `${name}=${reachedAt}`).join(',')];
     this.#members = new Map(first === null ? places.map(({ name }) => [name, together]) : [[first, []]]);
@@ -120,7 +125,8 @@ export class Cluster {
       if (this.#running.get(name) === node) this.#running.delete(name);
       else return;
       void node.listening.then(
-        () => this.#members.has(name) && this.onCrash(name, node.lastLines),
+        () =>
+          this.#members.has(name) && this.#onCrash(new ChaosViolation(`${name} ended by itself:\n${node.lastLines}`)),
         () => undefined,
       );
     });
@@ -171,6 +177,11 @@ export class Cluster {
     );
   }
 
+  /** False if the node does not take it now. */
+  async setLeaderZone(zone: string, through: string): Promise<boolean> {
+    return (await this.#manage(through, 'PUT', '/api/v1/cluster/leader-zone', STATUS_LIMIT_MS, { zone })) !== null;
+  }
+
   /** Brings everything in memory into tables. */
   async compact(name: string): Promise<void> {
     const answer = await this.#manage(name, 'POST', '/api/v1/compact');
@@ -191,7 +202,13 @@ export class Cluster {
   }
 
   /** The body of an answer of the management port; null without a good one. */
-  #manage(name: string, method: string, path: string, timeoutMs = COMPACT_LIMIT_MS): Promise<string | null> {
+  #manage(
+    name: string,
+    method: string,
+    path: string,
+    timeoutMs = COMPACT_LIMIT_MS,
+    body?: object,
+  ): Promise<string | null> {
     const { host, managementPort: port } = this.places.get(name)!;
     return new Promise((resolve) => {
       const sent = request({ host, port, path, method, timeout: timeoutMs, agent: false }, (response) => {
@@ -202,7 +219,8 @@ export class Cluster {
       });
       sent.on('error', () => resolve(null));
       sent.on('timeout', () => sent.destroy(new Error('no answer')));
-      sent.end();
+      if (body !== undefined) sent.setHeader('content-type', 'application/json');
+      sent.end(JSON.stringify(body));
     });
   }
 
@@ -218,6 +236,7 @@ export class Cluster {
       'client-port': String(clientPort),
       'management-port': String(managementPort),
       'peer-port': String(peerPort),
+      ...(this.zones.has(name) && { zone: this.zones.get(name)! }),
     };
     return [...Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]), ...this.#members.get(name)!];
   }

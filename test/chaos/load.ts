@@ -63,8 +63,9 @@ export class Load {
     for (const client of this.#present(this.#http)) this.hasScans = await client.servesScans();
   }
 
-  /** Runs until `stop`; rejects with the first violation. */
+  /** Runs until `stop`, and can then run again. Rejects with the first violation. */
   async run(): Promise<void> {
+    this.#isStopped = false;
     let failure: unknown = null;
     const banked = this.bank.run().catch((error: unknown) => void (failure ??= this.#withEvents(error)));
     while (!this.#isStopped && failure === null) {
@@ -109,6 +110,20 @@ export class Load {
       if (performance.now() > endMs) break;
     }
     return counts;
+  }
+
+  /**
+   * Reads the same as `readAgain`, but all generations at once, which slow links need. Returns the
+   * number of keys. Throws if one was lost or cannot be read.
+   */
+  async readAllAtOnce(node: string, attempts: number): Promise<number> {
+    const client = this.#http.get(node)!;
+    const rests = [this.#bulk.rest, ...this.#rests];
+    const counts = await Promise.all(rests.map((rest) => readAgain(rest, client, attempts, () => false)));
+    if (counts.some(({ untold }) => untold > 0)) {
+      throw new ChaosViolation(`Rule recovery-within-5-s: not all keys can be read through ${node}`);
+    }
+    return counts.reduce((sum, { told }) => sum + told, 0);
   }
 
   #begin(): Generation {

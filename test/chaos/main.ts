@@ -10,14 +10,17 @@ import { FAULTS, FAULT_NAMES, type FaultName, type World } from './faults.js';
 import { Growth, GROWING_NODES } from './growth.js';
 import { Load } from './load.js';
 import { PartitionProbes } from './partition-probes.js';
+import { brokenReport, withSeconds, type Say } from './reporting.js';
 import { endWithStarter, isInside, runInside, sandboxObstacle } from './sandbox.js';
 import { spread } from './system.js';
 import { ChaosViolation } from './violation.js';
 import { buildGrowing, buildWorld } from './world.js';
+import { zonesMain } from './zones/main.js';
 
 const USAGE = `npm run chaos -- [--minutes M | --seconds S] [--seed K] [--faults kill,stop,...] [--nodes 3] [--clients 8] [--relay] [--keep]
 npm run chaos -- --failovers 50
 npm run chaos -- --grow
+npm run chaos -- --zones
 
 Runs real nodes, one process each, and causes faults, while clients of both protocols read and write
 the same keys through all nodes. The simulator's checkers check every answer: each key's history is
@@ -36,6 +39,7 @@ partitions, the cluster must recover after each fault, and no node may end by it
   --mutation NAME  plant a bug in the nodes (npm run sim -- --list-mutations); the run should fail
   --failovers N   instead: kill a leading node N times, and measure how long its partitions take no writes
   --grow          instead: grow from one node to five and shrink to three, while nodes are killed and paused
+  --zones         instead: lose whole zones that are 30 to 150 ms apart; --zones --help has its options
 
 Faults:
 ${Object.entries(FAULTS)
@@ -60,10 +64,9 @@ const UNDECIDED_SHARE = 0.05;
 const READ_ATTEMPTS = 100;
 const NEEDS_SMALL_DISK: FaultName = 'disk-full';
 
-type Say = (text: string) => void;
-
 /** Returns the exit code. */
 export async function main(parameters: readonly string[], out: Say): Promise<number> {
+  if (parameters.includes('--zones')) return zonesMain(parameters, out);
   let wishes;
   try {
     wishes = read(parameters);
@@ -151,9 +154,7 @@ function read(parameters: readonly string[]): Wishes | null {
 
 async function runWorld(wishes: Wishes, out: Say): Promise<number> {
   const directory = mkdtempSync(join(tmpdir(), 'cairn-chaos-'));
-  const startedMs = performance.now();
-  const say = (line: string): void =>
-    out(`${((performance.now() - startedMs) / 1000).toFixed(0).padStart(5)} s  ${line}\n`);
+  const say = withSeconds(out);
   const prng = new Prng(wishes.seed);
   const { nodes, clients } = wishes;
   const hasSmallDisk = wishes.failovers === 0 && wishes.faults.includes(NEEDS_SMALL_DISK);
@@ -162,10 +163,7 @@ async function runWorld(wishes: Wishes, out: Say): Promise<number> {
   let code = 1;
   try {
     out(`chaos: seed ${wishes.seed}, ${nodes} nodes in ${directory}\nchaos: ${world.links.description}\n`);
-    const crashed = new Promise<never>((_, reject) => {
-      world.cluster.onCrash = (name, lines) => reject(new ChaosViolation(`${name} ended by itself:\n${lines}`));
-    });
-    crashed.catch(() => undefined);
+    const { crashed } = world.cluster;
     await Promise.race([world.cluster.startAll(), crashed]);
     const probes = new PartitionProbes(world.cluster);
     const ready = await Promise.race([
@@ -180,12 +178,7 @@ async function runWorld(wishes: Wishes, out: Say): Promise<number> {
       code = await runCampaign(wishes, world, probes, prng, crashed, { out, say });
     }
   } catch (error) {
-    const known = error instanceof ChaosViolation;
-    out(`\nBROKEN: ${known ? error.message : String((error as Error).stack)}\n`);
-    if (known && error.historyFile !== null) out(`history: ${error.historyFile}\n`);
-    out(
-      `logs and data: ${directory}\nagain: npm run chaos -- --seed ${wishes.seed} --faults ${wishes.faults.join(',')}\n`,
-    );
+    out(brokenReport(error, directory, `--seed ${wishes.seed} --faults ${wishes.faults.join(',')}`));
   }
   await world.cluster.killAll();
   if (code === 0 && !wishes.keep) await remove(directory, world);
@@ -261,19 +254,14 @@ async function readAllAgain({ cluster, load }: Pick<World, 'cluster' | 'load'>, 
 /** Uses this host's own network, as there are no network faults here. */
 async function runGrowth({ seed, clients, mutation, keep }: Wishes, out: Say): Promise<number> {
   const directory = mkdtempSync(join(tmpdir(), 'cairn-grow-'));
-  const startedMs = performance.now();
-  const say = (line: string): void =>
-    out(`${((performance.now() - startedMs) / 1000).toFixed(0).padStart(5)} s  ${line}\n`);
+  const say = withSeconds(out);
   const prng = new Prng(seed);
   const cluster = await buildGrowing(directory, GROWING_NODES);
   cluster.mutation = mutation;
   const load = new Load(cluster, prng.fork(), clients);
   out(`chaos: seed ${seed}, nodes in ${directory}\n`);
   try {
-    const crashed = new Promise<never>((_, reject) => {
-      cluster.onCrash = (name, lines) => reject(new ChaosViolation(`${name} ended by itself:\n${lines}`));
-    });
-    crashed.catch(() => undefined);
+    const { crashed } = cluster;
     await cluster.startAll();
     await load.writeBulk(GROWING_BULK_BYTES);
     await load.findScans();
@@ -294,10 +282,7 @@ async function runGrowth({ seed, clients, mutation, keep }: Wishes, out: Say): P
     if (!keep) rmSync(directory, { recursive: true, force: true });
     return undecided <= checked * UNDECIDED_SHARE ? 0 : 1;
   } catch (error) {
-    const known = error instanceof ChaosViolation;
-    out(`\nBROKEN: ${known ? error.message : String((error as Error).stack)}\n`);
-    if (known && error.historyFile !== null) out(`history: ${error.historyFile}\n`);
-    out(`logs and data: ${directory}\nagain: npm run chaos -- --grow --seed ${seed}\n`);
+    out(brokenReport(error, directory, `--grow --seed ${seed}`));
     await cluster.killAll();
     return 1;
   }

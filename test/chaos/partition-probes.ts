@@ -16,8 +16,10 @@ const PAUSE_MS = 10;
 export class PartitionProbes {
   readonly #clients: ReadonlyMap<string, CairnClient>;
   readonly #keys = keyOfEachPartition();
+  readonly #againMs: number;
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: Cluster, againMs = AGAIN_MS) {
+    this.#againMs = againMs;
     this.#clients = new Map(
       [...cluster.places.values()].map(({ name, host, clientPort }) => [
         name,
@@ -49,7 +51,7 @@ export class PartitionProbes {
       }
     };
     for (;;) {
-      await Promise.race([attempt(), sleep(AGAIN_MS)]);
+      await Promise.race([attempt(), sleep(this.#againMs)]);
       if (tookMs > 0) return tookMs;
       const waitedMs = performance.now() - sinceMs;
       if (waitedMs > limitMs) {

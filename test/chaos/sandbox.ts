@@ -6,14 +6,10 @@ const COMMAND = fileURLToPath(new URL('./command.js', import.meta.url));
 const INSIDE = 'CAIRN_CHAOS_INSIDE';
 const TERMINATED = 143;
 
-/** What a run in namespaces needs: links between them, rules for packets, a small disk. */
-const TRIAL = [
-  'ip link set lo up',
-  'ip link add br9 type bridge',
-  'ip link add v9 type veth peer name w9',
-  'iptables -A INPUT -s 10.77.0.9 -j DROP',
-  'mount -t tmpfs -o size=1m tmpfs /mnt',
-].join(' && ');
+/** What every run in namespaces needs: links between them. */
+const LINKS = ['ip link set lo up', 'ip link add br9 type bridge', 'ip link add v9 type veth peer name w9'];
+/** What the faults of single nodes need: rules for packets, and a small disk. */
+const NODE_FAULTS = ['iptables -A INPUT -s 10.77.0.9 -j DROP', 'mount -t tmpfs -o size=1m tmpfs /mnt'];
 
 function unshareFlags(): string[] {
   const flags = ['--net', '--mount', '--propagation', 'private', '--pid', '--fork', '--kill-child', '--mount-proc'];
@@ -26,11 +22,12 @@ export function isInside(): boolean {
 
 /**
  * Why a run can't have namespaces of its own for network, mounts and processes, or null. Changes
- * nothing on the machine.
+ * nothing on the machine. `needs` are shell commands that must succeed in there.
  */
-export function sandboxObstacle(): string | null {
+export function sandboxObstacle(needs: readonly string[] = NODE_FAULTS): string | null {
   if (process.platform !== 'linux') return 'namespaces are for Linux';
-  const { status, stderr, error } = spawnSync('unshare', [...unshareFlags(), 'sh', '-c', TRIAL]);
+  const trial = [...LINKS, ...needs].join(' && ');
+  const { status, stderr, error } = spawnSync('unshare', [...unshareFlags(), 'sh', '-c', trial]);
   if (status === 0) return null;
   return (error?.message ?? stderr.toString()).trim().split('\n').at(-1) ?? `exit code ${status}`;
 }

@@ -3,6 +3,7 @@ import { Loopback } from '../../bench/runner/loopback.js';
 import type { Prng } from '../../src/base/prng.js';
 import { Cluster, type NodePlace } from './cluster.js';
 import type { World } from './faults.js';
+import type { HostNamespace } from './host-namespace.js';
 import type { Links } from './links.js';
 import { Load } from './load.js';
 import { NamespaceLinks } from './namespaces.js';
@@ -36,12 +37,12 @@ interface Network {
 
 async function inNamespaces(names: readonly string[]): Promise<Network> {
   const links = await NamespaceLinks.build(names);
-  const places = names.map((name): NodePlace => {
-    const host = links.address(name);
-    const ports = { httpPort: 8080, managementPort: 8081, clientPort: 9090, peerPort: 9091 };
-    return { name, host, ...ports, reachedAt: `${host}:${ports.peerPort}`, prefix: links.enter(name) };
-  });
-  return { links, places };
+  return { links, places: names.map((name) => placeInNamespace(name, links.host(name))) };
+}
+
+export function placeInNamespace(name: string, { address: host, enter }: HostNamespace): NodePlace {
+  const ports = { httpPort: 8080, managementPort: 8081, clientPort: 9090, peerPort: 9091 };
+  return { name, host, ...ports, reachedAt: `${host}:${ports.peerPort}`, prefix: enter };
 }
 
 /** Nodes on this host's own loopback device. The first one runs alone until others join it. */

@@ -1,0 +1,75 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { availableParallelism, loadavg, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Prng } from '../../../src/base/prng.js';
+import { brokenReport, withSeconds, type Say } from '../reporting.js';
+import { endWithStarter, isInside, runInside, sandboxObstacle } from '../sandbox.js';
+import { isMissed, lineOf } from './figure.js';
+import { LINKS } from './geography.js';
+import { NETWORK_NEEDS } from './network.js';
+import { readOptions, USAGE, type ZoneOptions } from './options.js';
+import { Scenario } from './scenario.js';
+import { buildZoneWorld, type ZoneWorld } from './world.js';
+
+/** `npm run chaos -- --zones`. Returns the exit code. */
+export async function zonesMain(parameters: readonly string[], out: Say): Promise<number> {
+  let options;
+  try {
+    options = readOptions(parameters);
+  } catch (error) {
+    out(`${(error as Error).message}\n\n${USAGE}\n`);
+    return 2;
+  }
+  if (options === null) {
+    out(`${USAGE}\n`);
+    return 0;
+  }
+  if (isInside()) {
+    endWithStarter();
+    return runZones(options, parameters.join(' '), out);
+  }
+  const obstacle = sandboxObstacle(NETWORK_NEEDS);
+  if (obstacle === null) return runInside(parameters);
+  out(`--zones needs Linux with namespaces, iproute2, and netem or /dev/net/tun with perl. Found: ${obstacle}\n`);
+  return 2;
+}
+
+async function runZones(options: ZoneOptions, flags: string, out: Say): Promise<number> {
+  const { geography, seed, clients } = options;
+  const say = withSeconds(out);
+  const directory = mkdtempSync(join(tmpdir(), 'cairn-zones-'));
+  const world = await buildZoneWorld(directory, geography, new Prng(seed), clients);
+  const { cluster, network } = world;
+  cluster.mutation = options.mutation;
+  const links = LINKS.map(([from, to]) => `${from}-${to} ${geography.roundTripMs(from, to)} ms`);
+  out(`chaos: seed ${seed}, the nodes ${geography.nodes.join(', ')} in ${directory}\n`);
+  out(`chaos: a network namespace for each node, round trips ${links.join(', ')}\nchaos: ${network.description}\n`);
+  const scenario = new Scenario(world, options, say);
+  let code = 1;
+  try {
+    await Promise.race([scenario.run(), cluster.crashed]);
+    out(`\n${summary(scenario, world)}\n`);
+    const missed = scenario.figures.filter(isMissed).length;
+    if (missed === 0 || options.ignoresTimes) code = 0;
+    else out(`TOO SLOW: ${missed} of ${scenario.figures.length} figures are above their limits\nlogs: ${directory}\n`);
+  } catch (error) {
+    out(brokenReport(error, directory, flags));
+  }
+  await cluster.killAll();
+  if (code === 0 && !options.keep) rmSync(directory, { recursive: true, force: true });
+  return code;
+}
+
+function summary({ figures, findings }: Scenario, { load }: ZoneWorld): string {
+  const { tally, checked, undecided, operations, bank } = load;
+  const [load1, load5] = loadavg().map((average) => average.toFixed(1));
+  return [
+    ...figures.map(lineOf),
+    `load average of the last 1 and 5 minutes: ${load1} and ${load5}, on ${availableParallelism()} cores`,
+    ...findings,
+    `${operations} calls in ${checked} generations checked, ${undecided} undecided`,
+    `${tally.ok} ok, ${tally.unknown} unknown, ${tally.failed} failed for sure`,
+    bank.summary,
+    'no answer was wrong, and no write was lost',
+  ].join('\n');
+}
