@@ -17,6 +17,8 @@ export interface SinkAddress {
 /** Stands for the credentials or the query of a URL. */
 export const HIDDEN = '(hidden)';
 const NATS_PORT = '4222';
+/** A space or a semicolon before what begins another address. */
+const SECOND_ADDRESS = /[\s;](?:[a-z0-9]+:\/)?\//i;
 const BUCKET = /^s3:\/\/([a-z0-9][a-z0-9._-]{1,61}[a-z0-9])(?:\/([^?#]*))?$/i;
 
 /** Returns null if the text is no address of any kind. */
@@ -94,6 +96,9 @@ export function parseAllowed(entry: string): SinkAddress {
   const wrong = (expected: string): Error =>
     new Error(`expected ${expected}, found ${JSON.stringify(shownAddress(entry))}`);
   if (entry.includes('*')) throw wrong('addresses without wildcards (an address allows all paths below it)');
+  // Several addresses would otherwise pass as one long path, and allow none of them.
+  if (SECOND_ADDRESS.test(entry))
+    throw new Error('expected commas between the addresses, found a space or a semicolon');
   if (address === null)
     throw wrong('addresses such as https://hooks.example/cairn, nats://bus:4222, s3://lake/cairn or /mnt/feeds');
   if (address.hasSecrets) throw wrong('addresses without credentials and without a query (the feed has those)');

@@ -7,12 +7,17 @@ export interface AllowedAddress {
   readonly entry: SinkAddress;
 }
 
+const MAX_SHOWN_ENTRIES = 5;
+
 /** The addresses that feeds may deliver to: each entry, and all paths below it. */
 export class AllowList {
   /** The longest path comes first. */
   readonly #entries: readonly SinkAddress[];
+  /** As the operator wrote them. An entry has no secrets. */
+  readonly #written: readonly string[];
 
   constructor(entries: readonly string[]) {
+    this.#written = entries;
     this.#entries = entries.map((entry) => parseAllowed(entry)).sort((a, b) => b.segments.length - a.segments.length);
   }
 
@@ -22,7 +27,10 @@ export class AllowList {
     const entry = address === null ? undefined : this.#entries.find((each) => isBelow(address, each));
     if (address === null || entry === undefined || !kinds.includes(address.kind)) {
       const state = this.#entries.length === 0 ? 'is empty' : 'does not name it';
-      throw notAllowed(text, `--feed-allow of this node ${state}; add the address there, on every node`);
+      throw notAllowed(
+        text,
+        `--feed-allow of this node ${state}; add the address there, on every node${this.#listed()}`,
+      );
     }
     if (address.kind !== 'folder' && address.segments.slice(entry.segments.length).some(mayLeadOut))
       throw notAllowed(
@@ -30,6 +38,13 @@ export class AllowList {
         'a server may read its path as one outside of --feed-allow; leave out ".." and escaped slashes',
       );
     return { address, entry };
+  }
+
+  /** The entries show a near miss, such as `localhost` for `127.0.0.1`. */
+  #listed(): string {
+    if (this.#written.length === 0) return '';
+    const more = this.#written.length - MAX_SHOWN_ENTRIES;
+    return `. It names ${this.#written.slice(0, MAX_SHOWN_ENTRIES).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
   }
 }
 

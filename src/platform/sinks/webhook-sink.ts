@@ -6,6 +6,7 @@ import { HttpConnection, isSuccess, type Outcome } from './http-connection.js';
 import { retryAfterMs } from './retry-after.js';
 import { WebhookSigner } from './webhook-signer.js';
 
+const UNAUTHORIZED = [401, 403];
 const GONE = 410;
 const TOO_LARGE = 413;
 const STOPPED = 'that the feed was stopped';
@@ -62,7 +63,8 @@ export class WebhookSink implements MessageSink {
   #refusal({ status, headers }: AnswerHead): SinkError {
     let advice = '';
     if (status >= 300 && status < 400) advice = '; a feed follows no redirect, so give it the final URL';
-    if (status === GONE) advice = '; the receiver wants no more';
+    if (UNAUTHORIZED.includes(status)) advice = '; check that the receiver has the secret of this feed';
+    if (status === GONE) advice = '; the receiver wants no more, so delete the feed, or mend the receiver and resume';
     if (status === TOO_LARGE) advice = '; lower maxBytes of the feed, or let the receiver take larger bodies';
     return new SinkError(`${this.#name}: expected an answer with status 2xx, found ${status}${advice}`, {
       retryAfterMs: retryAfterMs(headers.get('retry-after'), headers.get('date'), this.#clock.wallMs()),

@@ -86,6 +86,24 @@ test('--feed-allow is empty by default, and refuses wildcards and secrets withou
   }
 });
 
+test('addresses with a space or a semicolon between them are not taken for one path', () => {
+  const joined = [
+    '/mnt/a nats://bus',
+    '/mnt/a /mnt/b',
+    'https://h.example/a;s3://lake',
+    'nats://bus https://h.example',
+  ];
+  for (const entry of joined) assert.throws(() => new AllowList([entry]), /expected commas between/, entry);
+  assert.doesNotThrow(() => new AllowList(['/mnt/my feeds/a', 'https://h.example/a;v=1']));
+});
+
+test('a refusal names the first entries of the list', () => {
+  const entries = [1, 2, 3, 4, 5, 6, 7].map((n) => `http://127.0.0.${n}`);
+  const check = (count: number) => () => new AllowList(entries.slice(0, count)).require('http://localhost', 'http');
+  assert.throws(check(1), /It names http:\/\/127\.0\.0\.1$/);
+  assert.throws(check(7), /, http:\/\/127\.0\.0\.5 and 2 more$/);
+});
+
 test('the endpoint of a store needs an entry too, for the host and path that the node would call', async () => {
   const check = checker(['s3://lake/cairn', 'https://store.example', 'https://shared.example/other']);
   const address = 's3://lake/cairn/a';

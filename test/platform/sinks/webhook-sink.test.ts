@@ -104,7 +104,7 @@ test('the credentials and the query of the URL are sent, and no error shows them
 });
 
 test('only 2xx is a success, no redirect is followed, and only 410 is gone', async (t) => {
-  const statuses = [200, 202, 204, 299, 301, 302, 304, 307, 308, 404, 410, 429, 503];
+  const statuses = [200, 202, 204, 299, 301, 302, 304, 307, 308, 401, 404, 410, 429, 503];
   const { url, received } = await startReceiver(t, (response, _, count) =>
     response.writeHead(statuses[count - 1]!, { location: `/${UNSHOWN}`, 'retry-after': '7' }).end(),
   );
@@ -115,6 +115,7 @@ test('only 2xx is a success, no redirect is followed, and only 410 is gone', asy
       const error = await failureOf(sink.send(BODY));
       assert.match(error.message, new RegExp(`found ${status}${status < 400 ? '; a feed follows no redirect' : ''}`));
       assert.deepEqual([error.isGone, error.retryAfterMs], [status === 410, 7000]);
+      assert.equal(error.message.includes('has the secret of this feed'), status === 401);
     }
   }
   assert.deepEqual(new Set(received.map((each) => each.url)), new Set(['/']));
