@@ -1,5 +1,5 @@
 import { CairnError } from '../base/errors.js';
-import { instantOfTime, revisionToMs, type Revision } from '../base/times.js';
+import { instantOfTime, isoTime, revisionToMs, type Revision } from '../base/times.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { CompleteIndexes, ReadTimestamps, PinnedTimestamp } from './timestamps/read-timestamps.js';
 import type { Engine } from '../engine/engine.js';
@@ -84,7 +84,11 @@ export class TimestampPins {
       now = await latestClock();
     }
     if (timestamp <= now) return;
-    throw new CairnError('invalid_request', `${name}: revision ${timestamp} is in the future; now is ${now}`, {
+    // Most users have given a time, and can't see in a revision that its time zone was wrong.
+    const times = Number.isSafeInteger(timestamp)
+      ? ` (as times, ${isoTime(revisionToMs(timestamp))} and ${isoTime(revisionToMs(now))})`
+      : '';
+    throw new CairnError('invalid_request', `${name}: revision ${timestamp} is in the future; now is ${now}${times}`, {
       extra: { currentRevision: now },
     });
   }

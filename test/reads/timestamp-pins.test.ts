@@ -43,5 +43,5 @@ test('a watch can begin at the time of now, and not at one far ahead', async () 
   const open = (since: number): Promise<{ close(): void }> =>
     node.run(node.node.service.openWatch({ ranges, since, withState: false, withPrevious: false }));
   (await open(timeIn(0))).close();
-  await assert.rejects(open(timeIn(1100)), /is in the future/);
+  await assert.rejects(open(timeIn(1100)), /is in the future; now is \d+ \(as times, \d{4}-\S+Z and \d{4}-\S+Z\)/);
 });
