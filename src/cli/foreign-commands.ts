@@ -37,6 +37,12 @@ export const INSTEAD: Readonly<Record<string, string>> = {
   version: '--version',
 };
 
+/** Subcommands that users expect. The console calls a resume with a new run "Replay". */
+export const SUBCOMMAND_INSTEAD: ReadonlyMap<string, string> = new Map([
+  ['feed replay', 'feed resume NAME --since WHEN'],
+  ['feed status', 'feed list'],
+]);
+
 /** The words behind `cairn` that do what `word` does elsewhere, or null. */
 export function commandInsteadOf(word: string): string | null {
   return Object.entries(INSTEAD).find(([words]) => words.split(' ').includes(word.toLowerCase()))?.[1] ?? null;

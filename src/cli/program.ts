@@ -9,7 +9,7 @@ import { AuthError } from '../client/errors.js';
 import { checkArguments } from './input/arguments.js';
 import { commandName } from './command-name.js';
 import { exitCodeOf, messageOf, SaidError, UsageError } from './exit-code.js';
-import { commandInsteadOf } from './foreign-commands.js';
+import { commandInsteadOf, SUBCOMMAND_INSTEAD } from './foreign-commands.js';
 import { colour, say, warn, type Terminal } from './terminal/output.js';
 import { guardTerminal } from './terminal/terminal-guard.js';
 
@@ -306,11 +306,12 @@ function inOrder(commandLine: readonly string[]): string[] {
 }
 
 /** Throws a UsageError for a command that other stores have, with the one that Cairn has for it. */
-function refuseForeign([first = '']: readonly string[], { environment }: Terminal): void {
-  if (NAMES.includes(first)) return;
-  const instead = NAMES.find((name) => name === first.toLowerCase()) ?? commandInsteadOf(first);
+function refuseForeign([first = '', second = '']: readonly string[], { environment }: Terminal): void {
+  const [unknown, instead] = NAMES.includes(first)
+    ? [second, SUBCOMMAND_INSTEAD.get(`${first} ${second}`) ?? null]
+    : [first, NAMES.find((name) => name === first.toLowerCase()) ?? commandInsteadOf(first)];
   if (instead === null) return;
-  throw new UsageError(`unknown command '${first}'; did you mean \`${commandName(environment)} ${instead}\`?`);
+  throw new UsageError(`unknown command '${unknown}'; did you mean \`${commandName(environment)} ${instead}\`?`);
 }
 
 /** Runs one command line (without node and script); resolves with the exit code. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { commandInsteadOf, INSTEAD } from '../../src/cli/foreign-commands.js';
+import { commandInsteadOf, INSTEAD, SUBCOMMAND_INSTEAD } from '../../src/cli/foreign-commands.js';
 import { runCli } from './run-cli.js';
 
 test('a command of Redis or etcd is wrong usage, and the error names that of Cairn', async () => {
@@ -16,8 +16,14 @@ test('a command of Redis or etcd is wrong usage, and the error names that of Cai
   assert.equal(commandInsteadOf('constructor'), null);
 });
 
+test('the replay of a feed names the command that does it', async () => {
+  const { code, err } = await runCli(['feed', 'replay', 'orders']);
+  assert.equal(code, 2);
+  assert.equal(err, "error: unknown command 'replay'; did you mean `cairn feed resume NAME --since WHEN`?\n");
+});
+
 test('each suggestion is a command with flags that it has', async () => {
-  for (const suggestion of Object.values(INSTEAD)) {
+  for (const suggestion of [...Object.values(INSTEAD), ...SUBCOMMAND_INSTEAD.values()]) {
     const words = suggestion.split(' ');
     const command = words.filter((word) => /^[a-z]/.test(word));
     const { out } = await runCli([...command, '--help']);

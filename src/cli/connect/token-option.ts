@@ -49,8 +49,8 @@ export function takeToken(command: Command, terminal: Terminal): void {
   command.setOptionValue('token', token);
 }
 
-/** The secret in a file. Throws a UsageError that names `option`. */
-export function readToken(file: string, option: string): string {
+/** The secret in a file. Throws a UsageError that names `option`, and `expected` as the content. */
+export function readToken(file: string, option: string, expected?: string): string {
   let text: string;
   try {
     text = readTextFile(file);
@@ -61,7 +61,7 @@ export function readToken(file: string, option: string): string {
   }
   const token = text.trim();
   if (isToken(token)) return token;
-  throw new UsageError(`${option} ${file}: ${noToken(token)}`);
+  throw new UsageError(`${option} ${file}: ${noToken(token, expected)}`);
 }
 
 /** Nodes without authentication need no token, so a wrong one does not stop the command. */
@@ -76,6 +76,6 @@ function isToken(text: string): boolean {
   return /^[\x21-\x7e]+$/.test(text) && text.length <= MAX_TOKEN_BYTES;
 }
 
-function noToken(text: string): string {
-  return `expected a token, found ${text === '' ? 'nothing' : 'something else'}`;
+function noToken(text: string, expected = 'a token'): string {
+  return `expected ${expected}, found ${text === '' ? 'nothing' : 'something else'}`;
 }

@@ -165,8 +165,9 @@ async function tell(
       'DATA',
     ];
     await write(terminal, table(header, rows));
-    await write(terminal, `\n${examples(nodes, commandName(terminal.environment), administrator)}\n`);
-    if (administrator !== null) await write(terminal, `${consoleLogin(nodes[0]!, administrator)}\n`);
+    const cairn = commandName(terminal.environment);
+    await write(terminal, `\n${examples(nodes, cairn, administrator)}\n`);
+    if (administrator !== null) await write(terminal, `${consoleLogin(nodes[0]!, cairn, administrator)}\n`);
   }
 }
 
@@ -210,9 +211,13 @@ function failureExample(nodes: readonly PlaygroundNode[]): string[] {
   return nodes.length < 3 ? [] : [`kill -9 ${last.pid}    # ${last.id} dies, the others go on`];
 }
 
-function consoleLogin({ management }: PlaygroundNode, { caFile, user, passwordFile }: Administrator): string {
+function consoleLogin(
+  { management }: PlaygroundNode,
+  cairn: string,
+  { caFile, user, passwordFile }: Administrator,
+): string {
   return `The console is ${management}. Log in as ${user} with the password ${passwordIn(passwordFile)}
 Your browser warns until it trusts ${caFile}.
-The token counts for 12 hours. \`auth login --user ${user}\` prints another one.
+The token counts for 12 hours. \`${cairn} auth login --user ${user}\` prints another one.
 `;
 }

@@ -30,6 +30,7 @@ const PUT_MS = 30_000;
 const CREATE_HELP = `
 For a webhook, standard output has the secret that signs the batches, and nothing else. It is not
 shown again. The exit code is 4 if the feed exists, or if --feed-allow of the nodes lacks the sink.
+A webhook or NATS is first contacted with the first batch: \`cairn feed show\` then has any error.
 
 Examples:
   cairn feed create orders --prefix orders/ --to https://hooks.example/cairn > orders.secret
@@ -48,7 +49,7 @@ Examples:
 
 const RESUME_HELP = `
 --since and --initial also work on a feed that runs. They begin a new run, which repeats or skips
-changes. A lost feed needs one of them.
+changes. A lost feed needs one of them. Without them, a feed that is retrying tries again at once.
 
 Examples:
   cairn feed resume orders                   go on at the checkpoint
@@ -127,7 +128,9 @@ async function create(terminal: Terminal, name: string, options: CreateOptions):
   const sink = sinkOf(terminal, options);
   // A second PUT would move the feed to this sink, and a script would get no secret.
   if ((await listFeeds(options)).json.items.some((feed) => feed.name === name)) {
-    const text = `the feed ${name} exists; \`cairn feed update\` changes its sink`;
+    // With `> FILE`, the shell has just emptied the file that had the secret.
+    const secret = sink.type === 'webhook' ? ', and with --new-secret it replaces a lost secret' : '';
+    const text = `the feed ${name} exists; \`cairn feed update\` changes its sink${secret}`;
     throw new ConflictError('feed_refused', text, 'refused');
   }
   const answer = await put(options, name, { prefix, sink, prev, keysOnly, maxBytes, ...startOf(options) }, filter);

@@ -12,7 +12,8 @@ export async function printList(terminal: Terminal, output: OutputFormat, list: 
   if (needsUpgrade) say(terminal, `this cluster can't have feeds yet: ${UPGRADE_REMEDY}`);
   if (output === 'json') return write(terminal, `${list.text}\n`);
   const rows = items.map(({ name, state, lagSeconds, prefix, sink }) => {
-    return [name, state, output === 'raw' ? String(lagSeconds) : lagText(lagSeconds), prefix, sinkText(sink)];
+    if (output === 'raw') return [name, state, String(lagSeconds), prefix, sinkText(sink)];
+    return [name, state, lagText(lagSeconds), prefix || '(all keys)', sinkText(sink)];
   });
   await write(terminal, output === 'raw' ? tabbed(rows) : table(HEADER, rows));
   // A cell of the table would cut an error short.

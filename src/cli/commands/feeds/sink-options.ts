@@ -102,7 +102,7 @@ export function addressOf(sink: ShownSinkJson): string {
 }
 
 function namedAddress(terminal: Terminal, { to, toFile }: SinkOptions): string | undefined {
-  if (toFile !== undefined) return readToken(toFile, '--to-file');
+  if (toFile !== undefined) return readToken(toFile, '--to-file', 'one line with a URL, in ASCII and without spaces');
   if (to !== undefined && /^\w+:\/\/[^/]*@/.test(to)) {
     const remedy = 'put a URL with a password into a file for --to-file';
     warn(terminal, `--to: everybody on this machine can see the command line of a process; ${remedy}`);
@@ -129,5 +129,5 @@ function refuseOptionsOfOthers(options: SinkOptions, kind: SinkKind): void {
 }
 
 function secretOf(file: string | undefined, flag: string, variable = ''): string | undefined {
-  return file === undefined ? variable.trim() || undefined : readToken(file, flag);
+  return file === undefined ? variable.trim() || undefined : readToken(file, flag, 'one line with only the secret');
 }

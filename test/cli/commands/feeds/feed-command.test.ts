@@ -168,15 +168,42 @@ test('list, show, doctor and the metrics tell of a sink that fails', async () =>
 
 test('doctor warns of a feed that is lost, far behind or paused for long', () => {
   const statusFor = (state: string, lagSeconds: number): string =>
-    findingsOf([{ name: 'a', state, lagSeconds } as FeedJson])[0]!.status;
+    findingsOf([{ name: 'a', state, lagSeconds, sink: { type: 'webhook' } } as FeedJson])[0]!.status;
   assert.deepEqual(findingsOf([]), []);
   assert.deepEqual([statusFor('running', 300), statusFor('paused', 3600)], ['ok', 'ok']);
   assert.deepEqual([statusFor('running', 301), statusFor('paused', 3601), statusFor('lost', 1)], Array(3).fill('warn'));
 });
 
+test('doctor tells a lost feed of files no --initial, which files refuse', () => {
+  const remedyFor = (type: string): string =>
+    findingsOf([{ name: 'a', state: 'lost', lagSeconds: 1, sink: { type } } as FeedJson])[0]!.detail;
+  assert.match(remedyFor('files'), /resume a --since now`.*cairn export/);
+  assert.match(remedyFor('nats'), /resume a --initial`/);
+});
+
+test('the table says so if a feed has all keys, and the raw list keeps the empty prefix', async () => {
+  await done(`create everything --to ${hook}/everything`, {}, ['--prefix', '']);
+  assert.match(await done('list'), /^everything .* \(all keys\) /m);
+  assert.match(await done('list -o raw'), /^everything\t\w+\t[\d.]+\t\thttp/m);
+  await done('delete everything');
+});
+
+test('a file of a secret may have a BOM and CRLF, and the error for an empty one names what belongs in it', async () => {
+  const file = path.join(folder, 'saved');
+  const secret = `whsec_${Buffer.alloc(32, 9).toString('base64')}`;
+  fs.writeFileSync(file, '');
+  await fails(`create saved --prefix saved/ --to-file ${file}`, 2, /expected one line with a URL.*found nothing/);
+  await fails(`create saved --prefix saved/ --to ${hook} --secret-file ${file}`, 2, /with only the secret/);
+  fs.writeFileSync(file, `\ufeff${secret}\r\n`);
+  await done(`create saved --prefix saved/ --to ${hook}/saved --secret-file ${file}`);
+  await put('saved/1');
+  const { body, headers } = await receiver.deliveryOf('saved/1');
+  new Webhook(secret).verify(body, headers);
+});
+
 test('each mistake has its exit code and names its cause', async () => {
   await done(`create files --prefix files/ --to ${lake}/files`);
-  await fails(`create files --prefix files/ --to ${hook}`, 4, /exists; `cairn feed update`/);
+  await fails(`create files --prefix files/ --to ${hook}`, 4, /exists; `cairn feed update`.*--new-secret/);
   await fails(`create a --prefix a --to ${folder}/elsewhere`, 4, /--feed-allow/);
   await fails('create a --prefix a', 2, /expected --to/);
   await fails('create a --prefix a --to hooks/cairn', 2, /found no scheme/);
