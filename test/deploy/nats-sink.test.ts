@@ -138,6 +138,19 @@ test('a port that sends bytes without the end of a line is left early', async (t
   assert.match(message, /expected a NATS server, found another protocol/);
 });
 
+test('what is no NATS behind the greeting fails the attempt at once, and is not printed', async (t) => {
+  const log = t.mock.method(console, 'log');
+  for (const login of ['', 'PONG\r\n']) {
+    const server = net.createServer((socket) => {
+      socket.write('INFO {"version":"2.10.0","headers":true}\r\n');
+      socket.once('data', () => socket.write(`${login}${UNSHOWN}\r\n`));
+    });
+    const { port } = await listen(t, server);
+    await failureOf(openSink(t, nats(`nats://127.0.0.1:${port}`, 'a')).send(BODY));
+  }
+  assert.equal(log.mock.callCount(), 0);
+});
+
 test('a library that does not load fails the attempt, and the next one loads it', async (t) => {
   const { port } = await listen(
     t,

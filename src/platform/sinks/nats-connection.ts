@@ -6,7 +6,14 @@
 // version in package.json is exact.
 import net from 'node:net';
 import { jetstream } from '@nats-io/jetstream';
-import { errors, NatsConnectionImpl, setTransportFactory, type ConnectionOptions } from '@nats-io/transport-node';
+import {
+  errors,
+  NatsConnectionImpl,
+  Parser,
+  setTransportFactory,
+  type ConnectionOptions,
+  type ProtocolHandler,
+} from '@nats-io/transport-node';
 import { NodeTransport } from '@nats-io/transport-node/lib/node_transport.js';
 import { credentialsOf, hostOf, parseSinkAddress } from '../../base/sink-address.js';
 import { SINK_TIMEOUT_MS, type NatsSpec } from '../../ports/sink.js';
@@ -50,6 +57,18 @@ class AbortableTransport extends NodeTransport {
     return super.startTLS();
   }
 }
+
+// The library prints what it can't parse to standard output, which is the node's log, and then reads
+// no more. So its parser ends the connection instead.
+const parse = Object.getOwnPropertyDescriptor(Parser.prototype, 'parse')!.value as Parser['parse'];
+Parser.prototype.parse = function (this: Parser, bytes: Uint8Array): void {
+  try {
+    parse.call(this, bytes);
+  } catch {
+    // The transport's own `close` may overtake the end of the login, whose ping timer would then stay.
+    ((this.dispatcher as ProtocolHandler).transport as NodeTransport).socket?.destroy(new NatsProblem(OTHER_PROTOCOL));
+  }
+};
 
 /** A failure that this file has found. Its message may be shown. */
 class NatsProblem extends Error {}
