@@ -49,7 +49,8 @@ async function refuseBackupAbove(sinks: Sinks, spec: FilesSpec): Promise<void> {
 async function checkMarker(sink: FileSink, owner: FolderOwner): Promise<void> {
   const marker = await sink.read(MARKER);
   if (marker === null) {
-    const advice = `mount it on this node, or begin anew there with \`cairn feed update ${owner.feed}\``;
+    const update = `cairn feed update ${owner.feed} --to ${sink.address}`;
+    const advice = `mount it on this node, or begin anew there with \`${update}\``;
     throw new SinkError(`${sink.address}: expected the feed's marker file ${MARKER}, found none; ${advice}`);
   }
   const { feed, clusterId } = objectIn(marker) ?? {};

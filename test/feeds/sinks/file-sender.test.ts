@@ -74,7 +74,7 @@ test('nothing is written to a folder that is not mounted, through a new link, or
   assert.match(await problem(sender), /found a link/);
   rmSync(join(top, 'a/changes'));
   renameSync(spec.address, join(outside, 'a'));
-  assert.match(await problem(sender), /found none; mount it on this node/);
+  assert.match(await problem(sender), /found none; mount it on this node, .* update \S+ --to \//);
   assert.deepEqual(readdirSync(top), []);
   symlinkSync(join(outside, 'a'), spec.address);
   assert.match(await problem(sender), /a symbolic link leads out/);
