@@ -46,7 +46,7 @@ test('feeds to NATS', { skip }, async (suite) => {
 
   await suite.test('a wrong token, a missing stream and missing TLS are named', async (t) => {
     for (const spec of [nats(server.url, 'a'), nats(server.url, 'a', UNSHOWN)])
-      assert.match(await problem(t, spec), /to accept the token or the credentials/);
+      assert.match(await problem(t, spec), /to accept the token or the credentials.*--nats-token-file/);
     assert.match(await problem(t, nats(server.url, 'a', token)), /expected a stream for the subject a, found none/);
     assert.match(await problem(t, nats(server.url.replace('nats', 'tls'), 'a', token)), /with TLS, found one without/);
   });

@@ -150,7 +150,7 @@ export function natsProblem(error: unknown, subject: string): string {
   if (name === 'JetStreamApiError' && typeof code === 'number')
     return `the stream to store the batch, found JetStream's error ${code}${code in STREAM_ERRORS ? `: ${STREAM_ERRORS[code]}` : ''}`;
   if (error instanceof errors.AuthorizationError || error instanceof errors.UserAuthenticationExpiredError)
-    return 'the server to accept the token or the credentials, found that it refuses them';
+    return 'the server to accept the token or the credentials, found that it refuses them; `cairn feed update --nats-token-file` sets a token';
   if (error instanceof errors.PermissionViolationError || cause instanceof errors.PermissionViolationError)
     return `the permission to publish to ${subject} and to subscribe to _INBOX.>, found that it is missing`;
   if (message === "server does not support 'tls'") return 'a server with TLS, found one without';

@@ -211,7 +211,7 @@ function failureExample(nodes: readonly PlaygroundNode[]): string[] {
   return nodes.length < 3 ? [] : [`kill -9 ${last.pid}    # ${last.id} dies, the others go on`];
 }
 
-function consoleLogin(
+export function consoleLogin(
   { management }: PlaygroundNode,
   cairn: string,
   { caFile, user, passwordFile }: Administrator,

@@ -3,6 +3,7 @@ import { readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 import { localPort } from '../../../../bench/runner/loopback.js';
+import { consoleLogin } from '../../../../src/cli/commands/dev/playground-command.js';
 import type { Administrator } from '../../../../src/cli/commands/dev/playground/secure.js';
 import { temporaryDirectory } from '../../../integration/data-directory.js';
 import { PlaygroundProcess } from '../../playground-process.js';
@@ -16,6 +17,8 @@ test('a secure playground lets only its administrator in, by URL and by context,
   const first = new PlaygroundProcess(['--secure', '--nodes', '1', ...port, ...dir, ...small]);
   const ready = await first.ready();
   const { caFile, user, passwordFile, tokenFile } = ready as typeof ready & Administrator;
+  const hint = consoleLogin(ready.nodes[0]!, 'npx cairn', ready as typeof ready & Administrator);
+  assert.match(hint, /`npx cairn auth login --user admin`/);
   const url = ['--url', ready.nodes[0]!.http, '--tls-ca', caFile];
   for (const file of [passwordFile, tokenFile, caFile.replace(/crt$/, 'key')]) {
     assert.equal(statSync(file).mode & 0o777, 0o600, file);
