@@ -3,7 +3,7 @@ import type { Clock, Timer } from '../ports/clock.js';
 import type { ChangeFeed } from './change-feed.js';
 
 /** The next round waits so long for each change that came since the last one. */
-const PAUSE_MS_PER_CHANGE = 0.1;
+const PAUSE_MS_PER_CHANGE = 0.25;
 /** A shorter pause is skipped: rounds have a distance of their own. */
 const MIN_PAUSE_MS = 2;
 const MAX_PAUSE_MS = 25;
