@@ -17,8 +17,8 @@ test('all files of the console together have at most 300 kB, compressed as over 
   assert.ok(total <= 300_000, `${total} bytes: ${sizes.map((size) => size.join(' ')).join(', ')}`);
 });
 
-/** Names of XML vocabularies, which nobody asks for, and addresses in examples of commands. */
-const HARMLESS = /^http:\/\/(?:www\.w3\.org\/|localhost\b|127\.0\.0\.1\b)/;
+/** Names of XML vocabularies, which nobody asks for, and addresses in examples. No host is named `.example` (RFC 2606). */
+const HARMLESS = /^http:\/\/(?:www\.w3\.org\/|localhost\b|127\.0\.0\.1\b)|^https:\/\/\w+\.example\//;
 
 test('no file of the console names another host', () => {
   for (const { name, bytes } of files.filter((file) => file.name !== 'licenses.txt')) {

@@ -69,7 +69,7 @@ export function whyNotCreated(form: FeedForm, taken: readonly string[]): string 
   if (!/^[A-Za-z0-9][\w.-]{0,63}$/.test(name)) return 'Type a name of up to 64 letters, digits and . _ -';
   if (taken.includes(name)) return `There is a feed ${name} already`;
   if (filter.trim() !== '' && syntaxProblem(filter) !== null) return 'The filter is not valid JSON';
-  if (kind === null) return 'Type a sink: https://host/path, nats://host:4222, s3://bucket/prefix or /folder';
+  if (kind === null) return 'Type a sink: https://hooks.example/path, nats://host:4222, s3://bucket/prefix or /folder';
   if (kind === 'nats' && subject.trim() === '') return 'Type a subject first';
   if (kind === 's3' && (accessKeyId === '') !== (secretAccessKey === '')) return 'Give both parts of the key, or none';
   return whyNoStart(form);

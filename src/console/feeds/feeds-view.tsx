@@ -115,7 +115,7 @@ function FirstSteps({ list }: { readonly list: FeedList }): JSX.Element {
 }
 
 function codeActions(): readonly Action[] {
-  const sink = { type: 'webhook', url: 'https://HOST/PATH' } as const;
+  const sink = { type: 'webhook', url: 'https://hooks.example/PATH' } as const;
   return [
     ['List the feeds', listFeedsSnippets()],
     ['Create one', createFeedSnippets('NAME', { prefix: 'PREFIX', filter: undefined, sink })],
