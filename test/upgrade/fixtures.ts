@@ -48,7 +48,8 @@ export async function checkFixture(t: TestContext, name: string): Promise<void> 
   if (written.features === undefined) return;
   if (written.features.feedSecret !== undefined) {
     await checkFeed(nodes, receiver, written.features.feedSecret, written.state);
-    assert.equal((await nodes.ask<{ leaderZone?: string }>('management', 'GET', '/cluster')).leaderZone, 'a');
+    const { zones } = await nodes.ask<{ zones: { leaderZone: string } }>('management', 'GET', '/cluster');
+    assert.equal(zones.leaderZone, 'a');
   }
   const restored = await nodesOf(t, ['n1']);
   restored.clockShiftMs = nodes.clockShiftMs;
