@@ -64,6 +64,8 @@ export class Leadership {
 
   /** Sets the goals of the cluster map. */
   want(goals: readonly LeaderGoal[], zones: LeaderZones = NO_ZONES): void {
+    // A node that refused a group while it restarted must not hold up a new leader zone.
+    for (const nodeId of zones.leaders) if (!this.#zones.leaders.includes(nodeId)) this.#unwilling.delete(nodeId);
     this.#goals = goals;
     this.#zones = zones;
   }

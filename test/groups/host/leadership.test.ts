@@ -221,3 +221,17 @@ test('a node of the leader zone that took no group gets the next one at once if 
     assert.equal(raft.transferee, wasAway ? 2 : NO_MEMBER);
   }
 });
+
+test('a node that took no group gets the next one at once when its zone becomes the leader zone', () => {
+  const { hosts, leadership, group } = cluster();
+  const { raft } = hosts[0]!;
+  const goals = [group, group].map(() => ({ nodes: ['n1', 'n2', 'n3'], leader: 'n2' }));
+  leadership.want(goals, { leaders: [], distant: ['n2'] });
+  leadership.balance(5);
+  for (let i = 0; i < DEFAULT_RAFT_OPTIONS.electionTicks; i++) raft.tick();
+  leadership.balance(10);
+  assert.equal(raft.transferee, NO_MEMBER);
+  leadership.want(goals, { leaders: ['n2'], distant: ['n2'] });
+  leadership.balance(15);
+  assert.equal(raft.transferee, 2);
+});
