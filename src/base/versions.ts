@@ -104,6 +104,16 @@ const VERSIONS = {
      */
     'feeds',
   ],
+  /**
+   * A node that encrypts its data directory raises its `format` to this version, whatever the
+   * cluster version is.
+   */
+  11: [
+    /**
+     * `key` in the backup plan. An earlier release would ignore it, and write plain files.
+     */
+    'encrypted-backups',
+  ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];
