@@ -7,6 +7,7 @@ import { AuditLog } from './observability/audit-log.js';
 import { LOOP_DELAY_RESOLUTION_MS, Metrics } from './observability/metrics.js';
 import { CairnError } from './base/errors.js';
 import type { Logger } from './base/logger.js';
+import type { KeyList } from './codec/encryption-keys.js';
 import type { Config } from './config/options.js';
 import { isOpenSinceFormat1, isReachable } from './config/checks.js';
 import { defaultSizes, LARGE_MACHINE, type Machine } from './config/default-sizes.js';
@@ -35,6 +36,7 @@ import { NodeNetwork } from './platform/node-network.js';
 import { NodeRandom } from './platform/node-random.js';
 import { NodeTls } from './platform/node-tls.js';
 import { PiscinaExecutor } from './platform/piscina-executor.js';
+import { readNodeKeys } from './platform/read-keys.js';
 import { NodeSinks } from './platform/sinks/node-sinks.js';
 import { Complaints } from './peers/complaints.js';
 import { sleep } from './ports/backoff.js';
@@ -66,6 +68,8 @@ export interface Surroundings {
   readonly machine: Machine;
   /** Where the logger writes to. */
   readonly output: { readonly lostLines: number };
+  /** The keys that the configuration names, if the caller has read them. A pipe gives them only once. */
+  readonly encryptionKeys?: KeyList | undefined;
 }
 
 const VERSION = (
@@ -85,26 +89,28 @@ const LSM_WORKER = new URL('../bundle/workers/lsm-worker.js', import.meta.url);
 /**
  * Starts one node from its configuration, with the real disk, clock, network and threads. Rejects
  * with a CairnError, and touches nothing, if the HTTP server can't run here, a port is taken, or the
- * data directory is locked, of another format, or of another node. `onFatal`: the running node
- * can't go on, and the process must end at once. `onRemoved`: the node was removed from its cluster
- * and must be stopped.
+ * data directory is locked, of another format, of another node, or needs a key that is missing.
+ * `onFatal`: the running node can't go on, and the process must end at once. `onRemoved`: the node
+ * was removed from its cluster and must be stopped.
  */
 export async function startNode(
   config: Config,
   logger: Logger,
   onFatal: (error: Error) => void,
   onRemoved: () => void,
-  { machine, output }: Surroundings = { machine: LARGE_MACHINE, output: { lostLines: 0 } },
+  { machine, output, encryptionKeys }: Surroundings = { machine: LARGE_MACHINE, output: { lostLines: 0 } },
 ): Promise<RunningNode> {
   const startedAtMs = Date.now();
   keepTicksFast();
   const httpServer = chooseServer(config.httpServer, config.tlsCert !== '');
   await checkPorts(config);
+  const keys = encryptionKeys ?? (await readNodeKeys(config, (text) => logger.warn({}, text)));
+  const options = { ...config, ...(keys && { encryptionKeys: keys }) };
   const clock = new NodeClock();
   const tls = config.tlsCert === '' ? null : new NodeTls(config, logger, clock);
   const disk = new NodeDisk();
   // Before the lock file is made, so that a refusal leaves the directory as it was.
-  readPlace(disk.blocking, config);
+  readPlace(disk.blocking, options);
   const isOpen = isOpenSinceFormat1(config);
   if (isOpen) logger.warn({ host: config.host, managementHost: config.managementHost }, OPEN_SINCE_FORMAT_1);
   const open: (() => Promise<void> | void)[] = [];
@@ -136,7 +142,7 @@ export async function startNode(
     const foreignKeys = config.jwtKeys === '' ? null : await JwtKeys.open(config.jwtKeys, logger, clock);
     if (foreignKeys !== null) open.push(() => foreignKeys.close());
     const node = await openNode({
-      ...config,
+      ...options,
       ...ports,
       network: new NodeNetwork({ ...tls?.ofPeerPort(new Complaints(logger, clock)), descriptors }),
       executor,

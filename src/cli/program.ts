@@ -171,6 +171,11 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/admin/cert-command.js')).defineCert,
   },
   {
+    usage: 'key',
+    summary: 'make keys for encryption at rest, and follow their rotation',
+    load: async () => (await import('./commands/admin/key-command.js')).defineKey,
+  },
+  {
     usage: 'init',
     summary: 'make the first administrator of a cluster',
     load: async () => (await import('./commands/admin/init-command.js')).defineInit,

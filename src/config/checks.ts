@@ -12,6 +12,13 @@ export function checkConfig(config: Config): void {
   checkPorts(config);
   checkTls(config);
   checkAccess(config);
+  checkEncryption(config);
+}
+
+function checkEncryption({ encryptionKeyFile, encryptionKeyCommand }: Config): void {
+  if (encryptionKeyFile === '' || encryptionKeyCommand === '') return;
+  const problem = 'expected one of them, found both (as flags, as variables or in the file of --config)';
+  throw new CairnError('configuration', `--encryption-key-file and --encryption-key-command: ${problem}`);
 }
 
 function checkCluster(config: Config): void {

@@ -269,6 +269,22 @@ export const OPTIONS = {
     help: 'between nodes, with --tls-cert: required; optional also accepts nodes without TLS; off',
     parse: oneOf(PEER_TLS),
   },
+  encryptionKeyFile: {
+    flag: 'encryption-key-file',
+    placeholder: '<file>',
+    defaultText: '',
+    help: 'encrypt the data directory: keys of `cairn key new`, one on each line; the first one writes, and all read',
+    // An empty text, as from a variable that is not set, must not turn encryption off.
+    parse: matching(/\S/, 'a path'),
+    isPath: true,
+  },
+  encryptionKeyCommand: {
+    flag: 'encryption-key-command',
+    placeholder: '<command>',
+    defaultText: '',
+    help: 'instead of that file: a shell command that prints the keys within 30 s, for example from a KMS',
+    parse: matching(/\S/, 'a command'),
+  },
   insecure: {
     flag: 'insecure',
     placeholder: '',

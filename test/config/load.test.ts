@@ -131,6 +131,14 @@ test('origins and hosts are lists; what a browser would never send is refused', 
   }
 });
 
+test('keys come from a file or from a command, and an empty flag does not turn encryption off', () => {
+  const environment = { CAIRN_ENCRYPTION_KEY_COMMAND: './fetch-keys' };
+  assert.equal(loadConfig({ flags: {}, environment }).encryptionKeyCommand, './fetch-keys');
+  assert.match(refusal({ 'encryption-key-file': 'keys' }, environment), /expected one of them, found both/);
+  assert.match(refusal({ 'encryption-key-file': '' }), /expected a path, found ""/);
+  assert.match(refusal({ 'encryption-key-command': ' ' }), /expected a command, found " "/);
+});
+
 test('every option has a help text', () => {
   for (const name of Object.keys(OPTIONS) as OptionName[]) assert.ok(OPTIONS[name].help.length > 10, name);
 });

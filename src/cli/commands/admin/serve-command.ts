@@ -7,6 +7,7 @@ import type { OptionDefinition } from '../../../config/option-definition.js';
 import { configWarnings, ignoredVariables, loadConfig, variableHints } from '../../../config/load.js';
 import { environmentName } from '../../../config/option-names.js';
 import { machineLimits, type MachineLimits } from '../../../platform/machine-limits.js';
+import { readNodeKeys } from '../../../platform/read-keys.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { EXIT_CODES, UsageError } from '../../exit-code.js';
 import { limitExitWait } from '../../process/exit-wait.js';
@@ -43,6 +44,7 @@ Examples:
   cairn serve
   cairn serve --data-dir /var/lib/cairn
   cairn serve --host 10.0.0.1 --tls-cert node-n1.crt --tls-key node-n1.key --tls-ca ca.crt
+  cairn serve --encryption-key-file /etc/cairn/keys
   CAIRN_HTTP_PORT=0 cairn serve        any free port; the ready line names it`,
     )
     .action((options: Readonly<Record<string, string | undefined>>) =>
@@ -92,6 +94,8 @@ async function runServe(terminal: Terminal, options: Readonly<Record<string, str
   const hints = variableHints(terminal.environment);
   if (ignored.length > 0) logger.warn({ variables: ignored, hints }, 'unknown variables are ignored');
   for (const warning of [...warnings, ...configWarnings(config, terminal.environment)]) logger.warn({}, warning);
+  // A signal still ends the process here, so Ctrl-C works while a pipe or a KMS does not answer.
+  const encryptionKeys = await readNodeKeys(config, (text) => logger.warn({}, text));
   // The node's own modules are loaded only here: the other commands start faster without them.
   const { startNode } = await import('../../../main.js');
   let node: RunningNode | null = null;
@@ -121,7 +125,7 @@ async function runServe(terminal: Terminal, options: Readonly<Record<string, str
     logger.warn({ nodeId: config.nodeId }, 'this node was removed from its cluster and stops');
     process.emit('SIGTERM');
   };
-  node = await startNode(config, logger, end, onRemoved, { machine, output });
+  node = await startNode(config, logger, end, onRemoved, { machine, output, encryptionKeys });
   if (isAuditLogRenamed) node.reopenAuditLog();
   const stopWaiting = announce({ config, node, logger, isTerminal: process.stdout.isTTY });
   await signal;

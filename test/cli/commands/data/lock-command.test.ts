@@ -5,7 +5,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { listProcesses } from '../../../../src/cli/process/process-list.js';
+import { listProcesses } from '../../../../src/platform/process-list.js';
 import { CairnClient } from '../../../../src/client/index.js';
 import { startServer } from '../../../api/binary/harness.js';
 import { temporaryDirectory, until } from '../../../integration/data-directory.js';

@@ -3,9 +3,9 @@ import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { test } from 'node:test';
-import { newMark } from '../../../src/cli/process/process-tree.js';
+import { newMark } from '../../src/platform/process-tree.js';
 
-const MODULE = new URL('../../../src/cli/process/process-tree.js', import.meta.url).href;
+const MODULE = new URL('../../src/platform/process-tree.js', import.meta.url).href;
 
 test('a tree has its orphans, but not what an older server starts with its mark', async (t) => {
   if (!existsSync('/proc/self')) return t.skip('only /proc tells starts within a second apart');

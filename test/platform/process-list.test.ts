@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { test } from 'node:test';
-import { listFromProc, listFromPs } from '../../../src/cli/process/process-list.js';
+import { listFromProc, listFromPs } from '../../src/platform/process-list.js';
 
 for (const [source, list] of [
   ['/proc/self', listFromProc],
