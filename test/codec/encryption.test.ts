@@ -64,13 +64,13 @@ test('an envelope opens only unchanged, in its own file and place', () => {
   for (const attempt of attempts) assert.throws(attempt, { code: 'corruption' });
 });
 
-test('nonces-never-repeat: the same text at the same place gets another nonce', () => {
+test('the same text at the same place gets another nonce (rule nonces-never-repeat)', () => {
   const random = new Prng(1);
   const [first, second] = [0, 1].map(() => encrypted(new Uint8Array(9), random).subarray(4, 16));
   assert.notDeepEqual(first, second);
 });
 
-test('wrong-key-is-not-damage: a file of a missing key names the ids', () => {
+test('a file of a missing key names the ids (rule wrong-key-is-not-damage)', () => {
   assert.throws(() => new Keyring(directoryKeys(b)).forReading('table', 7, a.id), {
     code: 'configuration',
     message: new RegExp(`^table 7 is encrypted: expected key ${keyName(a.id)}, found key ${keyName(b.id)};`),
