@@ -1,12 +1,11 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../src/base/assert.js';
-import { ReadLoop } from '../src/engine/block-reader/read-loop.js';
+import { ReadLoop, type ReadLoopJob } from '../src/engine/block-reader/read-loop.js';
 import { SharedSlots, WORD_ASLEEP, WORD_REQUESTS, WORD_STOP } from '../src/engine/block-reader/shared-slots.js';
 import { NodeSyncDisk } from '../src/platform/node-disk.js';
-import type { BlockReaderJob } from '../src/ports/block-reader-thread.js';
 
 /** Answers requests until it is told to stop, and sleeps while there are none. */
-function run(job: BlockReaderJob, tell: () => void): void {
+function run(job: ReadLoopJob, tell: () => void): void {
   const { words } = new SharedSlots(job.slots);
   const loop = new ReadLoop(job, new NodeSyncDisk(), () => performance.now(), tell);
   while (Atomics.load(words, WORD_STOP) === 0) {
@@ -22,4 +21,4 @@ function run(job: BlockReaderJob, tell: () => void): void {
 
 const port = parentPort;
 assert(port !== null, 'workers/block-reader.ts runs in a worker thread');
-run(workerData as BlockReaderJob, () => port.postMessage(null));
+run(workerData as ReadLoopJob, () => port.postMessage(null));

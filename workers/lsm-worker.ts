@@ -9,13 +9,15 @@ import { gzipNow } from '../src/platform/backup/compressor.js';
 import { answerOf, type JobAnswer } from '../src/platform/job-errors.js';
 import { NodeSyncDisk } from '../src/platform/node-disk.js';
 import { schemaJobs, type SchemaJobs } from '../src/json/schema/jobs.js';
+import { NodeRandom } from '../src/platform/node-random.js';
 import type { PoolWorkerData } from '../src/platform/piscina-executor.js';
 import { queryPiece as collect, type QueryPieceInput } from '../src/queries/piece-job.js';
 import { reduceScan as reduce, type ReduceScanInput } from '../src/reads/pool/scan-job.js';
 
 /** The module of the pool's workers. It exports one function for each job of NodeJobs. */
 const disk = new NodeSyncDisk();
-const jobs = createEngineJobs(disk);
+const random = new NodeRandom();
+const jobs = createEngineJobs(disk, random);
 
 const { niceness } = workerData as PoolWorkerData;
 // On Linux the niceness belongs to the calling thread, elsewhere to the whole process. A process
@@ -54,11 +56,11 @@ async function answerOfSteps(steps: Generator<void, unknown>): Promise<JobAnswer
 type Task<Name extends keyof EngineJobs> = { readonly input: EngineJobs[Name]['input'] };
 
 export function flush({ input }: Task<'flush'>): Promise<JobAnswer> {
-  return answerOfSteps(engineJobSteps.flush(disk, input));
+  return answerOfSteps(engineJobSteps.flush(disk, random, input));
 }
 
 export function compactionSlice({ input }: Task<'compactionSlice'>): Promise<JobAnswer> {
-  return answerOfSteps(engineJobSteps.compactionSlice(disk, input));
+  return answerOfSteps(engineJobSteps.compactionSlice(disk, random, input));
 }
 
 export function buildSnapshotTable({ input }: Task<'buildSnapshotTable'>): JobAnswer {

@@ -1,5 +1,6 @@
 import { xxHash32 } from '../../src/base/hash.js';
 import { crc32c } from '../../src/codec/crc32c.js';
+import { Keyring } from '../../src/codec/keyring.js';
 import { lz4Compress, lz4Decompress } from '../../src/codec/lz4.js';
 import type { Cursor } from '../../src/lsm/cursor.js';
 import { LevelCursor } from '../../src/lsm/cursors/level-cursor.js';
@@ -29,11 +30,11 @@ class AllInMemory implements BlockSource {
     this.#bytes = bytes;
   }
 
-  getCached({ fileNumber, meta }: TableReader, index: number): Block {
+  getCached({ meta }: TableReader, index: number): Block {
     const handle = meta.index.handle(index);
     let block = this.blocks.get(handle.offset);
     if (block === undefined) {
-      block = readBlock(fileNumber, handle, this.#bytes.subarray(handle.offset, handle.offset + handle.sizeBytes));
+      block = readBlock(meta, handle, this.#bytes.subarray(handle.offset, handle.offset + handle.sizeBytes));
       this.blocks.set(handle.offset, block);
     }
     return block;
@@ -90,7 +91,7 @@ function makeRows(): Rows {
 /** Builds a table of all rows, or of those that `picks` lists. */
 function build(rows: Rows, options: Partial<TableOptions>, picks?: readonly number[]): Uint8Array {
   const pieces: Uint8Array[] = [];
-  const builder = new TableBuilder(1, options, (piece) => pieces.push(piece.slice()));
+  const builder = new TableBuilder(1, options, null, (piece) => pieces.push(piece.slice()));
   const count = picks === undefined ? rows.count : picks.length;
   for (let at = 0; at < count; at++) {
     const i = picks === undefined ? at : picks[at]!;
@@ -102,7 +103,9 @@ function build(rows: Rows, options: Partial<TableOptions>, picks?: readonly numb
 }
 
 function open(bytes: Uint8Array): TableReader {
-  const meta = parseTableMeta(1, bytes.length, (offset, length) => bytes.subarray(offset, offset + length));
+  const meta = parseTableMeta(new Keyring(), 1, bytes.length, (offset, length) =>
+    bytes.subarray(offset, offset + length),
+  );
   return new TableReader(meta, new AllInMemory(bytes));
 }
 

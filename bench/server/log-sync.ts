@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { xxHash32 } from '../../src/base/hash.js';
+import { NO_DIRECTORY_KEYS } from '../../src/codec/keyring.js';
 import type { EngineJobs } from '../../src/engine/jobs/jobs.js';
 import { Log } from '../../src/log/log.js';
 import { Memtable } from '../../src/lsm/memtable/memtable.js';
@@ -77,7 +78,15 @@ function keepWorkersBusy(
   const flush = async (worker: number): Promise<void> => {
     const file = path.join(folder, `${worker}.table`);
     while (running) {
-      const input = { buffer, fileNumber: worker + 1, path: file, table: {}, floor: 0, liveReplicas: [REPLICA] };
+      const input = {
+        buffer,
+        fileNumber: worker + 1,
+        path: file,
+        table: {},
+        keys: NO_DIRECTORY_KEYS,
+        floor: 0,
+        liveReplicas: [REPLICA],
+      };
       const { table } = await executor.run('flush', input, worker === 0 ? 'urgent' : 'background');
       if (table === null) throw new Error('expected a table from the flush, found none');
       fs.rmSync(file);

@@ -250,6 +250,7 @@ export const MUTATIONS = {
   'latency-round-asks-far-voter': 'over slow links a ReadIndex round asks only the voter that replied first',
   'latency-pair-read-stays-far': 'after one failure of the nearest follower, reads ask a far one for ever',
   'latency-resolve-waits': 'over slow links a resolve waits for an entry to share',
+  'table-index-plain': 'the index and the properties of an encrypted table stay plain',
   'cipher-nonce-repeats': 'the nonce of an encrypted block follows from its length',
 } as const satisfies Readonly<Record<string, string>>;
 

@@ -1,5 +1,6 @@
 import type { Logger } from '../base/logger.js';
 import type { Revision } from '../base/times.js';
+import type { DirectoryKeys } from '../codec/keyring.js';
 import type { TableOptions } from '../lsm/table/table-builder.js';
 import type { GroupState } from '../lsm/version/version-edit.js';
 import type { BlockReaderThread } from '../ports/block-reader-thread.js';
@@ -41,6 +42,8 @@ export interface EngineOptions {
    */
   readonly targetTableSizeBytes?: number;
   readonly table?: Partial<TableOptions>;
+  /** The keys of encrypted files, and which of them new files get. Default: no encryption. */
+  readonly keys?: DirectoryKeys;
   /** Size limit of level 1. Each further level may be 10 times larger. Default: 4 memtables. */
   readonly levelBaseSizeBytes?: number;
   readonly level0?: Partial<Level0Limits>;

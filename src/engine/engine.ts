@@ -9,6 +9,7 @@ import { copyBytes, equalRanges } from '../base/bytes.js';
 import { SILENT_LOGGER } from '../base/logger.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
+import { NO_DIRECTORY_KEYS } from '../codec/keyring.js';
 import type { Cursor } from '../lsm/cursor.js';
 import type { PrefetchList } from '../lsm/memtable/hash-index.js';
 import type { Memtable } from '../lsm/memtable/memtable.js';
@@ -139,12 +140,12 @@ export class Engine {
     await collectOrphans(disk, tablesDirectory, version, log);
     const cache = new BlockCache(options.blockCacheSizeBytes);
     const limiter = new ReadLimiter(CONCURRENT_BLOCK_READS);
-    const { blockReaderThread } = options;
+    const { blockReaderThread, keys = NO_DIRECTORY_KEYS } = options;
     const reader =
       blockReaderThread === undefined
         ? null
-        : new BlockReader(blockReaderThread, tablesDirectory, (callback) => options.clock.defer(callback));
-    const store = new TableStore(disk, tablesDirectory, cache, limiter, reader, log);
+        : new BlockReader(blockReaderThread, tablesDirectory, keys, (callback) => options.clock.defer(callback));
+    const store = new TableStore(disk, tablesDirectory, keys, cache, limiter, reader, log);
     const tables = await openTables(store, version).catch(async (error: unknown) => {
       await store.closeAll();
       await reader?.close();
@@ -527,7 +528,7 @@ export class Engine {
     const view = this.#versions.pin();
     const { range, levels } = nearTables(view.levels, wanted, maxTables);
     return {
-      scan: { range, memtables: [], tables: this.#shareTables(levels) },
+      scan: { range, memtables: [], tables: this.#shareTables(levels), keys: this.#store.keys },
       release: () => {
         // A worker may end after the engine.
         if (!this.#isClosing) this.#versions.unpin(view);
@@ -551,7 +552,7 @@ export class Engine {
       maxBytes,
     );
     return {
-      scan: { range, memtables, tables: this.#shareTables(levels) },
+      scan: { range, memtables, tables: this.#shareTables(levels), keys: this.#store.keys },
       release: () => {
         if (this.#isClosing) return;
         this.#versions.unpin(view);

@@ -1,4 +1,6 @@
 import { compareBytes, copyBytes } from '../base/bytes.js';
+import type { KeyId } from '../base/key-id.js';
+import type { DirectoryKeys } from '../codec/keyring.js';
 import type { Cursor } from '../lsm/cursor.js';
 import { VisibleCursor } from '../lsm/cursors/visible-cursor.js';
 import { RowListCursor, type RowList } from '../lsm/memtable/row-list.js';
@@ -18,12 +20,15 @@ export interface SharedScan {
   readonly memtables: readonly RowList[];
   /** The tables of each level. */
   readonly tables: readonly (readonly SharedTable[])[];
+  /** The keys that open these tables. */
+  readonly keys: DirectoryKeys;
 }
 
 /** An open table of the main thread. */
 export interface SharedTable {
   readonly file: TableFile;
   readonly path: string;
+  readonly keyId: KeyId;
   readonly properties: TableProperties;
   readonly index: IndexArrays;
 }
@@ -65,8 +70,8 @@ function firstKeyOf({ smallestRow, largestRow }: TableFile): Uint8Array | null {
   return readSpace(smallestRow, 0) === readSpace(largestRow, 0) ? smallestRow.subarray(SPACE_BYTES) : null;
 }
 
-export function shareTable({ file, reader: { meta } }: OpenTable, path: string): SharedTable {
-  return { file, path, properties: meta.properties, index: meta.index.arrays };
+export function shareTable({ file, reader: { meta, keyId } }: OpenTable, path: string): SharedTable {
+  return { file, path, keyId, properties: meta.properties, index: meta.index.arrays };
 }
 
 /**

@@ -2,6 +2,7 @@ import { createBackupJobs, type BackupJobs } from '../backup/write/copy-job.js';
 import { createEngineJobs, type EngineJobs } from '../engine/jobs/jobs.js';
 import type { SyncDisk } from '../ports/disk.js';
 import { schemaJobs, type SchemaJobs } from '../json/schema/jobs.js';
+import type { Random } from '../ports/random.js';
 import { queryPiece, type QueryJobs } from '../queries/piece-job.js';
 import { reduceScan, type ScanJobs } from '../reads/pool/scan-job.js';
 
@@ -12,11 +13,12 @@ export type NodeJobs = EngineJobs & SchemaJobs & BackupJobs & ScanJobs & QueryJo
 export function createNodeJobs(
   disk: SyncDisk,
   gzip: (bytes: Uint8Array) => Uint8Array,
+  random: Random,
 ): {
   readonly [Name in keyof NodeJobs]: (input: NodeJobs[Name]['input']) => NodeJobs[Name]['output'];
 } {
   return {
-    ...createEngineJobs(disk),
+    ...createEngineJobs(disk, random),
     ...schemaJobs,
     ...createBackupJobs(disk, gzip),
     reduceScan: (input) => reduceScan(disk, input),

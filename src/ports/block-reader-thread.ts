@@ -14,6 +14,7 @@ export interface BlockReaderThread {
   onProgress: () => void;
   /** Called when the thread has ended, for whatever reason. It answers nothing more. */
   onEnd: () => void;
+  /** The thread gets a structured clone of `job`, with all members that the engine has added. */
   start(job: BlockReaderJob): void;
   /** Wakes the thread when it sleeps. */
   wake(): void;

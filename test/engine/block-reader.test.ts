@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CorruptionError } from '../../src/base/errors.js';
+import { PLAIN } from '../../src/base/key-id.js';
+import { NO_DIRECTORY_KEYS } from '../../src/codec/keyring.js';
 import { BlockReader } from '../../src/engine/block-reader/block-reader.js';
 import { SLOT_COUNT } from '../../src/engine/block-reader/shared-slots.js';
 import { LATEST, spaceOf, USER_DATA } from '../../src/lsm/row-key.js';
@@ -46,9 +48,9 @@ test('with a busy reader, blocks come through the disk', async () => {
 
 test('while every slot is taken by tables to forget, blocks come through the disk', () => {
   const thread = new InlineBlockReader(newDisk().blocking);
-  const reader = new BlockReader(thread, DIRECTORY, setImmediate);
+  const reader = new BlockReader(thread, DIRECTORY, NO_DIRECTORY_KEYS, setImmediate);
   for (let fileNumber = 1; fileNumber <= 2 * SLOT_COUNT; fileNumber++) reader.forget(fileNumber);
-  assert.equal(reader.read(1, { offset: 0, sizeBytes: 100 }), null);
+  assert.equal(reader.read({ fileNumber: 1, keyId: PLAIN }, { offset: 0, sizeBytes: 100 }), null);
 });
 
 test('when the reader dies, reads that wait for it and later ones come through the disk', async () => {

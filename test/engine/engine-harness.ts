@@ -6,6 +6,7 @@ import { Engine } from '../../src/engine/engine.js';
 import { createEngineJobs, type EngineJobs } from '../../src/engine/jobs/jobs.js';
 import { isAbsentAt } from '../../src/lsm/record.js';
 import { spaceOf, USER_DATA } from '../../src/lsm/row-key.js';
+import { NodeRandom } from '../../src/platform/node-random.js';
 import type { Clock, Timer } from '../../src/ports/clock.js';
 import type { SyncDisk } from '../../src/ports/disk.js';
 import type { Executor, JobPriority } from '../../src/ports/executor.js';
@@ -25,7 +26,7 @@ export class InlineExecutor implements Executor<EngineJobs> {
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(disk: SyncDisk) {
-    this.#jobs = createEngineJobs(disk);
+    this.#jobs = createEngineJobs(disk, new NodeRandom());
   }
 
   run<Name extends keyof EngineJobs>(

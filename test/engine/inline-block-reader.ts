@@ -1,6 +1,6 @@
-import { ReadLoop } from '../../src/engine/block-reader/read-loop.js';
+import { ReadLoop, type ReadLoopJob } from '../../src/engine/block-reader/read-loop.js';
 import { SharedSlots, WORD_ASLEEP } from '../../src/engine/block-reader/shared-slots.js';
-import type { BlockReaderJob, BlockReaderThread } from '../../src/ports/block-reader-thread.js';
+import type { BlockReaderThread } from '../../src/ports/block-reader-thread.js';
 import type { SyncDisk } from '../../src/ports/disk.js';
 
 /** The reader's loop in this thread: it runs in a microtask after each wake-up. */
@@ -17,7 +17,7 @@ export class InlineBlockReader implements BlockReaderThread {
     this.#disk = disk;
   }
 
-  start(job: BlockReaderJob): void {
+  start(job: ReadLoopJob): void {
     // Asleep for ever, so that each request wakes it.
     Atomics.store(new SharedSlots(job.slots).words, WORD_ASLEEP, 1);
     this.#loop = new ReadLoop(

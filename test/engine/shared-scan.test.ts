@@ -42,7 +42,7 @@ test('another thread scans a range in parts, each with few tables', async () => 
   while (next !== null) {
     const { scan, release } = engine.shareScan({ spaces, startKey: next, endKey: null, at: 15 }, 2);
     assert.ok(scan.tables.flat().length < tables);
-    const source = new SyncBlockSource(disk.blocking);
+    const source = new SyncBlockSource(disk.blocking, scan.keys);
     const cursor = attachSharedScan(source, structuredClone(scan))(spaces);
     for (cursor.seekToFirst(); cursor.valid; cursor.next()) {
       assert.equal(cursor.revision, 10);

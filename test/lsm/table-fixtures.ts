@@ -2,8 +2,10 @@ import fc from 'fast-check';
 import { compareBytes } from '../../src/base/bytes.js';
 import { xxHash32 } from '../../src/base/hash.js';
 import type { Revision } from '../../src/base/times.js';
+import { Keyring } from '../../src/codec/keyring.js';
 import type { Cursor } from '../../src/lsm/cursor.js';
 import { makeRowKey, SPACE_BYTES } from '../../src/lsm/row-key.js';
+import type { TableEncryption } from '../../src/lsm/table/block-codec.js';
 import { Block } from '../../src/lsm/table/block.js';
 import { BlockDirectory } from '../../src/lsm/table/block-directory.js';
 import type { BlockSource } from '../../src/lsm/table/block-source.js';
@@ -33,9 +35,10 @@ export function buildTable(
   entries: readonly Entry[],
   options: Partial<TableOptions> = {},
   fileNumber = 7,
+  encryption: TableEncryption | null = null,
 ): { bytes: Uint8Array; finished: FinishedTable } {
   const pieces: Uint8Array[] = [];
-  const builder = new TableBuilder(fileNumber, options, (piece) => pieces.push(piece.slice()));
+  const builder = new TableBuilder(fileNumber, options, encryption, (piece) => pieces.push(piece.slice()));
   for (const { key, revision, record } of entries) builder.add(key, 0, key.length, revision, record, 0, record.length);
   const finished = builder.finish();
   return { bytes: new Uint8Array(Buffer.concat(pieces)), finished };
@@ -50,12 +53,12 @@ export class MemorySource implements BlockSource {
     this.#bytes = bytes;
   }
 
-  getCached({ fileNumber, meta }: TableReader, index: number): Block | undefined {
+  getCached({ meta }: TableReader, index: number): Block | undefined {
     const handle = meta.index.handle(index);
     let block = this.#blocks.get(handle.offset);
     if (block === undefined) {
       const stored = this.#bytes.subarray(handle.offset, handle.offset + handle.sizeBytes);
-      block = readBlock(fileNumber, handle, stored);
+      block = readBlock(meta, handle, stored);
       // Blocks that stay in memory have one, others don't.
       if (handle.offset % 2 === 0) block.directory = new BlockDirectory(block);
       this.#blocks.set(handle.offset, block);
@@ -91,8 +94,11 @@ export function readTable(
   bytes: Uint8Array,
   fileNumber = 7,
   source: BlockSource = new MemorySource(bytes),
+  keyring = new Keyring(),
 ): TableReader {
-  const meta = parseTableMeta(fileNumber, bytes.length, (offset, length) => bytes.subarray(offset, offset + length));
+  const meta = parseTableMeta(keyring, fileNumber, bytes.length, (offset, length) =>
+    bytes.subarray(offset, offset + length),
+  );
   return new TableReader(meta, source);
 }
 

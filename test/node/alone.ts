@@ -31,7 +31,7 @@ export function aloneOn(machine: SimMachine): NodeOptions {
     network: new SimNetwork({ scheduler, prng }).host('n1'),
     clock,
     random,
-    executor: machine.executor<NodeJobs>(createNodeJobs(disk.blocking, gzipSync)),
+    executor: machine.executor<NodeJobs>(createNodeJobs(disk.blocking, gzipSync, machine.nonces)),
     logWriter: new SimLogWriter({ disk: disk.blocking, clock, latencyMs: () => 1 }),
     logger: SILENT_LOGGER,
     about: { version: '0', startedAtMs: 0, httpLibrary: '' },

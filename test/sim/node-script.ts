@@ -116,7 +116,7 @@ class NodeWorld {
         garbageIntervalMs: 20,
         stretches: { lookRows: 1, surveyRows: 1 },
       },
-      executor: machine.executor<NodeJobs>(createNodeJobs(disk.blocking, gzipSync), {
+      executor: machine.executor<NodeJobs>(createNodeJobs(disk.blocking, gzipSync, machine.nonces), {
         deathProbability: memory.workerDeathProbability,
       }),
       logWriter: new SimLogWriter({ disk: disk.blocking, clock, latencyMs: () => latency.unit() }),

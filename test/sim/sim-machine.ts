@@ -18,6 +18,8 @@ export class SimMachine {
   readonly events: ProcessEvents;
   readonly clock: SimClock;
   readonly random: SimRandom;
+  /** For the threads that encrypt. Their draws leave those of `random` as they are. */
+  readonly nonces: SimRandom;
   readonly disk: SimDisk;
   readonly #executors: { stop(): void }[] = [];
 
@@ -26,7 +28,9 @@ export class SimMachine {
     this.scheduler = scheduler;
     this.events = new ProcessEvents(this.scheduler);
     this.clock = new SimClock(this.events);
-    this.random = new SimRandom(prng.uint32());
+    const seed = prng.uint32();
+    this.random = new SimRandom(seed);
+    this.nonces = new SimRandom(~seed >>> 0);
     this.disk = makeDisk({ prng: prng.fork(), scheduler: this.events });
   }
 

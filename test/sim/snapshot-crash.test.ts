@@ -100,7 +100,7 @@ class Life {
   }
 
   static async start(machine: SimMachine, memory: Memory): Promise<Life> {
-    const executor = machine.executor<EngineJobs>(createEngineJobs(machine.disk.blocking), {
+    const executor = machine.executor<EngineJobs>(createEngineJobs(machine.disk.blocking, machine.nonces), {
       deathProbability: memory.workerDeathProbability,
     });
     const applied = new Map<number, { replicaId: number; index: number }>();

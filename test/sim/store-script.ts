@@ -175,7 +175,7 @@ export class Store {
   async #openEngine(): Promise<void> {
     const machine = this.#machine;
     const { plan } = this.#memory;
-    const executor = machine.executor<EngineJobs>(createEngineJobs(machine.disk.blocking), {
+    const executor = machine.executor<EngineJobs>(createEngineJobs(machine.disk.blocking, machine.nonces), {
       deathProbability: plan.workerDeathProbability,
     });
     this.#engine = await Engine.open({

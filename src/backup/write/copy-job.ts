@@ -56,7 +56,7 @@ export function createBackupJobs(
 
   /** Returns the first key after the lines; null at the end. */
   const read = (scan: SharedScan, maxBytes: number): Uint8Array | null => {
-    const source = new SyncBlockSource(disk);
+    const source = new SyncBlockSource(disk, scan.keys);
     lines.reset();
     keys.reset();
     try {

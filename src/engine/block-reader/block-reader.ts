@@ -1,12 +1,16 @@
 import { copyBytes } from '../../base/bytes.js';
+import { PLAIN, type KeyId } from '../../base/key-id.js';
 import type { Revision } from '../../base/times.js';
+import type { DirectoryKeys } from '../../codec/keyring.js';
 import type { BlockHandle } from '../../lsm/table/format.js';
 import type { BlockReaderThread } from '../../ports/block-reader-thread.js';
+import type { ReadLoopJob } from './read-loop.js';
 import {
   ANSWER_FAILED,
   AT_ANSWER,
   AT_FILE_HIGH,
   AT_FILE_LOW,
+  AT_KEY_ID,
   AT_OFFSET_HIGH,
   AT_OFFSET_LOW,
   AT_OPERATION,
@@ -46,11 +50,17 @@ export interface BlockWaiter {
   blockAnswered(answer: number, room: Uint8Array, revision: Revision): void;
 }
 
+/** The table of a request. */
+export interface ReadTable {
+  readonly fileNumber: number;
+  readonly keyId: KeyId;
+}
+
 const EMPTY = new Uint8Array(0);
 
 /**
- * A thread of its own reads, checks and decompresses blocks, and searches them when asked. The main
- * thread only copies the result. One message tells it of all answers that are ready.
+ * A thread of its own reads, checks, decrypts and decompresses blocks, and searches them when
+ * asked. The main thread only copies the result. One message tells it of all answers that are ready.
  *
  * Through libuv each read costs the main thread a queue operation, a wake-up and the decompression.
  * bench/micro/engine.ts measures this.
@@ -79,22 +89,28 @@ export class BlockReader {
   };
 
   /** `defer` calls back at the end of the loop turn. */
-  constructor(thread: BlockReaderThread, tablesDirectory: string, defer: (callback: () => void) => void) {
+  constructor(
+    thread: BlockReaderThread,
+    tablesDirectory: string,
+    keys: DirectoryKeys,
+    defer: (callback: () => void) => void,
+  ) {
     this.#thread = thread;
     this.#defer = defer;
     thread.onProgress = () => this.#takeAnswers();
     thread.onEnd = () => this.#end();
-    thread.start({ slots: this.#slots.buffer, tablesDirectory });
+    const job: ReadLoopJob = { slots: this.#slots.buffer, tablesDirectory, keys };
+    thread.start(job);
   }
 
   /**
    * The decoded bytes of a block. Returns null when the thread is busy or gone, and resolves to
    * null when the thread failed. In both cases read the block through `Disk`.
    */
-  read(fileNumber: number, handle: BlockHandle): Promise<Uint8Array | null> | null {
+  read(table: ReadTable, handle: BlockHandle): Promise<Uint8Array | null> | null {
     if (!this.#takes(handle)) return null;
     return new Promise((resolve) => {
-      this.#submit(this.#fill(OPERATION_READ, fileNumber, handle), {
+      this.#submit(this.#fill(OPERATION_READ, table, handle), {
         blockAnswered: (answer, room) => resolve(answer < 0 ? null : copyBytes(room, 0, answer)),
       });
     });
@@ -104,9 +120,9 @@ export class BlockReader {
    * Looks in a block for the newest version of `row` at or below `revision`. False when the thread
    * is busy or gone: then `waiter` is not called.
    */
-  search(fileNumber: number, handle: BlockHandle, row: Uint8Array, revision: Revision, waiter: BlockWaiter): boolean {
+  search(table: ReadTable, handle: BlockHandle, row: Uint8Array, revision: Revision, waiter: BlockWaiter): boolean {
     if (!this.#takes(handle)) return false;
-    const slot = this.#fill(OPERATION_SEARCH, fileNumber, handle);
+    const slot = this.#fill(OPERATION_SEARCH, table, handle);
     const { words, rooms } = this.#slots;
     const at = this.#slots.at(slot);
     rooms[slot]!.set(row);
@@ -121,7 +137,7 @@ export class BlockReader {
   forget(fileNumber: number): void {
     if (this.#ended) return;
     if (this.#free.length === 0) this.#forgotten.push(fileNumber);
-    else this.#submit(this.#fill(OPERATION_FORGET, fileNumber, { offset: 0, sizeBytes: 0 }), null);
+    else this.#submit(this.#fill(OPERATION_FORGET, { fileNumber, keyId: PLAIN }, { offset: 0, sizeBytes: 0 }), null);
   }
 
   async close(): Promise<void> {
@@ -137,13 +153,14 @@ export class BlockReader {
   }
 
   /** Writes the request into a free slot. */
-  #fill(operation: number, fileNumber: number, handle: BlockHandle): number {
+  #fill(operation: number, { fileNumber, keyId }: ReadTable, handle: BlockHandle): number {
     const slot = this.#free.pop()!;
     const { words } = this.#slots;
     const at = this.#slots.at(slot);
     words[at + AT_OPERATION] = operation;
     words[at + AT_FILE_LOW] = fileNumber;
     words[at + AT_FILE_HIGH] = Math.floor(fileNumber / 0x1_0000_0000);
+    words[at + AT_KEY_ID] = keyId;
     words[at + AT_OFFSET_LOW] = handle.offset;
     words[at + AT_OFFSET_HIGH] = Math.floor(handle.offset / 0x1_0000_0000);
     words[at + AT_SIZE] = handle.sizeBytes;

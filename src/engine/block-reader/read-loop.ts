@@ -1,5 +1,7 @@
+import type { KeyId } from '../../base/key-id.js';
+import { Keyring, type DirectoryKeys } from '../../codec/keyring.js';
 import { Block } from '../../lsm/table/block.js';
-import { decodeBlock } from '../../lsm/table/block-codec.js';
+import { decodeBlock, tableIdentity, type TableIdentity } from '../../lsm/table/block-codec.js';
 import { BlockSearch } from '../../lsm/table/block-search.js';
 import { blockName } from '../../lsm/table/format.js';
 import type { BlockReaderJob } from '../../ports/block-reader-thread.js';
@@ -13,6 +15,7 @@ import {
   AT_ANSWER,
   AT_FILE_HIGH,
   AT_FILE_LOW,
+  AT_KEY_ID,
   AT_OFFSET_HIGH,
   AT_OFFSET_LOW,
   AT_OPERATION,
@@ -35,15 +38,24 @@ const NEWEST_WEIGHT = 1 / 16;
 /** A longer read counts as this: the thread may have lost its core meanwhile. */
 const MAX_MICROS = 200;
 
+export interface ReadLoopJob extends BlockReaderJob {
+  readonly keys: DirectoryKeys;
+}
+
+interface TableHandle extends TableIdentity {
+  readonly file: SyncFile;
+}
+
 /** The work of the block reader's thread, without the waiting: it answers requests in order. */
 export class ReadLoop {
   readonly #slots: SharedSlots;
   readonly #directory: string;
   readonly #disk: SyncDisk;
+  readonly #keyring: Keyring;
   readonly #nowMs: () => number;
   readonly #tell: () => void;
   /** Oldest first. */
-  readonly #files = new Map<number, SyncFile>();
+  readonly #files = new Map<number, TableHandle>();
   /** The stored block of a request. A decoded block may be a view of it, valid for one step. */
   readonly #buffer = new Uint8Array(SLOT_BYTES);
   readonly #search = new BlockSearch();
@@ -54,10 +66,11 @@ export class ReadLoop {
   /**
    * `tell` makes the main thread look at the answers. It is not called again until that has looked.
    */
-  constructor(job: BlockReaderJob, disk: SyncDisk, nowMs: () => number, tell: () => void) {
+  constructor(job: ReadLoopJob, disk: SyncDisk, nowMs: () => number, tell: () => void) {
     this.#slots = new SharedSlots(job.slots);
     this.#directory = job.tablesDirectory;
     this.#disk = disk;
+    this.#keyring = new Keyring(job.keys);
     this.#nowMs = nowMs;
     this.#tell = tell;
   }
@@ -95,8 +108,9 @@ export class ReadLoop {
       }
       if (size > this.#buffer.length) return ANSWER_FAILED;
       const stored = this.#buffer.subarray(0, size);
-      readExactlySync(this.#open(fileNumber), stored, offset);
-      const contents = decodeBlock(fileNumber, offset, stored);
+      const table = this.#open(fileNumber, words[at + AT_KEY_ID]! >>> 0);
+      readExactlySync(table.file, stored, offset);
+      const contents = decodeBlock(table, offset, stored);
       if (contents.length > SLOT_BYTES) return ANSWER_FAILED;
       if (words[at + AT_OPERATION] === OPERATION_SEARCH) {
         return this.#searchBlock(new Block(contents, blockName(fileNumber, offset)), slot);
@@ -124,22 +138,24 @@ export class ReadLoop {
     return entry.valueLength;
   }
 
-  #open(fileNumber: number): SyncFile {
+  #open(fileNumber: number, keyId: KeyId): TableHandle {
     const known = this.#files.get(fileNumber);
     if (known !== undefined) return known;
     if (this.#files.size >= MAX_OPEN_FILES) {
       const [oldest] = this.#files.keys();
       if (oldest !== undefined) this.#forget(oldest);
     }
+    const { cipher } = tableIdentity(this.#keyring, fileNumber, keyId);
     const file = this.#disk.open(`${this.#directory}/${tableName(fileNumber)}`, 'read');
-    this.#files.set(fileNumber, file);
-    return file;
+    const table = { fileNumber, cipher, file };
+    this.#files.set(fileNumber, table);
+    return table;
   }
 
   #forget(fileNumber: number): void {
-    const file = this.#files.get(fileNumber);
-    if (file === undefined) return;
+    const table = this.#files.get(fileNumber);
+    if (table === undefined) return;
     this.#files.delete(fileNumber);
-    file.close();
+    table.file.close();
   }
 }

@@ -38,6 +38,8 @@ export const AT_ROW_LENGTH = 7;
 /** A request has the revision to search for here, and a response the revision of the record. */
 export const AT_REVISION_LOW = 8;
 export const AT_REVISION_HIGH = 9;
+/** The key that the footer of the table names. */
+export const AT_KEY_ID = 10;
 
 export const OPERATION_READ = 1;
 /** Close a file that is about to be removed. */

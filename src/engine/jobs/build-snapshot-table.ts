@@ -1,10 +1,12 @@
 import { compareRanges } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
+import type { DirectoryKeys } from '../../codec/keyring.js';
 import { MAX_ROW_KEY_BYTES, REPLICA_ID_BYTES, replicaStart } from '../../lsm/row-key.js';
 import type { TableOptions } from '../../lsm/table/table-builder.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import type { SyncDisk } from '../../ports/disk.js';
+import type { Random } from '../../ports/random.js';
 import { ChunkReader } from '../snapshot/chunk-format.js';
 import { TableWriter } from './table-writer.js';
 
@@ -17,6 +19,7 @@ export interface BuildSnapshotTableInput {
   readonly fileNumber: number;
   readonly path: string;
   readonly table: Partial<TableOptions>;
+  readonly keys: DirectoryKeys;
 }
 
 export interface BuildSnapshotTableOutput {
@@ -34,14 +37,18 @@ export interface BuildSnapshotTableOutput {
  * Writes the entries of the chunks, at least one, as a table. CorruptionError when they are
  * malformed or out of order.
  */
-export function runBuildSnapshotTable(disk: SyncDisk, input: BuildSnapshotTableInput): BuildSnapshotTableOutput {
+export function runBuildSnapshotTable(
+  disk: SyncDisk,
+  random: Random,
+  input: BuildSnapshotTableInput,
+): BuildSnapshotTableOutput {
   const reader = new ChunkReader(new Uint8Array(input.buffer, 0, input.byteLength));
   const row = new Uint8Array(MAX_ROW_KEY_BYTES);
   row.set(replicaStart(input.replicaId));
   let keyLength = 0;
   let firstRevision: Revision = -1;
   let lastRevision: Revision = -1;
-  const writer = new TableWriter(disk, input.path, input.fileNumber, input.table);
+  const writer = new TableWriter(disk, input.path, input.fileNumber, input.table, { keys: input.keys, random });
   try {
     while (reader.next()) {
       const { bytes, keyStart, revision } = reader;

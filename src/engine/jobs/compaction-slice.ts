@@ -1,5 +1,6 @@
 import { detour } from '../../base/failpoints.js';
 import type { Revision } from '../../base/times.js';
+import type { DirectoryKeys } from '../../codec/keyring.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { LevelCursor } from '../../lsm/cursors/level-cursor.js';
 import { MergingCursor } from '../../lsm/cursors/merging-cursor.js';
@@ -10,6 +11,7 @@ import { LATEST } from '../../lsm/row-key.js';
 import type { TableBuilder, TableOptions } from '../../lsm/table/table-builder.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import type { SyncDisk } from '../../ports/disk.js';
+import type { Random } from '../../ports/random.js';
 import { STEP_BYTES } from './steps.js';
 import { SyncBlockSource } from './sync-block-source.js';
 import { TableWriter } from './table-writer.js';
@@ -30,6 +32,7 @@ export interface CompactionSliceInput {
   readonly path: string;
   readonly targetBytes: number;
   readonly table: Partial<TableOptions>;
+  readonly keys: DirectoryKeys;
   /** The durable history floor. */
   readonly floor: Revision;
   readonly liveReplicas: readonly number[];
@@ -58,16 +61,17 @@ export interface CompactionSliceOutput {
  */
 export function* compactionSliceSteps(
   disk: SyncDisk,
+  random: Random,
   input: CompactionSliceInput,
 ): Generator<void, CompactionSliceOutput> {
   const stopFlags = input.stopFlags.map((buffer) => new Int32Array(buffer));
   const isTold = (): boolean => detour('engine-slice-ended') || stopFlags.some((flag) => Atomics.load(flag, 0) > 0);
-  const source = new SyncBlockSource(disk);
+  const source = new SyncBlockSource(disk, input.keys);
   const liveReplicas = new Set(input.liveReplicas);
   const olderRows = new OlderTables(input.olderRows);
   let writer: TableWriter | null = null;
   const open = (): TableBuilder =>
-    (writer ??= new TableWriter(disk, input.path, input.fileNumber, input.table)).builder;
+    (writer ??= new TableWriter(disk, input.path, input.fileNumber, input.table, { keys: input.keys, random })).builder;
   try {
     const cursor = openInputs(source, input);
     if (input.resumeAfter === null) cursor.seekToFirst();

@@ -1,4 +1,5 @@
 import type { Revision } from '../../base/times.js';
+import type { DirectoryKeys } from '../../codec/keyring.js';
 import { ANY_ROW_MAY_BE_OLDER } from '../../lsm/compaction/older-rows.js';
 import { mergeInto } from '../../lsm/compaction/merge.js';
 import { Memtable } from '../../lsm/memtable/memtable.js';
@@ -6,6 +7,7 @@ import type { TableBuilder, TableOptions } from '../../lsm/table/table-builder.j
 import type { TableFile } from '../../lsm/version/table-file.js';
 import type { SyncDisk } from '../../ports/disk.js';
 import { parentDirectory } from '../../ports/file-io.js';
+import type { Random } from '../../ports/random.js';
 import { STEP_BYTES } from './steps.js';
 import { TableWriter } from './table-writer.js';
 
@@ -15,6 +17,7 @@ export interface FlushInput {
   readonly fileNumber: number;
   readonly path: string;
   readonly table: Partial<TableOptions>;
+  readonly keys: DirectoryKeys;
   /** The durable history floor. Versions that it hides are not written. */
   readonly floor: Revision;
   readonly liveReplicas: readonly number[];
@@ -29,13 +32,13 @@ export interface FlushOutput {
  * Writes a frozen memtable as one table of level 0, durable with its name when the job ends (rule
  * sync-file-then-directory). Yields now and then, see jobs.ts.
  */
-export function* flushSteps(disk: SyncDisk, input: FlushInput): Generator<void, FlushOutput> {
+export function* flushSteps(disk: SyncDisk, random: Random, input: FlushInput): Generator<void, FlushOutput> {
   const cursor = Memtable.attach(input.buffer).cursor();
   cursor.seekToFirst();
   const liveReplicas = new Set(input.liveReplicas);
   let writer: TableWriter | null = null;
   const open = (): TableBuilder =>
-    (writer ??= new TableWriter(disk, input.path, input.fileNumber, input.table)).builder;
+    (writer ??= new TableWriter(disk, input.path, input.fileNumber, input.table, { keys: input.keys, random })).builder;
   try {
     for (let stepEnd = STEP_BYTES; ; stepEnd += STEP_BYTES) {
       const { floor } = input;

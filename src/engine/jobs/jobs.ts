@@ -1,4 +1,5 @@
 import type { SyncDisk } from '../../ports/disk.js';
+import type { Random } from '../../ports/random.js';
 import {
   runBuildSnapshotTable,
   type BuildSnapshotTableInput,
@@ -30,12 +31,12 @@ export type EngineJobFunctions = {
  */
 export const engineJobSteps = { flush: flushSteps, compactionSlice: compactionSliceSteps };
 
-/** All jobs as functions over a disk. The simulator calls them inline. */
-export function createEngineJobs(disk: SyncDisk): EngineJobFunctions {
+/** All jobs as functions over a disk. `random` gives the nonces of encrypted tables. The simulator calls them inline. */
+export function createEngineJobs(disk: SyncDisk, random: Random): EngineJobFunctions {
   return {
-    flush: (input) => runSteps(flushSteps(disk, input)),
-    compactionSlice: (input) => runSteps(compactionSliceSteps(disk, input)),
-    buildSnapshotTable: (input) => runBuildSnapshotTable(disk, input),
+    flush: (input) => runSteps(flushSteps(disk, random, input)),
+    compactionSlice: (input) => runSteps(compactionSliceSteps(disk, random, input)),
+    buildSnapshotTable: (input) => runBuildSnapshotTable(disk, random, input),
     prepareArena: (input) => prepareArena(input),
   };
 }

@@ -1,6 +1,8 @@
 import { AssertionFailure } from '../../base/assert.js';
 import { copyBytes } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
+import { Keyring, type DirectoryKeys } from '../../codec/keyring.js';
+import { tableIdentity } from '../../lsm/table/block-codec.js';
 import type { SharedTable } from '../shared-scan.js';
 import { LATEST } from '../../lsm/row-key.js';
 import { Block } from '../../lsm/table/block.js';
@@ -37,6 +39,7 @@ function read(file: SyncFile, target: Uint8Array, offset: number): void {
 /** Reads tables for a merge in a worker. It keeps no blocks: a merge reads each one once. */
 export class SyncBlockSource implements BlockSource {
   readonly #disk: SyncDisk;
+  readonly #keyring: Keyring;
   readonly #files = new Map<number, SyncFile>();
   /** The paths of tables whose files are opened when they are needed. */
   readonly #paths = new Map<number, string>();
@@ -48,8 +51,9 @@ export class SyncBlockSource implements BlockSource {
   readonly #ahead = new Map<number, Map<number, Uint8Array>>();
 
   /** `room` is memory for `readAhead`. */
-  constructor(disk: SyncDisk, room: Uint8Array = new Uint8Array(0)) {
+  constructor(disk: SyncDisk, keys: DirectoryKeys, room: Uint8Array = new Uint8Array(0)) {
     this.#disk = disk;
+    this.#keyring = new Keyring(keys);
     this.#room = room;
   }
 
@@ -62,14 +66,15 @@ export class SyncBlockSource implements BlockSource {
       read(file, bytes, offset);
       return bytes;
     };
-    const meta = parseTableMeta(fileNumber, file.size(), readRange, false);
+    const meta = parseTableMeta(this.#keyring, fileNumber, file.size(), readRange, false);
     return new TableReader(meta, this);
   }
 
   /** Takes a table that another thread has open, with its index. */
-  attach({ path, file: { fileNumber, sizeBytes }, properties, index }: SharedTable): TableReader {
+  attach({ path, file: { fileNumber, sizeBytes }, keyId, properties, index }: SharedTable): TableReader {
     this.#paths.set(fileNumber, path);
-    const meta = { fileNumber, sizeBytes, properties, index: new TableIndex(index) };
+    const { cipher } = tableIdentity(this.#keyring, fileNumber, keyId);
+    const meta = { fileNumber, cipher, sizeBytes, properties, index: new TableIndex(index) };
     return new TableReader({ ...meta, filter: new Uint8Array(0), filterError: undefined }, this);
   }
 
@@ -101,14 +106,14 @@ export class SyncBlockSource implements BlockSource {
   getCached({ fileNumber, meta }: TableReader, index: number): Block {
     const handle = meta.index.handle(index);
     const ahead = this.#ahead.get(fileNumber)?.get(index);
-    if (ahead !== undefined) return readBlock(fileNumber, handle, ahead);
+    if (ahead !== undefined) return readBlock(meta, handle, ahead);
     const file = this.#files.get(fileNumber) ?? this.#openFile(fileNumber);
     const { sizeBytes } = handle;
     const bytes = sizeBytes <= SCRATCH_BYTES ? this.#scratch.subarray(0, sizeBytes) : new Uint8Array(sizeBytes);
     read(file, bytes, handle.offset);
-    const block = readBlock(fileNumber, handle, bytes);
-    // A block that was stored uncompressed is a view of `#scratch`, and cursors keep views of
-    // blocks.
+    const block = readBlock(meta, handle, bytes);
+    // A block that was stored plain and uncompressed is a view of `#scratch`, and cursors keep
+    // views of blocks.
     return block.bytes.buffer === this.#scratch.buffer ? new Block(copyBytes(block.bytes), block.where) : block;
   }
 

@@ -1,4 +1,5 @@
 import { REVISION_TRAILER_BYTES } from '../../lsm/row-key.js';
+import type { TableEncryption } from '../../lsm/table/block-codec.js';
 import { TableBuilder, type FinishedTable, type TableOptions } from '../../lsm/table/table-builder.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import type { SyncDisk, SyncFile } from '../../ports/disk.js';
@@ -16,10 +17,16 @@ export class TableWriter {
   #buffered = 0;
   #written = 0;
 
-  constructor(disk: SyncDisk, path: string, fileNumber: number, options: Partial<TableOptions>) {
+  constructor(
+    disk: SyncDisk,
+    path: string,
+    fileNumber: number,
+    options: Partial<TableOptions>,
+    encryption: TableEncryption | null,
+  ) {
     this.#fileNumber = fileNumber;
     this.#file = disk.open(path, 'create');
-    this.builder = new TableBuilder(fileNumber, options, (bytes) => this.#take(bytes));
+    this.builder = new TableBuilder(fileNumber, options, encryption, (bytes) => this.#take(bytes));
   }
 
   /** Writes what is left. The table must have an entry. */

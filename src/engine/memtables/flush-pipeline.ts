@@ -124,6 +124,7 @@ export class FlushPipeline {
         fileNumber,
         path: store.path(fileNumber),
         table,
+        keys: store.keys,
         floor: version.historyFloor,
         liveReplicas: [...version.liveReplicas],
       };

@@ -202,9 +202,9 @@ export class ReplicaImporter {
   }
 
   async #buildTable(buffer: SharedArrayBuffer, byteLength: number): Promise<void> {
-    const { executor, table } = this.#context;
+    const { executor, store, table } = this.#context;
     const built = await this.#runJob('snapshot table', ({ fileNumber, path }) => {
-      const input = { buffer, byteLength, replicaId: this.replicaId, fileNumber, path, table };
+      const input = { buffer, byteLength, replicaId: this.replicaId, fileNumber, path, table, keys: store.keys };
       return executor.run('buildSnapshotTable', input, 'background');
     });
     const last = this.#built.at(-1);
@@ -302,6 +302,7 @@ export class ReplicaImporter {
       sorted: [run.map(({ fileNumber }) => ({ fileNumber, path: store.path(fileNumber) }))],
       targetBytes: targetTableBytes,
       table,
+      keys: store.keys,
       // Nothing is dropped.
       floor: 0,
       liveReplicas: [this.replicaId],

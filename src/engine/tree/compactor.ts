@@ -398,6 +398,7 @@ export class Compactor {
       sorted: levels.filter((tables) => tables.length > 0).map((tables) => tables.map(name)),
       targetBytes: targetTableBytes,
       table,
+      keys: store.keys,
       floor: version.historyFloor,
       liveReplicas: [...version.liveReplicas],
       olderRows,

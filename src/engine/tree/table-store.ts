@@ -2,6 +2,7 @@ import { AssertionFailure } from '../../base/assert.js';
 import { CorruptionError } from '../../base/errors.js';
 import { SILENT_LOGGER, type Logger } from '../../base/logger.js';
 import type { Revision } from '../../base/times.js';
+import { Keyring, type DirectoryKeys } from '../../codec/keyring.js';
 import { Block } from '../../lsm/table/block.js';
 import { BlockDirectory } from '../../lsm/table/block-directory.js';
 import type { BlockSource } from '../../lsm/table/block-source.js';
@@ -44,6 +45,7 @@ const READAHEAD_CACHE_SHARE = 1 / 8;
 export class TableStore implements BlockSource {
   readonly #disk: Disk;
   readonly #directory: string;
+  readonly #keyring: Keyring;
   readonly #cache: BlockCache;
   readonly #limiter: ReadLimiter;
   readonly #reader: BlockReader | null;
@@ -54,6 +56,7 @@ export class TableStore implements BlockSource {
   constructor(
     disk: Disk,
     directory: string,
+    keys: DirectoryKeys,
     cache: BlockCache,
     limiter: ReadLimiter,
     reader: BlockReader | null = null,
@@ -61,10 +64,16 @@ export class TableStore implements BlockSource {
   ) {
     this.#disk = disk;
     this.#directory = directory;
+    this.#keyring = new Keyring(keys);
     this.#cache = cache;
     this.#limiter = limiter;
     this.#reader = reader;
     this.#log = log;
+  }
+
+  /** Every job that reads or writes a table needs them. */
+  get keys(): DirectoryKeys {
+    return this.#keyring.keys;
   }
 
   path(fileNumber: number): string {
@@ -72,7 +81,8 @@ export class TableStore implements BlockSource {
   }
 
   /**
-   * Opens a complete and durable table. CorruptionError when it does not have the size in `table`.
+   * Opens a complete and durable table. CorruptionError when it does not have the size in `table`,
+   * and `configuration` when its key is missing.
    */
   async open(table: TableFile): Promise<OpenTable> {
     const { fileNumber, sizeBytes } = table;
@@ -85,7 +95,7 @@ export class TableStore implements BlockSource {
       const ranges = metaRanges(fileNumber, sizeBytes, footerBytes);
       const indexBytes = await readRange(file, ranges.index);
       const filterBytes = await readRange(file, ranges.filter);
-      const meta = parseMeta(fileNumber, sizeBytes, footerBytes, indexBytes, filterBytes);
+      const meta = parseMeta(this.#keyring, fileNumber, sizeBytes, footerBytes, indexBytes, filterBytes);
       const reader = new TableReader(meta, this);
       if (meta.filterError !== undefined) {
         // Nothing is lost, but the disk damages data (rule corruption-is-detected).
@@ -129,7 +139,7 @@ export class TableStore implements BlockSource {
     if (block === table.expectedAbove || block === table.expectedBelow) return false;
     if (table.loading.size > 0 && table.loading.has(block)) return false;
     if (this.#cache.wants(fileNumber, block, handle.sizeBytes)) return false;
-    return this.#reader.search(fileNumber, handle, row, revision, waiter);
+    return this.#reader.search(reader, handle, row, revision, waiter);
   }
 
   /** Closes a table that nobody reads any more. */
@@ -180,10 +190,10 @@ export class TableStore implements BlockSource {
     const { fileNumber, meta } = table.reader;
     const handle = meta.index.handle(index);
     try {
-      const decoded = (await this.#reader?.read(fileNumber, handle)) ?? null;
+      const decoded = (await this.#reader?.read(table.reader, handle)) ?? null;
       const block =
         decoded === null
-          ? await this.#limiter.run(async () => readBlock(fileNumber, handle, await readRange(table.file, handle)))
+          ? await this.#limiter.run(async () => readBlock(meta, handle, await readRange(table.file, handle)))
           : new Block(decoded, blockName(fileNumber, handle.offset));
       block.directory = new BlockDirectory(block);
       this.#cache.add(fileNumber, index, block);

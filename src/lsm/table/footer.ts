@@ -1,17 +1,20 @@
 import { compareRanges, readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
 import { CairnError, CorruptionError } from '../../base/errors.js';
+import { keyName, PLAIN, readKeyId, writeKeyId, type KeyId } from '../../base/key-id.js';
 import { formatsText, readsFormat } from '../../base/versions.js';
 import { placedChecksum } from './block-codec.js';
 import {
+  ENCRYPTED_TABLE_VERSION,
   FOOTER_BYTES,
   FOOTER_CHECKSUM_AT,
   FOOTER_FILE_NUMBER_AT,
   FOOTER_FILTER_AT,
   FOOTER_INDEX_AT,
+  FOOTER_KEY_ID_AT,
   FOOTER_MAGIC_AT,
   FOOTER_PROPERTIES_AT,
   FOOTER_VERSION_AT,
-  TABLE_FORMAT_VERSION,
+  PLAIN_TABLE_VERSION,
   TABLE_MAGIC,
   type BlockHandle,
 } from './format.js';
@@ -21,6 +24,8 @@ export interface Footer {
   readonly filter: BlockHandle;
   readonly index: BlockHandle;
   readonly properties: BlockHandle;
+  /** The key of all blocks, or PLAIN. */
+  readonly keyId: KeyId;
 }
 
 export function encodeFooter(fileNumber: number, offset: number, footer: Footer): Uint8Array {
@@ -29,7 +34,8 @@ export function encodeFooter(fileNumber: number, offset: number, footer: Footer)
   writeHandle(bytes, FOOTER_INDEX_AT, footer.index);
   writeHandle(bytes, FOOTER_PROPERTIES_AT, footer.properties);
   writeUint53(bytes, FOOTER_FILE_NUMBER_AT, fileNumber);
-  writeUint32(bytes, FOOTER_VERSION_AT, TABLE_FORMAT_VERSION);
+  writeKeyId(bytes, FOOTER_KEY_ID_AT, footer.keyId);
+  writeUint32(bytes, FOOTER_VERSION_AT, versionOf(footer.keyId));
   writeUint32(bytes, FOOTER_CHECKSUM_AT, placedChecksum(fileNumber, offset, bytes.subarray(0, FOOTER_CHECKSUM_AT)));
   bytes.set(TABLE_MAGIC, FOOTER_MAGIC_AT);
   return bytes;
@@ -60,10 +66,15 @@ export function parseFooter(fileNumber: number, sizeBytes: number, bytes: Uint8A
       `${where}: expected format version ${formatsText('table')}, found ${version}; a newer Cairn wrote this table`,
     );
   }
+  const keyId = readKeyId(bytes, FOOTER_KEY_ID_AT);
+  if (version !== versionOf(keyId)) {
+    throw new CorruptionError(where, `format version ${versionOf(keyId)} with key ${keyName(keyId)}`, `${version}`);
+  }
   const footer = {
     filter: readHandle(bytes, FOOTER_FILTER_AT),
     index: readHandle(bytes, FOOTER_INDEX_AT),
     properties: readHandle(bytes, FOOTER_PROPERTIES_AT),
+    keyId,
   };
   const filterEnd = footer.filter.offset + footer.filter.sizeBytes;
   const indexEnd = footer.index.offset + footer.index.sizeBytes;
@@ -73,6 +84,10 @@ export function parseFooter(fileNumber: number, sizeBytes: number, bytes: Uint8A
     throw new CorruptionError(where, `filter, index and properties one after the other up to ${offset}`, layout);
   }
   return footer;
+}
+
+function versionOf(keyId: KeyId): number {
+  return keyId === PLAIN ? PLAIN_TABLE_VERSION : ENCRYPTED_TABLE_VERSION;
 }
 
 function writeHandle(bytes: Uint8Array, at: number, handle: BlockHandle): void {

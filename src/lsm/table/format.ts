@@ -2,12 +2,16 @@
 
 /** The last 8 bytes of every table. */
 export const TABLE_MAGIC: Uint8Array = new TextEncoder().encode('CairnSST');
-export const TABLE_FORMAT_VERSION = 1;
+/** Plain tables keep the version that releases without encryption read. */
+export const PLAIN_TABLE_VERSION = 1;
+export const ENCRYPTED_TABLE_VERSION = 2;
 
-/** After the stored bytes of every block: compression u8, CRC32C u32. */
+/** After the stored bytes of every block: encoding u8, CRC32C u32. */
 export const BLOCK_TRAILER_BYTES = 5;
 export const COMPRESSION_NONE = 0;
 export const COMPRESSION_LZ4 = 1;
+/** A bit of the encoding, beside the compression. */
+export const BLOCK_ENCRYPTED = 0x80;
 
 /** Each entry's revision is 7 bytes little endian: revisions are below 2^53. */
 export const ENTRY_REVISION_BYTES = 7;
@@ -24,6 +28,7 @@ export const FOOTER_FILTER_AT = 0;
 export const FOOTER_INDEX_AT = 12;
 export const FOOTER_PROPERTIES_AT = 24;
 export const FOOTER_FILE_NUMBER_AT = 36;
+export const FOOTER_KEY_ID_AT = 44;
 export const FOOTER_VERSION_AT = 48;
 export const FOOTER_CHECKSUM_AT = 52;
 export const FOOTER_MAGIC_AT = 56;

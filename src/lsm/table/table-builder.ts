@@ -1,6 +1,7 @@
 import { assert, AssertionFailure } from '../../base/assert.js';
 import { compareRanges, copyBytes } from '../../base/bytes.js';
 import { xxHash32 } from '../../base/hash.js';
+import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import { FLAG_TOMBSTONE, recordExpiresAt } from '../record.js';
 import {
@@ -12,10 +13,10 @@ import {
   writeRevisionTrailer,
 } from '../row-key.js';
 import { BlockBuilder } from './block-builder.js';
-import { encodeBlock } from './block-codec.js';
+import { BlockEncoder, type TableEncryption } from './block-codec.js';
 import { addToBloomFilter, bloomFilterBytes, rowHash } from './bloom-filter.js';
 import { CompressionBackoff } from './compression-backoff.js';
-import { BLOCK_TRAILER_BYTES, FOOTER_BYTES, type BlockHandle } from './format.js';
+import { FOOTER_BYTES, type BlockHandle } from './format.js';
 import { encodeFooter } from './footer.js';
 import { GarbageSample } from './garbage-sample.js';
 import { encodeProperties, type TableProperties } from './properties.js';
@@ -52,6 +53,7 @@ export class TableBuilder {
   readonly #fileNumber: number;
   readonly #options: TableOptions;
   readonly #sink: (bytes: Uint8Array) => void;
+  readonly #encoder: BlockEncoder;
   readonly #block: BlockBuilder;
   /** Holds a block in its stored form. All data blocks share it, so that they leave no garbage. */
   readonly #stored: Uint8Array;
@@ -80,10 +82,16 @@ export class TableBuilder {
   #earliestGarbageRevision: Revision = LATEST;
   readonly #garbage = new GarbageSample();
 
-  constructor(fileNumber: number, options: Partial<TableOptions>, sink: (bytes: Uint8Array) => void) {
+  constructor(
+    fileNumber: number,
+    options: Partial<TableOptions>,
+    encryption: TableEncryption | null,
+    sink: (bytes: Uint8Array) => void,
+  ) {
     this.#fileNumber = fileNumber;
     this.#options = { ...DEFAULT_TABLE_OPTIONS, ...options };
     this.#sink = sink;
+    this.#encoder = new BlockEncoder(fileNumber, encryption);
     this.#block = new BlockBuilder(this.#options.restartInterval, this.#options.blockSizeBytes);
     this.#backoff = new CompressionBackoff(this.#options.blockSizeBytes);
     this.#stored = new Uint8Array(2 * this.#options.blockSizeBytes);
@@ -144,7 +152,8 @@ export class TableBuilder {
     if (this.#block.entryCount > 0) this.#closeBlock();
     const dataBytes = this.#offset;
     const filter = this.#writeFilter();
-    const index = this.#write(this.#index.finish(), true);
+    const encoder = bugPlanted('table-index-plain') ? new BlockEncoder(this.#fileNumber, null) : this.#encoder;
+    const index = this.#write(encoder.encode(this.#offset, this.#index.finish(), true, this.#stored));
     const properties: TableProperties = {
       entryCount: this.#entryCount,
       rowCount: this.#rowCount,
@@ -160,8 +169,10 @@ export class TableBuilder {
       smallest: this.#smallest,
       largest: internalKey(this.#lastKey, 0, this.#lastKeyLength, this.#lastRevision),
     };
-    const propertiesHandle = this.#write(encodeProperties(properties), true);
-    const footer = { filter, index, properties: propertiesHandle };
+    const propertiesHandle = this.#write(
+      encoder.encode(this.#offset, encodeProperties(properties), true, this.#stored),
+    );
+    const footer = { filter, index, properties: propertiesHandle, keyId: this.#encoder.keyId };
     this.#sink(encodeFooter(this.#fileNumber, this.#offset, footer));
     this.#offset += FOOTER_BYTES;
     return { ...properties, sizeBytes: this.#offset };
@@ -184,8 +195,8 @@ export class TableBuilder {
   #closeBlock(): void {
     const raw = this.#block.finish();
     const compress = this.#options.compress && this.#backoff.shouldTry(raw.length);
-    const handle = this.#write(raw, compress);
-    if (compress) this.#backoff.tried(handle.sizeBytes < raw.length + BLOCK_TRAILER_BYTES);
+    const handle = this.#write(this.#encoder.encode(this.#offset, raw, compress, this.#stored));
+    if (compress) this.#backoff.tried(handle.sizeBytes < raw.length + this.#encoder.overheadBytes);
     this.#index.add(this.#separator, this.#separatorRevision, handle.sizeBytes);
     this.#block.reset();
   }
@@ -193,15 +204,14 @@ export class TableBuilder {
   #writeFilter(): BlockHandle {
     if (this.#options.bloomBitsPerRow === 0) return { offset: this.#offset, sizeBytes: 0 };
     const filterBytes = bloomFilterBytes(this.#rowCount, this.#options.bloomBitsPerRow);
-    // Has room for the trailer. Otherwise `encodeBlock` would copy the filter.
-    const stored = new Uint8Array(filterBytes + BLOCK_TRAILER_BYTES);
+    // Has room for the trailer. Otherwise the encoder would copy a plain filter.
+    const stored = new Uint8Array(filterBytes + this.#encoder.overheadBytes);
     const filter = stored.subarray(0, filterBytes);
     for (const hashes of this.#hashes.pieces()) addToBloomFilter(filter, hashes);
-    return this.#write(filter, false, stored);
+    return this.#write(this.#encoder.encode(this.#offset, filter, false, stored));
   }
 
-  #write(raw: Uint8Array, compress: boolean, target = this.#stored): BlockHandle {
-    const stored = encodeBlock(this.#fileNumber, this.#offset, raw, compress, target);
+  #write(stored: Uint8Array): BlockHandle {
     const handle = { offset: this.#offset, sizeBytes: stored.length };
     this.#sink(stored);
     this.#offset += stored.length;

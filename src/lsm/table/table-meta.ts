@@ -1,5 +1,7 @@
 import { CorruptionError } from '../../base/errors.js';
-import { decodeBlock } from './block-codec.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Keyring } from '../../codec/keyring.js';
+import { decodeBlock, tableIdentity, type TableIdentity } from './block-codec.js';
 import { BLOOM_BLOCK_BYTES } from './bloom-filter.js';
 import { parseFooter } from './footer.js';
 import { blockName, FOOTER_BYTES, type BlockHandle } from './format.js';
@@ -9,8 +11,7 @@ import { TableIndex } from './table-index.js';
 const NONE = new Uint8Array(0);
 
 /** The parts of an open table that stay in memory. */
-export interface TableMeta {
-  readonly fileNumber: number;
+export interface TableMeta extends TableIdentity {
   readonly sizeBytes: number;
   readonly properties: TableProperties;
   readonly index: TableIndex;
@@ -49,9 +50,10 @@ export function metaRanges(fileNumber: number, sizeBytes: number, footerBytes: U
 
 /**
  * The last step: parses the bytes of these ranges. The result keeps `filterBytes`. Without them
- * every read searches the table.
+ * every read searches the table. Throws `configuration` when the table's key is missing.
  */
 export function parseMeta(
+  keyring: Keyring,
   fileNumber: number,
   sizeBytes: number,
   footerBytes: Uint8Array,
@@ -59,13 +61,15 @@ export function parseMeta(
   filterBytes: Uint8Array = NONE,
 ): TableMeta {
   const footer = parseFooter(fileNumber, sizeBytes, footerBytes);
+  const table = tableIdentity(keyring, fileNumber, footer.keyId);
   const expected = sizeBytes - FOOTER_BYTES - footer.index.offset;
   if (indexBytes.length !== expected) {
     throw new CorruptionError(`table ${fileNumber}, meta`, `${expected} bytes`, `${indexBytes.length}`);
   }
   const part = (handle: BlockHandle): Uint8Array => {
     const start = handle.offset - footer.index.offset;
-    return decodeBlock(fileNumber, handle.offset, indexBytes.subarray(start, start + handle.sizeBytes));
+    const identity = bugPlanted('table-index-plain') ? { fileNumber, cipher: null } : table;
+    return decodeBlock(identity, handle.offset, indexBytes.subarray(start, start + handle.sizeBytes));
   };
   const propertiesName = `${blockName(fileNumber, footer.properties.offset)} (properties)`;
   const indexName = `${blockName(fileNumber, footer.index.offset)} (index)`;
@@ -74,11 +78,19 @@ export function parseMeta(
   if (index.dataBytes !== footer.filter.offset) {
     throw new CorruptionError(indexName, `data blocks up to ${footer.filter.offset}`, `${index.dataBytes}`);
   }
-  return { fileNumber, sizeBytes, properties, index, ...readFilter(fileNumber, footer.filter, filterBytes) };
+  return {
+    fileNumber,
+    cipher: table.cipher,
+    sizeBytes,
+    properties,
+    index,
+    ...readFilter(table, footer.filter, filterBytes),
+  };
 }
 
 /** All steps at once, for callers that read synchronously. */
 export function parseTableMeta(
+  keyring: Keyring,
   fileNumber: number,
   sizeBytes: number,
   readRange: (offset: number, length: number) => Uint8Array,
@@ -89,21 +101,21 @@ export function parseTableMeta(
   const { index, filter } = metaRanges(fileNumber, sizeBytes, footerBytes);
   const indexBytes = readRange(index.offset, index.sizeBytes);
   const filterBytes = withFilter ? readRange(filter.offset, filter.sizeBytes) : NONE;
-  return parseMeta(fileNumber, sizeBytes, footerBytes, indexBytes, filterBytes);
+  return parseMeta(keyring, fileNumber, sizeBytes, footerBytes, indexBytes, filterBytes);
 }
 
 function readFilter(
-  fileNumber: number,
+  table: TableIdentity,
   handle: BlockHandle,
   bytes: Uint8Array,
 ): Pick<TableMeta, 'filter' | 'filterError'> {
   if (bytes.length === 0) return { filter: NONE, filterError: undefined };
-  const where = `${blockName(fileNumber, handle.offset)} (filter)`;
+  const where = `${blockName(table.fileNumber, handle.offset)} (filter)`;
   try {
     if (bytes.length !== handle.sizeBytes) {
       throw new CorruptionError(where, `${handle.sizeBytes} bytes`, `${bytes.length}`);
     }
-    const filter = decodeBlock(fileNumber, handle.offset, bytes);
+    const filter = decodeBlock(table, handle.offset, bytes);
     if (filter.length % BLOOM_BLOCK_BYTES !== 0) {
       throw new CorruptionError(where, `a multiple of ${BLOOM_BLOCK_BYTES} bytes`, `${filter.length}`);
     }

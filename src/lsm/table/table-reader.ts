@@ -1,10 +1,10 @@
 import { compareRanges } from '../../base/bytes.js';
-import { assert } from '../../base/assert.js';
 import { CorruptionError } from '../../base/errors.js';
+import { PLAIN, type KeyId } from '../../base/key-id.js';
 import type { Revision } from '../../base/times.js';
 import { readSpace, readRevisionTrailer, REVISION_TRAILER_BYTES } from '../row-key.js';
 import { Block } from './block.js';
-import { decodeBlock } from './block-codec.js';
+import { decodeBlock, type TableIdentity } from './block-codec.js';
 import { BlockSearch } from './block-search.js';
 import type { BlockSource } from './block-source.js';
 import { mayContain, rowHash } from './bloom-filter.js';
@@ -56,6 +56,11 @@ export class TableReader {
 
   get fileNumber(): number {
     return this.meta.fileNumber;
+  }
+
+  /** The key that the table is encrypted under, or PLAIN. */
+  get keyId(): KeyId {
+    return this.meta.cipher?.keyId ?? PLAIN;
   }
 
   get blockCount(): number {
@@ -146,11 +151,10 @@ export class TableReader {
 }
 
 /** Verifies and decodes the stored `bytes` of a block. A BlockSource calls it after its read. */
-export function readBlock(fileNumber: number, handle: BlockHandle, bytes: Uint8Array): Block {
-  const where = blockName(fileNumber, handle.offset);
+export function readBlock(table: TableIdentity, handle: BlockHandle, bytes: Uint8Array): Block {
+  const where = blockName(table.fileNumber, handle.offset);
   if (bytes.length !== handle.sizeBytes)
     throw new CorruptionError(where, `${handle.sizeBytes} bytes`, `${bytes.length}`);
-  const contents = decodeBlock(fileNumber, handle.offset, bytes);
-  assert(contents.length > 0, 'an empty block');
+  const contents = decodeBlock(table, handle.offset, bytes);
   return new Block(contents, where);
 }

@@ -1,5 +1,6 @@
 import { compareBytes, equalRanges } from '../../base/bytes.js';
 import type { Revision } from '../../base/times.js';
+import { NO_DIRECTORY_KEYS } from '../../codec/keyring.js';
 import { DEFAULT_ENGINE_TABLE_OPTIONS, MAX_TARGET_TABLE_SIZE_BYTES } from '../../engine/engine-options.js';
 import { SyncBlockSource } from '../../engine/jobs/sync-block-source.js';
 import type { TableWriter } from '../../engine/jobs/table-writer.js';
@@ -77,7 +78,7 @@ export class ExpirySorter {
   async finish(): Promise<TableFile[]> {
     await this.writeRun();
     const tables = this.#tables;
-    const source = new SyncBlockSource(tables.disk);
+    const source = new SyncBlockSource(tables.disk, NO_DIRECTORY_KEYS);
     const merged: TableFile[] = [];
     try {
       const row = new MergingCursor(this.#runs.map((run) => new TableCursor(source.open(tables.pathOf(run), run))));

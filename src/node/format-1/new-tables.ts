@@ -43,7 +43,7 @@ export class NewTables {
       this.version = after;
     }
     const fileNumber = this.#nextNumber++;
-    const writer = new TableWriter(this.disk, this.pathOf(fileNumber), fileNumber, options);
+    const writer = new TableWriter(this.disk, this.pathOf(fileNumber), fileNumber, options, null);
     this.#open.add(writer);
     return writer;
   }

@@ -1,5 +1,6 @@
 import { CorruptionError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
+import { NO_DIRECTORY_KEYS } from '../../codec/keyring.js';
 import { DEFAULT_ENGINE_TABLE_OPTIONS } from '../../engine/engine-options.js';
 import { SyncBlockSource } from '../../engine/jobs/sync-block-source.js';
 import type { TableWriter } from '../../engine/jobs/table-writer.js';
@@ -67,7 +68,7 @@ async function withTable<T>(
   use: (reader: TableReader) => T | Promise<T>,
 ): Promise<T> {
   const path = tables.pathOf(fileNumber);
-  const source = new SyncBlockSource(tables.disk);
+  const source = new SyncBlockSource(tables.disk, NO_DIRECTORY_KEYS);
   try {
     return await use(source.open(path, fileNumber));
   } catch (error) {

@@ -29,7 +29,7 @@ export function reduceScan(disk: SyncDisk, { scan, reduction, output }: ReduceSc
 }
 
 export function reducePiece(disk: SyncDisk, scan: SharedScan, reducer: Reducer): ReduceScanOutput {
-  const source = new SyncBlockSource(disk, (room ??= new Uint8Array(READ_AHEAD_BYTES)));
+  const source = new SyncBlockSource(disk, scan.keys, (room ??= new Uint8Array(READ_AHEAD_BYTES)));
   try {
     const open = attachSharedScan(source, scan);
     const { spaces } = scan.range;

@@ -3,9 +3,12 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { writeUint32 } from '../../../src/base/bytes.js';
 import { CorruptionError } from '../../../src/base/errors.js';
-import { decodeBlock, encodeBlock, placedChecksum } from '../../../src/lsm/table/block-codec.js';
+import { BlockEncoder, decodeBlock, placedChecksum } from '../../../src/lsm/table/block-codec.js';
 import { COMPRESSION_LZ4, COMPRESSION_NONE } from '../../../src/lsm/table/format.js';
 import { RUNS } from '../table-fixtures.js';
+
+const encoder = new BlockEncoder(1, null);
+const table = { fileNumber: 1, cipher: null };
 
 function compressionOf(stored: Uint8Array): number {
   return stored[stored.length - 5]!;
@@ -28,8 +31,8 @@ test('what was encoded comes back, for any place beyond 4 GiB too', () => {
       (noise, repeats, compress, fileNumber, offset) => {
         const raw = new Uint8Array(noise.length + repeats).fill(7);
         raw.set(noise);
-        const stored = encodeBlock(fileNumber, offset, raw, compress);
-        assert.deepEqual(Buffer.from(decodeBlock(fileNumber, offset, stored)), Buffer.from(raw));
+        const stored = new BlockEncoder(fileNumber, null).encode(offset, raw, compress);
+        assert.deepEqual(Buffer.from(decodeBlock({ fileNumber, cipher: null }, offset, stored)), Buffer.from(raw));
       },
     ),
     { numRuns: RUNS * 5 },
@@ -42,34 +45,34 @@ test('a block that LZ4 shrinks by less than an eighth is stored as it is', () =>
     state = (Math.imul(state, 1664525) + 1013904223) | 0;
     noise[i] = state >>> 24;
   }
-  assert.equal(compressionOf(encodeBlock(1, 0, noise, true)), COMPRESSION_NONE);
-  assert.equal(compressionOf(encodeBlock(1, 0, new Uint8Array(2000), true)), COMPRESSION_LZ4);
-  assert.equal(compressionOf(encodeBlock(1, 0, new Uint8Array(2000), false)), COMPRESSION_NONE);
+  assert.equal(compressionOf(encoder.encode(0, noise, true)), COMPRESSION_NONE);
+  assert.equal(compressionOf(encoder.encode(0, new Uint8Array(2000), true)), COMPRESSION_LZ4);
+  assert.equal(compressionOf(encoder.encode(0, new Uint8Array(2000), false)), COMPRESSION_NONE);
 });
 
 test('Rule checksum-before-decompressing: a block with a wrong checksum is refused before it is decompressed', () => {
-  const stored = encodeBlock(1, 0, new Uint8Array(2000), true);
+  const stored = encoder.encode(0, new Uint8Array(2000), true);
   // A declared size that the decompressor would refuse with another message.
   writeUint32(stored, 0, 0xffff_ffff);
   assert.throws(
-    () => decodeBlock(1, 0, stored),
+    () => decodeBlock(table, 0, stored),
     (error) => error instanceof CorruptionError && /CRC32C/.test(error.message),
   );
 });
 
 test('Rule checksum-before-decompressing: a declared size above the cap, or not what comes out, is refused', () => {
   for (const declared of [0, 1, 1999, 2001, 2500, 0x7fff_ffff, 0xffff_ffff]) {
-    const stored = encodeBlock(1, 0, new Uint8Array(2000), true);
+    const stored = encoder.encode(0, new Uint8Array(2000), true);
     writeUint32(stored, 0, declared);
     seal(stored, 1, 0);
-    assert.throws(() => decodeBlock(1, 0, stored), CorruptionError, `declared ${declared}`);
+    assert.throws(() => decodeBlock(table, 0, stored), CorruptionError, `declared ${declared}`);
   }
 });
 
 test('an unknown compression is refused', () => {
-  const stored = encodeBlock(1, 0, new Uint8Array(50), false);
+  const stored = encoder.encode(0, new Uint8Array(50), false);
   stored[50] = 9;
-  assert.throws(() => decodeBlock(1, 0, seal(stored, 1, 0)), /known compression/);
+  assert.throws(() => decodeBlock(table, 0, seal(stored, 1, 0)), /known compression/);
 });
 
 test('Rule checksum-before-decompressing: random bytes under a good checksum never pass as a compressed block of another size', () => {
@@ -81,7 +84,7 @@ test('Rule checksum-before-decompressing: random bytes under a good checksum nev
       stored[payload.length + 4] = COMPRESSION_LZ4;
       seal(stored, 3, 4);
       try {
-        assert.equal(decodeBlock(3, 4, stored).length, declared);
+        assert.equal(decodeBlock({ fileNumber: 3, cipher: null }, 4, stored).length, declared);
       } catch (error) {
         assert.ok(error instanceof CorruptionError);
       }

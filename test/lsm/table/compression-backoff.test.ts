@@ -36,7 +36,7 @@ test('after a long run of blocks that do not shrink one in sixteen is tried, and
 
 test('values that shrink are compressed again soon after a run of others', () => {
   const prng = new Prng(1);
-  const builder = new TableBuilder(1, { blockSizeBytes: BLOCK_BYTES }, () => undefined);
+  const builder = new TableBuilder(1, { blockSizeBytes: BLOCK_BYTES }, null, () => undefined);
   const key = Buffer.alloc(12);
   for (let i = 0; i < 1200; i++) {
     const record = new Uint8Array(BLOCK_BYTES);

@@ -20,7 +20,7 @@ test('of entries that expire one by one, it finds when about a quarter has', () 
 });
 
 test('a table of an earlier version has no estimate', () => {
-  const builder = new TableBuilder(1, {}, () => undefined);
+  const builder = new TableBuilder(1, {}, null, () => undefined);
   builder.add(Uint8Array.of(0, 0, 1, 0, 7), 0, 5, 9, TOMBSTONE_RECORD, 0, 1);
   const bytes = Buffer.from(encodeProperties(builder.finish()));
   assert.equal(decodeProperties(bytes, 'table').quarterGarbageRevision, 9);

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { compareBytes } from '../../../src/base/bytes.js';
 import { CairnError, CorruptionError } from '../../../src/base/errors.js';
+import { Keyring } from '../../../src/codec/keyring.js';
 import { LATEST, makeRowKey, readRevisionTrailer } from '../../../src/lsm/row-key.js';
 import { placedChecksum } from '../../../src/lsm/table/block-codec.js';
 import {
@@ -134,7 +135,7 @@ test('a 16 MiB value stands in a block of its own', async () => {
 
 test('keys and sought keys may be Buffers whose memory is used again', async () => {
   const pieces: Uint8Array[] = [];
-  const builder = new TableBuilder(7, { blockSizeBytes: 64 }, (piece) => void pieces.push(piece.slice()));
+  const builder = new TableBuilder(7, { blockSizeBytes: 64 }, null, (piece) => void pieces.push(piece.slice()));
   const key = Buffer.alloc(8);
   const keyOf = (i: number): Buffer => {
     key.writeUInt32BE(1, 0);
@@ -156,7 +157,7 @@ test('keys and sought keys may be Buffers whose memory is used again', async () 
 
 test('an index above 32 MiB, of 4 KiB keys that differ at their end, is written and read', async () => {
   const written: Uint8Array[] = [];
-  const builder = new TableBuilder(5, {}, (bytes) => void written.push(bytes.slice()));
+  const builder = new TableBuilder(5, {}, null, (bytes) => void written.push(bytes.slice()));
   const key = new Uint8Array(4100).fill(0x78);
   const pairs = 9_000;
   const keyOf = (i: number, twin: number): Uint8Array => {
@@ -229,7 +230,7 @@ test('a table opens in three steps that name the range to read next', () => {
   const footerBytes = bytes.subarray(footer.offset, footer.offset + footer.sizeBytes);
   const { index, filter } = metaRanges(7, bytes.length, footerBytes);
   const part = ({ offset, sizeBytes }: BlockHandle): Uint8Array => bytes.subarray(offset, offset + sizeBytes);
-  const meta = parseMeta(7, bytes.length, footerBytes, part(index), part(filter));
+  const meta = parseMeta(new Keyring(), 7, bytes.length, footerBytes, part(index), part(filter));
   assert.equal(meta.properties.entryCount, 1);
   assert.ok(meta.filter.length > 0);
 });
@@ -303,7 +304,7 @@ test('a table that is opened without its filter finds the same, and does not rea
     assert.ok(offset + length <= filter.offset || offset >= filter.offset + filter.sizeBytes);
     return bytes.subarray(offset, offset + length);
   };
-  const meta = parseTableMeta(7, bytes.length, readRange, false);
+  const meta = parseTableMeta(new Keyring(), 7, bytes.length, readRange, false);
   assert.equal(meta.filterError, undefined);
   const table = new TableReader(meta, new MemorySource(bytes));
   for (const { key, revision } of sorted) {
@@ -327,17 +328,17 @@ test('Rule checksum-before-decompressing: a block from another offset of the sam
   moved.set(bytes.subarray(second.offset, second.offset + second.sizeBytes), first.offset);
   const handle = { offset: first.offset, sizeBytes: second.sizeBytes };
   const stored = moved.subarray(handle.offset, handle.offset + handle.sizeBytes);
-  assert.throws(() => readBlock(7, handle, stored), CorruptionError);
+  assert.throws(() => readBlock(table.meta, handle, stored), CorruptionError);
 });
 
 test('an unknown format version is refused by name', () => {
   const { bytes } = sweepTable();
   const footer = bytes.subarray(bytes.length - FOOTER_BYTES);
-  footer[FOOTER_VERSION_AT] = 2;
+  footer[FOOTER_VERSION_AT] = 3;
   const checksum = placedChecksum(7, bytes.length - FOOTER_BYTES, footer.subarray(0, FOOTER_CHECKSUM_AT));
   new DataView(footer.buffer, footer.byteOffset).setUint32(FOOTER_CHECKSUM_AT, checksum, true);
   assert.throws(
-    () => parseTableMeta(7, bytes.length, (offset, length) => bytes.subarray(offset, offset + length)),
-    (error) => error instanceof CairnError && /expected format version 1, found 2/.test(error.message),
+    () => parseTableMeta(new Keyring(), 7, bytes.length, (offset, length) => bytes.subarray(offset, offset + length)),
+    (error) => error instanceof CairnError && /expected format version 1 or 2, found 3/.test(error.message),
   );
 });

@@ -133,7 +133,13 @@ function writeTable(disk: SyncDisk, level: number, fileNumber: number, versions:
   const rows = versions.map((version) => ({ ...version, key: makeRowKey(REPLICA_IDS[version.group]!, version.key) }));
   rows.push({ ...rows.at(-1)!, key: makeRowKey(DROPPED_REPLICA, Buffer.from('left behind')) });
   rows.sort((a, b) => Buffer.compare(a.key, b.key) || b.revision - a.revision);
-  const writer = new TableWriter(disk, `/data/tables/${tableName(fileNumber)}`, fileNumber, { blockSizeBytes: 256 });
+  const writer = new TableWriter(
+    disk,
+    `/data/tables/${tableName(fileNumber)}`,
+    fileNumber,
+    { blockSizeBytes: 256 },
+    null,
+  );
   for (const { key, revision, record } of rows)
     writer.builder.add(key, 0, key.length, revision, record, 0, record.length);
   const table = writer.finish();

@@ -126,7 +126,7 @@ export class BackingUp {
           keep: parseKeep(KEEP)!,
           baseEveryMs,
           settings: () => ({ text: '{}', revision: node.host.now() }),
-          executor: machine.executor<NodeJobs>(createNodeJobs(machine.disk.blocking, gzipSync)),
+          executor: machine.executor<NodeJobs>(createNodeJobs(machine.disk.blocking, gzipSync, machine.nonces)),
           service: {
             openTables: () => node.localService.openTables(),
             openScan: (options) => node.localService.openScan(options),

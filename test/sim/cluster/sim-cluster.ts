@@ -369,7 +369,7 @@ export class SimCluster {
       network: this.network.attach(name, machine),
       clock,
       random,
-      executor: machine.executor<NodeJobs>(createNodeJobs(disk.blocking, gzipSync)),
+      executor: machine.executor<NodeJobs>(createNodeJobs(disk.blocking, gzipSync, machine.nonces)),
       logWriter: new SimLogWriter({
         disk: disk.blocking,
         clock,
