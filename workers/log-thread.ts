@@ -3,6 +3,7 @@ import { assert } from '../src/base/assert.js';
 import { ControlArea, WORD_CALLS, WORD_STOP } from '../src/log/shared-area.js';
 import { WriteLoop } from '../src/log/write-loop.js';
 import { NodeSyncDisk } from '../src/platform/node-disk.js';
+import { NodeRandom } from '../src/platform/node-random.js';
 import { DiskError } from '../src/ports/disk.js';
 import type { LogThreadMessage, LogWriterJob } from '../src/ports/log-writer.js';
 
@@ -14,6 +15,7 @@ function run(job: LogWriterJob, post: (message: LogThreadMessage) => void): void
   const loop = new WriteLoop(
     job,
     new NodeSyncDisk(),
+    new NodeRandom(),
     () => performance.now(),
     () => post(null),
   );

@@ -18,7 +18,8 @@ const MAX_KEPT_BYTES = 2 * 2 ** 30;
 /**
  * Releases log segments when all their entries are in tables or copied to the end of the log. So
  * the log has at most four segments, or twice the bytes that wait for a quorum. What waits for a
- * flush and a copy in progress come on top, and what other nodes need to catch up.
+ * flush and a copy in progress come on top, and what other nodes need to catch up. Segments under
+ * an old key are released as soon as possible, however few they are.
  */
 export class LogRelease {
   readonly #engine: Engine;
@@ -55,7 +56,7 @@ export class LogRelease {
     this.#isShort = isShort;
     try {
       await this.#log.releaseBefore(this.#flushedIndexes());
-      if (this.#log.segmentCount <= FEW_SEGMENTS) return;
+      if (this.#log.segmentCount <= FEW_SEGMENTS && !this.#log.keepsOldKeys) return;
       await this.#releaseLeft();
       if (await this.#copyTails()) await this.#log.releaseBefore(this.#flushedIndexes());
     } finally {
@@ -69,7 +70,30 @@ export class LogRelease {
     const pinning = this.#log.pinning(this.#flushedIndexes());
     const isApplied = (range: ReplicaRange): boolean =>
       this.#groups.some((group) => group.replicaId === range.replicaId && group.appliedIndex >= range.maxIndex);
-    if (this.#isFlushing || pinning.length === 0 || !pinning.every(isApplied)) return;
+    if (pinning.length > 0 && pinning.every(isApplied)) await this.#flush();
+  }
+
+  /**
+   * Call it now and then until the log has no segment under an old key. An idle node would never
+   * flush by itself. What one call can't release yet, a later one does.
+   */
+  async retireOldKeys(): Promise<void> {
+    if (!this.#log.keepsOldKeys || bugPlanted('log-old-keys-stay')) return;
+    const indexes = this.#engine.flushedIndexes();
+    const flushedIndexOf: FlushedIndexOf = (_group, replicaId) => indexes.get(replicaId) ?? Infinity;
+    const gainsByFlush = ({ group: groupId, replicaId }: ReplicaRange): boolean => {
+      const group = this.#groups.find((each) => each.replicaId === replicaId);
+      return (
+        group?.isPresent === true && !group.isInstalling && group.appliedIndex > flushedIndexOf(groupId, replicaId)
+      );
+    };
+    if (this.#log.pinningAny(flushedIndexOf).some(gainsByFlush)) await this.#flush();
+    else await this.run();
+  }
+
+  /** The engine calls `run` after the flush. */
+  async #flush(): Promise<void> {
+    if (this.#isFlushing) return;
     this.#isFlushing = true;
     // The engine reports its failures itself.
     await this.#engine.flush().catch(() => undefined);
@@ -135,7 +159,7 @@ export class LogRelease {
       bytes += group.raft.bytesInMemory;
     }
     // The log must be twice as large, so at most half of what is written to it are copies.
-    if (this.#log.sizeBytes < 2 * bytes) return false;
+    if (this.#log.sizeBytes < 2 * bytes && !this.#log.keepsOldKeys) return false;
     for (const { group, flushed } of tails) {
       if (!(await copyTail(this.#log, this.#clock, group, flushed))) return false;
     }

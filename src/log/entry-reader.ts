@@ -1,4 +1,5 @@
 import { CorruptionError } from '../base/errors.js';
+import type { Keyring } from '../codec/keyring.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Disk } from '../ports/disk.js';
 import { readFully } from '../ports/file-io.js';
@@ -23,6 +24,7 @@ import {
   recordItemCount,
   recordMagic,
 } from './format.js';
+import { recordItems, segmentCipher } from './record-cipher.js';
 import type { Segment } from './segment.js';
 
 /** An entry as the log has it. */
@@ -82,6 +84,7 @@ export class EntryReader {
   readonly #clock: Clock;
   readonly #directory: string;
   readonly #seed: number;
+  readonly #keyring: Keyring;
   readonly #maxRecordBytes: number;
   /** Oldest first, without those that are given back. */
   readonly #segments: () => readonly Segment[];
@@ -101,6 +104,7 @@ export class EntryReader {
     clock: Clock,
     directory: string,
     logId: Uint8Array,
+    keyring: Keyring,
     maxRecordBytes: number,
     segments: () => readonly Segment[],
   ) {
@@ -108,6 +112,7 @@ export class EntryReader {
     this.#clock = clock;
     this.#directory = directory;
     this.#seed = checksumSeed(logId);
+    this.#keyring = keyring;
     this.#maxRecordBytes = maxRecordBytes;
     this.#segments = segments;
   }
@@ -195,6 +200,7 @@ export class EntryReader {
   async #sweepSegment(segment: Segment, start: number): Promise<void> {
     const { number } = segment;
     const path = segmentPath(this.#directory, number);
+    const cipher = segmentCipher(this.#keyring, number, segment.keyId);
     const file = await this.#disk.open(path, 'read');
     try {
       let bytes = new Uint8Array(CHUNK_BYTES);
@@ -204,7 +210,9 @@ export class EntryReader {
         this.#readBytes += length;
         let taken = 0;
         while (this.#isWanted && isValidRecord(bytes, taken, length, number, RECORD_MAGIC, this.#seed, at + taken)) {
-          this.#takeRecord(bytes, taken, { segment: number, offset: at + taken });
+          const offset = at + taken;
+          const items = recordItems(bytes, taken, cipher, path, offset);
+          this.#takeRecord(items, recordItemCount(bytes, taken), { segment: number, offset });
           taken += alignUp(RECORD_HEADER_BYTES + recordBodyBytes(bytes, taken));
         }
         if (taken === 0) bytes = this.#largerBuffer(bytes, length, segment.end - at, `${path} at offset ${at}`);
@@ -224,9 +232,8 @@ export class EntryReader {
     return new Uint8Array(alignUp(needed));
   }
 
-  #takeRecord(bytes: Uint8Array, recordAt: number, place: Place): void {
-    const count = recordItemCount(bytes, recordAt);
-    let at = recordAt + RECORD_HEADER_BYTES;
+  #takeRecord(bytes: Uint8Array, count: number, place: Place): void {
+    let at = 0;
     for (let i = 0; i < count && this.#wanted.size > 0; i++) {
       const wanted = itemType(bytes, at) === ITEM_ENTRY ? this.#wanted.get(itemReplicaId(bytes, at)) : undefined;
       if (wanted !== undefined) for (const waiting of [...wanted]) this.#takeItem(waiting, bytes, at, place);

@@ -1,11 +1,13 @@
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../base/bytes.js';
+import { type KeyId, PLAIN, readKeyId, writeKeyId } from '../base/key-id.js';
 import { crc32c } from '../codec/crc32c.js';
 
 /**
  * Encoder and decoder of the log's bytes share these constants. The format is described in
  * FORMAT.md.
  */
-const FORMAT_VERSION = 2;
+const PLAIN_FORMAT = 2;
+const ENCRYPTED_FORMAT = 3;
 export const LOG_ID_BYTES = 16;
 /**
  * The size of a disk sector. Every record begins at a multiple of it, in its file and in the ring.
@@ -28,6 +30,7 @@ const AT_CLOCK_BOUND = 40;
 export const RECORD_HEADER_BYTES = 48;
 
 const AT_FORMAT_VERSION = RECORD_HEADER_BYTES;
+const AT_KEY_ID = RECORD_HEADER_BYTES + 4;
 const AT_LOG_ID = RECORD_HEADER_BYTES + 8;
 const AT_PREVIOUS_SEGMENT = AT_LOG_ID + LOG_ID_BYTES;
 const AT_PREVIOUS_END = AT_PREVIOUS_SEGMENT + 8;
@@ -89,10 +92,13 @@ export function writeRecordHeader(
   writeUint53(bytes, at + AT_CLOCK_BOUND, clockBound);
 }
 
-/** Moves a record to another place. `finishRecord` must follow. */
-export function moveRecord(bytes: Uint8Array, at: number, segment: number, offset: number): void {
-  writeUint53(bytes, at + AT_SEGMENT, segment);
-  writeUint53(bytes, at + AT_OFFSET, offset);
+export function setDurableOffset(bytes: Uint8Array, at: number, durableOffset: number): void {
+  writeUint53(bytes, at + AT_DURABLE_OFFSET, durableOffset);
+}
+
+/** A record's header without the checksum: the associated data of an encrypted body. */
+export function checkedHeader(bytes: Uint8Array, at: number): Uint8Array {
+  return bytes.subarray(at + AT_MAGIC, at + RECORD_HEADER_BYTES);
 }
 
 /**
@@ -100,7 +106,7 @@ export function moveRecord(bytes: Uint8Array, at: number, segment: number, offse
  * header.
  */
 export function finishRecord(bytes: Uint8Array, at: number, durableOffset: number, seed: number): void {
-  writeUint53(bytes, at + AT_DURABLE_OFFSET, durableOffset);
+  setDurableOffset(bytes, at, durableOffset);
   const end = at + RECORD_HEADER_BYTES + recordBodyBytes(bytes, at);
   writeUint32(bytes, at + AT_CHECKSUM, crc32c(bytes.subarray(at + AT_MAGIC, end), seed));
 }
@@ -127,10 +133,9 @@ export function recordClockBound(bytes: Uint8Array, at: number): number {
   return readUint53(bytes, at + AT_CLOCK_BOUND);
 }
 
-/** Whether a valid record has neither entries nor hard states. */
-export function isEmptyRecord(bytes: Uint8Array, at: number): boolean {
-  const count = recordItemCount(bytes, at);
-  return count === 0 || (count === 1 && itemType(bytes, at + RECORD_HEADER_BYTES) === ITEM_PREVIOUS);
+/** Whether a record with these items has neither entries nor hard states. */
+export function isEmptyRecord(itemCount: number, items: Uint8Array): boolean {
+  return itemCount === 0 || (itemCount === 1 && itemType(items, 0) === ITEM_PREVIOUS);
 }
 
 /**
@@ -157,6 +162,8 @@ export function isValidRecord(
 
 export interface SegmentHeader {
   readonly formatVersion: number;
+  /** The key of all records in the file, or PLAIN. */
+  readonly keyId: KeyId;
   readonly logId: Uint8Array;
   readonly previousSegment: number;
   /**
@@ -172,12 +179,13 @@ export function writeSegmentHeader(
   bytes: Uint8Array,
   at: number,
   segment: number,
-  header: Omit<SegmentHeader, 'formatVersion'>,
+  header: Omit<SegmentHeader, 'formatVersion' | 'keyId'>,
+  keyId: KeyId = PLAIN,
 ): void {
   const bodyBytes = SEGMENT_HEADER_BYTES - RECORD_HEADER_BYTES;
   writeRecordHeader(bytes, at, SEGMENT_MAGIC, bodyBytes, 0, segment, 0, header.clockBound);
-  writeUint32(bytes, at + AT_FORMAT_VERSION, FORMAT_VERSION);
-  writeUint32(bytes, at + AT_FORMAT_VERSION + 4, 0);
+  writeUint32(bytes, at + AT_FORMAT_VERSION, keyId === PLAIN ? PLAIN_FORMAT : ENCRYPTED_FORMAT);
+  writeKeyId(bytes, at + AT_KEY_ID, keyId);
   bytes.set(header.logId, at + AT_LOG_ID);
   writeUint53(bytes, at + AT_PREVIOUS_SEGMENT, header.previousSegment);
   writeUint53(bytes, at + AT_PREVIOUS_END, header.previousEnd);
@@ -186,8 +194,10 @@ export function writeSegmentHeader(
 /** Null when `bytes` begins with no valid header of this segment. The version is not checked. */
 export function readSegmentHeader(bytes: Uint8Array, length: number, segment: number): SegmentHeader | null {
   if (length < SEGMENT_HEADER_BYTES || !isValidRecord(bytes, 0, length, segment, SEGMENT_MAGIC, 0)) return null;
+  const formatVersion = readUint32(bytes, AT_FORMAT_VERSION);
   return {
-    formatVersion: readUint32(bytes, AT_FORMAT_VERSION),
+    formatVersion,
+    keyId: formatVersion === ENCRYPTED_FORMAT ? readKeyId(bytes, AT_KEY_ID) : PLAIN,
     logId: bytes.slice(AT_LOG_ID, AT_LOG_ID + LOG_ID_BYTES),
     previousSegment: readUint53(bytes, AT_PREVIOUS_SEGMENT),
     previousEnd: readUint53(bytes, AT_PREVIOUS_END),

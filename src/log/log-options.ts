@@ -1,4 +1,6 @@
 import { AssertionFailure } from '../base/assert.js';
+import { ENVELOPE_BYTES } from '../codec/cipher.js';
+import type { DirectoryKeys } from '../codec/keyring.js';
 import type { Clock } from '../ports/clock.js';
 import type { Disk } from '../ports/disk.js';
 import type { LogWriter } from '../ports/log-writer.js';
@@ -23,6 +25,11 @@ export interface LogOptions {
    * Null on the first start.
    */
   readonly expectedLogId?: Uint8Array | null;
+  /**
+   * Absent means no encryption. A start without any key does not look into the spares, so the caller
+   * refuses one until `Log.bytesByKey` has had nothing but PLAIN.
+   */
+  readonly keys?: DirectoryKeys;
   /** Largest payload of an entry. */
   readonly maxEntryBytes?: number;
   readonly segmentBytes?: number;
@@ -85,7 +92,7 @@ const MAX_URGENT_BYTES = 64 * 1024;
 const MAX_CONTENTS_BYTES = 16 * 1024;
 /** Everything in a segment with one entry, except the payload. */
 const OVERHEAD_BYTES =
-  FIRST_RECORD_OFFSET + alignUp(RECORD_HEADER_BYTES + 2 * ITEM_HEADER_BYTES) + RECORD_ALIGNMENT_BYTES;
+  FIRST_RECORD_OFFSET + alignUp(RECORD_HEADER_BYTES + ENVELOPE_BYTES + 2 * ITEM_HEADER_BYTES) + RECORD_ALIGNMENT_BYTES;
 /** The sizes of ring and segments are multiples of this, so that an eighth of them is aligned. */
 const UNIT_BYTES = 8 * RECORD_ALIGNMENT_BYTES;
 

@@ -5,8 +5,10 @@
 
 import { assert, AssertionFailure } from '../base/assert.js';
 import { CairnError } from '../base/errors.js';
+import type { KeyId } from '../base/key-id.js';
 import { bugPlanted } from '../base/mutations.js';
 import { failpoint } from '../base/failpoints.js';
+import { Keyring } from '../codec/keyring.js';
 import type { Timer } from '../ports/clock.js';
 import type { LogWriter } from '../ports/log-writer.js';
 import { EntryReader, type EntryRequest, type LoggedEntry } from './entry-reader.js';
@@ -27,10 +29,11 @@ import {
   writeSegmentHeader,
 } from './format.js';
 import { type LogOptions, type LogSizes, logSizes } from './log-options.js';
+import { recordOverheadBytes } from './record-cipher.js';
 import { RecordContents } from './record-contents.js';
 import type { LogRecoverySink } from './recovery.js';
 import { LogRing } from './ring.js';
-import { type HardState, isSameVote, type ReplicaRange } from './segment.js';
+import { type HardState, isSameVote, type ReplicaRange, type Segment } from './segment.js';
 import { Segments } from './segments.js';
 import {
   CONTROL_BYTES,
@@ -83,6 +86,11 @@ export class Log {
   readonly #ring: LogRing;
   readonly #reader: EntryReader;
   readonly #segments: Segments;
+  /**
+   * From the beginning of a record to its first item. With a key this includes room for the envelope,
+   * so a record is as long in the ring as in its file. The ring is never encrypted.
+   */
+  readonly #itemsAt: number;
   readonly #hardStates: Map<number, HardState>;
   #clockBound: number;
   /** Changes of a term or vote so far. */
@@ -116,8 +124,8 @@ export class Log {
 
   /**
    * Recovers the log and blocks meanwhile. When it returns, the sink has received everything and a
-   * new segment is durable. Throws a `CorruptionError` for anything that a crash can't explain, and
-   * the disk's errors.
+   * new segment is durable. Throws a `CorruptionError` for anything that a crash can't explain,
+   * `configuration` for a missing key, and the disk's errors.
    */
   static open(options: LogOptions, sink: LogRecoverySink): Log {
     const sizes = logSizes(options);
@@ -125,14 +133,15 @@ export class Log {
     const expectedLogId = options.expectedLogId ?? null;
     const disk = options.disk.blocking;
     const { segmentBytes, reserveBytes, isRepairable, maxContentsBytes } = sizes;
+    const keyring = new Keyring(options.keys);
     const started = startLog(
-      { disk, directory, random, expectedLogId, segmentBytes, reserveBytes, isRepairable, maxContentsBytes },
+      { disk, directory, random, keyring, expectedLogId, segmentBytes, reserveBytes, isRepairable, maxContentsBytes },
       sink,
     );
-    return new Log(options, sizes, started);
+    return new Log(options, sizes, keyring, started);
   }
 
-  private constructor(options: LogOptions, sizes: LogSizes, started: StartedLog) {
+  private constructor(options: LogOptions, sizes: LogSizes, keyring: Keyring, started: StartedLog) {
     const ring = new SharedArrayBuffer(sizes.ringBytes);
     const control = new SharedArrayBuffer(CONTROL_BYTES);
     this.#options = options;
@@ -144,6 +153,7 @@ export class Log {
     this.recovered = started;
     const onFatal = (error: Error): void => this.#fail(error);
     this.#segments = new Segments(options, sizes, started, () => this.#isStalled, onFatal);
+    this.#itemsAt = recordOverheadBytes(keyring.keys.writingId);
     this.#hardStates = started.hardStates;
     this.#clockBound = started.clockBound;
     this.#voteCount = started.voteCount;
@@ -152,11 +162,12 @@ export class Log {
     this.#contents = new RecordContents(sizes.maxContentsBytes);
     const maxRecordBytes = RECORD_FULL_BYTES + ITEM_HEADER_BYTES + sizes.maxEntryBytes;
     const { disk, clock, directory } = options;
-    this.#reader = new EntryReader(disk, clock, directory, this.logId, maxRecordBytes, () => this.#segments.kept);
+    const kept = (): readonly Segment[] => this.#segments.kept;
+    this.#reader = new EntryReader(disk, clock, directory, this.logId, keyring, maxRecordBytes, kept);
     this.#writer = options.writer;
     this.#writer.onProgress = () => this.#progress();
     this.#writer.onFailure = onFatal;
-    this.#writer.start({ directory, ring, control, logId: started.logId });
+    this.#writer.start({ directory, ring, control, logId: started.logId, keys: keyring.keys });
     this.#segments.spares.run();
   }
 
@@ -221,6 +232,25 @@ export class Log {
 
   get segmentCount(): number {
     return this.#segments.count;
+  }
+
+  /**
+   * The ids of all keys under which a file of the log may have bytes, PLAIN included, and the size of
+   * those segments. An id leaves when the removal of its last file is durable.
+   */
+  get bytesByKey(): ReadonlyMap<KeyId, number> {
+    return this.#segments.bytesByKey;
+  }
+
+  /** The size of the segments that are not under the key of new ones. */
+  get oldKeyBytes(): number {
+    return this.sizeBytes - this.bytesByKey.get(this.#segments.current.keyId)!;
+  }
+
+  /** Whether one of those segments is not given back yet. */
+  get keepsOldKeys(): boolean {
+    const { kept, current } = this.#segments;
+    return kept.some(({ keyId }) => keyId !== current.keyId);
   }
 
   get statistics(): LogStatistics {
@@ -394,6 +424,11 @@ export class Log {
     return this.#segments.pinning(flushedIndexOf);
   }
 
+  /** The replicas that keep any segment before the newest one, once for each segment. */
+  pinningAny(flushedIndexOf: FlushedIndexOf): ReplicaRange[] {
+    return this.#segments.pinningAny(flushedIndexOf);
+  }
+
   /**
    * Makes everything durable and stops. The last record is empty: it states that all before it is
    * durable, so that recovery takes no later damage for a torn tail. Its clock bound is what
@@ -473,7 +508,7 @@ export class Log {
     const at = this.#ring.find(bytes, urgent);
     if (at < 0 || !this.#segments.hasRoom(bytes, urgent)) return this.#refuse('overloaded') > 0;
     this.#recordAt = at;
-    this.#recordEnd = at + RECORD_HEADER_BYTES;
+    this.#recordEnd = at + this.#itemsAt;
     this.#itemCount = 0;
     if (this.#sizes.isRepairable) this.#appendPrevious();
     return true;
@@ -491,7 +526,7 @@ export class Log {
 
   /** The size of a new record without items of its own. */
   #emptyRecordBytes(): number {
-    return RECORD_HEADER_BYTES + (this.#sizes.isRepairable ? ITEM_HEADER_BYTES + this.#lastContents.byteLength : 0);
+    return this.#itemsAt + (this.#sizes.isRepairable ? ITEM_HEADER_BYTES + this.#lastContents.byteLength : 0);
   }
 
   /** Writes the item about previous records. */
@@ -562,12 +597,13 @@ export class Log {
     const spare = this.#segments.spares.take();
     assert(at >= 0 && spare !== null, 'a new log segment needs a spare and room in the ring');
     const previous = this.#segments.current;
-    writeSegmentHeader(this.bytes, this.#ring.offset(at), previous.number + 1, {
+    const header = {
       logId: this.logId,
       previousSegment: previous.number,
       previousEnd: previous.end,
       clockBound: this.#clockBound,
-    });
+    };
+    writeSegmentHeader(this.bytes, this.#ring.offset(at), previous.number + 1, header, previous.keyId);
     this.#ring.publish(at, SEGMENT_HEADER_BYTES, spare.number);
     this.#boundChanged = false;
     this.#segments.begin(spare);

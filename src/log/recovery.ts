@@ -2,6 +2,8 @@ import { compareBytes } from '../base/bytes.js';
 import { CairnError, CorruptionError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { formatsText, readsFormat } from '../base/versions.js';
+import type { FileCipher } from '../codec/cipher.js';
+import { Keyring } from '../codec/keyring.js';
 import { DiskError, type SyncDisk, type SyncFile } from '../ports/disk.js';
 import { readFullySync } from '../ports/file-io.js';
 import { segmentPath } from './file-names.js';
@@ -41,6 +43,7 @@ import {
   SEGMENT_HEADER_BYTES,
   type SegmentHeader,
 } from './format.js';
+import { recordItems, segmentCipher } from './record-cipher.js';
 import { readContents, type RecordContent, RecordContents } from './record-contents.js';
 import { type HardState, isSameVote, Segment } from './segment.js';
 
@@ -111,10 +114,22 @@ export interface RecoveredLog {
   readonly lastContents: RecordContents;
 }
 
+export interface RecoveryOptions {
+  /** Other nodes have the entries too, so reading continues behind damage. */
+  readonly isRepairable?: boolean;
+  readonly maxContentsBytes?: number;
+  readonly keyring?: Keyring;
+  /**
+   * By default any format that this release reads. 1 is for the upgrade: its records are the same,
+   * but they can't be repaired.
+   */
+  readonly formatVersion?: number;
+}
+
 /**
  * Reads all segments. `numbers` are those in the directory, ascending. Changes nothing. Throws a
- * `CorruptionError` for everything that a crash can't explain. `formatVersion` 1 is for the
- * upgrade: its records are the same, but they can't be repaired.
+ * `CorruptionError` for everything that a crash can't explain. Throws `configuration` for a missing
+ * key.
  */
 export function recoverSegments(
   disk: SyncDisk,
@@ -122,11 +137,9 @@ export function recoverSegments(
   numbers: readonly number[],
   expectedLogId: Uint8Array | null,
   sink: LogRecoverySink,
-  isRepairable = false,
-  maxContentsBytes = 0,
-  formatVersion?: number,
+  options: RecoveryOptions = {},
 ): RecoveredLog {
-  const recovery = new Recovery(disk, directory, sink, expectedLogId, isRepairable, maxContentsBytes, formatVersion);
+  const recovery = new Recovery(disk, directory, sink, expectedLogId, options);
   for (let i = 0; i < numbers.length; i++) {
     if (i > 0 && numbers[i] !== numbers[i - 1]! + 1) {
       const missing = segmentPath(directory, numbers[i - 1]! + 1);
@@ -156,12 +169,15 @@ class Recovery {
   readonly #directory: string;
   readonly #sink: LogRecoverySink;
   readonly #isRepairable: boolean;
+  readonly #keyring: Keyring;
   /** Undefined: any format that this release reads. */
   readonly #formatVersion: number | undefined;
   readonly #segments: Segment[] = [];
   readonly #hardStates = new Map<number, HardState>();
   #logId: Uint8Array | null;
   #seed = 0;
+  /** Of the segment that is being read; null if it is plain. */
+  #cipher: FileCipher | null = null;
   #clockBound = 0;
   #endedCleanly = false;
   #entryCount = 0;
@@ -190,10 +206,9 @@ class Recovery {
     directory: string,
     sink: LogRecoverySink,
     expectedLogId: Uint8Array | null,
-    isRepairable: boolean,
-    maxContentsBytes: number,
-    formatVersion: number | undefined,
+    { isRepairable = false, maxContentsBytes = 0, keyring = new Keyring(), formatVersion }: RecoveryOptions,
   ) {
+    this.#keyring = keyring;
     this.#formatVersion = formatVersion;
     this.#lastContents = new RecordContents(maxContentsBytes);
     this.#disk = disk;
@@ -249,8 +264,9 @@ class Recovery {
       const bytes = this.#buffer;
       const { length, failure } = this.#read(file, bytes.subarray(0, size));
       const header = this.#checkHeader(path, number, bytes, length);
+      this.#cipher = segmentCipher(this.#keyring, number, header.keyId);
       this.#takeBound(header.clockBound, true);
-      const segment = new Segment(number, size, FIRST_RECORD_OFFSET);
+      const segment = new Segment(number, header.keyId, size, FIRST_RECORD_OFFSET);
       let statedDurable = FIRST_RECORD_OFFSET;
       // Where the last record stands that told what damaged ones before it held.
       let lossToldAt = 0;
@@ -273,6 +289,7 @@ class Recovery {
           statedDurable = Math.max(statedDurable, segment.end);
           continue;
         }
+        if (bugPlanted('log-bad-tag-is-torn') && next === null && !this.#decrypts(path, bytes, at)) break;
         statedDurable = Math.max(statedDurable, recordDurableOffset(bytes, at));
         if (this.#damage !== null) lossToldAt = at;
         this.#takeRecord(path, bytes, at, segment);
@@ -363,12 +380,12 @@ class Recovery {
   }
 
   /** A record tells what stands before it. Behind damage that is more than what was read. */
-  #takePrevious(path: string, bytes: Uint8Array, at: number): void {
+  #takePrevious(path: string, bytes: Uint8Array, at: number, segment: Segment): void {
     const previous = readPrevious(bytes, at);
     if (this.#damage !== null) {
       const start = at + ITEM_HEADER_BYTES;
       const contents = previous.hasContents ? readContents(bytes, start, itemPayloadBytes(bytes, at)) : null;
-      this.#takeLost(`the record at offset ${at} of ${path}`, previous, contents);
+      this.#takeLost(`the record at offset ${segment.end} of ${path}`, previous, contents);
       this.#damage = null;
       this.#lostItems = 0;
     }
@@ -412,6 +429,8 @@ class Recovery {
     for (let at = segment.end; at + RECORD_HEADER_BYTES <= length; at += RECORD_ALIGNMENT_BYTES) {
       if (bytes[at + 4] !== (RECORD_MAGIC & 0xff)) continue;
       if (!isValidRecord(bytes, at, length, segment.number, RECORD_MAGIC, this.#seed)) continue;
+      // A wrong tag is corruption also in a record that would be cut.
+      recordItems(bytes, at, this.#cipher, path);
       const durable = recordDurableOffset(bytes, at);
       if (durable > segment.end) {
         const stated = `offset ${durable}, which the record at ${at} states`;
@@ -430,12 +449,22 @@ class Recovery {
     return recordMagic(bytes, segment.end) === RECORD_MAGIC && recordSegment(bytes, segment.end) === segment.number;
   }
 
-  #takeRecord(path: string, bytes: Uint8Array, recordAt: number, segment: Segment): void {
-    const itemCount = recordItemCount(bytes, recordAt);
-    const isEmpty = isEmptyRecord(bytes, recordAt);
-    this.#takeBound(recordClockBound(bytes, recordAt), isEmpty);
-    const end = recordAt + RECORD_HEADER_BYTES + recordBodyBytes(bytes, recordAt);
-    let at = recordAt + RECORD_HEADER_BYTES;
+  #decrypts(path: string, bytes: Uint8Array, at: number): boolean {
+    try {
+      recordItems(bytes, at, this.#cipher, path);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  #takeRecord(path: string, file: Uint8Array, recordAt: number, segment: Segment): void {
+    const itemCount = recordItemCount(file, recordAt);
+    const bytes = recordItems(file, recordAt, this.#cipher, path);
+    const isEmpty = isEmptyRecord(itemCount, bytes);
+    this.#takeBound(recordClockBound(file, recordAt), isEmpty);
+    const end = bytes.length;
+    let at = 0;
     // Only an ITEM_PREVIOUS tells what was lost.
     if (this.#damage !== null && (itemCount === 0 || itemType(bytes, at) !== ITEM_PREVIOUS)) throw this.#damage;
     if (!isEmpty) this.#lastContents.clear();
@@ -444,17 +473,12 @@ class Recovery {
     for (let i = 0; i < itemCount; i++) {
       const next = this.#takeItem(path, bytes, at, end, segment);
       if (next < 0) {
-        throw new CorruptionError(`${path} at offset ${at}`, 'a whole item of a known type', this.#badItem);
+        const where = `${path} at offset ${recordAt + RECORD_HEADER_BYTES + at}`;
+        throw new CorruptionError(where, 'a whole item of a known type', this.#badItem);
       }
       at = next;
     }
-    if (at !== end) {
-      throw new CorruptionError(
-        `${path} at offset ${recordAt}`,
-        `items of ${end - recordAt} bytes`,
-        `${at - recordAt}`,
-      );
-    }
+    if (at !== end) throw new CorruptionError(`${path} at offset ${recordAt}`, `items of ${end} bytes`, `${at}`);
     if (!isEmpty) this.#recordCount = (this.#recordCount + 1) % RECORD_COUNTS;
   }
 
@@ -508,7 +532,7 @@ class Recovery {
         this.#sink.hardState(group, replicaId, term, index, revision);
         break;
       case ITEM_PREVIOUS:
-        this.#takePrevious(path, bytes, at);
+        this.#takePrevious(path, bytes, at, segment);
         break;
       default:
         this.#badItem = `type ${itemType(bytes, at)}`;

@@ -1,3 +1,4 @@
+import type { KeyId } from '../base/key-id.js';
 import { FIRST_RECORD_OFFSET } from './format.js';
 
 /** The entries of one replica in one segment. */
@@ -11,6 +12,8 @@ export interface ReplicaRange {
 /** What the log must know about a segment to release it. */
 export class Segment {
   readonly number: number;
+  /** The key of all bytes in its file, also of those behind its end; or PLAIN. */
+  readonly keyId: KeyId;
   /** Size of its file. */
   fileBytes: number;
   /** Where the next record goes; in a finished segment, where the last one ends. */
@@ -23,8 +26,9 @@ export class Segment {
   readonly #ranges = new Map<number, ReplicaRange>();
   #last: ReplicaRange | null = null;
 
-  constructor(number: number, fileBytes: number, end: number) {
+  constructor(number: number, keyId: KeyId, fileBytes: number, end: number) {
     this.number = number;
+    this.keyId = keyId;
     this.fileBytes = fileBytes;
     this.end = end;
   }

@@ -1,4 +1,5 @@
 import { assert } from '../base/assert.js';
+import type { KeyId } from '../base/key-id.js';
 import { bugPlanted } from '../base/mutations.js';
 import { FIRST_RECORD_OFFSET } from './format.js';
 import type { FlushedIndexOf } from './log.js';
@@ -42,6 +43,7 @@ export class Segments {
     this.spares = new Spares({
       ...options,
       ...sizes,
+      keyId: this.current.keyId,
       ready: started.spares,
       hasReserve: started.hasReserve,
       isDiskFull: started.isShortOfSpace,
@@ -63,6 +65,13 @@ export class Segments {
   get sizeBytes(): number {
     let bytes = 0;
     for (const segment of this.#all) bytes += segment.fileBytes;
+    return bytes;
+  }
+
+  /** A segment counts until its removal is durable. Spares have only the current one's key. */
+  get bytesByKey(): Map<KeyId, number> {
+    const bytes = new Map<KeyId, number>();
+    for (const { keyId, fileBytes } of this.#all) bytes.set(keyId, (bytes.get(keyId) ?? 0) + fileBytes);
     return bytes;
   }
 
@@ -121,7 +130,8 @@ export class Segments {
   /** Goes on to the next segment, which the log's writer makes from the spare. */
   begin(spare: Spare): void {
     this.#lacksSpare = false;
-    this.current = new Segment(this.current.number + 1, spare.sizeBytes, FIRST_RECORD_OFFSET);
+    const { number, keyId } = this.current;
+    this.current = new Segment(number + 1, keyId, spare.sizeBytes, FIRST_RECORD_OFFSET);
     this.#all.push(this.current);
     this.spares.run();
     const { sizeBytes } = this;
@@ -179,6 +189,11 @@ export class Segments {
   pinning(flushedIndexOf: FlushedIndexOf): ReplicaRange[] {
     const oldest = this.#all[this.#givenBack]!;
     return oldest === this.current ? [] : pinning(oldest, flushedIndexOf);
+  }
+
+  /** Like `pinning`, for all segments before the current one. A replica may be there several times. */
+  pinningAny(flushedIndexOf: FlushedIndexOf): ReplicaRange[] {
+    return this.kept.slice(0, -1).flatMap((segment) => pinning(segment, flushedIndexOf));
   }
 
   #released(segment: Segment): void {

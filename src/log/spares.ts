@@ -1,3 +1,5 @@
+import type { KeyId } from '../base/key-id.js';
+import { bugPlanted } from '../base/mutations.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import { type Disk, DiskError, type SyncDisk } from '../ports/disk.js';
 import { writeFully, writeFullySync } from '../ports/file-io.js';
@@ -24,6 +26,8 @@ export interface SparesOptions {
   readonly spareCount: number;
   /** How many released segments are kept as spares; more are removed. */
   readonly maxSpareCount: number;
+  /** The key of new segments. A released one with another key is removed. */
+  readonly keyId: KeyId;
   readonly ready: number[];
   readonly hasReserve: boolean;
   readonly isDiskFull: boolean;
@@ -256,10 +260,11 @@ export class Spares {
    * If two names changed at once, a crash could keep only the later change and leave a gap.
    */
   async #takeBack(segment: Segment): Promise<void> {
-    const { disk, directory, segmentBytes, maxSpareCount, isSpaceNeeded } = this.#options;
+    const { disk, directory, segmentBytes, maxSpareCount, keyId, isSpaceNeeded } = this.#options;
     const path = segmentPath(directory, segment.number);
     const isWanted = this.#wholeCount < maxSpareCount && !isSpaceNeeded();
-    if (isWanted && segment.fileBytes === segmentBytes) {
+    const hasSameKey = segment.keyId === keyId || bugPlanted('log-old-segment-recycled');
+    if (isWanted && hasSameKey && segment.fileBytes === segmentBytes) {
       const number = this.#nextNumber++;
       await disk.rename(path, sparePath(directory, number));
       this.#released.shift();

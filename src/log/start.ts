@@ -1,23 +1,16 @@
 import { CorruptionError } from '../base/errors.js';
 import { failpoint } from '../base/failpoints.js';
+import { bugPlanted } from '../base/mutations.js';
+import type { Keyring } from '../codec/keyring.js';
 import { DiskError, type SyncDisk } from '../ports/disk.js';
 import type { Random } from '../ports/random.js';
 import { makeDirectoryDurablySync, writeFullySync } from '../ports/file-io.js';
+import { copyRecords, fitsCopies } from './copy-records.js';
 import { parseLogFileName, reservePath, segmentPath, sparePath, unfinishedPath } from './file-names.js';
-import {
-  alignUp,
-  checksumSeed,
-  finishRecord,
-  FIRST_RECORD_OFFSET,
-  isEmptyRecord,
-  LOG_ID_BYTES,
-  moveRecord,
-  RECORD_HEADER_BYTES,
-  recordBodyBytes,
-  writeSegmentHeader,
-} from './format.js';
+import { checksumSeed, finishRecord, FIRST_RECORD_OFFSET, LOG_ID_BYTES, writeSegmentHeader } from './format.js';
 import { type LogRecoverySink, type RecoveredLog, recoverSegments } from './recovery.js';
 import { Segment } from './segment.js';
+import { hasOnlyKey } from './spare-keys.js';
 import { makeZerosSync } from './spares.js';
 
 /** The smallest new segment on a full disk: enough for first entries and votes of 256 groups. */
@@ -39,6 +32,8 @@ interface LogFiles {
   readonly segments: number[];
   readonly spares: number[];
   readonly reserves: number[];
+  /** The paths of spares and reserves that can't become a segment. */
+  readonly unusable: string[];
   nextSpareNumber: number;
 }
 
@@ -46,6 +41,7 @@ export interface StartOptions {
   readonly disk: SyncDisk;
   readonly directory: string;
   readonly random: Random;
+  readonly keyring: Keyring;
   readonly expectedLogId: Uint8Array | null;
   readonly segmentBytes: number;
   readonly reserveBytes: number;
@@ -59,21 +55,17 @@ export interface StartOptions {
  * the same entries.
  */
 export function startLog(options: StartOptions, sink: LogRecoverySink): StartedLog {
-  const { disk, directory, expectedLogId, isRepairable, maxContentsBytes } = options;
+  const { disk, directory, expectedLogId } = options;
   makeDirectoryDurablySync(disk, directory);
   const files = listFiles(options);
   if (files.segments.length === 0 && expectedLogId !== null) {
     throw new CorruptionError(directory, 'the segments of the log of this data directory', 'none');
   }
-  const recovered = recoverSegments(
-    disk,
-    directory,
-    files.segments,
-    expectedLogId,
-    sink,
-    isRepairable,
-    maxContentsBytes,
-  );
+  const recovered = recoverSegments(disk, directory, files.segments, expectedLogId, sink, options);
+  // Nothing changes before this line, so a start without the right keys leaves the log as it is.
+  for (const path of files.unusable) disk.remove(path);
+  // Names that were changed before a crash may not be durable either.
+  disk.syncDirectory(directory);
   let logId = recovered.logId;
   if (logId === null) {
     logId = new Uint8Array(LOG_ID_BYTES);
@@ -101,12 +93,13 @@ export function startLog(options: StartOptions, sink: LogRecoverySink): StartedL
   };
 }
 
-/**
- * Lists the log's files and removes unusable ones. It syncs the directory, because names that were
- * changed before a crash may not be durable.
- */
-function listFiles({ disk, directory, segmentBytes, reserveBytes }: StartOptions): LogFiles {
-  const files: LogFiles = { segments: [], spares: [], reserves: [], nextSpareNumber: 1 };
+function listFiles(options: StartOptions): LogFiles {
+  const { disk, directory, segmentBytes, reserveBytes } = options;
+  const files: LogFiles = { segments: [], spares: [], reserves: [], unusable: [], nextSpareNumber: 1 };
+  const sort = (path: string, sizeBytes: number, number: number, usable: number[]): void => {
+    if (isUsable(options, path, sizeBytes)) usable.push(number);
+    else files.unusable.push(path);
+  };
   for (const name of disk.list(directory)) {
     const parsed = parseLogFileName(name);
     if (parsed === null) continue;
@@ -116,19 +109,18 @@ function listFiles({ disk, directory, segmentBytes, reserveBytes }: StartOptions
       continue;
     }
     files.nextSpareNumber = Math.max(files.nextSpareNumber, number + 1);
-    if (kind === 'unfinished') disk.remove(unfinishedPath(directory, number));
-    else if (kind === 'reserve')
-      keepOrRemove(disk, reservePath(directory, number), reserveBytes, number, files.reserves);
-    else keepOrRemove(disk, sparePath(directory, number), segmentBytes, number, files.spares);
+    if (kind === 'unfinished') files.unusable.push(unfinishedPath(directory, number));
+    else if (kind === 'reserve') sort(reservePath(directory, number), reserveBytes, number, files.reserves);
+    else sort(sparePath(directory, number), segmentBytes, number, files.spares);
   }
-  disk.syncDirectory(directory);
   files.segments.sort((a, b) => a - b);
   return files;
 }
 
-function keepOrRemove(disk: SyncDisk, path: string, sizeBytes: number, number: number, kept: number[]): void {
-  if (fileSize(disk, path) === sizeBytes) kept.push(number);
-  else disk.remove(path);
+function isUsable({ disk, keyring }: StartOptions, path: string, sizeBytes: number): boolean {
+  if (fileSize(disk, path) !== sizeBytes) return false;
+  const { keys, writingId } = keyring.keys;
+  return keys.length === 0 || bugPlanted('log-old-spare-kept') || hasOnlyKey(disk, path, writingId);
 }
 
 function fileSize(disk: SyncDisk, path: string): number {
@@ -148,20 +140,22 @@ function fileSize(disk: SyncDisk, path: string): number {
  */
 function beginSegment(options: StartOptions, path: string, recovered: RecoveredLog, logId: Uint8Array): Segment {
   const { disk, directory } = options;
+  const { writingId } = options.keyring.keys;
   const previous = recovered.segments.at(-1) ?? null;
   const number = previous === null ? 1 : previous.number + 1;
-  const segment = new Segment(number, fileSize(disk, path), FIRST_RECORD_OFFSET);
+  const segment = new Segment(number, writingId, fileSize(disk, path), FIRST_RECORD_OFFSET);
   let bytes = new Uint8Array(FIRST_RECORD_OFFSET);
-  if (previous !== null && recovered.unstated.length <= segment.fileBytes / 2) {
-    bytes = copyRecords(recovered, segment, checksumSeed(logId));
+  if (previous !== null && fitsCopies(recovered.unstated, previous, segment)) {
+    bytes = copyRecords(options, recovered, previous, segment, checksumSeed(logId));
     previous.end = recovered.unstatedStart;
   }
-  writeSegmentHeader(bytes, 0, number, {
+  const header = {
     logId,
     previousSegment: previous?.number ?? 0,
     previousEnd: previous?.end ?? 0,
     clockBound: recovered.clockBound,
-  });
+  };
+  writeSegmentHeader(bytes, 0, number, header, writingId);
   finishRecord(bytes, 0, 0, 0);
   const file = disk.open(path, 'dsync');
   try {
@@ -173,30 +167,6 @@ function beginSegment(options: StartOptions, path: string, recovered: RecoveredL
   disk.rename(path, segmentPath(directory, number));
   disk.syncDirectory(directory);
   return segment;
-}
-
-/**
- * Returns room for the header, then the unstated records as records of `segment`. The previous
- * segment still counts as the one that has their entries: it is released first, and only when they
- * are flushed.
- */
-function copyRecords(recovered: RecoveredLog, segment: Segment, seed: number): Uint8Array<ArrayBuffer> {
-  const { unstated, unstatedTellsLoss } = recovered;
-  const bytes = new Uint8Array(FIRST_RECORD_OFFSET + unstated.length);
-  for (let from = 0; from < unstated.length;) {
-    const recordBytes = RECORD_HEADER_BYTES + recordBodyBytes(unstated, from);
-    // An empty one is left out: the new header repeats what it says of the clock. Right behind
-    // damaged records it stays, as it alone tells what they held.
-    if (!isEmptyRecord(unstated, from) || unstatedTellsLoss) {
-      const at = segment.end;
-      bytes.set(unstated.subarray(from, from + recordBytes), at);
-      moveRecord(bytes, at, segment.number, at);
-      finishRecord(bytes, at, at, seed);
-      segment.end = alignUp(at + recordBytes);
-    }
-    from = alignUp(from + recordBytes);
-  }
-  return bytes.subarray(0, segment.end);
 }
 
 /** The file that becomes the new segment: a spare or a new one, on a full disk a smaller one. */

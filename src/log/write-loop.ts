@@ -1,11 +1,23 @@
 import { AssertionFailure } from '../base/assert.js';
 import { failpoint } from '../base/failpoints.js';
+import { ENVELOPE_BYTES, type FileCipher } from '../codec/cipher.js';
+import { Keyring } from '../codec/keyring.js';
 import type { SyncDisk, SyncFile } from '../ports/disk.js';
 import { DiskError } from '../ports/disk.js';
 import type { LogWriterJob } from '../ports/log-writer.js';
 import { writeFullySync } from '../ports/file-io.js';
+import type { Random } from '../ports/random.js';
 import { segmentPath, sparePath } from './file-names.js';
-import { checksumSeed, finishRecord, recordOffset, recordSegment } from './format.js';
+import {
+  alignUp,
+  checksumSeed,
+  finishRecord,
+  RECORD_HEADER_BYTES,
+  recordBodyBytes,
+  recordOffset,
+  recordSegment,
+} from './format.js';
+import { finishEncryptedRecord } from './record-cipher.js';
 import {
   ControlArea,
   NO_SPARE,
@@ -18,6 +30,8 @@ import {
 
 /** One write takes at most this much, so that the first of many records does not wait for all. */
 const MAX_WRITE_BYTES = 4 * 1024 * 1024;
+/** The buffer for encrypted records. A larger write gets one of its own, which is not kept. */
+const ENCRYPTED_BYTES = 256 * 1024;
 
 /** 'idle': nothing is waiting. 'written': one write was made. 'stalled': the disk is full. */
 export type WriteStep = 'idle' | 'written' | 'stalled';
@@ -34,10 +48,15 @@ export class WriteLoop {
   readonly #control: ControlArea;
   readonly #seed: number;
   readonly #disk: SyncDisk;
+  readonly #keyring: Keyring;
+  readonly #random: Random;
   readonly #nowMs: () => number;
   readonly #tell: () => void;
   #file: SyncFile | null = null;
   #segment = 0;
+  /** Null in a plain segment. */
+  #cipher: FileCipher | null = null;
+  #encrypted: Uint8Array | null = null;
   /** Stays true when the sync fails: a failed sync is never tried again, whatever its reason. */
   #isSyncingDirectory = false;
   /** The last durable sequence, modulo 2^32. */
@@ -45,14 +64,16 @@ export class WriteLoop {
 
   /**
    * `tell` makes the main thread look at the control area. It is not called again before the main
-   * thread has looked.
+   * thread has looked. `random` gives the nonces.
    */
-  constructor(job: LogWriterJob, disk: SyncDisk, nowMs: () => number, tell: () => void) {
+  constructor(job: LogWriterJob, disk: SyncDisk, random: Random, nowMs: () => number, tell: () => void) {
     this.#directory = job.directory;
     this.#ring = new Uint8Array(job.ring);
     this.#control = new ControlArea(job.control);
     this.#seed = checksumSeed(job.logId);
     this.#disk = disk;
+    this.#keyring = new Keyring(job.keys);
+    this.#random = random;
     this.#nowMs = nowMs;
     this.#tell = tell;
   }
@@ -104,7 +125,7 @@ export class WriteLoop {
         bytes += control.recordBytes(next);
         last = next;
       }
-      this.#writeRecords(first, last, ringOffset, bytes);
+      this.#writeRecords(ringOffset, bytes);
     }
     this.#durable = last;
     const writes = Atomics.load(control.words, WORD_WRITES);
@@ -112,26 +133,54 @@ export class WriteLoop {
     Atomics.store(control.words, WORD_WRITES, (writes + 1) | 0);
   }
 
-  #writeRecords(first: number, last: number, ringOffset: number, bytes: number): void {
+  #writeRecords(ringOffset: number, bytes: number): void {
     const ring = this.#ring;
     const segment = recordSegment(ring, ringOffset);
     const offset = recordOffset(ring, ringOffset);
-    if (this.#file === null) {
-      this.#file = this.#disk.open(segmentPath(this.#directory, segment), 'dsync');
-      this.#segment = segment;
-    }
+    const file = this.#file ?? this.#use(this.#disk.open(segmentPath(this.#directory, segment), 'dsync'), segment);
     if (segment !== this.#segment)
       throw new AssertionFailure(`log record of segment ${segment} while ${this.#segment} is written`);
     // Everything before this write is durable by now, also records that were in flight when these
     // were sealed. With a lower offset recovery would take a damaged record that was acknowledged
     // for a torn tail.
-    let at = ringOffset;
-    for (let sequence = first; ; sequence = (sequence + 1) | 0) {
-      finishRecord(ring, at, offset, this.#seed);
-      at += this.#control.recordBytes(sequence);
-      if (sequence === last) break;
+    const records = ring.subarray(ringOffset, ringOffset + bytes);
+    const finished =
+      this.#cipher === null ? this.#finish(records, offset) : this.#encrypt(records, offset, this.#cipher);
+    writeFullySync(file, finished, offset);
+  }
+
+  #finish(records: Uint8Array, durableOffset: number): Uint8Array {
+    for (let at = 0; at < records.length; at += alignUp(RECORD_HEADER_BYTES + recordBodyBytes(records, at))) {
+      finishRecord(records, at, durableOffset, this.#seed);
     }
-    writeFullySync(this.#file, ring.subarray(ringOffset, ringOffset + bytes), offset);
+    return records;
+  }
+
+  /**
+   * Returns finished, encrypted copies. The ring stays plain: the main thread reads entries there,
+   * and after ENOSPC the same records come again, and get new nonces.
+   */
+  #encrypt(records: Uint8Array, durableOffset: number, cipher: FileCipher): Uint8Array {
+    this.#encrypted ??= new Uint8Array(ENCRYPTED_BYTES);
+    const { length } = records;
+    const target = length <= ENCRYPTED_BYTES ? this.#encrypted.subarray(0, length) : new Uint8Array(length);
+    for (let at = 0; at < length;) {
+      const bodyAt = at + RECORD_HEADER_BYTES;
+      const end = bodyAt + recordBodyBytes(records, at);
+      target.set(records.subarray(at, bodyAt), at);
+      const items = records.subarray(bodyAt + ENVELOPE_BYTES, end);
+      finishEncryptedRecord(target, at, durableOffset, this.#seed, items, cipher, this.#random);
+      at = alignUp(end);
+      target.fill(0, end, at);
+    }
+    return target;
+  }
+
+  #use(file: SyncFile, segment: number): SyncFile {
+    this.#file = file;
+    this.#segment = segment;
+    this.#cipher = this.#keyring.forWriting('log', segment);
+    return file;
   }
 
   /**
@@ -153,8 +202,7 @@ export class WriteLoop {
       file.close();
       throw error;
     }
-    this.#file = file;
-    this.#segment = segment;
+    this.#use(file, segment);
     this.#isSyncingDirectory = true;
     failpoint('log-segment-begun');
     this.#disk.syncDirectory(this.#directory);

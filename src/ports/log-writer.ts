@@ -1,3 +1,5 @@
+import type { KeyId } from '../base/key-id.js';
+
 /**
  * The thread that writes the log, as the main thread sees it. Both share two areas: the ring with
  * the bytes of the records, and the control area that says which of them are published and durable
@@ -9,6 +11,12 @@ export interface LogWriterJob {
   readonly control: SharedArrayBuffer;
   /** 16 bytes that are part of every record's checksum. */
   readonly logId: Uint8Array;
+  /** The `DirectoryKeys` of codec/keyring.ts. Records are encrypted under `writingId`. */
+  readonly keys: {
+    readonly writingId: KeyId;
+    readonly keys: readonly { readonly id: KeyId; readonly secret: Uint8Array }[];
+    readonly incarnation: string;
+  };
 }
 
 export interface LogWriter {

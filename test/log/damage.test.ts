@@ -4,7 +4,7 @@ import { CorruptionError } from '../../src/base/errors.js';
 import { FIRST_RECORD_OFFSET } from '../../src/log/format.js';
 import { recoverSegments } from '../../src/log/recovery.js';
 import type { SimDisk } from '../sim/ports/sim-disk.js';
-import { append, DIRECTORY, readFile, World } from './harness.js';
+import { append, DIRECTORY, KEYRING, readFile, World } from './harness.js';
 
 const SEGMENTS = [1, 2];
 
@@ -49,7 +49,7 @@ function recover(disk: SimDisk, isRepairable: boolean, segments = SEGMENTS): Fou
     damaged: (items: number) => found.damaged.push(items),
   };
   try {
-    recoverSegments(disk.blocking, DIRECTORY, segments, null, sink, isRepairable);
+    recoverSegments(disk.blocking, DIRECTORY, segments, null, sink, { isRepairable, keyring: KEYRING });
   } catch (error) {
     assert.ok(error instanceof CorruptionError, String(error));
     return error.message;

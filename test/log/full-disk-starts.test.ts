@@ -2,20 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PowerLoss } from '../sim/ports/power-loss.js';
 import { isMutation } from '../sim/ports/sim-disk.js';
-import { append, indexes, type Life, testSeeds, World } from './harness.js';
+import { append, fillDisk, indexes, keyPlanOf, type Life, testSeeds, upTo, World } from './harness.js';
 
 const SIZES = { segmentBytes: 128 * 1024, ringBytes: 128 * 1024 };
-
-/** Takes all that is free away, as another program does that fills the disk. */
-function fillDisk(world: World): void {
-  let used = 0;
-  for (const path of world.disk.paths()) {
-    const file = world.disk.blocking.open(path, 'read');
-    used += file.size();
-    file.close();
-  }
-  world.disk.capacityBytes = used;
-}
 
 /** Entries until the log refuses them; returns the index of the last one. */
 async function fillLog(world: World, life: Life, last: number): Promise<number> {
@@ -37,7 +26,7 @@ async function beginTerm(world: World, life: Life, index: number): Promise<void>
 
 /** A log on a disk that is full to the last byte, whose first start took the reserve. */
 async function fullDisk(seed: number): Promise<{ world: World; last: number }> {
-  const world = new World(seed);
+  const world = new World(seed, {}, keyPlanOf(seed));
   let life = world.start(SIZES);
   await world.settle();
   fillDisk(world);
@@ -54,10 +43,6 @@ async function fullDisk(seed: number): Promise<{ world: World; last: number }> {
   life.clock.stop();
   world.crash();
   return { world, last };
-}
-
-function upTo(last: number): number[] {
-  return Array.from({ length: last }, (_, i) => i + 1);
 }
 
 test('Rule failed-sync-ends-process: start after start on a disk that stays full comes up, refuses entries and loses nothing', async () => {

@@ -1,8 +1,10 @@
 import { Prng } from '../../src/base/prng.js';
+import { type DirectoryKeys, Keyring } from '../../src/codec/keyring.js';
 import { Log } from '../../src/log/log.js';
 import type { LogOptions } from '../../src/log/log-options.js';
 import type { LogRecoverySink } from '../../src/log/recovery.js';
 import type { Clock } from '../../src/ports/clock.js';
+import { directoryKeys, testKey } from '../codec/test-keys.js';
 import { Scheduler } from '../sim/ports/scheduler.js';
 import { SimClock } from '../sim/ports/sim-clock.js';
 import { SimDisk, type SimDiskOptions } from '../sim/ports/sim-disk.js';
@@ -10,6 +12,21 @@ import { SimLogWriter } from '../sim/ports/sim-log-writer.js';
 import { SimRandom } from '../sim/ports/sim-random.js';
 
 export const DIRECTORY = '/data/log';
+
+export const KEYS = [testKey(1), testKey(2)] as const;
+/** Reads all that a world writes. */
+export const KEYRING = new Keyring(directoryKeys(...KEYS));
+
+/** What the starts of a world write with: no key, always the same one, or any of two keys and `plain`. */
+export type KeyPlan = 'none' | 'one' | 'changing';
+
+/** CAIRN_TEST_KEYS=one or CAIRN_TEST_KEYS=changing runs all tests of the log with encryption. */
+const KEY_PLAN = process.env['CAIRN_TEST_KEYS'] as KeyPlan | undefined;
+
+/** A share of the seeds for each plan. */
+export function keyPlanOf(seed: number): KeyPlan {
+  return KEY_PLAN ?? (['changing', 'none', 'changing', 'none', 'one'] as const)[seed % 5]!;
+}
 
 export interface RecoveredEntry {
   readonly group: number;
@@ -45,8 +62,13 @@ export class World {
   readonly prng: Prng;
   readonly scheduler: Scheduler;
   disk: SimDisk;
+  readonly #keyPlan: KeyPlan;
+  /** Its own generator, so that keys change no other draws. */
+  readonly #keyChoice: Prng;
 
-  constructor(seed: number, disk: Partial<SimDiskOptions> = {}) {
+  constructor(seed: number, disk: Partial<SimDiskOptions> = {}, keyPlan = KEY_PLAN ?? 'none') {
+    this.#keyPlan = keyPlan;
+    this.#keyChoice = new Prng(seed + 2 ** 32);
     this.prng = new Prng(seed);
     this.scheduler = new Scheduler(this.prng);
     this.disk = new SimDisk({ prng: this.prng.fork(), scheduler: this.scheduler, ...disk });
@@ -80,6 +102,7 @@ export class World {
         },
         onFatal: (error) => failures.push(error),
         onWarning: (message) => warnings.push(message),
+        ...(this.#keyPlan !== 'none' && { keys: this.#nextKeys() }),
         ...options,
       },
       sink ?? {
@@ -93,6 +116,11 @@ export class World {
       },
     );
     return { log, writer, clock, entries, hardStates, durable: () => durable, failures, warnings };
+  }
+
+  #nextKeys(): DirectoryKeys {
+    const first = this.#keyPlan === 'one' ? KEYS[0] : this.#keyChoice.pick([...KEYS, 'plain' as const]);
+    return directoryKeys(first, ...KEYS.filter((key) => key !== first));
   }
 
   writer(clock: Clock): SimLogWriter {
@@ -136,6 +164,21 @@ export function append(log: Log, replicaId: number, index: number, length = 100,
 
 export function indexes(entries: readonly RecoveredEntry[]): number[] {
   return entries.map((entry) => entry.index);
+}
+
+/** Takes all that is free away, as another program does that fills the disk. */
+export function fillDisk(world: World): void {
+  let used = 0;
+  for (const path of world.disk.paths()) {
+    const file = world.disk.blocking.open(path, 'read');
+    used += file.size();
+    file.close();
+  }
+  world.disk.capacityBytes = used;
+}
+
+export function upTo(last: number): number[] {
+  return Array.from({ length: last }, (_, i) => i + 1);
 }
 
 export function readFile(disk: SimDisk, path: string): Uint8Array {

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import type { Prng } from '../../src/base/prng.js';
+import { afterEach, test } from 'node:test';
+import { MUTATIONS, plantMutations } from '../../src/base/mutations.js';
+import { Prng } from '../../src/base/prng.js';
 import { readUint32, writeUint32 } from '../../src/base/bytes.js';
 import { PowerLoss } from '../sim/ports/power-loss.js';
-import { type Life, testSeeds, World } from './harness.js';
+import { keyPlanOf, type Life, testSeeds, World } from './harness.js';
+import { assertKeysAreKnown, MARK } from './keys-on-disk.js';
 
 const REPLICAS = 4;
 
@@ -24,6 +26,7 @@ const reached = {
   killed: 0,
   cleanEnd: 0,
   batchedWrites: 0,
+  keysRetired: 0,
 };
 
 /** What the log was given and what it promised, over any number of lives. */
@@ -109,6 +112,7 @@ class Model {
       const payload = new Uint8Array(length);
       this.prng.fill(payload);
       writeUint32(payload, 0, number);
+      payload.set(MARK.subarray(0, length - 4), 4);
       log.bytes.set(payload, at);
       this.entries.push({ number, replicaId, index, payload, sequence: Infinity });
       this.#nextIndex[replicaId] = index + 1;
@@ -200,12 +204,18 @@ function crashAt(world: World, operations: number): void {
 }
 
 async function run(seed: number): Promise<void> {
-  const world = new World(seed, { shortTransferProbability: seed % 3 === 0 ? 0.1 : 0 });
+  const world = new World(seed, { shortTransferProbability: seed % 3 === 0 ? 0.1 : 0 }, keyPlanOf(seed));
+  const images = new Prng(seed);
+  const checkKeys = ({ log }: Life): void => {
+    if (keyPlanOf(seed) !== 'none') assertKeysAreKnown(log, world.disk, images);
+  };
   const model = new Model(world);
   for (let lives = 4; lives > 0; lives--) {
     const { prng } = model;
     const life = start(model, (sequence) => model.durable(sequence));
     const segments = life.log.segmentCount;
+    const keys = life.log.bytesByKey.size;
+    checkKeys(life);
     if (prng.chance(0.7)) crashAt(world, prng.between(1, 250));
     for (let steps = prng.between(1, 60); steps > 0 && !world.disk.isOff; steps--) {
       model.append(life);
@@ -214,6 +224,8 @@ async function run(seed: number): Promise<void> {
       if (prng.chance(0.8)) life.log.release(life.log.durableSequence);
       if (prng.chance(0.15)) model.giveBack(life);
     }
+    checkKeys(life);
+    reached.keysRetired += keys - life.log.bytesByKey.size;
     reached.rotated += Math.max(0, life.log.segmentCount - segments);
     assert.deepEqual(life.failures, []);
     life.clock.stop();
@@ -241,13 +253,27 @@ async function run(seed: number): Promise<void> {
   start(model, () => undefined);
 }
 
-test('Rules torn-tail-or-corruption, recycled-bytes-stay-dead and sync-file-then-directory: whatever a crash leaves, each durable record is recovered in order and nothing is invented', async () => {
-  for (const seed of testSeeds(150)) {
+async function runSeeds(seeds: readonly number[]): Promise<void> {
+  for (const seed of seeds) {
     try {
       await run(seed);
     } catch (error) {
       throw new Error(`seed ${seed}: ${error instanceof Error ? error.stack : String(error)}`, { cause: error });
     }
   }
+}
+
+afterEach(() => plantMutations([]));
+
+test('Rules torn-tail-or-corruption, recycled-bytes-stay-dead, sync-file-then-directory and one-key-for-each-segment: whatever a crash leaves, each durable record is recovered in order, nothing is invented, and the log knows its keys', async () => {
+  await runSeeds(testSeeds(150));
   for (const [name, count] of Object.entries(reached)) assert.ok(count > 0, `${name} was never reached`);
 });
+
+for (const bug of ['log-old-spare-kept', 'log-old-segment-recycled', 'log-copied-in-plain'] as const) {
+  test(`the planted bug is found: ${MUTATIONS[bug]}`, async () => {
+    plantMutations([bug]);
+    const seeds = testSeeds(150).filter((seed) => keyPlanOf(seed) === 'changing');
+    await assert.rejects(runSeeds(seeds), /which the log does not name/);
+  });
+}

@@ -10,10 +10,10 @@ import {
   recordBodyBytes,
   writeRecordHeader,
 } from '../../src/log/format.js';
-import { recoverSegments } from '../../src/log/recovery.js';
+import { type LogRecoverySink, recoverSegments } from '../../src/log/recovery.js';
 import { DiskError } from '../../src/ports/disk.js';
 import type { SimDisk } from '../sim/ports/sim-disk.js';
-import { append, DIRECTORY, indexes, readFile, World, writeFile } from './harness.js';
+import { append, DIRECTORY, indexes, KEYRING, readFile, World, writeFile } from './harness.js';
 
 const SEGMENT_1 = `${DIRECTORY}/000001.log`;
 const SEGMENT_2 = `${DIRECTORY}/000002.log`;
@@ -45,11 +45,12 @@ async function smallLog(seed: number, end: 'clean' | 'killed'): Promise<World> {
  */
 function tryRecover(disk: SimDisk, segments: number[]): number[] | null {
   const found: number[] = [];
+  const sink: LogRecoverySink = {
+    entry: (_group, _replicaId, _term, index) => found.push(index),
+    hardState: () => undefined,
+  };
   try {
-    recoverSegments(disk.blocking, DIRECTORY, segments, null, {
-      entry: (_group, _replicaId, _term, index) => found.push(index),
-      hardState: () => undefined,
-    });
+    recoverSegments(disk.blocking, DIRECTORY, segments, null, sink, { keyring: KEYRING });
   } catch (error) {
     assert.ok(error instanceof CorruptionError, `a CorruptionError, found ${String(error)}`);
     assert.match(error.message, /\/data\/log\/00000\d\.log/);
@@ -228,7 +229,8 @@ test('a log of another format version is refused with a clear error', async () =
   writeFile(world.disk, SEGMENT_1, bytes);
   assert.throws(
     () => world.start(),
-    (error) => error instanceof CairnError && error.code === 'configuration' && /format 2, found 1/.test(error.message),
+    (error) =>
+      error instanceof CairnError && error.code === 'configuration' && /format 2 or 3, found 1/.test(error.message),
   );
 });
 

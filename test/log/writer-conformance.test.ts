@@ -11,8 +11,9 @@ import { NodeDisk } from '../../src/platform/node-disk.js';
 import { NodeRandom } from '../../src/platform/node-random.js';
 import type { Disk } from '../../src/ports/disk.js';
 import type { LogWriter } from '../../src/ports/log-writer.js';
+import { directoryKeys } from '../codec/test-keys.js';
 import { SimClock } from '../sim/ports/sim-clock.js';
-import { append, DIRECTORY, World } from './harness.js';
+import { append, DIRECTORY, KEYS, World } from './harness.js';
 
 /**
  * A place for a log and the means to run it: the same tests run on the thread and on its simulated
@@ -60,10 +61,16 @@ function simulatedGround(): Ground {
 
 const SIZES = { maxEntryBytes: 1000, segmentBytes: 64 * 1024, ringBytes: 16 * 1024 };
 
-async function open(ground: Ground, events: { durable: number[]; failures: Error[] }, found: number[]): Promise<Log> {
+async function open(
+  ground: Ground,
+  events: { durable: number[]; failures: Error[] },
+  found: number[],
+  more: Partial<LogOptions>,
+): Promise<Log> {
   return Log.open(
     {
       ...(await ground.options()),
+      ...more,
       ...SIZES,
       onDurable: (sequence) => events.durable.push(sequence),
       onFatal: (error) => events.failures.push(error),
@@ -85,9 +92,9 @@ for (const make of [realGround, simulatedGround]) {
     });
   };
 
-  conformance('what is sealed becomes durable, in order, and is found again', async (ground) => {
+  const writeAndRecover = async (ground: Ground, more: Partial<LogOptions>): Promise<void> => {
     const events = { durable: [] as number[], failures: [] as Error[] };
-    const log = await open(ground, events, []);
+    const log = await open(ground, events, [], more);
     for (let index = 1; index <= 600; index++) {
       while (!append(log, 1, index, 1 + (index % 300))) {
         await ground.run(log.whenDurable(log.seal()));
@@ -104,13 +111,19 @@ for (const make of [realGround, simulatedGround]) {
       [...events.durable].sort((a, b) => a - b),
     );
     const found: number[] = [];
-    const second = await open(ground, events, found);
+    const second = await open(ground, events, found, more);
     assert.deepEqual(
       found,
       Array.from({ length: 600 }, (_, i) => i + 1),
     );
     await ground.run(second.close());
-  });
+  };
+
+  conformance('what is sealed becomes durable, in order, and is found again', (ground) => writeAndRecover(ground, {}));
+
+  conformance('what is encrypted is found again', (ground) =>
+    writeAndRecover(ground, { keys: directoryKeys(...KEYS) }),
+  );
 
   conformance('a failed write is told once and ends it', async (ground) => {
     const events = { durable: [] as number[], failures: [] as Error[] };

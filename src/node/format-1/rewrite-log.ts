@@ -69,16 +69,9 @@ export function rewriteLog(log: OldLog, writer: SegmentWriter, expiries: ExpiryS
     },
   };
   try {
-    const { clockBound } = recoverSegments(
-      log.disk,
-      log.directory,
-      log.segments,
-      log.logId,
-      sink,
-      false,
-      0,
-      LOG_FORMAT,
-    );
+    const { clockBound } = recoverSegments(log.disk, log.directory, log.segments, log.logId, sink, {
+      formatVersion: LOG_FORMAT,
+    });
     writer.finish(clockBound);
   } finally {
     writer.close();

@@ -16,7 +16,7 @@ import type { RaftEnvironment } from '../../../src/raft/options.js';
 import { Raft } from '../../../src/raft/raft.js';
 import type { PersistRequest } from '../../../src/raft/ready.js';
 import { UncommittedBytes } from '../../../src/raft/uncommitted-bytes.js';
-import { DIRECTORY, type Life, testSeeds, World } from '../../log/harness.js';
+import { DIRECTORY, keyPlanOf, KEYRING, type Life, testSeeds, World } from '../../log/harness.js';
 import { FlippedRecord } from '../../sim/cluster/flipped-record.js';
 import { ScriptedLeaders } from '../../node/scripted-leaders.js';
 
@@ -44,7 +44,7 @@ class Model {
   #tokens = 0;
 
   constructor(seed: number) {
-    this.#world = new World(seed);
+    this.#world = new World(seed, {}, keyPlanOf(seed));
     this.#prng = this.#world.prng.fork();
     this.#leaders = GROUPS.map((group) => new ScriptedLeaders(group, this.#prng));
     this.#states = GROUPS.map((group) => emptyGroupState(group, 10 + group));
@@ -218,7 +218,7 @@ class Model {
         segments.toSorted((a, b) => a - b),
         null,
         recovery,
-        true,
+        { isRepairable: true, keyring: KEYRING },
       );
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;

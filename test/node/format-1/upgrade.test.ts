@@ -257,15 +257,10 @@ test('the upgraded log counts its votes and records, which a repair by other nod
   const last = logFiles(machine.disk.blocking, '/data', 'segment').at(-1)!;
   const counts: number[] = [];
   const sink = { entry: () => counts.push(0), hardState: () => undefined };
-  const { voteCount, recordCount } = recoverSegments(
-    machine.disk.blocking,
-    '/data/log',
-    [last - 1, last],
-    null,
-    sink,
-    true,
-    1024,
-  );
+  const { voteCount, recordCount } = recoverSegments(machine.disk.blocking, '/data/log', [last - 1, last], null, sink, {
+    isRepairable: true,
+    maxContentsBytes: 1024,
+  });
   assert.deepEqual({ voteCount, recordCount, entries: counts.length }, { voteCount: 4, recordCount: 1, entries: 6 });
 });
 

@@ -1,9 +1,12 @@
+import { crc32c } from '../../../src/codec/crc32c.js';
 import { ControlArea, WORD_STOP } from '../../../src/log/shared-area.js';
 import { WriteLoop } from '../../../src/log/write-loop.js';
 import type { Clock } from '../../../src/ports/clock.js';
 import type { SyncDisk } from '../../../src/ports/disk.js';
 import type { LogWriter, LogWriterJob } from '../../../src/ports/log-writer.js';
+import type { Random } from '../../../src/ports/random.js';
 import { PowerLoss } from './power-loss.js';
+import { SimRandom } from './sim-random.js';
 
 export interface SimLogWriterOptions {
   readonly disk: SyncDisk;
@@ -13,9 +16,17 @@ export interface SimLogWriterOptions {
    * by default.
    */
   readonly latencyMs?: () => number;
+  /** For nonces. By default a generator of its own, so that they disturb no other draws. */
+  readonly random?: Random;
 }
 
 const STALL_RETRY_MS = 1000;
+
+/** Seeded by the log's id and the time of the start. */
+function randomOfStart({ logId }: LogWriterJob, clock: Clock): Random {
+  const time = Float64Array.of(clock.wallMs(), clock.monotonicMs());
+  return new SimRandom(crc32c(new Uint8Array(time.buffer), crc32c(logId)));
+}
 
 /**
  * The log's thread, simulated by timers over a simulated disk. It runs the real write loop, one
@@ -37,11 +48,12 @@ export class SimLogWriter implements LogWriter {
   }
 
   start(job: LogWriterJob): void {
-    const { disk, clock } = this.#options;
+    const { disk, clock, random = randomOfStart(job, clock) } = this.#options;
     this.#words = new ControlArea(job.control).words;
     this.#loop = new WriteLoop(
       job,
       disk,
+      random,
       () => clock.monotonicMs(),
       () => {
         clock.setTimer(this.#latencyMs(), () => {
