@@ -3,6 +3,7 @@
 // runs a `BackupRun`. This file joins the two. It starts and stops the backup, reports its status
 // on any node, and has every node keep old versions until they are in the backup target.
 import { CairnError } from '../base/errors.js';
+import { PLAIN, type KeyId } from '../base/key-id.js';
 import type { Revision } from '../base/times.js';
 import type { ClusterContext } from '../cluster/context.js';
 import { everyWhenIdle, singletonJob, type JobRun, type SingletonJob } from '../cluster/jobs.js';
@@ -11,9 +12,11 @@ import type { Setting, Settings } from '../cluster/settings.js';
 import type { Timer } from '../ports/clock.js';
 import { randomHex } from '../ports/random.js';
 import type { Consumer, Consumers } from '../watch/consumer.js';
+import { BackupKeys, type BackupKeysOptions } from './backup-keys.js';
+import { EncryptedTarget } from './encrypted-target.js';
 import { settingsOf } from './format/settings.js';
-import { claim } from './ownership.js';
-import { BACKUP_PLAN, planAt, type BackupOptions, type BackupPlan } from './plan.js';
+import { claim, refuseOtherFiles } from './ownership.js';
+import { BACKUP_PLAN, keyIdOf, planAt, type BackupOptions, type BackupPlan } from './plan.js';
 import { BACKUP, type BackupRequest, type BackupResponse } from './requests.js';
 import { BackupRun, type BackupProgress, type BackupRunOptions } from './write/backup-run.js';
 import { LeasedTarget, refuseCopy } from './write/leased-target.js';
@@ -26,6 +29,7 @@ export interface BackupsOptions
   extends
     ClusterContext,
     Pick<TargetReachOptions, 'openTarget'>,
+    Pick<BackupKeysOptions, 'encryptionKeys'>,
     Pick<BackupRunOptions, 'clusterId' | 'service' | 'executor' | 'compressor'> {
   readonly settings: Settings;
   readonly consumers: Consumers;
@@ -38,6 +42,8 @@ export interface BackupStatus extends Omit<BackupOptions, 'settings' | 'version'
   readonly node: string | null;
   /** The store that the owner writes to. Null for a folder, and if it is not known. */
   readonly endpoint: string | null;
+  /** Nodes lack the key, or the backup is plain although this node is encrypted. */
+  readonly warning: string | null;
 }
 
 interface LeasedRun extends JobRun {
@@ -60,6 +66,7 @@ export class Backups {
   readonly #writers: Setting<BackupWriters>;
   readonly #rpc: RpcEndpoint<BackupRequest, BackupResponse>;
   readonly #reach: TargetReach;
+  readonly #keys: BackupKeys;
   /** The random id of this process, for the lease. */
   readonly #writer: string;
   /** The last process that an owner has reported as the holder of the lease. */
@@ -75,6 +82,7 @@ export class Backups {
     this.#writers = writers;
     this.#rpc = new RpcEndpoint(options, BACKUP, CALL_TIMEOUT_MS, (request, from) => this.handle(request, from));
     this.#reach = new TargetReach(options);
+    this.#keys = new BackupKeys(options);
     this.#writer = randomHex(options.random, ID_BYTES);
     this.consumer = options.consumers.add({
       name: 'backup',
@@ -93,7 +101,7 @@ export class Backups {
       name: 'backup',
       wanted: () => backups.#wanted,
       run: (plan) => backups.#run(plan),
-      canRunHere: (plan) => backups.#reach.find(plan),
+      canRunHere: (plan) => backups.#canRunHere(plan),
       status: (run, lastError) => backups.#statusHere(run, lastError),
       isFailing: ({ progress }) => progress?.state === 'trouble',
       call: (nodeId, request, timeoutMs) =>
@@ -107,7 +115,10 @@ export class Backups {
 
   start(): void {
     this.job.start();
-    this.#timer = everyWhenIdle(this.#options, POLL_INTERVAL_MS, () => this.#askForNewWriter());
+    this.#timer = everyWhenIdle(this.#options, POLL_INTERVAL_MS, () => {
+      this.#keys.logWarning(this.#wanted);
+      return this.#askForNewWriter();
+    });
   }
 
   close(): void {
@@ -123,6 +134,11 @@ export class Backups {
     return this.plan?.address ? this.plan : null;
   }
 
+  /** The key that every node needs for the backup. PLAIN if there is none. */
+  get keyId(): KeyId {
+    return keyIdOf(this.#wanted ?? {});
+  }
+
   /** The progress of this node's run. It is null if another node owns the job. */
   get progress(): BackupProgress | null {
     return this.job.duty?.run?.backup.progress ?? null;
@@ -130,6 +146,7 @@ export class Backups {
 
   /** Resolves when the target was reached and the plan is stored. `address` '' ends the backup. */
   async set(options: BackupOptions): Promise<void> {
+    if (options.address !== '') this.#keys.requireChoice(options);
     const plan = planAt(this.#options.features, options);
     await this.#plan.submit(this.#rpc, (epoch) => ({ kind: 'set', epoch, plan }) as const);
   }
@@ -137,9 +154,10 @@ export class Backups {
   async status(): Promise<BackupStatus | null> {
     const plan = await this.#plan.read();
     if (plan === null || plan.address === '') return null;
-    const { address, keep, baseEveryMs } = plan;
+    const { address, keep, baseEveryMs, key } = plan;
     const { progress, node = null, endpoint = plan.settings.endpoint ?? null } = await this.job.status();
-    return { address, keep, baseEveryMs, progress, node, endpoint };
+    const warning = await this.#keys.warningOf(plan);
+    return { address, keep, baseEveryMs, progress, node, endpoint, ...(key !== undefined && { key }), warning };
   }
 
   /** Serves a request of another node, or of this one if `from` is null. */
@@ -150,6 +168,7 @@ export class Backups {
       this.job.requireOwner(from ?? this.#options.nodeId);
       return { ...nothing, lease: await nextLease(this.#writers, request.writer, request.address, request.before) };
     }
+    if (request.kind === 'key') return { ...nothing, hasKey: this.#keys.has(request.keyId) };
     if (request.kind === 'progress') return (await this.job.handle(request))!;
     return (await this.job.handle({ kind: 'find', plan: { ...request.plan, id: request.id, epoch: 0 } })) ?? nothing;
   }
@@ -164,15 +183,26 @@ export class Backups {
     const { id, epoch } = (await this.#plan.compareAndSwap(knownEpoch, (current) => (current ? null : first)))!;
     // The operator should hear at once that the target can't be used.
     if (target !== null) {
-      await claim(target, { clusterId, id }).catch(refuse);
+      const owner = { clusterId, id, keyId: keyIdOf(plan) };
+      // This comes before the marker, which would bind the target to a key that can't be used.
+      if (owner.keyId !== PLAIN) await this.#keys.mustBeOnAllNodes(owner.keyId);
+      if (this.#keys.hasAny) await refuseOtherFiles(target, owner).catch(refuse);
+      await claim(target, owner).catch(refuse);
       await refuseCopy(target, (lease) => isOurs(this.#writers, lease)).catch(refuse);
       await this.#reach.mustBeFoundByOthers(plan, id);
     }
     return (await this.#plan.compareAndSwap(epoch, () => ({ ...plan, id, address: target?.address ?? '' })))!.epoch;
   }
 
+  async #canRunHere(plan: BackupPlan): Promise<void> {
+    this.#keys.keyOf(plan);
+    await this.#reach.find(plan);
+  }
+
   #run(plan: BackupPlan): LeasedRun {
-    const { host, clock, settings } = this.#options;
+    const { host, clock, random, settings, clusterId } = this.#options;
+    const key = this.#keys.keyOf(plan);
+    const owner = { clusterId, id: plan.id, keyId: keyIdOf(plan) };
     const target = this.#reach.open(plan);
     const lease = new LeasedTarget({
       target,
@@ -185,8 +215,9 @@ export class Backups {
     });
     const backup = new BackupRun({
       ...this.#options,
-      id: plan.id,
-      target: lease,
+      ...owner,
+      // The lease is checked after the encryption, right before the write.
+      target: key === null ? lease : new EncryptedTarget(lease, { owner, key, random, clock }),
       lease,
       keep: parseKeep(plan.keep)!,
       baseEveryMs: plan.baseEveryMs,

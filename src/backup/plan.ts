@@ -1,3 +1,5 @@
+import { CairnError } from '../base/errors.js';
+import { parseKeyName, type KeyId } from '../base/key-id.js';
 import { requireFeature, type Features } from '../base/versions.js';
 import { defineSetting, type SettingDefinition } from '../cluster/settings.js';
 import type { TargetSettings } from '../ports/backup-target.js';
@@ -22,13 +24,17 @@ export interface BackupPlan {
    * release 21ecdda does, so an upgrade changes neither the store nor the keys.
    */
   readonly version?: 2;
+  /** The id of the key that encrypts the files, or `plain`. Absent means plain, without a choice. */
+  readonly key?: string;
 }
 
 /** What an operator chooses. */
 export type BackupOptions = Omit<BackupPlan, 'epoch' | 'id'>;
 
 /** Returns the options as the cluster version lets them be stored. Throws `not_implemented`. */
-export function planAt(features: Features, options: BackupOptions): BackupOptions {
+export function planAt(features: Features, { key, ...options }: BackupOptions): BackupOptions {
+  if (key !== undefined && features.has('encrypted-backups')) return { ...options, key, version: 2 };
+  if (key !== undefined && key !== 'plain') requireFeature(features, 'encrypted-backups', 'an encrypted backup');
   if (features.has('backup-profiles')) return { ...options, version: 2 };
   const { addressing, ...settings } = options.settings;
   // The command passes the style of a profile on, also if it is the one that every release uses
@@ -38,11 +44,18 @@ export function planAt(features: Features, options: BackupOptions): BackupOption
   return { ...options, settings };
 }
 
+export function keyIdOf({ key = 'plain' }: Pick<BackupPlan, 'key'>): KeyId {
+  const id = parseKeyName(key);
+  // To take it for PLAIN would write in plain what was meant to be encrypted.
+  if (id === null) throw new CairnError('invalid_request', 'key: expected the id of a key or plain, found other text');
+  return id;
+}
+
 export const BACKUP_PLAN: SettingDefinition<BackupPlan> = defineSetting<BackupPlan>({
   name: 'backup',
   expected: 'the plan of a backup',
-  isValid: ({ id, address, keep, baseEveryMs }) =>
-    [id, address, keep].every((text) => typeof text === 'string') && baseEveryMs > 0,
+  isValid: ({ id, address, keep, baseEveryMs, key = 'plain' }) =>
+    [id, address, keep].every((text) => typeof text === 'string') && baseEveryMs > 0 && parseKeyName(key) !== null,
   defaults: { id: '' },
   // It has credentials, and a restored cluster must not write to the backup that it came from.
   backup: false,

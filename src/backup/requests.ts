@@ -1,3 +1,4 @@
+import type { KeyId } from '../base/key-id.js';
 import type { Revision } from '../base/times.js';
 import { jsonRpc } from '../cluster/leader-rpc.js';
 import { peerWire } from '../codec/peer-protocol.js';
@@ -13,6 +14,8 @@ export type BackupRequest =
   | { readonly kind: 'progress' }
   /** Any node looks for the backup with this id, and refuses with `backup_refused` if it can't. */
   | { readonly kind: 'find'; readonly id: string; readonly plan: BackupOptions }
+  /** Any node says whether it has the key with this id. It needs cluster version 11. */
+  | { readonly kind: 'key'; readonly keyId: KeyId }
   /**
    * The leader of the meta group stores the next lease of the job owner. It needs cluster version
    * 6.
@@ -20,7 +23,8 @@ export type BackupRequest =
   | { readonly kind: 'lease'; readonly writer: string; readonly address: string; readonly before: Lease | null };
 
 /**
- * `lease` is in the response to that request, and the other optional members in that to `progress`.
+ * `lease` and `hasKey` are in the responses to their requests, and the other optional members in
+ * that to `progress`.
  */
 export interface BackupResponse {
   readonly epoch: number;
@@ -34,6 +38,7 @@ export interface BackupResponse {
   /** The store that the owner writes to. Release 21ecdda does not send it. */
   readonly endpoint?: string | null;
   readonly lease?: Lease;
+  readonly hasKey?: boolean;
 }
 
 export const BACKUP: Rpc<BackupRequest, BackupResponse> = jsonRpc(
@@ -43,6 +48,7 @@ export const BACKUP: Rpc<BackupRequest, BackupResponse> = jsonRpc(
     set: ({ plan, epoch }) => typeof plan.address === 'string' && Number.isSafeInteger(epoch),
     progress: () => true,
     find: ({ plan, id }) => typeof plan.address === 'string' && typeof id === 'string',
+    key: ({ keyId }) => Number.isSafeInteger(keyId),
     lease: ({ writer, address, before }) =>
       typeof writer === 'string' && typeof address === 'string' && (before === null || isLease(before)),
   },

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { planRestore } from '../../src/backup/restore/restore-plan.js';
-import { clusterOf } from '../../src/backup/ownership.js';
+import { ownerOf } from '../../src/backup/ownership.js';
 import { MemoryBackup, put } from './backup-fixture.js';
 
 test('a plan has the newest complete full backup at or below the revision and the changes from there on', async () => {
@@ -135,14 +135,14 @@ test('when a part of a full backup is missing, an earlier full backup and its ch
 
 test('a target without a backup, or with one of another version, is refused', async () => {
   const target = new MemoryBackup();
-  assert.equal(await clusterOf(target), 'c1');
+  assert.equal((await ownerOf(target)).clusterId, 'c1');
   // As an earlier version wrote it.
   await target.write('cairn-backup.json', Buffer.from('{"version":1,"clusterId":"c0"}'));
-  assert.equal(await clusterOf(target), 'c0');
+  assert.equal((await ownerOf(target)).clusterId, 'c0');
   await target.write('cairn-backup.json', Buffer.from('{"version":2,"clusterId":"c1","id":"b1"}'));
-  await assert.rejects(clusterOf(target), /expected version 1 and the id of a cluster, found "\{\\"version\\":2/);
+  await assert.rejects(ownerOf(target), /version 1 or version 2 with a key, found "\{\\"version\\":2/);
   await target.write('cairn-backup.json', Buffer.from('{"vers'));
-  await assert.rejects(clusterOf(target), /cairn-backup\.json: expected version 1 and .*, found "\{\\"vers"/);
+  await assert.rejects(ownerOf(target), /cairn-backup\.json: expected the id of .*, found "\{\\"vers"/);
   await target.remove('cairn-backup.json');
-  await assert.rejects(clusterOf(target), /memory has no backup: no file cairn-backup\.json/);
+  await assert.rejects(ownerOf(target), /memory has no backup: no file cairn-backup\.json/);
 });

@@ -6,6 +6,8 @@ import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { json } from 'node:stream/consumers';
 import { test } from 'node:test';
+import { keyLine } from '../../src/codec/encryption-keys.js';
+import { testKey } from '../codec/test-keys.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
 import { WatchedNode } from '../node/watched-node.js';
 import { BUCKET, CREDENTIALS, REGION, S3Server } from '../platform/backup/s3-server.js';
@@ -72,6 +74,29 @@ test('the store of the shell does not matter for a folder', async (t) => {
   const { code, err } = await backup({ AWS_ENDPOINT_URL: 'no URL' }, 'start', temporaryDirectory(t));
   assert.equal(code, 0, err);
   await backup({}, 'stop');
+});
+
+test('a key that the node lacks is refused, and leaves the target empty', async (t) => {
+  const folder = temporaryDirectory(t);
+  const { code, err } = await backup({}, 'start', folder, '--key', '3fa94c21');
+  assert.match(err, /every node needs key 3fa94c21 to run the backup, and node \S+ lacks it/);
+  assert.notEqual(code, 0);
+  assert.deepEqual(fs.readdirSync(folder), []);
+});
+
+test('a key in place of its id is refused, and not repeated', async (t) => {
+  const [address, key] = [temporaryDirectory(t), keyLine(testKey(1))];
+  const { code, err } = await backup({}, 'start', address, '--key', key);
+  const response = await fetch(`http://127.0.0.1:${node.running.managementPort}/api/v1/backup`, {
+    method: 'PUT',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ address, key }),
+  });
+  assert.deepEqual([code, response.status], [2, 400]);
+  for (const text of [err, await response.text()]) {
+    assert.match(text, /expected the id of a key/);
+    assert.ok(!text.includes(key.slice(10, 20)), text);
+  }
 });
 
 test('a command that finds no credentials ends as for wrong usage', async (t) => {

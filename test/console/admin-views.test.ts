@@ -137,7 +137,9 @@ test('schemas, backups and access in the console', { skip: NO_BROWSER }, async (
     await dialog.getByLabel('Target').fill('s3://backups/shop');
     await dialog.getByLabel('Access key ID').fill('AKID');
     await dialog.getByLabel('Secret access key').fill('top-secret');
+    await dialog.getByLabel('Encryption key').fill('3fa94c21');
     const code = await codeInDialog();
+    assert.match(code, /--key 3fa94c21 /);
     assert.match(code, /--access-key-id AKID --secret-key-file/);
     assert.doesNotMatch(code, /top-secret/);
     await dialog.getByLabel('Target').fill(backupFolder);
@@ -145,6 +147,9 @@ test('schemas, backups and access in the console', { skip: NO_BROWSER }, async (
     await button('Start', dialog).click();
     await dialog.getByRole('alert').getByText('for example 7d,4w,12m').waitFor();
     await dialog.getByLabel('Keep').fill('2d');
+    await button('Start', dialog).click();
+    await dialog.getByRole('alert').getByText('every node needs key 3fa94c21').waitFor();
+    await dialog.getByLabel('Encryption key').fill('');
     await confirm('Start');
     await page.getByText(/^Everything up to .* can be restored\./).waitFor();
     const { address, keep } = (await read('backup')) as { address: string; keep: string };

@@ -1,3 +1,4 @@
+import { CairnError } from '../../base/errors.js';
 import type { BackupTarget } from '../../ports/backup-target.js';
 import { SETTINGS, settingsName } from '../format/names.js';
 
@@ -60,7 +61,13 @@ export class SettingsCopier {
   /** By another process, or before the last start. */
   async #lastCopied(): Promise<{ readonly name: string; readonly text: string } | null> {
     const last = (await this.#target.list(SETTINGS)).at(-1);
-    const bytes = last === undefined ? null : await this.#target.read(last.name);
+    const bytes = last === undefined ? null : await this.#target.read(last.name).catch(nullIfDamaged);
     return bytes === null ? null : { name: last!.name, text: Buffer.from(bytes).toString() };
   }
+}
+
+/** An encrypted file that is damaged can't be read at all. A new file must follow it. */
+function nullIfDamaged(error: unknown): null {
+  if (error instanceof CairnError && error.code === 'corruption') return null;
+  throw error;
 }

@@ -8,6 +8,9 @@ export interface Backup extends BackupStatus {
   readonly baseEverySeconds?: number;
   /** The node that runs the backup. */
   readonly node?: string | null;
+  /** The id of the key, or `plain`. Absent means plain. */
+  readonly key?: string;
+  readonly warning?: string;
 }
 
 /** What is missing, the nodes take from their defaults and their environment. */
@@ -15,6 +18,7 @@ export interface BackupPlan {
   readonly address: string;
   readonly keep?: string;
   readonly baseEvery?: string;
+  readonly key?: string;
   readonly endpoint?: string;
   readonly region?: string;
   readonly addressing?: string;
@@ -23,6 +27,10 @@ export interface BackupPlan {
 }
 
 export const BACKUP = '/api/v1/backup';
+
+export function isEncrypted({ key = 'plain' }: Backup): boolean {
+  return key !== 'plain';
+}
 
 export async function startBackup(plan: BackupPlan): Promise<void> {
   await request('PUT', BACKUP, { body: JSON.stringify(plan) });

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { readBackupPlan, stopBackup, type Backup } from '../api/backup.js';
+import { isEncrypted, readBackupPlan, stopBackup, type Backup } from '../api/backup.js';
 import { clusterNow } from '../api/instants.js';
 import { isLoginNeeded } from '../api/request.js';
 import { sentenceOf } from '../cluster/backup-state.js';
@@ -72,6 +72,7 @@ export function BackupsView(): JSX.Element {
           {backup.trouble}
         </p>
       )}
+      {backup.warning !== undefined && <p class="warning">{backup.warning}</p>}
       {address !== null && <Plan backup={backup} />}
       <RestoreCommands backup={backup} />
       {dialog === 'start' && <StartDialog backup={backup} blocked={blocked} onStarted={again} onClose={close} />}
@@ -108,6 +109,7 @@ function Plan({ backup }: { readonly backup: Backup }): JSX.Element {
   const facts = [
     ['Target', address],
     ['Endpoint', endpoint],
+    ['Encryption', isEncrypted(backup) ? `key ${backup.key}` : 'none'],
     ['Keeps', keep],
     ['Full backup every', baseEverySeconds === undefined ? null : duration(baseEverySeconds * 1000)],
     ['Runs on', node],

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Backup } from '../api/backup.js';
+import { isEncrypted, type Backup } from '../api/backup.js';
 import { backupFilesCommand } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
 import { Checkbox, Field, Select } from '../parts/fields.js';
@@ -27,12 +27,14 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
   const timeMs = new Date(time).getTime();
   const to = Number.isNaN(timeMs) ? 'newest' : new Date(timeMs).toISOString();
   const untilMs = Date.parse(backup.restorableUntil ?? '');
+  const keys = { 'key-file': isEncrypted(backup) && 'KEY_FILE' };
   const restore = backupFilesCommand('restore', target, backup.endpoint, {
     to,
     prefix: scope === 'prefix' && (prefix || 'PREFIX'),
     all: scope === 'all',
     'with-users': scope !== 'prefix' && hasUsers,
     'dry-run': isDryRun,
+    ...keys,
     url: scope === 'new' ? 'NEW_CLUSTER_URL' : location.origin,
   });
   return (
@@ -79,6 +81,8 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
           )}
           <p class="note">
             Run it on a machine that can read the target. It writes to the cluster that <code>--url</code> names.
+            {isEncrypted(backup) && ` KEY_FILE is a file that has key ${backup.key}.`}
+            {backup.address === null && ' For an encrypted backup, add --key-file.'}
           </p>
         </div>
       </section>
@@ -86,10 +90,13 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
         <h2 id="files-title">Check the files</h2>
         <div class="card-body">
           <p>List all times that can be restored:</p>
-          <Code text={backupFilesCommand('backup list', target, backup.endpoint)} label="Copy the command to list" />
+          <Code
+            text={backupFilesCommand('backup list', target, backup.endpoint, keys)}
+            label="Copy the command to list"
+          />
           <p>Restore into a temporary node, and compare counts and checksums:</p>
           <Code
-            text={backupFilesCommand('backup verify', target, backup.endpoint)}
+            text={backupFilesCommand('backup verify', target, backup.endpoint, keys)}
             label="Copy the command to verify"
           />
         </div>

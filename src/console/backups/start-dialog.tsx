@@ -21,11 +21,17 @@ const UNITS = [
   ['m', 60],
 ] as const;
 
-/** What the node tells of the plan. It does not tell the region, the addressing and the keys. */
-export function planOf({ address, endpoint, keep = '7d,4w,12m', baseEverySeconds = 86_400 }: Backup): BackupPlan {
+/** What the node tells of the plan. It does not tell the region, the addressing and the credentials. */
+export function planOf({ address, endpoint, key, keep = '7d,4w,12m', baseEverySeconds = 86_400 }: Backup): BackupPlan {
   const [unit, seconds] = UNITS.find(([, each]) => baseEverySeconds % each === 0) ?? ['s', 1];
   const baseEvery = `${baseEverySeconds / seconds}${unit}`;
-  return { address: address ?? '', keep, baseEvery, ...(endpoint !== undefined && { endpoint }) };
+  return {
+    address: address ?? '',
+    keep,
+    baseEvery,
+    ...(key !== undefined && { key }),
+    ...(endpoint !== undefined && { endpoint }),
+  };
 }
 
 export function StartDialog({ backup, blocked, onStarted, onClose }: StartDialogProps): JSX.Element {
@@ -73,6 +79,11 @@ export function StartDialog({ backup, blocked, onStarted, onClose }: StartDialog
         hint="7d,4w,12m keeps every second of 7 days, then a full backup for each of 4 weeks and 12 months."
       />
       <Field label="Full backup every" {...field('baseEvery')} />
+      <Field
+        label="Encryption key"
+        {...field('key')}
+        hint="The id of a key that all nodes have (cairn key status shows it), or plain. Encrypted nodes need one of the two. A target keeps its key."
+      />
       {isS3(wanted.address) && (
         <>
           <Field
@@ -96,7 +107,7 @@ export function StartDialog({ backup, blocked, onStarted, onClose }: StartDialog
             label="Secret access key"
             type="password"
             {...field('secretAccessKey')}
-            hint="All nodes store it unencrypted. Prefer a role, or a key that reaches only this bucket."
+            hint="All nodes store it, in plain unless they are encrypted. Prefer a role, or a key that reaches only this bucket."
           />
         </>
       )}
@@ -109,13 +120,14 @@ function isS3(address: string): boolean {
 }
 
 /** Without the empty fields, and without those that the form does not show for this target. */
-function filledIn({ address, keep, baseEvery, ...store }: BackupPlan): BackupPlan {
-  const fields = Object.entries({ keep, baseEvery, ...(isS3(address.trim()) && store) });
+function filledIn({ address, keep, baseEvery, key, ...store }: BackupPlan): BackupPlan {
+  const fields = Object.entries({ keep, baseEvery, key, ...(isS3(address.trim()) && store) });
   const filled = fields.map(([name, value = '']) => [name, value.trim()] as const).filter(([, value]) => value !== '');
   return { address: address.trim(), ...Object.fromEntries(filled) };
 }
 
-function whyNotStarted({ address, accessKeyId, secretAccessKey }: BackupPlan): string | null {
+function whyNotStarted({ address, key = 'plain', accessKeyId, secretAccessKey }: BackupPlan): string | null {
   if (!/^(?:\/|s3:\/\/.|file:\/\/\/)/.test(address)) return 'Type a target first: s3://bucket/prefix or /folder';
+  if (!/^(?:[0-9a-f]{8}|plain)$/.test(key)) return 'Type the id of the encryption key, 8 hex digits, and not the key';
   return (accessKeyId === undefined) === (secretAccessKey === undefined) ? null : 'Give both parts of the key, or none';
 }

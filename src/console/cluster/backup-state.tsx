@@ -15,6 +15,7 @@ export function BackupState(): JSX.Element | null {
       <h2 id="backup-title">Backup {value.address !== null && <small>in {value.address}</small>}</h2>
       <p class="note">{sentenceOf(value, Date.now())}</p>
       {typeof value.trouble === 'string' && <p class="note warning">{value.trouble}</p>}
+      {value.warning !== undefined && <p class="note warning">{value.warning}</p>}
     </section>
   );
 }

@@ -134,15 +134,16 @@ export function backupStatusSnippets(): Snippets {
 }
 
 export function startBackupSnippets(plan: Omit<BackupPlan, 'secretAccessKey'>): Snippets {
-  const { keep, baseEvery, region, addressing, accessKeyId } = plan;
+  const { keep, baseEvery, key, region, addressing, accessKeyId } = plan;
   const [address, endpoint] = [withoutLogin(plan.address), plan.endpoint && withoutLogin(plan.endpoint)];
-  const body = JSON.stringify({ address, keep, baseEvery, endpoint, region, addressing, accessKeyId });
+  const body = JSON.stringify({ address, keep, baseEvery, key, endpoint, region, addressing, accessKeyId });
   const hasKey = accessKeyId !== undefined;
   return snippets(
     { method: 'PUT', path: BACKUP, body, secrets: hasKey ? { secretAccessKey: 'AWS_SECRET_ACCESS_KEY' } : {} },
     manage('backup start', [address], {
       keep,
       'base-every': baseEvery,
+      key,
       's3-endpoint': endpoint,
       's3-region': region,
       's3-addressing': addressing,

@@ -165,7 +165,15 @@ test('nobody becomes an administrator without the token of a data directory, and
 });
 
 test('the first administrator is told where a backup goes that a stranger may have begun', async (t) => {
-  const status = { address: '/elsewhere', keep: '7d', baseEveryMs: 1, node: null, endpoint: null, progress: null };
+  const status = {
+    address: '/elsewhere',
+    keep: '7d',
+    baseEveryMs: 1,
+    node: null,
+    endpoint: null,
+    warning: null,
+    progress: null,
+  };
   const api = await startApi(t, { accessCalls: memoryAccess(), backupStatus: async () => status });
   const response = await fetch(`http://127.0.0.1:${api.managementPort}/api/v1/auth/init`, {
     method: 'POST',

@@ -2,6 +2,7 @@ import type { Backups } from '../../../backup/backups.js';
 import type { BackupOptions } from '../../../backup/plan.js';
 import { parseKeep } from '../../../backup/write/retention.js';
 import { CairnError } from '../../../base/errors.js';
+import { parseKeyName } from '../../../base/key-id.js';
 import { secondsOrDurationToMs } from '../../../base/times.js';
 import type { Exchange } from '../../http/exchange.js';
 import type { JsonMembers } from '../../http/request/json-members.js';
@@ -21,18 +22,23 @@ const statusSchema: Schema = object(
     endpoint: { ...string, description: 'for S3: the store that the node writes to' },
     keep: string,
     baseEverySeconds: integer,
+    key: { ...string, description: 'the id of the key that encrypts the files, or plain; absent: plain by default' },
     node: { type: ['string', 'null'], description: 'the node that keeps the backup now' },
     state: { enum: ['starting', 'copying', 'following', 'trouble'] },
     restorableUntil: { type: ['string', 'null'], format: 'date-time' },
     copiedKeys: { ...integer, description: 'of the base that is being copied' },
     trouble: { type: ['string', 'null'] },
+    warning: { ...string, description: 'nodes lack the key, or the backup is plain although this node is encrypted' },
   },
   ['address'],
 );
 const responses: Schema = {
   200: described('the backup now', statusSchema),
   400: problem('invalid_request, invalid_json'),
-  409: problem('backup_refused: the place can not be used, or another cluster has its backup there'),
+  409: problem(
+    'backup_refused: the place can not be used, or has the backup of another cluster or key; a node lacks the key; an encrypted node got no key',
+  ),
+  501: problem('not_implemented: the cluster version is too low for a key or an addressing style'),
   503: problem('unavailable: the cluster map has no leader'),
 };
 
@@ -49,6 +55,11 @@ const plan = object(
       examples: [DEFAULT_KEEP],
     },
     baseEvery: { ...duration, description: 'time between two whole copies', examples: [DEFAULT_FULL_EVERY] },
+    key: {
+      ...string,
+      description: 'the id of a key that all nodes have, or plain; required on an encrypted node',
+      examples: ['plain'],
+    },
     endpoint: {
       ...string,
       description: 'this and the next: for S3; without them the environment of the nodes counts',
@@ -107,14 +118,24 @@ function optionsOf(members: JsonMembers): BackupOptions {
     const value = members.value(name);
     return [name, name === 'baseEvery' && typeof value === 'number' ? String(value) : members.text(name)];
   });
-  const { address = '', keep = DEFAULT_KEEP, baseEvery = DEFAULT_FULL_EVERY, ...settings } = Object.fromEntries(texts);
+  const {
+    address = '',
+    keep = DEFAULT_KEEP,
+    baseEvery = DEFAULT_FULL_EVERY,
+    key,
+    ...settings
+  } = Object.fromEntries(texts);
   // Each node would resolve a relative path in its own way.
   if (!/^(?:\/|s3:\/\/|file:\/\/\/)/.test(address)) throw members.wrong('address', 's3://bucket/prefix or /folder');
   if (parseKeep(keep) === null) throw members.wrong('keep', `for example ${DEFAULT_KEEP}`);
   const baseEveryMs = secondsOrDurationToMs(baseEvery);
   if (!(baseEveryMs >= MIN_FULL_EVERY_MS))
     throw members.wrong('baseEvery', 'a duration of at least 1m, for example 1d');
-  return { address, settings, keep, baseEveryMs };
+  if (key !== undefined && parseKeyName(key) === null) {
+    // It is not quoted, as it may be the key itself.
+    throw new CairnError('invalid_request', 'key: expected the id of a key (8 hex digits) or plain, found other text');
+  }
+  return { address, settings, keep, baseEveryMs, ...(key !== undefined && { key }) };
 }
 
 async function set(backups: BackupCalls, exchange: Exchange, options: BackupOptions): Promise<object> {
@@ -122,7 +143,10 @@ async function set(backups: BackupCalls, exchange: Exchange, options: BackupOpti
   const { context, identity, address, requestId } = exchange;
   const by = { user: identity?.user ?? null, address, requestId };
   const { endpoint } = options.settings;
-  context.logger.info({ backup: options.address || null, endpoint, ...by }, 'the backup was changed');
+  context.logger.info(
+    { backup: options.address || null, endpoint, keyId: options.key, ...by },
+    'the backup was changed',
+  );
   return statusOf(backups);
 }
 
@@ -135,8 +159,10 @@ async function statusOf(backups: BackupCalls): Promise<object> {
     endpoint: status.endpoint ?? undefined,
     keep: status.keep,
     baseEverySeconds: status.baseEveryMs / 1000,
+    key: status.key,
     node: status.node,
     ...progress,
+    warning: status.warning ?? undefined,
     restorableUntil: restorableUntilMs === null ? null : new Date(restorableUntilMs).toISOString(),
   };
 }

@@ -1,17 +1,20 @@
 import type { Command } from 'commander';
 import { bytesIn, listBackup } from '../../../backup/format/names.js';
 import { DEFAULT_KEEP, parseKeep, prune, pruningMs } from '../../../backup/write/retention.js';
+import { keyName, PLAIN } from '../../../base/key-id.js';
 import { revisionToMs } from '../../../base/times.js';
-import { addTargetOptions, openBackup, type BackupTargetOptions } from './backup-target.js';
+import { addTargetOptions, openBackup, type OpenOptions } from './backup-target.js';
 import { addClusterBackup } from './cluster-backup.js';
+import { decryptBackup } from './decrypt-backup.js';
+import { addKeyOptions } from './key-options.js';
 import { verifyBackup, type VerifyOptions } from './verify-backup.js';
 import { addOutputOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
 import { say, table, timeOf, write, type Terminal } from '../../terminal/output.js';
 import { toOption } from './restore-command.js';
 
-type ListOptions = BackupTargetOptions & OutputOptions;
-type PruneOptions = BackupTargetOptions & { readonly keep: string; readonly dryRun?: true };
+type ListOptions = OpenOptions & OutputOptions;
+type PruneOptions = OpenOptions & { readonly keep: string; readonly dryRun?: true };
 
 export function defineBackup(backup: Command, terminal: Terminal): void {
   backup.addHelpText(
@@ -24,11 +27,13 @@ Examples:
   cairn backup status                            up to which second it reaches
   cairn backup list s3://backups/shop            which times can be restored
   cairn backup verify s3://backups/shop          restore it into a temporary node, and compare
-  cairn backup prune /mnt/backup --keep 7d,4w,12m`,
+  cairn backup prune /mnt/backup --keep 7d,4w,12m
+  cairn backup start /mnt/backup --key 3fa94c21  encrypted, with a key that all nodes have
+  cairn backup decrypt /mnt/backup ./plain --key-file /etc/cairn/keys`,
   );
   addClusterBackup(backup, terminal);
   const add = (name: string, description: string): Command =>
-    addTargetOptions(backup.command(`${name} <target>`).description(description));
+    addKeyOptions(addTargetOptions(backup.command(`${name} <target>`).description(description)));
   addOutputOption(add('list', 'print the times that can be restored, and the full backups'), 'table').action(
     (name: string, options: ListOptions) => list(terminal, name, options),
   );
@@ -43,17 +48,21 @@ Examples:
     )
     .option('--dry-run', 'tell how much would be deleted, and change nothing')
     .action((name: string, options: PruneOptions) => runPrune(terminal, name, options));
+  add('decrypt', 'copy an encrypted backup to a new or empty folder, in plain')
+    .argument('<folder>')
+    .action((name: string, folder: string, options: OpenOptions) => decryptBackup(terminal, name, folder, options));
 }
 
 async function list(terminal: Terminal, name: string, options: ListOptions): Promise<void> {
-  const { target, clusterId } = await openBackup(terminal, name, options);
+  const { target, clusterId, keyId = PLAIN } = await openBackup(terminal, name, options);
   const { fullBackups, changes, spans } = await listBackup(target);
   const restorable = spans.map(({ from, to }) => ({ from: timeOf(from), to: timeOf(to) }));
   const bases = fullBackups.map(({ revision, isComplete, parts }) => {
     return { time: timeOf(revision), revision, whole: isComplete, bytes: bytesIn(parts) };
   });
   if (options.output === 'json') {
-    const answer = { clusterId, restorable, bases, changes: { files: changes.length, bytes: bytesIn(changes) } };
+    const key = keyId === PLAIN ? undefined : keyName(keyId);
+    const answer = { clusterId, key, restorable, bases, changes: { files: changes.length, bytes: bytesIn(changes) } };
     return write(terminal, `${JSON.stringify(answer)}\n`);
   }
   const spanRows = restorable.map(({ from, to }) => [from, to]);
@@ -64,6 +73,7 @@ async function list(terminal: Terminal, name: string, options: ListOptions): Pro
   await write(terminal, table(['RESTORABLE FROM', 'TO'], spanRows));
   await write(terminal, `\n${table(['BASE', 'REVISION', 'SIZE', ''], fullRows)}`);
   await write(terminal, `\n${changes.length} files of changes, ${sizeText(bytesIn(changes))}\n`);
+  if (keyId !== PLAIN) await write(terminal, `encrypted with key ${keyName(keyId)}\n`);
   if (spans.length === 0) say(terminal, 'nothing can be restored yet: no full backup is complete');
 }
 

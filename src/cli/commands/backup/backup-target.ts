@@ -1,23 +1,34 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { Option, type Command } from 'commander';
+import { EncryptedTarget } from '../../../backup/encrypted-target.js';
 import { MARKER } from '../../../backup/format/names.js';
-import { clusterOf } from '../../../backup/ownership.js';
+import { ownerOf, type Owner } from '../../../backup/ownership.js';
 import { AwsProfile } from '../../../platform/backup/aws-profile.js';
 import { GzipCompressor } from '../../../platform/backup/compressor.js';
 import { openTarget } from '../../../platform/backup/open-target.js';
 import { locate, type S3Location } from '../../../platform/backup/s3-address.js';
 import { NodeClock } from '../../../platform/node-clock.js';
+import { NodeRandom } from '../../../platform/node-random.js';
 import { CairnError } from '../../../base/errors.js';
 import { UsageError } from '../../exit-code.js';
-import type { Terminal } from '../../terminal/output.js';
+import { warn, type Terminal } from '../../terminal/output.js';
 import type { BackupTarget, Compressor } from '../../../ports/backup-target.js';
+import { givenKeys, keyOfBackup, type KeyOptions } from './key-options.js';
 
 /** The options of every command that names a backup. Secrets don't belong on a command line. */
 export interface BackupTargetOptions {
   readonly s3Endpoint?: string;
   readonly s3Region?: string;
   readonly s3Addressing?: string;
+}
+
+export type OpenOptions = BackupTargetOptions & KeyOptions;
+
+export interface OpenBackup extends Owner {
+  /** It decrypts the files of an encrypted backup. */
+  readonly target: BackupTarget;
+  readonly compressor: Compressor;
 }
 
 export function addTargetOptions(command: Command): Command {
@@ -34,16 +45,21 @@ export function targetNamed(text: string): boolean {
   return /^(s3|file):\/\//i.test(text) || existsSync(path.join(text, MARKER));
 }
 
-/** Rejects with a UsageError for wrong options, and with `configuration` if there is no backup. */
-export async function openBackup(
-  { environment }: Terminal,
-  address: string,
-  options: BackupTargetOptions,
-): Promise<{ readonly target: BackupTarget; readonly compressor: Compressor; readonly clusterId: string }> {
+/** Rejects with a UsageError for wrong options or keys, and with `configuration` if there is no backup. */
+export async function openBackup(terminal: Terminal, address: string, options: OpenOptions): Promise<OpenBackup> {
+  const keys = await givenKeys(terminal, options).catch(throwAsUsage);
   // While a request waits to be tried again, nothing else keeps the command running.
   const clock = new NodeClock({ keepsAlive: true });
-  const target = asUsage(() => openTarget(address, givenLocation(options), environment, clock));
-  return { target, compressor: new GzipCompressor(), clusterId: await clusterOf(target) };
+  const target = asUsage(() => openTarget(address, givenLocation(options), terminal.environment, clock));
+  const owner = await ownerOf(target);
+  const backup = { ...owner, target, compressor: new GzipCompressor() };
+  if (owner.keyId === undefined) {
+    // Whoever can write to the target could have put plain files in place of the encrypted ones.
+    if (keys !== undefined) warn(terminal, `${target.address} is not encrypted, so no key vouches for its files`);
+    return backup;
+  }
+  const key = keyOfBackup(target.address, owner.keyId, keys);
+  return { ...backup, target: new EncryptedTarget(target, { owner, key, random: new NodeRandom(), clock }) };
 }
 
 /**
@@ -70,7 +86,10 @@ function asUsage<T>(work: () => T): T {
   try {
     return work();
   } catch (error) {
-    if (error instanceof CairnError) throw new UsageError(error.message, { cause: error });
-    throw error;
+    throwAsUsage(error);
   }
+}
+
+function throwAsUsage(error: unknown): never {
+  throw error instanceof CairnError ? new UsageError(error.message, { cause: error }) : error;
 }

@@ -1,9 +1,10 @@
 import path from 'node:path';
 import type { Command } from 'commander';
+import { parseKeyName } from '../../../base/key-id.js';
 import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
 import { DEFAULT_KEEP } from '../../../backup/write/retention.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
-import { EXIT_CODES, SaidError } from '../../exit-code.js';
+import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
 import { say, warn, write, type Terminal } from '../../terminal/output.js';
 import { readToken } from '../../connect/token-option.js';
 import { addTargetOptions, locationForNodes, targetText, type BackupTargetOptions } from './backup-target.js';
@@ -12,6 +13,7 @@ type StartOptions = ManagementOptions &
   BackupTargetOptions & {
     readonly keep: string;
     readonly baseEvery: string;
+    readonly key?: string;
     readonly accessKeyId?: string;
     readonly secretKeyFile?: string;
   };
@@ -21,6 +23,8 @@ interface Status {
   /** Release 21ecdda does not send `endpoint`. */
   readonly endpoint?: string;
   readonly node?: string | null;
+  readonly key?: string;
+  readonly warning?: string;
   readonly state: 'starting' | 'copying' | 'following' | 'trouble';
   readonly restorableUntil: string | null;
   readonly copiedKeys: number;
@@ -44,8 +48,9 @@ export function addClusterBackup(backup: Command, terminal: Terminal): void {
       DEFAULT_KEEP,
     )
     .option('--base-every <duration>', 'time between two full backups', '1d')
+    .option('--key <id>', 'encrypt with this key of the nodes (see `cairn key status`), or plain')
     .option('--access-key-id <id>', 'without it, each node takes its own variables, ~/.aws or role')
-    .option('--secret-key-file <file>', 'file with the secret of that key; all nodes store it unencrypted')
+    .option('--secret-key-file <file>', 'file with the secret of that key; all nodes store it in their data directory')
     .action((target: string, options: StartOptions) => start(terminal, target, options));
   add('status', 'show up to which second everything can be restored; fails without a backup or with trouble').action(
     async (options: ManagementOptions) => {
@@ -63,13 +68,18 @@ export function addClusterBackup(backup: Command, terminal: Terminal): void {
 }
 
 async function start(terminal: Terminal, target: string, options: StartOptions): Promise<void> {
-  const { keep, baseEvery, accessKeyId, secretKeyFile } = options;
+  const { keep, baseEvery, key, accessKeyId, secretKeyFile } = options;
+  if (key !== undefined && parseKeyName(key) === null) {
+    // It is neither quoted nor sent, as it may be the key itself.
+    const expected = 'the id of a key (8 hex digits, see `cairn key status`) or plain';
+    throw new UsageError(`--key: expected ${expected}, found other text`);
+  }
   const secretAccessKey = secretKeyFile === undefined ? undefined : readToken(secretKeyFile, '--secret-key-file');
   // A node has another working directory.
   const address = /^[a-z0-9]+:\/\//i.test(target) ? target : path.resolve(target);
   const location = locationForNodes(terminal, address, options);
   const addressing = options.s3Addressing ?? (await styleOfProfile(terminal, options, location.addressing));
-  const wanted = { address, keep, baseEvery, ...location, addressing, accessKeyId, secretAccessKey };
+  const wanted = { address, keep, baseEvery, key, ...location, addressing, accessKeyId, secretAccessKey };
   const status = await callManagement<Status>(options, 'PUT', PATH, wanted).catch(blameNodes);
   if (options.output === 'json' || status.state !== 'starting') await show(terminal, options, status);
   const endpoint = status.endpoint ?? location.endpoint;
@@ -106,9 +116,11 @@ async function styleOfProfile(
 
 async function show(terminal: Terminal, { output }: ManagementOptions, status: Status): Promise<void> {
   await write(terminal, `${output === 'json' ? JSON.stringify(status) : describe(status)}\n`);
+  if (output !== 'json' && status.warning !== undefined) warn(terminal, status.warning);
 }
 
-function describe({ address, endpoint, node, state, restorableUntil, copiedKeys, trouble }: Status): string {
+function describe(status: Status): string {
+  const { address, endpoint, key = 'plain', node, state, restorableUntil, copiedKeys, trouble } = status;
   if (address === null) return 'there is no backup; `cairn backup start` begins one';
   // The job owner may have just begun to read the target.
   const nothing = state === 'copying' ? 'nothing can be restored yet' : 'it is not known yet what can be restored';
@@ -116,5 +128,6 @@ function describe({ address, endpoint, node, state, restorableUntil, copiedKeys,
   const work = state === 'copying' ? `; ${copiedKeys} keys of a new full backup are copied` : '';
   const where = typeof node === 'string' ? ` on node ${node}` : '';
   const store = endpoint === undefined ? '' : `\nendpoint: ${endpoint}`;
-  return `${address}: ${reach}${work}${store}${trouble === null ? '' : `\ntrouble${where}: ${trouble}`}`;
+  const encryption = key === 'plain' ? '' : `\nencrypted with key ${key}`;
+  return `${address}: ${reach}${work}${store}${encryption}${trouble === null ? '' : `\ntrouble${where}: ${trouble}`}`;
 }

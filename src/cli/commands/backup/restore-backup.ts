@@ -13,7 +13,7 @@ import { beforeEndBySignal } from '../../process/end-signals.js';
 import { NotServingError, UsageError } from '../../exit-code.js';
 import { say, timeOf, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
-import { openBackup, targetText, type BackupTargetOptions } from './backup-target.js';
+import { openBackup, targetText, type OpenOptions } from './backup-target.js';
 import { mayComeBack, retryingTarget } from './retrying-target.js';
 import { revisionNow, spanOf } from './present-keys.js';
 import { createIndexes, missingIndexes } from './restore-indexes.js';
@@ -33,7 +33,7 @@ import {
 import { SchemaGate } from './schema-gate.js';
 import { writePast, type Written } from './write-past.js';
 
-export type RestoreBackupOptions = BackupTargetOptions &
+export type RestoreBackupOptions = OpenOptions &
   SettingsOptions & {
     readonly to: RestoreTarget;
     readonly prefix?: string;

@@ -2,6 +2,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { RestoreTarget } from '../../../backup/restore/restore-plan.js';
 import { revisionToMs } from '../../../base/times.js';
 import { addTargetOptions, targetNamed } from './backup-target.js';
+import { addKeyOptions } from './key-options.js';
 import { restoreBackup, type RestoreBackupOptions } from './restore-backup.js';
 import { httpOption, managementOption } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
@@ -21,7 +22,7 @@ type Options = Omit<RestoreKeyOptions, 'at'> &
 
 /** Each of these options belongs to one kind of restore, and the other kind refuses it. */
 const FOR_KEYS = ['ttl', 'delete', 'keyBase64'] as const;
-const FOR_BACKUPS = ['all', 'withUsers', 's3Endpoint', 's3Region', 's3Addressing'] as const;
+const FOR_BACKUPS = ['all', 'withUsers', 's3Endpoint', 's3Region', 's3Addressing', 'keyFile', 'keyCommand'] as const;
 
 export function defineRestore(restore: Command, terminal: Terminal): void {
   restore
@@ -62,6 +63,7 @@ Examples:
   cairn restore user:123 --at 10m                as it was 10 minutes ago, also if it was deleted since
   cairn restore --prefix user: --at 5m           undo the last 5 minutes for these keys
   cairn restore s3://backups/shop --to newest    everything, into a new cluster
+  cairn restore s3://backups/shop --to newest --key-file /etc/cairn/keys
   cairn restore /mnt/backup --to 2026-11-22T19:45:17Z --prefix user: --dry-run`,
     )
     .action((name: string | undefined, options: Options, command: Command) => {
@@ -70,7 +72,7 @@ Examples:
       const all = { ...options, unnamed };
       return name === undefined ? runForPrefix(terminal, all) : runRestore(terminal, name, all);
     });
-  addPrintedKeyOptions(addTargetOptions(restore));
+  addPrintedKeyOptions(addKeyOptions(addTargetOptions(restore)));
 }
 
 /** The option that chooses the point in time to recover. */

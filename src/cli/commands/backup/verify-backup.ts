@@ -1,18 +1,20 @@
+import { randomBytes } from 'node:crypto';
 import { PastState, type PastItem } from '../../../backup/restore/past-state.js';
 import { planRestore, type RestoreTarget } from '../../../backup/restore/restore-plan.js';
 import { Tally } from '../../../backup/restore/tally.js';
 import type { CairnClient } from '../../../client/index.js';
+import { KEY_BYTES, keyLine, masterKey } from '../../../codec/encryption-keys.js';
 import { withClient } from '../../connect/connection.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { say, timeOf, write, type Terminal } from '../../terminal/output.js';
 import { openHome } from '../dev/playground/home.js';
 import { Playground } from '../dev/playground/playground.js';
 import { startProgress } from '../../terminal/progress.js';
-import { openBackup, type BackupTargetOptions } from './backup-target.js';
+import { openBackup, type OpenOptions } from './backup-target.js';
 import { spanOf } from './present-keys.js';
 import { writePast, type Past } from './write-past.js';
 
-export type VerifyOptions = BackupTargetOptions & { readonly to: RestoreTarget; readonly timeoutMs: number };
+export type VerifyOptions = OpenOptions & { readonly to: RestoreTarget; readonly timeoutMs: number };
 
 /** Restores a backup into a node of its own, and compares what the node has with the backup. */
 export async function verifyBackup(terminal: Terminal, name: string, options: VerifyOptions): Promise<void> {
@@ -20,7 +22,7 @@ export async function verifyBackup(terminal: Terminal, name: string, options: Ve
   const plan = await planRestore(source.target, options.to);
   const past = await PastState.open(plan, source, spanOf());
   const when = `as it was at ${timeOf(plan.revision)}`;
-  await withTemporaryNode(terminal, async (endpoints) => {
+  await withTemporaryNode(terminal, source.keyId !== undefined, async (endpoints) => {
     say(terminal, `restoring ${source.target.address}, ${when}, into a temporary node`);
     const connection = { endpoints, timeoutMs: options.timeoutMs, isBulk: true };
     const { expected, found } = await withClient(connection, (client) => restoreAndCompare(terminal, client, past));
@@ -73,9 +75,15 @@ async function restoreAndCompare(
 
 /**
  * Runs a node with any free ports in a temporary directory. Both are gone at the end, whatever
- * happens.
+ * happens. An encrypted node gets a new key that is in no file, so that nobody can read what a power
+ * failure leaves behind.
  */
-async function withTemporaryNode(terminal: Terminal, work: (endpoints: string) => Promise<void>): Promise<void> {
+async function withTemporaryNode(
+  terminal: Terminal,
+  isEncrypted: boolean,
+  work: (endpoints: string) => Promise<void>,
+): Promise<void> {
+  const keyFlags = isEncrypted ? ['--encryption-key-file', '/dev/stdin'] : [];
   const home = await openHome({ directory: null, keep: false, nodes: 1, defaultNodes: 1, firstPort: 0 });
   // Variables with this prefix are meant for the real nodes on this machine.
   const environment = Object.entries(terminal.environment).filter(([name]) => !name.startsWith('CAIRN_'));
@@ -83,7 +91,8 @@ async function withTemporaryNode(terminal: Terminal, work: (endpoints: string) =
     home,
     // Nobody knows how large the values of the backup may be, so it takes the largest ones that a
     // node can have.
-    serveFlags: ['--slow-request-ms', '0', '--max-value-mb', '16'],
+    serveFlags: ['--slow-request-ms', '0', '--max-value-mb', '16', ...keyFlags],
+    input: isEncrypted ? `${keyLine(masterKey(randomBytes(KEY_BYTES)))}\n` : undefined,
     environment: Object.fromEntries(environment),
     verbose: false,
     say: (text) => say(terminal, text),

@@ -14,6 +14,8 @@ export interface NodeProcessOptions {
   readonly nodeId: string;
   /** The arguments of `cairn serve`. */
   readonly flags: readonly string[];
+  /** The text of its standard input. */
+  readonly input?: string | undefined;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly logFile: string;
   /** Each line that the node prints. */
@@ -33,16 +35,18 @@ export class NodeProcess {
   readonly #lastLines: string[] = [];
   #hasEnded = false;
 
-  constructor({ nodeId, flags, environment, logFile, onLine }: NodeProcessOptions) {
+  constructor({ nodeId, flags, input, environment, logFile, onLine }: NodeProcessOptions) {
     this.nodeId = nodeId;
     this.flags = flags;
     // Detached, so that Ctrl-C reaches only the playground, which stops one node after the other.
     // The IPC channel closes when the playground ends, and then the node stops too.
     this.#child = spawn(process.execPath, [CAIRN, 'serve', ...flags], {
       detached: true,
-      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+      stdio: [input === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe', 'ipc'],
       env: { ...environment, [STOP_WITH_PARENT]: '1' },
     });
+    // A node that ends before it has read its input is reported by `ended`.
+    this.#child.stdin?.on('error', () => undefined).end(input);
     const log = createWriteStream(logFile, { flags: 'a', mode: 0o600 });
     // The log file is a convenience: a full disk must not end the playground.
     log.on('error', () => undefined);

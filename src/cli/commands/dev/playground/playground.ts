@@ -25,6 +25,8 @@ export interface PlaygroundOptions {
   readonly home: Home;
   /** Every node gets these arguments of `cairn serve`. */
   readonly serveFlags: readonly string[];
+  /** Every node gets this text as its standard input. */
+  readonly input?: string | undefined;
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Every line of the logs, not only warnings. */
   readonly verbose: boolean;
@@ -73,6 +75,7 @@ export class Playground {
       return new NodeProcess({
         nodeId,
         flags,
+        input: options.input,
         environment: inherited,
         logFile: home.logFile(nodeId),
         onLine: (line) => this.#hear(nodeId, line),

@@ -1,0 +1,65 @@
+import { mkdirSync, readdirSync } from 'node:fs';
+import path from 'node:path';
+import { CHANGES, FULL_BACKUPS, MARKER, SETTINGS } from '../../../backup/format/names.js';
+import { markerOf } from '../../../backup/ownership.js';
+import { CairnError } from '../../../base/errors.js';
+import { FolderTarget } from '../../../platform/backup/folder-target.js';
+import { NodeClock } from '../../../platform/node-clock.js';
+import { messageOf, UsageError } from '../../exit-code.js';
+import { say, warn, write, type Terminal } from '../../terminal/output.js';
+import { openBackup, targetText, type OpenOptions } from './backup-target.js';
+import { retryingTarget } from './retrying-target.js';
+
+/** Most files are small, and each costs a request to the store and a sync. */
+const FILES_AT_ONCE = 4;
+
+/** Copies an encrypted backup to a folder, as the plain backup that has the same files. */
+export async function decryptBackup(terminal: Terminal, name: string, to: string, options: OpenOptions): Promise<void> {
+  const { target, clusterId, id, keyId } = await openBackup(terminal, name, options);
+  if (/^[a-z0-9]+:\/\//i.test(to)) throw new UsageError('expected the path of a folder to write to, found a URL');
+  if (keyId === undefined) throw new UsageError(`${target.address}: expected an encrypted backup, found a plain one`);
+  const clock = new NodeClock({ keepsAlive: true });
+  const folder = new FolderTarget(emptyFolder(path.resolve(to), target.address), clock);
+  const source = retryingTarget(target, clock, (text) => say(terminal, text));
+  // The backup may be running. Changes and settings are listed last, so they reach each full backup.
+  const files = [await target.list(FULL_BACKUPS), await target.list(CHANGES), await target.list(SETTINGS)].flat();
+  say(terminal, `decrypting ${files.length} files of ${targetText(target)} into ${folder.address}`);
+  const result = { files: 0, bytes: 0, damaged: 0 };
+  const skipDamaged = (error: unknown): null => {
+    if (!(error instanceof CairnError) || error.code !== 'corruption') throw error;
+    warn(terminal, error.message);
+    result.damaged++;
+    return null;
+  };
+  const copy = async (file: string): Promise<void> => {
+    // Retention may have deleted it meanwhile.
+    const plain = await source.read(file).catch(skipDamaged);
+    if (plain === null) return;
+    await folder.write(file, plain);
+    result.files++;
+    result.bytes += plain.length;
+  };
+  for (let i = 0; i < files.length; i += FILES_AT_ONCE) {
+    await Promise.all(files.slice(i, i + FILES_AT_ONCE).map((file) => copy(file.name)));
+  }
+  // Without the marker, no command takes an interrupted copy for a backup.
+  await folder.write(MARKER, markerOf({ clusterId, id }));
+  await write(terminal, `${JSON.stringify(result)}\n`);
+  if (result.damaged > 0) throw new Error(`${result.damaged} of ${files.length} files are damaged, and were left out`);
+}
+
+/** Creates the folder if there is none. Throws a UsageError. */
+function emptyFolder(folder: string, source: string): string {
+  if (`${folder}${path.sep}`.startsWith(`${source}${path.sep}`)) {
+    throw new UsageError(`expected a folder outside of the encrypted backup, found ${folder}`);
+  }
+  let entries: string[];
+  try {
+    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    entries = readdirSync(folder).filter((entry) => entry !== 'lost+found');
+  } catch (error) {
+    throw new UsageError(`${folder} can't be used: ${messageOf(error)}`, { cause: error });
+  }
+  if (entries.length > 0) throw new UsageError(`${folder}: expected a new or empty folder, found ${entries[0]} in it`);
+  return folder;
+}

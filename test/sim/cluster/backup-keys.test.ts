@@ -1,0 +1,144 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import type { Backups } from '../../../src/backup/backups.js';
+import { EncryptedTarget } from '../../../src/backup/encrypted-target.js';
+import { LEASE, MARKER } from '../../../src/backup/format/names.js';
+import { markerAtHead, ownerOf } from '../../../src/backup/ownership.js';
+import { PastState } from '../../../src/backup/restore/past-state.js';
+import { planRestore } from '../../../src/backup/restore/restore-plan.js';
+import { keyName, PLAIN } from '../../../src/base/key-id.js';
+import { Prng } from '../../../src/base/prng.js';
+import { NO_KEYS, type KeyList } from '../../../src/codec/encryption-keys.js';
+import { NodeClock } from '../../../src/platform/node-clock.js';
+import { NodeRandom } from '../../../src/platform/node-random.js';
+import { directoryKeys, testKey } from '../../codec/test-keys.js';
+import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
+import { MemoryTarget } from '../ports/memory-target.js';
+import { Scheduler } from '../ports/scheduler.js';
+import { Reached } from './reached.js';
+import { spansOf } from './shared-target.js';
+import { SimCluster, type Host } from './sim-cluster.js';
+import { drawSwarm } from './swarm.js';
+
+const LIMIT_MS = 60_000;
+const KEY = testKey(1);
+const ID = keyName(KEY.id);
+const PLAN = { address: '/backup', settings: {}, keep: '7d', baseEveryMs: 86_400_000 };
+
+/** Three nodes. Only their backups get the keys, so that a test can take them away without a restart. */
+async function start(t: TestContext, keys: KeyList) {
+  const prng = new Prng(1);
+  const scheduler = new Scheduler(prng);
+  const shape = { nodes: 3, groups: 3, replicationFactor: 3, hasMessageFaults: false } as const;
+  const files = new Map<string, Uint8Array>();
+  const lists = new Map<string, KeyList>();
+  const cluster: SimCluster = new SimCluster({
+    scheduler,
+    prng,
+    swarm: { ...drawSwarm(prng), ...shape, faults: new Set<never>() },
+    reached: new Reached(),
+    backups: (machine) => {
+      const { name } = cluster.hosts.find((host) => host.machine === machine)!;
+      lists.set(name, { ...keys });
+      const ports = { openTarget: () => new MemoryTarget({ files }), compressor: INLINE_COMPRESSOR };
+      return { ...ports, encryptionKeys: lists.get(name) };
+    },
+  });
+  t.after(() => cluster.stopAll());
+  const run = <T>(work: Promise<T>): Promise<T> => scheduler.run(work, LIMIT_MS);
+  const until = async (isDone: () => boolean): Promise<void> => assert.ok(await scheduler.runUntil(isDone, LIMIT_MS));
+  const leaderNow = (): Host | undefined => cluster.hosts.find(({ running }) => running?.node.host.meta.isServing);
+  await run(cluster.startAll());
+  await until(() => cluster.isWhole && leaderNow() !== undefined);
+  const leader = leaderNow()!;
+  return {
+    files,
+    scheduler,
+    run,
+    leader,
+    others: cluster.hosts.filter((host) => host !== leader),
+    give: ({ name }: Host, list: KeyList): void => void Object.assign(lists.get(name)!, list),
+    async putAndCopy(key: string): Promise<void> {
+      const answer = await run(cluster.client(leader.name).put(key, 'value', null));
+      assert.ok(answer.kind === 'written');
+      const endMs = scheduler.nowMs + LIMIT_MS;
+      while ((spansOf(files).at(-1)?.to ?? 0) < answer.revision) {
+        assert.ok(scheduler.nowMs < endMs, `${key} is not copied`);
+        await scheduler.runFor(100);
+      }
+    },
+  };
+}
+
+function backupsOf({ running }: Host): Backups {
+  return running!.node.backups!;
+}
+
+function plainFiles(files: ReadonlyMap<string, Uint8Array>): string[] {
+  return [...files].flatMap(([name, bytes]) => (markerAtHead(bytes) === null ? [name] : []));
+}
+
+async function restoredKeys(files: Map<string, Uint8Array>): Promise<string[]> {
+  const stored = new MemoryTarget({ files });
+  const options = { owner: await ownerOf(stored), key: KEY, random: new NodeRandom(), clock: new NodeClock() };
+  const source = { target: new EncryptedTarget(stored, options), compressor: INLINE_COMPRESSOR };
+  const everything = { startKey: new Uint8Array(0), endKey: null };
+  const past = await PastState.open(await planRestore(source.target, 'newest'), source, everything);
+  const keys: string[] = [];
+  for (const items of [past.unchanged(), past.lastChanges()]) {
+    for await (const { key } of items) keys.push(Buffer.from(key).toString());
+  }
+  return keys.sort();
+}
+
+test('a start names the nodes that lack the key, and writes nothing', async (t) => {
+  const { files, run, leader, others, give } = await start(t, directoryKeys(KEY));
+  for (const host of others) give(host, directoryKeys(testKey(2)));
+  const message = new RegExp(`needs key ${ID} .* nodes ${others.map(({ name }) => name).join(', ')} lack it`);
+  for (const host of [leader, others[0]!]) {
+    await assert.rejects(run(backupsOf(host).set({ ...PLAN, key: ID })), { code: 'backup_refused', message });
+  }
+  assert.deepEqual([files.size, await run(backupsOf(leader).status())], [0, null]);
+});
+
+test('a node that lacks the key later says so, writes nothing, and hands the backup over', async (t) => {
+  const { files, scheduler, run, leader, others, give, putAndCopy } = await start(t, directoryKeys('plain', KEY));
+  const backups = backupsOf(leader);
+  await run(backupsOf(others[0]!).set({ ...PLAN, key: ID }));
+  await putAndCopy('a');
+  assert.deepEqual([backups.keyId, (await run(backups.status()))?.warning], [KEY.id, null]);
+
+  // A new plan begins a new run, as a restart does.
+  await run(backups.set({ ...PLAN, keep: '8d', key: ID }));
+  for (const host of [leader, ...others]) give(host, NO_KEYS);
+  await scheduler.runFor(1500);
+  const before = new Map(files);
+  await scheduler.runFor(1000);
+  assert.deepEqual(files, before);
+  assert.match((await run(backups.status()))!.progress!.trouble!, new RegExp(`node ${leader.name} lacks it`));
+
+  for (const host of others) give(host, directoryKeys('plain', KEY));
+  await putAndCopy('b');
+  const status = (await run(backupsOf(others[0]!).status()))!;
+  assert.notEqual(status.node, leader.name);
+  assert.match(status.warning!, new RegExp(`needs key ${ID} .* node ${leader.name} lacks it`));
+  assert.deepEqual(plainFiles(files).sort(), [MARKER, LEASE]);
+  assert.deepEqual(await restoredKeys(files), ['a', 'b']);
+  await run(backups.set({ ...PLAN, address: '' }));
+  assert.equal(backups.keyId, PLAIN);
+});
+
+test('a plain backup goes on when the nodes get encrypted, with a warning until plain is chosen', async (t) => {
+  const { run, leader, others, give, putAndCopy } = await start(t, NO_KEYS);
+  const backups = backupsOf(leader);
+  await run(backups.set(PLAN));
+  assert.equal((await run(backups.status()))?.warning, null);
+  for (const host of [leader, ...others]) give(host, directoryKeys(KEY));
+  await putAndCopy('a');
+  assert.match((await run(backups.status()))!.warning!, new RegExp(`is not encrypted.* --key ${ID}`));
+  await assert.rejects(run(backups.set(PLAN)), { code: 'backup_refused', message: /expected a key for the backup/ });
+  await assert.rejects(run(backups.set({ ...PLAN, key: ID })), { code: 'backup_refused', message: /keeps its key/ });
+  await run(backups.set({ ...PLAN, key: 'plain' }));
+  assert.equal((await run(backups.status()))?.warning, null);
+  await run(backups.set({ ...PLAN, address: '' }));
+});
