@@ -6,6 +6,7 @@ import type { ExternalIssuer } from './access/external-issuer.js';
 import { AuditLog } from './observability/audit-log.js';
 import { LOOP_DELAY_RESOLUTION_MS, Metrics } from './observability/metrics.js';
 import { CairnError } from './base/errors.js';
+import { PLAIN } from './base/key-id.js';
 import type { Logger } from './base/logger.js';
 import type { KeyList } from './codec/encryption-keys.js';
 import type { Config } from './config/options.js';
@@ -186,7 +187,7 @@ export async function startNode(
       loopDelay.disable();
       historyLoopDelay.disable();
     });
-    const directoryToken = new AdminToken(config.dataDir);
+    const directoryToken = new AdminToken(config.dataDir, keys !== undefined && keys.writingId !== PLAIN);
     directoryToken.open(node.access.known.hasUsers);
     descriptors.start();
     const httpOptions = { certificate: tls?.forClients ?? null, descriptors };

@@ -4,16 +4,24 @@ import path from 'node:path';
 import { CairnError } from '../base/errors.js';
 
 const FILE = 'admin-token';
+const RESET_LIFETIME_MS = 3_600_000;
 
 /**
  * A secret in the data directory: who can read it may make the first administrator of the cluster.
  * After `cairn auth reset` it also gives an administrator a new password. It is never logged.
+ *
+ * The file is plain, because `cairn init` reads it without a key. A token for the first administrator
+ * is useless once there is one. But a forgotten token for a reset would let whoever takes an image of
+ * the disk into the running cluster. So on a node with encryption it ends after an hour.
  */
 export class AdminToken {
   readonly #file: string;
+  readonly #isEncrypted: boolean;
   #text = '';
+  #writtenAtMs = 0;
 
-  constructor(dataDir: string) {
+  constructor(dataDir: string, isEncrypted = false) {
+    this.#isEncrypted = isEncrypted;
     this.#file = path.join(dataDir, FILE);
   }
 
@@ -35,6 +43,7 @@ export class AdminToken {
   open(hasUsers: boolean): void {
     try {
       this.#text = fs.existsSync(this.#file) ? fs.readFileSync(this.#file, 'utf8').trim() : '';
+      if (this.#text !== '') this.#writtenAtMs = fs.statSync(this.#file).mtimeMs;
       if (hasUsers && this.#text.startsWith('first-')) this.used();
       if (!hasUsers && this.#text === '') this.#write('first');
     } catch (error) {
@@ -42,11 +51,17 @@ export class AdminToken {
     }
   }
 
+  /** Null for another token. Throws `unauthenticated` for one that has ended. */
   kindOf(token: string): 'first' | 'reset' | null {
     // Of equal length, so that the time tells nothing.
     const [found, expected] = [token, this.#text].map((text) => createHash('sha256').update(text).digest());
     if (this.#text === '' || !timingSafeEqual(found!, expected!)) return null;
-    return this.#text.startsWith('reset-') ? 'reset' : 'first';
+    if (!this.#text.startsWith('reset-')) return 'first';
+    if (this.#isEncrypted && Date.now() - this.#writtenAtMs > RESET_LIFETIME_MS) {
+      const problem = 'on a node with encryption, the token of `cairn auth reset` ends after an hour';
+      throw new CairnError('unauthenticated', `${problem}: stop the node, and run that command again`);
+    }
+    return 'reset';
   }
 
   /** The cluster has an administrator. */
