@@ -174,7 +174,7 @@ export function versionOfFormat(format: number): number | null {
  * them (rule old-data-always-opens), so a file only changes when it is written anyway. Formats are
  * added and never removed.
  */
-const FILE_FORMATS = { log: [2, 3], table: [1, 2], manifest: [1], snapshot: [2] } as const;
+const FILE_FORMATS = { log: [2, 3], table: [1, 2], manifest: [1, 2], snapshot: [2] } as const;
 
 export type FileKind = keyof typeof FILE_FORMATS;
 

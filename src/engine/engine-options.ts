@@ -7,6 +7,7 @@ import type { BlockReaderThread } from '../ports/block-reader-thread.js';
 import type { Clock } from '../ports/clock.js';
 import type { Disk } from '../ports/disk.js';
 import type { Executor } from '../ports/executor.js';
+import type { Random } from '../ports/random.js';
 import type { EngineJobs } from './jobs/jobs.js';
 import type { StretchLimits } from './stretches/survey.js';
 
@@ -25,6 +26,8 @@ export interface EngineOptions {
   readonly disk: Disk;
   readonly executor: Executor<EngineJobs>;
   readonly clock: Clock;
+  /** Gives the nonces of the manifest. Needed only with `keys`. */
+  readonly random?: Random;
   readonly memtableSizeBytes: number;
   readonly blockCacheSizeBytes: number;
   /** Superseded versions stay readable this long. */

@@ -6,6 +6,7 @@
 
 import { assert, AssertionFailure } from '../base/assert.js';
 import { copyBytes, equalRanges } from '../base/bytes.js';
+import { PLAIN } from '../base/key-id.js';
 import { SILENT_LOGGER } from '../base/logger.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
@@ -45,6 +46,7 @@ import {
 import { collectStats, type EngineStats } from './engine-stats.js';
 import { KeyOrders } from './key-order/key-orders.js';
 import type { Manifest } from './manifest/manifest.js';
+import { ManifestKeys } from './manifest/manifest-keys.js';
 import { FlushPipeline } from './memtables/flush-pipeline.js';
 import { MemtableSet } from './memtables/memtable-set.js';
 import { ShortLivedRows } from './memtables/short-lived-rows.js';
@@ -62,6 +64,7 @@ import { ScanShortcuts } from './stretches/scan-shortcuts.js';
 import { DEFAULT_STRETCH_LIMITS, type SurveyContext } from './stretches/survey.js';
 import { Compactor, type CompactionWork } from './tree/compactor.js';
 import { History, type RevisionPin } from './tree/history.js';
+import { KeyRewrite } from './tree/key-rewrite.js';
 import { TableStore, type OpenTable } from './tree/table-store.js';
 import { VersionSet } from './tree/version-set.js';
 
@@ -100,6 +103,8 @@ export class Engine {
   readonly recovered: RecoveredState;
   /** What the last `lookup` found. */
   readonly hit: Hit = new Hit();
+  /** Brings the files under the first key. It does nothing until it is run. */
+  readonly keyRewrite: KeyRewrite;
 
   readonly #options: EngineOptions;
   readonly #level0: Level0Limits;
@@ -136,7 +141,8 @@ export class Engine {
     const { disk, directory } = options;
     const log = options.log ?? SILENT_LOGGER;
     const tablesDirectory = `${directory}/${TABLES_DIRECTORY}`;
-    const { manifest, version } = await openManifest(disk, directory, tablesDirectory);
+    const manifestKeys = new ManifestKeys(options.keys, options.random);
+    const { manifest, version } = await openManifest(disk, directory, tablesDirectory, manifestKeys);
     await collectOrphans(disk, tablesDirectory, version, log);
     const cache = new BlockCache(options.blockCacheSizeBytes);
     const limiter = new ReadLimiter(CONCURRENT_BLOCK_READS);
@@ -220,17 +226,23 @@ export class Engine {
       closing: this.#closing,
       onError,
     };
-    this.#compactor = new Compactor({
+    const logger = options.log ?? SILENT_LOGGER;
+    const compacting = {
       ...tree,
       urgentLevel0Tables: this.#level0.slowTables,
       flushSpaceBytes: this.#maxFrozenMemtables * options.memtableSizeBytes,
+    };
+    this.#compactor = new Compactor({
+      ...compacting,
       flushesWaiting,
       automatic: options.automaticCompaction ?? true,
       onCorruption: (error) => {
         const what = 'a table is damaged: compaction stops until it is repaired, and writes stop when level 0 is full';
-        (options.log ?? SILENT_LOGGER).error({ error: error.message }, what);
+        logger.error({ error: error.message }, what);
       },
     });
+    const writingId = options.keys?.writingId ?? PLAIN;
+    this.keyRewrite = new KeyRewrite({ ...compacting, writingId, manifest, compactor: this.#compactor, logger });
     this.#transfers = new ReplicaTransfers({
       ...tree,
       compactor: this.#compactor,

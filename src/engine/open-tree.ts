@@ -5,6 +5,7 @@ import type { Disk } from '../ports/disk.js';
 import { makeDirectoryDurablySync } from '../ports/file-io.js';
 import { CURRENT_NAME } from './manifest/format.js';
 import { Manifest } from './manifest/manifest.js';
+import type { ManifestKeys } from './manifest/manifest-keys.js';
 import { parseTableName, tableName } from './tree/table-name.js';
 import type { OpenTable, TableStore } from './tree/table-store.js';
 
@@ -20,6 +21,7 @@ export async function openManifest(
   disk: Disk,
   directory: string,
   tablesDirectory: string,
+  keys: ManifestKeys,
 ): Promise<{ manifest: Manifest; version: Version }> {
   makeDirectoryDurablySync(disk.blocking, tablesDirectory);
   const current = `${directory}/${CURRENT_NAME}`;
@@ -28,7 +30,7 @@ export async function openManifest(
     if (tables.length > 0)
       throw new CorruptionError(current, 'the name of a manifest', `no such file, but table ${tables[0]}`);
   }
-  return Manifest.open(disk, directory);
+  return Manifest.open(disk, directory, keys);
 }
 
 /**

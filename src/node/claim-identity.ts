@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { CairnError, CorruptionError } from '../base/errors.js';
 import { HIGHEST_VERSION } from '../base/versions.js';
+import type { KeyList } from '../codec/encryption-keys.js';
 import { CURRENT_NAME, CURRENT_TEMPORARY_NAME, parseManifestName } from '../engine/manifest/format.js';
 import { joinCluster, type JoinClusterOptions } from '../cluster/members/join-cluster.js';
 import type { Member } from '../cluster/members/members.js';
@@ -17,6 +18,7 @@ import {
 } from '../cluster/members/node-identity.js';
 import type { PeerAddress } from '../peers/host.js';
 import type { SyncDisk } from '../ports/disk.js';
+import { refuseMissingKeys } from './keys-in-use.js';
 
 /** The options that say which node this is, and in which cluster. */
 export interface BootstrapOptions {
@@ -33,6 +35,8 @@ export interface BootstrapOptions {
   readonly join: readonly PeerAddress[];
   /** The highest cluster version that this node can run. The simulator lowers it. */
   readonly highestVersion?: number;
+  /** The keys for encryption at rest. Absent: new files are plain, and only plain ones can be read. */
+  readonly encryptionKeys?: KeyList | undefined;
 }
 
 export interface ClaimOptions
@@ -42,11 +46,13 @@ export interface ClaimOptions
 export const STORAGE_DIRECTORIES = ['log', 'tables'];
 
 /**
- * The identity in the data directory, or null. Throws if it is that of another node or cluster, or
- * of another format. Changes nothing.
+ * The identity in the data directory, or null. Throws if it is that of another node or cluster, of
+ * another format, or if a key of the directory is missing. Changes nothing.
  */
 export function readPlace(disk: SyncDisk, options: BootstrapOptions): NodeIdentity | null {
-  return readIdentity(disk, options.dataDir, identityOptions(options));
+  const identity = readIdentity(disk, options.dataDir, identityOptions(options));
+  if (identity !== null) refuseMissingKeys(options.dataDir, identity, options.encryptionKeys);
+  return identity;
 }
 
 /**

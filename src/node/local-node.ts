@@ -2,6 +2,7 @@ import { CorruptionError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
+import type { DirectoryKeys } from '../codec/keyring.js';
 import { Engine } from '../engine/engine.js';
 import type { EngineOptions } from '../engine/engine-options.js';
 import { Log } from '../log/log.js';
@@ -38,6 +39,7 @@ import { LogMonitor } from '../groups/host/log-monitor.js';
 import { LogRelease } from '../groups/log-release.js';
 import type { RaftTransport } from '../groups/host/raft-transport.js';
 import { GARBAGE_INTERVAL_MS, GarbageRounds } from './garbage-rounds.js';
+import { KeyRotation, ROTATION_INTERVAL_MS } from './key-rotation.js';
 import type { NodeJobs } from './node-jobs.js';
 import { writeIdentity, type NodeIdentity } from '../cluster/members/node-identity.js';
 import { GroupRecovery, type RecoveredGroup } from '../groups/recovery/recover-groups.js';
@@ -68,6 +70,8 @@ export interface LocalNodeOptions {
   /** The identity of the data directory, which no other process may use. */
   readonly identity: NodeIdentity;
   readonly dataDir: string;
+  /** For encryption at rest. The identity lists the first one already. */
+  readonly keys?: DirectoryKeys;
   readonly memtableSizeBytes: number;
   readonly blockCacheSizeBytes: number;
   readonly logSegmentSizeBytes: number;
@@ -102,6 +106,7 @@ export interface LocalNodeOptions {
   readonly tuning?: Pick<EngineOptions, 'targetTableSizeBytes' | 'levelBaseSizeBytes' | 'level0' | 'stretches'> &
     Pick<LogOptions, 'ringBytes'> & {
       readonly garbageIntervalMs?: number;
+      readonly rotationIntervalMs?: number;
       readonly tickMs?: number;
       readonly readersStayMs?: number | undefined;
       readonly maxUncommittedBytes?: number;
@@ -117,6 +122,7 @@ export interface LocalNode {
   readonly log: Log;
   readonly host: GroupHost;
   readonly revisionClock: RevisionClock;
+  readonly encryption: Pick<KeyRotation, 'status'>;
   /** Largest payload of one entry. */
   readonly maxEntryBytes: number;
   /** A write to the log has not returned for too long. */
@@ -159,12 +165,21 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
     const isWhole = (groupId: number): boolean => host.allGroups[groupId]?.raft.repairing !== true;
     const checkRepairs = (): void => repairs.finished(isWhole, () => engine.flush());
     const repairing = repairs.count === 0 ? null : every(clock, REPAIR_CHECK_MS, checkRepairs);
+    const rotationMs = tuning?.rotationIntervalMs ?? ROTATION_INTERVAL_MS;
+    const rotation = new KeyRotation({
+      ...options,
+      engine,
+      log,
+      logRelease: parts.logRelease!,
+      intervalMs: rotationMs,
+    });
     return {
       identity: bound,
       engine,
       log,
       host,
       revisionClock,
+      encryption: rotation,
       maxEntryBytes: options.maxEntryBytes ?? MAX_ENTRY_BYTES,
       get isDiskHanging() {
         return logWatch.isHanging;
@@ -173,8 +188,10 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
         garbage.cancel();
         rounds.close();
         repairing?.cancel();
+        const rotated = rotation.close();
         await host.close();
         await engine.close();
+        await rotated;
         // A repair that is being written down may wait for a flush.
         await repairs.close();
         await log.close(() => revisionClock.stop());
@@ -205,13 +222,14 @@ interface Parts {
 }
 
 function openEngine(options: LocalNodeOptions, parts: Parts): Promise<Engine> {
-  const { blockReaderThread, onFatal } = options;
+  const { blockReaderThread, keys, onFatal } = options;
   return Engine.open({
     ...options.tuning,
     directory: options.dataDir,
     disk: options.disk,
     executor: options.executor,
     clock: options.clock,
+    ...(keys && { keys, random: options.random }),
     memtableSizeBytes: options.memtableSizeBytes,
     blockCacheSizeBytes: options.blockCacheSizeBytes,
     ...(blockReaderThread === undefined ? {} : { blockReaderThread }),
@@ -252,6 +270,7 @@ function openLog(
       disk: options.disk,
       clock,
       random: options.random,
+      ...(options.keys && { keys: options.keys }),
       writer: options.logWriter,
       expectedLogId: identity.logId === '' ? null : Buffer.from(identity.logId, 'hex'),
       maxEntryBytes: options.maxEntryBytes ?? MAX_ENTRY_BYTES,

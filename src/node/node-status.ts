@@ -20,7 +20,7 @@ export interface NodeStatusOptions {
 
 /** What `GET /api/v1/cluster` shows: this node, and the cluster as it knows it. */
 export function nodeStatus(options: NodeStatusOptions): NodeStatus {
-  const { engine, host, identity, log, revisionClock } = options.node;
+  const { encryption, engine, host, identity, log, revisionClock } = options.node;
   const { clusterVersion } = options;
   const stats = engine.stats();
   return {
@@ -56,6 +56,7 @@ export function nodeStatus(options: NodeStatusOptions): NodeStatus {
       logBytes: log.sizeBytes,
       blockCacheBytes: stats.blockCacheBytes,
     },
+    encryption: encryption.status(),
   };
 }
 

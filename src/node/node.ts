@@ -44,6 +44,7 @@ import { Watches } from '../watch/watches.js';
 import { IdempotencyReservations } from '../writes/idempotency/reservations.js';
 import { claimIdentity, type BootstrapOptions } from './claim-identity.js';
 import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
+import { enterFirstKey } from './keys-in-use.js';
 import { openLocalNode, type LocalNode, type LocalNodeOptions } from './local-node.js';
 import { nodeStatus, peerStatus } from './node-status.js';
 import { listen, openPeerLinks, type PeerLinks } from './peer-links.js';
@@ -52,7 +53,7 @@ import { registerRpcs } from './register-rpcs.js';
 export interface NodeOptions
   extends
     BootstrapOptions,
-    Omit<LocalNodeOptions, 'identity' | 'transport' | 'roundTrips' | 'directory' | 'missingMembers'> {
+    Omit<LocalNodeOptions, 'identity' | 'keys' | 'transport' | 'roundTrips' | 'directory' | 'missingMembers'> {
   readonly network: Network;
   /** Where this node listens for the others; port 0: any free one. */
   readonly host: string;
@@ -134,15 +135,17 @@ interface NodeContext
  * directory does not fit the options.
  */
 export async function openNode(options: NodeOptions): Promise<Node> {
-  const { host, advertiseHost, peerPort, tuning } = options;
+  const { host, advertiseHost, peerPort, dataDir, encryptionKeys, tuning } = options;
   const disk = options.disk.blocking;
   const claimed = await claimIdentity({ ...options, own: { host: advertiseHost || host, port: peerPort }, disk });
-  const identity = isOfFormat1(claimed) ? await upgradeFormat1(options, claimed) : claimed;
+  const upgraded = isOfFormat1(claimed) ? await upgradeFormat1(options, claimed) : claimed;
+  const identity = enterFirstKey(disk, dataDir, upgraded, encryptionKeys);
   const links = openPeerLinks(options, identity);
   const { peers, known, directory } = links;
   const local = await openLocalNode({
     ...options,
     identity,
+    ...(encryptionKeys && { keys: { ...encryptionKeys, incarnation: identity.incarnation } }),
     transport: tuning?.carry?.(peers) ?? peers,
     roundTrips: peers.roundTrips,
     directory,

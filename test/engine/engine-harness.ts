@@ -112,6 +112,7 @@ export async function openHarness(disk: SimDisk = newDisk(), options: Partial<En
     disk,
     executor,
     clock: new HastyClock(),
+    random: new NodeRandom(),
     memtableSizeBytes: 64 * 1024,
     blockCacheSizeBytes: 64 * 1024,
     historyWindowMs: 0,

@@ -10,7 +10,7 @@ import type { Member } from './members.js';
 /**
  * The identity of a data directory, in `<data-dir>/identity.json`: one line of JSON, then the
  * CRC32C of that line in hex. It is the first file of a new directory, and is written again when
- * engine and log exist, and when the cluster version changes.
+ * engine and log exist, and when the cluster version or the keys in use change.
  */
 export interface NodeIdentity {
   /** Says which releases may open the directory: see `formatOfVersion`. */
@@ -41,6 +41,11 @@ export interface NodeIdentity {
   readonly logId: string;
   /** The directory comes from data format 1, which had no TLS and no authentication, and has never run with TLS. */
   readonly upgradedFrom?: 1;
+  /**
+   * The names of all encryption keys that a file may be under, and `plain` if one may be under none
+   * (node/keys-in-use.ts). Absent in a directory that was never encrypted.
+   */
+  readonly keysInUse?: readonly string[];
 }
 
 export interface Contact extends Member {
@@ -50,6 +55,8 @@ export interface Contact extends Member {
 
 /** The oldest format that opens as it is. */
 export const DATA_FORMAT = 2;
+/** The lowest format of a directory that has ever been encrypted. */
+export const ENCRYPTED_FORMAT = 11;
 export const IDENTITY_FILE = 'identity.json';
 
 export interface IdentityOptions {
@@ -130,7 +137,7 @@ export function createIdentity(wishes: IdentityOptions, random: Random, clock: P
 export function atVersion({ clusterVersion: _, ...identity }: NodeIdentity, version: number): NodeIdentity {
   return {
     ...identity,
-    format: formatOfVersion(version),
+    format: Math.max(formatOfVersion(version), identity.keysInUse === undefined ? 0 : ENCRYPTED_FORMAT),
     ...(version > LOWEST_VERSION && { clusterVersion: version }),
   };
 }

@@ -1,28 +1,14 @@
+// The bytes of a manifest file and of CURRENT. FORMAT.md describes them.
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
 import { formatsText, readsFormat } from '../../base/versions.js';
+import { ENVELOPE_BYTES, type FileCipher } from '../../codec/cipher.js';
 import { crc32c } from '../../codec/crc32c.js';
+import type { Random } from '../../ports/random.js';
 
-/**
- * A manifest file: two commit slots, then records.
- *
- *   0       slot 0
- *   4096    slot 1, in another sector: a torn write never touches both
- *   8192    records, each at a multiple of 4 KiB, followed by zeros
- *
- *   slot     magic 8 bytes, format version u32, manifest number u64, sequence u64, durable end u64,
- *            CRC-32C u32
- *   record   length of the edit u32, CRC-32C u32, edit (lsm/version/edit-codec.ts)
- *
- * A record's checksum covers the manifest number, the offset, the length and the edit, so a record
- * is valid only at its own place. An append writes and syncs the record. Then it writes the new
- * durable end to the older slot and syncs that. Only then is the edit acknowledged. So a bad record
- * before the durable end is corruption; after it, it is the torn tail of an edit that was never
- * acknowledged. When the newest slot is lost, the other one is left, and the record that it does
- * not cover is valid by itself. Records share no sector, because power loss during a write may
- * leave garbage in every sector that the write touched.
- */
-export const MANIFEST_FORMAT_VERSION = 1;
+const PLAIN_VERSION = 1;
+/** Each record has an envelope of its edit. */
+const ENCRYPTED_VERSION = 2;
 /** The size of the largest disk sectors. */
 const SECTOR_BYTES = 4096;
 export const SLOT_STRIDE_BYTES = SECTOR_BYTES;
@@ -38,12 +24,18 @@ export interface CommitSlot {
   readonly sequence: number;
   /** All edits before this offset are acknowledged. */
   readonly durableEnd: number;
+  readonly isEncrypted: boolean;
+}
+
+export interface RecordEncryption {
+  readonly cipher: FileCipher;
+  readonly random: Random;
 }
 
 export function encodeSlot(manifestNumber: number, slot: CommitSlot): Uint8Array {
   const bytes = new Uint8Array(SLOT_BYTES);
   bytes.set(MAGIC, 0);
-  writeUint32(bytes, 8, MANIFEST_FORMAT_VERSION);
+  writeUint32(bytes, 8, slot.isEncrypted ? ENCRYPTED_VERSION : PLAIN_VERSION);
   writeUint53(bytes, 12, manifestNumber);
   writeUint53(bytes, 20, slot.sequence);
   writeUint53(bytes, 28, slot.durableEnd);
@@ -66,24 +58,33 @@ export function decodeSlot(file: Uint8Array, offset: number, manifestNumber: num
   }
   const found = readUint53(bytes, 12);
   if (found !== manifestNumber) throw new CorruptionError(path, `manifest number ${manifestNumber}`, `${found}`);
-  return { sequence: readUint53(bytes, 20), durableEnd: readUint53(bytes, 28) };
+  const isEncrypted = version === ENCRYPTED_VERSION;
+  return { sequence: readUint53(bytes, 20), durableEnd: readUint53(bytes, 28), isEncrypted };
 }
 
-export function encodeRecord(manifestNumber: number, offset: number, edit: Uint8Array): Uint8Array {
-  const bytes = new Uint8Array(recordBytes(edit.length));
-  writeUint32(bytes, 0, edit.length);
-  bytes.set(edit, RECORD_HEADER_BYTES);
-  writeUint32(bytes, 4, recordChecksum(manifestNumber, offset, edit));
+export function encodeRecord(
+  manifestNumber: number,
+  offset: number,
+  edit: Uint8Array,
+  encryption: RecordEncryption | null,
+): Uint8Array {
+  const length = edit.length + (encryption === null ? 0 : ENVELOPE_BYTES);
+  const bytes = new Uint8Array(recordBytes(length));
+  const body = bytes.subarray(RECORD_HEADER_BYTES, RECORD_HEADER_BYTES + length);
+  if (encryption === null) body.set(edit);
+  else encryption.cipher.encrypt(edit, placeOf(manifestNumber, offset, length), encryption.random, body);
+  writeUint32(bytes, 0, length);
+  writeUint32(bytes, 4, recordChecksum(manifestNumber, offset, body));
   return bytes;
 }
 
 /** The bytes that a record takes in the file: whole sectors. */
-export function recordBytes(editLength: number): number {
-  return Math.ceil((RECORD_HEADER_BYTES + editLength) / SECTOR_BYTES) * SECTOR_BYTES;
+export function recordBytes(bodyLength: number): number {
+  return Math.ceil((RECORD_HEADER_BYTES + bodyLength) / SECTOR_BYTES) * SECTOR_BYTES;
 }
 
 /**
- * The edit of the record at `offset`, or null when there is no whole and valid record. A record
+ * The body of the record at `offset`, or null when there is no whole and valid record. A record
  * without its padding is not whole. Such an edit was never acknowledged, and a full disk may have
  * no space for the padding.
  */
@@ -92,16 +93,32 @@ export function decodeRecord(file: Uint8Array, offset: number, manifestNumber: n
   const length = readUint32(file, offset);
   const start = offset + RECORD_HEADER_BYTES;
   if (length === 0 || length > MAX_EDIT_BYTES || offset + recordBytes(length) > file.length) return null;
-  const edit = file.subarray(start, start + length);
-  return recordChecksum(manifestNumber, offset, edit) === readUint32(file, offset + 4) ? edit : null;
+  const body = file.subarray(start, start + length);
+  return recordChecksum(manifestNumber, offset, body) === readUint32(file, offset + 4) ? body : null;
 }
 
-function recordChecksum(manifestNumber: number, offset: number, edit: Uint8Array): number {
+/** The edit in the body of an encrypted record. Throws CorruptionError, which names `where`. */
+export function decryptEdit(
+  manifestNumber: number,
+  offset: number,
+  body: Uint8Array,
+  cipher: FileCipher,
+  where: string,
+): Uint8Array {
+  return cipher.decrypt(body, placeOf(manifestNumber, offset, body.length), where);
+}
+
+function recordChecksum(manifestNumber: number, offset: number, body: Uint8Array): number {
+  return crc32c(body, crc32c(placeOf(manifestNumber, offset, body.length)));
+}
+
+/** Checksum and tag cover these bytes too, so a record is valid only at its own place. */
+function placeOf(manifestNumber: number, offset: number, bodyLength: number): Uint8Array {
   const place = new Uint8Array(20);
   writeUint53(place, 0, manifestNumber);
   writeUint53(place, 8, offset);
-  writeUint32(place, 16, edit.length);
-  return crc32c(edit, crc32c(place));
+  writeUint32(place, 16, bodyLength);
+  return place;
 }
 
 export function manifestName(manifestNumber: number): string {

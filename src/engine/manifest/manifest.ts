@@ -1,5 +1,8 @@
 import { AssertionFailure } from '../../base/assert.js';
 import { CairnError, CorruptionError } from '../../base/errors.js';
+import { PLAIN } from '../../base/key-id.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { keyIdOfEnvelope } from '../../codec/cipher.js';
 import { decodeEdit, encodeEdit } from '../../lsm/version/edit-codec.js';
 import { applyEdit, EMPTY_VERSION, snapshotEdit, type Version } from '../../lsm/version/version.js';
 import type { VersionEdit } from '../../lsm/version/version-edit.js';
@@ -12,6 +15,7 @@ import {
   decodeCurrent,
   decodeRecord,
   decodeSlot,
+  decryptEdit,
   encodeCurrent,
   encodeRecord,
   encodeSlot,
@@ -21,7 +25,9 @@ import {
   RECORDS_START,
   SLOT_STRIDE_BYTES,
   type CommitSlot,
+  type RecordEncryption,
 } from './format.js';
+import { ManifestKeys } from './manifest-keys.js';
 
 /**
  * A manifest above this size is rewritten as one record when it has grown fourfold since its last
@@ -29,55 +35,64 @@ import {
  */
 const REWRITE_BYTES = 4 * 1024 * 1024;
 
+/** The file that takes the edits. All its records are under one key. */
+interface OpenFile {
+  readonly number: number;
+  readonly file: DiskFile;
+  readonly encryption: RecordEncryption | null;
+  /** The newest slot. */
+  slot: CommitSlot;
+}
+
 /**
  * The durable edits of the tree: they lead to the version that a start after a crash finds.
  * `append` is the commit point of every change. Only one call of it may run at a time
- * (version-set.ts). Format: format.ts.
+ * (version-set.ts). Format: FORMAT.md.
  */
 export class Manifest {
   readonly #disk: Disk;
   readonly #directory: string;
-  #number: number;
-  #file: DiskFile;
-  #sequence: number;
-  #end: number;
+  readonly #keys: ManifestKeys;
+  #open: OpenFile;
   #rewriteAt: number;
+  #oldKeyBytes: number;
 
-  private constructor(disk: Disk, directory: string, number: number, file: DiskFile, slot: CommitSlot) {
+  private constructor(disk: Disk, directory: string, keys: ManifestKeys, open: OpenFile) {
     this.#disk = disk;
     this.#directory = directory;
-    this.#number = number;
-    this.#file = file;
-    this.#sequence = slot.sequence;
-    this.#end = slot.durableEnd;
-    this.#rewriteAt = Math.max(REWRITE_BYTES, 4 * slot.durableEnd);
+    this.#keys = keys;
+    this.#open = open;
+    this.#rewriteAt = Math.max(REWRITE_BYTES, 4 * open.slot.durableEnd);
+    const isOfFirstKey = (open.encryption?.cipher.keyId ?? PLAIN) === keys.writingId;
+    this.#oldKeyBytes = isOfFirstKey || bugPlanted('rotation-manifest-kept') ? 0 : open.slot.durableEnd;
   }
 
-  /** Opens the directory's manifest, or creates one in an empty directory. */
-  static async open(disk: Disk, directory: string): Promise<{ manifest: Manifest; version: Version }> {
+  /**
+   * Opens the directory's manifest, or creates one in an empty directory. A manifest that is not
+   * under the first key is rewritten. On a full disk it stays in use, and each `append` tries again.
+   */
+  static async open(
+    disk: Disk,
+    directory: string,
+    keys = new ManifestKeys(),
+  ): Promise<{ manifest: Manifest; version: Version }> {
     const names = await disk.list(directory);
     if (!names.includes(CURRENT_NAME)) {
       await refuseTraces(disk, directory, names);
       const version = EMPTY_VERSION;
-      const created = await createManifest(disk, directory, 1, version);
+      const created = await createManifest(disk, directory, 1, version, keys);
       await pointCurrentTo(disk, directory, 1);
-      return { manifest: new Manifest(disk, directory, 1, created.file, created.slot), version };
+      return { manifest: new Manifest(disk, directory, keys, created), version };
     }
     const path = `${directory}/${CURRENT_NAME}`;
     const number = decodeCurrent(await readWhole(disk, path), path);
     // The rename of CURRENT may not be durable, if its process was killed.
     await disk.syncDirectory(directory);
-    for (const name of names) {
-      // A crash during a rewrite left it: the old manifest, or a new one that CURRENT does not name
-      // yet.
-      const other = parseManifestName(name);
-      if ((other !== null && other !== number) || name === CURRENT_TEMPORARY_NAME) {
-        await disk.remove(`${directory}/${name}`);
-      }
-    }
-    const { version, slot: found, end, unstated } = await replay(disk, directory, number);
+    await removeOthers(disk, directory, names, number);
+    const { version, slot: found, end, unstated, encryption } = await replay(disk, directory, number, keys);
     const file = await disk.open(`${directory}/${manifestName(number)}`, 'write');
-    const slot = { sequence: found.sequence + 1, durableEnd: end };
+    const slot = { ...found, sequence: found.sequence + 1, durableEnd: end };
+    const manifest = new Manifest(disk, directory, keys, { number, file, encryption, slot });
     try {
       // After the end there may be a torn edit.
       if ((await file.size()) > end) await file.truncate(end);
@@ -88,15 +103,21 @@ export class Manifest {
       await file.sync();
       await writeFully(file, encodeSlot(number, slot), (slot.sequence % 2) * SLOT_STRIDE_BYTES);
       await file.sync();
+      if (manifest.#oldKeyBytes > 0) await manifest.#tryRewrite(version);
     } catch (error) {
-      await file.close();
+      await manifest.close();
       throw error;
     }
-    return { manifest: new Manifest(disk, directory, number, file, slot), version };
+    return { manifest, version };
   }
 
   get sizeBytes(): number {
-    return this.#end;
+    return this.#open.slot.durableEnd;
+  }
+
+  /** The size of a manifest that is not under the first key. 0 once it is removed, which may not be durable. */
+  get oldKeyBytes(): number {
+    return this.#oldKeyBytes;
   }
 
   /**
@@ -105,25 +126,27 @@ export class Manifest {
    */
   async append(edit: VersionEdit, after: Version): Promise<void> {
     const bytes = encodeEdit(edit);
-    // An empty edit: two callers may have asked for the same change.
-    if (bytes.length === 0) return;
-    const record = encodeRecord(this.#number, this.#end, bytes);
-    await writeFully(this.#file, record, this.#end);
-    await this.#file.sync();
-    const slot = { sequence: this.#sequence + 1, durableEnd: this.#end + record.length };
-    await writeFully(this.#file, encodeSlot(this.#number, slot), (slot.sequence % 2) * SLOT_STRIDE_BYTES);
-    await this.#file.sync();
-    this.#sequence = slot.sequence;
-    this.#end = slot.durableEnd;
-    if (this.#end > this.#rewriteAt) await this.#tryRewrite(after);
+    // The edit may be empty: two callers may have asked for the same change.
+    if (bytes.length > 0) {
+      const open = this.#open;
+      const { number, file, encryption, slot: last } = open;
+      const record = encodeRecord(number, last.durableEnd, bytes, encryption);
+      await writeFully(file, record, last.durableEnd);
+      await file.sync();
+      const slot = { ...last, sequence: last.sequence + 1, durableEnd: last.durableEnd + record.length };
+      await writeFully(file, encodeSlot(number, slot), (slot.sequence % 2) * SLOT_STRIDE_BYTES);
+      await file.sync();
+      open.slot = slot;
+    }
+    if (this.sizeBytes > this.#rewriteAt || this.#oldKeyBytes > 0) await this.#tryRewrite(after);
   }
 
   async close(): Promise<void> {
-    await this.#file.close();
+    await this.#open.file.close();
   }
 
   /**
-   * The edit is durable already. So when a rewrite finds no space or no file descriptor, it is
+   * All edits are durable already. So when a rewrite finds no space or no file descriptor, it is
    * tried again later.
    */
   async #tryRewrite(version: Version): Promise<void> {
@@ -131,31 +154,41 @@ export class Manifest {
       await this.#rewrite(version);
     } catch (error) {
       if (!isOutOfSpace(error) && !isPassing(error)) throw error;
-      this.#rewriteAt = this.#end * 2;
+      this.#rewriteAt = Math.max(REWRITE_BYTES, this.sizeBytes * 2);
+      // The log needs the space of half a manifest to start. If this fails too, the next attempt does it.
+      await this.#removeOthers().catch(() => undefined);
     }
   }
 
   async #rewrite(version: Version): Promise<void> {
-    const next = this.#number + 1;
-    const path = `${this.#directory}/${manifestName(next)}`;
-    // An earlier attempt may have left it, for want of space.
-    if (await this.#disk.exists(path)) await this.#disk.remove(path);
-    const { file, slot } = await createManifest(this.#disk, this.#directory, next, version);
+    const old = this.#open;
+    await this.#removeOthers();
+    const next = await createManifest(this.#disk, this.#directory, old.number + 1, version, this.#keys);
     try {
-      await pointCurrentTo(this.#disk, this.#directory, next);
+      await pointCurrentTo(this.#disk, this.#directory, next.number);
     } catch (error) {
-      await file.close();
+      await next.file.close();
       throw error;
     }
-    const old = this.#file;
-    const oldPath = `${this.#directory}/${manifestName(this.#number)}`;
-    this.#number = next;
-    this.#file = file;
-    this.#sequence = slot.sequence;
-    this.#end = slot.durableEnd;
-    this.#rewriteAt = Math.max(REWRITE_BYTES, 4 * slot.durableEnd);
-    await old.close();
-    await this.#disk.remove(oldPath);
+    this.#open = next;
+    this.#rewriteAt = Math.max(REWRITE_BYTES, 4 * next.slot.durableEnd);
+    await old.file.close();
+    await this.#disk.remove(`${this.#directory}/${manifestName(old.number)}`);
+    this.#oldKeyBytes = 0;
+  }
+
+  async #removeOthers(): Promise<void> {
+    await removeOthers(this.#disk, this.#directory, await this.#disk.list(this.#directory), this.#open.number);
+  }
+}
+
+/** Removes what an interrupted rewrite has left: the old manifest, or a new one that CURRENT does not name yet. */
+async function removeOthers(disk: Disk, directory: string, names: readonly string[], number: number): Promise<void> {
+  for (const name of names) {
+    const other = parseManifestName(name);
+    if ((other !== null && other !== number) || name === CURRENT_TEMPORARY_NAME) {
+      await disk.remove(`${directory}/${name}`);
+    }
   }
 }
 
@@ -168,9 +201,10 @@ interface Replayed {
   readonly end: number;
   /** The records between the slot's durable end and `end`. */
   readonly unstated: Uint8Array;
+  readonly encryption: RecordEncryption | null;
 }
 
-async function replay(disk: Disk, directory: string, number: number): Promise<Replayed> {
+async function replay(disk: Disk, directory: string, number: number, keys: ManifestKeys): Promise<Replayed> {
   const path = `${directory}/${manifestName(number)}`;
   if (!(await disk.exists(path))) throw new CorruptionError(path, 'the manifest that CURRENT names', 'no such file');
   const bytes = await readWhole(disk, path);
@@ -184,17 +218,21 @@ async function replay(disk: Disk, directory: string, number: number): Promise<Re
   }
   let version = EMPTY_VERSION;
   let at = RECORDS_START;
+  let encryption: RecordEncryption | null = null;
   for (;;) {
-    const edit = decodeRecord(bytes, at, number);
-    if (edit === null) break;
+    const body = decodeRecord(bytes, at, number);
+    if (body === null) break;
     const where = `${path} offset ${at}`;
+    // The first record names the key of the file.
+    if (newest.isEncrypted) encryption ??= keys.forKey(number, keyIdOfEnvelope(body, where));
+    const edit = encryption === null ? body : decryptEdit(number, at, body, encryption.cipher, where);
     version = applyRead(version, decodeEdit(edit, where), where);
-    at += recordBytes(edit.length);
+    at += recordBytes(body.length);
   }
   if (at < newest.durableEnd) {
     throw new CorruptionError(`${path} offset ${at}`, 'a valid record before the durable end', 'a damaged one');
   }
-  return { version, slot: newest, end: at, unstated: bytes.subarray(newest.durableEnd, at) };
+  return { version, slot: newest, end: at, unstated: bytes.subarray(newest.durableEnd, at), encryption };
 }
 
 function applyRead(version: Version, edit: VersionEdit, where: string): Version {
@@ -231,16 +269,18 @@ async function createManifest(
   directory: string,
   number: number,
   version: Version,
-): Promise<{ file: DiskFile; slot: CommitSlot }> {
+  keys: ManifestKeys,
+): Promise<OpenFile> {
+  const encryption = keys.writingId === PLAIN ? null : keys.forKey(number, keys.writingId);
   const file = await disk.open(`${directory}/${manifestName(number)}`, 'create');
   try {
-    const record = encodeRecord(number, RECORDS_START, encodeEdit(snapshotEdit(version)));
-    const slot = { sequence: 0, durableEnd: RECORDS_START + record.length };
+    const record = encodeRecord(number, RECORDS_START, encodeEdit(snapshotEdit(version)), encryption);
+    const slot = { sequence: 0, durableEnd: RECORDS_START + record.length, isEncrypted: encryption !== null };
     await writeFully(file, record, RECORDS_START);
     await writeFully(file, encodeSlot(number, slot), 0);
     await file.sync();
     await disk.syncDirectory(directory);
-    return { file, slot };
+    return { number, file, encryption, slot };
   } catch (error) {
     await file.close();
     throw error;

@@ -132,6 +132,22 @@ export class Compactor {
   }
 
   /**
+   * Runs the compaction that `plan` returns, between two others. False if it returns none. A failure
+   * goes to the caller alone, and does not stop the other compactions.
+   */
+  async runPlanned(plan: () => Promise<Compaction | null>): Promise<boolean> {
+    let hasRun = false;
+    await this.between(async () => {
+      const compaction = await plan();
+      if (compaction === null) return;
+      await this.#compact(compaction);
+      hasRun = true;
+      this.wake();
+    });
+    return hasRun;
+  }
+
+  /**
    * Moves all data into the lowest level that has any, and drops everything that may be dropped.
    * Rejects with `disk_full` when there is too little space. Resolves also when compaction has
    * stopped after a failure.
@@ -396,7 +412,7 @@ export class Compactor {
     return {
       overlapping: compaction.level === 0 ? compaction.inputs.map(name) : [],
       sorted: levels.filter((tables) => tables.length > 0).map((tables) => tables.map(name)),
-      targetBytes: targetTableBytes,
+      targetBytes: compaction.targetBytes ?? targetTableBytes,
       table,
       keys: store.keys,
       floor: version.historyFloor,

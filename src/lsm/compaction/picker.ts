@@ -20,6 +20,8 @@ export interface Compaction {
   readonly outputInputs: readonly TableFile[];
   /** Nothing to merge with: the inputs only change their level in the manifest. */
   readonly trivialMove: boolean;
+  /** The size at which the next table begins, if it is not the usual one. */
+  readonly targetBytes?: number;
 }
 
 /**
@@ -87,6 +89,14 @@ export function pickFromLevel(version: Version, level: number): Compaction | nul
  */
 export function planRewrite(level: number, table: TableFile): Compaction {
   return { level, outputLevel: level, inputs: [table], outputInputs: [], trivialMove: false };
+}
+
+/**
+ * Plans a step that empties level 0, whatever its size, and writes at most `spaceBytes`. Null when
+ * the level is empty or no step fits.
+ */
+export function pickForLevel0(version: Version, spaceBytes: number): Compaction | null {
+  return pickCompaction(version, { level0Tables: 1, levelBaseBytes: Infinity, levelFactor: 1 }, spaceBytes);
 }
 
 /** One table of a level below 0 goes a level down. */
