@@ -30,6 +30,7 @@ export class LogRelease {
   #isBusy = false;
   #isShort = false;
   #isFlushing = false;
+  #isClosed = false;
 
   /** `forget` drops the data of a replica that has left. */
   constructor(
@@ -87,8 +88,16 @@ export class LogRelease {
         group?.isPresent === true && !group.isInstalling && group.appliedIndex > flushedIndexOf(groupId, replicaId)
       );
     };
-    if (this.#log.pinningAny(flushedIndexOf).some(gainsByFlush)) await this.#flush();
+    // A flush that finds no space would make the node refuse writes.
+    const flushes = this.#log.pinningAny(flushedIndexOf).some(gainsByFlush) && (await this.#engine.hasSpaceToFlush());
+    if (this.#isClosed) return;
+    if (flushes) await this.#flush();
     else await this.run();
+  }
+
+  /** Call it before the engine closes. A call of `retireOldKeys` that is under way begins no flush then. */
+  close(): void {
+    this.#isClosed = true;
   }
 
   /** The engine calls `run` after the flush. */

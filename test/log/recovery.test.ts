@@ -102,7 +102,7 @@ test('Rule torn-tail-or-corruption: after a crash a flipped bit leaves a right p
       shorter++;
     }
   }
-  assert.equal(shorter, RECORD_HEADER_BYTES + 40 + 60);
+  assert.equal(shorter, RECORD_HEADER_BYTES + recordBodyBytes(bytes, lastAt));
 });
 
 test('Rule torn-tail-or-corruption: a log cut at any byte gives a right prefix or is refused', async () => {
