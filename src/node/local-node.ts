@@ -189,6 +189,7 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
         rounds.close();
         repairing?.cancel();
         const rotated = rotation.close();
+        parts.logRelease?.close();
         await host.close();
         await engine.close();
         await rotated;
