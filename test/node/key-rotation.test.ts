@@ -12,6 +12,7 @@ import { sleep } from '../../src/ports/backoff.js';
 import { readFileSync } from '../../src/ports/file-io.js';
 import { directoryKeys as keys, testKey } from '../codec/test-keys.js';
 import { isMutation, type SimDisk } from '../sim/ports/sim-disk.js';
+import { SimNetwork } from '../sim/ports/sim-network.js';
 import { SimMachine } from '../sim/sim-machine.js';
 import { PARTITIONS, writeOldDirectory } from './format-1/old-directory.js';
 import { SimNode } from './sim-node.js';
@@ -235,6 +236,47 @@ test('a node that stops amid a rotation goes on at its next start', async () => 
   await node.run(rotated(node));
   assertGone(node.machine, MARK);
   await node.run(checkValues(node));
+});
+
+test('a rotation ends while writes keep the compactions busy, and level 0 stays short', async () => {
+  const node = await restart(await filled(), keys(A), { memtableSizeBytes: 32 * 1024 });
+  const { engine, encryption } = node.node;
+  await node.run(checkValues(node));
+  for (let i = 0; encryption.status().bytesLeft > 0; i++) {
+    assert.ok(i < 2000, 'the rotation does not end');
+    assert.equal((await node.run(node.put(`other:${i % 50}`, valueOf(i)))).code, 'ok');
+    void engine.flush();
+    await node.machine.scheduler.runFor(40);
+    assert.ok(engine.stats().levels[0]!.files < 12);
+  }
+  assertGone(node.machine, MARK);
+  await node.run(checkValues(node));
+});
+
+test('a node joins a plain cluster of an older version encrypted, and changes its key without a quorum', async () => {
+  const first = SimMachine.first(new Prng(1));
+  const { scheduler } = first;
+  const network = new SimNetwork({ scheduler, prng: new Prng(2) });
+  const founder = await scheduler.run(open(first, undefined, { network: network.host('n1'), highestVersion: 5 }));
+  await scheduler.run(founder.node.membership.start());
+  await scheduler.run(fill(founder));
+  const second = SimMachine.inWorld(scheduler, new Prng(3));
+  const own = { nodeId: 'n2', host: 'n2', join: [{ host: 'n1', port: 9091 }] };
+  const joiner = await scheduler.run(open(second, keys(A), { ...own, network: network.host('n2') }));
+  await scheduler.run(joiner.node.membership.start());
+  const [leading, following] = [founder, joiner].map(({ node }) => node.host.groups[0]!);
+  const hasAll = (): boolean => following!.isPresent && following!.appliedIndex === leading!.appliedIndex;
+  assert.ok(await scheduler.runUntil(hasAll, 60_000));
+  assert.equal(joiner.node.encryption.status().bytesLeft, 0);
+  assertGone(second, MARK);
+  const { format, clusterVersion } = identityOn(second);
+  assert.deepEqual([format, clusterVersion], [11, undefined]);
+
+  const next = second.restart(new Prng(4));
+  const alone = new SimNetwork({ scheduler: next.scheduler, prng: new Prng(5) }).host('n2');
+  const node = await next.scheduler.run(open(next, keys(B, A), { ...own, network: alone }));
+  await node.run(rotated(node));
+  assertGone(next, idBytes(A.id));
 });
 
 test('a directory of format 1 that is started with a key is upgraded and encrypted', async () => {
