@@ -198,6 +198,7 @@ async function reset(terminal: Terminal, dataDir: string): Promise<void> {
 Next:
   1. Start the node, and wait until it is ready.
   2. ${cairn} init --user NAME --data-dir ${dataDir}
-     gives this administrator a new password, or makes another one. Other users keep theirs.`,
+     gives this administrator a new password, or makes another one. Other users keep theirs.
+     A node with encryption accepts this for one hour from now.`,
   );
 }
