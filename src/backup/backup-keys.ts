@@ -1,11 +1,13 @@
 // The plan of a backup names its key by an id. The key itself never travels between nodes: each has
 // it from its own list of keys, or lacks it. Any node may have to take the backup over, so a start
 // asks all of them. A node that lacks the key later refuses to run the backup, and the job moves on
-// to another one.
+// to another one (rule backups-keep-their-key).
 import { CairnError } from '../base/errors.js';
 import { keyName, PLAIN, type KeyId } from '../base/key-id.js';
+import { bugPlanted } from '../base/mutations.js';
 import type { ClusterContext } from '../cluster/context.js';
 import { NO_KEYS, type KeyList, type MasterKey } from '../codec/encryption-keys.js';
+import type { EncryptionStatus } from '../service/service.js';
 import { keyIdOf, type BackupOptions } from './plan.js';
 import { BACKUP } from './requests.js';
 
@@ -42,7 +44,8 @@ export class BackupKeys {
   /** Null for a plain backup. Throws `backup_refused` if this node lacks the key. */
   keyOf(plan: Choice): MasterKey | null {
     const keyId = keyIdOf(plan);
-    if (!this.has(keyId)) throw new CairnError('backup_refused', lacking([this.#options.nodeId], keyId));
+    if (!this.has(keyId) && !bugPlanted('backup-plain-without-key'))
+      throw new CairnError('backup_refused', lacking([this.#options.nodeId], keyId));
     return this.#list.keys.find(({ id }) => id === keyId) ?? null;
   }
 
@@ -98,6 +101,12 @@ export class BackupKeys {
     const peers = await Promise.all(others().map(ifWithout));
     return [...(this.has(keyId) ? [] : [nodeId]), ...peers.flat()];
   }
+}
+
+/** Adds the key of the running backup to those that a node needs, so that it does not look removable. */
+export function withBackupKey(status: EncryptionStatus, keyId: KeyId = PLAIN): EncryptionStatus {
+  if (keyId === PLAIN || status.neededKeys.includes(keyName(keyId))) return status;
+  return { ...status, neededKeys: [...status.neededKeys, keyName(keyId)] };
 }
 
 export function plainByDefault(nodeId: string, key: string): string {

@@ -240,6 +240,7 @@ export const MUTATIONS = {
   'backup-interruption-forgotten': 'a full backup that was interrupted is restored without what changed meanwhile',
   'backup-history-let-go': 'old versions go before they are in the backup',
   'backup-merged-over-gap': 'incremental files become one although others between them are missing',
+  'backup-plain-without-key': 'a node that lacks the key of the backup writes plain files',
   'backup-copy-unnoticed': 'a copy of a cluster writes to the backup of the original',
   'backup-gap-unsaid': 'behind a gap, a backup says that it can restore now before its new full backup is complete',
   'feed-checkpoint-before-confirm': 'the checkpoint of a feed passes a batch that the sink has not confirmed',

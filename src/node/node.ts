@@ -4,6 +4,7 @@
 // port opens last, so no request meets a node that is half built.
 import { Access, type AccessConfig } from '../access/access.js';
 import { OpenStreams } from '../access/open-streams.js';
+import { withBackupKey } from '../backup/backup-keys.js';
 import { Backups, type BackupsOptions } from '../backup/backups.js';
 import type { BackupTuning } from '../backup/write/tuning.js';
 import { CairnError } from '../base/errors.js';
@@ -33,7 +34,7 @@ import type { ScanPoolLimits } from '../reads/pool/scan-pool.js';
 import { openSchemaCache, Schemas } from '../schemas/schemas.js';
 import { NodeService } from '../service/node-service.js';
 import { RoutedService, type RoutedServiceOptions } from '../service/routing/routed-service.js';
-import type { NodeStatus } from '../service/service.js';
+import type { EncryptionStatus, NodeStatus } from '../service/service.js';
 import { ValueChecker } from '../schemas/value-checker.js';
 import { LeaderLocks } from '../transactions/leader-locks.js';
 import { OpenRecords } from '../transactions/open-records.js';
@@ -212,6 +213,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   const access = await Access.open({ ...context, isJoining: known.isJoining });
   const reads = openReads(context, transactions);
   const historyBegin = new HistoryBegin({ ...context, map: () => membership.map });
+  const encryption = { status: (): EncryptionStatus => withBackupKey(local.encryption.status(), backups?.keyId) };
   const localService = new NodeService({
     ...options,
     ...local,
@@ -224,7 +226,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     status: () =>
       nodeStatus({
         ...options.about,
-        node: local,
+        node: { ...local, encryption },
         dataDir,
         advertiseHost: links.address().host,
         clusterVersion: version,
@@ -266,6 +268,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
       return local.isDiskHanging;
     },
     ...features,
+    encryption,
     service,
     peers,
     version,

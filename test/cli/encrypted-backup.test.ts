@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
+import { PassThrough, Writable } from 'node:stream';
 import { test, type TestContext } from 'node:test';
 import { EncryptedTarget } from '../../src/backup/encrypted-target.js';
 import { changesName, MARKER } from '../../src/backup/format/names.js';
 import { claim } from '../../src/backup/ownership.js';
 import { keyName } from '../../src/base/key-id.js';
+import { run } from '../../src/cli/program.js';
 import { keyLine, type MasterKey } from '../../src/codec/encryption-keys.js';
 import { openTarget } from '../../src/platform/backup/open-target.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
@@ -113,4 +115,30 @@ test('decrypt writes over nothing, and not into the encrypted backup', async (t)
     assert.match(err, message);
     assert.equal(code, 2);
   }
+});
+
+test('verify keeps an encrypted backup in a node whose key is new, and in no file', async (t) => {
+  const [folder, keys, temporary] = [await encryptedFolder(t), keyFile(t, KEY), temporaryDirectory(t)];
+  const before = process.env['TMPDIR'];
+  process.env['TMPDIR'] = temporary;
+  t.after(() => {
+    if (before === undefined) delete process.env['TMPDIR'];
+    else process.env['TMPDIR'] = before;
+  });
+  // The command prints its answer while the node still runs.
+  let [names, identity] = [[] as string[], ''];
+  const onOutput = (): void => {
+    const home = path.join(
+      temporary,
+      fs.readdirSync(temporary).find((name) => name.startsWith('cairn-playground'))!,
+    );
+    names = fs.readdirSync(home).sort();
+    identity = fs.readFileSync(path.join(home, 'n1', 'identity.json'), 'utf8');
+  };
+  const stdout = new Writable({ write: (_chunk, _encoding, done) => (onOutput(), done()) });
+  const terminal = { stdout, stderr: new PassThrough(), stdin: new PassThrough(), environment: {} };
+  assert.equal(await run(['backup', 'verify', folder, ...keys], terminal), 0, String(terminal.stderr.read()));
+  assert.deepEqual(names, ['n1', 'n1.log', 'playground.json']);
+  assert.match(identity, /"keysInUse":\s*\[\s*"[0-9a-f]{8}"/);
+  assert.ok(!identity.includes(keyName(KEY.id)), identity);
 });

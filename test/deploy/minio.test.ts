@@ -1,15 +1,21 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
 import { localPort } from '../../bench/runner/loopback.js';
-import { claim } from '../../src/backup/ownership.js';
+import { claim, markerAtHead } from '../../src/backup/ownership.js';
+import { keyName } from '../../src/base/key-id.js';
+import { keyLine } from '../../src/codec/encryption-keys.js';
 import { claimFolder, FileSender } from '../../src/feeds/sinks/file-sender.js';
 import { openTarget } from '../../src/platform/backup/open-target.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
 import { NodeSinks } from '../../src/platform/sinks/node-sinks.js';
+import { runCli } from '../cli/run-cli.js';
+import { testKey } from '../codec/test-keys.js';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
 import { startServer } from '../integration/server-process.js';
 import { placeBehaviours } from '../platform/backup/target-conformance.js';
@@ -44,8 +50,8 @@ function storeAt(endpoint: string): Variables {
   };
 }
 
-async function startNode(t: TestContext, store: Variables): Promise<Variables> {
-  const node = await startServer(temporaryDirectory(t), [], store);
+async function startNode(t: TestContext, store: Variables, flags: readonly string[] = []): Promise<Variables> {
+  const node = await startServer(temporaryDirectory(t), flags, store);
   afterwards(t, () => node.stop('SIGKILL'));
   return {
     ...store,
@@ -98,6 +104,44 @@ test('backups in MinIO', { skip }, async (suite) => {
     assert.match(await done(fresh, 'restore', place, '--to', 'newest'), /"written":2,/);
     assert.match(await done(fresh, 'get', 'in-base'), /"value":1,/);
     assert.match(await done(fresh, 'get', 'in-changes'), /"value":2,/);
+  });
+
+  await suite.test('an encrypted backup in MinIO has no plain file, and is restored with its key', async (t) => {
+    const [place, id, keys] = [
+      `s3://${BUCKET}/encrypted`,
+      keyName(testKey(1).id),
+      path.join(temporaryDirectory(t), 'keys'),
+    ];
+    writeFileSync(keys, keyLine(testKey(1)), { mode: 0o600 });
+    const node = await startNode(t, store, ['--partitions', '4', '--encryption-key-file', keys]);
+    const ports = { CAIRN_ENDPOINTS: '--endpoints', CAIRN_MANAGEMENT: '--management' };
+    const at = (name: keyof typeof ports): string[] => [ports[name], node[name]!];
+    const [client, management] = [at('CAIRN_ENDPOINTS'), at('CAIRN_MANAGEMENT')];
+    const done = async (...words: string[]): Promise<string> => {
+      const { code, out, err } = await runCli(words, '', node);
+      assert.equal(code, 0, err);
+      return out;
+    };
+    await done('put', 'a', '1', ...client);
+    const refused = await runCli(['backup', 'start', place, ...management], '', node);
+    assert.match(refused.err, new RegExp(`is encrypted: .* --key ${id} encrypts it`));
+    await done('backup', 'start', place, '--key', id, ...management);
+    const isComplete = new RegExp(`everything up to .*\nencrypted with key ${id}\n`, 's');
+    await until('a full backup', async () => isComplete.test(await done('backup', 'status', ...management)));
+    const target = openTarget(place, {}, store);
+    const plain: string[] = [];
+    for (const { name } of await target.list(''))
+      if (markerAtHead((await target.read(name))!) === null) plain.push(name);
+    assert.deepEqual(plain, ['cairn-backup.json', 'lease.json']);
+
+    await done('backup', 'stop', ...management);
+    const [, revision] = /"revision":(\d+)/.exec(
+      await done('backup', 'list', place, '--key-file', keys, '-o', 'json'),
+    )!;
+    await done('put', 'a', '2', ...client);
+    await done('restore', place, '--to', revision!, '--prefix', 'a', '--key-file', keys, ...client);
+    assert.match(await done('get', 'a', ...client), /"value":1,/);
+    assert.match(await done('backup', 'decrypt', place, temporaryDirectory(t), '--key-file', keys), /"damaged":0/);
   });
 
   await suite.test(

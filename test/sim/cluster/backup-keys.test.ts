@@ -6,7 +6,8 @@ import { LEASE, MARKER } from '../../../src/backup/format/names.js';
 import { markerAtHead, ownerOf } from '../../../src/backup/ownership.js';
 import { PastState } from '../../../src/backup/restore/past-state.js';
 import { planRestore } from '../../../src/backup/restore/restore-plan.js';
-import { keyName, PLAIN } from '../../../src/base/key-id.js';
+import { keyName } from '../../../src/base/key-id.js';
+import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
 import { NO_KEYS, type KeyList } from '../../../src/codec/encryption-keys.js';
 import { NodeClock } from '../../../src/platform/node-clock.js';
@@ -74,6 +75,12 @@ function backupsOf({ running }: Host): Backups {
   return running!.node.backups!;
 }
 
+function neededKeys({ running }: Host): readonly string[] {
+  const { encryption, localService } = running!.node;
+  assert.deepEqual(localService.status().encryption, encryption.status());
+  return encryption.status().neededKeys;
+}
+
 function plainFiles(files: ReadonlyMap<string, Uint8Array>): string[] {
   return [...files].flatMap(([name, bytes]) => (markerAtHead(bytes) === null ? [name] : []));
 }
@@ -106,7 +113,8 @@ test('a node that lacks the key later says so, writes nothing, and hands the bac
   const backups = backupsOf(leader);
   await run(backupsOf(others[0]!).set({ ...PLAN, key: ID }));
   await putAndCopy('a');
-  assert.deepEqual([backups.keyId, (await run(backups.status()))?.warning], [KEY.id, null]);
+  assert.equal((await run(backups.status()))?.warning, null);
+  for (const host of [leader, ...others]) assert.deepEqual(neededKeys(host), [ID]);
 
   // A new plan begins a new run, as a restart does.
   await run(backups.set({ ...PLAN, keep: '8d', key: ID }));
@@ -125,7 +133,17 @@ test('a node that lacks the key later says so, writes nothing, and hands the bac
   assert.deepEqual(plainFiles(files).sort(), [MARKER, LEASE]);
   assert.deepEqual(await restoredKeys(files), ['a', 'b']);
   await run(backups.set({ ...PLAN, address: '' }));
-  assert.equal(backups.keyId, PLAIN);
+  assert.deepEqual(neededKeys(leader), []);
+});
+
+test('a node that writes plain files for want of the key is caught (rule backups-keep-their-key)', async (t) => {
+  plantMutations(['backup-plain-without-key']);
+  t.after(() => plantMutations([]));
+  const { files, run, leader, give, putAndCopy } = await start(t, directoryKeys(KEY));
+  await run(backupsOf(leader).set({ ...PLAN, key: ID }));
+  give(leader, NO_KEYS);
+  await putAndCopy('a');
+  assert.notDeepEqual(plainFiles(files).sort(), [MARKER, LEASE]);
 });
 
 test('a plain backup goes on when the nodes get encrypted, with a warning until plain is chosen', async (t) => {
