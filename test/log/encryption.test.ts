@@ -3,8 +3,9 @@ import { createDecipheriv, hkdfSync } from 'node:crypto';
 import { afterEach, test } from 'node:test';
 import { CorruptionError } from '../../src/base/errors.js';
 import { keyName, PLAIN } from '../../src/base/key-id.js';
-import { plantMutations } from '../../src/base/mutations.js';
+import { MUTATIONS, plantMutations } from '../../src/base/mutations.js';
 import type { DirectoryKeys } from '../../src/codec/keyring.js';
+import { segmentPath } from '../../src/log/file-names.js';
 import { checksumSeed, finishRecord, recordBodyBytes, recordDurableOffset } from '../../src/log/format.js';
 import type { Log } from '../../src/log/log.js';
 import type { LogOptions } from '../../src/log/log-options.js';
@@ -202,31 +203,45 @@ test('the log of another data directory does not decrypt under the same key', as
   assert.throws(() => world.start({ keys: { ...UNDER_A, incarnation: 'f'.repeat(32) } }), CorruptionError);
 });
 
+async function assertOldBytesEnd(from: DirectoryKeys, to: DirectoryKeys): Promise<void> {
+  const world = new World(1);
+  const first = world.start({ keys: from });
+  await write(world, first, 1, 40);
+  await world.scheduler.run(first.log.releaseBefore(() => 15));
+  await world.settle();
+  first.clock.stop();
+  world.crash();
+
+  const life = world.start({ keys: to });
+  const { log } = life;
+  const [, old] = [...files(world)].filter(([path]) => path.endsWith('.log')).map(([, bytes]) => bytes.length);
+  assert.equal(log.oldKeyBytes, 8192 + old!);
+  assert.deepEqual([...log.bytesByKey.keys()], [from.writingId, to.writingId]);
+  const newest = Buffer.from(readFile(world.disk, segmentPath(DIRECTORY, log.newestSegment)));
+  assert.ok(to.writingId === PLAIN || !newest.includes(MARK), 'the new segment has bytes under plain');
+  await write(world, life, 41, 60);
+  const request = { replicaId: 1, from: 16, to: 60, maxBytes: 1 << 20, termAt: () => 1 };
+  const entries = (await world.scheduler.run(log.readEntries(request)))!;
+  assert.equal(entries.filter(({ data }) => Buffer.alloc(100, MARK).equals(data)).length, 45);
+
+  await releaseAll(world, life);
+  assertKeysAreKnown(log, world.disk, world.prng);
+  assert.deepEqual([log.oldKeyBytes, log.keepsOldKeys, [...log.bytesByKey.keys()]], [0, false, [to.writingId]]);
+  world.crash();
+  assert.deepEqual(keysOnDisk(world.disk), new Set([to.writingId]));
+  assert.equal(world.start({ keys: to.writingId === PLAIN ? directoryKeys('plain') : to }).entries.at(-1)?.index, 60);
+}
+
+for (const bug of ['log-old-spare-kept', 'log-old-segment-recycled', 'log-copied-in-plain'] as const) {
+  test(`the planted bug is found: ${MUTATIONS[bug]}`, async () => {
+    plantMutations([bug]);
+    await assert.rejects(assertOldBytesEnd(IN_PLAIN, UNDER_A), /bytes under plain/);
+  });
+}
+
 for (const [from, to] of CHANGES) {
   test(`Rule one-key-for-each-segment: ${change(from, to)}, the old bytes end with the release of the old segments`, async () => {
-    const world = new World(1);
-    const first = world.start({ keys: from });
-    await write(world, first, 1, 40);
-    await world.scheduler.run(first.log.releaseBefore(() => 15));
-    await world.settle();
-    first.clock.stop();
-    world.crash();
-
-    const life = world.start({ keys: to });
-    const { log } = life;
-    const [, old] = [...files(world)].filter(([path]) => path.endsWith('.log')).map(([, bytes]) => bytes.length);
-    assert.equal(log.oldKeyBytes, 8192 + old!);
-    assert.deepEqual([...log.bytesByKey.keys()], [from.writingId, to.writingId]);
-    await write(world, life, 41, 60);
-    const request = { replicaId: 1, from: 16, to: 60, maxBytes: 1 << 20, termAt: () => 1 };
-    const entries = (await world.scheduler.run(log.readEntries(request)))!;
-    assert.equal(entries.filter(({ data }) => Buffer.alloc(100, MARK).equals(data)).length, 45);
-
-    await releaseAll(world, life);
-    assert.deepEqual([log.oldKeyBytes, log.keepsOldKeys, [...log.bytesByKey.keys()]], [0, false, [to.writingId]]);
-    world.crash();
-    assert.deepEqual(keysOnDisk(world.disk), new Set([to.writingId]));
-    assert.equal(world.start({ keys: to.writingId === PLAIN ? directoryKeys('plain') : to }).entries.at(-1)?.index, 60);
+    await assertOldBytesEnd(from, to);
   });
 
   for (const isFull of [false, true]) {

@@ -25,7 +25,7 @@ const KEY_PLAN = process.env['CAIRN_TEST_KEYS'] as KeyPlan | undefined;
 
 /** A share of the seeds for each plan. */
 export function keyPlanOf(seed: number): KeyPlan {
-  return KEY_PLAN ?? (['changing', 'none', 'changing', 'none', 'one'] as const)[seed % 5]!;
+  return KEY_PLAN ?? (['none', 'changing', 'none', 'none', 'changing', 'none', 'none', 'one'] as const)[seed % 8]!;
 }
 
 export interface RecoveredEntry {

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
-import { afterEach, test } from 'node:test';
-import { MUTATIONS, plantMutations } from '../../src/base/mutations.js';
+import { test } from 'node:test';
 import { Prng } from '../../src/base/prng.js';
 import { readUint32, writeUint32 } from '../../src/base/bytes.js';
 import { PowerLoss } from '../sim/ports/power-loss.js';
@@ -253,27 +252,13 @@ async function run(seed: number): Promise<void> {
   start(model, () => undefined);
 }
 
-async function runSeeds(seeds: readonly number[]): Promise<void> {
-  for (const seed of seeds) {
+test('Rules torn-tail-or-corruption, recycled-bytes-stay-dead, sync-file-then-directory and one-key-for-each-segment: whatever a crash leaves, each durable record is recovered in order, nothing is invented, and the log knows its keys', async () => {
+  for (const seed of testSeeds(150)) {
     try {
       await run(seed);
     } catch (error) {
       throw new Error(`seed ${seed}: ${error instanceof Error ? error.stack : String(error)}`, { cause: error });
     }
   }
-}
-
-afterEach(() => plantMutations([]));
-
-test('Rules torn-tail-or-corruption, recycled-bytes-stay-dead, sync-file-then-directory and one-key-for-each-segment: whatever a crash leaves, each durable record is recovered in order, nothing is invented, and the log knows its keys', async () => {
-  await runSeeds(testSeeds(150));
   for (const [name, count] of Object.entries(reached)) assert.ok(count > 0, `${name} was never reached`);
 });
-
-for (const bug of ['log-old-spare-kept', 'log-old-segment-recycled', 'log-copied-in-plain'] as const) {
-  test(`the planted bug is found: ${MUTATIONS[bug]}`, async () => {
-    plantMutations([bug]);
-    const seeds = testSeeds(150).filter((seed) => keyPlanOf(seed) === 'changing');
-    await assert.rejects(runSeeds(seeds), /which the log does not name/);
-  });
-}
