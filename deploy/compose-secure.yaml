@@ -1,9 +1,10 @@
-# Three nodes and a load balancer with TLS on all ports and users. In the root of the repository:
+# Three nodes and a load balancer with TLS on all ports, users and encryption at rest. In the root of the repository:
 #   docker compose -f deploy/compose-secure.yaml up --detach
 #   docker compose -f deploy/compose-secure.yaml exec n1 cairn init --user admin --data-dir /data
 #   docker compose -f deploy/compose-secure.yaml cp n1:/tls/ca.crt ca.crt
 #   curl --cacert ca.crt https://localhost:8080/api/v1/auth/login -d '{"user":"admin","password":"..."}'
-# docs/operate/security.md says how to go on. Docker Compose 2.20 or newer.
+# docs/operate/security.md says how to go on, and docs/operate/encryption.md how to save the key of the data.
+# Docker Compose 2.20 or newer.
 name: cairn-secure
 
 x-node: &node # n1 builds the image for all. It is never looked for in a registry.
@@ -24,11 +25,15 @@ x-environment: &environment
   CAIRN_TLS_CERT: /tls/node.crt
   CAIRN_TLS_KEY: /tls/node.key
   CAIRN_TLS_CA: /tls/ca.crt
+  # A cluster that was made without a key has no such file. A node whose data is encrypted refuses `plain`.
+  CAIRN_ENCRYPTION_KEY_COMMAND: if [ -x /keys ] && [ ! -e /keys/keys ]; then echo plain; else cat /keys/keys; fi
   CAIRN_SHUTDOWN_NOTICE: 3s
 
 services:
   # Makes the authority once, and new certificates for the nodes with each `up`. They are valid for a
   # year, and running nodes take them without a restart. Only this container ever sees ca.key.
+  # A new cluster also gets a key for its data. An existing one gets a key only with NEW_KEY=true,
+  # because encryption ends the way back to an older release.
   certificates:
     image: ${COMPOSE_PROJECT_NAME:-cairn-secure}
     pull_policy: never
@@ -47,6 +52,14 @@ services:
     command:
       - |
         cd /authority
+        if [ "$${NEW_KEY:-}" = true ] || { [ ! -e ca.crt ] && [ ! -e /keys/keys ]; }; then
+          install -m 400 -o node /dev/null /keys/keys.new
+          cairn key new > /keys/keys.new
+          [ ! -e /keys/keys ] || cat /keys/keys >> /keys/keys.new
+          sync /keys/keys.new
+          mv /keys/keys.new /keys/keys
+          sync /keys
+        fi
         [ -e ca.crt ] || { rm -f ca.*; cairn cert ca --dir .; }
         for node in n1 n2 n3; do
           rm -f node-$$node.*
@@ -56,20 +69,27 @@ services:
           install -m 400 -o node node-$$node.key /tls/$$node/node.key
         done
         install -m 644 ca.crt /tls/ca/ca.crt
-    volumes: ['authority:/authority', 'tls-n1:/tls/n1', 'tls-n2:/tls/n2', 'tls-n3:/tls/n3', 'tls-ca:/tls/ca']
+    volumes:
+      - authority:/authority
+      - tls-n1:/tls/n1
+      - tls-n2:/tls/n2
+      - tls-n3:/tls/n3
+      - tls-ca:/tls/ca
+      # KEYS_VOLUME may name a folder, best on another disk than the data.
+      - ${KEYS_VOLUME:-keys}:/keys
 
   n1:
     <<: *node
     environment: { <<: *environment, CAIRN_NODE_ID: n1 }
-    volumes: ['n1:/data', 'tls-n1:/tls:ro']
+    volumes: ['n1:/data', 'tls-n1:/tls:ro', '${KEYS_VOLUME:-keys}:/keys:ro']
   n2:
     <<: *node
     environment: { <<: *environment, CAIRN_NODE_ID: n2 }
-    volumes: ['n2:/data', 'tls-n2:/tls:ro']
+    volumes: ['n2:/data', 'tls-n2:/tls:ro', '${KEYS_VOLUME:-keys}:/keys:ro']
   n3:
     <<: *node
     environment: { <<: *environment, CAIRN_NODE_ID: n3 }
-    volumes: ['n3:/data', 'tls-n3:/tls:ro']
+    volumes: ['n3:/data', 'tls-n3:/tls:ro', '${KEYS_VOLUME:-keys}:/keys:ro']
 
   haproxy:
     image: haproxy:3.2
@@ -81,6 +101,7 @@ services:
 
 volumes:
   authority:
+  keys:
   tls-ca:
   tls-n1:
   tls-n2:

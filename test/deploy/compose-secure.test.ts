@@ -9,7 +9,7 @@ import { NODES } from './deployed-cluster.js';
 
 const PASSWORD = 'correct horse';
 
-test('compose-secure.yaml makes its certificates and lets nobody in without a token', async (t) => {
+test('compose-secure.yaml makes its certificates, encrypts its data and lets nobody in without a token', async (t) => {
   const commands = findContainerCommands();
   if (typeof commands === 'string') return t.skip(commands);
   const project = await ComposeProject.build(t, commands, 'deploy/compose-secure.yaml', 'certificates');
@@ -30,5 +30,7 @@ test('compose-secure.yaml makes its certificates and lets nobody in without a to
   const token = String(member(body, 'token'));
   assert.equal((await send('PUT', '/kv/a', { value: 1 }, token)).status, 200);
   assert.equal(member((await send('GET', '/kv/a', undefined, token)).body, 'value'), 1);
+  const status = await project.run('n1', 'cairn', 'key', 'status', '--wait', '60', '--token', token, '-o', 'json');
+  assert.equal((JSON.parse(status) as { state: string }).state, 'encrypted');
   assert.equal((await send('GET', '/kv/a')).status, 401);
 });

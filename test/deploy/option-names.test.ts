@@ -70,7 +70,10 @@ for (const [file, isInsecure] of [
     const { services } = parse(read(file), { merge: true }) as { services: Record<string, ComposeService> };
     const configs = NODES.map((name) => {
       const { environment, volumes } = services[name]!;
-      assert.deepEqual(volumes, [`${name}:/data`, ...(isInsecure ? [] : [`tls-${name}:/tls:ro`])]);
+      assert.deepEqual(volumes, [
+        `${name}:/data`,
+        ...(isInsecure ? [] : [`tls-${name}:/tls:ro`, '${KEYS_VOLUME:-keys}:/keys:ro']),
+      ]);
       // As the Dockerfile has it.
       return loadConfig({ flags: {}, environment: { CAIRN_HOST: '0.0.0.0', ...environment } });
     });
