@@ -1,3 +1,4 @@
+import { reportsEncryption, WITHOUT_KEYS } from '../api/management/encryption-progress.js';
 import type { ClusterVersion } from '../cluster/members/cluster-version.js';
 import type { LeaderCache, HeardReport } from '../cluster/members/leader-cache.js';
 import type { PeerTransport } from '../peers/transport.js';
@@ -67,6 +68,7 @@ export function peerStatus(peers: PeerTransport, nodeId: string): NodeStatus['pe
     isUp: peers.isUp(nodeId),
     roundTripMs: peers.roundTripMs(nodeId),
     ...(highestVersion !== null && { highestVersion }),
+    ...(reportsEncryption(highestVersion) && !peers.hasKeys(nodeId) && { encryption: WITHOUT_KEYS }),
   };
 }
 

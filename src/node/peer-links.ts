@@ -46,6 +46,7 @@ export function openPeerLinks(options: NodeOptions, identity: NodeIdentity): Pee
     mapEpoch: () => known.mapEpoch,
     advertised: address,
     zone: options.zone ?? '',
+    hasKeys: (options.encryptionKeys?.keys.length ?? 0) > 0,
     addresses: () => known.addresses,
     otherAddresses: (other) => configuredAddresses(options, other, isAlone()),
     admit: (peer) => known.admit(peer),

@@ -38,6 +38,7 @@ import { LeaderMonitor } from './leader-monitor.js';
 import type { Node } from './node.js';
 import { observeProcess, residentBytes, type ObservedProcess } from '../observability/process-metrics.js';
 import { observeIndexes, observeQueries } from '../observability/query-metrics.js';
+import { observeEncryption } from '../observability/encryption-metrics.js';
 import { observeZones } from '../observability/zone-metrics.js';
 import { WriteMonitor } from './write-monitor.js';
 
@@ -265,6 +266,7 @@ function observe(node: Node, { metrics, audit, loopDelay, clock, startedAtMs, di
   observeGroups(metrics, node.host.groups);
   observeMoves(metrics, node.membership);
   observeZones(metrics, node.identity.clusterId, () => node.membership.zones);
+  observeEncryption(metrics, () => node.encryption.status());
   observeVersion(metrics, node.version);
   observeAudit(metrics, audit);
   observeProcess(metrics, { service: node.service, clock, startedAtMs, diskSpace });

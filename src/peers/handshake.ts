@@ -17,6 +17,8 @@ export interface PeerSelf {
   readonly address: PeerAddress;
   /** '' or absent for none. */
   readonly zone?: string;
+  /** It was started with keys for encryption at rest. */
+  readonly hasKeys?: boolean;
   /** Its wall clock, or 0 if unknown. */
   readonly wallClock: Revision;
   /** The highest cluster version that it can run. */
@@ -40,6 +42,8 @@ export interface PeerIdentity {
   readonly address: PeerAddress;
   /** Absent if it has none. */
   readonly zone?: string;
+  /** Absent if it has no keys for encryption at rest. */
+  readonly hasKeys?: true;
   /** The highest cluster version that it can run, and the one that it knows. */
   readonly highestVersion: number;
   readonly clusterVersion: number;
@@ -61,6 +65,7 @@ export function helloFields(self: PeerSelf, toNodeId: string, purpose: Purpose):
     host: self.address.host,
     port: self.address.port,
     zone: self.zone || null,
+    hasKeys: self.hasKeys || null,
     clusterVersion: self.clusterVersion === LOWEST_VERSION ? null : self.clusterVersion,
   };
 }
@@ -135,6 +140,7 @@ export function checkHello(
     mapEpoch: hello.mapEpoch ?? 0,
     address,
     ...(zone ? { zone } : {}),
+    ...(hello.hasKeys ? { hasKeys: true } : {}),
     highestVersion: versionMinor ?? 0,
     clusterVersion: Math.max(LOWEST_VERSION, hello.clusterVersion ?? 0),
   };

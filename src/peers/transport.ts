@@ -48,6 +48,8 @@ export interface PeerTransportOptions {
   readonly advertised?: () => PeerAddress;
   /** The zone in the hello; '' or absent for none. */
   readonly zone?: string;
+  /** The hello says that the node has keys for encryption at rest. */
+  readonly hasKeys?: boolean;
   /** The versions in the hello. By default both are the highest version of this release. */
   readonly version?: { readonly highest: number; readonly current: number };
   /** Where to listen; port 0 picks a free one. */
@@ -133,6 +135,7 @@ export class PeerTransport implements IncomingHost {
       clusterId,
       incarnation,
       zone: options.zone ?? '',
+      hasKeys: options.hasKeys ?? false,
       get mapEpoch() {
         return mapEpoch?.() ?? 0;
       },
@@ -270,6 +273,11 @@ export class PeerTransport implements IncomingHost {
   /** The zone in the node's hello; null if it has none, or while there is no connection to it. */
   zoneOf(nodeId: string): string | null {
     return this.#outgoing.get(nodeId)?.peer?.zone ?? null;
+  }
+
+  /** Whether the node's hello says that it has keys for encryption at rest. */
+  hasKeys(nodeId: string): boolean {
+    return this.#outgoing.get(nodeId)?.peer?.hasKeys ?? false;
   }
 
   /** The median of the last pings; null until measured. */

@@ -147,6 +147,8 @@ export interface NodeStatus {
     readonly isUp: boolean;
     /** This is absent while the node is not connected. */
     readonly highestVersion?: number;
+    /** Present only for a node that is known to have no keys. Any other node has to be asked. */
+    readonly encryption?: EncryptionStatus;
     /** This is null until it was measured. */
     readonly roundTripMs: number | null;
   }[];

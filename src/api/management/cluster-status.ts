@@ -1,7 +1,7 @@
 import { peerWire } from '../../codec/peer-protocol.js';
 import type { ZoneStatus } from '../../cluster/zones/zone-status.js';
 import { jsonCodec, NOTHING, type Rpc } from '../../peers/rpc.js';
-import type { NodeStatus } from '../../service/service.js';
+import type { EncryptionStatus, NodeStatus } from '../../service/service.js';
 import type { MembersStatus } from './members.js';
 
 /** What GET /api/v1/cluster answers: the cluster as one node knows it. */
@@ -31,6 +31,8 @@ export interface NodeEntry {
   readonly roundTripMs?: number;
   /** The highest cluster version that the node can run. Absent while it is not reached. */
   readonly highestVersion?: number;
+  /** Absent if the node runs a release without encryption, or has not told its state. */
+  readonly encryption?: EncryptionStatus;
   readonly version?: string;
   readonly startedAt?: string;
   readonly httpLibrary?: string;
@@ -96,6 +98,7 @@ export function clusterStatus(
         ...zoneOf(nodeId),
         state: isReady ? 'serving' : 'not_ready',
         ...(status.highestVersion === undefined ? {} : { highestVersion: status.highestVersion }),
+        ...(status.encryption && { encryption: status.encryption }),
         version: status.version,
         startedAt: new Date(status.startedAtMs).toISOString(),
         httpLibrary: status.httpLibrary,
@@ -111,6 +114,7 @@ export function clusterStatus(
         state: peer.isUp ? 'connected' : 'not_reached',
         partitionsLed: ledBy(peer.nodeId),
         ...(peer.highestVersion === undefined ? {} : { highestVersion: peer.highestVersion }),
+        ...(peer.encryption && { encryption: peer.encryption }),
         ...(peer.roundTripMs === null ? {} : { roundTripMs: peer.roundTripMs }),
       })),
     ],

@@ -1,6 +1,12 @@
 import { CairnError } from '../../base/errors.js';
 import { withRoundTripsOf, type ZoneStatus } from '../../cluster/zones/zone-status.js';
-import type { ClusterStatus } from './cluster-status.js';
+import type { ClusterStatus, NodeEntry } from './cluster-status.js';
+import {
+  encryptionProgress,
+  reportsEncryption,
+  usesEncryption,
+  type EncryptionProgress,
+} from './encryption-progress.js';
 
 /** The responses of all nodes to one request. */
 export interface NodeAnswers<Answer> {
@@ -14,22 +20,41 @@ export interface NodeAnswers<Answer> {
 export interface NodeStatuses extends NodeAnswers<ClusterStatus> {
   /** The zones as the first node knows them, with the round trips from all nodes. */
   readonly zones?: ZoneStatus;
+  /** Absent while no node that answers needs a key. */
+  readonly encryption?: EncryptionProgress;
 }
 
 export function nodeStatuses(answers: NodeAnswers<ClusterStatus>): NodeStatuses {
   const [own, ...others] = answers.items;
-  if (own?.zones === undefined) return answers;
+  const otherZones = others.flatMap(({ zones }) => zones ?? []);
+  const nodes = [
+    ...answers.items.map(({ nodeId, nodes }) => ({ id: nodeId, answered: true, encryption: nodes[0]?.encryption })),
+    ...answers.unreachable.map(({ id }) => ({ id, answered: false })),
+  ].toSorted((a, b) => (a.id < b.id ? -1 : 1));
   return {
     ...answers,
-    zones: withRoundTripsOf(
-      own.zones,
-      others.flatMap(({ zones }) => zones ?? []),
-    ),
+    ...(own?.zones && { zones: withRoundTripsOf(own.zones, otherZones) }),
+    ...(usesEncryption(nodes) && { encryption: encryptionProgress(nodes) }),
   };
 }
 
 /** A healthy node answers at once, and one that hangs must not delay the answer. */
 const ANSWER_MS = 1000;
+
+/** Asks the nodes with keys how far they are. In a cluster without keys nobody is asked. */
+export async function withEncryptionOfAll(
+  status: ClusterStatus,
+  ask: (nodeId: string, timeoutMs: number) => Promise<ClusterStatus>,
+): Promise<ClusterStatus> {
+  const complete = async (node: NodeEntry): Promise<NodeEntry> => {
+    if (node.state !== 'connected' || node.encryption !== undefined || !reportsEncryption(node.highestVersion))
+      return node;
+    const answer = await ask(node.id, ANSWER_MS).catch(() => null);
+    const encryption = answer?.nodes[0]?.encryption;
+    return encryption === undefined ? node : { ...node, encryption };
+  };
+  return { ...status, nodes: await Promise.all(status.nodes.map(complete)) };
+}
 
 /** Asks all other nodes that `status` names. `own` is the answer of this node. */
 export async function askAllNodes<Answer extends { readonly nodeId: string }>(

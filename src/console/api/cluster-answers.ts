@@ -1,5 +1,7 @@
 // What the management port answers (docs/reference/http-api.md).
+import type { EncryptionProgress } from '../../api/management/encryption-progress.js';
 import type { ZoneStatus } from '../../cluster/zones/zone-status.js';
+import type { EncryptionStatus } from '../../service/service.js';
 
 /** The response of `GET /api/v1/cluster`: the cluster as one of its nodes knows it. */
 export interface NodeView {
@@ -14,6 +16,7 @@ export interface NodeView {
     readonly roundTripMs?: number;
     readonly version?: string;
     readonly highestVersion?: number;
+    readonly encryption?: EncryptionStatus;
     readonly startedAt?: string;
     readonly sizeBytes?: number;
     readonly advertiseHost?: string;
@@ -45,6 +48,8 @@ export interface Member {
 export interface NodeViews {
   /** Absent while no node has a zone. */
   readonly zones?: ZoneStatus;
+  /** Absent while no node needs a key. */
+  readonly encryption?: EncryptionProgress;
   /** The node that was asked comes first. */
   readonly items: readonly NodeView[];
   readonly unreachable: readonly { readonly id: string; readonly reason: string }[];

@@ -53,6 +53,8 @@ export function AddNodeDialog({
           The node joins by itself, and takes over its part of the data while the cluster serves. This page shows how
           far that is.
           {isSecure && ' “cairn cert node” makes its certificate.'}
+          {command.includes('KEY_FILE') &&
+            ' Replace KEY_FILE with the path of its keys: without them it stores plain data.'}
         </p>
         {!isReachable && (
           <p>

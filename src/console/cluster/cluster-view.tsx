@@ -12,6 +12,7 @@ import { useBlocked } from '../state/session.js';
 import { AddNodeDialog } from './add-node-dialog.js';
 import { BackupState } from './backup-state.js';
 import { clusterError, currentCluster, currentHealth, readClusterAgain } from './current-cluster.js';
+import { EncryptionTable } from './encryption-table.js';
 import { LastHour } from './last-hour.js';
 import { NodeTable } from './node-table.js';
 import { PartitionMap } from './partition-map.js';
@@ -50,6 +51,7 @@ export function ClusterView(): JSX.Element {
       <UpgradeReminder state={state} />
       {state.zones !== null && <ZoneTable zones={state.zones} />}
       <NodeTable state={state} />
+      {state.encryption !== null && <EncryptionTable progress={state.encryption} nodes={state.nodes} />}
       <LastHour state={state} />
       <PartitionMap state={state} />
       <BackupState />

@@ -1,4 +1,6 @@
+import type { EncryptionProgress } from '../../api/management/encryption-progress.js';
 import type { ZoneStatus } from '../../cluster/zones/zone-status.js';
+import type { EncryptionStatus } from '../../service/service.js';
 import type { Member, NodeViews } from '../api/cluster-answers.js';
 
 /** The cluster version of release 21ecdda, whose nodes report none. */
@@ -21,6 +23,8 @@ export interface NodeState {
   readonly highestVersion: number | null;
   readonly startedAtMs: number | null;
   readonly sizeBytes: number | null;
+  /** Null when it does not answer, or runs a release without encryption. */
+  readonly encryption: EncryptionStatus | null;
   /** Null while the cluster has no map. */
   readonly member: Member | null;
 }
@@ -45,6 +49,8 @@ export interface ClusterState {
   readonly moving: number;
   /** Null while no node has a zone. */
   readonly zones: ZoneStatus | null;
+  /** Null while no node needs a key. */
+  readonly encryption: EncryptionProgress | null;
 }
 
 export interface Health {
@@ -54,7 +60,7 @@ export interface Health {
 }
 
 /** Puts together what the nodes have answered. A leader knows most about its partition. */
-export function clusterState({ items, unreachable, zones }: NodeViews): ClusterState {
+export function clusterState({ items, unreachable, zones, encryption }: NodeViews): ClusterState {
   const own = items[0]!;
   const partitions = own.partitions.map(({ partition }, i): PartitionState => {
     const views = items.flatMap((item) => item.partitions[i] ?? []);
@@ -89,6 +95,7 @@ export function clusterState({ items, unreachable, zones }: NodeViews): ClusterS
         highestVersion: itself === undefined ? null : (itself.highestVersion ?? UNREPORTED_VERSION),
         startedAtMs: itself?.startedAt === undefined ? null : Date.parse(itself.startedAt),
         sizeBytes: itself?.sizeBytes ?? null,
+        encryption: itself?.encryption ?? null,
         member: members.get(id) ?? null,
       };
     });
@@ -101,6 +108,7 @@ export function clusterState({ items, unreachable, zones }: NodeViews): ClusterS
     waiting: own.members?.waiting ?? 0,
     moving: own.members?.moving ?? 0,
     zones: zones ?? null,
+    encryption: encryption ?? null,
   };
 }
 

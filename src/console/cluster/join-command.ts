@@ -17,7 +17,7 @@ const PORT_STEP = 100;
 
 /** `page` is where the browser has the console from. `zone` is null in a cluster without zones. */
 export function joining(
-  nodes: readonly Pick<NodeState, 'id' | 'state' | 'member'>[],
+  nodes: readonly (Pick<NodeState, 'id' | 'state' | 'member'> & Partial<Pick<NodeState, 'encryption'>>)[],
   page: { readonly protocol: string; readonly hostname: string },
   zone: string | null = null,
 ): Joining {
@@ -33,11 +33,13 @@ export function joining(
   const ports = Object.entries(DEFAULT_PORTS).map(
     ([kind, port]) => `--${kind}-port ${port + PORT_STEP * (number - 1)}`,
   );
+  const isEncrypted = nodes.some(({ encryption }) => (encryption?.key ?? 'plain') !== 'plain');
   const lines = [
     `cairn serve --node-id ${name} --data-dir ./data-${name}${zone === null ? '' : ` --zone ${shell(zone)}`}`,
     ...(isReachable
       ? [`--host ITS_ADDRESS --join ${shell(reachable.slice(0, 2).join(',') || 'NODE_ADDRESS:9091')}`, safety]
       : [ports.join(' '), `--join ${shell(all.slice(0, 2).join(','))}`, ...(isSecure ? [safety] : [])]),
+    ...(isEncrypted ? ['--encryption-key-file KEY_FILE'] : []),
   ];
   return { isReachable, command: lines.join(' \\\n  ') };
 }

@@ -35,3 +35,12 @@ test('a cluster on loopback gets a command for its own machine, with other ports
     });
   }
 });
+
+test('a node that joins an encrypted cluster is given keys', () => {
+  const command = (key: string): string => {
+    const encryption = { key, neededKeys: [], bytesLeft: 0 };
+    return joining([{ id: 'n1', state: 'serving', member: null, encryption }], new URL('http://db1:8081')).command;
+  };
+  assert.match(command('3fa94c21'), /--encryption-key-file KEY_FILE$/);
+  assert.doesNotMatch(command('plain'), /encryption/);
+});

@@ -1,8 +1,7 @@
 import type { ClusterResponse } from '../../../cluster/members/requests.js';
-import { writeJson } from '../../http/response/answer.js';
 import { clusterStatus, type ClusterStatus } from '../../management/cluster-status.js';
 import { memberEntries, membersStatus } from '../../management/members.js';
-import { askAllNodes, nodeStatuses } from '../../management/node-statuses.js';
+import { askAllNodes, nodeStatuses, withEncryptionOfAll } from '../../management/node-statuses.js';
 import { invalidRequest } from '../../problem.js';
 import {
   array,
@@ -25,6 +24,14 @@ const PATH = '/api/v1/cluster';
 const MAX_BODY_BYTES = 4096;
 
 const zone = { ...string, description: 'absent if the node has none' };
+const encryption = {
+  ...object({
+    key: { ...string, description: 'the id of the key that the node writes with, or plain' },
+    neededKeys: { ...array(string), description: 'ids of the keys that it needs' },
+    bytesLeft: { ...integer, description: 'bytes of files that it still has to rewrite under `key`' },
+  }),
+  description: 'absent if the node does not answer within a second, or runs a release without encryption',
+};
 const clusterNode = object(
   {
     id: string,
@@ -32,6 +39,7 @@ const clusterNode = object(
     state: { enum: ['serving', 'not_ready', 'connected', 'not_reached'] },
     partitionsLed: integer,
     highestVersion: { ...integer, description: 'the highest cluster version that it can run; absent if not reached' },
+    encryption,
     roundTripMs: {
       type: 'number',
       description: 'between this node and the node that answers; the median of the last pings',
@@ -118,15 +126,15 @@ export const unreachable = array(object({ id: string, reason: string }));
 
 /** Shows the nodes and partitions, and changes members, leaders and the cluster version. */
 export const CLUSTER = managementOperation(
-  {
+  jsonRoute({
     method: 'get',
     path: PATH,
     right: 'metrics',
     operationId: 'cluster',
     responses: { 200: described('nodes, partitions, leaders, lag, sizes', statusSchema) },
     ignoresQuery: true,
-    handle: (target, _request, _query, calls) => writeJson(target, ownStatus(calls)),
-  },
+    answer: (_, calls) => withEncryptionOfAll(ownStatus(calls), calls.askStatus),
+  }),
   jsonRoute({
     right: 'metrics',
     method: 'get',
@@ -141,6 +149,14 @@ export const CLUSTER = managementOperation(
               items: { ...array(statusSchema), description: 'the node that answers comes first' },
               unreachable,
               zones: { ...zonesSchema, description: 'as in the first item, with the round trips from all nodes' },
+              encryption: {
+                ...object({
+                  state: { enum: ['unknown', 'rewriting', 'partial', 'encrypted', 'plain'] },
+                  isFinished: { type: 'boolean' },
+                  message: { ...string, description: 'says for people what they may do next' },
+                }),
+                description: 'absent while no node that answers needs a key',
+              },
             },
             ['items', 'unreachable'],
           ),

@@ -1,3 +1,4 @@
+import { encryptionProgress, usesEncryption } from '../../../api/management/encryption-progress.js';
 import type { ZoneStatus } from '../../../cluster/zones/zone-status.js';
 import type { ZoneWarning } from '../../../cluster/zones/zone-words.js';
 import type { AccessOptions } from '../../connect/token-option.js';
@@ -31,7 +32,8 @@ export async function clusterFindings(
 ): Promise<Finding[]> {
   try {
     const overview = await fetchOverview(management, timeoutMs, access);
-    return [versionFinding(overview), ...(overview.zones === undefined ? [] : zoneFindings(overview.zones))];
+    const zones = overview.zones === undefined ? [] : zoneFindings(overview.zones);
+    return [versionFinding(overview), ...zones, ...encryptionFindings(overview)];
   } catch (error) {
     if (error instanceof UsageError) throw error;
     return [{ check: VERSION_CHECK, status: 'warn', detail: messageOf(error) }];
@@ -43,6 +45,12 @@ function versionFinding(overview: Overview): Finding {
   const state = upgradeState(overview);
   if (state === null) return { check, status: 'warn', detail: 'the nodes run an earlier release than this command' };
   return { check, status: state.step === 'done' ? 'ok' : 'warn', detail: state.sentence };
+}
+
+function encryptionFindings({ nodes }: Overview): Finding[] {
+  if (!usesEncryption(nodes)) return [];
+  const { isFinished, message } = encryptionProgress(nodes);
+  return [{ check: 'encryption', status: isFinished ? 'ok' : 'warn', detail: message }];
 }
 
 function zoneFindings({ state, items, summary, warnings }: ZoneStatus): Finding[] {

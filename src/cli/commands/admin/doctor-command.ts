@@ -53,15 +53,15 @@ export function defineDoctor(doctor: Command, terminal: Terminal): void {
         .default(HTTP_SERVERS.find((name) => name === terminal.environment['CAIRN_HTTP_SERVER']) ?? 'auto'),
     )
     .addOption(new Option('--tls-cert <file>', 'as for the node: TLS can change its HTTP server').env('CAIRN_TLS_CERT'))
-    .option('--management <address>', 'also check the upgrade, the zones and the feeds of a running cluster; host:port')
+    .option('--management <address>', 'also check upgrade, zones, feeds and encryption of a running cluster; host:port')
     .addOption(timeoutOption(5000))
     .addHelpText(
       'after',
       `
 The exit code is 1 when something would keep a node from running. A port that is taken is a warning
 only: the node may be running already. So is all that --management finds: an upgrade that is not
-finished, a zone that must not fail, too few or unequal zones, round trips above 150 ms, and a feed
-that is lost, failing or more than 5 minutes behind.
+finished, a zone that must not fail, too few or unequal zones, round trips above 150 ms, a feed
+that is lost, failing or more than 5 minutes behind, and a cluster that is only partly encrypted.
 
 Examples:
   cairn doctor

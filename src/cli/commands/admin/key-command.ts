@@ -7,6 +7,7 @@ import { readKeyFile } from '../../../platform/read-keys.js';
 import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
 import { say, warn, write, writeRows, type Terminal } from '../../terminal/output.js';
+import { defineKeyStatus } from './key-status.js';
 
 export function defineKey(key: Command, terminal: Terminal): void {
   key
@@ -37,6 +38,7 @@ Examples:
     )
     .action((file: string, options: OutputOptions) => listKeys(terminal, file, options));
   addOutputOption(list, 'table');
+  defineKeyStatus(key, terminal);
 }
 
 async function printNewKey(terminal: Terminal): Promise<void> {

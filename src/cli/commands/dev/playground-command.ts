@@ -57,6 +57,7 @@ Examples:
   cairn playground --nodes 5 --port 7000
   cairn playground --zones a,b,c --nodes 6   prints how to lose a zone
   cairn playground --dir ./playground        the next run has the same data and ports
+  cairn playground -- --encryption-key-file keys
   cairn playground -- --memtable-size-mb 100 --log-level debug`,
     )
     .action((serveFlags: readonly string[], options: Options) =>

@@ -51,7 +51,10 @@ export function addSinkOptions(command: Command): Command {
     .option('--nats-token-file <file>', 'file with the token of the NATS server; or put it into CAIRN_NATS_TOKEN');
   return addTargetOptions(command)
     .option('--access-key-id <id>', 'for S3; without it, each node takes its own variables, ~/.aws or role')
-    .option('--secret-key-file <file>', 'file with the secret of that key; all nodes store it unencrypted');
+    .option(
+      '--secret-key-file <file>',
+      'file with the secret of that key; all nodes store it, in plain unless they encrypt their data',
+    );
 }
 
 export function changesSink(options: SinkOptions): boolean {

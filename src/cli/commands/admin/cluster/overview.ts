@@ -111,7 +111,7 @@ function nodeOf(
   const state = own?.state ?? (entries.some((entry) => entry.state === 'connected') ? 'connected' : 'not_reached');
   const member = members?.nodes.find((node) => node.id === id);
   const trips = entries.flatMap(({ roundTripMs }) => roundTripMs ?? []);
-  const { storage: _, ...said } = own ?? entries[0]!;
+  const { storage: _, encryption, ...said } = own ?? entries[0]!;
   const reason = own === undefined ? unreachable.get(id) : undefined;
   const zone = said.zone ?? entries.find((entry) => entry.zone !== undefined)?.zone;
   return {
@@ -119,6 +119,8 @@ function nodeOf(
     ...(zone === undefined ? {} : { zone }),
     state,
     answered: own !== undefined,
+    // A silent node may come back with other keys.
+    ...(own && encryption && { encryption }),
     ...(reason === undefined ? {} : { reason }),
     toCome: member?.toCome ?? 0,
     toGo: member?.toGo ?? 0,

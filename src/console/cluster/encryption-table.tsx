@@ -1,0 +1,53 @@
+import type { JSX } from 'preact';
+import type { EncryptionProgress } from '../../api/management/encryption-progress.js';
+import { TableHead } from '../parts/table-head.js';
+import { bytes } from '../parts/text.js';
+import type { NodeState } from './health.js';
+
+const COLUMNS = {
+  Node: 'text',
+  Data: 'text',
+  Key: 'text',
+  'Needed keys': 'text',
+  'Left to rewrite': 'number',
+} as const;
+
+interface EncryptionTableProps {
+  readonly progress: EncryptionProgress;
+  readonly nodes: readonly NodeState[];
+}
+
+/** Each node's keys, and how far it has come with rewriting its files. The node words the advice. */
+export function EncryptionTable({ progress, nodes }: EncryptionTableProps): JSX.Element {
+  return (
+    <section class="card" aria-labelledby="encryption-title">
+      <h2 id="encryption-title">Encryption at rest</h2>
+      <p class={progress.isFinished ? 'note' : 'note warning'}>{progress.message}</p>
+      <div class="scroll-x" tabIndex={0} role="group" aria-labelledby="encryption-title">
+        <table>
+          <TableHead columns={COLUMNS} />
+          <tbody>
+            {nodes.map((node) => (
+              <tr key={node.id}>
+                <th scope="row">{node.id}</th>
+                <td>
+                  <DataLabel node={node} />
+                </td>
+                <td>{node.encryption?.key ?? '–'}</td>
+                <td>{node.encryption?.neededKeys.join(', ') || '–'}</td>
+                <td class="number">{node.encryption === null ? '–' : bytes(node.encryption.bytesLeft)}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+    </section>
+  );
+}
+
+function DataLabel({ node: { state, encryption } }: { readonly node: NodeState }): JSX.Element {
+  if (state === 'no answer') return <span class="label bad">no answer</span>;
+  if (encryption !== null && encryption.bytesLeft > 0) return <span class="label moving">rewriting</span>;
+  if (encryption === null || encryption.key === 'plain') return <span class="label warning">plain</span>;
+  return <span class="label good">encrypted</span>;
+}

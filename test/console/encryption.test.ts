@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { keyName } from '../../src/base/key-id.js';
+import { keyLine } from '../../src/codec/encryption-keys.js';
+import type { NodeViews } from '../../src/console/api/cluster-answers.js';
+import { testKey } from '../codec/test-keys.js';
+import { NO_BROWSER, openConsole } from './console-page.js';
+
+test("the cluster page shows each node's key, and the bytes left of a rotation", { skip: NO_BROWSER }, async (t) => {
+  const id = keyName(testKey(1).id);
+  const environment = { CAIRN_ENCRYPTION_KEY_COMMAND: `echo ${keyLine(testKey(1))}` };
+  const { page, accessibilityFindings } = await openConsole(t, { environment, view: '#/cluster' });
+  const card = page.getByRole('region', { name: 'Encryption at rest' });
+  await card.getByText(`All nodes are encrypted with key ${id}.`).waitFor();
+  await card.getByRole('row', { name: `n1 encrypted ${id} ${id} 0 B` }).waitFor();
+  assert.deepEqual(await accessibilityFindings(), []);
+
+  // A real rotation of so little data would end before the page has seen it.
+  const views = (await (await fetch(new URL('/api/v1/cluster/nodes', page.url()))).json()) as NodeViews;
+  const encryption = { key: '3fa94c21', neededKeys: ['3fa94c21', id], bytesLeft: 3 << 20 };
+  const items = views.items.map((item) => ({ ...item, nodes: [{ ...item.nodes[0]!, encryption }] }));
+  await page.route('**/cluster/nodes', (route) => route.fulfill({ json: { ...views, items } }));
+  await card.getByRole('row', { name: `n1 rewriting 3fa94c21 3fa94c21, ${id} 3.0 MiB` }).waitFor();
+  await page.unrouteAll({ behavior: 'wait' });
+});
