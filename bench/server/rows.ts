@@ -4,6 +4,7 @@ import { backup } from './backup.js';
 import { batch, deletion } from './batch.js';
 import { binaryGetPlain, binaryGetRedis } from './binary-get.js';
 import { binaryPut } from './binary-put.js';
+import { encryption } from './encryption.js';
 import { engine } from './engine.js';
 import { feeds } from './feeds.js';
 import { httpGet } from './http-get.js';
@@ -56,6 +57,7 @@ export const rows: readonly Row[] = [
   ...watch,
   backup,
   feeds,
+  encryption,
   scaling,
   writeAmplification,
 ];
