@@ -7,8 +7,8 @@ import { FAULTS, type Fault } from './cluster/swarm.js';
 
 const usage = (
   command: string,
-): string => `${command} [--seeds N] [--first-seed K] [--minutes M] [--fault KIND] [--zones yes|no] [--queries yes|no] [--feeds yes|no] [--mutation NAME] [--json] [--verbose]
-${command} --replay SEED [--faults 3,7] [--until MS] [--zones yes|no] [--queries yes|no] [--feeds yes|no] [--mutation NAME] [--json] [--verbose]
+): string => `${command} [--seeds N] [--first-seed K] [--minutes M] [--fault KIND] [--zones yes|no] [--queries yes|no] [--feeds yes|no] [--encryption yes|no] [--mutation NAME] [--json] [--verbose]
+${command} --replay SEED [--faults 3,7] [--until MS] [--zones yes|no] [--queries yes|no] [--feeds yes|no] [--encryption yes|no] [--mutation NAME] [--json] [--verbose]
 ${command} --list-mutations
 Runs whole clusters in this process: production code over a simulated clock, network, disk and
 thread pool. A seed decides the cluster, the clients, the faults and the order of all events, so the
@@ -21,6 +21,8 @@ the healing, that no acknowledged write is lost, and that each key's history is 
   --zones yes|no    zones 30 to 150 ms apart, lost one after the other, in every run or in none (in one of ten)
   --queries yes|no  indexes and queries in every run, or in none (in three of ten)
   --feeds yes|no    feeds in every run, which then has no zones, or in none (in one of four)
+  --encryption yes|no
+                    encryption and changes of keys in every run, which then has no zones, or in none (in one of four)
   --minutes M       stop after M minutes, and report what was done
   --replay SEED     run one seed and print its faults
   --seed SEED       the same as --replay; with --seeds the same as --first-seed
@@ -91,6 +93,7 @@ function read(parameters: readonly string[]) {
       zones: { type: 'string' },
       queries: { type: 'string' },
       feeds: { type: 'string' },
+      encryption: { type: 'string' },
       replay: { type: 'string' },
       faults: { type: 'string' },
       until: { type: 'string', default: String(FAULTS_MS) },
@@ -106,12 +109,14 @@ function read(parameters: readonly string[]) {
     const value = values[name];
     if (value !== undefined && !(Number(value) >= 0)) throw new Error(`--${name}: expected a number, found "${value}"`);
   }
-  for (const name of ['zones', 'queries', 'feeds'] as const) {
+  for (const name of ['zones', 'queries', 'feeds', 'encryption'] as const) {
     const value = values[name] ?? 'no';
     if (value !== 'yes' && value !== 'no') throw new Error(`--${name}: expected yes or no, found "${value}"`);
   }
-  if (values.feeds === 'yes' && values.zones === 'yes') {
-    throw new Error('--feeds: runs with zones have no feeds; leave out --zones yes');
+  for (const name of ['feeds', 'encryption'] as const) {
+    if (values[name] === 'yes' && values.zones === 'yes') {
+      throw new Error(`--${name}: runs with zones have no ${name}; leave out --zones yes`);
+    }
   }
   const { fault, mutation } = values;
   if (fault !== undefined && !(FAULTS as readonly string[]).includes(fault)) {
@@ -142,6 +147,7 @@ async function runMany(values: Values, output: Output): Promise<number> {
     fault: values.fault as Fault | undefined,
     hasQueries: isYes(values.queries),
     hasFeeds: isYes(values.feeds),
+    hasEncryption: isYes(values.encryption),
     hasZones: isYes(values.zones),
   };
   let saidMs = startedMs;
@@ -198,7 +204,9 @@ async function tellFailure(
 }
 
 function replayCommand(seed: number, values: Values, command: string): string {
-  const given = (['zones', 'queries', 'feeds', 'mutation'] as const).filter((name) => values[name] !== undefined);
+  const given = (['zones', 'queries', 'feeds', 'encryption', 'mutation'] as const).filter(
+    (name) => values[name] !== undefined,
+  );
   return [`${command} --replay ${seed}`, ...given.map((name) => `--${name} ${values[name]}`)].join(' ');
 }
 
@@ -227,6 +235,7 @@ async function replay(values: Values, seed: string, { command, out }: Output): P
       untilMs: Number(values.until),
       hasQueries: isYes(values.queries),
       hasFeeds: isYes(values.feeds),
+      hasEncryption: isYes(values.encryption),
       ...only,
     },
     isYes(values.zones),

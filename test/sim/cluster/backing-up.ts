@@ -1,14 +1,18 @@
 import { gzipSync } from 'node:zlib';
+import { EncryptedTarget } from '../../../src/backup/encrypted-target.js';
+import { ownerOf, type Owner } from '../../../src/backup/ownership.js';
 import { BackupRun } from '../../../src/backup/write/backup-run.js';
 import { parseKeep } from '../../../src/backup/write/retention.js';
 import type { BackupOptions } from '../../../src/backup/plan.js';
 import { PastState, type PastItem } from '../../../src/backup/restore/past-state.js';
 import { planRestore } from '../../../src/backup/restore/restore-plan.js';
 import { CairnError } from '../../../src/base/errors.js';
+import { keyName, PLAIN, type KeyId } from '../../../src/base/key-id.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { revisionToMs } from '../../../src/base/times.js';
 import { createNodeJobs, type NodeJobs } from '../../../src/node/node-jobs.js';
+import type { BackupTarget } from '../../../src/ports/backup-target.js';
 import type { Restored, RestoredItem } from '../checkers/backups.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
 import { checkRetention } from '../checkers/retention.js';
@@ -16,7 +20,9 @@ import { JobOwners } from '../checkers/job-owners.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
 import { MemoryTarget } from '../ports/memory-target.js';
 import type { Scheduler } from '../ports/scheduler.js';
+import type { SimMachine } from '../sim-machine.js';
 import type { ClientHistory } from './client-history.js';
+import type { FirstKey } from './encryption/key-files.js';
 import type { Reached } from './reached.js';
 import { BACKUP_TUNING, hasMerged, hasTwoWriters, KEEP, spansOf, type SharedTarget } from './shared-target.js';
 import type { SimCluster } from './sim-cluster.js';
@@ -43,6 +49,8 @@ export interface BackingUpOptions {
   readonly prng: Prng;
   readonly history: ClientHistory;
   readonly reached: Reached;
+  /** Nodes that encrypt must be told whether the backup is encrypted too. */
+  readonly key?: FirstKey;
 }
 
 /** Somebody who has the cluster keep a backup, and restores it when all is over. */
@@ -116,11 +124,11 @@ export class BackingUp {
       const plan = running?.node.backups?.plan ?? null;
       if (running !== null && plan !== null) {
         const { machine, node } = running;
+        const owner = { clusterId: node.identity.clusterId, id: plan.id, keyId: this.#keyId };
         const run = new BackupRun({
           ...target.of(machine),
-          target: target.of(machine).openTarget('', {}),
-          clusterId: node.identity.clusterId,
-          id: plan.id,
+          target: this.#withKey(target.of(machine).openTarget('', {}), owner, machine),
+          ...owner,
           lease: null,
           consumer: node.backups!.consumer,
           keep: parseKeep(KEEP)!,
@@ -145,9 +153,20 @@ export class BackingUp {
     }
   }
 
+  get #keyId(): KeyId {
+    const { key = 'plain' } = this.#options;
+    return key === 'plain' ? PLAIN : key.id;
+  }
+
+  #withKey(target: BackupTarget, owner: Owner, { random, clock }: SimMachine): BackupTarget {
+    const { key = 'plain' } = this.#options;
+    return key === 'plain' ? target : new EncryptedTarget(target, { owner, key, random, clock });
+  }
+
   /** Asks again until it is done. */
   async #set(address: string, baseEveryMs: number): Promise<void> {
-    while (!(await this.#ask({ address, settings: {}, keep: KEEP, baseEveryMs }))) {
+    const named = this.#options.key === undefined ? {} : { key: keyName(this.#keyId) };
+    while (!(await this.#ask({ address, settings: {}, keep: KEEP, baseEveryMs, ...named }))) {
       await this.#options.scheduler.sleep(RETRY_MS);
     }
   }
@@ -218,6 +237,7 @@ export class BackingUp {
       const spans = spansOf(files);
       if (spans.length === 0) continue;
       reached.count('backups restored');
+      if (typeof this.#options.key === 'object') reached.count('encrypted backups restored');
       if (spans.length > 1) reached.count('backups with a gap');
       for (let i = 0; i < RESTORES; i++) history.restored.push(await this.#restoreAt(files, this.#anyRevision(spans)));
     }
@@ -254,7 +274,8 @@ export class BackingUp {
   }
 
   async #restoreAt(files: ReadonlyMap<string, Uint8Array>, at: number): Promise<Restored> {
-    const target = new MemoryTarget({ files: new Map(files) });
+    const stored = new MemoryTarget({ files: new Map(files) });
+    const target = this.#withKey(stored, await ownerOf(stored), this.#options.cluster.hosts[0]!.machine);
     const options = { target, compressor: INLINE_COMPRESSOR };
     const items: RestoredItem[] = [];
     const range = { startKey: Buffer.from(this.#options.cluster.rangeStart('')), endKey: null };

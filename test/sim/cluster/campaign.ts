@@ -1,7 +1,7 @@
 import { DETOURS, FAILPOINTS } from '../../../src/base/failpoints.js';
 import { TROUBLES } from './feeds/receivers.js';
 import { Reached } from './reached.js';
-import { isFeedSeed, runCluster, swarmOf, type RunOptions, type RunResult } from './run.js';
+import { isEncryptionSeed, isFeedSeed, runCluster, swarmOf, type RunOptions, type RunResult } from './run.js';
 import type { Fault } from './swarm.js';
 import { isZoneSeed, runZones } from './zones/run-zones.js';
 
@@ -117,6 +117,15 @@ export const MUST_REACH = [
   'feeds resumed',
   'feeds replayed',
   'feeds replaced',
+  'encryption turned on',
+  'encryption turned off',
+  'keys rotated',
+  'keys changed during a rotation',
+  'keys removed',
+  'starts refused for a missing key',
+  'disks searched for plain bytes',
+  'nonces compared',
+  'encrypted backups restored',
   'ranges open across a snapshot',
   'pauses that outlasted a data directory',
   'one wrong clock of two',
@@ -185,19 +194,20 @@ export interface Seeds {
   readonly hasQueries: boolean | undefined;
   /** As in `runSeed`. */
   readonly hasFeeds: boolean | undefined;
+  readonly hasEncryption: boolean | undefined;
   readonly hasZones: boolean | undefined;
 }
 
-/** Runs a seed with zones, with feeds, or with neither. By default the seed decides. */
+/** Runs a seed with zones, or without them and perhaps with feeds and encryption. By default the seed decides. */
 export function runSeed(options: RunOptions, hasZones?: boolean): Promise<RunResult> {
-  const { seed, hasFeeds = isFeedSeed(seed) } = options;
-  const isZoned = hasZones ?? (options.hasFeeds !== true && isZoneSeed(seed));
-  return isZoned ? runZones(options) : runCluster({ ...options, hasFeeds });
+  const { seed, hasFeeds = isFeedSeed(seed), hasEncryption = isEncryptionSeed(seed) } = options;
+  const isZoned = hasZones ?? (options.hasFeeds !== true && options.hasEncryption !== true && isZoneSeed(seed));
+  return isZoned ? runZones(options) : runCluster({ ...options, hasFeeds, hasEncryption });
 }
 
 /** Runs seeds in their order until one fails, all are done or `isOver`. */
 export async function campaign(
-  { first, count, fault, hasZones, hasQueries, hasFeeds }: Seeds,
+  { first, count, fault, hasZones, hasQueries, hasFeeds, hasEncryption }: Seeds,
   totals: Totals,
   isOver: () => boolean,
   onSeed: (result: RunResult) => void,
@@ -205,7 +215,7 @@ export async function campaign(
   for (let seed = first, done = 0; done < count && !isOver(); seed++) {
     if (fault !== undefined && !swarmOf(seed).faults.has(fault)) continue;
     done++;
-    const result = await runSeed({ seed, hasQueries, hasFeeds }, hasZones);
+    const result = await runSeed({ seed, hasQueries, hasFeeds, hasEncryption }, hasZones);
     totals.add(result);
     onSeed(result);
     if (result.failure !== null) return result;

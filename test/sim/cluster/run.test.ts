@@ -21,7 +21,11 @@ test('clusters under faults keep every promise', async () => {
   const totals = new Totals();
   for (let seed = 1; seed <= SEEDS; seed++) {
     const result = await runCluster({ seed });
-    assert.equal(result.failure?.message, undefined, `npm run sim -- --replay ${seed} --zones no --feeds no`);
+    assert.equal(
+      result.failure?.message,
+      undefined,
+      `npm run sim -- --replay ${seed} --zones no --feeds no --encryption no`,
+    );
     totals.add(result);
     digestOfSeed.set(seed, result.digest);
   }

@@ -1,5 +1,6 @@
 import { watchFailpoints } from '../../../src/base/failpoints.js';
 import { Prng } from '../../../src/base/prng.js';
+import { MARK } from '../checkers/encrypted-disks.js';
 import { Scheduler } from '../ports/scheduler.js';
 import type { SimMachine } from '../sim-machine.js';
 import { AccessChanges, type AccessChangesOptions } from './access-changes.js';
@@ -8,6 +9,7 @@ import { BackingUp } from './backing-up.js';
 import { checkHistory, checkRestored } from './check-history.js';
 import { checkVersions } from './check-versions.js';
 import { ClientHistory } from './client-history.js';
+import { drawKeyFaults, Encrypting, type KeyFault } from './encryption/encrypting.js';
 import { drawFaultPlan, type PlannedFault } from './fault-plan.js';
 import { DAMAGES, inflict } from './faults.js';
 import { endOutage, outlastsHealing } from './faults/outage.js';
@@ -86,6 +88,10 @@ const QUERY_SHARE = 0.3;
 const FEED_SEEDS = 2 ** 49;
 const FEED_SHARE = 0.25;
 const BACKUP_BESIDE_FEEDS_SHARE = 0.4;
+/** The same for encryption at rest. Of the backups of such runs, most are encrypted too. */
+const ENCRYPTION_SEEDS = 2 ** 50;
+const ENCRYPTION_SHARE = 0.25;
+const ENCRYPTED_BACKUP_SHARE = 0.7;
 /** The same for clients that watch. */
 const WATCH_SEEDS = 2 ** 42;
 const WATCH_CLIENT = 2000;
@@ -108,6 +114,8 @@ export interface RunOptions {
   readonly hasQueries?: boolean | undefined;
   /** Whether the cluster has feeds. By default it has none; in a campaign, `isFeedSeed` decides. */
   readonly hasFeeds?: boolean | undefined;
+  /** Whether nodes encrypt and change their keys. By default not; in a campaign, `isEncryptionSeed` decides. */
+  readonly hasEncryption?: boolean | undefined;
 }
 
 export interface RunResult {
@@ -117,6 +125,7 @@ export interface RunResult {
   readonly swarm: Swarm;
   readonly hasQueries: boolean;
   readonly hasFeeds?: boolean;
+  readonly hasEncryption?: boolean;
   /** Describes the zones of a run that has some. */
   readonly zones?: string;
   readonly plan: readonly PlannedFault[];
@@ -137,14 +146,18 @@ export async function runCluster({
   filtersWatches = false,
   hasQueries,
   hasFeeds = false,
+  hasEncryption = false,
 }: RunOptions): Promise<RunResult> {
   const prng = new Prng(seed);
   const swarm = swarmOf(seed, prng);
   const faults = drawFaultPlan(prng.fork(), swarm, FAULTS_MS);
   const ambushes = drawAmbushes(new Prng(AMBUSH_SEEDS + seed), faults.length + 1, FAULTS_MS);
+  const keyDice = new Prng(ENCRYPTION_SEEDS + seed).fork();
+  const keyFaults = hasEncryption ? drawKeyFaults(keyDice, faults.length + ambushes.length + 1, FAULTS_MS) : [];
   const plan = {
     faults: shortened(faults, only, untilMs),
     ambushes: shortened(ambushes, only, untilMs),
+    keyFaults: shortened(keyFaults, only, untilMs),
   };
   const scheduler = new Scheduler(prng);
   const reached = new Reached();
@@ -163,8 +176,11 @@ export async function runCluster({
   // A key belongs to its user, so it does not last when authentication is turned on.
   cluster.usesIdempotencyKeys = seed % IDEMPOTENCY_KEYS_EVERY === 4 && !changesAccess(seed);
   cluster.exportsWithWorkers = seed % EXPORTS_EVERY === 1 && target === null;
+  const encryptsBackup = hasBackup && keyDice.chance(ENCRYPTED_BACKUP_SHARE);
+  const encrypting = hasEncryption ? new Encrypting({ cluster, scheduler, prng: keyDice, encryptsBackup }) : null;
+  const key = encrypting === null ? {} : { key: encrypting.files.backupKey ?? ('plain' as const) };
   const backingUp =
-    target === null ? null : new BackingUp({ cluster, target, scheduler, prng: backupDice, history, reached });
+    target === null ? null : new BackingUp({ cluster, target, scheduler, prng: backupDice, history, reached, ...key });
   const feeding = hasFeeds ? new Feeding({ cluster, scheduler, prng: feedDice, history }) : null;
   const { workload: shape } = swarm;
   const workload = new Workload({
@@ -175,6 +191,7 @@ export async function runCluster({
     sleep: (ms) => scheduler.sleep(ms),
     nowMs: () => scheduler.nowMs,
     callEveryMs: (FAULTS_MS * shape.clients) / callsBeside(queries),
+    mark: hasEncryption ? MARK : '',
   });
   const dice = new Prng(WATCH_SEEDS + seed);
   const watchings = Array.from({ length: dice.pick([0, 1, 3]) }, (_, i) => {
@@ -196,7 +213,7 @@ export async function runCluster({
   const hotKeys = keyReuse && new HotKeys({ cluster, scheduler, prng: new Prng(HOT_KEY_SEEDS + seed), reached });
   let failure: Error | null = null;
   try {
-    const others = { watchings, schemas, access, backingUp, feeding, keyReuse, hotKeys, queries };
+    const others = { watchings, schemas, access, backingUp, feeding, keyReuse, hotKeys, queries, encrypting };
     await live(scheduler, cluster, workload, swarm, plan, untilMs, reached, history, others);
   } catch (error) {
     failure = error instanceof Error ? error : new Error(String(error));
@@ -216,7 +233,8 @@ export async function runCluster({
     swarm,
     hasQueries: queries !== null,
     hasFeeds,
-    plan: [...plan.faults, ...plan.ambushes],
+    hasEncryption,
+    plan: [...plan.faults, ...plan.keyFaults, ...plan.ambushes],
     reached,
     operations: history.asked,
     answered: history.answered,
@@ -255,6 +273,11 @@ export function isFeedSeed(seed: number): boolean {
   return new Prng(FEED_SEEDS + seed).chance(FEED_SHARE);
 }
 
+/** Whether the nodes of the seed's run in a campaign encrypt. */
+export function isEncryptionSeed(seed: number): boolean {
+  return new Prng(ENCRYPTION_SEEDS + seed).chance(ENCRYPTION_SHARE);
+}
+
 /** What the seed's run is like; `prng` is the seed's. */
 export function swarmOf(seed: number, prng = new Prng(seed)): Swarm {
   const drawn = asSmallCluster(seed, drawSwarm(prng));
@@ -291,6 +314,13 @@ interface Others {
   readonly keyReuse: KeyReuse | null;
   readonly hotKeys: HotKeys | null;
   readonly queries: QueryWorkload | null;
+  readonly encrypting: Encrypting | null;
+}
+
+interface Plan {
+  readonly faults: readonly PlannedFault<Fault>[];
+  readonly ambushes: readonly Ambush[];
+  readonly keyFaults: readonly KeyFault[];
 }
 
 async function live(
@@ -298,11 +328,11 @@ async function live(
   cluster: SimCluster,
   workload: Workload,
   { workload: { clients }, faults }: Swarm,
-  plan: { readonly faults: readonly PlannedFault<Fault>[]; readonly ambushes: readonly Ambush[] },
+  plan: Plan,
   untilMs: number,
   reached: Reached,
   history: ClientHistory,
-  { watchings, schemas, access, backingUp, feeding, keyReuse, hotKeys, queries }: Others,
+  { watchings, schemas, access, backingUp, feeding, keyReuse, hotKeys, queries, encrypting }: Others,
 ): Promise<void> {
   const probes: Promise<void>[] = [];
   cluster.probe = (node, withinMs = PROBE_WITHIN_MS) => {
@@ -331,7 +361,7 @@ async function live(
   queries?.start();
   const watching = Promise.all(watchings.map((each) => each.run()));
   const onProbe = (probe: Promise<void>): void => void probes.push(probe);
-  const all = [...plan.faults, ...plan.ambushes];
+  const all = [...plan.faults, ...plan.keyFaults, ...plan.ambushes];
   const standing = new StandingChecks({ cluster, scheduler, workload, plan: all, reached, onProbe });
   let isUndone = false;
   const endOutageIfStuck = async (): Promise<void> => {
@@ -340,6 +370,7 @@ async function live(
   // A node that wants to join may have to wait for the one that is out.
   void scheduler.sleep(untilMs + UNDONE_MS).then(endOutageIfStuck);
   const faulty = [inflict(cluster, scheduler, plan.faults, reached, history), ambushes.run(plan.ambushes)];
+  if (encrypting !== null) faulty.push(encrypting.run(plan.keyFaults));
   await scheduler.run(Promise.all(faulty), STUCK_MS);
   isUndone = true;
   await scheduler.runFor(Math.max(0, untilMs - scheduler.nowMs));
@@ -414,6 +445,7 @@ async function live(
     if (!isFed) throw new Error(`liveness: ${feeding.unfinished}, ${REPLACE_MS} ms after the last write @${newest}`);
     feeding.check();
   }
+  if (encrypting !== null) await encrypting.finish();
   const levelMs = faults.has('node-change') ? REPLACE_MS : HEAL_MS;
   const isLevel = await scheduler.runUntil(() => areLevel(cluster), levelMs);
   if (!isLevel)

@@ -17,11 +17,11 @@ export async function shrink(failed: RunResult, isOver: () => boolean): Promise<
   let best = failed;
   let untilMs = FAULTS_MS;
   let runs = 0;
-  const { seed, hasQueries, hasFeeds } = failed;
+  const { seed, hasQueries, hasFeeds, hasEncryption } = failed;
   const attempt = async (plan: RunResult['plan'], until: number): Promise<boolean> => {
     runs++;
     const result = await runSeed(
-      { seed, hasQueries, hasFeeds, only: numbers(plan), untilMs: until },
+      { seed, hasQueries, hasFeeds, hasEncryption, only: numbers(plan), untilMs: until },
       failed.zones !== undefined,
     );
     if (result.failure === null) return false;

@@ -6,6 +6,7 @@ import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { HIGHEST_VERSION } from '../../../src/base/versions.js';
 import { initialReplicas } from '../../../src/cluster/members/bootstrap.js';
+import type { KeyList } from '../../../src/codec/encryption-keys.js';
 import type { FeedTuning } from '../../../src/feeds/tuning.js';
 import type { Sinks } from '../../../src/ports/sink.js';
 import type { LocalNode } from '../../../src/node/local-node.js';
@@ -128,6 +129,15 @@ export interface QuerySetup {
   readonly queryStepKeys: number;
 }
 
+/** Gives the nodes their keys for encryption at rest (encryption/). */
+export interface ClusterKeys {
+  readonly rotationIntervalMs: number;
+  /** The keys of the process that begins on this host now. */
+  starting(host: Host): KeyList;
+  /** Whether the process has ended because it was given a wrong key on purpose. */
+  explains(host: Host, error: unknown): boolean;
+}
+
 export interface SimClusterOptions {
   readonly scheduler: Scheduler;
   readonly prng: Prng;
@@ -165,6 +175,8 @@ export class SimCluster {
   enter: (running: Running, user: string) => ClientCalls = ({ node }) => node.service;
   /** What the feeds of a process deliver to. Null: the nodes have no feeds. */
   feeds: ((machine: SimMachine) => { readonly sinks: Sinks; readonly tuning?: Partial<FeedTuning> }) | null = null;
+  /** Null: the nodes don't encrypt. */
+  keys: ClusterKeys | null = null;
   /** There are users, so nodes refuse requests when they can't hear of changes of rights. */
   hasUsers = false;
   /** Since when the administrator has a login that counts; Infinity without one. */
@@ -374,12 +386,14 @@ export class SimCluster {
         disk: disk.blocking,
         clock,
         latencyMs: () => machine.prng.unit() * host.logWriteMs,
+        random: machine.nonces,
       }),
       access: { maxAgeMs: this.authMaxAgeMs },
       logger: SILENT_LOGGER,
       about: { version: '0', startedAtMs: 0, httpLibrary: '' },
       ...(this.#backups && { backups: this.#backups(machine) }),
       ...(feeds && { feeds }),
+      ...(this.keys && { encryptionKeys: this.keys.starting(host) }),
       onOpened: (opened) => this.#opened(host, machine, opened),
       onFatal: (error) => this.#ended(host, machine, error),
       onHangingDisk: () => this.#endedHanging(host, machine),
@@ -411,6 +425,7 @@ export class SimCluster {
           indexes: { stepKeys: this.#queries.buildStepKeys },
           queries: { stepKeys: this.#queries.queryStepKeys, stepBytes: pageBytes },
         }),
+        ...(this.keys && { rotationIntervalMs: this.keys.rotationIntervalMs }),
         backups: this.#backupTuning,
         feeds: feeds?.tuning ?? {},
         routed: { maxCalls: limits.requestsUnderWay },
@@ -547,6 +562,11 @@ export class SimCluster {
    */
   #ended(host: Host, machine: SimMachine, error: unknown): void {
     if (host.machine !== machine || machine.disk.isOff) return;
+    if (this.keys?.explains(host, error) === true) {
+      this.kill(host, 'exit');
+      this.#startSoon(host);
+      return;
+    }
     const { flipped, damagedTables } = host;
     if (damagedTables?.explain(error) === true) {
       this.#reached.count('starts refused for a damaged table');

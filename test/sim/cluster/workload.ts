@@ -26,6 +26,8 @@ export interface WorkloadOptions {
    * 0 by default.
    */
   readonly callEveryMs?: number;
+  /** All keys end with it, and every third value has it. None by default. */
+  readonly mark?: string;
 }
 
 /** After a call that failed a client waits up to this long, as one over a network would. */
@@ -71,7 +73,8 @@ export class Workload {
 
   constructor(options: WorkloadOptions) {
     this.#options = options;
-    this.#keys = Array.from({ length: options.shape.keys }, (_, i) => anyKeyName(i)).sort(compareKeys);
+    const { mark = '' } = options;
+    this.#keys = Array.from({ length: options.shape.keys }, (_, i) => anyKeyName(i) + mark).sort(compareKeys);
     this.#calls = [...options.shape.calls].flatMap(([kind, weight]) => Array.from({ length: weight }, () => kind));
   }
 
@@ -368,9 +371,10 @@ export class Workload {
   }
 
   #newValue(): string {
-    const { prng, shape } = this.#options;
+    const { prng, shape, mark = '' } = this.#options;
+    const marked = mark !== '' && this.#nextValue % 3 === 0 ? `.${mark}` : '';
     const padding = shape.longestValueBytes > 0 && prng.chance(0.5) ? prng.below(shape.longestValueBytes) : 0;
-    return `v${this.#nextValue++}${'.'.repeat(padding)}`;
+    return `v${this.#nextValue++}${marked}${'.'.repeat(padding)}`;
   }
 
   #anyWriteOf(key: string): TransactionWrite {

@@ -102,6 +102,8 @@ export class SimDisk implements Disk {
    * throw: the caller gets that error.
    */
   onOperation: ((operation: DiskOperation, path: string) => void) | undefined;
+  /** Is shown the bytes of each write. */
+  onWrite: ((path: string, offset: number, bytes: Uint8Array) => void) | undefined;
   capacityBytes: number;
   shortTransferProbability: number;
   readonly #core: Core;
@@ -186,6 +188,11 @@ export class SimDisk implements Disk {
   /** The paths of all files, sorted. */
   paths(): string[] {
     return this.#core.tree.paths();
+  }
+
+  /** What the files hold, and what a crash could bring back. This is no operation of the disk. */
+  remains(): { readonly path: string; readonly bytes: Uint8Array }[] {
+    return [...this.#core.tree.remains()].flatMap(([file, path]) => file.remains().map((bytes) => ({ path, bytes })));
   }
 
   open(path: string, mode: OpenMode): Promise<DiskFile> {
@@ -333,6 +340,7 @@ class Core {
         if (room === 0 && source.length > 0) throw new DiskError('ENOSPC', 'write', handle.path);
         count = this.#transferBytes(Math.min(source.length, room));
         handle.file.write(source.subarray(0, count), offset);
+        this.#disk.onWrite?.(handle.path, offset, source.subarray(0, count));
         return count;
       },
       () => {

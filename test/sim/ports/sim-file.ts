@@ -140,6 +140,20 @@ export class SimFile {
     return this.#dirty.size === 0 && this.#sizes.length === 1;
   }
 
+  /** The bytes that reads see. If they are not durable, also those that they replace. */
+  remains(): Uint8Array[] {
+    const current = new Uint8Array(this.size);
+    this.read(current, 0);
+    if (this.isDurable) return [current];
+    const longest = this.#sizes.reduce((a, b) => Math.max(a, b));
+    const old = new Uint8Array(Math.ceil(longest / SECTOR_BYTES) * SECTOR_BYTES);
+    for (let index = 0; index * SECTOR_BYTES < longest; index++) {
+      const sector = this.#dirty.has(index) ? this.#dirty.get(index)!.versions[0] : this.#sectors[index];
+      if (sector !== undefined) old.set(sector, index * SECTOR_BYTES);
+    }
+    return [current, old];
+  }
+
   /** What the disk may hold after a crash now; this file stays as it is. */
   afterCrash(prng: Prng, damage: SectorDamage): SimFile {
     const survivor = new SimFile();

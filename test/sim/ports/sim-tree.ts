@@ -129,6 +129,20 @@ export class SimTree {
     return paths.sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
   }
 
+  /** Each file with its path, and those whose removal a crash could undo. */
+  remains(): Map<SimFile, string> {
+    const files = new Map(this.paths().map((path) => [this.file(path, 'stat'), path]));
+    const add = (node: SimNode, name: string): void => {
+      if (node instanceof SimFile && !files.has(node)) files.set(node, `the removed ${name}`);
+    };
+    for (const { directory, name, subject } of this.#pending.flat()) {
+      add(subject, name);
+      // A rename may have replaced it.
+      add(directory.durable.get(name) ?? subject, name);
+    }
+    return files;
+  }
+
   /** What the disk may hold after a crash now; this tree stays as it is. */
   afterCrash(prng: Prng, damage: SectorDamage): SimTree {
     const names = new Map<SimDirectory, Map<string, SimNode>>();
