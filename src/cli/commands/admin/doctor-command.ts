@@ -10,6 +10,7 @@ import { chooseServer } from '../../../platform/http/choose-server.js';
 import { glibcVersion } from '../../../platform/http/uws-library.js';
 import { addOutputOption, dataDirOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
 import { addTrustOptions } from '../../connect/fetch-node.js';
+import { backupFindings } from './doctor-backup.js';
 import { clusterFindings, type Finding } from './doctor-cluster.js';
 import { feedFindings } from './doctor-feeds.js';
 import { format1Warning } from './doctor-format-1.js';
@@ -61,7 +62,8 @@ export function defineDoctor(doctor: Command, terminal: Terminal): void {
 The exit code is 1 when something would keep a node from running. A port that is taken is a warning
 only: the node may be running already. So is all that --management finds: an upgrade that is not
 finished, a zone that must not fail, too few or unequal zones, round trips above 150 ms, a feed
-that is lost, failing or more than 5 minutes behind, and a cluster that is only partly encrypted.
+that is lost, failing or more than 5 minutes behind, a cluster that is only partly encrypted, a plain
+backup of encrypted nodes, and a node that lacks the key of the backup.
 
 Examples:
   cairn doctor
@@ -87,7 +89,11 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
   const checks =
     management === undefined
       ? []
-      : [clusterFindings(management, timeoutMs, options), feedFindings({ ...options, management })];
+      : [
+          clusterFindings(management, timeoutMs, options),
+          feedFindings({ ...options, management }),
+          backupFindings({ ...options, management }),
+        ];
   const cluster = (await Promise.all(checks)).flat();
   const findings = [...machine, ...cluster];
   const rows = findings.map(({ check, status, detail }) => [check, status, detail]);
