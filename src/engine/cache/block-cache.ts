@@ -42,6 +42,7 @@ export class BlockCache {
   #bytes = 0;
   #lentBytes = 0;
   #count = 0;
+  #lastAddedBytes = 0;
   hits = 0;
   misses = 0;
 
@@ -79,9 +80,11 @@ export class BlockCache {
    * before, not long ago. Otherwise copying it into the cache and evicting it costs more than a
    * search by the block reader's thread.
    */
-  wants(fileNumber: number, index: number, sizeBytes: number): boolean {
+  wants(fileNumber: number, index: number, storedBytes: number): boolean {
     const again = this.#recentMisses.add(fileNumber, index);
-    return again || this.#bytes + sizeBytes + ENTRY_OVERHEAD_BYTES <= this.capacityBytes;
+    // A compressed block is larger in the cache. The gap of a full cache must not count as room for it.
+    const bytes = Math.max(storedBytes + ENTRY_OVERHEAD_BYTES, this.#lastAddedBytes);
+    return again || this.#bytes + bytes <= this.capacityBytes;
   }
 
   /** Adds the block, unless it alone is larger than the cache. */
@@ -96,6 +99,7 @@ export class BlockCache {
     blocks[index] = entry;
     this.#link(entry);
     this.#bytes += bytes;
+    this.#lastAddedBytes = bytes;
     this.#count++;
   }
 

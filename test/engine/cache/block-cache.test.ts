@@ -124,6 +124,13 @@ test('while there is room every block is wanted, then those that are missed agai
   assert.equal(cache.wants(1, 90, 500), true);
 });
 
+test('a full cache wants no block that would fit only while it is compressed', () => {
+  const cache = cacheOf(12_000);
+  for (let i = 0; i < 2; i++) cache.add(1, i, blockOf(4000));
+  assert.ok(cache.capacityBytes - cache.bytes > 3000);
+  assert.equal(cache.wants(1, 90, 2000), false);
+});
+
 test('a miss long ago is forgotten', () => {
   const misses = new RecentMisses(64);
   assert.equal(misses.add(1, 0), false);
