@@ -35,9 +35,9 @@ export { ANSWER_ABSENT, ANSWER_BEFORE, ANSWER_FAILED } from './shared-slots.js';
 /** Reads leave some slots free for `forget`. */
 const READ_SLOTS = SLOT_COUNT - 32;
 /**
- * The thread reads one block after the other. It gets a read only while the reads before it take
- * less than this together. So it takes all reads while the blocks are in the page cache, and few
- * when they come from the disk. The others go through libuv, several at a time.
+ * The thread reads one block after the other. It gets a read only while the reads before it wait
+ * for the disk less than this together. So it takes all reads while the blocks are in the page cache,
+ * and few when they come from the disk. The others go through libuv, several at a time.
  */
 const QUEUE_MICROS = 2000;
 

@@ -81,11 +81,7 @@ export class ReadLoop {
     if (Atomics.load(words, WORD_REQUESTS) === this.#next) return false;
     const slot = this.#slots.request(this.#next);
     this.#next = (this.#next + 1) | 0;
-    const started = this.#nowMs();
     words[this.#slots.at(slot) + AT_ANSWER] = this.#answer(slot);
-    const micros = Math.min(MAX_MICROS, (this.#nowMs() - started) * 1000);
-    this.#readMicros += (micros - this.#readMicros) * NEWEST_WEIGHT;
-    words[WORD_READ_MICROS] = this.#readMicros;
     this.#slots.publishAnswer(slot);
     if (Atomics.exchange(words, WORD_TOLD, 1) === 0) this.#tell();
     return true;
@@ -109,7 +105,7 @@ export class ReadLoop {
       if (size > this.#buffer.length) return ANSWER_FAILED;
       const stored = this.#buffer.subarray(0, size);
       const table = this.#open(fileNumber, words[at + AT_KEY_ID]! >>> 0);
-      readExactlySync(table.file, stored, offset);
+      this.#read(table.file, stored, offset);
       const contents = decodeBlock(table, offset, stored);
       if (contents.length > SLOT_BYTES) return ANSWER_FAILED;
       if (words[at + AT_OPERATION] === OPERATION_SEARCH) {
@@ -121,6 +117,18 @@ export class ReadLoop {
       // The main thread then reads the block through `Disk` and reports what goes wrong there.
       return ANSWER_FAILED;
     }
+  }
+
+  /**
+   * Times only the disk, because libuv can take over only that wait. A read that the main thread
+   * keeps is also decrypted and decompressed there, which slows every other request.
+   */
+  #read(file: SyncFile, target: Uint8Array, offset: number): void {
+    const started = this.#nowMs();
+    readExactlySync(file, target, offset);
+    const micros = Math.min(MAX_MICROS, (this.#nowMs() - started) * 1000);
+    this.#readMicros += (micros - this.#readMicros) * NEWEST_WEIGHT;
+    this.#slots.words[WORD_READ_MICROS] = this.#readMicros;
   }
 
   #searchBlock(block: Block, slot: number): number {

@@ -20,7 +20,7 @@ export const WORD_ASLEEP = 2;
 /** 1 from the reader's message until the main thread has looked and found no more answers. */
 export const WORD_TOLD = 3;
 export const WORD_STOP = 4;
-/** Microseconds that a read takes, a moving average; written by the reader. */
+/** Microseconds that a read waits for the disk, a moving average; written by the reader. */
 export const WORD_READ_MICROS = 5;
 const CONTROL_WORDS = 16;
 
