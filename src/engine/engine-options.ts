@@ -1,3 +1,4 @@
+import { PLAIN } from '../base/key-id.js';
 import type { Logger } from '../base/logger.js';
 import type { Revision } from '../base/times.js';
 import type { DirectoryKeys } from '../codec/keyring.js';
@@ -95,3 +96,11 @@ export const LEVEL_FACTOR = 10;
  * KiB.
  */
 export const DEFAULT_ENGINE_TABLE_OPTIONS: Partial<TableOptions> = { blockSizeBytes: 4 * 1024 };
+/** Each block costs a call of the cipher, whatever its size. lsm/FORMAT.md has the figures. */
+const ENCRYPTED_BLOCK_SIZE_BYTES = 6 * 1024;
+
+/** The options of new tables. */
+export function tableOptionsOf({ table, keys }: Pick<EngineOptions, 'table' | 'keys'>): Partial<TableOptions> {
+  if (keys === undefined || keys.writingId === PLAIN) return { ...DEFAULT_ENGINE_TABLE_OPTIONS, ...table };
+  return { ...DEFAULT_ENGINE_TABLE_OPTIONS, blockSizeBytes: ENCRYPTED_BLOCK_SIZE_BYTES, ...table };
+}

@@ -34,11 +34,11 @@ import { ReadLimiter } from './cache/read-limiter.js';
 import { EngineCursor, ScanCursor, SkippingScanCursor, type ScanSources } from './engine-cursor.js';
 import {
   CONCURRENT_BLOCK_READS,
-  DEFAULT_ENGINE_TABLE_OPTIONS,
   DEFAULT_LEVEL0_LIMITS,
   DEFAULT_MAX_FROZEN_MEMTABLES,
   LEVEL_FACTOR,
   MAX_TARGET_TABLE_SIZE_BYTES,
+  tableOptionsOf,
   type CapturedState,
   type EngineOptions,
   type Level0Limits,
@@ -206,7 +206,7 @@ export class Engine {
     };
     const onError = (error: unknown): void => this.#fail(error);
     const flushesWaiting = this.#flushesWaiting;
-    const table = { ...DEFAULT_ENGINE_TABLE_OPTIONS, ...options.table };
+    const table = tableOptionsOf(options);
     const tree = {
       versions,
       store,

@@ -127,6 +127,23 @@ test('a compaction reads tables under every key, and writes under the first', as
   }
 });
 
+test('encrypted tables have larger blocks, and plain ones keep theirs on a node with keys', async () => {
+  for (const [keys, blocks] of [
+    [directoryKeys('plain', OLD), 12],
+    [directoryKeys(OLD), 8],
+  ] as const) {
+    const { engine } = await open(newDisk(), keys, { table: {}, memtableSizeBytes: 1 << 20 });
+    const replicaId = await engine.createReplica(1);
+    for (const name of NAMES.slice(0, 48)) write(engine, replicaId, bytesOf(name), 5, putRecord('x'.repeat(1024)));
+    await engine.flush();
+    const spaces = [spaceOf(replicaId, USER_DATA)];
+    const { scan, release } = engine.shareScan({ spaces, startKey: new Uint8Array(0), endKey: null, at: LATEST });
+    assert.equal(scan.tables.flat()[0]?.properties.blockCount, blocks);
+    release();
+    await engine.close();
+  }
+});
+
 test('the receiver of a snapshot builds tables under its own key', async () => {
   const { disk, replicaId } = await mixedTables();
   const sender = await open(disk, directoryKeys(NEW, OLD));
