@@ -1,17 +1,19 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
+import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { revisionToMs } from '../../src/base/times.js';
 import { until } from '../integration/data-directory.js';
 import { TODAY } from './builds.js';
+import { keyFlags } from './encryption.js';
 import type { Nodes } from './nodes.js';
 import type { State } from './stored-state.js';
 import { initAdmin } from './users.js';
 
 /** Resolves when the first full copy is whole, so later writes go into files of changes. */
-export async function startBackup(nodes: Nodes, address: string): Promise<void> {
+export async function startBackup(nodes: Nodes, address: string, key?: string): Promise<void> {
   fs.mkdirSync(address);
-  await nodes.ask('management', 'PUT', '/backup', { body: { address } });
+  await nodes.ask('management', 'PUT', '/backup', { body: { address, key } });
   await restorable(nodes, 0);
 }
 
@@ -33,7 +35,14 @@ function restorable(nodes: Nodes, beyondMs: number): Promise<void> {
 export async function restore(nodes: Nodes, address: string): Promise<void> {
   await nodes.start(TODAY, ['n1']);
   await initAdmin(nodes);
-  const flags = ['--to', 'newest', '--with-users', '--timeout-ms', '120000'];
+  const flags = [
+    '--to',
+    'newest',
+    '--with-users',
+    '--timeout-ms',
+    '120000',
+    ...keyFlags('--key-file', dirname(address)),
+  ];
   const { code, out, err } = await nodes.cairn(TODAY, ['restore', address, ...flags]);
   assert.equal(code, 0, out + err);
 }

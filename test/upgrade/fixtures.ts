@@ -10,6 +10,7 @@ import { startReceiver } from '../platform/sinks/receiver.js';
 import { projectRoot } from '../tidy/source-tree.js';
 import { buildOf, TODAY, type Build } from './builds.js';
 import { checkBackup, checkData } from './check-data.js';
+import { keyFlags, segmentText } from './encryption.js';
 import { checkFeed } from './feeds.js';
 import { Nodes, nodesOf } from './nodes.js';
 import { RELEASES, type Release } from './releases.js';
@@ -42,7 +43,7 @@ export async function checkFixture(t: TestContext, name: string): Promise<void> 
   nodes.clockShiftMs = Math.round(revisionToMs(newestRevision(written.state))) + AGE_MS - Date.now();
   nodes.token = written.features?.users.adminToken ?? '';
   const receiver = await startReceiver(t);
-  nodes.flags = ['--feed-allow', receiver.url];
+  nodes.flags = ['--feed-allow', receiver.url, ...keyFlags('--encryption-key-file', nodes.folder)];
   await nodes.start(TODAY, ['n1']);
   await checkData(nodes, written);
   if (written.features === undefined) return;
@@ -83,6 +84,6 @@ async function writeArchive(build: Build, archive: string): Promise<boolean> {
 /** The log has the key of a lock's row once when it is taken, and once more when it ends. */
 function hasOpenLock(directory: string): boolean {
   const segments = fs.readdirSync(join(directory, 'log')).map((file) => join(directory, 'log', file));
-  const keys = segments.flatMap((file) => fs.readFileSync(file, 'latin1').match(/lock\/\d+\/\d+\.\d+\.\d/g) ?? []);
+  const keys = segments.flatMap((file) => segmentText(file).match(/lock\/\d+\/\d+\.\d+\.\d/g) ?? []);
   return keys.some((key) => keys.indexOf(key) === keys.lastIndexOf(key));
 }

@@ -9,6 +9,7 @@ import type { BatchOperation, CairnClient } from '../../src/client/index.js';
 import { until, valueOf } from '../integration/data-directory.js';
 import { backUpTo, startBackup } from './backups.js';
 import { clientUrl, type Build } from './builds.js';
+import { FIXTURE_KEY_NAME, keyFlags, writeKeyFile } from './encryption.js';
 import { writeFeed } from './feeds.js';
 import { writeIndexes } from './indexes.js';
 import type { Nodes } from './nodes.js';
@@ -67,6 +68,9 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
   const isAlone = founders.length === 1;
   const hasFeed = isAlone && build.version !== null && featuresOf(build.version).has('feeds');
   if (hasFeed) nodes.flags = ['--zone', 'a', '--feed-allow', UNUSED_URL];
+  const isEncrypted = hasFeed && featuresOf(build.version).has('encrypted-backups');
+  if (isEncrypted) writeKeyFile(nodes.folder);
+  nodes.flags = [...nodes.flags, ...keyFlags('--encryption-key-file', nodes.folder)];
   await nodes.start(build, founders);
   const users = build.version === null ? null : await writeUsers(nodes);
   const client = nodes.client(build);
@@ -80,7 +84,7 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
   if (!isAlone) await replaceNode(nodes, build);
   await flush(nodes);
   const hasBackup = isAlone && users !== null;
-  if (hasBackup) await startBackup(nodes, join(nodes.folder, 'backup'));
+  if (hasBackup) await startBackup(nodes, join(nodes.folder, 'backup'), isEncrypted ? FIXTURE_KEY_NAME : undefined);
 
   if (hasFeed) await nodes.ask('management', 'PUT', '/cluster/leader-zone', { body: { zone: 'a' } });
   const feedSecret = hasFeed ? await writeFeed(nodes, UNUSED_URL) : null;
