@@ -15,7 +15,7 @@ import type { Consumer, Consumers } from '../watch/consumer.js';
 import { BackupKeys, type BackupKeysOptions } from './backup-keys.js';
 import { EncryptedTarget } from './encrypted-target.js';
 import { settingsOf } from './format/settings.js';
-import { claim, refuseOtherFiles } from './ownership.js';
+import { claim, refuseOtherFiles, refuseOtherRun } from './ownership.js';
 import { BACKUP_PLAN, keyIdOf, planAt, type BackupOptions, type BackupPlan } from './plan.js';
 import { BACKUP, type BackupRequest, type BackupResponse } from './requests.js';
 import { BackupRun, type BackupProgress, type BackupRunOptions } from './write/backup-run.js';
@@ -180,10 +180,12 @@ export class Backups {
     const target = plan.address === '' ? null : this.#reach.open(plan);
     // The id is stored before it is written to a target, so that the target stays this cluster's.
     const first = { id: randomHex(random, ID_BYTES), address: '', settings: {}, keep: DEFAULT_KEEP, baseEveryMs: 1 };
-    const { id, epoch } = (await this.#plan.compareAndSwap(knownEpoch, (current) => (current ? null : first)))!;
+    const stored = (await this.#plan.compareAndSwap(knownEpoch, (current) => (current ? null : first)))!;
+    const { id, epoch } = stored;
     // The operator should hear at once that the target can't be used.
     if (target !== null) {
       const owner = { clusterId, id, keyId: keyIdOf(plan) };
+      if (stored.address === target.address) refuseOtherRun(target, keyIdOf(stored), owner.keyId);
       // This comes before the marker, which would bind the target to a key that can't be used.
       if (owner.keyId !== PLAIN) await this.#keys.mustBeOnAllNodes(owner.keyId);
       if (this.#keys.hasAny) await refuseOtherFiles(target, owner).catch(refuse);
@@ -210,6 +212,8 @@ export class Backups {
       isOurs: (found) => isOurs(this.#writers, found),
       next: (before) => this.#nextLease(target.address, before),
       heard: () => this.#heardWriter,
+      // The run ends only at the job's next tick. By then its target may be emptied and have another key.
+      isStopped: () => this.#keys.hasAny && (this.#wanted === null || this.keyId !== owner.keyId),
       clock,
       tuning: this.#tuning,
     });

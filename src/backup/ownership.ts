@@ -5,7 +5,7 @@ import { CairnError } from '../base/errors.js';
 import { keyName, parseKeyName, PLAIN, type KeyId } from '../base/key-id.js';
 import type { BackupTarget } from '../ports/backup-target.js';
 import { excerpt, objectIn } from './format/file-reader.js';
-import { MARKER, SETTINGS } from './format/names.js';
+import { CHANGES, FULL_BACKUPS, MARKER, SETTINGS } from './format/names.js';
 
 const ENCRYPTION = 'aes-256-gcm';
 const MAX_MARKER_BYTES = 1024;
@@ -39,9 +39,23 @@ export async function claim(target: BackupTarget, owner: Owner): Promise<void> {
 /** Throws `backup_refused` if the target has lost its marker, and still has files under another key. */
 export async function refuseOtherFiles(target: BackupTarget, owner: Owner): Promise<void> {
   if ((await target.read(MARKER)) !== null) return;
-  const last = (await target.list(SETTINGS)).at(-1);
-  const file = last === undefined ? null : await target.read(last.name);
-  if (file !== null) checkOwner(target, markerAtHead(file) ?? markerOf({ ...owner, keyId: PLAIN }), owner);
+  // A backup that ran while its target was emptied may have left a file of any kind.
+  for (const prefix of [SETTINGS, CHANGES, FULL_BACKUPS]) {
+    const last = (await target.list(prefix)).at(-1);
+    const file = last === undefined ? null : await target.read(last.name);
+    if (file !== null) return checkOwner(target, markerAtHead(file) ?? markerOf({ ...owner, keyId: PLAIN }), owner);
+  }
+}
+
+/**
+ * Throws `backup_refused` if the key of the running backup is not the wanted one. The marker does not
+ * suffice: when the target is emptied, the backup goes on writing until it next looks at its lease.
+ */
+export function refuseOtherRun({ address }: BackupTarget, running: KeyId, wanted: KeyId): void {
+  if (running === wanted) return;
+  const found = `the backup to ${address} runs with --key ${keyName(running)}, and a target keeps its key`;
+  const remedy = `choose another folder or prefix for --key ${keyName(wanted)}, or stop the backup and empty the target`;
+  throw new CairnError('backup_refused', `${found}; ${remedy}`);
 }
 
 /** Throws `backup_refused` for the marker of another cluster or key, and `unavailable` for none. */

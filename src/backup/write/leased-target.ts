@@ -24,6 +24,8 @@ export interface LeaseOptions {
   readonly next: (before: Lease | null) => Promise<Lease>;
   /** The process that other nodes have heard of as the last writer. */
   readonly heard: () => string | null;
+  /** While this is true, no file but the lease is written. */
+  readonly isStopped?: () => boolean;
   readonly clock: Clock;
   readonly tuning: Pick<BackupTuning, 'beatMs' | 'stillMs'>;
 }
@@ -68,11 +70,13 @@ export class LeasedTarget implements BackupTarget {
 
   async write(name: string, bytes: Uint8Array): Promise<void> {
     await this.keep();
+    this.#refuseIfStopped();
     await this.#options.target.write(name, bytes);
   }
 
   async create(name: string, bytes: Uint8Array): Promise<boolean> {
     await this.keep();
+    this.#refuseIfStopped();
     return this.#options.target.create(name, bytes);
   }
 
@@ -113,6 +117,11 @@ export class LeasedTarget implements BackupTarget {
     const { clock, tuning } = this.#options;
     if (!this.isLost && clock.monotonicMs() - this.#heldMs < tuning.beatMs) return Promise.resolve();
     return (this.#renewing ??= this.#renew().finally(() => (this.#renewing = null)));
+  }
+
+  #refuseIfStopped(): void {
+    if (this.#options.isStopped?.() !== true) return;
+    throw new CairnError('unavailable', `${this.address}: the backup was stopped before it wrote its next file`);
   }
 
   async #renew(): Promise<void> {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import type { Backups } from '../../../src/backup/backups.js';
 import { EncryptedTarget } from '../../../src/backup/encrypted-target.js';
-import { LEASE, MARKER } from '../../../src/backup/format/names.js';
+import { changesName, LEASE, MARKER, partName } from '../../../src/backup/format/names.js';
 import { markerAtHead, ownerOf } from '../../../src/backup/ownership.js';
 import { PastState } from '../../../src/backup/restore/past-state.js';
 import { planRestore } from '../../../src/backup/restore/restore-plan.js';
@@ -159,4 +159,42 @@ test('a plain backup goes on when the nodes get encrypted, with a warning until 
   await run(backups.set({ ...PLAN, key: 'plain' }));
   assert.equal((await run(backups.status()))?.warning, null);
   await run(backups.set({ ...PLAN, address: '' }));
+});
+
+test('a target that is emptied under a plain backup takes a key only after a stop, and without plain files', async (t) => {
+  const { files, run, leader, putAndCopy } = await start(t, directoryKeys('plain', KEY));
+  const backups = backupsOf(leader);
+  const startWithKey = (): Promise<void> => run(backups.set({ ...PLAN, key: ID }));
+  await run(backups.set(PLAN));
+  await putAndCopy('a');
+  files.clear();
+  await assert.rejects(startWithKey(), { code: 'backup_refused', message: /runs with --key plain.* stop the backup/ });
+  assert.ok(!files.has(MARKER));
+
+  await run(backups.set({ ...PLAN, address: '' }));
+  for (const name of [changesName(1, 2), partName({ begun: 1, revision: 1 }, 0)]) {
+    files.clear();
+    files.set(name, Buffer.from('plain'));
+    await assert.rejects(startWithKey(), { code: 'backup_refused', message: /has a plain backup/ });
+  }
+  files.clear();
+  await startWithKey();
+  await putAndCopy('b');
+  assert.deepEqual(plainFiles(files).sort(), [MARKER, LEASE]);
+  assert.deepEqual(await restoredKeys(files), ['a', 'b']);
+});
+
+test('a plain run writes nothing after a stop, nor after a start with a key', async (t) => {
+  const { files, run, leader, putAndCopy } = await start(t, directoryKeys('plain', KEY));
+  const backups = backupsOf(leader);
+  await run(backups.set(PLAN));
+  await putAndCopy('a');
+  const { lease } = backups.job.duty!.run!;
+  const name = changesName(1, 2);
+  await run(backups.set({ ...PLAN, address: '' }));
+  await assert.rejects(run(lease.write(name, Buffer.from('plain'))), { message: /was stopped/ });
+  files.clear();
+  await run(backups.set({ ...PLAN, key: ID }));
+  await assert.rejects(run(lease.create(name, Buffer.from('plain'))), { code: 'unavailable' });
+  assert.ok(!files.has(name));
 });
