@@ -73,7 +73,7 @@ function keysThatWrite(nodes: readonly KnownNode[]): string {
   const keys = [...new Set(nodes.map(({ key }) => key))];
   if (keys.length === 1) return `All nodes are encrypted with key ${keys[0]!}.`;
   const each = keys.map((key) => `${key} on ${names(nodes.filter((node) => node.key === key))}`);
-  const remedy = 'If you are rotating, restart the remaining nodes with the new key first.';
+  const remedy = 'If you are rotating, restart the remaining nodes with the new key first and their old key below it.';
   return `All nodes are encrypted, with different keys: ${each.join('; ')}. ${remedy}`;
 }
 
@@ -81,7 +81,12 @@ function keysToKeep(nodes: readonly KnownNode[]): string {
   const needed = [...new Set(nodes.flatMap(({ neededKeys }) => neededKeys))].toSorted((a, b) => (a < b ? -1 : 1));
   const backups = 'Keep a copy of a key as long as you keep a backup that was written with it.';
   if (needed.length === 0) return `The nodes need no key. ${backups}`;
-  return `You may remove every key but ${needed.join(', ')} from the nodes. ${backups}`;
+  const removable = `You may remove every key but ${needed.join(', ')} from the nodes.`;
+  // No node has bytes left, so only the backup can need a key with which none writes.
+  const ofBackup = needed.filter((id) => nodes.every(({ key }) => key !== id));
+  if (ofBackup.length === 0) return `${removable} ${backups}`;
+  const remedy = 'To retire that key, start a backup in a new target with another --key.';
+  return `${removable} Only the running backup needs ${ofBackup.join(', ')}. ${remedy} ${backups}`;
 }
 
 function names(nodes: readonly { readonly id: string }[]): string {

@@ -19,8 +19,11 @@ export function defineKey(key: Command, terminal: Terminal): void {
 The key goes to standard output, and its id to standard error. Nothing is stored, and no node is
 called. Nobody can read the data without the key, so keep a copy in another place.
 
+Never write over a key file that is in use: \`set -C\` makes the shell refuse that. To rotate, put
+the new key into the first line, and keep the old one below it.
+
 Examples:
-  (umask 077; cairn key new > /etc/cairn/keys)
+  (umask 077; set -C; cairn key new > /etc/cairn/keys)
   cairn serve --encryption-key-file /etc/cairn/keys`,
     )
     .action(() => printNewKey(terminal));

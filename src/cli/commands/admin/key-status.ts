@@ -79,7 +79,13 @@ async function ask(options: Options): Promise<KeyStatus> {
   const others = nodes.filter(({ encryption }) => options.key !== undefined && encryption?.key !== options.key);
   if (!progress.isFinished || others.length === 0) return { ...progress, nodes };
   const ids = others.map(({ id }) => id).join(', ');
-  const message = `${options.key!} is not the first key on ${ids}. Put it into the first line there, and restart.`;
+  const needed = new Set(others.flatMap(({ encryption }) => encryption?.neededKeys ?? []));
+  needed.delete(options.key!);
+  // A node whose key file was overwritten serves only until its restart, so the advice names what must stay.
+  const keep =
+    needed.size === 0 ? '' : ` keep ${[...needed].join(', ')} below it (\`cairn key list FILE\` checks that),`;
+  const remedy = `Put it into the first line there,${keep} and restart.`;
+  const message = `${options.key!} is not the first key on ${ids}. ${remedy}`;
   return { state: progress.state, isFinished: false, message, nodes };
 }
 

@@ -118,6 +118,22 @@ test('key status --wait goes on through restarts until all nodes have the key', 
   assert.match(err, /^waiting: 3fa94c21 is not the first key on n1, n2\..*\nwaiting: no node answered/);
 });
 
+test('key status says when only the backup needs a key', async (t) => {
+  const said = async (...nodes: Reported[]): Promise<string> =>
+    (await runCli(['key', 'status', '--management', await cluster(t, nodes)])).err;
+  assert.match(await said({ ...DONE, neededKeys: [NEW, OLD] }), /Only the running backup needs 0a0a0a0a\. To retire/);
+  assert.match(await said({ ...PLAIN, neededKeys: [OLD] }), /Only the running backup needs 0a0a0a0a\./);
+  assert.match(await said(DONE, BEFORE), /their old key below it\. You may remove [^.]*\. Keep a copy/);
+});
+
+test('key status --key names the keys that a restart still needs', async (t) => {
+  const said = async (key: string, node: Reported): Promise<string> =>
+    (await runCli(['key', 'status', '--key', key, '--management', await cluster(t, [node])])).err;
+  assert.match(await said(NEW, BEFORE), /first line there, keep 0a0a0a0a below it .*, and restart\./);
+  assert.match(await said('plain', DONE), /first line there, keep 3fa94c21 below it/);
+  assert.match(await said(NEW, PLAIN), /first line there, and restart\./);
+});
+
 test('key status --wait ends with exit code 6 when its time is over', async (t) => {
   const { code, err } = await runCli(['key', 'status', '--wait', '1ms', '--management', await cluster(t, [ROTATING])]);
   assert.equal(code, 6);
