@@ -7,7 +7,7 @@ import { keyName, PLAIN, type KeyId } from '../base/key-id.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { ClusterContext } from '../cluster/context.js';
 import { NO_KEYS, type KeyList, type MasterKey } from '../codec/encryption-keys.js';
-import type { EncryptionStatus } from '../service/service.js';
+import type { EncryptionStatus } from '../base/encryption-status.js';
 import { keyIdOf, type BackupOptions } from './plan.js';
 import { BACKUP } from './requests.js';
 

@@ -20,7 +20,7 @@ import type { LogRelease } from '../groups/log-release.js';
 import type { Log } from '../log/log.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Disk } from '../ports/disk.js';
-import type { EncryptionStatus } from '../service/service.js';
+import type { EncryptionStatus } from '../base/encryption-status.js';
 import { STORAGE_DIRECTORIES } from './claim-identity.js';
 import { keepOnlyKey, keysInUse } from './keys-in-use.js';
 

@@ -1,4 +1,4 @@
-import type { EncryptionStatus } from '../service/service.js';
+import type { EncryptionStatus } from '../base/encryption-status.js';
 import type { Metrics } from './metrics.js';
 
 /** Adds the ids of this node's keys, and how much of its data directory is still to rewrite. */

@@ -6,6 +6,7 @@
 // `GuardedService` (access/) checks the user's rights, `RoutedService` finds the node that can
 // serve a call, and `NodeService` serves it from this node's replicas.
 
+import type { EncryptionStatus } from '../base/encryption-status.js';
 import type { CairnError } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
 import type { StoredVersion, VersionView } from '../codec/versions.js';
@@ -97,16 +98,6 @@ export interface LocalService extends Omit<Service, 'write' | 'query' | 'openWat
 export interface Readiness {
   readonly ready: boolean;
   readonly checks: readonly { readonly name: string; readonly ok: boolean; readonly detail: string }[];
-}
-
-/** Encryption at rest on one node. Keys are named by their ids. */
-export interface EncryptionStatus {
-  /** The key of new files, or `plain`. */
-  readonly key: string;
-  /** The keys that a start needs. `plain` is never among them. */
-  readonly neededKeys: readonly string[];
-  /** The size of the files that are not under `key` yet. At 0 no crash can bring one back. */
-  readonly bytesLeft: number;
 }
 
 export interface NodeStatus {

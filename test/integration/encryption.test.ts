@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import type { EncryptionStatus } from '../../src/service/service.js';
+import type { EncryptionStatus } from '../../src/base/encryption-status.js';
 import { runCli } from '../cli/run-cli.js';
 import { BUCKET, CREDENTIALS, REGION, S3Server } from '../platform/backup/s3-server.js';
 import { Cluster, NODES } from './cluster-processes.js';

@@ -1,7 +1,8 @@
 import { peerWire } from '../../codec/peer-protocol.js';
 import type { ZoneStatus } from '../../cluster/zones/zone-status.js';
 import { jsonCodec, NOTHING, type Rpc } from '../../peers/rpc.js';
-import type { EncryptionStatus, NodeStatus } from '../../service/service.js';
+import type { EncryptionStatus } from '../../base/encryption-status.js';
+import type { NodeStatus } from '../../service/service.js';
 import type { MembersStatus } from './members.js';
 
 /** What GET /api/v1/cluster answers: the cluster as one node knows it. */

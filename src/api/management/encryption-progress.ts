@@ -5,7 +5,7 @@
  */
 import { keyName, PLAIN } from '../../base/key-id.js';
 import { FEATURE_VERSIONS } from '../../base/versions.js';
-import type { EncryptionStatus } from '../../service/service.js';
+import type { EncryptionStatus } from '../../base/encryption-status.js';
 
 export interface NodeEncryption {
   readonly id: string;

@@ -1,6 +1,6 @@
 import type { EncryptionProgress } from '../../api/management/encryption-progress.js';
 import type { ZoneStatus } from '../../cluster/zones/zone-status.js';
-import type { EncryptionStatus } from '../../service/service.js';
+import type { EncryptionStatus } from '../../base/encryption-status.js';
 import type { Member, NodeViews } from '../api/cluster-answers.js';
 
 /** The cluster version of release 21ecdda, whose nodes report none. */

@@ -9,7 +9,7 @@ import { keyName, PLAIN, type KeyId } from '../../../src/base/key-id.js';
 import { ENVELOPE_BYTES } from '../../../src/codec/cipher.js';
 import { RECORD_HEADER_BYTES } from '../../../src/engine/manifest/format.js';
 import { FIRST_RECORD_OFFSET } from '../../../src/log/format.js';
-import type { EncryptionStatus } from '../../../src/service/service.js';
+import type { EncryptionStatus } from '../../../src/base/encryption-status.js';
 import type { SimDisk } from '../ports/sim-disk.js';
 import { InvariantViolation } from './invariant-violation.js';
 

@@ -9,7 +9,7 @@ import { clusterStatus } from '../../../../src/api/management/cluster-status.js'
 import { keyName } from '../../../../src/base/key-id.js';
 import { clusterFindings } from '../../../../src/cli/commands/admin/doctor-cluster.js';
 import { keyLine, parseKeys } from '../../../../src/codec/encryption-keys.js';
-import type { EncryptionStatus } from '../../../../src/service/service.js';
+import type { EncryptionStatus } from '../../../../src/base/encryption-status.js';
 import { testKey } from '../../../codec/test-keys.js';
 import { temporaryDirectory } from '../../../integration/data-directory.js';
 import { MemoryService } from '../../../service/memory-service.js';
