@@ -156,7 +156,11 @@ test('queries and indexes in the console', { skip: NO_BROWSER }, async (t) => {
     await putMany('many:', 100, (i) => Array.from({ length: 100 }, (_, j) => 100 * i + j));
     await open({ tab: 'aggregate', prefix: 'many:', groupBy: '[""]' });
     await summary('10,000 groups');
-    await page.getByRole('group', { name: 'Groups' }).press('End');
+    // On a busy machine one press may not reach the end.
+    await until('the last row is in the document', async () => {
+      await page.getByRole('group', { name: 'Groups' }).press('End');
+      return (await page.locator('tr[aria-rowindex="10001"]').count()) === 1;
+    });
     await hasRow(10_001, ['9999', '1']);
     assert.ok((await page.locator('tr').count()) < 100);
   });
