@@ -101,7 +101,7 @@ export class KeyRotation {
     const directories = [dataDir, ...STORAGE_DIRECTORIES.map((name) => `${dataDir}/${name}`)];
     if (!bugPlanted('rotation-removals-unsynced')) for (const path of directories) await disk.syncDirectory(path);
     keepOnlyKey(disk.blocking, dataDir, this.#writingId);
-    const fields = { key: keyName(this.#writingId), unusedKeys: namesOfKeys(this.#oldIds) };
+    const fields = { key: keyName(this.#writingId), formerKeys: namesOfKeys(this.#oldIds) };
     this.#oldIds = [];
     this.#stop();
     logger.info(fields, 'all files of the data directory are under the first key');
