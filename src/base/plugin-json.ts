@@ -1,0 +1,32 @@
+// The JSON of `GET /api/v1/plugins`, which the node, the command line and the console share.
+
+export interface PluginsJson {
+  readonly items: readonly PluginJson[];
+}
+
+export type PluginState = 'starting' | 'running' | 'failed';
+
+/** One plugin on the node that answers. */
+export interface PluginJson {
+  readonly name: string;
+  readonly state: PluginState;
+  /** How often its process was started again since the node began. */
+  readonly restarts: number;
+  /** Why its process ended last, or does not start. */
+  readonly error?: string;
+  /** Each is a method and a path below the plugin's address, such as `POST /transfer`. */
+  readonly routes: readonly string[];
+  readonly triggers: readonly TriggerJson[];
+}
+
+export interface TriggerJson {
+  readonly name: string;
+  /** This node holds the trigger's lock. */
+  readonly runsHere: boolean;
+  /** The checkpoint: the handler has had every change up to this revision. 0 before the first one. */
+  readonly revision: number;
+  /** The age of the checkpoint. It is absent before the first one. */
+  readonly lagSeconds?: number;
+  /** Why the handler or the watch failed last. It is absent while the trigger makes progress. */
+  readonly error?: string;
+}
