@@ -1,8 +1,8 @@
 // Brings a checkout to the state "installed and built", doing only what is missing. Needs nothing
 // but Node and npm, so it runs on a fresh clone, before `npm ci`.
-//   node scripts/prepare.mjs
+//   node scripts/prepare.mjs [--with PACKAGE]...
 // Four steps, each skipped when its inputs have not changed:
-//   1. install: node_modules holds exactly what package-lock.json names, perhaps without DuckDB
+//   1. install: node_modules holds exactly what package-lock.json names, perhaps without the large packages
 //   2. generate: src/codec/generated/ from proto/*.proto
 //   3. build: dist/ from every .ts file, then the command and its threads in few files (bundle.mjs)
 //   4. console: dist/console/ from src/console/ (console.mjs)
@@ -27,34 +27,30 @@ const CONSOLE = 'src/console';
 const CONSOLE_STAMP = 'dist/.console-stamp';
 /** Has the id of the process that is at work here. */
 const LOCK = '.build/lock';
-/** It has 94 MB, and only `cairn sql` and its tests need it. `npm ci` installs it, but `prepare` does not. */
-const DUCKDB = '@duckdb/node-api';
-const FOLDERS_OF_DUCKDB = /^node_modules\/(?:@duckdb\/|detect-libc$)/;
+/** Only `cairn sql` needs it. */
+export const DUCKDB = '@duckdb/node-api';
+/** Only the plugin `models` needs it. */
+export const ONNX_RUNTIME = 'onnxruntime-web';
+/** `npm ci` installs them. `prepare` installs one only when it is asked to, and keeps it from then on. */
+const LARGE_PACKAGES = [DUCKDB, ONNX_RUNTIME];
 const LOOK_MS = 100;
 const LONGEST_MS = 600_000;
 
 /**
- * Installs, generates and builds what is missing. Ends the process with a clear message when a step
- * fails.
+ * Installs, generates and builds what is missing. `wanted` names the large packages that the caller
+ * needs. Ends the process with a clear message when a step fails.
  */
-export function prepare() {
+export function prepare(wanted = []) {
   checkNode();
   ifWritable(lock);
-  if (!installed()) install();
+  const leftOut = LARGE_PACKAGES.filter((name) => !wanted.includes(name) && !isPresent(name));
+  if (!installed()) install(leftOut);
+  else add(wanted, leftOut);
   generate();
   build();
   buildConsole();
   ifWritable(linkCommand);
   ifWritable(unlock);
-}
-
-/** Adds DuckDB to a prepared checkout. The other packages stay, since a node may be running from here. */
-export function prepareDuckDb() {
-  if (hasDuckDb()) return;
-  lock();
-  say('installing DuckDB (npm install)');
-  npm(['install', '--no-save'], 'DuckDB could not be installed.');
-  unlock();
 }
 
 // A user who may only read the folder can run what another one has built.
@@ -132,32 +128,81 @@ function installed() {
   const present = readJson('node_modules/.package-lock.json')?.packages;
   if (wanted === undefined) fail('package-lock.json is missing or not readable.');
   if (present === undefined) return false;
+  const needed = neededFolders(wanted, LARGE_PACKAGES);
   for (const [name, entry] of Object.entries(wanted)) {
     if (name === '') continue;
     const found = present[name];
-    const mayBeAbsent = entry.optional || FOLDERS_OF_DUCKDB.test(name);
+    const mayBeAbsent = entry.optional || !needed.has(name);
     if (found === undefined ? !mayBeAbsent : found.version !== entry.version || found.integrity !== entry.integrity)
       return false;
   }
   return true;
 }
 
-function hasDuckDb() {
-  return fs.existsSync(path.join(root, 'node_modules', DUCKDB, 'package.json'));
+/** The folders of the lock file that the checkout needs, directly or not, if it does without the packages `leftOut`. */
+function neededFolders(packages, leftOut) {
+  const needed = new Set(['']);
+  // The loop also visits what it adds.
+  for (const folder of needed) {
+    const { dependencies, devDependencies, optionalDependencies, peerDependencies } = packages[folder];
+    for (const name of Object.keys({
+      ...dependencies,
+      ...devDependencies,
+      ...optionalDependencies,
+      ...peerDependencies,
+    })) {
+      const found = leftOut.includes(name) ? undefined : resolveFolder(packages, folder, name);
+      if (found !== undefined) needed.add(found);
+    }
+  }
+  return needed;
 }
 
-function install() {
+/** Looks for a package as Node.js does: in the node_modules of `from`, then in those above it. */
+function resolveFolder(packages, from, name) {
+  const folder = path.posix.join(from, 'node_modules', name);
+  if (folder in packages) return folder;
+  if (from === '') return undefined;
+  return resolveFolder(packages, from.slice(0, Math.max(0, from.lastIndexOf('/node_modules/'))), name);
+}
+
+// npm writes its record last, so a package whose install was interrupted is not in it.
+function isPresent(name) {
+  const folder = `node_modules/${name}`;
+  const isRecorded = readJson('node_modules/.package-lock.json')?.packages[folder] !== undefined;
+  return isRecorded && fs.existsSync(path.join(root, folder, 'package.json'));
+}
+
+function install(leftOut) {
   say('installing dependencies');
-  // `npm ci` can't leave out one package. Without saving, `uninstall` installs all the others of the lock file.
-  const command = hasDuckDb() ? ['ci'] : ['uninstall', '--no-save', DUCKDB];
-  // But it would take from the registry whatever the lock file lacks, where `npm ci` refuses.
-  if (!hasDuckDb()) npm(['ci', '--no-audit'], 'The dependencies could not be checked against package-lock.json.', true);
+  // Only `npm ci` refuses a lock file that lacks a dependency. The other commands take it from the registry.
+  if (leftOut.length > 0)
+    npm(['ci', '--no-audit'], 'The dependencies could not be checked against package-lock.json.', true);
   const modules = path.join(root, 'node_modules');
   // As for `npm ci`, nothing stays of an install that was interrupted. The folder itself may be a mount point.
   for (const name of fs.existsSync(modules) ? fs.readdirSync(modules) : []) {
     fs.rmSync(path.join(modules, name), { recursive: true, force: true });
   }
-  npm(command, 'The dependencies could not be installed.');
+  npm(leftOut.length === 0 ? ['ci'] : allBut(leftOut), 'The dependencies could not be installed.');
+}
+
+/** Adds large packages. The other packages stay, since a node may be running from here. */
+function add(wanted, leftOut) {
+  const absent = wanted.filter((name) => !isPresent(name));
+  if (absent.length === 0) return;
+  say(`installing ${absent.join(' and ')}`);
+  // npm would take the rest of an interrupted install for a whole package.
+  const { packages } = readJson('package-lock.json');
+  const kept = neededFolders(packages, [...absent, ...leftOut]);
+  for (const folder of neededFolders(packages, leftOut)) {
+    if (!kept.has(folder)) fs.rmSync(path.join(root, folder), { recursive: true, force: true });
+  }
+  npm(allBut(leftOut), `${absent.join(' and ')} could not be installed.`);
+}
+
+// `npm ci` can't leave out a package. Without saving, `uninstall` installs all the others of the lock file.
+function allBut(leftOut) {
+  return [leftOut.length === 0 ? 'install' : 'uninstall', '--no-save', ...leftOut];
 }
 
 function npm(command, sentence, isDryRun = false) {
@@ -210,6 +255,7 @@ function writeEntries() {
   fs.mkdirSync(path.join(root, ENTRIES), { recursive: true });
   const write = (name, text) => fs.writeFileSync(path.join(root, ENTRIES, name), text);
   write('client.js', "export * from '../src/client/index.js';\n");
+  write('plugin.js', "export * from '../src/plugin/index.js';\n");
   write('keyv.js', "export * from '../src/client/keyv.js';\n");
   const driver = "from '../src/client/unstorage.js';\n";
   write('unstorage.js', `export * ${driver}export { default } ${driver}`);
@@ -318,4 +364,13 @@ function fail(sentence) {
   process.exit(1);
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) prepare();
+/** The packages of `npm run build -- --with PACKAGE`. */
+function packagesIn(args) {
+  const words = args.flatMap((word) => (word.startsWith('--with=') ? ['--with', word.slice('--with='.length)] : word));
+  const fits = (word, i) => (i % 2 === 0 ? word === '--with' : LARGE_PACKAGES.includes(word));
+  if (words.length % 2 === 0 && words.every(fits)) return words.filter((_, i) => i % 2 === 1);
+  const expected = LARGE_PACKAGES.map((name) => `\`npm run build -- --with ${name}\``).join(' or ');
+  return fail(`expected ${expected}, found ${JSON.stringify(args.join(' '))}.`);
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) prepare(packagesIn(process.argv.slice(2)));

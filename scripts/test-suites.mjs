@@ -4,15 +4,17 @@
 // So the files of a folder are imported by one generated file, and run one after the other.
 import fs from 'node:fs';
 import path from 'node:path';
-import { root } from './prepare.mjs';
+import { DUCKDB, ONNX_RUNTIME, root } from './prepare.mjs';
 
-const WITH_DUCKDB = /^cli\/commands\/sql\/sql-command\./;
+const WITH_DUCKDB = [/^cli\/commands\/sql\/sql-command\./];
+const WITH_ONNX_RUNTIME = [/^plugins\/models\//, /^cli\/commands\/models\//];
 
 /** Paths below test/ of `npm run test:system`. Those of `npm test` need only Node.js. */
 const SYSTEM_TESTS = [
-  // They need other programs or a browser.
+  // They need other programs, a large package or a browser.
   /^deploy\//,
-  WITH_DUCKDB,
+  ...WITH_DUCKDB,
+  ...WITH_ONNX_RUNTIME,
   /^console\/(?!built-files)[^/]+$/,
   /^client\/package\./,
   /^cli\/(?:.*\/)?(?:completion|lock-command|terminal|terminal-guard)\.test/,
@@ -41,8 +43,10 @@ export function suiteOf(file) {
   return SYSTEM_TESTS.some((pattern) => pattern.test(belowTest(file))) ? 'system' : 'plain';
 }
 
-export function needsDuckDb(file) {
-  return WITH_DUCKDB.test(belowTest(file));
+/** The packages that these test files need and that a first install leaves out. */
+export function largePackagesOf(files) {
+  const isNeeded = (patterns) => files.some((file) => patterns.some((pattern) => pattern.test(belowTest(file))));
+  return [...(isNeeded(WITH_DUCKDB) ? [DUCKDB] : []), ...(isNeeded(WITH_ONNX_RUNTIME) ? [ONNX_RUNTIME] : [])];
 }
 
 /** Returns the files for node:test. It sorts them by path, so the shared processes start first. */

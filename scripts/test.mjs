@@ -6,8 +6,8 @@
 //   CAIRN_TEST_TIMEOUT_SECONDS  for one test process, to end one that hangs (default: 600)
 import { spawn } from 'node:child_process';
 import os from 'node:os';
-import { list, prepare, prepareDuckDb, root } from './prepare.mjs';
-import { needsDuckDb, shareProcesses, suiteOf } from './test-suites.mjs';
+import { list, prepare, root } from './prepare.mjs';
+import { largePackagesOf, shareProcesses, suiteOf } from './test-suites.mjs';
 
 prepare();
 const given = process.argv.slice(2);
@@ -18,7 +18,8 @@ const words = given.filter((word) => !word.startsWith('-'));
 const all = list('dist/test', (name) => name.endsWith('.test.js'));
 const isChosen = (file) => (words.length === 0 ? suiteOf(file) === suite : words.some((word) => file.includes(word)));
 const chosen = all.filter(isChosen);
-if (chosen.some(needsDuckDb)) prepareDuckDb();
+const largePackages = largePackagesOf(chosen);
+if (largePackages.length > 0) prepare(largePackages);
 // System tests are long, so sharing would save little and come near the time limit of a process.
 const files = words.length === 0 && suite === 'plain' ? shareProcesses(chosen) : chosen;
 if (files.length === 0) {

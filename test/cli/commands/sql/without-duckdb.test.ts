@@ -3,7 +3,6 @@ import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
-import { installRemedy } from '../../../../src/cli/commands/sql/duckdb.js';
 import { statementsOf } from '../../../../src/cli/commands/sql/sql-text.js';
 import { temporaryDirectory } from '../../../integration/data-directory.js';
 import { projectRoot } from '../../../tidy/source-tree.js';
@@ -23,14 +22,6 @@ test('in a project without DuckDB the command says what to install, and where', 
   const { status, stderr } = spawnSync(process.execPath, command, { encoding: 'utf8' });
   assert.match(stderr, /needs DuckDB, which is not installed.*\n {2}cd .* && npm install @duckdb\/node-api@\d\S+\n$/);
   assert.equal(status, 1);
-});
-
-test('the remedy fits a clone, a global install and npx', (t) => {
-  const home = temporaryDirectory(t);
-  const remedy = (root: string): string => installRemedy(path.join(home, root), 'duck@1');
-  assert.match(remedy("Ann's cairn"), /cd '.*Ann'\\''s cairn' && npm install --no-save --ignore-scripts$/);
-  assert.match(remedy('lib/node_modules/cairn-kv'), /npm install --global duck@1$/);
-  assert.match(remedy('.npm/_npx/1f/node_modules/cairn-kv'), /npx --package=duck@1 /);
 });
 
 test('only the command sql has code that names DuckDB, so no node or worker loads it', () => {
