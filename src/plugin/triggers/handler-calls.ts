@@ -1,0 +1,103 @@
+// Calls the handler of a trigger, which is a user's code: it may throw, change its argument, or
+// never return.
+
+import { bugPlanted } from '../../base/mutations.js';
+import type { RawFilteredWatchEvent } from '../../client/results.js';
+import { parsedEvent } from '../../client/watch.js';
+import type { Timer } from '../../ports/clock.js';
+import type { Change, TriggerHandler } from '../types.js';
+import { pauseAfter, type TriggerContext } from './context.js';
+
+/** A change with the stored bytes. */
+export interface RawChange extends Omit<RawFilteredWatchEvent, 'type'> {
+  readonly type: Change['type'];
+}
+
+const MAX_ERROR_CHARACTERS = 500;
+
+export class HandlerCalls {
+  /** Why the handler has not taken its list yet. */
+  problem: string | null = null;
+  readonly #context: TriggerContext;
+  readonly #handler: TriggerHandler;
+
+  constructor(context: TriggerContext, handler: TriggerHandler) {
+    this.#context = context;
+    this.#handler = handler;
+  }
+
+  /**
+   * Repeats the list until the handler has taken it. Rejects with the reason of the signal, but
+   * only between calls, so that calls do not overlap.
+   */
+  async deliver(list: readonly RawChange[], signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#context;
+    // Lists that have arrived together would else follow each other without a turn of the event
+    // loop. Then a handler that computes would starve the routes and the renewal of the lock.
+    await new Promise<void>((resolve) => clock.defer(resolve));
+    try {
+      for (let failures = 1; ; failures++) {
+        signal.throwIfAborted();
+        try {
+          await this.#call(list);
+          return;
+        } catch (error) {
+          signal.throwIfAborted();
+          if (bugPlanted('trigger-failed-list-dropped')) return;
+          this.problem = `the handler failed: ${messageOf(error)}`;
+          const fields = { err: error, failures, revision: list[0]!.revision, changes: list.length };
+          log.warn(fields, 'the handler of a trigger failed, and gets the same changes again');
+        }
+        await pauseAfter(failures, this.#context, signal);
+      }
+    } finally {
+      this.problem = null;
+    }
+  }
+
+  /** Nothing can end a call. One that takes too long is left behind, and its result is ignored. */
+  async #call(list: readonly RawChange[]): Promise<void> {
+    const { clock, log, stop, timings } = this.#context;
+    const timers: Timer[] = [];
+    let giveUp!: (reason: unknown) => void;
+    const givenUp = new Promise<never>((_, reject) => (giveUp = reject));
+    const onStop = (): void => void timers.push(clock.setTimer(timings.stopMs, () => giveUp(stop.reason)));
+    const onLate = (): void => giveUp(new Error(`it did not return within ${timings.maxCallMs / 1000} s`));
+    const onSlow = (): void => {
+      this.problem ??= `the handler has not returned for more than ${timings.slowCallMs / 1000} s`;
+      log.warn({ revision: list[0]!.revision, changes: list.length }, 'the handler of a trigger is slow');
+      timers.push(clock.setTimer(timings.maxCallMs - timings.slowCallMs, onLate));
+    };
+    timers.push(clock.setTimer(timings.slowCallMs, onSlow));
+    stop.addEventListener('abort', onStop);
+    try {
+      // The call has no `this`, which would show this object to the handler.
+      await Promise.race([this.#handler.call(undefined, list.map(changeOf)), givenUp]);
+    } finally {
+      stop.removeEventListener('abort', onStop);
+      for (const timer of timers) timer.cancel();
+    }
+  }
+}
+
+/** Shares nothing with `raw`, so a repeated list does not show what a failed call did to it. */
+function changeOf(raw: RawChange): Change {
+  const { value, expiresAt, ...change } = parsedEvent(raw as RawFilteredWatchEvent);
+  return {
+    ...change,
+    type: raw.type,
+    keyBytes: new Uint8Array(raw.keyBytes),
+    ...(value !== undefined && { value: value instanceof Uint8Array ? new Uint8Array(value) : value }),
+    ...(expiresAt !== undefined && { expiresAt: new Date(expiresAt) }),
+  };
+}
+
+/** A handler may throw anything, also a value that has no text. */
+export function messageOf(error: unknown): string {
+  try {
+    const text = String(error instanceof Error ? error.message : error);
+    return text.length > MAX_ERROR_CHARACTERS ? `${text.slice(0, MAX_ERROR_CHARACTERS).toWellFormed()}...` : text;
+  } catch {
+    return 'a value that is no Error';
+  }
+}
