@@ -23,9 +23,9 @@ export interface TriggerJson {
   readonly name: string;
   /** This node holds the trigger's lock. */
   readonly runsHere: boolean;
-  /** The checkpoint: the handler has had every change up to this revision. 0 before the first one. */
+  /** The checkpoint: the handler has had every change up to this revision. 0 until it has had the state. */
   readonly revision: number;
-  /** The age of the checkpoint. It is absent before the first one. */
+  /** The age of the checkpoint, or of a state that is under way. It is absent before the first one. */
   readonly lagSeconds?: number;
   /** Why the handler or the watch failed last. It is absent while the trigger makes progress. */
   readonly error?: string;

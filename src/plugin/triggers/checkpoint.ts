@@ -28,7 +28,7 @@ export interface Checkpoint extends Position {
   readonly selection: string;
 }
 
-/** Somebody has deleted or written the checkpoint, or has taken the lock. */
+/** Somebody has deleted or written the checkpoint. */
 export class CheckpointChanged extends Error {
   override readonly name = 'CheckpointChanged';
 }
@@ -86,8 +86,10 @@ export class CheckpointKey {
     ];
     const value: Checkpoint = { ...position, selection };
     const compare = bugPlanted('trigger-checkpoint-unfenced') ? [] : fences;
-    const { succeeded, revision } = await cairn.txn({ compare, success: [{ put: key, value }] }, { deadlineMs });
-    if (!succeeded) throw new CheckpointChanged();
-    this.#keyRevision = revision;
+    const request = { compare, success: [{ put: key, value }], failure: [{ get: this.#lock.key }] };
+    const { succeeded, revision, results } = await cairn.txn(request, { deadlineMs });
+    if (succeeded) this.#keyRevision = revision;
+    else if (results[0]?.revision === this.#lock.token) throw new CheckpointChanged();
+    else throw new Error(`the lock ${JSON.stringify(key)} was lost: somebody else has taken it`);
   }
 }

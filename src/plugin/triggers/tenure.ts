@@ -11,6 +11,8 @@ import { Delivery, presentRevision } from './delivery.js';
 import type { HandlerCalls } from './handler-calls.js';
 
 export interface TenureListener {
+  /** Whether this process has ever seen a checkpoint. Then an absent one was deleted. */
+  hasSeenCheckpoint(): boolean;
   /** The delivery begins at this position. */
   began(position: Position): void;
   advanced(position: Position): void;
@@ -68,7 +70,8 @@ export class Tenure {
     let position: Position;
     if (stored === null || isOther || isHistoryGone) {
       const revision = await presentRevision(this.#context, signal);
-      const reset = stored !== null && !bugPlanted('trigger-reset-unsaid');
+      const hasRunBefore = stored !== null || this.#listener.hasSeenCheckpoint();
+      const reset = hasRunBefore && !bugPlanted('trigger-reset-unsaid');
       position = { revision, state: { began: revision, from: '', reset } };
     } else {
       const { revision, state } = stored;

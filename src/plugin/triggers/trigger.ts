@@ -8,6 +8,7 @@ import { revisionToMs } from '../../base/times.js';
 import type { BinaryClient } from '../../client/client.js';
 import { AuthError } from '../../client/errors.js';
 import { found } from '../../client/found.js';
+import type { LockOptions } from '../../client/options.js';
 import type { HeldLock } from '../../client/results.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
@@ -31,12 +32,15 @@ export interface TriggerSetup {
   readonly log: Logger;
   /** Stops the trigger. */
   readonly signal: AbortSignal;
+  /** Names this process in the lock. By default that is its id and its host. */
+  readonly holder?: string;
   /** Tests shorten them. */
   readonly timings?: Partial<TriggerTimings>;
 }
 
 export class Trigger {
   readonly #name: string;
+  readonly #holder: string | undefined;
   readonly #context: TriggerContext;
   readonly #calls: HandlerCalls;
   /** The lock, from its grant until the handler has returned for the last time. */
@@ -44,17 +48,20 @@ export class Trigger {
   /** This node is in the queue of the lock. */
   #isQueued = false;
   #position: Position | null = null;
+  #hasSeenCheckpoint = false;
   /** Why the lock, the checkpoint or the watch failed last. Progress clears it. */
   #problem: string | null = null;
   #failures = 0;
 
   /** Throws a TypeError for a bad name, bad options or a handler that is no function. */
-  constructor({ plugin, name, options, handler, cairn, clock, random, log, signal, timings }: TriggerSetup) {
+  constructor(setup: TriggerSetup) {
+    const { plugin, name, options, handler, cairn, clock, random, log, signal, timings } = setup;
     const definition = new Definition(plugin, name, options);
     if (typeof handler !== 'function') {
       throw new TypeError(`trigger ${name}: handler: expected a function, found ${found(handler)}`);
     }
     this.#name = name;
+    this.#holder = setup.holder;
     this.#context = {
       definition,
       cairn,
@@ -62,7 +69,8 @@ export class Trigger {
       random,
       log: withFields(log, { trigger: name }),
       timings: { ...TIMINGS, ...timings },
-      stop: signal,
+      // Node warns of a leak when a signal has more than 10 listeners, and all triggers share this one.
+      stop: AbortSignal.any([signal]),
     };
     this.#calls = new HandlerCalls(this.#context, handler);
   }
@@ -96,7 +104,12 @@ export class Trigger {
   /** A failure releases the lock, as another node may be able to go on. */
   async #contend(): Promise<void> {
     const { cairn, definition, log, stop, timings } = this.#context;
-    const options = { ttlSeconds: timings.lockTtlMs / 1000, signal: stop, onWait: () => (this.#isQueued = true) };
+    const options: LockOptions = {
+      ttlSeconds: timings.lockTtlMs / 1000,
+      signal: stop,
+      onWait: () => (this.#isQueued = true),
+      ...(this.#holder !== undefined && { holder: this.#holder }),
+    };
     while (!stop.aborted) {
       try {
         await cairn.lock(definition.key, options, (lock) => this.#hold(lock));
@@ -114,7 +127,9 @@ export class Trigger {
     this.#lock = lock;
     this.#isQueued = false;
     const tenure = new Tenure(this.#context, this.#calls, lock, {
+      hasSeenCheckpoint: () => this.#hasSeenCheckpoint,
       began: (position) => {
+        this.#hasSeenCheckpoint = true;
         this.#position = position;
         this.#context.log.info({ revision: position.revision }, 'a trigger runs on this node');
       },
@@ -152,6 +167,7 @@ export class Trigger {
     if (this.#runsHere) return;
     const { key, selection } = this.#context.definition;
     const stored = checkpointOf(key, entry);
+    this.#hasSeenCheckpoint ||= stored !== null;
     const hasAdvanced = stored !== null && stored.revision > (this.#position?.revision ?? 0);
     if (hasAdvanced && this.#isQueued) this.#recovered();
     this.#position = stored?.selection === selection ? stored : null;
