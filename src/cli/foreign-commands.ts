@@ -41,6 +41,9 @@ export const INSTEAD: Readonly<Record<string, string>> = {
 export const SUBCOMMAND_INSTEAD: ReadonlyMap<string, string> = new Map([
   ['feed replay', 'feed resume NAME --since WHEN'],
   ['feed status', 'feed list'],
+  ['plugin status', 'plugin list'],
+  ['plugin install', 'serve --plugin NAME=MODULE'],
+  ['plugin add', 'serve --plugin NAME=MODULE'],
 ]);
 
 /** The words behind `cairn` that do what `word` does elsewhere, or null. */

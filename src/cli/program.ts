@@ -121,6 +121,11 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/feeds/feed-command.js')).defineFeed,
   },
   {
+    usage: 'plugin',
+    summary: 'show the plugins of a node: state, restarts, routes and triggers',
+    load: async () => (await import('./commands/plugins/plugin-command.js')).definePlugin,
+  },
+  {
     usage: 'batch [file]',
     summary: 'put and delete many keys, one JSON object per line',
     load: async () => (await import('./commands/data/batch-command.js')).defineBatch,

@@ -2,7 +2,7 @@ import type { FeedJson, FeedListJson, ShownSinkJson } from '../../../base/feed-j
 import { JsonScanner } from '../../../codec/json-scan.js';
 import type { Answer, FeedAnswer } from '../../connect/feed-calls.js';
 import { UPGRADE_REMEDY } from '../../connect/index-calls.js';
-import { printable, say, table, timeOf, warn, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
+import { lagText, printable, say, table, timeOf, warn, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
 import { addressOf } from './sink-options.js';
 
 const HEADER = ['NAME', 'STATE', 'LAG', 'PREFIX', 'SINK'];
@@ -66,11 +66,6 @@ export function troubleText({ name, state, lagSeconds, error }: FeedJson): strin
 export function sinkText(sink: ShownSinkJson): string {
   if (sink.type === 'nats') return `${sink.url} ${sink.subject}`;
   return sink.type === 'files' && sink.endpoint !== undefined ? `${sink.address} at ${sink.endpoint}` : addressOf(sink);
-}
-
-function lagText(seconds: number): string {
-  if (seconds < 120) return `${Math.round(seconds)} s`;
-  return seconds < 7200 ? `${Math.floor(seconds / 60)} min` : `${Math.floor(seconds / 3600)} h`;
 }
 
 /** A prefix may have tabs and line breaks, which would break the rows. */
