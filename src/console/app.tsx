@@ -14,6 +14,7 @@ import { Button } from './parts/button.js';
 import { Logo } from './parts/icons.js';
 import { shortcuts } from './parts/shortcuts.js';
 import { sayError, Toasts } from './parts/toasts.js';
+import { PluginsView } from './plugins/plugins-view.js';
 import { QueryView } from './query/query-view.js';
 import { followSchemas } from './schemas/current-schemas.js';
 import { hasSchemaDrafts } from './schemas/schema-editor.js';
@@ -40,6 +41,7 @@ const VIEWS: Readonly<Record<View, ViewEntry>> = {
   access: { title: 'Access', shortcut: '4', Page: AccessView },
   backups: { title: 'Backups', shortcut: '5', Page: BackupsView },
   feeds: { title: 'Feeds', shortcut: '6', Page: FeedsView },
+  plugins: { title: 'Plugins', shortcut: '7', Page: PluginsView },
 };
 const VIEW_NAMES = Object.keys(VIEWS) as View[];
 

@@ -14,6 +14,7 @@ const GROUPS = [
       ['4', 'Access'],
       ['5', 'Backups'],
       ['6', 'Feeds'],
+      ['7', 'Plugins'],
       ['Esc', 'Close, or go back'],
     ],
   ],

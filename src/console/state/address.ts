@@ -1,7 +1,7 @@
 import { computed, signal } from '@preact/signals';
 import type { QueryParameters } from '../query/query-form.js';
 
-const VIEWS = ['data', 'query', 'indexes', 'schemas', 'access', 'backups', 'feeds', 'cluster'] as const;
+const VIEWS = ['data', 'query', 'indexes', 'schemas', 'access', 'backups', 'feeds', 'plugins', 'cluster'] as const;
 export type View = (typeof VIEWS)[number];
 
 /** What the page shows: the part of its address behind `#`. It can be shared and bookmarked. */
@@ -30,7 +30,7 @@ export const route = computed(() => routeOf(hash.value));
 export function routeOf(text: string): Route {
   const [path = '', search = ''] = text.replace(/^#\/?/, '').split('?', 2);
   const view = VIEWS.find((name) => name === path) ?? 'data';
-  if (view === 'cluster' || view === 'backups' || view === 'feeds') return { view };
+  if (view === 'cluster' || view === 'backups' || view === 'feeds' || view === 'plugins') return { view };
   const parameters = new URLSearchParams(search);
   const texts = (...names: (keyof Route)[]): Record<string, string> =>
     Object.fromEntries(names.filter((name) => parameters.has(name)).map((name) => [name, parameters.get(name)!]));

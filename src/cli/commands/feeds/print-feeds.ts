@@ -2,7 +2,17 @@ import type { FeedJson, FeedListJson, ShownSinkJson } from '../../../base/feed-j
 import { JsonScanner } from '../../../codec/json-scan.js';
 import type { Answer, FeedAnswer } from '../../connect/feed-calls.js';
 import { UPGRADE_REMEDY } from '../../connect/index-calls.js';
-import { lagText, printable, say, table, timeOf, warn, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
+import {
+  lagText,
+  printable,
+  say,
+  table,
+  timeOf,
+  warn,
+  write,
+  type OutputFormat,
+  type Terminal,
+} from '../../terminal/output.js';
 import { addressOf } from './sink-options.js';
 
 const HEADER = ['NAME', 'STATE', 'LAG', 'PREFIX', 'SINK'];
