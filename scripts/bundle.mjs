@@ -86,7 +86,11 @@ const options = {
   packages: 'external',
   banner: { js: "const DIST = import.meta.url.slice(0, import.meta.url.lastIndexOf('/bundle/') + 1);" },
 };
-const workers = fs.readdirSync(path.join(dist, 'workers')).filter((name) => name.endsWith('.js'));
+// A plugin imports the single modules of the client. Its process must use the same ones, or
+// `instanceof` would not know the errors that its clients throw.
+const workers = fs
+  .readdirSync(path.join(dist, 'workers'))
+  .filter((name) => name.endsWith('.js') && !name.startsWith('plugin-'));
 fs.rmSync(bundle, { recursive: true, force: true });
 const results = await Promise.all([
   build({ ...options, entryPoints: ['dist/src/cli/program.js'], splitting: true, plugins: [urls] }),

@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import { readTextFile } from '../../platform/user-text.js';
+import { isToken, noToken, readTokenFile } from '../../platform/token-file.js';
 import { UsageError } from '../exit-code.js';
 import { addTlsOption, type TlsOptions } from './fetch-node.js';
 import { warn, type Terminal } from '../terminal/output.js';
@@ -16,7 +16,6 @@ export interface AccessOptions extends TlsOptions {
 }
 
 const FILE_FLAG = '--token-file';
-const MAX_TOKEN_BYTES = 16 << 10;
 
 /** `addTls`: for commands that use the client port, `addClientTlsOptions`. */
 export function addAccessOptions(command: Command, addTls = addTlsOption): Command {
@@ -51,17 +50,11 @@ export function takeToken(command: Command, terminal: Terminal): void {
 
 /** The secret in a file. Throws a UsageError that names `option`, and `expected` as the content. */
 export function readToken(file: string, option: string, expected?: string): string {
-  let text: string;
   try {
-    text = readTextFile(file);
+    return readTokenFile(file, option, expected);
   } catch (error) {
-    throw new UsageError(`${option}: can't read ${JSON.stringify(file)}: ${(error as Error).message}`, {
-      cause: error,
-    });
+    throw new UsageError((error as Error).message, { cause: error });
   }
-  const token = text.trim();
-  if (isToken(token)) return token;
-  throw new UsageError(`${option} ${file}: ${noToken(token, expected)}`);
 }
 
 /** Nodes without authentication need no token, so a wrong one does not stop the command. */
@@ -69,13 +62,4 @@ export function usableToken(token: string, where: string, terminal: Terminal): s
   if (isToken(token)) return token;
   warn(terminal, `${where}: ${noToken(token)}; going on without one`);
   return undefined;
-}
-
-/** A broken token would be shown by the errors of `fetch`. */
-function isToken(text: string): boolean {
-  return /^[\x21-\x7e]+$/.test(text) && text.length <= MAX_TOKEN_BYTES;
-}
-
-function noToken(text: string, expected = 'a token'): string {
-  return `expected ${expected}, found ${text === '' ? 'nothing' : 'something else'}`;
 }

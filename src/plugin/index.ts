@@ -1,0 +1,28 @@
+/** The published entry `cairn-kv/plugin`: the types of a plugin, and the errors that its clients throw. */
+export type {
+  Change,
+  LogMethod,
+  Plugin,
+  PluginLogger,
+  PluginOptions,
+  PluginSetup,
+  RouteHandler,
+  RouteMethod,
+  RouteRequest,
+  TriggerHandler,
+  TriggerOptions,
+} from './types.js';
+export {
+  AuthError,
+  ClientError,
+  ConflictError,
+  DeadlineError,
+  HistoryGoneError,
+  InvalidRequestError,
+  LockHeldError,
+  LockLostError,
+  PatchError,
+  QueryError,
+  SchemaError,
+  UnavailableError,
+} from '../client/errors.js';

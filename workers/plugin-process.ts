@@ -1,0 +1,111 @@
+// The process of one plugin, and its composition root. A node starts it with the arguments
+// `<pid of the node> <name of the plugin>`, and sends everything else in its first message.
+
+import { readFileSync, writeFileSync } from 'node:fs';
+import modules from 'node:module';
+import { getHeapStatistics } from 'node:v8';
+import { Worker } from 'node:worker_threads';
+import type { StartMessage } from '../src/base/plugin-messages.js';
+import { CairnClient, type ClientOptions, type Token } from '../src/client/index.js';
+import { NodeClock } from '../src/platform/node-clock.js';
+import { NodeRandom } from '../src/platform/node-random.js';
+import { channelToNode } from '../src/platform/plugin-channel.js';
+import { readTokenFile } from '../src/platform/token-file.js';
+import { decodeAsciiFormat } from '../src/platform/user-text.js';
+import { SMALL_HEAP } from '../src/platform/worker-heap.js';
+import type { SharedClient } from '../src/plugin/caller-clients.js';
+import { pluginLog } from '../src/plugin/plugin-log.js';
+import { PluginRuntime } from '../src/plugin/plugin-runtime.js';
+import { resolve } from './plugin-imports.js';
+import type { WatchdogJob } from './plugin-watchdog.js';
+
+const IMPORT_HOOK = new URL('./plugin-imports.js', import.meta.url);
+const WATCHDOG = new URL('./plugin-watchdog.js', import.meta.url);
+/** Beside twice its heap, a process may have this much for code, threads, Buffers and WebAssembly. */
+const EXTRA_RESIDENT_MB = 512;
+const MAX_LOG_BACKLOG_BYTES = 32 << 20;
+
+class NodeClient extends CairnClient implements SharedClient {
+  override close(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  disconnect(): Promise<void> {
+    return super.close();
+  }
+}
+
+/** The node forwards calls to their leaders, so a client needs one connection and one name to trust. */
+function newClient({ name, endpoint, tls }: StartMessage, token: Token): SharedClient {
+  const options: ClientOptions<Token> = { endpoints: [endpoint], routing: false, clientName: `plugin ${name}`, token };
+  if (tls === null) return new NodeClient(options);
+  const { caFile, serverName } = tls;
+  const trust = {
+    ...(caFile !== '' && { ca: decodeAsciiFormat(readFileSync(caFile), caFile) }),
+    ...(serverName !== '' && { serverName }),
+  };
+  return new NodeClient({ ...options, tls: trust });
+}
+
+function startWatchdog(nodePid: number): void {
+  const heapMb = Math.round(getHeapStatistics().heap_size_limit / (1 << 20));
+  const workerData: WatchdogJob = { nodePid, maxResidentMb: 2 * heapMb + EXTRA_RESIDENT_MB };
+  new Worker(WATCHDOG, { workerData, resourceLimits: SMALL_HEAP, execArgv: [] }).unref();
+}
+
+/** When a machine or a container is out of memory, Linux then kills this process and not its node. */
+function preferForOomKiller(): void {
+  try {
+    if (process.platform === 'linux') writeFileSync('/proc/self/oom_score_adj', '1000');
+  } catch {
+    // Some containers don't allow it. The watchdog still limits the memory.
+  }
+}
+
+function registerImportHook(): void {
+  // Node.js has `registerHooks` from 22.15 on. `register` needs a thread.
+  const { registerHooks } = modules as { registerHooks?: (hooks: { resolve: typeof resolve }) => void };
+  if (registerHooks === undefined) modules.register(IMPORT_HOOK);
+  else registerHooks({ resolve });
+}
+
+function exit(code: number): void {
+  void channel.flush().then(() => process.exit(code));
+}
+
+function run(start: StartMessage): PluginRuntime {
+  const clock = new NodeClock();
+  const send = channel.send.bind(channel);
+  const log = pluginLog(start.logLevel, { send, isBehind: () => channel.backlogBytes > MAX_LOG_BACKLOG_BYTES }, clock);
+  const ownToken = start.tokenFile === '' ? '' : () => readTokenFile(start.tokenFile, 'token-file');
+  const started = new PluginRuntime(start, {
+    clock,
+    random: new NodeRandom(),
+    log,
+    ownClient: newClient(start, ownToken),
+    newClient: (token) => newClient(start, token),
+    importModule: (url) => import(url) as Promise<object>,
+    send,
+    exit,
+  });
+  // A forgotten `await` leaves the other calls unharmed. An exception may have left any state behind.
+  process.on('unhandledRejection', (error) => log.error({ error }, 'a promise was rejected, and nobody awaits it'));
+  process.on('uncaughtException', (error) => started.fail('an exception was not caught', error));
+  void started.start();
+  return started;
+}
+
+// systemd sends its signal to every process of a service. The node ends this one after its last call.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => undefined);
+startWatchdog(Number(process.argv[2]));
+preferForOomKiller();
+registerImportHook();
+
+let runtime: PluginRuntime | null = null;
+const channel = channelToNode(
+  (message) => {
+    if (message.type === 'start') runtime = run(message);
+    else runtime?.receive(message);
+  },
+  () => process.exit(1),
+);
