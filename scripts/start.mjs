@@ -14,7 +14,9 @@ await import(pathToFileURL(command).href);
 // and the node would start without it.
 async function refuseTakenFlags() {
   const { OPTIONS } = await import(pathToFileURL(path.join(root, 'dist/src/config/options.js')).href);
-  const taken = Object.values(OPTIONS).find(({ flag }) => `npm_config_${flag.replaceAll('-', '_')}` in process.env);
+  const taken = Object.values(OPTIONS)
+    .map(({ flag, repeatedFlag = flag }) => ({ flag: repeatedFlag }))
+    .find(({ flag }) => `npm_config_${flag.replaceAll('-', '_')}` in process.env);
   if (taken === undefined) return;
   process.stderr.write(
     `cairn: npm took --${taken.flag} for itself. Two dashes go in front: npm start -- --${taken.flag} ...\n`,

@@ -16,6 +16,7 @@ import { forgetFormat1 } from './cluster/members/node-identity.js';
 import { readPlace } from './node/claim-identity.js';
 import type { NodeJobs } from './node/node-jobs.js';
 import { openNode, type Node } from './node/node.js';
+import { Plugins } from './node/plugins/plugins.js';
 import { serveClients, type ClientListeners } from './node/serve-clients.js';
 import { GzipCompressor } from './platform/backup/compressor.js';
 import { openTarget } from './platform/backup/open-target.js';
@@ -37,6 +38,7 @@ import { NodeNetwork } from './platform/node-network.js';
 import { NodeRandom } from './platform/node-random.js';
 import { NodeTls } from './platform/node-tls.js';
 import { PiscinaExecutor } from './platform/piscina-executor.js';
+import { NodePluginProcesses } from './platform/plugin-process.js';
 import { readNodeKeys } from './platform/read-keys.js';
 import { NodeSinks } from './platform/sinks/node-sinks.js';
 import { Complaints } from './peers/complaints.js';
@@ -109,6 +111,7 @@ export async function startNode(
   const options = { ...config, ...(keys && { encryptionKeys: keys }) };
   const clock = new NodeClock();
   const tls = config.tlsCert === '' ? null : new NodeTls(config, logger, clock);
+  const plugins = pluginsOf(config, tls, clock, logger);
   const disk = new NodeDisk();
   // Before the lock file is made, so that a refusal leaves the directory as it was.
   readPlace(disk.blocking, options);
@@ -198,6 +201,7 @@ export async function startNode(
       dataHttp: httpServer.make(httpOptions),
       managementHttp: new NodeHttp(httpOptions),
       audit,
+      plugins,
       passwords: new Argon2Passwords(),
       directoryToken,
       metrics,
@@ -221,11 +225,19 @@ export async function startNode(
       open.push(() => tls.close());
     }
     await node.membership.start();
+    plugins?.start(clientPort, () => node.localService.readiness().ready);
     return runningNode(config, clock, node, served, audit, closeAll);
   } catch (error) {
     await closeAll();
     throw error;
   }
+}
+
+/** Null without any. Throws CairnError 'configuration' if the module of one can't be found. */
+function pluginsOf(config: Config, tls: NodeTls | null, clock: NodeClock, logger: Logger): Plugins | null {
+  if (config.plugins.length === 0) return null;
+  const processes = new NodePluginProcesses({ ...config, certificates: tls?.forClients ?? null, clock, logger });
+  return new Plugins(config.plugins, { processes, requestTimeoutMs: config.requestTimeoutMs, clock, logger });
 }
 
 function foreignIssuer({ jwtIssuer, jwtAudience, jwtRolesClaim }: Config, keys: JwtKeys): ExternalIssuer {

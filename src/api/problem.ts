@@ -44,10 +44,12 @@ const KINDS: Readonly<Record<ErrorCode, ProblemKind>> = {
   protocol_error: { status: 500, title: 'Protocol error' },
   disk_error: { status: 500, title: 'Disk error' },
   corruption: { status: 500, title: 'Corrupt data' },
+  plugin_failed: { status: 500, title: 'Plugin failed' },
   not_implemented: { status: 501, title: 'Not implemented' },
   key_locked: { status: 503, title: 'Key locked by a transaction' },
   overloaded: { status: 503, title: 'Overloaded' },
   unavailable: { status: 503, title: 'Unavailable' },
+  plugin_unavailable: { status: 503, title: 'Plugin unavailable' },
   shutting_down: { status: 503, title: 'Shutting down' },
   not_leader: { status: 503, title: 'Another node leads the partition' },
   not_ready: { status: 503, title: 'The leader is not ready yet' },
@@ -83,9 +85,19 @@ const REASONS: Readonly<Record<number, string>> = {
 /** How long a client should wait after a 503 or a 507 before it tries again. */
 export const RETRY_AFTER_SECONDS = 1;
 
+/**
+ * The label of calls to plugins. Their problems repeat `detail` as `error`, because clients of the
+ * Open Inference Protocol read only that member.
+ */
+export const PLUGIN_LABEL = 'plugin';
+
+export function isErrorCode(code: string): code is ErrorCode {
+  return Object.hasOwn(KINDS, code);
+}
+
 /** A node of a later version may send a code that this one does not know. */
 function knownCode(code: ErrorCode): ErrorCode {
-  return Object.hasOwn(KINDS, code) ? code : 'internal';
+  return isErrorCode(code) ? code : 'internal';
 }
 
 export function statusOf(code: ErrorCode): number {

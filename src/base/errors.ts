@@ -60,6 +60,10 @@ export type ErrorCode =
    */
   | 'upgrade_refused'
   | 'node_not_found'
+  /** The handler of a plugin's route has thrown. The log of the node has the error. */
+  | 'plugin_failed'
+  /** The process of the plugin is not running. Nothing was executed. */
+  | 'plugin_unavailable'
   /** A transaction keeps the key locked. Nothing was executed. */
   | 'key_locked'
   | 'overloaded'

@@ -9,6 +9,7 @@ import { homedir } from 'node:os';
 import { CairnError } from '../base/errors.js';
 import { decodeAsciiFormat, decodeText, NotTextError } from '../platform/user-text.js';
 import type { OptionDefinition } from './option-definition.js';
+import { isMapping, readPluginSettings, type PluginSettings } from './plugins.js';
 
 /** The text of each option as its flag would have it, by the name of the flag. */
 export type FileValues = Readonly<Record<string, string>>;
@@ -19,6 +20,8 @@ export interface ConfigFile {
   readonly earlier: FileValues | null;
   /** Why the file is not UTF-8, or null. Its values have U+FFFD in the place of such bytes. */
   readonly encodingProblem: string | null;
+  /** The mapping under `plugins`. Its names are the text of that option. */
+  readonly plugins: PluginSettings;
 }
 
 type Members = Readonly<Record<string, unknown>>;
@@ -30,16 +33,35 @@ export function readConfigFile(path: string, options: readonly OptionDefinition[
   try {
     const bytes = readFileSync(path);
     const { typed, verbatim } = parse(decodeAsciiFormat(bytes, path));
+    const plugins = pluginsOf(typed['plugins']);
     const written = mapValues(typed, (name) => {
+      if (name === 'plugins' && plugins !== null) return [...plugins.keys()].join(',');
       const option = options.find(({ flag }) => flag === name);
       // The caller refuses it, and knows the nearest name.
       return option === undefined ? '' : textOf(option, typed[name], verbatim[name]);
     });
-    return { written, earlier: earlierValues(bytes), encodingProblem: encodingProblem(bytes, path) };
+    return {
+      written,
+      earlier: earlierValues(bytes),
+      encodingProblem: encodingProblem(bytes, path),
+      plugins: plugins ?? new Map(),
+    };
   } catch (error) {
     const [reason] = (error as Error).message.split('\n');
     const message = `--config ${error instanceof NotTextError ? '' : `${path}: `}${reason}`;
     throw new CairnError('configuration', message, { cause: error });
+  }
+}
+
+/** Null if the file has none, or names them as the flag does. */
+function pluginsOf(value: unknown): PluginSettings | null {
+  if (value === null) return new Map();
+  try {
+    if (Array.isArray(value) && value.some(isMapping))
+      throw new Error('expected "name:" lines without "-", found a list');
+    return isMapping(value) ? readPluginSettings(value) : null;
+  } catch (cause) {
+    throw new Error(`plugins: ${(cause as Error).message}`, { cause });
   }
 }
 

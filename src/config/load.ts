@@ -3,7 +3,7 @@
 
 import { CairnError } from '../base/errors.js';
 import { checkConfig } from './checks.js';
-import { readConfigFile, type FileValues } from './config-file.js';
+import { readConfigFile, type ConfigFile, type FileValues } from './config-file.js';
 import { defaultSizes, LARGE_MACHINE, type Machine } from './default-sizes.js';
 import { chooseReading } from './earlier-reading.js';
 import type { OptionDefinition } from './option-definition.js';
@@ -16,6 +16,7 @@ import {
 } from './option-names.js';
 import { OPTIONS, type Config, type OptionName } from './options.js';
 import { originWarning } from './origins.js';
+import { namesPlugin, parsePlugins, type PluginSettings } from './plugins.js';
 
 const OPTION_NAMES = Object.keys(OPTIONS) as OptionName[];
 
@@ -37,8 +38,10 @@ export interface ConfigSources {
 /** Throws CairnError 'configuration' with the option, its source, what was expected and found. */
 export function loadConfig(sources: ConfigSources): Config {
   const fileName = sources.file ?? sources.environment['CAIRN_CONFIG'];
-  const environment = readEnvironment(sources.environment, FLAGS).values;
-  const fileValues = fileName === undefined || fileName === '' ? {} : valuesOfFile(fileName, sources, environment);
+  const file = fileName === undefined || fileName === '' ? null : readConfigFile(fileName, DEFINITIONS);
+  const pluginSettings: PluginSettings = file?.plugins ?? new Map();
+  const environment = ownVariables(sources, pluginSettings);
+  const fileValues = file === null ? {} : valuesOfFile(file, fileName!, sources, environment);
   refuseUnknown(Object.keys(sources.flags), '');
   refuseUnknown(Object.keys(fileValues), `${fileName}: `);
   const sizes = defaultSizes(sources.machine ?? LARGE_MACHINE);
@@ -49,7 +52,7 @@ export function loadConfig(sources: ConfigSources): Config {
     const fromEnvironment = foreignValue(option, environment) === null ? environment.get(option.flag) : undefined;
     const [text, source] =
       fromFlag !== undefined
-        ? [fromFlag, `--${option.flag}`]
+        ? [fromFlag, `--${option.repeatedFlag ?? option.flag}`]
         : fromEnvironment !== undefined
           ? [fromEnvironment, environmentName(option.flag)]
           : fileValues[option.flag] !== undefined
@@ -64,7 +67,7 @@ export function loadConfig(sources: ConfigSources): Config {
       continue;
     }
     try {
-      values[name] = option.parse(text);
+      values[name] = name === 'plugins' ? parsePlugins(text, pluginSettings) : option.parse(text);
     } catch (cause) {
       const reason = cause instanceof Error ? cause.message : String(cause);
       throw new CairnError('configuration', `${source}: ${reason}`, { cause });
@@ -77,14 +80,25 @@ export function loadConfig(sources: ConfigSources): Config {
   return config;
 }
 
+function ownVariables({ environment, warn }: ConfigSources, plugins: PluginSettings): ReadEnvironment['values'] {
+  const values = new Map(readEnvironment(environment, FLAGS).values);
+  const text = values.get('plugins');
+  if (text !== undefined && !namesPlugin(text, plugins)) {
+    values.delete('plugins');
+    warn?.('CAIRN_PLUGINS is ignored: expected NAME=MODULE, models or a plugin of the configuration file, found none');
+  }
+  return values;
+}
+
 function valuesOfFile(
+  file: ConfigFile,
   path: string,
   { flags, warn = () => undefined }: ConfigSources,
   environment: ReadEnvironment['values'],
 ): FileValues {
   const effective = (values: FileValues, flag: string): string =>
     flags[flag] ?? environment.get(flag) ?? values[flag] ?? DEFINITIONS[FLAGS.indexOf(flag)]!.defaultText;
-  return chooseReading(readConfigFile(path, DEFINITIONS), { path, options: DEFINITIONS, effective, warn });
+  return chooseReading(file, { path, options: DEFINITIONS, effective, warn });
 }
 
 /** Variables that begin with CAIRN_ but are no options. */

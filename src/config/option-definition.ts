@@ -5,6 +5,8 @@
 export interface OptionDefinition {
   /** Without the leading dashes. Also the name of the option in a file. */
   readonly flag: string;
+  /** The command line has this flag instead, which is given once for each value of the list. */
+  readonly repeatedFlag?: string;
   readonly placeholder: string;
   readonly defaultText: string;
   readonly help: string;

@@ -20,6 +20,7 @@ import {
   port,
   trueOrFalse,
 } from './parsers.js';
+import { parsePlugins } from './plugins.js';
 
 /** TLS between nodes. `optional` accepts both, while the nodes of a running cluster change over. */
 const PEER_TLS = ['off', 'optional', 'required'] as const;
@@ -249,6 +250,15 @@ export const OPTIONS = {
     defaultText: '',
     help: 'URLs, S3 prefixes and folders to which feeds may deliver, separated by commas; each allows the paths below it (default: none)',
     parse: (text: string) => commaList(text).map(checkAllowed),
+    isList: true,
+  },
+  plugins: {
+    flag: 'plugins',
+    repeatedFlag: 'plugin',
+    placeholder: '<name[=module]>',
+    defaultText: '',
+    help: 'run a plugin: bank=./bank.mjs, bank=a-package, or models, which comes with Cairn; repeat it for several (default: none)',
+    parse: parsePlugins,
     isList: true,
   },
   tlsCert: optionalFile(

@@ -36,6 +36,7 @@ import {
 import { observeFeeds } from '../observability/feed-metrics.js';
 import { LeaderMonitor } from './leader-monitor.js';
 import type { Node } from './node.js';
+import type { Plugins } from './plugins/plugins.js';
 import { observeProcess, residentBytes, type ObservedProcess } from '../observability/process-metrics.js';
 import { observeIndexes, observeQueries } from '../observability/query-metrics.js';
 import { observeEncryption } from '../observability/encryption-metrics.js';
@@ -60,6 +61,8 @@ export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'di
   readonly rateLimit: RateLimit | null;
   /** Null: requests are not recorded. */
   readonly audit: AuditLog | null;
+  /** Absent or null without plugins. The caller starts them, and they stop with the ports. */
+  readonly plugins?: Plugins | null;
   readonly network: Network;
   readonly dataHttp: Http;
   readonly managementHttp: Http;
@@ -74,6 +77,9 @@ export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'di
   readonly historyLoopDelay: LoopDelay;
   readonly consoleFiles: readonly ConsoleFile[];
 }
+
+/** A plugin that does not stop leaves the rest of the time to the other clients. */
+const PLUGINS_SHARE_OF_SHUTDOWN = 0.8;
 
 /** The ports that clients and operators use. */
 export interface ClientListeners {
@@ -102,7 +108,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
   const slowRequestLog = new SlowRequests({ thresholdMs: options.slowRequestMs || Infinity, clock, logger });
   const slowRequests = new RecentSlowRequests(slowRequestLog, clock);
   const { access } = node;
-  const { audit } = options;
+  const { audit, plugins = null } = options;
   const logins = new Logins(access, options.passwords, clock);
   const ports: Partial<Record<PortName, number>> = {};
   const common = {
@@ -111,6 +117,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
     storeBegin: () => node.historyBegin.revision,
     schemas: node.schemas,
     indexes: node.indexes,
+    plugins,
     maxValueBytes,
     access: access.known,
     metrics,
@@ -127,6 +134,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
   node.peers.serve(HISTORY, async () => ({ nodeId: service.nodeId, samples: history.samples }));
   const open: { close(): void }[] = [...watches, slowRequestLog, history];
   const close = (): void => {
+    plugins?.close();
     for (const part of open.splice(0).reverse()) part.close();
   };
   try {
@@ -195,10 +203,16 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
       },
       drain: async (timeoutMs) => {
         const overMs = clock.monotonicMs() + timeoutMs;
-        node.queries.drain(timeoutMs);
-        await Promise.all([http.drain(timeoutMs), tcp.close(timeoutMs)]);
+        const leftMs = (): number => Math.max(0, overMs - clock.monotonicMs());
+        const drainData = (limitMs: number): Promise<void> => {
+          node.queries.drain(limitMs);
+          return tcp.close(limitMs);
+        };
+        // Plugins end their calls and release their locks over the client port, so that closes after them.
+        const afterPlugins = plugins?.stop(timeoutMs * PLUGINS_SHARE_OF_SHUTDOWN).then(() => drainData(leftMs()));
+        await Promise.all([afterPlugins ?? drainData(timeoutMs), http.drain(timeoutMs)]);
         // Until here readyz says why the node takes no requests.
-        await management.drain(Math.max(0, overMs - clock.monotonicMs()));
+        await management.drain(leftMs());
       },
       close,
     };

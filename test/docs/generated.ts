@@ -24,10 +24,10 @@ export async function generate(page: string): Promise<string> {
 
 function optionTable(): string {
   const options: readonly OptionDefinition[] = Object.values(OPTIONS);
-  const rows = options.map(({ flag, placeholder, defaultText, help }) => {
+  const rows = options.map(({ flag, repeatedFlag = flag, placeholder, defaultText, help }) => {
     // A default that is no value of its own stands at the end of the help.
     const [, meaning = help, described = ''] = /^(.*) \(default: (.*)\)$/.exec(help) ?? [];
-    const usage = `--${flag} ${placeholder}`.trim();
+    const usage = `--${repeatedFlag} ${placeholder}`.trim();
     return [`\`${usage}\``, defaultText === '' ? prose(described) : `\`${defaultText}\``, prose(meaning)];
   });
   return table(['option', 'default', 'meaning'], rows);

@@ -14,7 +14,7 @@ export function auditedCall(template: string, request: HttpRequest, identity: Id
   const variable = VARIABLE.exec(template);
   if (variable !== null) {
     const [text, name = ''] = variable;
-    const isWholeRest = template.endsWith(text) && (name === 'key' || name === 'prefix');
+    const isWholeRest = template.endsWith(text) && (name === 'key' || name === 'prefix' || name === 'path');
     const found = isWholeRest ? request.getUrl().slice(variable.index) : (request.getParameter(0) ?? '');
     const whole = decoded(found);
     // No token has a "#", and names of another issuer's users may differ only at their end.

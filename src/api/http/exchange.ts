@@ -107,7 +107,12 @@ export class Exchange implements AnswerTarget {
    * Sends an answer with several values. While too many bytes wait for slow clients, a large one
    * becomes an error. `code` must not say that a write was refused if it has taken effect.
    */
-  answerValues(headers: string, body: Uint8Array, code: 'overloaded' | 'deadline_exceeded', status = 200): void {
+  answerValues(
+    headers: string,
+    body: string | Uint8Array,
+    code: 'overloaded' | 'deadline_exceeded',
+    status = 200,
+  ): void {
     const { unreadBytes, limits } = this.context;
     if (body.length > LARGE_ANSWER_BYTES && unreadBytes + body.length > limits.maxBodiesBytes) {
       this.fail(new CairnError(code, `${unreadBytes} bytes of answers wait for clients that read slowly; retry`));

@@ -51,7 +51,7 @@ export class Routes<Calls extends DataCalls> {
 
   add(operation: RequestKind, routes: readonly Route<Calls>[]): void {
     for (const route of routes) {
-      const pattern = route.path.replace(/\{(?:key|prefix|file)\}/, '*').replace(/\{(\w+)\}/g, ':$1');
+      const pattern = route.path.replace(/\{(?:key|prefix|file|path)\}/, '*').replace(/\{(\w+)\}/g, ':$1');
       const path = new RegExp(`^${pattern.replace(/:\w+/g, '[^/]+').replace('*', '.*')}$`);
       for (const method of route.method === 'get' ? (['get', 'head'] as const) : [route.method]) {
         const kind = method === 'get' || method === 'head' ? method : 'other';
@@ -172,6 +172,7 @@ function checkWrite(checks: Checks, target: AnswerTarget): void {
 }
 
 function queryOf(route: Route<never>, { parameters }: Checks, target: AnswerTarget, text = ''): Query {
+  if (route.passesQuery === true) return EMPTY_QUERY;
   if (route.ignoresQuery !== true) return parseQuery(text, parameters, route.repeatable);
   if (text !== '') target.context.mistakes.warnOnce('query', target.requestId);
   return EMPTY_QUERY;

@@ -10,6 +10,7 @@ import type { IndexCalls } from './indexes.js';
 import type { LoginCalls } from './login.js';
 import type { ManagementCalls } from './management/calls.js';
 import type { Parameter, Schema } from './openapi-parts.js';
+import type { PluginCalls } from './plugins.js';
 import type { HttpPortName, OpenPorts } from './ports.js';
 import type { SchemaCalls } from './schemas.js';
 
@@ -29,6 +30,8 @@ export interface DataCalls {
   readonly schemas: SchemaCalls;
   readonly indexes: IndexCalls;
   readonly logins: LoginCalls;
+  /** Absent or null on a node without plugins. */
+  readonly plugins?: PluginCalls | null;
   /** The port that has received the request. */
   readonly portName: HttpPortName;
   /** By default the node reports no ports. */
@@ -44,7 +47,7 @@ export interface DataCalls {
 export interface Route<Calls> extends Demand {
   /** A GET route answers HEAD too. */
   readonly method: 'get' | 'put' | 'post' | 'patch' | 'delete';
-  /** `{key}`, `{prefix}` and `{file}` take the rest of a path, other variables one segment. */
+  /** `{key}`, `{prefix}`, `{file}` and `{path}` take the rest of a path, other variables one segment. */
   readonly path: string;
 
   readonly operationId: string;
@@ -65,6 +68,8 @@ export interface Route<Calls> extends Demand {
   readonly isRead?: true;
   /** It accepts any query, which has no effect. */
   readonly ignoresQuery?: true;
+  /** It accepts any query, and its handler passes the text on. */
+  readonly passesQuery?: true;
   /** It accepts an `Idempotency-Key`, which has no effect. */
   readonly ignoresIdempotencyKey?: true;
   /** The query parameter that may come several times. */

@@ -32,6 +32,7 @@ import { USERS } from './management/users.js';
 import { MULTI_GET } from './multi-get.js';
 import type { HttpOperation, Operation } from './operation.js';
 import { PATCH } from './patch.js';
+import { PLUGIN_LIST, PLUGIN_ROUTES } from './plugins.js';
 import { PORTS } from './ports.js';
 import { PUT } from './put.js';
 import { AGGREGATE, QUERY } from './query.js';
@@ -63,6 +64,8 @@ const OPERATIONS = {
   indexes: INDEXES,
   schemas: SCHEMAS,
   watch: WATCH,
+  pluginList: PLUGIN_LIST,
+  pluginRoutes: PLUGIN_ROUTES,
   hello: HELLO,
   ping: PING,
   clusterMap: CLUSTER_MAP,

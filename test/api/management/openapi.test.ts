@@ -23,6 +23,7 @@ function noting(registered: string[]): Http {
         const path = pattern
           .replace('console/*', 'console/{file}')
           .replace('schemas/*', 'schemas/{prefix}')
+          .replace('plugins/*', 'plugins/{path}')
           .replace('/*', '/{key}')
           .replace(/:(\w+)/, '{$1}');
         registered.push(`${method} ${path}`);

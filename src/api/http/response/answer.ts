@@ -7,7 +7,7 @@ import type { Revision } from '../../../base/times.js';
 import type { HttpResponse } from '../../../ports/http.js';
 import type { Service } from '../../../service/service.js';
 import type { AdmittedRequest, Right } from '../../admission.js';
-import { asCairnError, problemObject, RETRY_AFTER_SECONDS, statusLine, statusOf } from '../../problem.js';
+import { asCairnError, PLUGIN_LABEL, problemObject, RETRY_AFTER_SECONDS, statusLine, statusOf } from '../../problem.js';
 import type { HttpContext } from '../context.js';
 import type { RequestId } from '../request/request-id.js';
 import { stalenessHeader } from '../request/query.js';
@@ -162,11 +162,12 @@ function sendRest(context: HttpContext, response: HttpResponse, body: string | U
 export function writeProblem(target: AnswerTarget, error: unknown): void {
   reportUnexpected(target, error);
   const known = asCairnError(error);
+  const repeated = target.series.label === PLUGIN_LABEL ? { error: known.message } : null;
   writeAnswer(
     target,
     statusOf(known.code),
     `application/problem+json${target.context.dataHeaders(target.partition)}${problemHeaders(known)}`,
-    JSON.stringify({ ...problemObject(known), requestId: target.requestId }),
+    JSON.stringify({ ...problemObject(known), ...repeated, requestId: target.requestId }),
   );
 }
 
@@ -188,6 +189,7 @@ function problemHeaders(error: CairnError): string {
     case 'overloaded':
     case 'key_locked':
     case 'unavailable':
+    case 'plugin_unavailable':
     case 'shutting_down':
     case 'not_leader':
     case 'not_ready':

@@ -7,6 +7,7 @@ import type { OptionDefinition } from '../../../config/option-definition.js';
 import { configWarnings, ignoredVariables, loadConfig, variableHints } from '../../../config/load.js';
 import { environmentName } from '../../../config/option-names.js';
 import { machineLimits, type MachineLimits } from '../../../platform/machine-limits.js';
+import { findPluginModule } from '../../../platform/plugin-module.js';
 import { readNodeKeys } from '../../../platform/read-keys.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { EXIT_CODES, UsageError } from '../../exit-code.js';
@@ -26,9 +27,12 @@ const DEFINITIONS: readonly OptionDefinition[] = Object.values(OPTIONS);
 
 export function defineServe(serve: Command, terminal: Terminal): void {
   serve.option('--config <file>', 'a YAML file with the options below, named as the flags [env: CAIRN_CONFIG]');
-  for (const { flag, placeholder, defaultText, help, isSwitch } of DEFINITIONS) {
+  for (const { flag, repeatedFlag, placeholder, defaultText, help, isSwitch } of DEFINITIONS) {
     const shown = defaultText === '' || isSwitch ? '' : ` (default: ${defaultText})`;
-    serve.option(`--${flag} ${placeholder}`.trimEnd(), `${help}${shown} [env: ${environmentName(flag)}]`);
+    const usage = `--${repeatedFlag ?? flag} ${placeholder}`.trimEnd();
+    const description = `${help}${shown} [env: ${environmentName(flag)}]`;
+    if (repeatedFlag === undefined) serve.option(usage, description);
+    else serve.option(usage, description, (value: string, before?: string) => (before ? `${before},${value}` : value));
   }
   serve
     .addHelpText(
@@ -45,6 +49,7 @@ Examples:
   cairn serve --data-dir /var/lib/cairn
   cairn serve --host 10.0.0.1 --tls-cert node-n1.crt --tls-key node-n1.key --tls-ca ca.crt
   cairn serve --encryption-key-file /etc/cairn/keys
+  cairn serve --plugin bank=./bank.mjs --plugin models
   CAIRN_HTTP_PORT=0 cairn serve        any free port; the ready line names it`,
     )
     .action((options: Readonly<Record<string, string | undefined>>) =>
@@ -55,8 +60,8 @@ Examples:
 /** Commander names options in camel case, the configuration by their flags. */
 function flagsOf(options: Readonly<Record<string, string | undefined>>): Record<string, string | undefined> {
   return Object.fromEntries(
-    DEFINITIONS.flatMap(({ flag }) => {
-      const value = options[flag.replaceAll(/-([a-z])/g, (_, letter: string) => letter.toUpperCase())];
+    DEFINITIONS.flatMap(({ flag, repeatedFlag = flag }) => {
+      const value = options[repeatedFlag.replaceAll(/-([a-z])/g, (_, letter: string) => letter.toUpperCase())];
       // A switch is `true`.
       return value === undefined ? [] : [[flag, String(value)]];
     }),
@@ -71,13 +76,15 @@ function readConfig(
   warn: (text: string) => void,
 ): Config {
   try {
-    return loadConfig({
+    const config = loadConfig({
       flags: flagsOf(options),
       environment: terminal.environment,
       file: options['config'],
       machine,
       warn,
     });
+    for (const plugin of config.plugins) findPluginModule(plugin);
+    return config;
   } catch (error) {
     if (error instanceof CairnError) throw new UsageError(error.message, { cause: error });
     throw error;
