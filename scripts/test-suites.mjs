@@ -24,6 +24,13 @@ const SYSTEM_TESTS = [
   /^sim\/cluster\/(?:run|access-changes|backups|rejoined-directory|standing\/standing-checks)\./,
 ];
 
+/**
+ * These run on simulated time and wait for nothing real, so they pass however little CPU time they get. A folder
+ * whose tests use a real timer, socket or process does not belong here.
+ */
+const SIMULATED = /^(?:sim|raft|transactions|groups|reads|cluster|indexes|writes|service|commands|schemas)\//;
+const WITH_REAL_CLOCK = /^sim\/cluster\/backup-keys\./;
+
 /** These wait for real processes, or change what all tests of a process have in common. */
 const ALONE_BY_PATH = /^(?:surface|docs|client|platform)\//;
 const ALONE_BY_CODE = [
@@ -43,14 +50,21 @@ export function suiteOf(file) {
   return SYSTEM_TESTS.some((pattern) => pattern.test(belowTest(file))) ? 'system' : 'plain';
 }
 
+export function isSimulated(file) {
+  return SIMULATED.test(belowTest(file)) && !WITH_REAL_CLOCK.test(belowTest(file));
+}
+
 /** The packages that these test files need and that a first install leaves out. */
 export function largePackagesOf(files) {
   const isNeeded = (patterns) => files.some((file) => patterns.some((pattern) => pattern.test(belowTest(file))));
   return [...(isNeeded(WITH_DUCKDB) ? [DUCKDB] : []), ...(isNeeded(WITH_ONNX_RUNTIME) ? [ONNX_RUNTIME] : [])];
 }
 
-/** Returns the files for node:test. It sorts them by path, so the shared processes start first. */
-export function shareProcesses(files) {
+/**
+ * Returns the files for node:test. It sorts them by path, so the shared processes start first. Runs at the same
+ * time need different names.
+ */
+export function shareProcesses(files, runName) {
   const alone = [];
   const byFolder = new Map();
   for (const file of files) {
@@ -58,7 +72,7 @@ export function shareProcesses(files) {
     if (runsAlone(file)) alone.push(file);
     else byFolder.set(folder, [...(byFolder.get(folder) ?? []), file]);
   }
-  const output = 'dist/test-processes';
+  const output = `dist/test-processes/${runName}`;
   fs.rmSync(path.join(root, output), { recursive: true, force: true });
   fs.mkdirSync(path.join(root, output), { recursive: true });
   const shared = [...byFolder].flatMap(([folder, members]) => {
