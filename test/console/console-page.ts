@@ -204,6 +204,10 @@ interface AxeResults {
 async function accessibilityFindings(page: Page): Promise<string[]> {
   // Not by a <script>, which the content security policy forbids.
   if (await page.evaluate<boolean>('window.axe === undefined')) await page.evaluate(fs.readFileSync(AXE, 'utf8'));
+  // The text of a dialog has too little contrast while it fades in.
+  await page.evaluate(`Promise.allSettled(
+    document.getAnimations().filter((each) => each.animationName === 'appear').map((each) => each.finished),
+  ).then(() => {})`);
   const { violations } = await page.evaluate<AxeResults>('axe.run()');
   return violations.flatMap(({ id, help, nodes }) => nodes.map(({ html }) => `${id}: ${help}: ${html}`));
 }
