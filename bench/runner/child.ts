@@ -84,12 +84,15 @@ export class Child {
 
   /** CPU time of all threads so far; NaN where /proc is not there. */
   cpuMs(): number {
-    const stat = `/proc/${this.pid}/stat`;
-    if (!fs.existsSync(stat)) return Number.NaN;
-    // The name of the program, in brackets, may hold spaces. utime and stime are fields 14 and 15,
-    // in ticks of 10 ms.
-    const fields = fs.readFileSync(stat, 'utf8').split(') ')[1]!.split(' ');
-    return (Number(fields[11]) + Number(fields[12])) * 10;
+    return cpuMsOf(this.pid);
+  }
+
+  /** The same with the processes that it has started and that still run. */
+  cpuMsWithChildren(): number {
+    const list = `/proc/${this.pid}/task/${this.pid}/children`;
+    if (!fs.existsSync(list)) return Number.NaN;
+    const pids = fs.readFileSync(list, 'utf8').match(/\d+/g) ?? [];
+    return pids.reduce((sum, pid) => sum + cpuMsOf(Number(pid)), this.cpuMs());
   }
 
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
@@ -105,6 +108,15 @@ export class Child {
     if (this.#lines.length > 200) this.#lines.shift();
     for (const hear of this.#waiting) hear(line);
   }
+}
+
+function cpuMsOf(pid: number): number {
+  const stat = `/proc/${pid}/stat`;
+  if (!fs.existsSync(stat)) return Number.NaN;
+  // The name of the program, in brackets, may hold spaces. utime and stime are fields 14 and 15,
+  // in ticks of 10 ms.
+  const fields = fs.readFileSync(stat, 'utf8').split(') ')[1]!.split(' ');
+  return (Number(fields[11]) + Number(fields[12])) * 10;
 }
 
 /** Ends every child that still runs. */

@@ -24,31 +24,56 @@ export async function httpLoad(call: Call, url: string, connections: number, sec
 
 /** The same load, with the number of its requests. */
 export function sendLoad(call: Call, url: string, connections: number, seconds: number): Promise<Answered> {
-  return (isInstalled('wrk') ? wrk : cannon)(call, url, connections, seconds);
+  if (isInstalled('wrk')) return wrk(call.toLowerCase(), url, connections, seconds);
+  if (call === 'KEYED-PUT' || call === 'ORDER-PUT')
+    return Promise.reject(new Unavailable('requests that never repeat need wrk, found none'));
+  return cannon(
+    Array.from({ length: 1000 }, (_, i) => REQUESTS[call](i)),
+    url,
+    connections,
+    seconds,
+  );
+}
+
+/** Posts the same JSON to `url` in a closed loop. */
+export function postLoad(url: string, body: string, connections: number, seconds: number): Promise<Answered> {
+  if (isInstalled('wrk')) return wrk('post', url, connections, seconds, { BODY: body });
+  return cannon([{ method: 'POST', path: new URL(url).pathname, body }], url, connections, seconds);
 }
 
 export function httpLoadTool(): string {
   return isInstalled('wrk') ? 'wrk -t1' : 'autocannon';
 }
 
-async function wrk(call: Call, url: string, connections: number, seconds: number): Promise<Answered> {
-  const script = path.join(root, `bench/wrk/${call.toLowerCase()}.lua`);
-  const output = await runTool('wrk', ['-t1', `-c${connections}`, `-d${seconds}s`, '--timeout=10s', '-s', script, url]);
+/** `name` is that of a script in bench/wrk/. */
+async function wrk(
+  name: string,
+  url: string,
+  connections: number,
+  seconds: number,
+  env: NodeJS.ProcessEnv = {},
+): Promise<Answered> {
+  const script = path.join(root, `bench/wrk/${name}.lua`);
+  const args = ['-t1', `-c${connections}`, `-d${seconds}s`, '--timeout=10s', '-s', script, url];
+  const output = await runTool('wrk', args, env);
   const bad = /Non-2xx or 3xx responses: (\d+)|Socket errors: (.*)/.exec(output);
   const perSecond = Number(/Requests\/sec:\s+([\d.]+)/.exec(output)?.[1]);
   if (bad !== null || !(perSecond > 0))
-    throw new Error(`${call} ${url}: expected answers of 2xx only, wrk printed:\n${output}`);
+    throw new Error(`${name} ${url}: expected answers of 2xx only, wrk printed:\n${output}`);
   return { requests: Number(/(\d+) requests in/.exec(output)?.[1]), perSecond };
 }
 
-async function cannon(call: Call, url: string, connections: number, seconds: number): Promise<Answered> {
-  if (call === 'KEYED-PUT' || call === 'ORDER-PUT')
-    throw new Unavailable('requests that never repeat need wrk, found none');
+async function cannon(
+  calls: readonly autocannon.Request[],
+  url: string,
+  connections: number,
+  seconds: number,
+): Promise<Answered> {
   const headers = { 'content-type': 'application/json' };
-  const requests = Array.from({ length: 1000 }, (_, i) => ({ headers, ...REQUESTS[call](i) }));
+  const requests = calls.map((call) => ({ headers, ...call }));
   const result = await autocannon({ url, connections, duration: seconds, requests });
   if (result.non2xx > 0 || result.errors > 0)
-    throw new Error(`${call} ${url}: ${result.non2xx} answers not 2xx, ${result.errors} errors`);
+    throw new Error(`${calls[0]?.method} ${url}: ${result.non2xx} answers not 2xx, ${result.errors} errors`);
   return { requests: result.requests.total, perSecond: result.requests.average };
 }
 

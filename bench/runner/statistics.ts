@@ -15,7 +15,7 @@ export function percentile(values: readonly number[], share: number): number {
 }
 
 /** The median of ours over the median of the reference. */
-export function ratioFigure(name: string, title: string, bar: Bar, ours: Series, reference: Series): Figure {
+export function ratioFigure(name: string, title: string, bar: Bar | null, ours: Series, reference: Series): Figure {
   const value = median(ours.rounds) / median(reference.rounds);
   return { name, title, against: reference.name, value, unit: 'x', bar, ours, reference };
 }

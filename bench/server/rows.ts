@@ -14,6 +14,7 @@ import { logSync } from './log-sync.js';
 import { longScans } from './long-scans.js';
 import { loopDelay } from './loop-delay.js';
 import { memory } from './memory.js';
+import { pluginRoute } from './plugins/plugin-route.js';
 import { againstMongo } from './queries/against-mongodb.js';
 import { besideScan } from './queries/beside-scan.js';
 import { indexedPut } from './queries/indexed-put.js';
@@ -57,6 +58,7 @@ export const rows: readonly Row[] = [
   ...watch,
   backup,
   feeds,
+  pluginRoute,
   encryption,
   scaling,
   writeAmplification,
