@@ -3,9 +3,8 @@
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import modules from 'node:module';
-import { getHeapStatistics } from 'node:v8';
 import { Worker } from 'node:worker_threads';
-import type { StartMessage } from '../src/base/plugin-messages.js';
+import type { LogMessage, StartMessage } from '../src/base/plugin-messages.js';
 import { CairnClient, type ClientOptions, type Token } from '../src/client/index.js';
 import { NodeClock } from '../src/platform/node-clock.js';
 import { NodeRandom } from '../src/platform/node-random.js';
@@ -48,7 +47,8 @@ function newClient({ name, endpoint, tls }: StartMessage, token: Token): SharedC
 }
 
 function startWatchdog(nodePid: number): void {
-  const heapMb = Math.round(getHeapStatistics().heap_size_limit / (1 << 20));
+  // The node passes memory-mb in this flag. V8's own figure includes the young generation.
+  const heapMb = Number(/--max-old-space-size=(\d+)/.exec(process.execArgv.join(' '))?.[1] ?? Infinity);
   const workerData: WatchdogJob = { nodePid, maxResidentMb: 2 * heapMb + EXTRA_RESIDENT_MB };
   new Worker(WATCHDOG, { workerData, resourceLimits: SMALL_HEAP, execArgv: [] }).unref();
 }
@@ -73,10 +73,16 @@ function exit(code: number): void {
   void channel.flush().then(() => process.exit(code));
 }
 
+/** A line leaves at once. The last one before an endless loop or a crash is the one that people need. */
+function sendLine(message: LogMessage): void {
+  channel.send(message);
+  channel.write();
+}
+
 function run(start: StartMessage): PluginRuntime {
   const clock = new NodeClock();
-  const send = channel.send.bind(channel);
-  const log = pluginLog(start.logLevel, { send, isBehind: () => channel.backlogBytes > MAX_LOG_BACKLOG_BYTES }, clock);
+  const isBehind = (): boolean => channel.backlogBytes > MAX_LOG_BACKLOG_BYTES;
+  const log = pluginLog(start.logLevel, { send: sendLine, isBehind }, clock);
   const ownToken = start.tokenFile === '' ? '' : () => readTokenFile(start.tokenFile, 'token-file');
   const started = new PluginRuntime(start, {
     clock,
@@ -85,7 +91,7 @@ function run(start: StartMessage): PluginRuntime {
     ownClient: newClient(start, ownToken),
     newClient: (token) => newClient(start, token),
     importModule: (url) => import(url) as Promise<object>,
-    send,
+    send: (message) => channel.send(message),
     exit,
   });
   // A forgotten `await` leaves the other calls unharmed. An exception may have left any state behind.

@@ -58,7 +58,10 @@ export interface Plugin<Options = PluginOptions> {
 
 export type RouteMethod = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
 
-/** The result becomes the JSON of an answer with status 200. `undefined` becomes `null`. */
+/**
+ * The result becomes the JSON of an answer with status 200. `undefined` becomes `null`, and a typed
+ * array an array of numbers. What JSON would lose fails the call: NaN, a BigInt, a Map, a Promise.
+ */
 export type RouteHandler<Body = unknown> = (request: RouteRequest<Body>) => unknown;
 
 export interface RouteRequest<Body = unknown> {
@@ -70,7 +73,10 @@ export interface RouteRequest<Body = unknown> {
   readonly body: Body;
   /** The name of the caller, or null without authentication. */
   readonly user: string | null;
-  /** A client with the token of the caller, and so with exactly the caller's rights. */
+  /**
+   * A client with the token of the caller, and so with exactly the caller's rights. Use it only until
+   * the handler ends. Its `close` does nothing, as other calls share it.
+   */
   readonly cairn: CairnClient;
   /** Aborts when the caller has gone or the time for the request is over. */
   readonly signal: AbortSignal;
@@ -88,7 +94,8 @@ export type TriggerHandler<Value = unknown> = (changes: readonly Change<Value>[]
 
 /**
  * The first run of a trigger begins with a `state` for each key that exists. `reset` has an empty
- * key. It says that the history behind the checkpoint is gone, and that the state follows again.
+ * key, and says that the state follows again: the history behind the checkpoint is gone, the
+ * checkpoint was deleted, or the prefix or the filter has changed.
  */
 export interface Change<Value = unknown> extends Omit<FilteredWatchEvent<Value>, 'type' | 'previous'> {
   readonly type: 'put' | 'delete' | 'expire' | 'leave' | 'state' | 'reset';
