@@ -1,0 +1,21 @@
+// The plugin `models`: ONNX models that are stored as keys and run beside their data.
+
+import type { Plugin } from '../../plugin/types.js';
+import { Models } from './models.js';
+import { checkedOptions } from './options.js';
+import { addModelRoutes } from './routes.js';
+import { Runtime } from './runtime/runtime.js';
+import { Scorer, triggerNameOf } from './score/scorer.js';
+
+export default async function setUpModels(plugin: Plugin): Promise<void> {
+  const { timeoutMs, score } = checkedOptions(plugin.options);
+  const runtime = new Runtime(timeoutMs, plugin.log);
+  plugin.signal.addEventListener('abort', () => runtime.stop());
+  await runtime.start();
+  const models = new Models(runtime);
+  addModelRoutes(plugin, models, runtime);
+  for (const options of score) {
+    const scorer = new Scorer(plugin, models, options);
+    plugin.trigger(triggerNameOf(options), { prefix: options.prefix }, (changes) => scorer.handle(changes));
+  }
+}

@@ -1,0 +1,79 @@
+import type { CairnClient } from '../../client/index.js';
+import type { InputSpec } from './model-json.js';
+import { found, invalidInput, Refusal } from './refusal.js';
+import type { ModelFile } from './runtime/lane.js';
+import type { Runtime } from './runtime/runtime.js';
+import type { StoredVersion } from './store/keys.js';
+import { fitsShape, shapeText, type Tensors, type TensorSpec } from './tensor.js';
+
+/** A request is one. Its signal is made on first use, so only slow paths read it. */
+export interface Caller {
+  readonly cairn: CairnClient;
+  readonly signal: AbortSignal;
+}
+
+export interface ModelDescription {
+  readonly name: string;
+  readonly version: number;
+  readonly inputs: readonly InputSpec[];
+  readonly outputs: readonly TensorSpec[];
+}
+
+/** One version of a model, opened for one call. */
+export class Model implements ModelDescription {
+  readonly name: string;
+  readonly version: number;
+  readonly inputs: readonly InputSpec[];
+  readonly outputs: readonly TensorSpec[];
+  readonly #file: ModelFile;
+  readonly #runtime: Runtime;
+  readonly #caller: Caller;
+
+  constructor(name: string, stored: StoredVersion, file: ModelFile, runtime: Runtime, caller: Caller) {
+    this.name = name;
+    this.version = stored.version;
+    this.inputs = stored.inputs;
+    this.outputs = stored.outputs;
+    this.#file = file;
+    this.#runtime = runtime;
+    this.#caller = caller;
+  }
+
+  /** Without `outputNames` it gives all outputs. */
+  async run(inputs: Tensors, outputNames?: readonly string[]): Promise<Tensors> {
+    checkInputs(this.inputs, inputs);
+    for (const name of outputNames ?? []) checkName('output', this.outputs, name);
+    const outputs = outputNames?.length ? [...new Set(outputNames)] : this.outputs.map(({ name }) => name);
+    try {
+      return new Map(await this.#runtime.run(this.#file, { inputs: [...inputs], outputs }, this.#caller));
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error;
+      throw new Refusal(error.code, `version ${this.version} of "${this.name}": ${error.message}`);
+    }
+  }
+}
+
+function checkInputs(specs: readonly TensorSpec[], inputs: Tensors): void {
+  for (const name of inputs.keys()) checkName('input', specs, name);
+  for (const { name, datatype, shape } of specs) {
+    const tensor = inputs.get(name);
+    if (tensor === undefined) throw invalidInput(name, 'expected a tensor for this input, found none');
+    if (tensor.datatype !== datatype) {
+      throw invalidInput(name, `expected the datatype ${datatype}, found ${tensor.datatype}`);
+    }
+    // The runtime reports an input of unknown rank as a scalar, and checks the rank of a true scalar itself.
+    if (shape.length > 0 && !fitsShape(shape, tensor.shape)) {
+      throw invalidInput(name, `expected the shape ${shapeText(shape)}, found ${shapeText(tensor.shape)}`);
+    }
+  }
+}
+
+function checkName(kind: 'input' | 'output', specs: readonly TensorSpec[], name: string): void {
+  if (specs.some((spec) => spec.name === name)) return;
+  throw invalidInput(name, `expected an ${kind} of the model (${namesText(specs)}), found ${found(name)}`);
+}
+
+export function namesText(specs: readonly TensorSpec[]): string {
+  const names = specs.slice(0, 20).map(({ name }) => found(name));
+  return [...names, ...(specs.length > names.length ? ['...'] : [])].join(', ');
+}

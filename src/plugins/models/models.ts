@@ -1,0 +1,78 @@
+// Finds the version that a call means, and keeps the files of those that were used last. The cache
+// decides nothing: a call reaches it only with what its own client has just read.
+
+import type { CairnClient } from '../../client/index.js';
+import { Model, type Caller, type ModelDescription } from './model.js';
+import { isRefusal } from './refusal.js';
+import { MAX_LOADED_MODELS, type ModelFile } from './runtime/lane.js';
+import type { Runtime } from './runtime/runtime.js';
+import { readModel } from './store/catalog.js';
+import { checkedName, checkedVersion, notFound, type StoredVersion } from './store/keys.js';
+import { readFile } from './store/parts.js';
+import { VersionReader } from './store/version-reader.js';
+
+export type { Caller, Model, ModelDescription };
+
+export class Models {
+  readonly #runtime: Runtime;
+  readonly #readers = new WeakMap<CairnClient, VersionReader>();
+  /** The file that was used last comes last. */
+  readonly #files = new Map<string, Promise<ModelFile>>();
+
+  constructor(runtime: Runtime) {
+    this.#runtime = runtime;
+  }
+
+  /** Without `version` it describes the current one. It does not read the file. */
+  async describe(caller: Caller, name: string, version?: string): Promise<ModelDescription> {
+    const stored = await this.#read(caller, name, version);
+    return { name, version: stored.version, inputs: stored.inputs, outputs: stored.outputs };
+  }
+
+  async versionsOf({ cairn }: Caller, name: string): Promise<number[]> {
+    const model = await readModel(cairn, checkedName(name));
+    if (model === null) throw notFound(name);
+    return model.versions.map(({ version }) => version);
+  }
+
+  /** Each call needs its own `open`, which checks its rights and finds the current version. */
+  async open(caller: Caller, name: string, version?: string): Promise<Model> {
+    let stored = await this.#read(caller, name, version);
+    for (;;) {
+      try {
+        return new Model(name, stored, await this.#file(caller, name, stored), this.#runtime, caller);
+      } catch (error) {
+        if (!isRefusal(error, 'model_damaged')) throw error;
+        // Parts are also missing if the version was deleted while they were read.
+        const now = await this.#read(caller, name, version);
+        if (now.upload === stored.upload) throw error;
+        stored = now;
+      }
+    }
+  }
+
+  #read({ cairn }: Caller, name: string, version: string | undefined): Promise<StoredVersion> {
+    let reader = this.#readers.get(cairn);
+    if (reader === undefined) this.#readers.set(cairn, (reader = new VersionReader(cairn)));
+    return reader.read(checkedName(name), version === undefined ? undefined : checkedVersion(version));
+  }
+
+  #file({ cairn }: Caller, name: string, stored: StoredVersion): Promise<ModelFile> {
+    // The id has the name, so that a key of one model can't stand for the file of another.
+    const id = `${name}/${stored.version}/${stored.upload}`;
+    const file = this.#files.get(id) ?? this.#load(id, readFile(cairn, name, stored));
+    this.#files.delete(id);
+    this.#files.set(id, file);
+    if (this.#files.size > MAX_LOADED_MODELS) this.#files.delete(this.#files.keys().next().value!);
+    return file;
+  }
+
+  async #load(id: string, bytes: Promise<Uint8Array>): Promise<ModelFile> {
+    try {
+      return { id, bytes: await bytes };
+    } catch (error) {
+      this.#files.delete(id);
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,62 @@
+import type { CairnClient } from '../../../client/index.js';
+import type { RouteRequest } from '../../../plugin/types.js';
+import { objectOf } from '../body.js';
+import type { PredictionJson, ResultJson } from '../model-json.js';
+import type { Model, Models } from '../models.js';
+import { found, isRefusal, Refusal } from '../refusal.js';
+import { runRows } from './batches.js';
+import { FeatureReader } from './features.js';
+import { outcomesOf } from './outcomes.js';
+
+const MAX_ROWS = 1000;
+
+export async function predict(models: Models, request: RouteRequest): Promise<PredictionJson> {
+  const { keys, values } = objectOf(request.body, ['keys', 'values']);
+  if ((keys === undefined) === (values === undefined)) {
+    throw new Refusal(
+      'invalid_request',
+      `expected "keys" or "values", found ${keys === undefined ? 'neither' : 'both'}`,
+    );
+  }
+  const list = keys === undefined ? listOf(values, 'values') : listOf(keys, 'keys').map(checkedKey);
+  const model = await models.open(request, request.params['name']!, request.params['version']);
+  const results = await (keys === undefined ? ofValues(model, list) : ofKeys(request.cairn, model, list as string[]));
+  return { model: model.name, version: model.version, results };
+}
+
+function listOf(list: unknown, member: string): readonly unknown[] {
+  if (!Array.isArray(list)) throw new Refusal('invalid_request', `${member}: expected an array, found ${found(list)}`);
+  if (list.length <= MAX_ROWS) return list;
+  throw new Refusal('too_large', `${member}: expected at most ${MAX_ROWS}, found ${list.length}`);
+}
+
+function checkedKey(key: unknown, index: number): string {
+  if (typeof key === 'string' && key !== '' && key.isWellFormed()) return key;
+  throw new Refusal('invalid_request', `keys[${index}]: expected a key, found ${found(key)}`);
+}
+
+/** A value that does not fit is a mistake in the request, so it fails the call. */
+function ofValues(model: Model, values: readonly unknown[]): Promise<ResultJson[]> {
+  const reader = new FeatureReader(model.inputs);
+  const rows = values.map((value, index) => {
+    try {
+      return reader.read({ value });
+    } catch (error) {
+      if (!isRefusal(error, 'invalid_input')) throw error;
+      throw new Refusal(error.code, `values[${index}]: ${error.message}`, { ...error.extra, index });
+    }
+  });
+  return runRows(model, rows);
+}
+
+async function ofKeys(cairn: CairnClient, model: Model, keys: readonly string[]): Promise<ResultJson[]> {
+  const entries = keys.length === 0 ? [] : await cairn.getMany(keys);
+  const present = entries.flatMap((entry, i) => (entry === null ? [] : [{ key: keys[i]!, ...entry }]));
+  const outcomes = await outcomesOf(cairn, model, present);
+  let next = 0;
+  return keys.map((key, i) => {
+    const entry = entries[i];
+    if (entry) return { key, revision: entry.revision, ...outcomes[next++]! };
+    return { key, error: { code: 'key_not_found', message: `there is no key ${found(key)}` } };
+  });
+}

@@ -1,0 +1,107 @@
+// Checks a file and the paths of its inputs before anything is stored, so that a version that
+// becomes current also loads.
+
+import type { RouteRequest } from '../../plugin/types.js';
+import type { InputSpec, PushJson } from './model-json.js';
+import { namesText } from './model.js';
+import { stepsOf } from './predict/features.js';
+import { found, isRefusal, Refusal } from './refusal.js';
+import type { Signature } from './runtime/messages.js';
+import type { Runtime } from './runtime/runtime.js';
+import { checkedName, MAX_MODEL_BYTES, versionJson } from './store/keys.js';
+import { writeVersion } from './store/write-version.js';
+import type { TensorSpec } from './tensor.js';
+
+const ZIPMAP = 'For a classifier of scikit-learn, export with the option zipmap=False';
+
+/** Files that people push by mistake, by their first bytes. */
+const OTHER_FORMATS: readonly (readonly [start: string, what: string])[] = [
+  ['version https://git-lfs', 'a pointer of Git LFS; run "git lfs pull"'],
+  ['PK\x03\x04', 'a ZIP archive, such as PyTorch and Keras save; export the model to ONNX'],
+  ['\x1f\x8b', 'a file that is compressed with gzip'],
+  ['\x89HDF', 'an HDF5 file; export the model to ONNX'],
+  ['\x80\x04', 'a pickle of Python; convert the model with skl2onnx'],
+  ['\x80\x05', 'a pickle of Python; convert the model with skl2onnx'],
+  ['--', 'a form; send the file itself as the body'],
+];
+
+export async function push(runtime: Runtime, request: RouteRequest): Promise<PushJson> {
+  const { params, query, body, cairn, signal } = request;
+  const name = checkedName(params['name']);
+  const unknown = Object.keys(query).find((parameter) => parameter !== 'input');
+  if (unknown !== undefined) throw invalid(`expected only the parameter "input", found ${found(unknown)}`);
+  const file = fileOf(body);
+  const { inputs, outputs, unfitOutputs } = await inspect(runtime, request, name, file);
+  const mapped = mappedInputs(inputs, [query['input'] ?? []].flat());
+  const stored = await writeVersion(cairn, name, file, { inputs: mapped, outputs }, signal);
+  const warnings = unfitOutputs.map((problem) => `the output ${withRemedy(`${problem}, so it is left out`)}`);
+  return { name, ...versionJson(stored), warnings };
+}
+
+function fileOf(body: unknown): Uint8Array {
+  if (!(body instanceof Uint8Array) || body.length === 0) {
+    const what = body === undefined || body instanceof Uint8Array ? 'no body' : 'JSON';
+    throw new Refusal('invalid_model', `expected an ONNX file as application/octet-stream, found ${what}`);
+  }
+  if (body.length > MAX_MODEL_BYTES) {
+    throw new Refusal('too_large', `expected a file of at most ${MAX_MODEL_BYTES} bytes, found ${body.length}`);
+  }
+  const start = Buffer.from(body.subarray(0, 32)).toString('latin1');
+  const other = OTHER_FORMATS.find(([bytes]) => start.startsWith(bytes));
+  if (other !== undefined) throw new Refusal('invalid_model', `expected an ONNX file, found ${other[1]}`);
+  return body;
+}
+
+async function inspect(runtime: Runtime, request: RouteRequest, id: string, bytes: Uint8Array): Promise<Signature> {
+  const signature = await runtime.inspect({ id, bytes }, request).catch((error: unknown) => {
+    if (!isRefusal(error, 'invalid_model')) throw error;
+    throw new Refusal('invalid_model', `expected an ONNX file that the runtime can load, found: ${error.message}`);
+  });
+  const { outputs, unfitInputs, unfitOutputs } = signature;
+  const expected = 'tensors of integers, FP32, FP64, booleans or strings';
+  if (unfitInputs.length > 0) {
+    throw new Refusal('invalid_model', `expected inputs that are ${expected}, found that ${unfitInputs[0]}`);
+  }
+  if (outputs.length === 0) {
+    const problem = withRemedy(unfitOutputs[0] ?? 'there is none');
+    throw new Refusal('invalid_model', `expected outputs that are ${expected}, found that ${problem}`);
+  }
+  return signature;
+}
+
+function withRemedy(problem: string): string {
+  return problem.includes('is not a tensor') ? `${problem}. ${ZIPMAP}` : problem;
+}
+
+/** Each mapping is `NAME=PATH,PATH`. An input without one reads the member with its own name. */
+function mappedInputs(inputs: readonly TensorSpec[], mappings: readonly string[]): InputSpec[] {
+  const paths = new Map<string, string[]>();
+  for (const mapping of mappings) {
+    const name = inputs.find((input) => mapping.startsWith(`${input.name}=`))?.name;
+    if (name === undefined) {
+      throw invalid(`input: expected NAME=PATH,PATH for an input (${namesText(inputs)}), found ${found(mapping)}`);
+    }
+    if (paths.has(name)) throw invalid(`input: expected one list of paths for ${found(name)}, found two`);
+    paths.set(name, pathsOf(mapping.slice(name.length + 1)));
+  }
+  return inputs.map((input) => ({ ...input, paths: paths.get(input.name) ?? [ownPath(input.name)] }));
+}
+
+/** An empty list is the one path of the whole value. */
+function pathsOf(list: string): string[] {
+  const paths = list.split(',').map((path) => path.trim());
+  if (paths.length > 1 && paths.includes('')) {
+    throw invalid(`input: expected a path before and after each comma, found ${found(list)}`);
+  }
+  for (const path of paths) stepsOf(path);
+  return paths;
+}
+
+/** Exporters choose names such as `input.1`, which stand for one member and not for two steps. */
+function ownPath(name: string): string {
+  return /^[/$]|\./.test(name) ? `/${name.replaceAll('~', '~0').replaceAll('/', '~1')}` : name;
+}
+
+function invalid(message: string): Refusal {
+  return new Refusal('invalid_request', message);
+}

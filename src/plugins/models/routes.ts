@@ -1,0 +1,67 @@
+import type { Plugin, RouteHandler, RouteRequest } from '../../plugin/types.js';
+import { objectOf } from './body.js';
+import type { ModelListJson } from './model-json.js';
+import type { Models } from './models.js';
+import { predict } from './predict/predict.js';
+import { push } from './push.js';
+import { addRoute } from './refusal.js';
+import type { Runtime } from './runtime/runtime.js';
+import { deleteModel, deleteVersion, listModels, useVersion } from './store/catalog.js';
+import { checkedName, checkedVersion } from './store/keys.js';
+import { deleteOrphanParts } from './store/parts.js';
+
+const MODEL = '/v2/models/:name';
+const VERSION = `${MODEL}/versions/:version`;
+
+export function addModelRoutes(plugin: Plugin, models: Models, runtime: Runtime): void {
+  /** A change can leave orphans whether it fails or not. Its answer does not depend on their removal. */
+  const sweeping =
+    (change: (request: RouteRequest, name: string) => Promise<unknown>): RouteHandler =>
+    async (request) => {
+      const name = checkedName(request.params['name']);
+      try {
+        return await change(request, name);
+      } finally {
+        await deleteOrphanParts(request.cairn, name).catch((error: unknown) => {
+          plugin.log.warn(
+            { model: name, error: String(error) },
+            'unused parts stay until the next change of the model',
+          );
+        });
+      }
+    };
+
+  addRoute(plugin, 'GET', '/v2/models', async ({ cairn }): Promise<ModelListJson> => {
+    return { items: await listModels(cairn) };
+  });
+  addRoute(
+    plugin,
+    'POST',
+    `${MODEL}/versions`,
+    sweeping((request) => push(runtime, request)),
+  );
+  addRoute(plugin, 'PUT', `${MODEL}/current`, async ({ params, body, cairn }) => {
+    const name = checkedName(params['name']);
+    const version = checkedVersion(objectOf(body, ['version'])['version']);
+    await useVersion(cairn, name, version);
+    return { name, version };
+  });
+  addRoute(
+    plugin,
+    'DELETE',
+    MODEL,
+    sweeping(async ({ cairn }, name) => ({ name, deleted: await deleteModel(cairn, name) })),
+  );
+  addRoute(
+    plugin,
+    'DELETE',
+    VERSION,
+    sweeping(async ({ params, cairn }, name) => {
+      const version = checkedVersion(params['version']);
+      await deleteVersion(cairn, name, version);
+      return { name, deleted: [version] };
+    }),
+  );
+  for (const path of [MODEL, VERSION])
+    addRoute(plugin, 'POST', `${path}/predict`, (request) => predict(models, request));
+}

@@ -1,0 +1,80 @@
+// A model can run for ever, and the calls of other models must go on. All models begin in the fast
+// lane. One that holds it for a second moves to the slow lane, and stays there. Only the slow lane
+// fails a run, at the time limit. So an endless model delays the fast models once, however often it
+// is called, and the second thread exists only while there is such a model.
+
+import type { PluginLogger } from '../../../plugin/types.js';
+import { Refusal } from '../refusal.js';
+import { Lane, type Job, type ModelFile } from './lane.js';
+import type { NamedTensors, Signature } from './messages.js';
+
+const MAX_FAST_RUN_MS = 1000;
+/** A plugin may have 256 calls under way, and those that wait for slow models must not take them all. */
+const MAX_SLOW_JOBS = 32;
+const SLOW_LANE_IDLE_MS = 60_000;
+
+export class Runtime {
+  readonly #fast: Lane;
+  readonly #slow: Lane;
+  readonly #slowFiles = new WeakSet<ModelFile>();
+  readonly #log: PluginLogger;
+  #stopped: Error | null = null;
+
+  constructor(timeoutMs: number, log: PluginLogger) {
+    this.#log = log;
+    this.#fast = new Lane({ limitMs: Math.min(MAX_FAST_RUN_MS, timeoutMs), onOverrun: (job) => this.#demote(job) });
+    const message = `expected the model to end within ${timeoutMs} ms (the option timeoutMs), found it still running`;
+    this.#slow = new Lane({
+      limitMs: timeoutMs,
+      idleMs: SLOW_LANE_IDLE_MS,
+      onOverrun: (job) => job.reject(new Refusal('model_too_slow', message)),
+    });
+  }
+
+  async start(): Promise<void> {
+    try {
+      await this.#fast.start();
+    } catch (cause) {
+      const problem = (cause as Error).message;
+      throw new Error(`models need the package onnxruntime-web, which does not load: ${problem}`, { cause });
+    }
+  }
+
+  stop(): void {
+    this.#stopped = new Error('the plugin is shutting down');
+    this.#fast.stop(this.#stopped);
+    this.#slow.stop(this.#stopped);
+  }
+
+  /** Loads a file once. Throws `invalid_model`. */
+  inspect(file: ModelFile, caller: Job['caller']): Promise<Signature> {
+    return this.#submit(file, null, caller) as Promise<Signature>;
+  }
+
+  run(file: ModelFile, run: NonNullable<Job['run']>, caller: Job['caller']): Promise<NamedTensors> {
+    return this.#submit(file, run, caller) as Promise<NamedTensors>;
+  }
+
+  #submit(file: ModelFile, run: Job['run'], caller: Job['caller']): Promise<Signature | NamedTensors> {
+    return new Promise((resolve, reject) => {
+      const job = { file, run, caller, resolve, reject };
+      if (this.#stopped !== null) reject(this.#stopped);
+      else if (this.#slowFiles.has(file)) this.#addSlow(job);
+      else this.#fast.add(job);
+    });
+  }
+
+  #demote(job: Job): void {
+    this.#log.warn({ model: job.file.id }, 'a model is slow, and runs in the thread of slow models from now on');
+    this.#slowFiles.add(job.file);
+    for (const each of [job, ...this.#fast.take(({ file }) => file === job.file)]) this.#addSlow(each);
+    // The start of a thread takes a while, so it does not wait for the next call. That call reports an error.
+    this.#fast.start().catch(() => {});
+  }
+
+  #addSlow(job: Job): void {
+    this.#slow.dropAbandoned();
+    if (this.#slow.size < MAX_SLOW_JOBS) return this.#slow.add(job);
+    job.reject(new Refusal('model_busy', `${MAX_SLOW_JOBS} runs of slow models are waiting already. Try again later`));
+  }
+}
