@@ -99,7 +99,9 @@ export class PluginRuntime {
       const what = setup === undefined ? 'no default export' : found(setup);
       this.#end(`${module}: expected \`export default function (plugin) { ... }\`, found ${what}`);
     } catch (error) {
-      this.fail(`${module} can't be loaded`, error);
+      // Node.js tells the line of a syntax error only when that error ends a process.
+      const hint = error instanceof SyntaxError ? ' (`node --check FILE` shows the line of a syntax error)' : '';
+      this.fail(`${module} can't be loaded${hint}`, error);
     }
     return null;
   }

@@ -65,13 +65,18 @@ export class RouteCalls {
 
   #problemOf(error: unknown, call: Call, route: string): PluginProblem {
     if (call.isCancellation(error)) return CANCELLED;
-    const problem = expectedProblem(error, call);
-    if (problem === null) {
+    try {
+      const problem = expectedProblem(error, call);
+      if (problem !== null) {
+        const json = JSON.stringify(problem);
+        return isTooLarge(json) ? tooLarge(json) : problem;
+      }
       this.#log.error({ route, error }, 'a route has failed');
-      return FAILED;
+    } catch (second) {
+      // A plugin can throw anything, also an object whose getters throw.
+      this.#log.error({ route, error: second }, "a route has failed with an error that can't be encoded");
     }
-    const json = JSON.stringify(problem);
-    return isTooLarge(json) ? tooLarge(json) : problem;
+    return FAILED;
   }
 }
 

@@ -64,6 +64,7 @@ export type RouteMethod = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
  */
 export type RouteHandler<Body = unknown> = (request: RouteRequest<Body>) => unknown;
 
+/** `cairn` and `signal` are getters, which `{ ...request }` does not copy. Pass on the request itself. */
 export interface RouteRequest<Body = unknown> {
   /** The decoded `:parameters` of the path. */
   readonly params: Readonly<Record<string, string>>;

@@ -167,7 +167,7 @@ describe('the processes of plugins', { concurrency: true }, () => {
         'export function setup() {}',
         /unexported\.mjs: expected `export default .* found no default export/,
       ],
-      unloadable: ['import "./missing.mjs";', /unloadable\.mjs can't be loaded: .*Cannot find module/],
+      unloadable: ['export default (', /unloadable\.mjs can't be loaded .*node --check.*SyntaxError/],
       misrouted: ['export default async (p) => p.route("GET", "a", () => 1);', /setup has failed: .*with a slash/],
     };
     const plugins = Object.fromEntries(Object.entries(mistakes).map(([name, [source]]) => [name, { source }]));

@@ -122,6 +122,14 @@ test('an error of a client says if its write may have been executed', async () =
   assert.deepEqual(process.sent.at(-1), { type: 'answer', id, problem });
 });
 
+test('an error that JSON can not hold still gets its answer', async () => {
+  const error = Object.assign(new DeadlineError('deadline_exceeded', 'late', 'refused'), { extra: { total: 1n } });
+  const process = await Process.start((plugin) => plugin.route('GET', '/', () => Promise.reject(error)));
+  await process.call('/');
+  assert.match(JSON.stringify(process.sent.at(-1)), /plugin_failed/);
+  assert.equal(process.loggedErrors, 1);
+});
+
 test('a client is made when a handler asks for it, and closed only when it is old and no call uses it', async () => {
   const held = gate();
   let ended!: RouteRequest;
