@@ -17,7 +17,7 @@ Examples:
   cairn plugin list --json | jq -e 'all(.items[]; .state == "running")'`,
   );
   addManagementOptions(plugin.command('list').description('list the plugins of a node, with their routes and triggers'))
-    .addOption(new Option('--json', 'the same as -o json').implies({ output: 'json' }).conflicts('output'))
+    .addOption(new Option('--json', 'the same as -o json').implies({ output: 'json' }))
     .action(async (options: ManagementOptions) => printPlugins(terminal, options.output, await listPlugins(options)));
 }
 

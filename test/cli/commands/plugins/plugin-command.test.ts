@@ -69,7 +69,6 @@ test('plugin list prints the answer as JSON, or one raw line for each plugin', a
     assert.deepEqual([JSON.parse(out), err], [LIST, '']);
   }
   assert.equal((await list(LIST, ['-o', 'raw'])).out, 'shop\trunning\t1\nbroken\tfailed\t12\n');
-  assert.equal((await list(LIST, ['--json', '-o', 'raw'])).code, 2);
 });
 
 test('plugin list says how to add a plugin to a node without any', async () => {
