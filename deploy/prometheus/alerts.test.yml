@@ -90,6 +90,39 @@ tests:
           - { labels: '{alertname="CairnFeedPaused",feed="gone"}', value: 1 }
           - { labels: '{alertname="CairnFeedLost",feed="lost"}', value: 1 }
 
+  # A plugin that ends once, and a trigger whose old checkpoint is that of a node that is cut off, fire nothing.
+  - interval: 15s
+    input_series:
+      - { series: 'cairn_plugin_state{instance="n1:8081",plugin="once",state="running"}', values: '1x20 0 1x58' }
+      - { series: 'cairn_plugin_restarts_total{instance="n1:8081",plugin="once"}', values: '0x20 1x59' }
+      - { series: 'cairn_plugin_state{instance="n1:8081",plugin="loop",state="running"}', values: '1x80' }
+      - { series: 'cairn_plugin_restarts_total{instance="n1:8081",plugin="loop"}', values: '0+1x80' }
+      - { series: 'cairn_plugin_state{instance="n1:8081",plugin="stuck",state="running"}', values: '0x80' }
+      - { series: 'cairn_plugin_restarts_total{instance="n1:8081",plugin="stuck"}', values: '0x80' }
+      - { series: 'cairn_trigger_lag_seconds{instance="n1",cluster_id="c1",plugin="p",trigger="fine"}', values: '2x80' }
+      - {
+          series: 'cairn_trigger_lag_seconds{instance="n2",cluster_id="c1",plugin="p",trigger="fine"}',
+          values: '0+15x80',
+        }
+      - { series: 'cairn_trigger_failing{instance="n2",cluster_id="c1",plugin="p",trigger="fine"}', values: '1x80' }
+      - {
+          series: 'cairn_trigger_lag_seconds{instance="n1",cluster_id="c1",plugin="p",trigger="slow"}',
+          values: '0+15x80',
+        }
+      - { series: 'cairn_trigger_failing{instance="n1",cluster_id="c1",plugin="p",trigger="new"}', values: '1x80' }
+      - { series: 'cairn_trigger_failing{instance="n1",cluster_id="c1",plugin="p",trigger="busy"}', values: '0x80' }
+    promql_expr_test:
+      - expr: count by (alertname, plugin, trigger) (count_over_time(ALERTS{alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="CairnPluginFailing",plugin="loop"}', value: 1 }
+          - { labels: '{alertname="CairnPluginFailing",plugin="stuck"}', value: 1 }
+          - { labels: '{alertname="CairnTriggerBehind",plugin="p",trigger="slow"}', value: 1 }
+          - { labels: '{alertname="CairnTriggerBehind",plugin="p",trigger="new"}', value: 1 }
+      - expr: count(ALERTS{alertstate="firing",trigger="slow"})
+        eval_time: 5m
+        exp_samples: [{ labels: '{}', value: 1 }]
+
   # Each other rule fires.
   - interval: 15s
     input_series:

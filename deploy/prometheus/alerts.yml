@@ -169,3 +169,26 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'The sink of the feed {{ $labels.feed }} of cluster {{ $labels.cluster_id }} lacks changes whose history is gone. The feed delivers nothing until it is resumed.'
+
+      # The pause between starts grows to 30 s, and a plugin that fails at once is `running` for moments. So its
+      # restarts count too.
+      - alert: CairnPluginFailing
+        expr: |
+          sum by (instance, plugin) (increase(cairn_plugin_restarts_total[10m])) > 3
+            or sum by (instance, plugin) (cairn_plugin_state{state="running"}) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The plugin {{ $labels.plugin }} on {{ $labels.instance }} does not run, or ends again and again. `cairn plugin list` says why.'
+
+      # This fires before the default history of 10 minutes is gone. A node that is cut off has an old checkpoint, so
+      # the lowest lag counts. A trigger has no lag before its first checkpoint, so its errors count until then.
+      - alert: CairnTriggerBehind
+        expr: |
+          min by (cluster_id, plugin, trigger) (cairn_trigger_lag_seconds) > 120
+            or (max by (cluster_id, plugin, trigger) (cairn_trigger_failing) == 1
+              unless max by (cluster_id, plugin, trigger) (cairn_trigger_lag_seconds))
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The trigger {{ $labels.trigger }} of the plugin {{ $labels.plugin }} in cluster {{ $labels.cluster_id }} is more than 2 minutes behind, or fails in its first run. `cairn plugin list` says why.'

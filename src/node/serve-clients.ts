@@ -37,6 +37,7 @@ import { observeFeeds } from '../observability/feed-metrics.js';
 import { LeaderMonitor } from './leader-monitor.js';
 import type { Node } from './node.js';
 import type { Plugins } from './plugins/plugins.js';
+import { observePlugins } from '../observability/plugin-metrics.js';
 import { observeProcess, residentBytes, type ObservedProcess } from '../observability/process-metrics.js';
 import { observeIndexes, observeQueries } from '../observability/query-metrics.js';
 import { observeEncryption } from '../observability/encryption-metrics.js';
@@ -264,7 +265,8 @@ function historyOf(
   });
 }
 
-function observe(node: Node, { metrics, audit, loopDelay, clock, startedAtMs, diskSpace }: ClientOptions): void {
+function observe(node: Node, options: ClientOptions): void {
+  const { metrics, audit, loopDelay, clock, startedAtMs, diskSpace } = options;
   observePeers(metrics, () => node.peers.stats());
   observeInstants(metrics, node.timestamps, node.fences);
   observeParts(metrics, node.parts);
@@ -276,6 +278,7 @@ function observe(node: Node, { metrics, audit, loopDelay, clock, startedAtMs, di
   observeIndexes(metrics, node.indexes);
   if (node.backups !== null) observeBackup(metrics, node.identity.clusterId, node.backups);
   if (node.feeds !== null) observeFeeds(metrics, node.identity.clusterId, node.feeds);
+  observePlugins(metrics, node.identity.clusterId, options.plugins ?? null);
   metrics.observeNode({ node, loopDelay });
   observeGroups(metrics, node.host.groups);
   observeMoves(metrics, node.membership);

@@ -61,6 +61,7 @@ test('what a cluster under load tells Prometheus', async (t) => {
     CAIRN_FEED_ALLOW: receiver.origin,
     CAIRN_MEMTABLE_SIZE_MB: '1',
     CAIRN_PARTITIONS: '8',
+    CAIRN_PLUGINS: `totals=${join(root, 'docs/examples/totals.mjs')}`,
     CAIRN_ZONE: 'a',
   });
   const agent = keepAliveAgent();
@@ -78,6 +79,7 @@ test('what a cluster under load tells Prometheus', async (t) => {
     await call(agent, http, 'PUT', `/api/v1/kv/key:${written}`, value, host);
     await call(agent, http, 'GET', `/api/v1/kv/key:${written % 10}`, undefined, host);
     await call(agent, http, 'GET', '/api/v1/kv/range?prefix=key:1&limit=3', undefined, host);
+    await call(agent, http, 'GET', '/api/v1/plugins/totals/customers/ann', undefined, host);
     written++;
   };
   for (let i = 0; i < 10; i++) await load();
@@ -90,6 +92,17 @@ test('what a cluster under load tells Prometheus', async (t) => {
   await t.test('every node reports the lag of a feed, whichever delivers it', async () => {
     for (const name of NODES) {
       await until(`${name} reports it`, async () => /^cairn_feed_lag_seconds\{/m.test(await cluster.metrics(name)));
+    }
+  });
+
+  await t.test('every node reports the calls of its plugin, and the lag of its trigger', async () => {
+    const samples = [/^cairn_plugin_calls_total\{.*outcome="ok"\} [1-9]/m, /^cairn_trigger_lag_seconds\{/m];
+    for (const name of NODES) {
+      await until(`${name} reports them`, async () => {
+        await load();
+        const text = await cluster.metrics(name);
+        return samples.every((sample) => sample.test(text));
+      });
     }
   });
 
