@@ -18,6 +18,11 @@ import { MAX_VIOLATIONS } from '../../src/json/schema/check-run.js';
 import { MAX_SCHEMA_BYTES } from '../../src/json/schema/compile.js';
 import { MAX_CONTENT_TYPE_BYTES } from '../../src/lsm/record.js';
 import { MAX_USER_KEY_BYTES } from '../../src/lsm/row-key.js';
+import { MAX_PLUGIN_CALL_BYTES, MAX_PLUGIN_CALLS } from '../../src/node/plugins/calls-under-way.js';
+import { MAX_OUTPUT_LINES_PER_SECOND } from '../../src/platform/plugin-output.js';
+import { MAX_LINES_PER_SECOND } from '../../src/plugin/plugin-log.js';
+import { MAX_SETUP_MS } from '../../src/plugin/plugin-runtime.js';
+import { TIMINGS } from '../../src/plugin/triggers/timings.js';
 import { MAX_HEAD_BYTES, MAX_HEADERS } from '../../src/ports/http.js';
 import { MAX_RUNNING_QUERIES } from '../../src/queries/queries.js';
 import { MAX_INDEX_FIELDS, MAX_INDEXES, MAX_INDEXES_OVER_KEY } from '../../src/schemas/index-definitions.js';
@@ -60,6 +65,12 @@ test('limits.md has the limits and defaults of the code', () => {
     'time of a query': MAX_TIMEOUT_SECONDS,
     feeds: MAX_FEEDS,
     'batch of a feed': MAX_BATCH_BYTES,
+    'calls under way in a plugin': MAX_PLUGIN_CALLS,
+    'bodies under way in a plugin': MAX_PLUGIN_CALL_BYTES,
+    'setup of a plugin': MAX_SETUP_MS / 1000,
+    'lines of `plugin.log` in a second': MAX_LINES_PER_SECOND,
+    "lines of a plugin's standard output or error in a second": MAX_OUTPUT_LINES_PER_SECOND,
+    "call of a trigger's handler": TIMINGS.maxCallMs / 1000,
     'queries that run on a node': MAX_RUNNING_QUERIES,
     indexes: MAX_INDEXES,
     'indexes over one key': MAX_INDEXES_OVER_KEY,
