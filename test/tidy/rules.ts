@@ -16,6 +16,8 @@ const LAYERS_SEEN: Readonly<Record<string, readonly string[]>> = {
   workers: [
     'workers',
     'platform',
+    'plugin',
+    'client',
     'backup',
     'queries',
     'reads',

@@ -10,6 +10,11 @@ const CONDITIONS = ['if-match', 'if-none-match', 'if-unmodified-since', 'if-new'
 const TOLERANT =
   /^(?:(?:GET|HEAD) \/(?:livez|metrics|openapi.json|api\/v1\/cluster)$|(?:POST|DELETE) \/api\/v1\/(?:cluster\/(?:nodes|partitions)|compact))/;
 
+/** A plugin gets the query, and knows its parameters. */
+function takesAnyQuery({ name }: Call): boolean {
+  return TOLERANT.test(name) || name.endsWith('/plugins/{path}');
+}
+
 function isRead({ name }: Call): boolean {
   return /^(?:GET|HEAD) |\/(?:batch\/get|query|aggregate)$/.test(name);
 }
@@ -69,7 +74,7 @@ test('every write honours Idempotency-Key and gives the same answer again, or re
 
 test('every call names the query parameters that it knows, which are those of openapi.json, and refuses others', async (t) => {
   const api = await startApi(t);
-  for (const call of api.calls.filter(({ name }) => !TOLERANT.test(name))) {
+  for (const call of api.calls.filter((each) => !takesAnyQuery(each))) {
     const { status, detail } = await send(call, { query: 'surprise=1' });
     assert.equal(status, 400, call.name);
     if (call.method === 'HEAD') continue;
@@ -145,7 +150,7 @@ test('every call answers a page of its own, and of an allowed origin with CORS h
     assert.notEqual(own.status, 403, call.name);
     for (const query of ['', 'surprise=1']) {
       const { status, headers } = await send(call, { query, headers: { Origin: app } });
-      if (query !== '') assert.equal(status === 400, !TOLERANT.test(call.name), call.name);
+      if (query !== '') assert.equal(status === 400, !takesAnyQuery(call), call.name);
       assert.equal(headers['access-control-allow-origin'], app, call.name);
       assert.match(headers.vary!, /\bOrigin\b/);
       for (const name of Object.keys(headers).filter((name) => /^(?:etag|link|x-cairn-.*)$/.test(name))) {
