@@ -54,7 +54,11 @@ test('a flag or the variable chooses the plugins, and each keeps its settings fr
 test('a CAIRN_PLUGINS of another program is ignored with a warning', () => {
   for (const value of ['1', '/opt/cairn/plugins', 'red,green']) {
     const warnings: string[] = [];
-    const config = loadConfig({ flags: {}, environment: { CAIRN_PLUGINS: value }, warn: (text) => warnings.push(text) });
+    const config = loadConfig({
+      flags: {},
+      environment: { CAIRN_PLUGINS: value },
+      warn: (text) => warnings.push(text),
+    });
     assert.deepEqual(config.plugins, []);
     assert.match(warnings.join(), /^CAIRN_PLUGINS is ignored/);
   }

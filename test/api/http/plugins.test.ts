@@ -22,7 +22,14 @@ async function start(t: TestContext, options: Partial<HttpServerOptions> = {}) {
   const { port } = await startFixture(t, { plugins: world.plugins, ...options });
   // `fetch` would resolve the dots of a path.
   const open = (method: string, path: string, headers: Headers = {}) => {
-    const outgoing = request({ host: '127.0.0.1', port, method, path: `/api/v1/plugins${path}`, headers, agent: false });
+    const outgoing = request({
+      host: '127.0.0.1',
+      port,
+      method,
+      path: `/api/v1/plugins${path}`,
+      headers,
+      agent: false,
+    });
     const answer = async () => {
       const [incoming] = (await once(outgoing, 'response')) as [IncomingMessage];
       const json = JSON.parse((await text(incoming)) || 'null') as Record<string, unknown>;
