@@ -1,6 +1,7 @@
 // The plugin `models`: ONNX models that are stored as keys and run beside their data.
 
 import type { Plugin } from '../../plugin/types.js';
+import { addInferenceRoutes } from './inference-routes.js';
 import { Models } from './models.js';
 import { checkedOptions } from './options.js';
 import { addModelRoutes } from './routes.js';
@@ -14,6 +15,7 @@ export default async function setUpModels(plugin: Plugin): Promise<void> {
   await runtime.start();
   const models = new Models(runtime);
   addModelRoutes(plugin, models, runtime);
+  addInferenceRoutes(plugin, models);
   for (const options of score) {
     const scorer = new Scorer(plugin, models, options);
     plugin.trigger(triggerNameOf(options), { prefix: options.prefix }, (changes) => scorer.handle(changes));

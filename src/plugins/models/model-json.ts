@@ -1,7 +1,7 @@
 // The JSON of the routes of the plugin. The `cairn` command reads it too, so this file imports nothing.
 
 /** The names that the Open Inference Protocol gives to the types of elements. `BYTES` is text. */
-export type Datatype = 'BOOL' | 'BYTES' | 'FP32' | 'FP64' | `${'INT' | 'UINT'}${8 | 16 | 32 | 64}`;
+export type Datatype = 'BOOL' | 'BYTES' | `FP${16 | 32 | 64}` | `${'INT' | 'UINT'}${8 | 16 | 32 | 64}`;
 
 /** An input or an output, as the model declares it. */
 export interface TensorSpec {

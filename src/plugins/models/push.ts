@@ -58,7 +58,7 @@ async function inspect(runtime: Runtime, request: RouteRequest, id: string, byte
     throw new Refusal('invalid_model', `expected an ONNX file that the runtime can load, found: ${error.message}`);
   });
   const { outputs, unfitInputs, unfitOutputs } = signature;
-  const expected = 'tensors of integers, FP32, FP64, booleans or strings';
+  const expected = 'tensors of integers, FP16, FP32, FP64, booleans or strings';
   if (unfitInputs.length > 0) {
     throw new Refusal('invalid_model', `expected inputs that are ${expected}, found that ${unfitInputs[0]}`);
   }

@@ -2,6 +2,7 @@
 // each element is checked first. JSON has no NaN or Infinity, and most of its readers round integers
 // beyond 2^53. Both directions write those as strings, as the JSON of Protocol Buffers does.
 
+import { HALF_OVERFLOW, halfBitsOf, halfOfBits } from './half-float.js';
 import type { Datatype, TensorSpec } from './model-json.js';
 import { found, invalidInput } from './refusal.js';
 
@@ -59,6 +60,18 @@ const TYPES: Readonly<Record<Datatype, ElementType>> = {
     read: (value) => (typeof value === 'string' && !value.includes('\0') ? value : undefined),
     write: (element: string) => element,
   },
+  FP16: {
+    expected: 'a number in the range of FP16',
+    allocate: (length) => new Uint16Array(length),
+    read(value) {
+      const number = typeof value === 'number' && Math.abs(value) < HALF_OVERFLOW ? value : notFinite(value);
+      return number === undefined ? undefined : halfBitsOf(number);
+    },
+    write(bits: number) {
+      const number = halfOfBits(bits);
+      return Number.isFinite(number) ? number : String(number);
+    },
+  },
   FP32: {
     expected: 'a number in the range of FP32',
     allocate: (length) => new Float32Array(length),
@@ -80,6 +93,8 @@ const TYPES: Readonly<Record<Datatype, ElementType>> = {
   UINT32: integers(Uint32Array, 0, 2 ** 32 - 1),
   UINT64: bigIntegers(BigUint64Array, 0n, 2n ** 64n - 1n),
 };
+
+export const DATATYPES = Object.keys(TYPES) as readonly Datatype[];
 
 function notFinite(value: unknown): number | undefined {
   return NOT_FINITE.has(value) ? Number(value) : undefined;

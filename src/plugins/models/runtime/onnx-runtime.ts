@@ -37,6 +37,7 @@ interface Ort {
 const ORT_TYPES: Readonly<Record<Datatype, string>> = {
   BOOL: 'bool',
   BYTES: 'string',
+  FP16: 'float16',
   FP32: 'float32',
   FP64: 'float64',
   INT8: 'int8',
@@ -98,9 +99,15 @@ export class OnnxRuntime {
     const results = await session.run(feeds, outputs, QUIET);
     return outputs.map((name) => {
       const { type, dims, data } = results[name]!;
-      return [name, { datatype: DATATYPES.get(type)!, shape: dims, data }];
+      return [name, { datatype: DATATYPES.get(type)!, shape: dims, data: type === 'float16' ? bitsOf(data) : data }];
     });
   }
+}
+
+/** The runtime returns a Float16Array where Node.js has that class. */
+function bitsOf(data: TensorData): Uint16Array {
+  const { buffer, byteOffset, length } = data as Uint16Array;
+  return new Uint16Array(buffer, byteOffset, length);
 }
 
 export function signatureOf({ inputMetadata, outputMetadata }: Session): Signature {
