@@ -14,6 +14,7 @@ import { logSync } from './log-sync.js';
 import { longScans } from './long-scans.js';
 import { loopDelay } from './loop-delay.js';
 import { memory } from './memory.js';
+import { infer, predict } from './plugins/models.js';
 import { pluginRoute } from './plugins/plugin-route.js';
 import { againstMongo } from './queries/against-mongodb.js';
 import { besideScan } from './queries/beside-scan.js';
@@ -59,6 +60,8 @@ export const rows: readonly Row[] = [
   backup,
   feeds,
   pluginRoute,
+  infer,
+  predict,
   encryption,
   scaling,
   writeAmplification,
