@@ -126,6 +126,11 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/plugins/plugin-command.js')).definePlugin,
   },
   {
+    usage: 'model',
+    summary: 'store ONNX models, and run them on stored values',
+    load: async () => (await import('./commands/models/model-command.js')).defineModel,
+  },
+  {
     usage: 'batch [file]',
     summary: 'put and delete many keys, one JSON object per line',
     load: async () => (await import('./commands/data/batch-command.js')).defineBatch,

@@ -74,6 +74,18 @@ function needsTls(address: string): UsageError {
   return new UsageError(`${address}: ${text}; for a node without TLS write http://${address}`);
 }
 
+/** The state of the cluster does not allow the change. */
+const REFUSED_CHANGES: ReadonlySet<string> = new Set([
+  'access_refused',
+  'upgrade_refused',
+  'index_refused',
+  'feed_refused',
+  'model_in_use',
+  'model_damaged',
+  'push_expired',
+  'too_many_versions',
+]);
+
 /** The error of an answer, with the text of the node. */
 export async function errorOf(response: Response): Promise<Error> {
   const answer = (await response.json().catch(() => ({}))) as Problem;
@@ -82,9 +94,8 @@ export async function errorOf(response: Response): Promise<Error> {
   const { status } = response;
   const { code = '' } = answer;
   if (status === 401 || status === 403) return new AuthError(code, text, 'refused');
-  if (status === 404 && code.endsWith('_not_found')) return new NotFoundError(text);
-  if (['access_refused', 'upgrade_refused', 'index_refused', 'feed_refused'].includes(code))
-    return new ConflictError(code, text, 'refused');
+  if (status === 404 && code.endsWith('_not_found')) return new NotFoundError(text, code);
+  if (REFUSED_CHANGES.has(code)) return new ConflictError(code, text, 'refused');
   if (status === 503 || status === 429) return new NotServingError(text);
   if (status < 500) return new UsageError(text);
   return new Error(text);

@@ -45,9 +45,16 @@ export function sayIfTyped(terminal: Terminal, file: string, what: string): void
   if (isTyped(terminal, file)) say(terminal, `reading ${what} from this terminal; Ctrl-D ends the input`);
 }
 
-export async function readAll(name: string, terminal: Terminal): Promise<Buffer> {
+/** Throws a UsageError as soon as the input has more than `maxBytes`. */
+export async function readAll(name: string, terminal: Terminal, maxBytes = Infinity): Promise<Buffer> {
   const chunks: Buffer[] = [];
-  for await (const chunk of read(name, terminal)) chunks.push(chunk);
+  let bytes = 0;
+  for await (const chunk of read(name, terminal)) {
+    bytes += chunk.length;
+    if (bytes > maxBytes)
+      throw new UsageError(`${sourceName(name)}: expected at most ${maxBytes / 2 ** 20} MiB, found more`);
+    chunks.push(chunk);
+  }
   return Buffer.concat(chunks);
 }
 

@@ -1,0 +1,153 @@
+import { Option, type Command } from 'commander';
+import type { ModelListJson, PredictionJson, PushJson } from '../../../plugins/models/model-json.js';
+import { addOutputOption, httpOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
+import type { HttpPort } from '../../connect/index-calls.js';
+import { addAccessOptions } from '../../connect/token-option.js';
+import { EXIT_CODES, NotFoundError, SaidError, UsageError } from '../../exit-code.js';
+import { isTyped, readAll, sourceName } from '../../input/input.js';
+import { checkJson, readJson } from '../../input/json-input.js';
+import { wholeNumber } from '../../input/numbers.js';
+import { printable, say, warn, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
+import { callModels, modelPath } from './model-calls.js';
+import { printModels, printPredictions } from './print-models.js';
+
+type Options = OutputOptions & HttpPort;
+type PushOptions = Options & { readonly input?: readonly string[] };
+type PredictOptions = Options & {
+  readonly value?: readonly string[];
+  readonly file?: string;
+  readonly modelVersion?: number;
+};
+
+/** A node takes no larger body for a plugin. */
+const MAX_MODEL_BYTES = 16 << 20;
+
+const HELP = `
+A model is an ONNX file that the cluster stores and runs. The node needs --plugin models.
+
+Examples:
+  cairn model push churn churn.onnx --input x=age,orders,plan.price
+  cairn model predict churn user:1 user:2
+  cairn model list
+  cairn model use churn 1                    roll back
+  cairn model del churn 2                    one version; without a number, the whole model`;
+
+const PUSH_HELP = `
+--input says which paths of a JSON value fill an input of the model, in order. An array gives all its
+elements. An input without --input reads the path with its own name. -o raw prints only the version.
+
+Examples:
+  cairn model push churn churn.onnx --input x=age,orders,plan.price
+  cairn model push rank rank.onnx --input user=embedding --input price=offer.price`;
+
+const PREDICT_HELP = `
+The keys are read at one instant. A key that is absent or does not fit the model gets an error, and
+the others get their outputs. The exit code is then 3 if keys are only absent, and otherwise 1.
+
+Examples:
+  cairn model predict churn user:1 user:2 -o table
+  cairn model predict churn user:1 --model-version 1
+  cairn model predict churn --value '{"age":41,"orders":2,"plan":{"price":9}}'
+  cairn model predict churn --file users.json`;
+
+export function defineModel(model: Command, terminal: Terminal): void {
+  model.addHelpText('after', HELP);
+  const add = (usage: string, description: string, format: OutputFormat = 'table'): Command => {
+    const command = model.command(usage).description(description).addOption(httpOption()).addOption(timeoutOption());
+    const json = new Option('--json', 'the same as -o json').implies({ output: 'json' });
+    return addOutputOption(addAccessOptions(command), format).addOption(json);
+  };
+  add('push <name> <file>', 'store an ONNX file as the next version, and make it current; - is standard input')
+    .option('--input <input=paths>', 'the paths of a value that fill an input; once for each input', collect)
+    .addHelpText('after', PUSH_HELP)
+    .action((name: string, file: string, options: PushOptions) => push(terminal, name, file, options));
+  add('list [name]', 'list the versions of all models, or of one').action(
+    (name: string | undefined, options: Options) => list(terminal, name, options),
+  );
+  add('use <name>', 'make a version current, for example to roll back')
+    .argument('<version>', 'as `cairn model list` shows it', wholeNumber(1))
+    .action((name: string, version: number, options: Options) => use(terminal, name, version, options));
+  add('del <name>', 'delete a model or one version; exit code 3 if there is none')
+    .argument('[version]', 'a version that is not current; without it, all versions', wholeNumber(1))
+    .action((name: string, version: number | undefined, options: Options) => del(terminal, name, version, options));
+  add('predict <name> [key...]', 'run a model on stored values, or on values that you give', 'json')
+    .option('--value <json>', 'a value instead of keys; may be repeated', collect)
+    .addOption(
+      new Option('--file <file>', 'a JSON array of values instead of keys; - is standard input').conflicts('value'),
+    )
+    .option('--model-version <number>', 'run this version instead of the current one', wholeNumber(1))
+    .addHelpText('after', PREDICT_HELP)
+    .action((name: string, keys: string[], options: PredictOptions) => predict(terminal, name, keys, options));
+}
+
+function collect(value: string, earlier: readonly string[] = []): string[] {
+  return [...earlier, value];
+}
+
+async function push(terminal: Terminal, name: string, file: string, options: PushOptions): Promise<void> {
+  const query = (options.input ?? []).map((mapping) => `input=${encodeURIComponent(mapping)}`).join('&');
+  const path = `${modelPath(name)}/versions${query === '' ? '' : `?${query}`}`;
+  const pushed = await callModels<PushJson>(options, 'POST', path, await readModel(terminal, file));
+  for (const warning of pushed.warnings) warn(terminal, printable(warning));
+  const models = [{ name, current: pushed.version, versions: [pushed] }];
+  await printModels(terminal, options.output, pushed, models, `${pushed.version}\n`);
+}
+
+async function readModel(terminal: Terminal, file: string): Promise<Buffer> {
+  if (isTyped(terminal, file)) throw new UsageError('expected an ONNX file on standard input, found a terminal');
+  const bytes = await readAll(file, terminal, MAX_MODEL_BYTES);
+  if (bytes.length === 0) throw new UsageError(`${sourceName(file)}: expected an ONNX file, found no bytes`);
+  return bytes;
+}
+
+async function list(terminal: Terminal, name: string | undefined, options: Options): Promise<void> {
+  const all = await callModels<ModelListJson>(options, 'GET', '');
+  const items = all.items.filter((model) => name === undefined || model.name === name);
+  if (name !== undefined && items.length === 0) throw new NotFoundError(`there is no model ${JSON.stringify(name)}`);
+  await printModels(terminal, options.output, { ...all, items }, items);
+}
+
+async function use(terminal: Terminal, name: string, version: number, options: Options): Promise<void> {
+  const answer = await callModels<object>(options, 'PUT', `${modelPath(name)}/current`, JSON.stringify({ version }));
+  await report(terminal, options, answer, `version ${version} of the model ${name} is current`);
+}
+
+async function del(terminal: Terminal, name: string, version: number | undefined, options: Options): Promise<void> {
+  const answer = await callModels<object>(options, 'DELETE', modelPath(name, version));
+  const what = version === undefined ? '' : `version ${version} of `;
+  await report(terminal, options, answer, `deleted ${what}the model ${name}`);
+}
+
+async function report(terminal: Terminal, { output }: Options, answer: object, message: string): Promise<void> {
+  if (output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
+  say(terminal, printable(message));
+}
+
+async function predict(terminal: Terminal, name: string, keys: string[], options: PredictOptions): Promise<void> {
+  const hasValues = options.value !== undefined || options.file !== undefined;
+  if (hasValues === keys.length > 0) {
+    throw new UsageError(`expected either keys, or --value or --file, found ${hasValues ? 'both' : 'neither'}`);
+  }
+  const path = `${modelPath(name, options.modelVersion)}/predict`;
+  const body = hasValues ? `{"values":${await valuesText(terminal, options)}}` : JSON.stringify({ keys });
+  const answer = await callModels<PredictionJson>(options, 'POST', path, body);
+  await printPredictions(terminal, options.output, answer);
+  const failed = answer.results.filter(({ error }) => error !== undefined);
+  if (failed.length === 0) return;
+  const { key = '', error } = failed[0]!;
+  const count = `no prediction for ${failed.length} of ${answer.results.length}`;
+  say(terminal, printable(`${count}; ${JSON.stringify(key)}: ${error?.message}`));
+  const areAbsent = failed.every((result) => result.error?.code === 'key_not_found');
+  throw new SaidError(areAbsent ? EXIT_CODES.notFound : EXIT_CODES.error);
+}
+
+/** Returns the text of a JSON array. */
+async function valuesText(terminal: Terminal, { value: values = [], file }: PredictOptions): Promise<string> {
+  if (file === undefined) {
+    for (const value of values) checkJson(Buffer.from(value), '--value');
+    return `[${values.join(',')}]`;
+  }
+  const text = (await readJson(file, terminal)).toString();
+  if (/^\s*\[/.test(text)) return text;
+  throw new UsageError(`${sourceName(file)}: expected a JSON array of values; put a single value between [ and ]`);
+}
