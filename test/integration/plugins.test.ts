@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, test } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { PluginJson } from '../../src/base/plugin-json.js';
 import { listProcesses } from '../../src/platform/process-list.js';
@@ -86,67 +86,70 @@ class FaultyCalls {
 }
 
 // The loop takes ten seconds, in which the other tests run.
-describe('the processes of plugins', { concurrency: true }, () => {
-  test('Rule plugins-cost-only-their-calls: a plugin that throws, loops, exits or fills its memory fails nothing else', async (t) => {
-    const callsFile = join(temporaryDirectory(t), 'calls');
-    const faulty = { source: FAULTY, options: { calls: callsFile }, 'memory-mb': 64 };
-    const plugins = { looping: faulty, crashing: faulty, healthy: { source: HEALTHY } };
-    const node = await startPluginNode({ plugins, flags: FLAGS });
-    afterwards(t, () => node.close());
-    const client = node.client();
-    const calls = new FaultyCalls(node);
+test('the processes of plugins', { concurrency: true }, async (all) => {
+  const faults = all.test(
+    'Rule plugins-cost-only-their-calls: a plugin that throws, loops, exits or fills its memory fails nothing else',
+    async (t) => {
+      const callsFile = join(temporaryDirectory(t), 'calls');
+      const faulty = { source: FAULTY, options: { calls: callsFile }, 'memory-mb': 64 };
+      const plugins = { looping: faulty, crashing: faulty, healthy: { source: HEALTHY } };
+      const node = await startPluginNode({ plugins, flags: FLAGS });
+      afterwards(t, () => node.close());
+      const client = node.client();
+      const calls = new FaultyCalls(node);
 
-    let isOver = false;
-    const repeat = async (work: (round: number) => Promise<unknown>): Promise<number> => {
-      for (let round = 0; ; round++) {
-        if (isOver) return round;
-        await work(round);
+      let isOver = false;
+      const repeat = async (work: (round: number) => Promise<unknown>): Promise<number> => {
+        for (let round = 0; ; round++) {
+          if (isOver) return round;
+          await work(round);
+        }
+      };
+      const ok = ({ status, text, json }: PluginAnswer): unknown => (assert.equal(status, 200, text), json?.['value']);
+      const writeAndRead = (key: string): Promise<number> =>
+        repeat(async (value) => {
+          ok(await node.http('PUT', `/api/v1/kv/${key}`, { value }));
+          assert.equal(ok(await node.http('GET', `/api/v1/kv/${key}`)), value);
+        });
+      const bystander = (plugin: string): Promise<number> =>
+        repeat(() => calls.call(plugin, 'none').then(() => sleep(5)));
+      const load = Promise.all([
+        repeat(async () => ok(await node.call('POST', '/healthy/count'))),
+        repeat(async () => {
+          const answer = await fetch(`http://${node.host}:${node.managementPort}/readyz`);
+          assert.equal(answer.status, 200, await answer.text());
+          await sleep(20);
+        }),
+        repeat((value) => client.put('binary', value)),
+        ...['a', 'b', 'c', 'd'].map(writeAndRead),
+        ...Object.keys(FAULTS).map(bystander),
+      ]);
+      const suffered = Promise.all(Object.keys(FAULTS).map((plugin) => calls.suffer(plugin)));
+      await Promise.race([suffered, load]).finally(() => (isOver = true));
+      const rounds = await load;
+      t.diagnostic(`rounds of each caller: ${rounds.join(', ')}`);
+
+      assert.ok(rounds.every((count) => count > 10));
+      assert.equal((await client.get('count'))?.value, rounds[0]);
+      assert.equal((await statusOf(node, 'healthy')).restarts, 0);
+      assert.equal(childrenOf(node).length, 3);
+
+      const executed = readFileSync(callsFile, 'utf8').trim().split('\n').map(Number);
+      const once = new Set(executed);
+      assert.equal(once.size, executed.length, 'no call is repeated');
+      assert.deepEqual(
+        [...new Set(calls.statuses)].sort((a, b) => a - b),
+        [200, 500, 503, 504],
+      );
+      for (const [id, status] of calls.statuses.entries()) {
+        if (status !== 504) assert.equal(once.has(id), status !== 503, `call ${id} got ${status}`);
       }
-    };
-    const ok = ({ status, text, json }: PluginAnswer): unknown => (assert.equal(status, 200, text), json?.['value']);
-    const writeAndRead = (key: string): Promise<number> =>
-      repeat(async (value) => {
-        ok(await node.http('PUT', `/api/v1/kv/${key}`, { value }));
-        assert.equal(ok(await node.http('GET', `/api/v1/kv/${key}`)), value);
-      });
-    const bystander = (plugin: string): Promise<number> =>
-      repeat(() => calls.call(plugin, 'none').then(() => sleep(5)));
-    const load = Promise.all([
-      repeat(async () => ok(await node.call('POST', '/healthy/count'))),
-      repeat(async () => {
-        const answer = await fetch(`http://${node.host}:${node.managementPort}/readyz`);
-        assert.equal(answer.status, 200, await answer.text());
-        await sleep(20);
-      }),
-      repeat((value) => client.put('binary', value)),
-      ...['a', 'b', 'c', 'd'].map(writeAndRead),
-      ...Object.keys(FAULTS).map(bystander),
-    ]);
-    const faults = Promise.all(Object.keys(FAULTS).map((plugin) => calls.suffer(plugin)));
-    await Promise.race([faults, load]).finally(() => (isOver = true));
-    const rounds = await load;
-    t.diagnostic(`rounds of each caller: ${rounds.join(', ')}`);
+      const lines = node.lines.filter((line) => line.includes('one more line')).length;
+      assert.ok(lines > 900 && lines < 10_000, `${lines} of 100,000 lines are in the log`);
+    },
+  );
 
-    assert.ok(rounds.every((count) => count > 10));
-    assert.equal((await client.get('count'))?.value, rounds[0]);
-    assert.equal((await statusOf(node, 'healthy')).restarts, 0);
-    assert.equal(childrenOf(node).length, 3);
-
-    const executed = readFileSync(callsFile, 'utf8').trim().split('\n').map(Number);
-    const once = new Set(executed);
-    assert.equal(once.size, executed.length, 'no call is repeated');
-    assert.deepEqual(
-      [...new Set(calls.statuses)].sort((a, b) => a - b),
-      [200, 500, 503, 504],
-    );
-    for (const [id, status] of calls.statuses.entries()) {
-      if (status !== 504) assert.equal(once.has(id), status !== 503, `call ${id} got ${status}`);
-    }
-    const lines = node.lines.filter((line) => line.includes('one more line')).length;
-    assert.ok(lines > 900 && lines < 10_000, `${lines} of 100,000 lines are in the log`);
-  });
-
-  test('the processes end after kill -9 of their node, also one that loops', async (t) => {
+  const orphans = all.test('the processes end after kill -9 of their node, also one that loops', async (t) => {
     const faulty = { source: FAULTY, options: { calls: join(temporaryDirectory(t), 'calls') } };
     const node = await startPluginNode({ plugins: { looping: faulty, idle: faulty }, flags: FLAGS });
     const children = childrenOf(node);
@@ -161,7 +164,7 @@ describe('the processes of plugins', { concurrency: true }, () => {
     await until('both processes have ended', () => left().length === 0);
   });
 
-  test('a module that is wrong has failed with the cause, and its node serves', async (t) => {
+  const wrongModules = all.test('a module that is wrong has failed with the cause, and its node serves', async (t) => {
     const mistakes: Readonly<Record<string, readonly [source: string, error: RegExp]>> = {
       unexported: [
         'export function setup() {}',
@@ -181,10 +184,12 @@ describe('the processes of plugins', { concurrency: true }, () => {
     }
   });
 
-  test('a node without plugins has no child process', async (t) => {
+  const none = all.test('a node without plugins has no child process', async (t) => {
     const node = await startPluginNode({ plugins: {}, flags: FLAGS });
     afterwards(t, () => node.close());
     await node.client().put('key', 1);
     assert.deepEqual([await node.plugins(), childrenOf(node)], [[], []]);
   });
+
+  await Promise.all([faults, orphans, wrongModules, none]);
 });
