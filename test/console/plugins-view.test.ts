@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import test from 'node:test';
 import type { Locator } from 'playwright-core';
 import { temporaryDirectory } from '../integration/data-directory.js';
+import { scaleModel } from '../plugins/models/sample-models.js';
 import { NO_BROWSER, openConsole, tooWide } from './console-page.js';
 
 const MODULES = {
@@ -22,8 +23,8 @@ test('plugins in the console', { skip: NO_BROWSER }, async (t) => {
     fs.writeFileSync(join(folder, `${name}.mjs`), source);
     return `${name}=${join(folder, `${name}.mjs`)}`;
   });
-  const environment = { CAIRN_PLUGINS: plugins.join() };
-  const { page, cluster, accessibilityFindings } = await openConsole(t, { environment });
+  const environment = { CAIRN_PLUGINS: [...plugins, 'models'].join() };
+  const { page, cluster, origin, accessibilityFindings } = await openConsole(t, { environment });
   const card = (name: string): Locator => page.getByRole('region', { name: `Plugin ${name}` });
 
   await t.test('a plugin has its state, its routes, and its triggers with their lag', async () => {
@@ -38,8 +39,20 @@ test('plugins in the console', { skip: NO_BROWSER }, async (t) => {
     assert.equal((await cluster.call('n1', 'POST', '/api/v1/plugins/shop/orders/1/cancel')).status, 504);
     await card('shop').getByText('1 restart').waitFor();
     await card('shop')
-      .getByText(/Its last process ended: .*7/)
+      .getByText(/Last restart: .*7/)
       .waitFor();
+  });
+
+  await t.test('the models have their versions', async () => {
+    await page.getByText('There are no models yet').waitFor();
+    for (const factor of [2, 3]) {
+      const push = { method: 'POST', headers: { 'Content-Type': 'application/octet-stream' }, body: scaleModel(factor) };
+      const answer = await fetch(`${origin}/api/v1/plugins/models/v2/models/churn/versions`, push);
+      assert.equal(answer.status, 200, await answer.text());
+    }
+    await page.reload();
+    await page.getByRole('row', { name: /^churn 2 current \d+ B x y$/ }).waitFor();
+    await page.getByRole('row', { name: /^churn 1 \d+ B x y$/ }).waitFor();
   });
 
   await t.test('errors of a plugin and of a trigger stay text, also on a phone', async () => {

@@ -19,7 +19,7 @@ export function PluginCard({ plugin }: { readonly plugin: PluginJson }): JSX.Ele
       </div>
       {error !== undefined && (
         <p class={state === 'running' ? 'note' : 'failure'}>
-          {state === 'running' ? `Its last process ended: ${visible(error)}` : visible(error)}
+          {state === 'running' ? `Last restart: ${visible(error)}` : visible(error)}
         </p>
       )}
       {routes.length > 0 && <Routes plugin={plugin} />}

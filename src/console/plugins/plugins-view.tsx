@@ -1,4 +1,5 @@
 import type { JSX } from 'preact';
+import type { PluginJson } from '../../base/plugin-json.js';
 import { PLUGINS, readPlugins } from '../api/plugins.js';
 import { manage, snippets } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
@@ -6,6 +7,7 @@ import { CodeButton, type Action } from '../code/code-button.js';
 import { PageHead } from '../parts/page-head.js';
 import { Failure, Pending } from '../parts/states.js';
 import { usePolled } from '../state/poll.js';
+import { ModelsCard } from './models-card.js';
 import { PluginCard } from './plugin-card.js';
 
 const EVERY_MS = 2_000;
@@ -32,8 +34,14 @@ export function PluginsView(): JSX.Element {
       {list.items.map((plugin) => (
         <PluginCard key={plugin.name} plugin={plugin} />
       ))}
+      {list.items.some(servesModels) && <ModelsCard />}
     </main>
   );
+}
+
+/** An operator may give the name `models` to a module of their own. */
+function servesModels({ name, state, routes }: PluginJson): boolean {
+  return name === 'models' && state === 'running' && routes.includes('GET /v2/models');
 }
 
 function FirstSteps(): JSX.Element {

@@ -1,0 +1,52 @@
+import type { JSX } from 'preact';
+import { readModels } from '../api/plugins.js';
+import { Code } from '../code/code-block.js';
+import { Failure } from '../parts/states.js';
+import { TableHead } from '../parts/table-head.js';
+import { bytes, visible } from '../parts/text.js';
+import { usePolled } from '../state/poll.js';
+
+/** The list reads every version of every model, and these change seldom. */
+const EVERY_MS = 10_000;
+
+export function ModelsCard(): JSX.Element {
+  const { value: list, error } = usePolled(readModels, EVERY_MS);
+  return (
+    <section class="card plugin" aria-labelledby="models-title">
+      <h2 id="models-title">Models</h2>
+      {error !== null && <Failure error={error} isSmall />}
+      {list?.items.length === 0 && (
+        <div class="card-body">
+          <Code text="cairn model push NAME model.onnx" />
+          <p>There are no models yet. This command stores an ONNX file as the first version of one.</p>
+        </div>
+      )}
+      {list !== null && list.items.length > 0 && (
+        <div class="scroll-x short-table" tabIndex={0} role="group" aria-label="Versions of models">
+          <table>
+            <TableHead columns={{ Model: 'text', Version: 'text', Size: 'number', Inputs: 'text', Outputs: 'text' }} />
+            <tbody>
+              {list.items.flatMap(({ name, current, versions }) =>
+                versions.toReversed().map(({ version, bytes: size, inputs, outputs }) => (
+                  <tr key={`${name}/${version}`}>
+                    <th scope="row">{visible(name)}</th>
+                    <td>
+                      {version} {version === current && <span class="label good">current</span>}
+                    </td>
+                    <td class="number">{bytes(size)}</td>
+                    <td>{namesOf(inputs)}</td>
+                    <td>{namesOf(outputs)}</td>
+                  </tr>
+                )),
+              )}
+            </tbody>
+          </table>
+        </div>
+      )}
+    </section>
+  );
+}
+
+function namesOf(tensors: readonly { readonly name: string }[]): string {
+  return visible(tensors.map(({ name }) => name).join(', '));
+}
