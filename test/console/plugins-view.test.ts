@@ -46,7 +46,11 @@ test('plugins in the console', { skip: NO_BROWSER }, async (t) => {
   await t.test('the models have their versions', async () => {
     await page.getByText('There are no models yet').waitFor();
     for (const factor of [2, 3]) {
-      const push = { method: 'POST', headers: { 'Content-Type': 'application/octet-stream' }, body: scaleModel(factor) };
+      const push = {
+        method: 'POST',
+        headers: { 'Content-Type': 'application/octet-stream' },
+        body: scaleModel(factor),
+      };
       const answer = await fetch(`${origin}/api/v1/plugins/models/v2/models/churn/versions`, push);
       assert.equal(answer.status, 200, await answer.text());
     }

@@ -23,6 +23,9 @@ import { MAX_OUTPUT_LINES_PER_SECOND } from '../../src/platform/plugin-output.js
 import { MAX_LINES_PER_SECOND } from '../../src/plugin/plugin-log.js';
 import { MAX_SETUP_MS } from '../../src/plugin/plugin-runtime.js';
 import { TIMINGS } from '../../src/plugin/triggers/timings.js';
+import { MAX_LOADED_MODELS } from '../../src/plugins/models/runtime/lane.js';
+import { MAX_MODEL_BYTES } from '../../src/plugins/models/store/keys.js';
+import { MAX_VERSIONS } from '../../src/plugins/models/store/write-version.js';
 import { MAX_HEAD_BYTES, MAX_HEADERS } from '../../src/ports/http.js';
 import { MAX_RUNNING_QUERIES } from '../../src/queries/queries.js';
 import { MAX_INDEX_FIELDS, MAX_INDEXES, MAX_INDEXES_OVER_KEY } from '../../src/schemas/index-definitions.js';
@@ -71,6 +74,9 @@ test('limits.md has the limits and defaults of the code', () => {
     'lines of `plugin.log` in a second': MAX_LINES_PER_SECOND,
     "lines of a plugin's standard output or error in a second": MAX_OUTPUT_LINES_PER_SECOND,
     "call of a trigger's handler": TIMINGS.maxCallMs / 1000,
+    'file of a model': MAX_MODEL_BYTES,
+    'versions of a model': MAX_VERSIONS,
+    'loaded versions': MAX_LOADED_MODELS,
     'queries that run on a node': MAX_RUNNING_QUERIES,
     indexes: MAX_INDEXES,
     'indexes over one key': MAX_INDEXES_OVER_KEY,
