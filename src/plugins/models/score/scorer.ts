@@ -18,10 +18,7 @@ const SWEEP_KEYS = 100;
 /** Another prefix or target gives another name, and so a new checkpoint: all keys are scored. */
 export function triggerNameOf({ model, prefix, into }: ScoreOptions): string {
   const hash = createHash('sha256').update(JSON.stringify([model, prefix, into]));
-  return `score-${model
-    .toLowerCase()
-    .replaceAll(/[^a-z0-9]/g, '-')
-    .slice(0, 40)}-${hash.digest('hex').slice(0, 8)}`;
+  return `score-${model}-${hash.digest('hex').slice(0, 8)}`;
 }
 
 export class Scorer {
