@@ -7,7 +7,11 @@ import path from 'node:path';
 import { DUCKDB, ONNX_RUNTIME, root } from './prepare.mjs';
 
 const WITH_DUCKDB = [/^cli\/commands\/sql\/sql-command\./];
-const WITH_ONNX_RUNTIME = [/^plugins\/models\//, /^cli\/commands\/models\//, /^console\/plugins-view\./];
+const WITH_ONNX_RUNTIME = [
+  /^plugins\/models\/(?!(?:features|imports|options|tensor|version-reader)\.)/,
+  /^cli\/commands\/models\//,
+  /^console\/plugins-view\./,
+];
 
 /** Paths below test/ of `npm run test:system`. Those of `npm test` need only Node.js. */
 const SYSTEM_TESTS = [

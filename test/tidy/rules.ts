@@ -122,6 +122,7 @@ const ENTRIES = [
   /^src\/main\.ts$/,
   /^src\/cli\/cairn\.ts$/,
   /^src\/client\/(?:index|keyv|unstorage)\.ts$/,
+  /^src\/plugins\/[^/]+\/index\.ts$/,
   /^workers\/[^/]+\.ts$/,
   /^src\/console\/main\.tsx$/,
 ];
@@ -192,6 +193,8 @@ const ALLOWED: readonly { readonly files: RegExp; readonly modules: readonly str
   { files: /^src\/platform\//, modules: 'all' },
   { files: /^src\/cli\//, modules: 'all' },
   { files: /^src\/main\.ts$/, modules: 'all' },
+  // Like a user's plugin, they get no ports. Each has a test of its imports.
+  { files: /^src\/plugins\//, modules: 'all' },
   // Runs in browsers: the simulator never sees it, and esbuild finds none of these modules.
   { files: /^src\/console\//, modules: 'all' },
   // They read the file that --config names and look at the data directory, once, before anything runs.

@@ -1,3 +1,4 @@
+import { AuthError } from '../../client/index.js';
 import type { Plugin, RouteHandler, RouteRequest } from '../../plugin/types.js';
 import { objectOf } from './body.js';
 import type { ModelListJson } from './model-json.js';
@@ -23,6 +24,7 @@ export function addModelRoutes(plugin: Plugin, models: Models, runtime: Runtime)
         return await change(request, name);
       } finally {
         await deleteOrphanParts(request.cairn, name).catch((error: unknown) => {
+          if (error instanceof AuthError) return;
           plugin.log.warn(
             { model: name, error: String(error) },
             'unused parts stay until the next change of the model',

@@ -4,7 +4,8 @@ import { importsOf } from '../../tidy/imports.js';
 import { projectRoot, readSourceTree } from '../../tidy/source-tree.js';
 
 const OWN = 'src/plugins/models/';
-const ALLOWED = /^(?:src\/plugin\/(?:index|types)\.ts|src\/client\/index\.ts|src\/json\/.*|node:(?:crypto|worker_threads))$/;
+const ALLOWED =
+  /^(?:src\/plugin\/(?:index|types)\.ts|src\/client\/index\.ts|src\/json\/.*|node:(?:crypto|worker_threads))$/;
 
 test('the plugin imports only the interface of plugins, the client, json/ and two modules of Node.js', () => {
   // The other files are only targets, and scanning them takes seconds.

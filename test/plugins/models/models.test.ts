@@ -74,7 +74,8 @@ test('a wrong request to predict is refused with its cause', async () => {
     [{ keys: [1] }, 400, 'invalid_request'],
     [{ keys: Array.from({ length: 1001 }, () => 'a') }, 413, 'too_large'],
   ];
-  for (const [body, status, code] of cases) assertProblem(await models.call('POST', '/strict/predict', body), status, code);
+  for (const [body, status, code] of cases)
+    assertProblem(await models.call('POST', '/strict/predict', body), status, code);
   assertProblem(await models.call('POST', '/unknown/predict', { keys: [] }), 404, 'model_not_found');
   assertProblem(await models.call('POST', '/a%2Fb/predict', { keys: [] }), 400, 'invalid_request');
 });
@@ -106,9 +107,21 @@ test('each row gets what it would get alone, whatever the shapes of the model ar
     [identityModel('FP32', [2, 1]), [[1], [2], [3]]],
     [identityModel('FP32', []), [1, 2]],
     [identityModel('FP32', [-1, -1]), [[1], [2, 3], [], [4]]],
-    [identityModel('FP32', [-1, 2, 1]), [[[1], [2]], [[3], [4]]]],
+    [
+      identityModel('FP32', [-1, 2, 1]),
+      [
+        [[1], [2]],
+        [[3], [4]],
+      ],
+    ],
     [oneNode('ReduceMax', floats([-1]), floats([]), overBatch), [1, 2]],
-    [oneNode('ReduceMax', floats([-1, 2]), floats([2]), overBatch), [[1, 4], [3, 2]]],
+    [
+      oneNode('ReduceMax', floats([-1, 2]), floats([2]), overBatch),
+      [
+        [1, 4],
+        [3, 2],
+      ],
+    ],
   ];
   for (const [file, xs] of cases) {
     await models.push('shapes', file);
@@ -121,6 +134,18 @@ test('a row that makes the model fail does not fail the other rows', async () =>
   const [a, failed, b] = await models.ys('table', 1, 99, 3);
   assert.deepEqual([a, b], [1, 3]);
   assert.match(JSON.stringify(failed), /model_failed.*out of data bounds/);
+});
+
+test('outputs beyond the limit, and a model that wants more memory than there is, fail only their call', async () => {
+  const file = onnxModel({
+    inputs: [{ name: 'x', datatype: 'INT64', shape: [1] }],
+    outputs: [{ name: 'y', ...floats([-1]) }],
+    nodes: [{ op: 'ConstantOfShape', inputs: ['x'], outputs: ['y'] }],
+  });
+  await models.push('zeros', file);
+  assertProblem(await models.call('POST', '/zeros/predict', { values: [{ x: 2_000_001 }] }), 413, 'too_large');
+  assert.match(JSON.stringify(await models.ys('zeros', 2 ** 31)), /model_failed/);
+  assert.deepEqual(await models.ys('zeros', 2), [[0, 0]]);
 });
 
 test('a bad file or mapping is refused with its cause, and nothing is stored', async () => {
@@ -156,7 +181,10 @@ test('Rule models-are-whole: a call sees each push, roll-back and deletion that 
   await models.push('life', scaleModel(3));
   const { items } = await models.ok<ModelListJson>('GET', '');
   const listed = items.filter(({ name }) => name === 'life' || name === 'foreign');
-  assert.deepEqual(listed.map(({ current, versions }) => [current, versions.map(({ version }) => version)]), [[3, [1, 3]]]);
+  assert.deepEqual(
+    listed.map(({ current, versions }) => [current, versions.map(({ version }) => version)]),
+    [[3, [1, 3]]],
+  );
   assert.deepEqual(await models.ok('DELETE', '/life'), { name: 'life', deleted: [1, 3] });
   assert.equal(await countOf('models/life/'), 0);
   assert.equal((await models.push('life', scaleModel(4))).version, 1);
@@ -168,7 +196,10 @@ test('Rule models-are-whole: concurrent pushes each get a version, and more than
   assert.equal(new Set(pushed.map(({ version }) => version)).size, 10);
   for (let round = 0; round < 2; round++) {
     const ys = await Promise.all(pushed.map(({ version }) => models.ys(`many/versions/${version}`, 1)));
-    assert.deepEqual(ys, pushed.map((_, i) => [[i]]));
+    assert.deepEqual(
+      ys,
+      pushed.map((_, i) => [[i]]),
+    );
   }
 });
 

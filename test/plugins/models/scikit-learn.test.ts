@@ -31,7 +31,10 @@ test('exports of scikit-learn give its own predictions', { skip }, async (t) => 
     await t.test(`${name} ${zipmap ? 'with' : 'without'} zipmap`, async () => {
       const { warnings } = await models.push(name, Buffer.from(onnx, 'base64'), ...inputs);
       const outputs = (await models.predict(name, { values })).results.map((result) => result.outputs!);
-      assert.deepEqual(outputs.map((output) => output[zipmap ? 'output_label' : 'label']), labels);
+      assert.deepEqual(
+        outputs.map((output) => output[zipmap ? 'output_label' : 'label']),
+        labels,
+      );
       assert.match(warnings.join(), zipmap ? /"output_probability" is not a tensor.*zipmap=False/ : /^$/);
       if (zipmap) return;
       const found = outputs.flatMap((output) => output['probabilities'] as number[]);

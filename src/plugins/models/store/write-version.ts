@@ -41,7 +41,7 @@ export async function writeVersion(
       await cairn.putRaw(partKey(name, upload, part), bytes);
       signal.throwIfAborted();
     }
-    const createdAt = new Date(Date.now()).toISOString();
+    const createdAt = new Date().toISOString();
     return await commit(cairn, name, { upload, sha256: sha256Of(file), bytes: file.length, createdAt, ...signature });
   } catch (error) {
     // If this fails too, the key expires.
