@@ -13,7 +13,7 @@ export function objectOf(body: unknown, members: readonly string[]): Readonly<Re
 function parsed(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
-  } catch {
-    return bytes;
+  } catch (error) {
+    throw new Refusal('invalid_request', `expected a body of JSON, found other bytes: ${(error as Error).message}`);
   }
 }
