@@ -7,10 +7,11 @@ WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts
 COPY . .
-# The build, then only what runs: production dependencies and DuckDB, without native binaries of other platforms.
+# The build, then only what runs: production dependencies, DuckDB and the ONNX runtime, without their files for
+# other platforms.
 RUN npm run build \
-  && npm pkg delete devDependencies.@duckdb/node-api \
-  && npm pkg set 'dependencies.@duckdb/node-api=*' \
+  && npm pkg delete devDependencies.@duckdb/node-api devDependencies.onnxruntime-web \
+  && npm pkg set 'dependencies.@duckdb/node-api=*' 'dependencies.onnxruntime-web=*' \
   && npm prune --omit=dev --ignore-scripts && node scripts/image-trim.mjs
 
 FROM node:24-trixie-slim

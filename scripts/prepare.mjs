@@ -140,7 +140,7 @@ function installed() {
 }
 
 /** The folders of the lock file that the checkout needs, directly or not, if it does without the packages `leftOut`. */
-function neededFolders(packages, leftOut) {
+export function neededFolders(packages, leftOut) {
   const needed = new Set(['']);
   // The loop also visits what it adds.
   for (const folder of needed) {
