@@ -49,9 +49,14 @@ export async function checkInstalled(t: TestContext, command: string, folder: st
   await checkEntries(folder);
   write('typed.mts', TYPED);
   write('typed.cts', TYPED);
+  await compile(folder, '--noEmit', 'typed.mts', 'typed.cts');
+}
+
+/** Runs the compiler of the checkout in `folder`, where it finds only the types of the installed package. */
+export async function compile(folder: string, ...args: string[]): Promise<void> {
   const modules = path.join(projectRoot(), 'node_modules');
   const types = ['--types', 'node', '--typeRoots', path.join(modules, '@types')];
-  const options = ['--noEmit', '--strict', '--module', 'nodenext', ...types, 'typed.mts', 'typed.cts'];
+  const options = ['--strict', '--module', 'nodenext', ...types, ...args];
   await run(process.execPath, [path.join(modules, 'typescript/lib/tsc.js'), ...options], { cwd: folder });
 }
 
@@ -89,9 +94,15 @@ async function checkEntries(folder: string): Promise<void> {
   const program = `
     import assert from 'node:assert/strict';
     import { createRequire } from 'node:module';
-    const modules = { '': 'index', '/client': 'index', '/keyv': 'keyv', '/unstorage': 'unstorage' };
+    const modules = {
+      '': 'client/index',
+      '/client': 'client/index',
+      '/keyv': 'client/keyv',
+      '/unstorage': 'client/unstorage',
+      '/plugin': 'plugin/index',
+    };
     for (const [entry, name] of Object.entries(modules)) {
-      const own = await import('./node_modules/cairn-kv/dist/src/client/' + name + '.js');
+      const own = await import('./node_modules/cairn-kv/dist/src/' + name + '.js');
       assert.deepEqual({ ...(await import('cairn-kv' + entry)) }, { ...own });
     }
     const require = createRequire(import.meta.resolve('cairn-kv/package.json'));

@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import { temporaryDirectory } from '../integration/data-directory.js';
 import { projectRoot } from '../tidy/source-tree.js';
 import { checkInstalled } from './installed-package.js';
+import { checkModels, checkTypedPlugin } from './installed-plugins.js';
 import { runKeyvSuite } from './keyv-suite.js';
 import { startLockedRegistry } from './locked-registry.js';
 import { commitSnapshot, hasGit } from './snapshot.js';
@@ -47,8 +48,19 @@ describe('installing', { concurrency: true }, () => {
   });
 
   test('npm pack in a fresh clone makes a package that works', async (t) => {
-    const folder = await install(t, await pack(await clone(t)));
-    await checkInstalled(t, path.join(folder, 'node_modules/.bin/cairn'), folder);
+    const cloned = await clone(t);
+    const folder = await install(t, await pack(cloned));
+    const command = path.join(folder, 'node_modules/.bin/cairn');
+    await checkInstalled(t, command, folder);
+    await t.test('a plugin in TypeScript compiles and runs', (t) => checkTypedPlugin(t, command, folder));
+    await t.test('the project is told how to get the ONNX runtime', (t) => checkModels(t, command, env));
+    await t.test('the clone has no large package, is told how to get one, and keeps it', async (t) => {
+      const large = (): string[] => fs.readdirSync(path.join(cloned, 'node_modules')).filter((name) => /duckdb|onnx/.test(name));
+      assert.deepEqual(large(), []);
+      await checkModels(t, path.join(cloned, 'bin/cairn.js'), env);
+      await npm(cloned, 'start', '--', '--help');
+      assert.deepEqual(large(), ['onnxruntime-common', 'onnxruntime-web']);
+    });
   });
 
   test('npm install of a git URL gives a package that works', async (t) => {
@@ -60,6 +72,7 @@ describe('installing', { concurrency: true }, () => {
     const prefix = temporaryDirectory(t);
     await npm(prefix, 'install', '--global', '--prefix', prefix, url);
     await checkInstalled(t, path.join(prefix, 'bin/cairn'), path.join(prefix, 'lib'));
+    await t.test('it is told how to get the ONNX runtime', (t) => checkModels(t, path.join(prefix, 'bin/cairn'), env));
   });
 
   test('a package that npm made without scripts says what to do, as a command and as an import', async (t) => {
