@@ -55,7 +55,8 @@ describe('installing', { concurrency: true }, () => {
     await t.test('a plugin in TypeScript compiles and runs', (t) => checkTypedPlugin(t, command, folder));
     await t.test('the project is told how to get the ONNX runtime', (t) => checkModels(t, command, env));
     await t.test('the clone has no large package, is told how to get one, and keeps it', async (t) => {
-      const large = (): string[] => fs.readdirSync(path.join(cloned, 'node_modules')).filter((name) => /duckdb|onnx/.test(name));
+      const large = (): string[] =>
+        fs.readdirSync(path.join(cloned, 'node_modules')).filter((name) => /duckdb|onnx/.test(name));
       assert.deepEqual(large(), []);
       await checkModels(t, path.join(cloned, 'bin/cairn.js'), env);
       await npm(cloned, 'start', '--', '--help');
