@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import { isInstalled } from '../../../src/platform/optional-package.js';
-import { samples, trainBoostedTrees, trainLogisticRegression } from '../../../test/plugins/models/trainers.js';
 import type { CairnNode } from '../../runner/cairn-node.js';
+import { root, runTool } from '../../runner/child.js';
 import { post, preload } from '../../runner/data-set.js';
 import { httpLoadTool } from '../../runner/http-load.js';
 import { Unavailable, type Bar, type Bench, type Figure, type Row } from '../../runner/row.js';
@@ -11,9 +11,20 @@ import { plainFigure } from '../../runner/statistics.js';
 import { comparison, CONNECTIONS, measure, startPeer, startWithPlugin, type Server } from './calls.js';
 
 const BAR: Bar = { reach: 1 / 3, aim: 2 / 3, better: 'higher' };
-const SAMPLES = samples(1000, 1);
+const TRAINER = path.join(root, 'dist/test/bench/trained-models.js');
 const BATCH = 100;
 const BATCH_CONNECTIONS = 8;
+
+/** The models are ONNX files in base64. Each takes rows of three numbers as its input `x`. */
+export interface TrainedModels {
+  readonly rows: readonly (readonly number[])[];
+  readonly regression: string;
+  readonly trees: string;
+}
+
+async function train(): Promise<TrainedModels> {
+  return JSON.parse(await runTool(process.execPath, [TRAINER])) as TrainedModels;
+}
 
 async function startWithModels(folder: string): Promise<CairnNode & Server> {
   if (!isInstalled('onnxruntime-web')) throw new Unavailable('onnxruntime-web is not installed');
@@ -34,9 +45,10 @@ async function push({ url }: Server, name: string, onnx: Uint8Array): Promise<st
 
 async function runInfer(bench: Bench): Promise<readonly Figure[]> {
   const node = await startWithModels(bench.folder);
+  const trained = await train();
   const cases = [
-    { name: 'regression', what: 'a regression, 1 row', onnx: trainLogisticRegression(SAMPLES).onnx, rows: 1 },
-    { name: 'trees', what: `boosted trees, ${BATCH} rows`, onnx: trainBoostedTrees(SAMPLES).onnx, rows: BATCH },
+    { name: 'regression', what: 'a regression, 1 row', onnx: Buffer.from(trained.regression, 'base64'), rows: 1 },
+    { name: 'trees', what: `boosted trees, ${BATCH} rows`, onnx: Buffer.from(trained.trees, 'base64'), rows: BATCH },
   ];
   const figures: Figure[] = [];
   for (const { name, what, onnx, rows } of cases) {
@@ -45,7 +57,7 @@ async function runInfer(bench: Bench): Promise<readonly Figure[]> {
     const url = `${await push(node, name, onnx)}/infer`;
     const peer = await startPeer('dist/bench/peers/infer-server.js', { MODEL: file, MODEL_NAME: name });
     const body = {
-      inputs: [{ name: 'x', datatype: 'FP32', shape: [rows, 3], data: SAMPLES.rows.slice(0, rows).flat() }],
+      inputs: [{ name: 'x', datatype: 'FP32', shape: [rows, 3], data: trained.rows.slice(0, rows).flat() }],
     };
     assert.deepEqual(inFloat32(await post(url, body)), inFloat32(await post(peer.url, body)));
     const [ours, bare] = await measure(bench, [
@@ -67,17 +79,18 @@ function inFloat32(text: string): unknown {
 
 async function runPredict(bench: Bench): Promise<readonly Figure[]> {
   const node = await startWithModels(bench.folder);
-  const keys = SAMPLES.rows.map((_, i) => `user:${i}`);
+  const trained = await train();
+  const keys = trained.rows.map((_, i) => `user:${i}`);
   await preload(
     node,
     keys.length,
     (i) => keys[i]!,
     (i) => {
-      const [a, b, c] = SAMPLES.rows[i]!;
+      const [a, b, c] = trained.rows[i]!;
       return { name: `John${i}`, a, b, c };
     },
   );
-  const url = `${await push(node, 'trees', trainBoostedTrees(SAMPLES).onnx)}/predict`;
+  const url = `${await push(node, 'trees', Buffer.from(trained.trees, 'base64'))}/predict`;
   const batch = { keys: keys.slice(0, BATCH) };
   // A key without a prediction has status 200 too.
   assert.doesNotMatch(await post(url, batch), /"error"/);
