@@ -8,6 +8,7 @@ import { isTyped, readAll, sourceName } from '../../input/input.js';
 import { checkJson, readJson } from '../../input/json-input.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { printable, say, warn, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
+import { inputWarnings } from './input-warnings.js';
 import { callModels, modelPath } from './model-calls.js';
 import { printModels, printPredictions } from './print-models.js';
 
@@ -26,7 +27,7 @@ const HELP = `
 A model is an ONNX file that the cluster stores and runs. The node needs --plugin models.
 
 Examples:
-  cairn model push churn churn.onnx --input x=age,orders,plan.price
+  cairn model push churn churn.onnx --input X=age,orders,plan.price
   cairn model predict churn user:1 user:2
   cairn model list
   cairn model use churn 1                    roll back
@@ -34,10 +35,11 @@ Examples:
 
 const PUSH_HELP = `
 --input says which paths of a JSON value fill an input of the model, in order. An array gives all its
-elements. An input without --input reads the path with its own name. -o raw prints only the version.
+elements. An input without --input reads the path with its own name. Each version needs its own
+--input. skl2onnx calls the input X. -o raw prints only the version.
 
 Examples:
-  cairn model push churn churn.onnx --input x=age,orders,plan.price
+  cairn model push churn churn.onnx --input X=age,orders,plan.price
   cairn model push rank rank.onnx --input user=embedding --input price=offer.price`;
 
 const PREDICT_HELP = `
@@ -88,7 +90,8 @@ async function push(terminal: Terminal, name: string, file: string, options: Pus
   const query = (options.input ?? []).map((mapping) => `input=${encodeURIComponent(mapping)}`).join('&');
   const path = `${modelPath(name)}/versions${query === '' ? '' : `?${query}`}`;
   const pushed = await callModels<PushJson>(options, 'POST', path, await readModel(terminal, file));
-  for (const warning of pushed.warnings) warn(terminal, printable(warning));
+  const warnings = [...pushed.warnings, ...inputWarnings(pushed.inputs, options.input ?? [])];
+  for (const warning of warnings) warn(terminal, printable(warning));
   const models = [{ name, current: pushed.version, versions: [pushed] }];
   await printModels(terminal, options.output, pushed, models, `${pushed.version}\n`);
 }

@@ -87,6 +87,19 @@ test('predict prints the outputs of the keys that fit, and its exit code tells o
   assert.match(misfit.out, /^KEY +ERROR\nuser:3 +.*plan\.price/);
 });
 
+test('a push warns if the paths do not match the columns of an input', async () => {
+  const warning = async (flags: string): Promise<string> => {
+    const { code, err } = await cairn(`model push columns -${flags}`, scaleModel(2, 3));
+    assert.equal(code, 0, err);
+    return err;
+  };
+  assert.match(await warning(''), /"x" has 3 columns and no --input.* --input x=PATH,PATH\n$/);
+  assert.match(await warning(' --input x=a,b'), /names 2 paths, so predict and score fail unless arrays/);
+  assert.match(await warning(' --input x=a,b,c,d'), /names 4 paths, so predict and score fail\n$/);
+  assert.equal(await warning(' --input x=a,b,c'), '');
+  assert.equal(await warning(' --input x=embedding'), '');
+});
+
 test('predict takes values from the command line or from a file', async () => {
   await push('values', 2);
   const [one, two] = ['{"age":1,"plan":{"price":2}}', '{"age":3,"plan":{"price":4}}'];
