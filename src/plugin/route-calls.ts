@@ -67,7 +67,7 @@ export class RouteCalls {
     if (call.isCancellation(error)) return CANCELLED;
     try {
       const problem = expectedProblem(error, call);
-      if (problem !== null) {
+      if (problem !== null && isWellFormed(problem)) {
         const json = JSON.stringify(problem);
         return isTooLarge(json) ? tooLarge(json) : problem;
       }
@@ -91,6 +91,12 @@ function expectedProblem(error: unknown, call: Call): PluginProblem | null {
   // Locks are made by the client, so the node has no status for their codes.
   const isAboutLock = error instanceof LockHeldError || error instanceof LockLostError;
   return { ...(isAboutLock && { status: 409 }), code, message, extra };
+}
+
+/** A plugin can make or change an error as it likes, and the node builds an HTTP answer of these members. */
+function isWellFormed({ status = 400, code, message }: { [Name in keyof PluginProblem]: unknown }): boolean {
+  const isStatus = typeof status === 'number' && Number.isInteger(status) && status >= 400 && status <= 499;
+  return isStatus && typeof code === 'string' && typeof message === 'string';
 }
 
 /**

@@ -20,6 +20,8 @@ export default async function shop({ route, error, log, name, options, cairn: ow
     ({ name, options, params, query, body, user, isBytes: body instanceof Uint8Array }));
   route('GET', '/refuse', () => { throw error(418, 'out_of_stock', 'none is left', { left: 0 }); });
   route('GET', '/throw', () => { throw new Error('a private text'); });
+  route('GET', '/no-code', () => { throw new ClientError(); });
+  route('GET', '/no-status', () => { throw Object.assign(error(400, 'wrong', 'private'), { status: 'bad' }); });
   route('GET', '/bigint', () => ({ total: 1n }));
   route('GET', '/large', () => 'ä'.repeat(8 << 20));
   route('GET', '/conflict', ({ cairn }) => cairn.put('started', 1, { ifAbsent: true }));
@@ -101,6 +103,13 @@ test('the routes of a plugin on a real node', async (t) => {
     }
     await logged(node, /GET \/throw.*a private text\\n +at .*shop\.mjs.*"plugin":"shop"/);
     await logged(node, /GET \/bigint.*the BigInt 1 in the member \\"total\\"/);
+  });
+
+  await t.test('an error with a wrong code or status fails only its call', async () => {
+    for (const path of ['/shop/no-code', '/shop/no-status']) {
+      const { status, json } = await node.call('GET', path);
+      assert.deepEqual([status, json['code']], [500, 'plugin_failed']);
+    }
   });
 
   await t.test('an answer of more than 16 MiB is refused', async () => {
