@@ -8,7 +8,7 @@ import { DUCKDB, ONNX_RUNTIME, root } from './prepare.mjs';
 
 const WITH_DUCKDB = [/^cli\/commands\/sql\/sql-command\./];
 const WITH_ONNX_RUNTIME = [
-  /^plugins\/models\/(?!(?:features|imports|options|tensor|version-reader)\.)/,
+  /^plugins\/models\/(?!(?:callers|features|imports|options|tensor|version-reader)\.)/,
   /^cli\/commands\/models\//,
   /^console\/plugins-view\./,
 ];

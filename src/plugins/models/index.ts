@@ -10,8 +10,8 @@ import { Scorer, triggerNameOf } from './score/scorer.js';
 
 export default async function setUpModels(plugin: Plugin): Promise<void> {
   const { timeoutMs, score } = checkedOptions(plugin.options);
+  // Its threads end with the process, so the calls that are under way at a shutdown get their answers.
   const runtime = new Runtime(timeoutMs, plugin.log);
-  plugin.signal.addEventListener('abort', () => runtime.stop());
   await runtime.start();
   const models = new Models(runtime);
   addModelRoutes(plugin, models, runtime);

@@ -28,6 +28,7 @@ export class Model implements ModelDescription {
   readonly #file: ModelFile;
   readonly #runtime: Runtime;
   readonly #caller: Caller;
+  #hasRun = false;
 
   constructor(name: string, stored: StoredVersion, file: ModelFile, runtime: Runtime, caller: Caller) {
     this.name = name;
@@ -41,6 +42,9 @@ export class Model implements ModelDescription {
 
   /** Without `outputNames` it gives all outputs. */
   async run(inputs: Tensors, outputNames?: readonly string[]): Promise<Tensors> {
+    // One call can have a run for each of its rows.
+    if (this.#hasRun) this.#caller.signal.throwIfAborted();
+    this.#hasRun = true;
     checkInputs(this.inputs, inputs);
     for (const name of outputNames ?? []) checkName('output', this.outputs, name);
     const outputs = outputNames?.length ? [...new Set(outputNames)] : this.outputs.map(({ name }) => name);

@@ -57,14 +57,20 @@ export class Models {
     return reader.read(checkedName(name), version === undefined ? undefined : checkedVersion(version));
   }
 
-  #file({ cairn }: Caller, name: string, stored: StoredVersion): Promise<ModelFile> {
+  #file(caller: Caller, name: string, stored: StoredVersion): Promise<ModelFile> {
     // The id has the name, so that a key of one model can't stand for the file of another.
     const id = `${name}/${stored.version}/${stored.upload}`;
-    const file = this.#files.get(id) ?? this.#load(id, readFile(cairn, name, stored));
+    const cached = this.#files.get(id);
+    const file = cached ?? this.#load(id, readFile(caller.cairn, name, stored));
     this.#files.delete(id);
     this.#files.set(id, file);
     if (this.#files.size > MAX_LOADED_MODELS) this.#files.delete(this.#files.keys().next().value!);
-    return file;
+    if (cached === undefined) return file;
+    return cached.catch((error: unknown) => {
+      if (isRefusal(error, 'model_damaged')) throw error;
+      // The read may have failed for the token of the caller who began it. It has left the cache.
+      return this.#file(caller, name, stored);
+    });
   }
 
   async #load(id: string, bytes: Promise<Uint8Array>): Promise<ModelFile> {

@@ -1,8 +1,8 @@
-// Checks a file and the paths of its inputs before anything is stored, so that a version that
+// Checks a file and the paths of its inputs before the file is stored, so that a version that
 // becomes current also loads.
 
 import type { RouteRequest } from '../../plugin/types.js';
-import type { InputSpec, PushJson } from './model-json.js';
+import type { InputSpec, PushJson, VersionJson } from './model-json.js';
 import { namesText } from './model.js';
 import { stepsOf } from './predict/features.js';
 import { found, isRefusal, Refusal } from './refusal.js';
@@ -31,10 +31,13 @@ export async function push(runtime: Runtime, request: RouteRequest): Promise<Pus
   const unknown = Object.keys(query).find((parameter) => parameter !== 'input');
   if (unknown !== undefined) throw invalid(`expected only the parameter "input", found ${found(unknown)}`);
   const file = fileOf(body);
-  const { inputs, outputs, unfitOutputs } = await inspect(runtime, request, name, file);
-  const mapped = mappedInputs(inputs, [query['input'] ?? []].flat());
-  const stored = await writeVersion(cairn, name, file, { inputs: mapped, outputs }, signal);
-  const warnings = unfitOutputs.map((problem) => `the output ${withRemedy(`${problem}, so it is left out`)}`);
+  let warnings: string[] = [];
+  const signatureOf = async (): Promise<Pick<VersionJson, 'inputs' | 'outputs'>> => {
+    const { inputs, outputs, unfitOutputs } = await inspect(runtime, request, name, file);
+    warnings = unfitOutputs.map((problem) => `the output ${withRemedy(`${problem}, so it is left out`)}`);
+    return { inputs: mappedInputs(inputs, [query['input'] ?? []].flat()), outputs };
+  };
+  const stored = await writeVersion(cairn, name, file, signatureOf, signal);
   return { name, ...versionJson(stored), warnings };
 }
 

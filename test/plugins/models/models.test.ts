@@ -5,6 +5,7 @@ import { after, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import type { ModelListJson } from '../../../src/plugins/models/model-json.js';
 import type { Models } from '../../../src/plugins/models/models.js';
+import { Lane } from '../../../src/plugins/models/runtime/lane.js';
 import { Scorer } from '../../../src/plugins/models/score/scorer.js';
 import type { Change, Plugin } from '../../../src/plugin/types.js';
 import { until } from '../../integration/data-directory.js';
@@ -20,10 +21,10 @@ const score = [
 ];
 const node = await startPluginNode({
   plugins: { models: { options: { score, timeoutMs: 700 } } },
-  flags: ['--partitions', '4', '--request-timeout', '100s'],
+  flags: ['--partitions', '4', '--request-timeout', '100s', '--shutdown-timeout', '100s'],
 });
 after(() => node.close());
-const models = new ModelCalls(node);
+let models = new ModelCalls(node);
 const cairn = node.client();
 
 const countOf = async (prefix: string): Promise<number> => (await cairn.count({ prefix })).count;
@@ -282,6 +283,7 @@ test('Rule scores-never-go-back: a handler that is late neither replaces nor del
   assert.deepEqual((await cairn.get('score:old:1'))?.value, expected);
   await cairn.batch([{ delete: 'old:1' }, { delete: 'score:old:1' }]);
   await late.handle([second]);
+  await late.handle([{ ...second, expiresAt: new Date(Date.now() - 60_000) }]);
   assert.equal(await cairn.get('score:old:1'), null);
 });
 
@@ -303,7 +305,18 @@ test('an endless model gets an error in a call and in a score, and other models 
   assert.equal((await node.plugins())[0]!.restarts, 0);
 });
 
-// It turns authentication on, so it comes last.
+test('a lane that is behind does not run the jobs of callers who have gone', async (t) => {
+  const lane = new Lane({ limitMs: 100_000, onOverrun: () => assert.fail('no job is slow') });
+  t.after(() => lane.stop(null));
+  const file = { id: 'm', bytes: scaleModel(1) };
+  const madeAtMs = performance.now() - 10_000;
+  const add = (signal: AbortSignal): Promise<unknown> =>
+    new Promise((resolve, reject) => lane.add({ file, run: null, caller: { signal }, madeAtMs, resolve, reject }));
+  const [gone, wanted] = [add(AbortSignal.abort()), add(new AbortController().signal)];
+  await Promise.all([assert.rejects(gone, { name: 'AbortError' }), wanted]);
+});
+
+// It turns authentication on, so only the stop of the node comes after it.
 test('a cached model runs only for a caller who may read all its keys, and the keys that it scores', async () => {
   await models.push('secret', scaleModel(2));
   const root = { user: 'root', password: 'a long enough password' };
@@ -328,6 +341,7 @@ test('a cached model runs only for a caller who may read all its keys, and the k
   await admin('POST', '/init', root);
   token = (await node.http<{ token: string }>('POST', '/api/v1/auth/login', root)).json.token;
   await admin('PUT', '', { enabled: true });
+  models = new ModelCalls(node, token);
   const ann = await addUser('ann', 'models/secret/');
   const others = [await addUser('bob'), await addUser('eve', 'models/secret/current', 'models/secret/versions/')];
 
@@ -336,7 +350,17 @@ test('a cached model runs only for a caller who may read all its keys, and the k
   for (const other of others) assertProblem(await other.call('POST', '/secret/predict', body), 403, 'forbidden');
   assertProblem(await ann.call('POST', '/secret/predict', { keys: ['k:good'] }), 403, 'forbidden');
   assertProblem(await ann.call('POST', '/secret/versions', scaleModel(3)), 403, 'forbidden');
+  // The runtime would refuse this file with 422, so it has not seen it.
+  assertProblem(await ann.call('POST', '/secret/versions', Uint8Array.of(1, 2, 3)), 403, 'forbidden');
   assertProblem(await ann.call('DELETE', '/secret'), 403, 'forbidden');
   await allow('ann');
   await until('the right is gone', async () => (await ann.call('POST', '/secret/predict', body)).status === 403);
+});
+
+test('a run that is under way when the node stops gets its own answer', async () => {
+  await models.push('last', endlessModel());
+  const answer = models.call('POST', '/last/predict', { values: [{ x: 1 }] });
+  await until('the model runs', () => node.lines.some((line) => /last\/1\/.*a model is slow/.test(line)));
+  assert.equal(await node.stop('SIGTERM'), 0);
+  assertProblem(await answer, 422, 'model_too_slow');
 });

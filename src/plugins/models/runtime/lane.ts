@@ -9,6 +9,13 @@ import type { Answer, Batch, FromThread, NamedTensors, Signature, Task, ThreadDa
 export const MAX_LOADED_MODELS = 8;
 /** The lane looks at the counter this often within one time limit. */
 const CHECKS_PER_LIMIT = 10;
+/**
+ * A lane is behind when a job has waited this long. It then drops the jobs of callers who have gone,
+ * and sends only a few at a time, because it can't take a sent job back. Without that, more calls
+ * than it can run would make its queue grow without end.
+ */
+const BEHIND_MS = 1000;
+const MAX_JOBS_WHILE_BEHIND = 8;
 
 export interface ModelFile {
   /** No two files have the same id. */
@@ -21,6 +28,8 @@ export interface Job {
   /** Null asks for the signature of the file. */
   readonly run: { readonly inputs: NamedTensors; readonly outputs: readonly string[] } | null;
   readonly caller: { readonly signal: AbortSignal };
+  /** By `performance.now`. */
+  readonly madeAtMs: number;
   readonly resolve: (result: Signature | NamedTensors) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -95,11 +104,13 @@ export class Lane {
 
   #send(): void {
     const isSlow = this.#options.idleMs !== undefined;
-    if (isSlow) this.dropAbandoned();
+    // A caller's signal is made on first use, so a lane that keeps up does not look at it.
+    const isBehind = performance.now() - (this.#waiting[0]?.madeAtMs ?? Infinity) > BEHIND_MS;
+    if (isSlow || isBehind) this.dropAbandoned();
     if (this.#sent.length > 0 || this.#waiting.length === 0) return;
     const thread = (this.#thread ??= this.#newThread());
     if (!thread.isReady) return;
-    this.#sent = this.#waiting.splice(0, isSlow ? 1 : Infinity);
+    this.#sent = this.#waiting.splice(0, isSlow ? 1 : isBehind ? MAX_JOBS_WHILE_BEHIND : Infinity);
     thread.worker.postMessage(batchOf(this.#sent, thread.loaded));
     this.#watch ??= this.#newWatch(thread);
   }

@@ -18,7 +18,6 @@ export class Runtime {
   readonly #slow: Lane;
   readonly #slowFiles = new WeakSet<ModelFile>();
   readonly #log: PluginLogger;
-  #stopped: Error | null = null;
 
   constructor(timeoutMs: number, log: PluginLogger) {
     this.#log = log;
@@ -40,12 +39,6 @@ export class Runtime {
     }
   }
 
-  stop(): void {
-    this.#stopped = new Error('the plugin is shutting down');
-    this.#fast.stop(this.#stopped);
-    this.#slow.stop(this.#stopped);
-  }
-
   /** Loads a file once. Throws `invalid_model`. */
   inspect(file: ModelFile, caller: Job['caller']): Promise<Signature> {
     return this.#submit(file, null, caller) as Promise<Signature>;
@@ -57,9 +50,8 @@ export class Runtime {
 
   #submit(file: ModelFile, run: Job['run'], caller: Job['caller']): Promise<Signature | NamedTensors> {
     return new Promise((resolve, reject) => {
-      const job = { file, run, caller, resolve, reject };
-      if (this.#stopped !== null) reject(this.#stopped);
-      else if (this.#slowFiles.has(file)) this.#addSlow(job);
+      const job = { file, run, caller, madeAtMs: performance.now(), resolve, reject };
+      if (this.#slowFiles.has(file)) this.#addSlow(job);
       else this.#fast.add(job);
     });
   }

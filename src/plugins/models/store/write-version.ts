@@ -24,18 +24,23 @@ import { sha256Of } from './parts.js';
 export const MAX_VERSIONS = 999;
 const UPLOAD_TTL_SECONDS = 600;
 
-/** Stores a file as the next version, and makes that current. After an error its parts are orphans. */
+/**
+ * Stores a file as the next version, and makes that current. After an error its parts are orphans.
+ * `inspect` runs after the first write, so that only a caller who may change the model gets a file
+ * into the runtime, where it can take much time and memory.
+ */
 export async function writeVersion(
   cairn: CairnClient,
   name: string,
   file: Uint8Array,
-  signature: Pick<VersionJson, 'inputs' | 'outputs'>,
+  inspect: () => Promise<Pick<VersionJson, 'inputs' | 'outputs'>>,
   signal: AbortSignal,
 ): Promise<StoredVersion> {
   const upload = randomUUID();
   const lease = uploadKey(name, upload);
   await cairn.put(lease, { bytes: file.length }, { ttlSeconds: UPLOAD_TTL_SECONDS });
   try {
+    const signature = await inspect();
     for (let part = 0; part * PART_BYTES < file.length; part++) {
       const bytes = file.subarray(part * PART_BYTES, (part + 1) * PART_BYTES);
       await cairn.putRaw(partKey(name, upload, part), bytes);
