@@ -189,7 +189,13 @@ function answer(exchange: Exchange, result: AnswerMessage | CairnError): void {
   const node = exchange.context.dataHeaders(-1);
   // The handler has run, so an answer that finds no room must not say that nothing was executed.
   if ('json' in result) return exchange.answerValues(`application/json${node}`, result.json, 'deadline_exceeded');
+  let json: string;
+  try {
+    json = pluginProblemJson(result.problem, exchange.requestId);
+  } catch {
+    // A problem can hold a caller's body, nested too deeply for the stack. That must not end the node.
+    return exchange.fail(new CairnError('plugin_failed', "the plugin has failed with an error that can't be encoded"));
+  }
   const headers = `application/problem+json${node}${pluginProblemHeaders(result.problem)}`;
-  const json = pluginProblemJson(result.problem, exchange.requestId);
   exchange.answerValues(headers, json, 'deadline_exceeded', statusOfProblem(result.problem));
 }

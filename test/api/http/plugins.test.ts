@@ -199,3 +199,13 @@ test('rate limits, the audit log and CORS apply to the routes of plugins', async
   );
   assert.doesNotMatch(JSON.stringify(lines), /secret/);
 });
+
+test("a problem that the node can't encode fails only its call", async (t) => {
+  const { send, process } = await start(t);
+  const body: Record<string, unknown> = {};
+  body['self'] = body;
+  const problem = { status: 422, code: 'refused', message: 'no', extra: { body } };
+  process.onCall = ({ id }) => process.say({ type: 'answer', id, problem });
+  const { status, json } = await send('GET', '/bank/a');
+  assert.deepEqual([status, json['code']], [500, 'plugin_failed']);
+});
