@@ -216,6 +216,16 @@ test('Rule models-are-whole: the parts of a dead push are no version, and go whe
   assert.deepEqual(await models.ys('dead', 1), [[1]]);
 });
 
+test('the parts of a version stay while its description is damaged', async () => {
+  await models.push('mended', scaleModel(3));
+  const { value } = (await cairn.get('models/mended/versions/1'))!;
+  await cairn.put('models/mended/versions/1', 'damaged');
+  await models.call('DELETE', '/mended/versions/9');
+  assert.equal(await countOf('models/mended/parts/'), 1);
+  await cairn.put('models/mended/versions/1', value);
+  assert.deepEqual(await models.ys('mended', 1), [[3]]);
+});
+
 test('Rule models-are-whole: a version with a changed or missing part does not run', async () => {
   await models.push('parts', tableModel(300_000));
   const { upload } = (await cairn.get<{ upload: string }>('models/parts/versions/1'))!.value;

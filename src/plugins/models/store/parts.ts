@@ -42,7 +42,9 @@ export async function deleteOrphanParts(cairn: CairnClient, name: string): Promi
   const uploadsPrefix = uploadKey(name, '');
   for await (const { key } of cairn.range({ prefix: uploadsPrefix })) orphans.delete(key.slice(uploadsPrefix.length));
   for await (const { value } of cairn.range({ prefix: versionsPrefix(name) })) {
-    if (isStoredVersion(value)) orphans.delete(value.upload);
+    // Any of the parts may belong to a description that somebody has damaged, and can still mend.
+    if (!isStoredVersion(value)) return;
+    orphans.delete(value.upload);
   }
   for (const upload of orphans) await cairn.deleteRange({ prefix: `${prefix}${upload}/` });
 }
