@@ -76,7 +76,8 @@ export function memoryAccess(options: Partial<AuthenticatorOptions> = {}): Memor
     },
     tokenOf: (user: string) => {
       const { since } = set!.users.find(({ name }) => name === user)!;
-      return known.tokenFor(user, randomText(6), memory.now + 3_600_000, since);
+      // A random id could begin like that of a listed token.
+      return known.tokenFor(user, `l-${randomText(6)}`, memory.now + 3_600_000, since);
     },
   });
 }
