@@ -78,14 +78,18 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
     return this.service.found;
   }
 
+  get stalenessMs(): number {
+    return this.service.stalenessMs ?? 0;
+  }
+
   get triedPartition(): number {
     return this.service.triedPartition;
   }
 
-  tryGet(key: Uint8Array, start: number, length: number): 'found' | 'absent' | 'blocked' {
+  tryGet(key: Uint8Array, start: number, length: number, isStale?: boolean): 'found' | 'absent' | 'blocked' {
     // `get` then rejects with the reason.
     if (this.identity.keyRefusal('read', key, start, length) !== null) return 'blocked';
-    return this.service.tryGet(key, start, length);
+    return this.service.tryGet(key, start, length, isStale);
   }
 
   async openScan(options: ScanOptions): Promise<Scan> {

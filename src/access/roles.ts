@@ -5,7 +5,7 @@ export const KEY_RIGHTS = ['read', 'write'] as const;
 export type KeyRight = (typeof KEY_RIGHTS)[number];
 
 /** `admin` includes the others. */
-export const CLUSTER_RIGHTS = ['admin', 'backup', 'feeds', 'metrics'] as const;
+export const CLUSTER_RIGHTS = ['admin', 'backup', 'feeds', 'metrics', 'mirror', 'standby'] as const;
 export type ClusterRight = (typeof CLUSTER_RIGHTS)[number];
 
 /** What a role allows. Nothing forbids. */

@@ -60,6 +60,12 @@ export type ErrorCode =
    */
   | 'upgrade_refused'
   | 'node_not_found'
+  /** The key or range lies outside the prefixes of an edge. */
+  | 'not_mirrored'
+  /** The cluster is a mirror, and only its source can do this. */
+  | 'read_only'
+  /** The mirror can't be promoted, or can't follow this source. */
+  | 'mirror_refused'
   /** The handler of a plugin's route has thrown. The log of the node has the error. */
   | 'plugin_failed'
   /** The process of the plugin is not running. Nothing was executed. */

@@ -114,6 +114,13 @@ const VERSIONS = {
      */
     'encrypted-backups',
   ],
+  12: [
+    /**
+     * The setting `mirror`, rows with the revisions of another cluster, and the rights `mirror` and
+     * `standby`. An earlier release would take writes on a mirror, and on a source that was fenced.
+     */
+    'mirrors',
+  ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];

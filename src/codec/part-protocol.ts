@@ -13,6 +13,8 @@ export interface PartRange {
   readonly keysOnly: boolean;
   /** Only the number of keys matters: an item may stand for several (`count`). */
   readonly countOnly?: true;
+  /** The value of an item is its whole record (lsm/record.ts), with the exact expiry. */
+  readonly stored?: true;
   /**
    * Of each group only one key matters, the first one in the direction of the range, without its
    * value. Others may come too.
@@ -77,7 +79,7 @@ export function decodePartRequest(bytes: Uint8Array): PartRequest {
   const reader = user ? { user: principalOf(user, roles) } : {};
   checkIndexes(partitions, indexes);
   if (!range) return { revision, partitions, indexes, read: { keys, ...reader }, maxBytes };
-  const { startKey, endKey, reverse, keysOnly, limit, later, countOnly, delimiter, groupFrom } = range;
+  const { startKey, endKey, reverse, keysOnly, limit, later, countOnly, stored, delimiter, groupFrom } = range;
   return {
     revision,
     partitions,
@@ -89,6 +91,7 @@ export function decodePartRequest(bytes: Uint8Array): PartRequest {
         reverse: reverse ?? false,
         keysOnly: keysOnly ?? false,
         ...(countOnly && { countOnly: true }),
+        ...(stored && { stored: true }),
         ...(delimiter?.length && { groups: { delimiter, from: groupFrom ?? 0 } }),
         ...reader,
       },

@@ -602,6 +602,11 @@ export class Engine {
     return this.#history.pin(revision);
   }
 
+  /** Refuses new reads below `floor`. It is not durable, so the caller repeats it after each start. */
+  raiseHistoryFloor(floor: Revision): void {
+    void this.#history.raise(floor);
+  }
+
   /** Replaces `EngineOptions.keepFrom` by a function, which each compaction calls. */
   keepFrom(revision: () => Revision): void {
     this.#history.keepFrom = revision;

@@ -293,10 +293,13 @@ export class Group {
       const { entry, keyHash } = this.#pending.at(i)!;
       if (keyHash !== MANY_KEYS && keyHash !== hash) continue;
       const rows = this.#rows.open(entry.data, 0, entry.data.length, entry.revision);
+      let isShown: boolean | null = null;
       while (rows.next()) {
         const isSameKey = rows.keyLength === bytes.length && rows.namespace === namespace;
-        if (isSameKey && equalRanges(entry.data, rows.keyStart, bytes, 0, bytes.length)) return this.#show(entry, rows);
+        if (isSameKey && equalRanges(entry.data, rows.keyStart, bytes, 0, bytes.length))
+          isShown = this.#show(entry, rows);
       }
+      if (isShown !== null) return isShown;
     }
     return false;
   }

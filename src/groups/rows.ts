@@ -16,12 +16,13 @@ import { PayloadSlabs } from '../base/payload-slabs.js';
  *   key
  *   record               lsm/record.ts
  *
- * Only rows that a transaction has written have a revision of their own: that of its decision,
- * which is below the entry's (transactions/README.md).
+ * A row's own revision is below the entry's. It is that of a transaction's decision
+ * (transactions/README.md), or that which the change has at the source of a mirror. Only on a mirror
+ * may an entry have several versions of a key, the newest one last.
  */
-const ROW_HEADER_BYTES = 7;
-const REVISION_BYTES = 8;
-const OWN_REVISION = 0x8000;
+export const ROW_HEADER_BYTES = 7;
+export const REVISION_BYTES = 8;
+export const OWN_REVISION = 0x8000;
 /** When room runs out, at most so much more than needed is reserved. */
 const MAX_SPARE_BYTES = 64 << 10;
 /** In `RowWriter.keyHash`: the entry has several rows. */

@@ -16,6 +16,7 @@ import {
   type IdentityOptions,
   type NodeIdentity,
 } from '../cluster/members/node-identity.js';
+import type { MirrorFrom } from '../mirror/link.js';
 import type { PeerAddress } from '../peers/host.js';
 import type { SyncDisk } from '../ports/disk.js';
 import { refuseMissingKeys } from './keys-in-use.js';
@@ -37,6 +38,8 @@ export interface BootstrapOptions {
   readonly highestVersion?: number;
   /** The keys for encryption at rest. Absent: new files are plain, and only plain ones can be read. */
   readonly encryptionKeys?: KeyList | undefined;
+  /** With it, a new cluster is a mirror. */
+  readonly mirrorFrom?: Pick<MirrorFrom, 'prefixes' | 'standby'> | undefined;
 }
 
 export interface ClaimOptions
@@ -93,8 +96,9 @@ export function contactsOf(
 }
 
 function identityOptions({ cluster, ...options }: BootstrapOptions): IdentityOptions {
-  const { nodeId, partitions, replicationFactor, highestVersion = HIGHEST_VERSION } = options;
-  const own = { nodeId, partitions, replicationFactor, highestVersion };
+  const { nodeId, partitions, replicationFactor, highestVersion = HIGHEST_VERSION, mirrorFrom } = options;
+  const mirror = mirrorFrom && { prefixes: mirrorFrom.prefixes, isStandby: mirrorFrom.standby !== '' };
+  const own = { nodeId, partitions, replicationFactor, highestVersion, ...(mirror && { mirror }) };
   if (cluster.length === 0) return own;
   const members = cluster.map((member) => member.nodeId);
   return { ...own, members, clusterId: clusterIdOf({ cluster, ...options }), contacts: cluster.map(asContact) };
@@ -104,10 +108,15 @@ function identityOptions({ cluster, ...options }: BootstrapOptions): IdentityOpt
  * The same on all nodes that are given the same members, partitions and replication factor. Nodes
  * with other options refuse each other.
  */
-function clusterIdOf({ cluster, partitions, replicationFactor }: BootstrapOptions): string {
+function clusterIdOf({ cluster, partitions, replicationFactor, mirrorFrom }: BootstrapOptions): string {
   const members = cluster.map(({ nodeId, host, port }) => `${nodeId}=${host}:${port}`).join(',');
   const text = `${members} ${partitions || DEFAULT_PARTITIONS} ${replicationFactor || DEFAULT_REPLICATION_FACTOR}`;
-  return createHash('sha256').update(text).digest('hex').slice(0, 32);
+  // A founder without --mirror-from would take writes in the partitions that it leads.
+  const role = mirrorFrom === undefined ? '' : ` mirror ${JSON.stringify(mirrorFrom.prefixes)}`;
+  return createHash('sha256')
+    .update(text + role)
+    .digest('hex')
+    .slice(0, 32);
 }
 
 function asContact(member: Member): Contact {

@@ -16,10 +16,15 @@ import { openMembers } from '../cluster/members/open-members.js';
 import type { Upgrade } from '../cluster/members/upgrade.js';
 import { partitionMap, type PartitionMap } from '../cluster/partition-map.js';
 import { Settings } from '../cluster/settings.js';
+import type { IndexSet } from '../commands/index-set.js';
 import { Feeds, type FeedsOptions } from '../feeds/feeds.js';
 import type { FeedTuning } from '../feeds/tuning.js';
 import type { RaftTransport } from '../groups/host/raft-transport.js';
 import { Indexes, type IndexTuning } from '../indexes/indexes.js';
+import type { MirrorFrom } from '../mirror/link.js';
+import type { MirrorService } from '../mirror/mirror-service.js';
+import { Mirror } from '../mirror/mirror.js';
+import { Role } from '../mirror/role.js';
 import type { PeerLimits } from '../peers/limits.js';
 import type { PeerTransport } from '../peers/transport.js';
 import type { Network } from '../ports/network.js';
@@ -28,6 +33,7 @@ import { Queries } from '../queries/queries.js';
 import type { StepLimits } from '../queries/step-server.js';
 import { NO_MEMBER } from '../raft/entry.js';
 import { HistoryBegin } from '../reads/history-begin.js';
+import { MirrorView } from '../reads/mirror-view.js';
 import { openReads, type Reads } from '../reads/open-reads.js';
 import type { PartReadsOptions } from '../reads/parts/part-reads.js';
 import type { ScanPoolLimits } from '../reads/pool/scan-pool.js';
@@ -77,6 +83,8 @@ export interface NodeOptions
   readonly backups?: Pick<BackupsOptions, 'openTarget' | 'compressor'>;
   /** What feeds deliver to. Without it this node has none. */
   readonly feeds?: Pick<FeedsOptions, 'sinks'>;
+  /** Where the cluster finds its source while it is a mirror. */
+  readonly mirrorFrom?: MirrorFrom | undefined;
   /** The node was removed from its cluster and must be stopped. */
   readonly onRemoved: () => void;
   /** Sizes that users have no option for; the simulator makes them tiny. */
@@ -99,7 +107,8 @@ export interface Node extends LocalNode, Reads {
   /** Over this node's own groups. */
   readonly localService: NodeService;
   /** Over the whole cluster. */
-  readonly service: RoutedService;
+  readonly service: MirrorService;
+  readonly mirror: Mirror;
   readonly peers: PeerTransport;
   readonly membership: Membership;
   readonly version: ClusterVersion;
@@ -129,6 +138,7 @@ interface NodeContext
   readonly settings: Settings;
   readonly map: PartitionMap;
   readonly calls: LeaderCalls;
+  readonly mirrorView: MirrorView;
 }
 
 /**
@@ -189,6 +199,7 @@ function contextOf(options: NodeOptions, local: LocalNode, links: PeerLinks): No
     settings: new Settings(cluster),
     map,
     calls: new LeaderCalls({ ...cluster, map }),
+    mirrorView: new MirrorView(options),
   };
 }
 
@@ -211,7 +222,9 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   const schemas = new Schemas({ ...context, ...schemaCache, writer });
   const indexes = new Indexes({ ...context, ...schemaCache, ...options.tuning?.indexes, writer, records, locks });
   const { membership, upgrade } = await openMembers({ ...context, ...links });
-  const access = await Access.open({ ...context, isJoining: known.isJoining });
+  const { isJoining } = known;
+  const access = await Access.open({ ...context, isJoining });
+  const role = await Role.open({ ...context, writer, lacksSettings: () => isJoining && access.known.ageMs === null });
   const reads = openReads(context, transactions);
   const historyBegin = new HistoryBegin({ ...context, map: () => membership.map });
   const encryption = { status: (): EncryptionStatus => withBackupKey(local.encryption.status(), backups?.keyId) };
@@ -221,6 +234,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     ...reads,
     roundTrips: peers.roundTrips,
     historyBegin,
+    mirrorView: context.mirrorView,
     writer,
     transactions,
     accessProblem: () => access.known.problem,
@@ -238,7 +252,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   const watches = new Watches({ ...context, ...reads, records, openScan: (scan) => localService.openScan(scan) });
   const planner = new IndexPlanner({ engine: context.engine, indexes, groups: context.host.groups });
   const queries = new Queries({ ...context, ...reads, historyBegin, gate: transactions.gate, planner });
-  const service = new RoutedService({
+  const routed = new RoutedService({
     ...context,
     local: localService,
     queries,
@@ -248,6 +262,20 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     onWrite: (partition) => host.writeOrigins.cameThrough(partition, nodeId),
     ...options.tuning?.routed,
   });
+  const indexSet = (): IndexSet => schemaCache.known.indexes;
+  const mirror = new Mirror({
+    ...context,
+    ...reads,
+    role,
+    writer,
+    records,
+    indexSet,
+    access,
+    routed,
+    historyBegin,
+    watches,
+  });
+  const { service } = mirror;
   const consumers = new Consumers({ ...context, watches });
   // Not over `service`: that ends what has no user when authentication is turned on.
   const backups =
@@ -260,7 +288,8 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   access.start();
   backups?.start();
   feeds?.start();
-  consumers.start();
+  consumers.start(() => role.heldFrom);
+  mirror.start();
   indexes.start();
   await listen(options, links, host, membership);
   return {
@@ -271,6 +300,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     ...features,
     encryption,
     service,
+    mirror,
     peers,
     version,
     upgrade,
@@ -282,6 +312,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     backups: backups ?? null,
     feeds: feeds ?? null,
     async close() {
+      mirror.close();
       feeds?.close();
       backups?.close();
       access.close();

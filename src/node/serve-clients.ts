@@ -160,6 +160,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
           groups.groups.map((group) => groups.leaderOf(group)),
         ),
       checkJson: jsonProblem,
+      source: node.mirror.source,
       limits: { maxValueBytes },
     });
     // After `drain` nothing is left to close.

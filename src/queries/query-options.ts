@@ -1,9 +1,12 @@
 // What the service and the layers above it share with the execution of queries.
 import type { CairnError } from '../base/errors.js';
 import type { Principal } from '../base/principal.js';
-import type { Caller } from '../reads/scan.js';
+import type { Revision } from '../base/times.js';
+import type { Caller, ReadOptions } from '../reads/scan.js';
 
-export interface QueryOptions {
+export interface QueryOptions extends Pick<ReadOptions, 'consistency' | 'minRevision' | 'onStaleness'> {
+  /** The read timestamp of a request that names none. A mirror chooses it. */
+  readonly instant?: Revision;
   /** The query ends when the caller is gone. */
   readonly caller?: Caller;
   /** The user for whom it is done. A node that is asked for a step checks the rights again. */

@@ -62,7 +62,7 @@ export class QueryRun implements PageReader {
   /** The JSON of the answer. */
   answer(): Promise<Uint8Array> {
     const cursor = bugPlanted('query-page-at-another-instant') ? null : this.#cursor;
-    const at = cursor?.revision ?? this.#request.at ?? 0;
+    const at = cursor?.revision ?? this.#request.at ?? this.#client.instant ?? 0;
     return new Promise((resolve, reject) => {
       this.#reject = reject;
       readAt(this.#options, at, this.#partitions, async (timestamp) => {

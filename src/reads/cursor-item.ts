@@ -25,4 +25,10 @@ export class CursorItem extends RecordView implements ItemView {
       this.contentType = '';
     }
   }
+
+  /** After `show`, makes the whole record the value. */
+  showRecord({ valueStart, valueLength }: Cursor): void {
+    this.start = valueStart;
+    this.length = valueLength;
+  }
 }

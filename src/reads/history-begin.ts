@@ -8,6 +8,7 @@ import type { ClusterMap } from '../cluster/members/cluster-map.js';
 import type { NodeIdentity } from '../cluster/members/node-identity.js';
 import { Backoff } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
+import type { MirrorView } from './mirror-view.js';
 
 /** Shows the empty store, whenever that began. Clients ask for it to get all of the history. */
 const EMPTY_STORE: Revision = 1;
@@ -21,6 +22,8 @@ export interface HistoryBeginOptions {
   readonly engine: Pick<Engine, 'historyFloor'>;
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
+  /** A cluster that is or was a mirror has the begin of its source. */
+  readonly mirrorView?: MirrorView;
 }
 
 /**
@@ -45,7 +48,9 @@ export class HistoryBegin {
    * yet.
    */
   get revision(): Revision {
-    const { identity, host } = this.#options;
+    const { identity, host, mirrorView } = this.#options;
+    const beganAt = mirrorView?.position.beganAt ?? null;
+    if (beganAt !== null) return beganAt;
     const map = this.#options.map();
     // The only founder knows what its first map will say.
     if (map === null && identity.members.length === 1) return storeBegin(host, identity.createdAt) ?? 0;

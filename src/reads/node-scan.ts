@@ -121,6 +121,7 @@ export class NodeScan implements Scan {
       } else {
         this.#group = this.#groupAt(this.#cursor);
         item.show(this.#cursor, this.#range.keysOnly || this.#group !== null);
+        if (this.#range.stored) item.showRecord(this.#cursor);
         take(item);
         this.#isGiven = true;
         count++;

@@ -17,6 +17,8 @@ export interface ReadOptions {
   readonly at: Revision;
   /** `stale`: any replica may answer, and says by how much it may lag. Linearizable without it. */
   readonly consistency?: 'stale';
+  /** A stale read waits until it can show this revision or a later one. */
+  readonly minRevision?: Revision;
   /**
    * For a read of several keys with `at` 0: chooses a read timestamp of all partitions. A later
    * read of any key at its revision sees every write that was answered before this one began.
@@ -58,6 +60,7 @@ export interface ScanOptions extends PartRange {
   /** The revision to read at; 0 takes a read timestamp during the call. */
   readonly at: Revision;
   readonly consistency?: 'stale';
+  readonly minRevision?: Revision;
   /** Takes a read timestamp of all partitions, not only of those in the range. */
   readonly everywhere?: boolean;
   /** About how many items the caller will read first. As many are read ahead from other nodes. */

@@ -89,13 +89,14 @@ export class SnapshotReads {
     const { reverse, keysOnly, expectedItems = EXPECTED_ITEMS } = options;
     const startKey = copyBytes(options.startKey);
     const endKey = options.endKey === null ? null : copyBytes(options.endKey);
-    const { countOnly, groups, user } = options;
+    const { countOnly, stored, groups, user } = options;
     const range: PartRange = {
       startKey,
       endKey,
       reverse,
       keysOnly,
       ...(countOnly && { countOnly }),
+      ...(stored && { stored }),
       ...(groups && { groups: { ...groups, delimiter: copyBytes(groups.delimiter) } }),
       ...(user !== undefined && { user }),
     };

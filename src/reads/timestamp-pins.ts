@@ -10,6 +10,7 @@ import type { Clock } from '../ports/clock.js';
 import type { Key } from '../commands/key.js';
 import type { HistoryBegin } from './history-begin.js';
 import { pinHistory } from './history-gone.js';
+import type { MirrorView } from './mirror-view.js';
 
 export interface TimestampPinsOptions {
   readonly host: GroupHost;
@@ -19,6 +20,7 @@ export interface TimestampPinsOptions {
   readonly timestamps?: ReadTimestamps;
   /** Without it the history reaches back to the floor. */
   readonly historyBegin?: HistoryBegin;
+  readonly mirrorView?: MirrorView;
 }
 
 /**
@@ -36,23 +38,31 @@ export class TimestampPins {
   readonly #clock: Clock;
   readonly #timestamps: ReadTimestamps | null;
   readonly #historyBegin: HistoryBegin | null;
+  readonly #mirrorView: MirrorView | null;
 
-  constructor({ host, engine, clock, timestamps, historyBegin }: TimestampPinsOptions) {
+  constructor({ host, engine, clock, timestamps, historyBegin, mirrorView }: TimestampPinsOptions) {
     this.#host = host;
     this.#engine = engine;
     this.#clock = clock;
     this.#timestamps = timestamps ?? null;
     this.#historyBegin = historyBegin ?? null;
+    this.#mirrorView = mirrorView ?? null;
+  }
+
+  /** No revision up to this one is in the future. */
+  get now(): Revision {
+    return this.#mirrorView?.position.isOn === true ? this.#mirrorView.revision : this.#host.now();
   }
 
   /**
    * Pins the timestamp `at`, or one during this call if `at` is 0. When it resolves, nothing new
    * can commit at or below the timestamp in these partitions. The caller releases the pin. Rejects
    * with `invalid_request` if `at` is in the future, with `history_gone` if it is too old, or with
-   * `unavailable`.
+   * `unavailable`. On a mirror, 0 stands for the mark.
    */
   async pin(at: Revision, partitions: readonly number[]): Promise<PinnedTimestamp> {
     if (at !== 0 && this.#historyBegin !== null) await this.#historyBegin.check(at);
+    if (this.#mirrorView?.position.isOn === true) return this.#pinAtMirror(this.#mirrorView, at, partitions);
     const timestamps = this.#leadsAlone(partitions) ? null : this.#othersNeeded(partitions);
     if (at === 0 && timestamps !== null) return timestamps.take(partitions);
     const now = this.#host.now();
@@ -68,14 +78,26 @@ export class TimestampPins {
     }
   }
 
+  async #pinAtMirror(view: MirrorView, at: Revision, partitions: readonly number[]): Promise<PinnedTimestamp> {
+    if (at > view.revision) await this.untilPast('at', at, partitions);
+    if (!view.position.isOn) return this.pin(at, partitions);
+    const { revision: marked, indexes } = view.mark;
+    if (at > marked) throw new CairnError('unavailable', 'this cluster has just become a mirror; retry');
+    const revision = at === 0 ? marked : at;
+    const pin = pinHistory(this.#engine, revision);
+    return { revision, release: () => pin.release(), indexes: { get: (partition) => indexes[partition] } };
+  }
+
   /**
    * Resolves when the timestamp is not in the future for these partitions. Waits for a time that is
    * about to come: an earlier timestamp would miss writes that belong to it. Otherwise rejects with
    * `invalid_request`, which names the parameter.
    */
   async untilPast(name: string, timestamp: Revision, partitions: readonly number[]): Promise<void> {
-    const latestClock = async (): Promise<Revision> =>
-      this.#leadsAlone(partitions) ? this.#host.now() : this.#othersNeeded(partitions).latestClock(partitions);
+    const latestClock = async (): Promise<Revision> => {
+      if (this.#mirrorView?.position.isOn === true) return this.#mirrorView.reach(timestamp);
+      return this.#leadsAlone(partitions) ? this.#host.now() : this.#othersNeeded(partitions).latestClock(partitions);
+    };
     let now = await latestClock();
     const aheadMs = revisionToMs(timestamp) - revisionToMs(now);
     if (timestamp > now && timestamp === instantOfTime(revisionToMs(timestamp)) && aheadMs <= MAX_TIME_AHEAD_MS) {

@@ -15,10 +15,12 @@ import { NO_ROUND_TRIPS, type RoundTrips } from '../peers/round-trips.js';
 import type { Clock } from '../ports/clock.js';
 import type { Group } from '../groups/group.js';
 import type { RevisionClock } from '../groups/revision-clock.js';
+import { overtaken } from '../reads/timestamps/all-reached.js';
 import { TimestampPins } from '../reads/timestamp-pins.js';
 import { succeedsWithin } from '../ports/backoff.js';
 import { Freshness, type Confirmed } from '../reads/freshness.js';
 import type { HistoryBegin } from '../reads/history-begin.js';
+import type { MirrorView } from '../reads/mirror-view.js';
 import { SnapshotReads } from '../reads/snapshot-reads.js';
 import { listVersions } from '../reads/key-versions.js';
 import type { PairReads } from '../reads/pairs/pair-reads.js';
@@ -49,6 +51,7 @@ export interface NodeServiceOptions {
   readonly runs?: RunReads;
   /** Without it, the history reaches back to the compaction floor. */
   readonly historyBegin?: HistoryBegin;
+  readonly mirrorView?: MirrorView;
   readonly writer: Writer;
   readonly transactions: Transactions;
   readonly clock: Clock;
@@ -92,6 +95,7 @@ export class NodeService implements LocalService {
   readonly #pins: TimestampPins;
   readonly #snapshotReads: SnapshotReads;
   readonly #historyBegin: HistoryBegin | undefined;
+  readonly #mirrorView: MirrorView | undefined;
   readonly #freshness: Freshness<Group>;
   readonly #pairReads: PairReads | undefined;
   readonly #accessProblem: () => CairnError | null;
@@ -121,6 +125,7 @@ export class NodeService implements LocalService {
       gate: options.transactions.gate,
     });
     this.#historyBegin = options.historyBegin;
+    this.#mirrorView = options.mirrorView;
     this.#freshness = new Freshness(options.host, options.clock, this.#roundTrips);
     this.#pairReads = options.pairReads;
     this.#accessProblem = options.accessProblem ?? (() => null);
@@ -170,11 +175,21 @@ export class NodeService implements LocalService {
   async versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
     if (options.before > 1) await this.#historyBegin?.check(options.before);
     const group = this.#groups[key.partition]!;
-    const page = await this.#latest(key, LINEARIZABLE, (newest, readAt) => {
-      const space = spaceOf(group.replicaId, USER_DATA);
-      return listVersions(this.#engine, space, key.bytes, { revision: newest?.revision ?? 0, readAt }, options);
-    });
+    const list = (revision: Revision, readAt: Revision): Promise<VersionsPage> =>
+      listVersions(this.#engine, spaceOf(group.replicaId, USER_DATA), key.bytes, { revision, readAt }, options);
+    const page = await (this.#mirrorView?.position.isOn === true
+      ? this.#latestAtMirror(this.#mirrorView, group).then((instant) => list(instant, instant))
+      : this.#latest(key, LINEARIZABLE, (newest, readAt) => list(newest?.revision ?? 0, readAt)));
     return { ...page, minRevision: Math.max(page.minRevision, this.#historyBegin?.revision ?? 0) };
+  }
+
+  /** Resolves with a new read timestamp of the source, when the replica here has everything up to it. */
+  async #latestAtMirror(view: MirrorView, group: Group): Promise<Revision> {
+    const instant = await view.latest();
+    const index = view.mark.indexes[group.partition]!;
+    await this.#host.whenReached(group, index);
+    if (group.appliedIndex < index || instant < this.#engine.historyFloor) throw overtaken();
+    return instant;
   }
 
   async #past({ bytes: key, partition }: Key, at: Revision): Promise<StoredVersion | null> {

@@ -19,6 +19,7 @@ import { RowReader } from '../groups/rows.js';
 import { EXPIRIES, TRANSACTIONS, USER_DATA } from '../lsm/row-key.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Entry } from '../raft/entry.js';
+import type { MirrorPosition, MirrorView } from '../reads/mirror-view.js';
 import { readExpiryKey } from '../commands/expiry-rows.js';
 import type { ChangedKey } from './change.js';
 import type { RecentChanges } from './recent-changes.js';
@@ -42,7 +43,8 @@ const PINNED_MS = 60_000;
 export interface ChangeFeedOptions extends ResolverOptions {
   /** Returns whether a topic has the key. */
   readonly onChange: (...change: Parameters<ChangedKey>) => boolean;
-  readonly host: Pick<GroupHost, 'groups' | 'now' | 'leaderOf'>;
+  readonly host: Pick<GroupHost, 'groups' | 'now' | 'leaderOf' | 'whenReached'>;
+  readonly mirrorView?: MirrorView;
   readonly engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
   readonly recent: RecentChanges;
   /** The resolved revision of some partitions may have advanced. */
@@ -77,6 +79,8 @@ export class ChangeFeed {
     for (const group of options.host.groups) {
       group.onApplied({ entry: (entry) => this.#applied(group, entry), gap: () => this.#replaced(group) });
     }
+    const { mirrorView } = options;
+    mirrorView?.onMoved((before) => this.#moved(before, mirrorView.position));
   }
 
   close(): void {
@@ -187,8 +191,10 @@ export class ChangeFeed {
   #changed({ group: { partition }, isSelective }: Followed, entryRevision: Revision): void {
     const { bytes, keyStart, keyLength } = this.#rows;
     const revision = bugPlanted('watch-entry-revision') ? entryRevision : this.#rows.revision;
-    const { recent, onChange } = this.#options;
-    if (onChange(bytes, keyStart, keyLength, revision) || !isSelective) recent.add(partition, revision, this.#rows);
+    const { recent, onChange, mirrorView } = this.#options;
+    const isWanted = onChange(bytes, keyStart, keyLength, revision) || !isSelective;
+    // The rows of a copy are not in the order of revisions, and no watch will get them.
+    if (isWanted && mirrorView?.position.isCopying !== true) recent.add(partition, revision, this.#rows);
     else recent.skip(partition, revision);
   }
 
@@ -199,6 +205,18 @@ export class ChangeFeed {
     this.#options.recent.begin(partition, appliedRevision);
     followed.expiries.forget();
     if (appliedRevision > followed.resolved) this.#options.onUnknown(appliedRevision);
+  }
+
+  /** The mark of a mirror has moved. If its history now begins later, each topic must find that out. */
+  #moved(before: MirrorPosition, { historyFrom, mark }: MirrorPosition): void {
+    if (historyFrom > before.historyFrom) this.#options.onUnknown(historyFrom);
+    if (mark !== before.mark && this.#followed.some(Boolean)) this.#soon();
+  }
+
+  /** A mirror judges time by its mark. */
+  get #now(): Revision {
+    const { mirrorView, host } = this.#options;
+    return mirrorView?.position.isOn === true ? mirrorView.revision : host.now();
   }
 
   // --- Rounds.
@@ -256,8 +274,8 @@ export class ChangeFeed {
    * clients that come back.
    */
   #movePin(nowMs: number): void {
-    const { engine, host } = this.#options;
-    const now = host.now();
+    const { engine } = this.#options;
+    const now = this.#now;
     let lowest = Infinity;
     for (const followed of this.#followed) {
       if (followed === undefined) continue;
@@ -287,10 +305,13 @@ export class ChangeFeed {
 
   async #round(part: readonly Followed[]): Promise<void> {
     this.rounds++;
-    const upTo = Math.max(this.#options.host.now(), this.#wanted, this.#wantedLater, this.resolver.newestElsewhere);
+    const position = this.#options.mirrorView?.position;
+    const isMirror = position?.isOn === true;
+    const now = this.#now;
+    const upTo = isMirror ? now : Math.max(now, this.#wanted, this.#wantedLater, this.resolver.newestElsewhere);
     let isBehind = false;
     try {
-      isBehind = await this.resolver.resolve(part, upTo);
+      if (upTo > 0) isBehind = await this.resolver.resolve(part, upTo, position?.mark);
     } catch (error) {
       // The next round tries again.
       if (!(error instanceof CairnError)) throw error;
@@ -301,6 +322,6 @@ export class ChangeFeed {
     }
     if (this.#isClosed) return;
     this.#options.onAdvanced();
-    if (this.#wanted > upTo || isBehind) this.#soon();
+    if ((isMirror ? this.#now : this.#wanted) > upTo || isBehind) this.#soon();
   }
 }

@@ -70,11 +70,12 @@ export class Consumers {
 
   /**
    * The engine keeps all history from its start until this call, so add the known consumers first.
+   * `alsoFrom` is a hold that belongs to no consumer.
    */
-  start(): void {
+  start(alsoFrom: () => Revision = () => Infinity): void {
     this.#options.engine.keepFrom(() => {
       const holds = Array.from(this.#consumers.values(), ({ heldFrom }) => heldFrom);
-      return bugPlanted('consumer-hold-overwritten') ? (holds[0] ?? Infinity) : Math.min(...holds);
+      return bugPlanted('consumer-hold-overwritten') ? (holds[0] ?? Infinity) : Math.min(alsoFrom(), ...holds);
     });
   }
 

@@ -6,13 +6,15 @@
 // entries below it, and stops before the oldest open intent of a transaction. For a partition
 // without a current replica here, it polls a node that has one.
 
-import { CairnError } from '../base/errors.js';
+import { CairnError, errorOrThrow } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
 import type { Group } from '../groups/group.js';
 import { LATEST } from '../lsm/row-key.js';
 import type { RoundTrips } from '../peers/round-trips.js';
 import type { Clock } from '../ports/clock.js';
+import type { Mark } from '../reads/mirror-view.js';
+import { allReached, TIMEOUT_MS, type ReachingHost } from '../reads/timestamps/all-reached.js';
 import type { CompleteIndexes, ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
 import type { OpenRecords } from '../transactions/open-records.js';
 import type { ChangedKey } from './change.js';
@@ -37,7 +39,7 @@ export interface PolledPart {
  */
 export type OnPolled = (part: PolledPart, isUnknown: boolean, newest: Revision) => void;
 
-export interface ResolverOptions extends ExpiryScanOptions {
+export interface ResolverOptions extends ExpiryScanOptions, Pick<ReachingHost, 'host'> {
   readonly timestamps: Pick<ReadTimestamps, 'closeTimestamp' | 'completeUpTo'>;
   readonly records: Pick<OpenRecords, 'of' | 'isRead'>;
   readonly elsewhere: {
@@ -91,14 +93,15 @@ export class Resolver {
 
   /**
    * Advances these partitions towards `upTo`. Resolves to true if other nodes have more changes
-   * than fit into their responses.
+   * than fit into their responses. On a mirror `upTo` is the revision of `mark`, and no leader is asked.
    */
-  async resolve(part: readonly Followed[], upTo: Revision): Promise<boolean> {
+  async resolve(part: readonly Followed[], upTo: Revision, mark: Mark | null = null): Promise<boolean> {
     const { timestamps, clock } = this.#options;
     if (bugPlanted('watch-unconfirmed')) return this.#resolveHere(part, upTo).then(() => false);
     const partitions = part.map(({ group }) => group.partition);
-    const indexes = await timestamps.closeTimestamp(upTo, partitions);
-    const isHere = ({ group }: Followed): boolean => timestamps.completeUpTo(group.partition) >= upTo;
+    const indexes = await (mark === null ? timestamps.closeTimestamp(upTo, partitions) : this.#awaitMark(part, mark));
+    const isHere = ({ group: { partition, appliedIndex } }: Followed): boolean =>
+      mark === null ? timestamps.completeUpTo(partition) >= upTo : appliedIndex >= mark.indexes[partition]!;
     await this.#resolveHere(part.filter(isHere), upTo);
     const others = part.filter((followed) => !isHere(followed));
     // A response goes only as far as the slowest of its partitions.
@@ -107,6 +110,14 @@ export class Resolver {
     const polls = others.filter(isSlow).map((each) => [each]);
     if (polls.length < others.length) polls.push(others.filter((each) => !isSlow(each)));
     return (await Promise.all(polls.map((some) => this.#poll(some, upTo, indexes)))).includes(true);
+  }
+
+  /** The replicas here get a moment to apply what the mark names. Those that don't are polled elsewhere. */
+  async #awaitMark(part: readonly Followed[], { indexes }: Mark): Promise<CompleteIndexes> {
+    const groups = part.map(({ group }) => group).filter(({ isCurrent }) => isCurrent);
+    const needed = groups.map(({ partition }) => indexes[partition]!);
+    await allReached(this.#options, groups, needed, LATEST, TIMEOUT_MS)?.catch(errorOrThrow);
+    return { get: (partition) => indexes[partition] };
   }
 
   /**

@@ -1,3 +1,4 @@
+import type { CairnError } from '../base/errors.js';
 import type { KeyRange } from '../base/key-ranges.js';
 import type { Revision } from '../base/times.js';
 import type { Clock } from '../ports/clock.js';
@@ -11,6 +12,7 @@ const WOKEN_AT_ONCE = 256;
 export interface Waiting {
   readonly deliveredRevision: Revision;
   wake(): void;
+  end(refusal: CairnError): void;
   /** Delivers a progress event, if it is time for that. False if it waits no longer. */
   tick(): boolean;
 }
@@ -94,6 +96,10 @@ export class Topic {
     if (waiting.length === 0) return;
     this.#waiting = [];
     this.#some(waiting, 0, (watch) => watch.wake());
+  }
+
+  endWaiting(refusal: CairnError): void {
+    for (const watch of this.#waiting.splice(0)) watch.end(refusal);
   }
 
   /** Gives a tick to all waiting watches. Called about once a second. */

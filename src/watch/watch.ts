@@ -78,6 +78,9 @@ export class Watch implements Waiting {
   #delivered: Revision;
   readonly #beganMs: number;
   #progressMs = -Infinity;
+  /** The client waits to hear that everything up to this revision was delivered. 0: it does not. */
+  #awaited: Revision = 0;
+  #isHurrying = false;
   /** A read of the history, which may take long. */
   #reading: Promise<void> | null = null;
   /** Ends the wait for the next list. */
@@ -129,7 +132,7 @@ export class Watch implements Waiting {
       const nowMs = clock.monotonicMs();
       // Before the first change, silence still allows an ordinary error as the answer.
       const hasBegun = this.#seen >= 0 || this.#isStalled || nowMs - this.#beganMs >= MAX_SILENCE_MS;
-      if (hasBegun && nowMs - this.#progressMs >= PROGRESS_MS) {
+      if (hasBegun && (nowMs - this.#progressMs >= PROGRESS_MS || this.#hasReachedAwaited())) {
         return { kind: 'progress', revision: this.#progress() };
       }
       const stalled = this.#isStalled ? [] : this.#host.stalled(topic);
@@ -148,6 +151,33 @@ export class Watch implements Waiting {
     }
     if (this.#refusal !== null) throw this.#refusal;
     return null;
+  }
+
+  /** Asks for a progress event as soon as everything up to this revision is delivered. */
+  hurry(revision: Revision): void {
+    if (revision <= this.#awaited) return;
+    this.#awaited = revision;
+    if (!this.#isHurrying) void this.#wakeWhenResolved();
+  }
+
+  async #wakeWhenResolved(): Promise<void> {
+    this.#isHurrying = true;
+    while (!this.#isClosed && this.#host.resolvedRevision(this.#topic) < this.#awaited) {
+      await this.#host.whenResolved(this.#topic, this.#awaited);
+      // Later requests may keep raising the revision, and the earlier ones must not wait for them.
+      this.#progressMs = -Infinity;
+      this.wake();
+    }
+    this.#isHurrying = false;
+    this.wake();
+  }
+
+  /** True once for each revision that `hurry` has named. */
+  #hasReachedAwaited(): boolean {
+    if (this.#awaited === 0 || this.#list !== null || this.#seen !== this.#topic.published) return false;
+    if (this.#host.resolvedRevision(this.#topic) < this.#awaited) return false;
+    this.#awaited = 0;
+    return true;
   }
 
   #nextList(): Promise<void> {

@@ -19,6 +19,8 @@ import { sleep } from '../ports/backoff.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
 import { hashKey } from '../commands/key.js';
+import { historyGone } from '../reads/history-gone.js';
+import type { MirrorView } from '../reads/mirror-view.js';
 import { TimestampPins } from '../reads/timestamp-pins.js';
 import { keyAfter } from '../reads/user-keys.js';
 import type { PartReads } from '../reads/parts/part-reads.js';
@@ -47,6 +49,8 @@ export interface WatchOptions {
   readonly withState: boolean;
   /** The state has only the keys from this one on: the client has the others already. */
   readonly stateFrom?: Uint8Array;
+  /** The items of the state have their whole records as values. */
+  readonly stored?: true;
   readonly withPrevious: boolean;
   /** The JSON text of a filter. The watch then follows the values that match it. */
   readonly filter?: string;
@@ -66,6 +70,7 @@ export interface WatchesOptions {
   readonly engine: Engine;
   readonly nodeId: string;
   readonly timestamps: ReadTimestamps;
+  readonly mirrorView?: MirrorView;
   readonly records: OpenRecords;
   /** Knows which nodes have a partition. */
   readonly parts: PartReads;
@@ -186,6 +191,11 @@ export class Watches implements WatchHost {
     for (const topic of this.#topics.values()) topic.wake();
   }
 
+  /** Ends the watches that wait for changes. */
+  endAll(refusal: CairnError): void {
+    for (const topic of this.#topics.values()) topic.endWaiting(refusal);
+  }
+
   /**
    * Rejects with `invalid_request` if `since` is in the future, with `overloaded`, with
    * `unavailable`, or with the errors of a filter. The caller closes the watch.
@@ -202,7 +212,10 @@ export class Watches implements WatchHost {
       // Changes are recorded from here on, so that nothing is missing behind the first state.
       topic = this.#join(own, withPrevious || filter !== null, options);
       const unread = options.withState ? rangesFrom(topic.ranges, options.stateFrom) : [];
-      if (unread.length > 0) state = await StateScan.open(unread, this.#options.openScan, since, filter);
+      const { stored } = options;
+      const openScan = (scan: ScanOptions): Promise<Scan> =>
+        this.#options.openScan(stored ? { ...scan, stored } : scan);
+      if (unread.length > 0) state = await StateScan.open(unread, openScan, since, filter);
       const from = state?.revision ?? (since > 0 ? await this.#past(since, topic) : await this.#now(topic));
       return new Watch(
         this,
@@ -230,7 +243,7 @@ export class Watches implements WatchHost {
   }
 
   async #past(since: Revision, { partitions }: Topic): Promise<Revision> {
-    if (since > this.#options.host.now()) await this.#pins.untilPast('since', since, partitions);
+    if (since > this.#pins.now) await this.#pins.untilPast('since', since, partitions);
     return since;
   }
 
@@ -325,6 +338,9 @@ export class Watches implements WatchHost {
 
   #readList(request: ChangesRequest, indexOf: IndexOf): Promise<ChangeList> {
     if (this.#isClosed) return Promise.reject(new CairnError('shutting_down', 'the node is shutting down'));
+    // Before that revision a mirror has gaps. Memory and other nodes may not know that yet.
+    const historyFrom = this.#options.mirrorView?.position.historyFrom ?? 0;
+    if (request.after < historyFrom) return Promise.reject(historyGone(request.after, historyFrom));
     return this.reader.read(request, indexOf);
   }
 

@@ -53,6 +53,8 @@ type NotTaken = CairnError | NeedsFetch | 'locked';
 export class Writer {
   readonly idempotency: Idempotency;
   readonly limits: WriteLimits;
+  /** On a mirror, the refusal of all work that would change users' keys anew. Open intents are still resolved. */
+  readOnly: CairnError | null = null;
   readonly #host: GroupHost;
   readonly #engine: Engine;
   readonly #state: EvaluationState;
@@ -176,6 +178,7 @@ export class Writer {
 
   /** Returns the revision of the entry, if the work may be evaluated now. */
   #revisionFor(group: Group, work: Work, fetched: Fetched | null): Revision | NotTaken {
+    if (this.readOnly !== null && (work.kind !== 'step' || work.txn !== null)) return this.readOnly;
     const locks = this.#locks;
     const unread = locks.refusal(group);
     if (unread !== null) return unread;

@@ -4,7 +4,7 @@ import { CairnError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 import { openNode, type Node } from '../../src/node/node.js';
 import { createNodeJobs, type NodeJobs } from '../../src/node/node-jobs.js';
-import type { RoutedService } from '../../src/service/routing/routed-service.js';
+import type { MirrorService } from '../../src/mirror/mirror-service.js';
 import type { StoredVersion } from '../../src/codec/versions.js';
 import type { Condition } from '../../src/commands/condition.js';
 import { hashKey } from '../../src/commands/key.js';
@@ -84,7 +84,7 @@ class NodeWorld {
   readonly #machine: SimMachine;
   readonly #memory: NodeMemory;
   readonly #node: Node;
-  readonly #service: RoutedService;
+  readonly #service: MirrorService;
 
   private constructor(machine: SimMachine, memory: NodeMemory, node: Node) {
     this.#machine = machine;

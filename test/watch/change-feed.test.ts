@@ -37,7 +37,12 @@ class World {
     const eachExpiring = (_partitions: unknown, _after: unknown, _upTo: unknown, most: number): Promise<number> =>
       this.eachExpiring(most);
     this.feed = new ChangeFeed({
-      host: { groups: this.groups as unknown as Group[], now: () => this.now, leaderOf: () => 'n2' },
+      host: {
+        groups: this.groups as unknown as Group[],
+        now: () => this.now,
+        leaderOf: () => 'n2',
+        whenReached: () => null,
+      },
       engine: { historyFloor: 0, pinRevision: (revision) => ({ revision, release: () => undefined }) },
       timestamps: {
         closeTimestamp: () => Promise.resolve({ get: () => 1 }),

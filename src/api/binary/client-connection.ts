@@ -21,6 +21,7 @@ import {
 } from '../../codec/client-protocol.js';
 import { FrameSplitter } from '../../codec/frame.js';
 import { keyLengthProblem } from '../../commands/write-limits.js';
+import type { Source } from '../../mirror/source.js';
 import { OK, type RequestSeries } from '../../observability/request-metrics.js';
 import type { Connection } from '../../ports/network.js';
 import type { ReadOptions } from '../../reads/scan.js';
@@ -45,6 +46,7 @@ import { answerTooLarge, type CallKind, type UnaryRequests } from './unary-reque
 /** What the connections of one server share. */
 export interface ConnectionHost extends HandshakeHost, OutputHost, RequestObservers {
   readonly logger: Logger;
+  readonly source: Source | null;
   /** Executes the requests of anonymous clients. */
   readonly requests: UnaryRequests;
   requestsOf(service: Service, user: string): UnaryRequests;
@@ -122,6 +124,10 @@ export class ClientConnection implements Session {
 
   get isOpen(): boolean {
     return this.#state !== 'closed';
+  }
+
+  get source(): Source | null {
+    return this.#host.source;
   }
 
   get limits(): TcpLimits {

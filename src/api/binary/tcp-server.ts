@@ -5,6 +5,7 @@ import type { Metrics } from '../../observability/metrics.js';
 import { RequestMetrics, UNKNOWN_KIND, type RequestSeries } from '../../observability/request-metrics.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Listener, Network } from '../../ports/network.js';
+import type { Source } from '../../mirror/source.js';
 import type { Service } from '../../service/service.js';
 import { Admission, type AdmissionOptions } from '../admission.js';
 import { BodyBudget } from '../body-budget.js';
@@ -32,6 +33,8 @@ export interface TcpServerOptions extends AdmissionOptions {
   readonly metrics: Metrics;
   readonly limits?: Partial<TcpLimits>;
   readonly logger?: Logger;
+  /** Without it no mirror can follow. */
+  readonly source?: Source;
 }
 
 /** Time between the notice of a shutdown and the end of idle connections. */
@@ -44,6 +47,7 @@ export class TcpServer implements ConnectionHost {
   readonly admission: Admission;
   readonly limits: TcpLimits;
   readonly logger: Logger;
+  readonly source: Source | null;
   readonly requests: UnaryRequests;
   readonly getSeries: RequestSeries;
   readonly putSeries: RequestSeries;
@@ -73,6 +77,7 @@ export class TcpServer implements ConnectionHost {
     this.logger = options.logger ?? SILENT_LOGGER;
     this.clusterMap = options.clusterMap ?? (() => ({}));
     this.#checkJson = options.checkJson;
+    this.source = options.source ?? null;
     this.requests = this.requestsOf(this.service, '');
     this.#network = options.network;
     this.clock = options.clock;

@@ -5,6 +5,7 @@ import type { CairnError } from '../../base/errors.js';
 import type { Request } from '../../codec/client-protocol.js';
 import type { Command } from '../../commands/command.js';
 import { MAX_USER_KEY_BYTES } from '../../lsm/row-key.js';
+import type { Source } from '../../mirror/source.js';
 import type { RequestKind } from '../../observability/request-metrics.js';
 import type { Service } from '../../service/service.js';
 import type { AuditedCall } from '../admission.js';
@@ -46,6 +47,8 @@ export interface Session extends AnswerSink, RangeOwner, WatchOwner {
   /** The service as this client may use it. */
   readonly service: Service;
   readonly limits: TcpLimits;
+  /** Serves the mirrors of this cluster. */
+  readonly source: Source | null;
   clusterMap(): ClusterMapFields;
   /** Adds a range or a watch. Returns false if it has refused it. */
   addStream(stream: PageStream): boolean;

@@ -29,6 +29,7 @@ import { ROLES } from './management/roles.js';
 import { SETTINGS } from './management/settings.js';
 import { TOKENS } from './management/tokens.js';
 import { USERS } from './management/users.js';
+import { MIRROR } from './mirror.js';
 import { MULTI_GET } from './multi-get.js';
 import type { HttpOperation, Operation } from './operation.js';
 import { PATCH } from './patch.js';
@@ -66,6 +67,7 @@ const OPERATIONS = {
   watch: WATCH,
   pluginList: PLUGIN_LIST,
   pluginRoutes: PLUGIN_ROUTES,
+  mirror: MIRROR,
   hello: HELLO,
   ping: PING,
   clusterMap: CLUSTER_MAP,

@@ -46,6 +46,13 @@ export interface NodeIdentity {
    * (node/keys-in-use.ts). Absent in a directory that was never encrypted.
    */
   readonly keysInUse?: readonly string[];
+  /** The cluster was founded as a mirror. Once the setting `mirror` exists, only that counts. */
+  readonly mirror?: FoundedMirror;
+}
+
+export interface FoundedMirror {
+  readonly prefixes: readonly string[];
+  readonly isStandby: boolean;
 }
 
 export interface Contact extends Member {
@@ -68,6 +75,7 @@ export interface IdentityOptions {
   readonly members?: readonly string[];
   readonly clusterId?: string;
   readonly contacts?: readonly Contact[];
+  readonly mirror?: FoundedMirror;
   /** The highest cluster version that the node can run. Default: that of this release. */
   readonly highestVersion?: number;
 }
@@ -129,6 +137,7 @@ export function createIdentity(wishes: IdentityOptions, random: Random, clock: P
     members: wishes.members ?? [wishes.nodeId],
     contacts: wishes.contacts ?? [],
     logId: '',
+    ...(wishes.mirror && { mirror: wishes.mirror }),
   };
   return atVersion(identity, wishes.highestVersion ?? HIGHEST_VERSION);
 }

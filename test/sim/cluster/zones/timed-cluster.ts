@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { hashKey } from '../../../../src/commands/key.js';
-import type { RoutedService } from '../../../../src/service/routing/routed-service.js';
+import type { MirrorService } from '../../../../src/mirror/mirror-service.js';
 import { keyed, named, put } from '../../writing.js';
 import { askTransaction } from '../client-transaction.js';
 import { ROOMY, StagedCluster } from '../staged-cluster.js';
@@ -13,7 +13,7 @@ const EVERYTHING = { startKey: new Uint8Array(0), endKey: null, reverse: false, 
 const SESSION = new Uint8Array(16).fill(1);
 
 /** Fails unless it is answered. `prefix` tells the keys of clients apart, and `number` counts a client's calls. */
-export type Call = (service: RoutedService, prefix: string, number: number) => Promise<void>;
+export type Call = (service: MirrorService, prefix: string, number: number) => Promise<void>;
 
 function keyOf(prefix: string, number: number): string {
   return keyIn(number % PARTITIONS, PARTITIONS, prefix);
@@ -104,7 +104,7 @@ export class TimedCluster extends StagedCluster {
     await this.run(Promise.all(this.#loads.splice(0)));
   }
 
-  #serviceIn(zone: string, number: number): RoutedService {
+  #serviceIn(zone: string, number: number): MirrorService {
     const hosts = this.zones.hostsIn(zone);
     return hosts[number % hosts.length]!.running!.node.service;
   }

@@ -1,0 +1,30 @@
+// The JSON of `GET /api/v1/mirror`, which the node, the command line and the console share.
+
+export type MirrorRole = 'source' | 'edge' | 'standby';
+
+export type MirrorStateName = 'copying' | 'following' | 'offline' | 'diverged';
+
+export interface MirrorStatusJson {
+  readonly role: MirrorRole;
+  /** A source has no state. */
+  readonly state?: MirrorStateName;
+  /** The mark of a mirror, which is 0 before its first copy has ended. The current revision of a source. */
+  readonly revision: number;
+  /** The mirror has everything that its source had this long ago. It is absent without a mark. */
+  readonly stalenessMs?: number;
+  /** What an edge follows. */
+  readonly prefixes?: readonly string[];
+  /** The name of a standby. */
+  readonly name?: string;
+  /** Why the mirror is offline or has diverged. */
+  readonly error?: string;
+  /** The standbys for which a source keeps history. */
+  readonly standbys?: readonly StandbyJson[];
+}
+
+export interface StandbyJson {
+  readonly name: string;
+  /** Its mark. */
+  readonly revision: number;
+  readonly lagSeconds: number;
+}

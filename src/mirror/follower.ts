@@ -1,0 +1,231 @@
+// The leader of the mirror's meta group follows the source. It beats once a second, which tells it the
+// source's history, settings and time, and it has the source's pages stored (page-store.ts). After any
+// failure it connects again and goes on from what the meta group has stored. Only that leader can
+// store anything there, so a follower that was replaced without knowing it moves no mark.
+
+import { CairnError, errorOrThrow } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
+import type { ClusterContext } from '../cluster/context.js';
+import { backOffMs, sleep } from '../ports/backoff.js';
+import type { SourceConnection, SourceLink } from './link.js';
+import type { PageQueue } from './page-queue.js';
+import { PageStore } from './page-store.js';
+import type { Partitions } from './partitions.js';
+import type { Role } from './role.js';
+import type { Staleness } from './staleness.js';
+import type { History, MirrorState } from './state.js';
+import { whyDiverged } from './succession.js';
+
+export interface FollowerOptions extends ClusterContext {
+  readonly role: Role;
+  readonly link: SourceLink;
+  readonly partitions: Partitions;
+  readonly staleness: Staleness;
+  /** Stores the users and schemas of the source, unless `isCurrent` has become false. */
+  readonly adoptSettings: (json: string, isCurrent: () => boolean) => Promise<void>;
+}
+
+interface Pulse {
+  readonly instant: Revision;
+  readonly asOfMs: number;
+  readonly history: History;
+  readonly settingsTag: string;
+  /** Empty if the mirror has them. */
+  readonly settings: string;
+}
+
+const BEAT_MS = 1000;
+const PAUSES_MS = [100, 2000] as const;
+
+/** Follows until it is stopped. */
+export class Follower {
+  /** Why the last attempt has failed. Null while the source answers, and before the first attempt has ended. */
+  error: string | null = null;
+  readonly #options: FollowerOptions;
+  #session: Session | null = null;
+  #failures = 0;
+  #isStopped = false;
+
+  constructor(options: FollowerOptions) {
+    this.#options = options;
+    void this.#run();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#session?.end(new CairnError('not_leader', 'this node does not follow the source any more'));
+  }
+
+  /** Has the source take a read timestamp now. Rejects with `not_ready` while no session has begun. */
+  instant(): Promise<Revision> {
+    const session = this.#session;
+    if (session?.hasBegun === true) return session.instant();
+    return Promise.reject(new CairnError('not_ready', 'this mirror is connecting to its source; retry'));
+  }
+
+  async #run(): Promise<void> {
+    const { link, clock, random, logger } = this.#options;
+    while (!this.#isStopped) {
+      try {
+        const connection = await link.connect();
+        if (this.#isStopped) return;
+        this.#session = new Session(this.#options, connection);
+        await this.#session.run(() => this.#connected(connection));
+      } catch (error) {
+        const { message } = errorOrThrow(error);
+        if (this.#isStopped) return;
+        if (this.error !== message) logger.warn({ reason: message }, 'the mirror does not follow its source');
+        this.error = message;
+      }
+      this.#session = null;
+      await sleep(clock, backOffMs(random, ...PAUSES_MS, ++this.#failures));
+    }
+  }
+
+  #connected({ endpoint }: SourceConnection): void {
+    this.#options.logger.info({ endpoint }, 'the mirror follows its source');
+    this.error = null;
+    this.#failures = 0;
+  }
+}
+
+/** Follows over one connection, until something fails. */
+class Session {
+  /** The source has the mirror's history, and the mirror has its settings. */
+  hasBegun = false;
+  readonly #options: FollowerOptions;
+  readonly #connection: SourceConnection;
+  #generation = 0;
+  #settingsTag = '';
+  #queue: PageQueue | null = null;
+  #ending: CairnError | null = null;
+
+  constructor(options: FollowerOptions, connection: SourceConnection) {
+    this.#options = options;
+    this.#connection = connection;
+  }
+
+  /** Always rejects in the end. `onFollowing` is called when the first page was stored. */
+  async run(onFollowing: () => void): Promise<void> {
+    try {
+      this.#generation = (await this.#options.role.latest()).generation;
+      // Another node of the source may have a copy of its settings that is a moment older.
+      const pulse = await this.#beat(true, true);
+      await this.#meet(pulse.history);
+      await this.#take(pulse);
+      this.hasBegun = true;
+      void this.#keepBeating();
+      const session = {
+        generation: () => this.#generation,
+        change: this.#change,
+        open: this.#open,
+        fail: (error: CairnError) => this.end(error),
+        onFollowing,
+      };
+      await new PageStore({ ...this.#options, ...session }).run();
+    } catch (error) {
+      const reason = this.#ending ?? errorOrThrow(error);
+      this.end(reason);
+      this.#connection.end();
+      throw reason;
+    }
+  }
+
+  end(reason: CairnError): void {
+    this.#ending ??= reason;
+    this.hasBegun = false;
+    this.#queue?.stop(reason);
+  }
+
+  async instant(): Promise<Revision> {
+    const pulse = await this.#beat(true, false);
+    await this.#take(pulse);
+    return pulse.instant;
+  }
+
+  async #keepBeating(): Promise<void> {
+    try {
+      for (
+        await sleep(this.#options.clock, BEAT_MS);
+        this.#ending === null;
+        await sleep(this.#options.clock, BEAT_MS)
+      ) {
+        await this.#take(await this.#beat(false, true));
+      }
+    } catch (error) {
+      this.end(errorOrThrow(error));
+    }
+  }
+
+  async #beat(isFresh: boolean, withSettings: boolean): Promise<Pulse> {
+    const { clock, role, requestTimeoutMs } = this.#options;
+    const sentMs = clock.monotonicMs();
+    const { history, mark, copy } = role.state;
+    const neededFrom = copy?.revision || mark?.revision || 0;
+    const beat = { isFresh, withSettings, settingsTag: this.#settingsTag, mark: mark?.revision ?? 0, neededFrom };
+    const { pulse } = await this.#connection.call({ historyId: history?.id ?? '', beat }, requestTimeoutMs);
+    if (!pulse?.historyId) throw new CairnError('protocol_error', 'expected the answer to a beat, found another');
+    const ancestors = (pulse.ancestors ?? []).map(({ id, lastRevision, nextRevision }) => ({
+      id: id ?? '',
+      lastRevision: lastRevision ?? 0,
+      nextRevision: nextRevision ?? 0,
+    }));
+    return {
+      instant: pulse.instant ?? 0,
+      asOfMs: sentMs - (pulse.ageMs ?? 0),
+      history: { id: pulse.historyId, beganAt: pulse.beganAt ?? 0, ancestors },
+      settingsTag: pulse.settingsTag ?? '',
+      settings: pulse.settings ?? '',
+    };
+  }
+
+  async #take({ history, instant, asOfMs, settings, settingsTag }: Pulse): Promise<void> {
+    const { role, staleness, adoptSettings } = this.#options;
+    if (this.#ending !== null) throw this.#ending;
+    if (history.id !== role.state.history?.id)
+      throw new CairnError('unavailable', 'the source has begun a new history');
+    if (settings !== '') {
+      await adoptSettings(settings, () => this.#isCurrent(role.state));
+      this.#settingsTag = settingsTag;
+    }
+    staleness.heard({ revision: instant, asOfMs });
+  }
+
+  /** Takes the history of a source that is new to this mirror, or stores that the two have diverged. */
+  async #meet(history: History): Promise<void> {
+    const { role, partitions } = this.#options;
+    const own = role.state.history;
+    if (own?.id === history.id) return;
+    if (own === null) return this.#change(() => ({ history }));
+    // An earlier source that was not fenced yet may answer too. Its successor is still to be found.
+    if (own.ancestors.some(({ id }) => id === history.id)) {
+      throw new CairnError('unavailable', `${this.#connection.endpoint} is a former source that is not fenced yet`);
+    }
+    await this.#change(({ generation }) => ({ generation: generation + 1 }));
+    const sealed = await partitions.seal(this.#generation);
+    const highest = Math.max(...sealed.map((partition) => partition.highest));
+    const divergence = whyDiverged(own, history, role.state.mark?.revision ?? 0, highest);
+    if (divergence === null) return this.#change(({ copy }) => ({ history, copy: copy && { ...copy, revision: 0 } }));
+    this.#options.logger.error({ reason: divergence }, 'the mirror has diverged from its source');
+    await this.#change(() => ({ divergence }));
+    throw new CairnError('mirror_refused', divergence);
+  }
+
+  #isCurrent({ role, generation }: MirrorState): boolean {
+    return this.#ending === null && role === 'mirror' && generation === this.#generation;
+  }
+
+  /** Changes members of the state, unless this session or its generation is over. */
+  readonly #change = async (next: (state: MirrorState) => Partial<MirrorState>): Promise<void> => {
+    const stored = await this.#options.role.setting.change((state) => {
+      if (state !== null && this.#isCurrent(state)) return { ...state, ...next(state) };
+      throw this.#ending ?? new CairnError('not_ready', 'the role of this cluster has changed');
+    });
+    this.#generation = stored!.generation;
+  };
+
+  readonly #open = (follow: Parameters<SourceConnection['follow']>[1]): PageQueue => {
+    if (this.#ending !== null) throw this.#ending;
+    return (this.#queue = this.#connection.follow(this.#options.role.state.history!.id, follow));
+  };
+}

@@ -1,0 +1,268 @@
+// The service of a node. Any cluster can become a mirror while it runs, and a standby can become a
+// source, so each call asks for the role. On a source it goes on unchanged. On a mirror a read gets
+// a timestamp of the source, the mark or a new one, and a write goes to the source.
+
+import { compareBytes } from '../base/bytes.js';
+import { CairnError, errorOrThrow } from '../base/errors.js';
+import { xxHash32 } from '../base/hash.js';
+import { without, type KeyRange } from '../base/key-ranges.js';
+import { partitionOf } from '../base/placement.js';
+import type { Revision } from '../base/times.js';
+import type { ClusterContext } from '../cluster/context.js';
+import type { StoredVersion, VersionView } from '../codec/versions.js';
+import { ownCommand, specOf } from '../commands/command-table.js';
+import type { Command, Done } from '../commands/command.js';
+import type { Key } from '../commands/key.js';
+import { ABSENT, BLOCKED } from '../engine/engine.js';
+import type { AnyRequest } from '../json/query/request.js';
+import { isAbsentAt } from '../lsm/record.js';
+import { spaceOf, USER_DATA } from '../lsm/row-key.js';
+import type { QueryOptions } from '../queries/query-options.js';
+import { rangeOf } from '../queries/replica-reads.js';
+import { noMark, type MirrorView } from '../reads/mirror-view.js';
+import { RecordView } from '../reads/record-view.js';
+import type { MultiGetResult, ReadOptions, Scan, ScanOptions, VersionsOptions, VersionsPage } from '../reads/scan.js';
+import type { RoutedService } from '../service/routing/routed-service.js';
+import type { NodeStatus, Readiness, Service } from '../service/service.js';
+import { isInRanges } from '../watch/range-index.js';
+import type { Watch } from '../watch/watch.js';
+import type { WatchOptions } from '../watch/watches.js';
+import type { Forwarding } from './forwarding.js';
+import type { Role } from './role.js';
+import type { Staleness } from './staleness.js';
+
+export interface MirrorServiceOptions extends Pick<ClusterContext, 'host' | 'engine'> {
+  readonly routed: RoutedService;
+  readonly role: Role;
+  readonly mirrorView: MirrorView;
+  readonly staleness: Staleness;
+  readonly forwarding: Forwarding;
+  readonly maxStalenessMs: number;
+}
+
+type Wishes = Pick<ReadOptions, 'consistency' | 'minRevision'>;
+
+/** A timestamp that was chosen here may fall behind the history floor, when a copy ends. */
+const MAX_ATTEMPTS = 3;
+
+export class MirrorService implements Service {
+  readonly nodeId: string;
+  stalenessMs = 0;
+  readonly #options: MirrorServiceOptions;
+  readonly #routed: RoutedService;
+  readonly #role: Role;
+  readonly #found = new RecordView();
+  #triedPartition = 0;
+
+  constructor(options: MirrorServiceOptions) {
+    this.nodeId = options.routed.nodeId;
+    this.#options = options;
+    this.#routed = options.routed;
+    this.#role = options.role;
+  }
+
+  get routing(): RoutedService['routing'] {
+    return this.#routed.routing;
+  }
+
+  get partitionCount(): number {
+    return this.#routed.partitionCount;
+  }
+
+  get found(): VersionView {
+    return this.#role.isSource ? this.#routed.found : this.#found;
+  }
+
+  get triedPartition(): number {
+    return this.#role.isSource ? this.#routed.triedPartition : this.#triedPartition;
+  }
+
+  tryGet(key: Uint8Array, start: number, length: number, isStale?: boolean): 'found' | 'absent' | 'blocked' {
+    if (!this.#role.isSource) return this.#tryAtMark(key, start, length, isStale === true);
+    this.stalenessMs = 0;
+    return this.#routed.tryGet(key, start, length);
+  }
+
+  /** The hot path of an edge. It needs no pin, as it ends within this step. `get` gives the reasons for 'blocked'. */
+  #tryAtMark(key: Uint8Array, start: number, length: number, isStale: boolean): 'found' | 'absent' | 'blocked' {
+    const { host, engine, staleness, maxStalenessMs } = this.#options;
+    const { state, ranges, isKnown } = this.#role;
+    const { mark } = state;
+    const hash = xxHash32(key, start, length);
+    const partition = partitionOf(key, start, length, hash, host.groups.length);
+    this.#triedPartition = partition;
+    if (!isStale || !isKnown || mark === null || !isInRanges(ranges, key, start, length)) return 'blocked';
+    const group = host.groups[partition]!;
+    if (group.appliedIndex < mark.indexes[partition]! || engine.keptFrom > mark.revision) return 'blocked';
+    this.stalenessMs = staleness.ms;
+    if (this.stalenessMs > maxStalenessMs) return 'blocked';
+    const code = engine.lookup(spaceOf(group.replicaId, USER_DATA), key, start, length, hash, mark.revision);
+    if (code === BLOCKED) return 'blocked';
+    const { hit } = engine;
+    if (code === ABSENT || isAbsentAt(hit.bytes, hit.start, mark.revision)) return 'absent';
+    this.#found.set(hit.bytes, hit.start, hit.length, hit.revision);
+    return 'found';
+  }
+
+  get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
+    if (this.#role.isSource) return this.#routed.get(key, atSource(options));
+    return this.multiGet([key.bytes], options).then(({ versions, stalenessMs = 0 }) => {
+      options.onStaleness?.(stalenessMs);
+      return versions[0]!;
+    });
+  }
+
+  versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
+    if (this.#role.isSource) return this.#routed.versions(key, options);
+    return this.#admit(this.#keyRefusal([key.bytes])).then(() => this.#routed.versions(key, options));
+  }
+
+  multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
+    if (this.#role.isSource) return this.#routed.multiGet(keys, atSource(options));
+    // The keys are views that last only for this call.
+    const own = keys.map((key) => Uint8Array.from(key));
+    return this.#read(this.#keyRefusal(own), options.at, options, async (at, stale) => ({
+      ...(await this.#routed.multiGet(own, { ...options, at })),
+      ...stale,
+    }));
+  }
+
+  openScan(options: ScanOptions): Promise<Scan> {
+    if (this.#role.isSource) return this.#routed.openScan(atSource(options));
+    const { startKey, endKey, groups } = options;
+    const own = {
+      ...options,
+      startKey: Uint8Array.from(startKey),
+      endKey: endKey && Uint8Array.from(endKey),
+      ...(groups && { groups: { ...groups, delimiter: Uint8Array.from(groups.delimiter) } }),
+    };
+    return this.#read(this.#rangeRefusal([own]), options.at, options, async (at, stale) =>
+      Object.assign(await this.#routed.openScan({ ...own, at }), stale),
+    );
+  }
+
+  query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array> {
+    if (this.#role.isSource) return this.#routed.query(request, options);
+    const refusal = this.#rangeRefusal([rangeOf(request)]);
+    const hasTimestamp = request.at !== null || (request.kind === 'query' && request.cursor !== null);
+    if (hasTimestamp) return this.#admit(refusal).then(() => this.#routed.query(request, options));
+    return this.#read(refusal, 0, options, (instant, { stalenessMs }) => {
+      if (stalenessMs !== undefined) options.onStaleness?.(stalenessMs);
+      return this.#routed.query(request, { ...options, instant });
+    });
+  }
+
+  async openWatch(options: WatchOptions): Promise<Watch> {
+    if (!this.#role.isSource) await this.#admit(this.#rangeRefusal(options.ranges) ?? this.stalenessRefusal());
+    return this.#routed.openWatch(options);
+  }
+
+  write(command: Command, done: Done): void {
+    if (this.#role.isSource) return this.#routed.write(command, done);
+    if (!this.#role.isKnown) {
+      const own = ownCommand(command);
+      return void this.#role.latest().then(
+        () => this.write(own, done),
+        (error: unknown) => done(new CairnError('unavailable', errorOrThrow(error).message)),
+      );
+    }
+    const keys = specOf(command).keys(command);
+    const refusal = this.#keyRefusal(keys.map(({ bytes }) => bytes)) ?? this.#noMarkRefusal();
+    if (refusal === null) this.#options.forwarding.write(command, done);
+    else queueMicrotask(() => done(refusal));
+  }
+
+  readiness(): Readiness {
+    const readiness = this.#routed.readiness();
+    if (!this.#role.isMirror) return readiness;
+    const { divergence } = this.#role.state;
+    const problem = divergence ?? this.#noMarkRefusal()?.message ?? this.stalenessRefusal()?.message ?? null;
+    const check = { name: 'mirror', ok: problem === null, detail: problem ?? 'has a copy of its source' };
+    return { ready: readiness.ready && check.ok, checks: [...readiness.checks, check] };
+  }
+
+  status(): NodeStatus {
+    const status = this.#routed.status();
+    return this.#role.isMirror ? { ...status, revision: this.#options.mirrorView.revision } : status;
+  }
+
+  /** Why the mark is too old to be read, or null. */
+  stalenessRefusal(): CairnError | null {
+    const { staleness, maxStalenessMs, mirrorView } = this.#options;
+    if (mirrorView.position.mark === null || staleness.ms <= maxStalenessMs) return null;
+    const text = `this mirror may be ${staleness.ms} ms behind its source, and --mirror-max-staleness is ${maxStalenessMs} ms`;
+    return new CairnError('unavailable', text);
+  }
+
+  /** Calls `read` with a timestamp, which is 0 if the cluster has turned out to be a source. */
+  async #read<T>(
+    refusal: CairnError | null,
+    at: Revision,
+    wishes: Wishes,
+    read: (at: Revision, stale: { readonly stalenessMs?: number }) => Promise<T>,
+  ): Promise<T> {
+    const { mirrorView, staleness } = this.#options;
+    await this.#admit(refusal);
+    for (let attempt = 1; ; attempt++) {
+      if (at !== 0 || this.#role.isSource) return read(at, {});
+      try {
+        if (wishes.consistency !== 'stale') return await read(await mirrorView.latest(), {});
+        await this.#reach(wishes.minRevision ?? 0);
+        const tooStale = this.stalenessRefusal();
+        if (tooStale !== null) throw tooStale;
+        return await read(mirrorView.mark.revision, { stalenessMs: staleness.ms });
+      } catch (error) {
+        if (this.#role.isSource && attempt < MAX_ATTEMPTS) continue;
+        const { code, message } = errorOrThrow(error);
+        if (code !== 'history_gone') throw error;
+        if (attempt === MAX_ATTEMPTS) throw new CairnError('unavailable', `${message}; retry`, { cause: error });
+      }
+    }
+  }
+
+  async #reach(minRevision: Revision): Promise<void> {
+    const latest = await this.#options.mirrorView.reach(minRevision);
+    if (latest >= minRevision) return;
+    throw new CairnError('unavailable', `minRevision: the source has not reached ${minRevision}; it is at ${latest}`);
+  }
+
+  async #admit(refusal: CairnError | null): Promise<void> {
+    if (!this.#role.isKnown) await this.#role.latest();
+    const problem = refusal ?? this.#noMarkRefusal();
+    if (problem !== null) throw problem;
+  }
+
+  /** Before its first copy a mirror may not have the source's users either. */
+  #noMarkRefusal(): CairnError | null {
+    return this.#role.isMirror && this.#role.state.mark === null ? noMark() : null;
+  }
+
+  #keyRefusal(keys: readonly Uint8Array[]): CairnError | null {
+    const outside = keys.find((key) => !isInRanges(this.#role.ranges, key, 0, key.length));
+    if (outside === undefined) return null;
+    return this.#notMirrored(`the key ${JSON.stringify(Buffer.from(outside).toString().slice(0, 200))}`);
+  }
+
+  #rangeRefusal(ranges: readonly KeyRange[]): CairnError | null {
+    const isOutside = (range: KeyRange): boolean => !isEmpty(range) && without(range, this.#role.ranges).length > 0;
+    return ranges.some(isOutside) ? this.#notMirrored('a range that has other keys') : null;
+  }
+
+  #notMirrored(found: string): CairnError {
+    const { prefixes } = this.#role.state;
+    const named = prefixes.slice(0, 5).map((prefix) => JSON.stringify(prefix.slice(0, 100)));
+    const list = named.join(', ') + (prefixes.length > named.length ? ', ...' : '');
+    return new CairnError('not_mirrored', `this edge has only the prefixes ${list}, found ${found}; ask its source`);
+  }
+}
+
+/** A source has every revision, but a replica there may not. So it reads linearizably. */
+function atSource<Options extends Wishes>(options: Options): Options {
+  if (options.minRevision === undefined) return options;
+  const { consistency: _, ...linearizable } = options;
+  return linearizable as Options;
+}
+
+function isEmpty({ startKey, endKey }: KeyRange): boolean {
+  return endKey !== null && compareBytes(startKey, endKey) >= 0;
+}

@@ -1,0 +1,180 @@
+// Puts the parts of mirroring together on one node, and starts and stops them as the role changes. A
+// source that nobody follows runs none of them.
+
+import type { Access } from '../access/access.js';
+import { CairnError } from '../base/errors.js';
+import type { MirrorStateName, MirrorStatusJson } from '../base/mirror-json.js';
+import { every, everyWhenIdle } from '../cluster/jobs.js';
+import type { Timer } from '../ports/clock.js';
+import type { HistoryBegin } from '../reads/history-begin.js';
+import { TimestampPins } from '../reads/timestamp-pins.js';
+import type { ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
+import type { RoutedService } from '../service/routing/routed-service.js';
+import type { Watches } from '../watch/watches.js';
+import { Contact } from './contact.js';
+import { Follower } from './follower.js';
+import { Forwarding, noSource } from './forwarding.js';
+import { SourceLink, type MirrorFrom } from './link.js';
+import { MirrorService } from './mirror-service.js';
+import { Partitions, type PartitionsOptions } from './partitions.js';
+import type { Role } from './role.js';
+import { Source } from './source.js';
+import { Staleness } from './staleness.js';
+import type { MirrorState } from './state.js';
+
+export interface MirrorOptions extends PartitionsOptions {
+  readonly role: Role;
+  readonly mirrorFrom?: MirrorFrom | undefined;
+  readonly dataDir: string;
+  readonly access: Access;
+  readonly routed: RoutedService;
+  readonly timestamps: ReadTimestamps;
+  readonly historyBegin: HistoryBegin;
+  readonly watches: Pick<Watches, 'endAll'>;
+}
+
+/** How soon a new leader of the meta group begins to follow. */
+const TICK_MS = 200;
+const NEWS_MS = 250;
+
+export class Mirror {
+  readonly role: Role;
+  readonly service: MirrorService;
+  readonly source: Source;
+  readonly partitions: Partitions;
+  readonly link: SourceLink | null;
+  readonly #options: MirrorOptions;
+  readonly #staleness: Staleness;
+  readonly #contact: Contact;
+  #follower: { readonly term: number; readonly running: Follower } | null = null;
+  #timers: readonly Timer[] = [];
+  #isRunning = false;
+
+  /** Throws `configuration` if `mirrorFrom` does not fit what the cluster has stored. */
+  constructor(options: MirrorOptions) {
+    const { role, mirrorFrom, mirrorView, host, clock, nodeId, access } = options;
+    if (mirrorFrom !== undefined && role.isStored) mustFit(mirrorFrom, role.state, options.dataDir);
+    const staleness = new Staleness(clock);
+    const link = mirrorFrom === undefined ? null : new SourceLink(mirrorFrom, clock, nodeId);
+    const pins = new TimestampPins(options);
+    const allPartitions = host.groups.map(({ partition }) => partition);
+    this.#options = options;
+    this.#staleness = staleness;
+    this.role = role;
+    this.link = link;
+    this.partitions = new Partitions(options);
+    this.#contact = new Contact({ ...options, staleness, follower: () => this.#followerHere() });
+    this.source = new Source({
+      ...options,
+      known: access.known,
+      async takeInstant() {
+        const timestamp = await pins.pin(0, allPartitions);
+        timestamp.release();
+        return timestamp.revision;
+      },
+      // SETTINGS: CopiedSettings.export goes here.
+      exportSettings: async () => ({ tag: '', json: () => '' }),
+    });
+    const forwarding = new Forwarding({ ...options, link });
+    const maxStalenessMs = mirrorFrom?.maxStalenessMs ?? Infinity;
+    this.service = new MirrorService({ ...options, staleness, forwarding, maxStalenessMs });
+    mirrorView.askSource = () => this.#contact.instant();
+    role.onChanged = () => this.#reconcile();
+    this.#reconcile();
+  }
+
+  start(): void {
+    this.#isRunning = true;
+    this.role.start();
+    this.#reconcile();
+  }
+
+  close(): void {
+    this.#isRunning = false;
+    this.role.close();
+    this.#reconcile();
+    this.link?.close();
+  }
+
+  status(): MirrorStatusJson {
+    const { host, mirrorFrom } = this.#options;
+    const { isStandby, prefixes, mark, divergence } = this.role.state;
+    if (!this.role.isMirror) return { role: 'source', revision: host.now() };
+    const error = divergence ?? this.#contact.error;
+    return {
+      role: isStandby ? 'standby' : 'edge',
+      state: this.#stateName(),
+      revision: mark?.revision ?? 0,
+      ...(mark !== null && { stalenessMs: this.#staleness.ms }),
+      ...(isStandby ? mirrorFrom && { name: mirrorFrom.standby } : { prefixes }),
+      ...(error !== null && { error }),
+    };
+  }
+
+  /** On a mirror, returns the refusal of a change that only the source can make. `what` names it. */
+  changeRefusal(what: string): CairnError | null {
+    if (this.role.isSource) return null;
+    if (!this.role.isMirror) return new CairnError('unavailable', 'this node has just started; retry');
+    return new CairnError('read_only', `this cluster is a mirror, so ${what} must go to its source`);
+  }
+
+  #stateName(): MirrorStateName {
+    const { divergence, copy, mark } = this.role.state;
+    if (divergence !== null) return 'diverged';
+    if (this.#contact.error !== null) return 'offline';
+    return copy !== null || mark === null ? 'copying' : 'following';
+  }
+
+  #followerHere(): Follower | string {
+    this.#reconcileFollower();
+    if (this.#follower !== null) return this.#follower.running;
+    if (this.role.state.divergence !== null) return this.role.state.divergence;
+    if (this.link === null) return noSource().message;
+    throw new CairnError('not_ready', 'the role of this cluster is changing; retry');
+  }
+
+  #reconcile(): void {
+    const { clock, mirrorView, watches } = this.#options;
+    this.#staleness.marked(mirrorView.position.isOn ? this.role.state.mark : null);
+    this.#reconcileFollower();
+    const isTicking = this.#isRunning && this.role.isMirror;
+    if (isTicking === this.#timers.length > 0) return;
+    for (const timer of this.#timers) timer.cancel();
+    const tick = (): void => {
+      this.#reconcileFollower();
+      const tooStale = this.service.stalenessRefusal();
+      if (tooStale !== null) watches.endAll(tooStale);
+    };
+    const refresh = (): Promise<void> => this.#contact.refresh();
+    this.#timers = isTicking ? [every(clock, TICK_MS, tick), everyWhenIdle(this.#options, NEWS_MS, refresh)] : [];
+  }
+
+  #reconcileFollower(): void {
+    const { meta } = this.#options.host;
+    const { role, link, partitions } = this;
+    const { epoch, divergence } = role.state;
+    const isWanted = this.#isRunning && role.isMirror && epoch > 0 && divergence === null && meta.isServing;
+    if (this.#follower !== null && (!isWanted || this.#follower.term !== meta.raft.term)) {
+      this.#follower.running.stop();
+      this.#follower = null;
+    }
+    if (!isWanted || link === null || this.#follower !== null) return;
+    // SETTINGS: CopiedSettings.adopt goes here.
+    const adoptSettings = async (): Promise<void> => {};
+    const running = new Follower({ ...this.#options, link, partitions, staleness: this.#staleness, adoptSettings });
+    this.#follower = { term: meta.raft.term, running };
+  }
+}
+
+function mustFit({ prefixes, standby }: MirrorFrom, state: MirrorState, dataDir: string): void {
+  const wrong = (text: string): CairnError => new CairnError('configuration', `${dataDir} ${text}`);
+  const list = (all: readonly string[]): string => JSON.stringify([...new Set(all)].sort((a, b) => (a < b ? -1 : 1)));
+  if (standby === '' && state.role === 'source') {
+    throw wrong('belongs to a cluster that is no mirror. An edge needs an empty --data-dir');
+  }
+  if (standby === '' && state.isStandby) throw wrong('belongs to a standby: start it with --standby');
+  if (standby !== '' && !state.isStandby) throw wrong("belongs to an edge, which can't become a standby");
+  if (list(prefixes) === list(state.prefixes)) return;
+  const remedy = 'Other prefixes need an empty --data-dir';
+  throw wrong(`follows the prefixes ${list(state.prefixes)}, found --mirror-prefix ${list(prefixes)}. ${remedy}`);
+}

@@ -1,0 +1,76 @@
+// The source's end of a stream: it turns a watch into pages of rows. Records go as they are stored,
+// because an expiry in milliseconds would be rounded. Keys that expire by themselves are left out: the
+// mirror finds them by its own expiry rows.
+
+import type { Revision } from '../base/times.js';
+import { keyOf, type Change } from '../watch/change.js';
+import type { Watch } from '../watch/watch.js';
+import type { Page } from './page-queue.js';
+import { NO_ROWS, RowList } from './row-list.js';
+
+const PAGE_BYTES = 256 << 10;
+const PAGE_KEYS = 4000;
+
+export class PageSource {
+  readonly #watch: Watch;
+  readonly #valuesAbove: Revision;
+  #isCopying: boolean;
+  /** The changes of the last event that no page has taken yet. */
+  #changes: readonly Change[] = [];
+  #next = 0;
+
+  /** `valuesAbove` is null without a copy. Otherwise the mirror has the values up to that revision. */
+  constructor(watch: Watch, valuesAbove: Revision | null) {
+    this.#watch = watch;
+    this.#isCopying = valuesAbove !== null;
+    this.#valuesAbove = valuesAbove ?? 0;
+  }
+
+  /** Waits for the next page. Null after `close`. Rejects as `Watch.next` does. */
+  async next(): Promise<Page | null> {
+    if (this.#isCopying) return this.#copyPage();
+    while (this.#next === this.#changes.length) {
+      const event = await this.#watch.next();
+      if (event === null) return null;
+      if (event.kind === 'progress') return { kind: 'changes', rows: NO_ROWS, revision: event.revision };
+      if (event.kind === 'changes') [this.#changes, this.#next] = [event.changes, 0];
+    }
+    return this.#changesPage();
+  }
+
+  /** The mirror waits for this revision, so it hears at once when everything up to there was sent. */
+  hurry(revision: Revision): void {
+    this.#watch.hurry(revision);
+  }
+
+  close(): void {
+    this.#watch.close();
+  }
+
+  async #copyPage(): Promise<Page | null> {
+    const { state, from } = this.#watch;
+    const rows = new RowList();
+    await state?.read(PAGE_KEYS, PAGE_BYTES, ({ key, keyStart, keyLength, bytes, start, length, revision }) => {
+      const record = revision > this.#valuesAbove ? bytes.subarray(start, start + length) : NO_ROWS;
+      rows.add(key.subarray(keyStart, keyStart + keyLength), revision, record);
+    });
+    // A closed scan calls itself done.
+    if (this.#watch.isClosed) return this.#watch.next().then(() => null);
+    this.#isCopying = state !== null && !state.done;
+    return { kind: this.#isCopying ? 'copy' : 'copy-end', rows: rows.bytes, revision: from };
+  }
+
+  #changesPage(): Page {
+    const changes = this.#changes;
+    const rows = new RowList();
+    while (this.#next < changes.length && rows.length < PAGE_BYTES) {
+      const change = changes[this.#next++]!;
+      const { bytes, recordStart, recordLength, revision, place } = change;
+      if (place === null) rows.add(keyOf(change), revision, bytes.subarray(recordStart, recordStart + recordLength));
+    }
+    const following = changes[this.#next];
+    if (following === undefined) [this.#changes, this.#next] = [[], 0];
+    const revision = following === undefined ? this.#watch.deliveredRevision : following.revision - 1;
+    return { kind: 'changes', rows: rows.bytes, revision };
+  }
+}

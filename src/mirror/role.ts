@@ -1,0 +1,127 @@
+// Whether this cluster is a source or a mirror, as this node knows it, and what follows from that for
+// the layers below: a mirror takes no writes, reads at its mark, and keeps the history around it.
+
+import { CairnError, errorOrThrow } from '../base/errors.js';
+import type { KeyRange } from '../base/key-ranges.js';
+import { REVISIONS_PER_MS, type Revision } from '../base/times.js';
+import type { ClusterContext } from '../cluster/context.js';
+import type { NodeIdentity } from '../cluster/members/node-identity.js';
+import { isSettingInTail, type Setting, type Settings } from '../cluster/settings.js';
+import { sleep } from '../ports/backoff.js';
+import type { MirrorView } from '../reads/mirror-view.js';
+import type { Writer } from '../writes/writer.js';
+import { MIRROR_STATE, rangesOf, SOURCE, type MirrorState } from './state.js';
+
+export interface RoleOptions extends ClusterContext {
+  readonly settings: Settings;
+  readonly identity: Pick<NodeIdentity, 'mirror' | 'members'>;
+  readonly mirrorView: MirrorView;
+  readonly writer: Pick<Writer, 'readOnly'>;
+  readonly historyWindowMs: number;
+  /** The node has joined its cluster, and may not have received the settings yet. */
+  readonly lacksSettings: () => boolean;
+}
+
+const RETRY_MS = 100;
+/** Callers repeat a write after this code. It may have come from a node that knows of a promotion already. */
+const NO_WRITES = new CairnError('not_ready', 'this cluster is a mirror, and stores only the changes of its source');
+
+export class Role {
+  state: MirrorState;
+  /** The keys that the mirror follows. */
+  ranges: readonly KeyRange[];
+  /** False after a start, while the log has a change of the role that may or may not be committed. */
+  isKnown = true;
+  /** The cluster is known to be a source. Each request reads this. */
+  isSource = false;
+  /** Is called after each change of the state. */
+  onChanged: () => void = () => {};
+  readonly #options: RoleOptions;
+  #setting: Setting<MirrorState> | null = null;
+  #isClosed = false;
+
+  private constructor(options: RoleOptions) {
+    const { mirror } = options.identity;
+    this.#options = options;
+    this.state = mirror === undefined ? SOURCE : { ...SOURCE, ...mirror, role: 'mirror' };
+    this.ranges = rangesOf(this.state.prefixes);
+  }
+
+  static async open(options: RoleOptions): Promise<Role> {
+    const role = new Role(options);
+    const { meta } = options.host;
+    const setting = await options.settings.open(MIRROR_STATE, (state) => role.#take(state));
+    role.#setting = setting;
+    // A damaged log must not stop the writes of a cluster that has never had a mirror.
+    role.isKnown = !isSettingInTail(meta, MIRROR_STATE) || (meta.raft.repairing && setting.current === null);
+    role.#take(role.state);
+    return role;
+  }
+
+  /** A founder stores that it is a mirror, so that nodes that join learn it. */
+  start(): void {
+    if (!this.isKnown || (this.isMirror && this.state.epoch === 0)) void this.#settle();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  get isMirror(): boolean {
+    return this.state.role === 'mirror';
+  }
+
+  /** False on a node that has joined, and has not received the setting. */
+  get isStored(): boolean {
+    return this.state.epoch > 0 || this.#options.identity.members.length > 0;
+  }
+
+  get setting(): Setting<MirrorState> {
+    return this.#setting!;
+  }
+
+  /** Compactions must keep what is visible from this revision on. */
+  get heldFrom(): Revision {
+    const { lacksSettings, historyWindowMs } = this.#options;
+    if (!this.isKnown || lacksSettings()) return 0;
+    return this.isMirror ? (this.state.mark?.revision ?? 0) - historyWindowMs * REVISIONS_PER_MS : Infinity;
+  }
+
+  /** Reads the state linearizably. Rejects with `unavailable` while the meta group has no leader. */
+  async latest(): Promise<MirrorState> {
+    await this.setting.read();
+    if (!this.isKnown) {
+      this.isKnown = true;
+      this.#take(this.state);
+    }
+    return this.state;
+  }
+
+  async #settle(): Promise<void> {
+    while (!this.#isClosed) {
+      try {
+        const state = await this.latest();
+        if (state.role === 'mirror' && state.epoch === 0)
+          await this.setting.update((stored) => (stored ? null : state));
+        return;
+      } catch (error) {
+        errorOrThrow(error);
+      }
+      await sleep(this.#options.clock, RETRY_MS);
+    }
+  }
+
+  #take(state: MirrorState): void {
+    const { writer, engine, mirrorView } = this.#options;
+    const { role, prefixes, mark, copy, historyFrom, history } = state;
+    if (prefixes.join('\0') !== this.state.prefixes.join('\0')) this.ranges = rangesOf(prefixes);
+    this.state = state;
+    const isOn = role === 'mirror';
+    this.isSource = !isOn && this.isKnown;
+    writer.readOnly = this.isSource ? null : NO_WRITES;
+    if (historyFrom > engine.historyFloor) engine.raiseHistoryFloor(historyFrom);
+    const beganAt = history?.beganAt ?? null;
+    mirrorView.move({ isOn, mark: isOn ? mark : null, isCopying: isOn && copy !== null, historyFrom, beganAt });
+    this.onChanged();
+  }
+}

@@ -1,0 +1,17 @@
+// A mirror meets a source with another history after a promotion, or when the source was built again.
+// It may go on only if all that it has is also part of that history.
+
+import type { Revision } from '../base/times.js';
+import type { History } from './state.js';
+
+/** Returns null if the mirror can follow `found`. `highest` is the highest revision of its rows. */
+export function whyDiverged(own: History, found: History, mark: Revision, highest: Revision): string | null {
+  const remedy = 'This mirror keeps its data. To follow that source, start it with an empty data directory';
+  const ancestor = found.ancestors.find(({ id }) => id === own.id);
+  if (ancestor === undefined) {
+    return `expected a source with history ${own.id}, found ${found.id}: it is another cluster, or was built again. ${remedy}`;
+  }
+  if (highest <= ancestor.lastRevision && mark < ancestor.nextRevision) return null;
+  const position = Math.max(highest, mark);
+  return `the source was promoted at revision ${ancestor.lastRevision}, and this mirror is at ${position}. ${remedy}`;
+}
