@@ -90,6 +90,31 @@ tests:
           - { labels: '{alertname="CairnFeedPaused",feed="gone"}', value: 1 }
           - { labels: '{alertname="CairnFeedLost",feed="lost"}', value: 1 }
 
+  # A short outage, a first copy, and the old lag at a node of the source that is cut off fire nothing.
+  - interval: 15s
+    input_series:
+      - { series: 'cairn_mirror_lag_seconds{instance="fine"}', values: '1x80' }
+      - { series: 'cairn_mirror_state{instance="fine",state="offline"}', values: '0x80' }
+      - { series: 'cairn_mirror_state{instance="fine",state="diverged"}', values: '0x80' }
+      - { series: 'cairn_mirror_lag_seconds{instance="blip"}', values: '1x20 0+15x12 1x46' }
+      - { series: 'cairn_mirror_state{instance="blip",state="offline"}', values: '0x20 1x12 0x46' }
+      - { series: 'cairn_mirror_state{instance="new",state="copying"}', values: '1x80' }
+      - { series: 'cairn_mirror_lag_seconds{instance="slow"}', values: '0+10x80' }
+      - { series: 'cairn_mirror_state{instance="restarted",state="offline"}', values: '1x80' }
+      - { series: 'cairn_mirror_lag_seconds{instance="apart"}', values: '0+15x80' }
+      - { series: 'cairn_mirror_state{instance="apart",state="diverged"}', values: '1x80' }
+      - { series: 'cairn_standby_lag_seconds{instance="n1",cluster_id="c1",standby="near"}', values: '1x80' }
+      - { series: 'cairn_standby_lag_seconds{instance="n2",cluster_id="c1",standby="near"}', values: '0+15x80' }
+      - { series: 'cairn_standby_lag_seconds{instance="n1",cluster_id="c1",standby="gone"}', values: '0+15x80' }
+    promql_expr_test:
+      - expr: count by (alertname, instance, standby) (count_over_time(ALERTS{alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="CairnMirrorBehind",instance="slow"}', value: 1 }
+          - { labels: '{alertname="CairnMirrorBehind",instance="restarted"}', value: 1 }
+          - { labels: '{alertname="CairnMirrorDiverged",instance="apart"}', value: 1 }
+          - { labels: '{alertname="CairnStandbyBehind",standby="gone"}', value: 1 }
+
   # A plugin that ends once, and a trigger whose old checkpoint is that of a node that is cut off, fire nothing.
   - interval: 15s
     input_series:

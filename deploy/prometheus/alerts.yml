@@ -170,6 +170,32 @@ groups:
         annotations:
           summary: 'The sink of the feed {{ $labels.feed }} of cluster {{ $labels.cluster_id }} lacks changes whose history is gone. The feed delivers nothing until it is resumed.'
 
+      # Each node answers stale reads by itself, and edges may share a cluster id, so these go by instance.
+      # A first copy has no lag yet. A mirror that has started offline may not know its lag.
+      - alert: CairnMirrorBehind
+        expr: |
+          max by (instance) (cairn_mirror_lag_seconds > 60 or cairn_mirror_state{state="offline"} == 1)
+            unless on (instance) cairn_mirror_state{state="diverged"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is more than a minute behind its source, or does not reach it. `cairn mirror status` says why.'
+
+      - alert: CairnMirrorDiverged
+        expr: max by (instance) (cairn_mirror_state{state="diverged"}) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} has another history than its source, and no longer follows it. Start it with an empty data directory.'
+
+      # A node of the source that is cut off has an old revision of the standby, so the lowest lag counts.
+      - alert: CairnStandbyBehind
+        expr: min by (cluster_id, standby) (cairn_standby_lag_seconds) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The standby {{ $labels.standby }} of cluster {{ $labels.cluster_id }} is {{ $value | humanizeDuration }} behind. A forced promotion would lose the writes of that time.'
+
       # The pause between starts grows to 30 s, and a plugin that fails at once is `running` for moments. So its
       # restarts count too.
       - alert: CairnPluginFailing

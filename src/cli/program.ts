@@ -176,6 +176,11 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/admin/node-command.js')).defineNode,
   },
   {
+    usage: 'mirror',
+    summary: 'show the state and lag of an edge or a standby',
+    load: async () => (await import('./commands/mirror/mirror-command.js')).defineMirror,
+  },
+  {
     usage: 'cert',
     summary: 'make keys and certificates for nodes with TLS',
     load: async () => (await import('./commands/admin/cert-command.js')).defineCert,

@@ -1,10 +1,12 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { AccessView } from './access/access-view.js';
+import { beganOffline, followMirror } from './api/mirror.js';
 import { ApiError, isLoginNeeded } from './api/request.js';
 import { BackupsView } from './backups/backups-view.js';
 import { clusterError, currentCluster, followCluster, currentHealth } from './cluster/current-cluster.js';
 import { ClusterView } from './cluster/cluster-view.js';
+import { MirrorLink } from './cluster/mirror-state.js';
 import { DataView } from './data/data-view.js';
 import { hasDrafts } from './data/open-key.js';
 import { FeedsView } from './feeds/feeds-view.js';
@@ -62,6 +64,7 @@ export function App(): JSX.Element {
     });
   }, []);
   useEffect(() => (isOut ? undefined : followCluster()), [isOut, view]);
+  useEffect(() => (isOut ? undefined : followMirror()), [isOut, view]);
   useEffect(() => (needsSchemas ? followSchemas() : undefined), [needsSchemas, view]);
   useEffect(() => {
     const views = Object.fromEntries(VIEW_NAMES.map((next) => [VIEWS[next].shortcut, () => go({ view: next })]));
@@ -78,7 +81,7 @@ export function App(): JSX.Element {
       ) : (
         <div class="app">
           <Header onHelp={() => setHelp(true)} />
-          <Page />
+          <Page key={beganOffline.value} />
         </div>
       )}
       {isHelp && <ShortcutsDialog onClose={() => setHelp(false)} />}
@@ -106,6 +109,7 @@ function Header({ onHelp }: { readonly onHelp: () => void }): JSX.Element {
         ))}
       </nav>
       {view !== 'cluster' && <HealthLink />}
+      {view !== 'cluster' && <MirrorLink />}
       <span class="spacer" />
       <Button
         kind="quiet"

@@ -5,7 +5,7 @@ import { Button } from './parts/button.js';
 import { Field } from './parts/fields.js';
 import { Logo } from './parts/icons.js';
 import { Failure } from './parts/states.js';
-import { loadSession, logIn, session } from './state/session.js';
+import { loadSession, logIn, logInWithToken, session } from './state/session.js';
 import { useSubmit } from './state/use-submit.js';
 
 /** Somebody may have turned authentication on meanwhile. Then the login comes back by itself. */
@@ -18,22 +18,40 @@ async function goBack(): Promise<void> {
 export function Login(): JSX.Element {
   const [user, setUser] = useState('');
   const [password, setPassword] = useState('');
-  const { isBusy, error, onSubmit } = useSubmit(() => logIn(user, password));
+  /** Null: the form asks for a user and a password. */
+  const [token, setToken] = useState<string | null>(null);
+  const { isBusy, error, onSubmit } = useSubmit(() =>
+    token === null ? logIn(user, password) : logInWithToken(token.trim()),
+  );
   return (
     <main class="login">
       <form onSubmit={onSubmit}>
         <Logo />
         <h1>Log in to Cairn</h1>
         <p class="note">{location.host}</p>
-        <Field label="User" autocomplete="username" value={user} onInput={setUser} requiredAs="username" isFirst />
-        <Field
-          label="Password"
-          type="password"
-          autocomplete="current-password"
-          value={password}
-          onInput={setPassword}
-          requiredAs="password"
-        />
+        {token !== null ? (
+          <Field
+            key="token"
+            label="Token"
+            type="password"
+            value={token}
+            onInput={setToken}
+            requiredAs="token"
+            isFirst
+          />
+        ) : (
+          <>
+            <Field label="User" autocomplete="username" value={user} onInput={setUser} requiredAs="username" isFirst />
+            <Field
+              label="Password"
+              type="password"
+              autocomplete="current-password"
+              value={password}
+              onInput={setPassword}
+              requiredAs="password"
+            />
+          </>
+        )}
         {error !== null && <Failure error={error} isSmall />}
         <Button type="submit" kind="primary" isBusy={isBusy}>
           Log in
@@ -41,6 +59,9 @@ export function Login(): JSX.Element {
         <p class="note">
           An administrator makes users in the console, or with <code>cairn user set</code>.
         </p>
+        <button type="button" class="link" onClick={() => setToken(token === null ? '' : null)}>
+          {token === null ? 'Use a token, as on an edge' : 'Use a password'}
+        </button>
         {session.value?.required === false && (
           <button type="button" class="link" onClick={() => void goBack()}>
             Go back without logging in

@@ -34,6 +34,7 @@ import {
   observeWatches,
 } from '../observability/cluster-metrics.js';
 import { observeFeeds } from '../observability/feed-metrics.js';
+import { observeMirror } from '../observability/mirror-metrics.js';
 import { LeaderMonitor } from './leader-monitor.js';
 import type { Node } from './node.js';
 import type { Plugins } from './plugins/plugins.js';
@@ -176,6 +177,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
       settings: node.settings,
       backups: node.backups,
       feeds: node.feeds,
+      mirror: node.mirror,
       accessCalls: {
         access,
         logins,
@@ -279,6 +281,7 @@ function observe(node: Node, options: ClientOptions): void {
   observeIndexes(metrics, node.indexes);
   if (node.backups !== null) observeBackup(metrics, node.identity.clusterId, node.backups);
   if (node.feeds !== null) observeFeeds(metrics, node.identity.clusterId, node.feeds);
+  observeMirror(metrics, node.identity.clusterId, () => node.mirror.status());
   observePlugins(metrics, node.identity.clusterId, options.plugins ?? null);
   metrics.observeNode({ node, loopDelay });
   observeGroups(metrics, node.host.groups);

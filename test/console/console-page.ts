@@ -143,7 +143,15 @@ async function newPage(t: TestContext, origin: string, options?: BrowserContextO
 
 async function openPage(t: TestContext, cluster: Cluster, options: ConsolePageOptions): Promise<ConsolePage> {
   const origin = `http://${cluster.host}:${cluster.servers.get('n1')!.managementPort}`;
+  return { ...(await openConsoleAt(t, origin, options)), cluster };
+}
 
+/** Opens the console of a node that the test has started itself. */
+export async function openConsoleAt(
+  t: TestContext,
+  origin: string,
+  options: ConsolePageOptions = {},
+): Promise<Omit<ConsolePage, 'cluster'>> {
   const page = await newPage(t, origin, options.browser);
   const problems: string[] = [];
   const expected: RegExp[] = [];
@@ -163,7 +171,7 @@ async function openPage(t: TestContext, cluster: Cluster, options: ConsolePageOp
     assert.deepEqual(unexpected, [], 'the page has no problems');
   });
   await page.goto(`${origin}/${options.view ?? ''}`);
-  return { page, cluster, origin, problems, expected, accessibilityFindings: () => accessibilityFindings(page) };
+  return { page, origin, problems, expected, accessibilityFindings: () => accessibilityFindings(page) };
 }
 
 function isRefusedCall(message: ConsoleMessage): boolean {

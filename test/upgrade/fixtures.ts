@@ -10,6 +10,7 @@ import { startReceiver } from '../platform/sinks/receiver.js';
 import { projectRoot } from '../tidy/source-tree.js';
 import { buildOf, TODAY, type Build } from './builds.js';
 import { checkBackup, checkData } from './check-data.js';
+import { checkEdge, hasEdge } from './edge.js';
 import { keyFlags, segmentText } from './encryption.js';
 import { checkFeed } from './feeds.js';
 import { Nodes, nodesOf } from './nodes.js';
@@ -52,6 +53,7 @@ export async function checkFixture(t: TestContext, name: string): Promise<void> 
     const { zones } = await nodes.ask<{ zones: { leaderZone: string } }>('management', 'GET', '/cluster');
     assert.equal(zones.leaderZone, 'a');
   }
+  if (hasEdge(nodes.folder)) await checkEdge(nodes, written.state);
   const restored = await nodesOf(t, ['n1']);
   restored.clockShiftMs = nodes.clockShiftMs;
   await checkBackup(restored, join(nodes.folder, 'backup'), written);

@@ -9,6 +9,7 @@ import type { BatchOperation, CairnClient } from '../../src/client/index.js';
 import { until, valueOf } from '../integration/data-directory.js';
 import { backUpTo, startBackup } from './backups.js';
 import { clientUrl, type Build } from './builds.js';
+import { writeEdge } from './edge.js';
 import { FIXTURE_KEY_NAME, keyFlags, writeKeyFile } from './encryption.js';
 import { writeFeed } from './feeds.js';
 import { writeIndexes } from './indexes.js';
@@ -103,6 +104,7 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
 
   await writeChanges(nodes, client, 'log:');
   if (hasIndexes) await writeIndexes(nodes, client, 'log:');
+  if (hasFeed && featuresOf(build.version).has('mirrors')) await writeEdge(nodes, build);
   const held = await holdLocks(nodes, build);
   const schemas = await nodes.ask('http', 'GET', '/schemas');
   const answered = [...answeredOf('table:'), ...answeredOf('log:')];

@@ -25,8 +25,10 @@ import { FEEDS } from './management/feeds.js';
 import { HEALTH } from './management/health.js';
 import { RECENT_HISTORY } from './management/history.js';
 import { LEADER_ZONE } from './management/leader-zone.js';
+import { MIRROR_STATUS } from './management/mirror-status.js';
 import { ROLES } from './management/roles.js';
 import { SETTINGS } from './management/settings.js';
+import { TOKEN_COOKIE } from './management/token-cookie.js';
 import { TOKENS } from './management/tokens.js';
 import { USERS } from './management/users.js';
 import { MIRROR } from './mirror.js';
@@ -74,12 +76,14 @@ const OPERATIONS = {
   rights: RIGHTS,
   login: LOGIN,
   auth: AUTH,
+  tokenCookie: TOKEN_COOKIE,
   users: USERS,
   roles: ROLES,
   tokens: TOKENS,
   console: CONSOLE,
   backup: BACKUP,
   feeds: FEEDS,
+  mirrorStatus: MIRROR_STATUS,
   settings: SETTINGS,
   ports: PORTS,
   health: HEALTH,

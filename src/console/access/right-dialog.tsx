@@ -7,7 +7,16 @@ import { Dialog } from '../parts/dialog.js';
 import { Field, Select } from '../parts/fields.js';
 import { describedError } from '../parts/states.js';
 
-const RIGHTS = { read: 'read', write: 'write', metrics: 'metrics', backup: 'backup', feeds: 'feeds', admin: 'admin' };
+const RIGHTS = {
+  read: 'read',
+  write: 'write',
+  metrics: 'metrics',
+  backup: 'backup',
+  feeds: 'feeds',
+  mirror: 'mirror',
+  standby: 'standby',
+  admin: 'admin',
+};
 const SCOPES = { key: 'One key', prefix: 'All keys with a prefix' };
 const TYPING_MS = 200;
 

@@ -32,7 +32,9 @@ const CLUSTER_RIGHTS: readonly (readonly [ClusterRight, string])[] = [
   ['metrics', 'metrics and the status of the cluster'],
   ['backup', 'start and stop backups, which have all keys'],
   ['feeds', 'see all feeds, and create feeds of readable keys'],
-  ['admin', 'users, roles, schemas, nodes, and the three above'],
+  ['mirror', 'follow readable keys as an edge'],
+  ['standby', 'copy password hashes as a standby, and fence this cluster'],
+  ['admin', 'users, roles, schemas, nodes, and all of the above'],
 ];
 
 export function RoleDialog({ role, blocked, onSaved, onClose }: RoleDialogProps): JSX.Element {

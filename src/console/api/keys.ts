@@ -1,5 +1,6 @@
 import { elements, exactText, members } from '../json/text.js';
 import { notePresent } from './instants.js';
+import { consistency } from './mirror.js';
 import { ApiError, query, request, requestJson } from './request.js';
 
 /** A value as the node stores it. */
@@ -70,6 +71,11 @@ function isDots(key: string): boolean {
   return key === '.' || key === '..';
 }
 
+/** The query of a read of keys. It is a stale read where no other would be answered. */
+export function readQuery(parameters: Parameters<typeof query>[0]): string {
+  return query({ ...parameters, consistency: consistency() });
+}
+
 /** Null: there is no such key. */
 export async function readKey(key: string, at?: number, signal?: AbortSignal): Promise<Stored | null> {
   if (isDots(key)) {
@@ -77,7 +83,11 @@ export async function readKey(key: string, at?: number, signal?: AbortSignal): P
   }
   let response: Response;
   try {
-    response = await request('GET', keyPath(key) + query({ raw: true, at }), signal === undefined ? {} : { signal });
+    response = await request(
+      'GET',
+      keyPath(key) + readQuery({ raw: true, at }),
+      signal === undefined ? {} : { signal },
+    );
   } catch (error) {
     if (error instanceof ApiError && error.code === 'key_not_found') return null;
     throw error;
@@ -95,7 +105,7 @@ export async function readKey(key: string, at?: number, signal?: AbortSignal): P
 }
 
 export async function readBytes(key: string, at: number): Promise<Blob> {
-  return (await request('GET', keyPath(key) + query({ raw: true, at }))).blob();
+  return (await request('GET', keyPath(key) + readQuery({ raw: true, at }))).blob();
 }
 
 export async function writeKey(key: string, value: string | Blob, options: PutOptions = {}): Promise<number> {
@@ -146,7 +156,7 @@ export interface HistoryBegin {
 export async function historyBegin(target: WatchTarget, signal: AbortSignal): Promise<HistoryBegin> {
   const range = 'key' in target ? { startKey: target.key, endKey: `${target.key}\0` } : target;
   try {
-    await request('GET', `${KEYS}range${query({ ...range, limit: 1, keysOnly: true, at: 2 })}`, { signal });
+    await request('GET', `${KEYS}range${readQuery({ ...range, limit: 1, keysOnly: true, at: 2 })}`, { signal });
     return { revision: 1, isOfStore: true };
   } catch (error) {
     const { minRevision, storeBegin } = error instanceof ApiError ? error.details : {};
@@ -156,7 +166,7 @@ export async function historyBegin(target: WatchTarget, signal: AbortSignal): Pr
 }
 
 export async function readRange(options: RangeOptions, signal?: AbortSignal): Promise<KeyPage> {
-  const path = `${KEYS}range${query({ ...options })}`;
+  const path = `${KEYS}range${readQuery({ ...options })}`;
   const text = await (await request('GET', path, signal === undefined ? {} : { signal })).text();
   const answer = members(text);
   const cursor = answer.get('cursor');
@@ -201,7 +211,7 @@ function beginningOf(base64: string): string {
 }
 
 export async function countKeys(prefix: string, at: number | undefined, signal: AbortSignal): Promise<number> {
-  const path = `${KEYS}range${query({ prefix, at, count: true })}`;
+  const path = `${KEYS}range${readQuery({ prefix, at, count: true })}`;
   return (await requestJson<{ count: number }>('GET', path, { signal })).count;
 }
 

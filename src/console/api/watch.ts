@@ -6,8 +6,8 @@ export interface Change {
   readonly item: ListedKey;
 }
 
-/** `forbidden`: the user may not read all of these keys. */
-export type WatchState = 'connecting' | 'live' | 'forbidden';
+/** `forbidden`: the user may not read all of these keys. `elsewhere`: this edge does not have them all. */
+export type WatchState = 'connecting' | 'live' | 'forbidden' | 'elsewhere';
 
 export interface Watcher {
   readonly onChange: (change: Change) => void;
@@ -95,6 +95,7 @@ export function watchKeys(target: WatchTarget, options: WatchOptions, watcher: W
   };
   const refused = (status: number | null): void => {
     if (status === 403) return reopenIn(FORBIDDEN_RETRY_MS, 'forbidden');
+    if (status === 421) return reopenIn(FORBIDDEN_RETRY_MS, 'elsewhere');
     // The usual reason is that the history after `since` is gone.
     if (since !== undefined && ++refusals > 1) {
       since = undefined;

@@ -14,6 +14,7 @@ import { BackupState } from './backup-state.js';
 import { clusterError, currentCluster, currentHealth, readClusterAgain } from './current-cluster.js';
 import { EncryptionTable } from './encryption-table.js';
 import { LastHour } from './last-hour.js';
+import { MirrorState } from './mirror-state.js';
 import { NodeTable } from './node-table.js';
 import { PartitionMap } from './partition-map.js';
 import { SlowRequests } from './slow-requests.js';
@@ -49,6 +50,7 @@ export function ClusterView(): JSX.Element {
         </Button>
       </PageHead>
       <UpgradeReminder state={state} />
+      <MirrorState />
       {state.zones !== null && <ZoneTable zones={state.zones} />}
       <NodeTable state={state} />
       {state.encryption !== null && <EncryptionTable progress={state.encryption} nodes={state.nodes} />}

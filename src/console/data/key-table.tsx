@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
 import { timeOf } from '../api/instants.js';
 import { readRange, type ListedKey } from '../api/keys.js';
+import { isMirrored } from '../api/mirror.js';
 import { Button } from '../parts/button.js';
 import { Empty, Failure, Loading } from '../parts/states.js';
 import { ago, roughly, visible } from '../parts/text.js';
@@ -101,6 +102,13 @@ export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }:
       .finally(() => (isLoadingMore.current = false));
   }, [prefix, at, cursor]);
 
+  if (!isMirrored(prefix)) {
+    return (
+      <Empty icon="key" title="This edge has a part of the keys">
+        <p>The tree shows it. The console of the source has all keys.</p>
+      </Empty>
+    );
+  }
   if (prefix === '' && readable.value !== null) {
     return (
       <Empty icon="lock" title="You may read a part of the keys">

@@ -96,6 +96,10 @@ export function Tail({ prefix }: { readonly prefix: string }): JSX.Element {
         <Empty icon="lock" title="You may not read all of these keys">
           <p>Open a group in the tree to follow its changes.</p>
         </Empty>
+      ) : state === 'elsewhere' ? (
+        <Empty icon="key" title="This edge has a part of the keys">
+          <p>Open a group in the tree to follow its changes.</p>
+        </Empty>
       ) : rows.length === 0 ? (
         <Empty icon="pulse" title="Waiting for changes">
           <p>Every write, delete and expiry of these keys appears here at once.</p>

@@ -1,8 +1,9 @@
 import { computed, effect, signal, untracked } from '@preact/signals';
 import { countKeys } from '../api/keys.js';
+import { beganOffline, isMirrored } from '../api/mirror.js';
 import { route } from '../state/address.js';
 import { readable, session } from '../state/session.js';
-import { groupsOf, isStillShown, type Entry } from './grouping.js';
+import { groupsOf, isStillShown, nameOf, type Entry } from './grouping.js';
 import { readLevel } from './levels.js';
 
 interface Level {
@@ -50,6 +51,7 @@ function beginMoment(): void {
 effect(() => {
   void readable.value;
   void user.value;
+  void beganOffline.value;
   beginMoment();
   levels.value = new Map();
 });
@@ -99,9 +101,9 @@ export async function loadLevel(prefix: string, from: string): Promise<void> {
   const { signal: stop } = moment;
   const jobs = loading;
   const job = `${prefix}\0${from}`;
-  const parts = readable.peek();
-  if (prefix === '' && parts !== null) {
-    setLevel('', { entries: parts.flatMap(entryOfRule), next: null, error: null });
+  const parts = partsBelow(prefix);
+  if (parts !== null) {
+    setLevel(prefix, { entries: parts, next: null, error: null });
     return;
   }
   if (jobs.has(job)) return;
@@ -122,7 +124,16 @@ export async function loadLevel(prefix: string, from: string): Promise<void> {
   }
 }
 
-/** The beginning of the tree for those who may read only parts of it. */
+/**
+ * The beginning of the tree for those who may read only parts of it, and on an edge. Null: the node
+ * lists this level.
+ */
+function partsBelow(prefix: string): Entry[] | null {
+  const parts = readable.peek();
+  if (parts === null || (prefix !== '' && untracked(() => isMirrored(prefix)))) return null;
+  return parts.flatMap(entryOfRule).filter((entry) => nameOf(entry).startsWith(prefix));
+}
+
 function entryOfRule({ prefix, key }: { readonly prefix?: string; readonly key?: string }): Entry[] {
   if (prefix !== undefined) return [{ kind: 'group', prefix }];
   return key === undefined ? [] : [{ kind: 'key', key }];
@@ -148,7 +159,7 @@ export async function refreshTree(isOtherMoment = false): Promise<void> {
   readings.value = readings.peek() + 1;
   for (const prefix of shownLevels()) {
     const known = levels.peek().get(prefix);
-    if (known === undefined || known.error !== null || (prefix === '' && readable.peek() !== null)) continue;
+    if (known === undefined || known.error !== null || partsBelow(prefix) !== null) continue;
     try {
       const page = await readLevel(prefix, '', at.peek(), stop);
       if (stop.aborted) return;

@@ -1,7 +1,13 @@
 import type { JSX } from 'preact';
 import type { WatchState } from '../api/watch.js';
 
-const TEXTS = { live: 'Live', connecting: 'Connecting…', paused: 'Paused', forbidden: 'No right to follow this' };
+const TEXTS = {
+  live: 'Live',
+  connecting: 'Connecting…',
+  paused: 'Paused',
+  forbidden: 'No right to follow this',
+  elsewhere: 'Not on this edge',
+};
 
 /** Whether changes come at once. */
 export function WatchLabel({ state }: { readonly state: WatchState | 'paused' }): JSX.Element {

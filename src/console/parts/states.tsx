@@ -50,6 +50,7 @@ const TITLES: Readonly<Record<string, string>> = {
   unavailable: 'Not available now',
   schema_violation: 'The value does not fit its schema',
   read_only: 'Read-only mode',
+  not_mirrored: 'Not on this edge',
   precondition_failed: 'Somebody has changed the key, so it stays as it is',
   changed_meanwhile: 'Nothing was overwritten',
   expired: 'This value has expired',

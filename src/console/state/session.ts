@@ -1,4 +1,5 @@
 import { computed, signal } from '@preact/signals';
+import { mirroredPrefixes } from '../api/mirror.js';
 import { ApiError, isLoginNeeded, query, requestJson } from '../api/request.js';
 import { useLoaded } from './poll.js';
 import { settings } from './settings.js';
@@ -56,6 +57,17 @@ async function voluntaryUser(): Promise<string | null> {
 export async function logIn(user: string, password: string): Promise<void> {
   const body = JSON.stringify({ user, password, cookie: true });
   await requestJson('POST', '/api/v1/auth/login', { body, isRead: true });
+  await beginSession('password');
+}
+
+/** The node keeps the token in a cookie that scripts can't read. An edge has no other login. */
+export async function logInWithToken(token: string): Promise<void> {
+  if (!/^[\w.-]+$/.test(token)) throw new ApiError(0, 'unauthenticated', 'A token has only letters, digits and ._-');
+  await requestJson('PUT', '/api/v1/auth/cookie', { headers: { Authorization: `Bearer ${token}` }, isRead: true });
+  await beginSession('token');
+}
+
+async function beginSession(proof: 'password' | 'token'): Promise<void> {
   try {
     await loadSession();
   } catch (error) {
@@ -63,8 +75,7 @@ export async function logIn(user: string, password: string): Promise<void> {
     session.value = null;
   }
   if ((session.peek()?.user ?? null) === null) {
-    const reason =
-      'The password is right, but browsers keep a login only on pages with https:// or from the same machine.';
+    const reason = `The ${proof} is right, but browsers keep a login only on pages with https:// or from the same machine.`;
     throw new ApiError(0, 'no_cookie', reason);
   }
   isLoginNeeded.value = false;
@@ -82,9 +93,23 @@ export async function logOut(): Promise<void> {
 }
 
 /** The only keys and prefixes that the user may read, or null: the user may read all. */
-export const readable = computed(() => {
+const allowed = computed(() => {
   const rules = session.value?.allow?.filter(({ rights }) => rights?.includes('read'));
   return rules === undefined || rules.some(({ prefix }) => prefix === '') ? null : rules;
+});
+
+/** What the user may read and this node has, or null: all keys. */
+export const readable = computed((): readonly Rule[] | null => {
+  const prefixes = mirroredPrefixes.value;
+  if (prefixes === null) return allowed.value;
+  const rules = allowed.value ?? [{ prefix: '' }];
+  const whole = prefixes.filter((mirrored) =>
+    rules.some(({ prefix }) => prefix !== undefined && mirrored.startsWith(prefix)),
+  );
+  const parts = rules.filter(({ prefix, key }) =>
+    prefixes.some((mirrored) => !whole.includes(mirrored) && (prefix ?? key ?? '').startsWith(mirrored)),
+  );
+  return [...whole.map((prefix) => ({ prefix })), ...parts];
 });
 
 interface Target {

@@ -1,7 +1,6 @@
 import type { JSX } from 'preact';
 import { timeOf } from '../api/instants.js';
-import { countKeys } from '../api/keys.js';
-import { query } from '../api/request.js';
+import { countKeys, readQuery } from '../api/keys.js';
 import { exportSnippets } from '../code/snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { Failure } from '../parts/states.js';
@@ -24,7 +23,7 @@ export function ExportDialog({ prefix, at, onClose }: ExportDialogProps): JSX.El
   const name = fileName(prefix);
   const download = async (): Promise<void> => {
     const link = document.createElement('a');
-    link.href = `/api/v1/kv/range${query({ prefix, at, download: true })}`;
+    link.href = `/api/v1/kv/range${readQuery({ prefix, at, download: true })}`;
     link.download = name;
     link.click();
   };

@@ -32,6 +32,7 @@ export async function startMemoryManagement(
     accessCalls: memoryAccess(),
     backups: null,
     feeds: null,
+    mirror: { status: () => ({ role: 'source', revision: 0 }) },
     settings: { restore: unexpected },
     upgrade: unexpected,
     askStatus: unexpected,

@@ -10,6 +10,7 @@ import type { AccessCalls } from './access-changes.js';
 import type { BackupCalls } from './backup.js';
 import type { ConsoleFile } from './console.js';
 import type { FeedCalls } from './feeds.js';
+import type { MirrorCalls } from './mirror-status.js';
 
 /** The parts of a node that the management operations use. */
 export interface ManagementCalls extends DataCalls {
@@ -22,6 +23,7 @@ export interface ManagementCalls extends DataCalls {
   readonly backups: BackupCalls | null;
   /** Null if the node was opened without feeds. */
   readonly feeds: FeedCalls | null;
+  readonly mirror: MirrorCalls;
   /** Asks another node for its status. */
   readonly askStatus: (nodeId: string, timeoutMs: number) => Promise<ClusterStatus>;
   /** Asks another node for its last hour. */

@@ -1,0 +1,47 @@
+import type { MirrorStatusJson } from '../../../base/mirror-json.js';
+import { lagText, printable, table, timeOf, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
+
+export function printStatus(terminal: Terminal, output: OutputFormat, status: MirrorStatusJson): Promise<void> {
+  if (output === 'json') return write(terminal, `${JSON.stringify(status)}\n`);
+  return write(terminal, output === 'raw' ? rawText(status) : factsText(status) + standbysText(status));
+}
+
+function factsText({ role, name, state, error, revision, stalenessMs, prefixes }: MirrorStatusJson): string {
+  const isMirror = role !== 'source';
+  const facts = Object.entries({
+    role,
+    name,
+    state,
+    error,
+    mark: isMirror ? markText(revision) : undefined,
+    lag: isMirror ? stalenessText(stalenessMs) : undefined,
+    prefixes: prefixes?.map((prefix) => JSON.stringify(prefix)).join(', '),
+  }).filter((fact): fact is [string, string] => fact[1] !== undefined);
+  const width = Math.max(...facts.map(([label]) => label.length));
+  return facts.map(([label, text]) => `${label.padEnd(width)}  ${printable(text)}\n`).join('');
+}
+
+function standbysText({ standbys = [] }: MirrorStatusJson): string {
+  if (standbys.length === 0) return '';
+  const rows = standbys.map(({ name, revision, lagSeconds }) => [name, lagText(lagSeconds), markText(revision)]);
+  return `\n${table(['STANDBY', 'LAG', 'MARK'], rows)}`;
+}
+
+/** A line for each member, each prefix and each standby, with tabs and without units. */
+function rawText({ prefixes = [], standbys = [], ...members }: MirrorStatusJson): string {
+  const rows = [
+    ...Object.entries(members),
+    ...prefixes.map((prefix) => ['prefix', prefix]),
+    ...standbys.map(({ name, revision, lagSeconds }) => ['standby', name, revision, lagSeconds]),
+  ];
+  return rows.map((row) => `${row.map((value) => printable(String(value))).join('\t')}\n`).join('');
+}
+
+function markText(revision: number): string {
+  return revision === 0 ? 'none until the first copy is whole' : `${revision} (${timeOf(revision)})`;
+}
+
+function stalenessText(ms: number | undefined): string {
+  if (ms === undefined) return 'unknown';
+  return `at most ${ms < 10_000 ? `${Math.ceil(ms)} ms` : lagText(ms / 1000)}`;
+}

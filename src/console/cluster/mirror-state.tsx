@@ -1,0 +1,83 @@
+import type { JSX } from 'preact';
+import type { MirrorStatusJson } from '../../base/mirror-json.js';
+import { timeOf } from '../api/instants.js';
+import { currentMirror } from '../api/mirror.js';
+import { TableHead } from '../parts/table-head.js';
+import { clockTime, duration, visible } from '../parts/text.js';
+import { addressOf } from '../state/address.js';
+import { quotingCommands } from './health.js';
+
+const STATES = {
+  copying: { level: 'moving', text: 'It copies the keys of its source.' },
+  following: { level: 'good', text: 'It has the changes of its source, and forwards writes there.' },
+  offline: { level: 'warning', text: 'It does not reach its source, so it answers only stale reads and watches.' },
+  diverged: {
+    level: 'bad',
+    text: 'Its source has another history. It keeps its data until you start it with empty data directories.',
+  },
+} as const;
+
+/** The role, state and lag of a mirror, or the standbys of a source. Nothing for a source without any. */
+export function MirrorState(): JSX.Element | null {
+  const status = currentMirror.value;
+  if (status === null) return null;
+  const { role, state, name, error, prefixes, standbys = [] } = status;
+  if (role === 'source' || state === undefined) return standbys.length === 0 ? null : <Standbys standbys={standbys} />;
+  return (
+    <section class="card" aria-labelledby="mirror-title">
+      <h2 id="mirror-title">
+        {role === 'edge' ? 'Edge' : `Standby ${visible(name ?? '')}`}{' '}
+        <span class={`label ${STATES[state].level}`}>{state}</span>
+      </h2>
+      <p class="note">
+        {STATES[state].text} {lagSentence(status)}
+      </p>
+      {role === 'edge' && prefixes !== undefined && (
+        <p class="note">Prefixes: {prefixes.map((prefix) => visible(prefix) || 'all keys').join(', ')}</p>
+      )}
+      {error !== undefined && <p class="note warning">{visible(quotingCommands(error))}</p>}
+    </section>
+  );
+}
+
+/** Warns on the other views that what they show may be old. */
+export function MirrorLink(): JSX.Element | null {
+  const { role, state } = currentMirror.value ?? {};
+  if (state === undefined || state === 'following') return null;
+  const text = `This ${role} is ${state}`;
+  return (
+    <a class={`health-link ${STATES[state].level}`} href={addressOf({ view: 'cluster' })} aria-label={text}>
+      <span class="health-dot" aria-hidden="true" />
+      <span>{text}</span>
+    </a>
+  );
+}
+
+function lagSentence({ revision, stalenessMs }: MirrorStatusJson): string {
+  if (revision === 0) return 'It serves nothing until the first copy is whole.';
+  const lag =
+    stalenessMs === undefined ? '' : `, and is at most ${duration(Math.ceil(stalenessMs / 1000) * 1000)} behind`;
+  return `It has everything up to ${clockTime(timeOf(revision))}${lag}.`;
+}
+
+function Standbys({ standbys }: { readonly standbys: NonNullable<MirrorStatusJson['standbys']> }): JSX.Element {
+  return (
+    <section class="card" aria-labelledby="standbys-title">
+      <h2 id="standbys-title">Standbys of this source</h2>
+      <div class="scroll-x" tabIndex={0} role="group" aria-labelledby="standbys-title">
+        <table>
+          <TableHead columns={{ Standby: 'text', 'Has everything up to': 'text', Lag: 'number' }} />
+          <tbody>
+            {standbys.map(({ name, revision, lagSeconds }) => (
+              <tr key={name}>
+                <th scope="row">{visible(name)}</th>
+                <td>{revision === 0 ? 'nothing yet' : clockTime(timeOf(revision))}</td>
+                <td class="number">{duration(lagSeconds * 1000)}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+    </section>
+  );
+}
