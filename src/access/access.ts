@@ -7,7 +7,7 @@ import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { principalOf, rolesField, userField, type Principal } from '../base/principal.js';
 import { revisionToMs } from '../base/times.js';
-import { requireFeature } from '../base/versions.js';
+import { requireFeature, type Feature } from '../base/versions.js';
 import { barrier } from '../cluster/barrier.js';
 import type { ClusterContext } from '../cluster/context.js';
 import { RpcEndpoint } from '../cluster/leader-rpc.js';
@@ -27,6 +27,7 @@ import { Authenticator, type AuthenticatorOptions } from './authenticator.js';
 import { Freshness } from './freshness.js';
 import { rotateKeys } from './key-rotation.js';
 import { ACCESS, type AccessResponse, type AccessRequest } from './requests.js';
+import type { ClusterRight } from './roles.js';
 import { UsersMark } from './users-mark.js';
 
 /** By default no client needs a token, until the cluster turns authentication on. */
@@ -53,6 +54,12 @@ const DEFAULTS = { isForced: false, maxAgeMs: 60_000, foreign: null };
 const ASK_MS = 2000;
 /** How long a change waits for the nodes. */
 const KNOWN_MS = 1000;
+/** Earlier releases could not restore a role with one of these rights. */
+const FEATURES_OF_RIGHTS: Partial<Record<ClusterRight, Feature>> = {
+  feeds: 'feeds',
+  mirror: 'mirrors',
+  standby: 'mirrors',
+};
 
 /** Changes of users, roles and tokens. `Authenticator` says what they allow. */
 export class Access {
@@ -107,17 +114,29 @@ export class Access {
     return this.#setting.read();
   }
 
+  /** Throws `read_only` on a mirror, which has its users from its source. */
+  refuseOnMirror(): void {
+    this.#setting.refuseOnMirror();
+  }
+
+  /** Throws `read_only` on an edge, which can neither compare a password nor sign a token. */
+  refuseOnEdge(): void {
+    const { settings } = this.#options;
+    if (settings.role.isEdge) settings.refuseOnMirror('a login with a password');
+  }
+
   /** Resolves when it is stored, and all nodes know it or `KNOWN_MS` have passed. */
   async change(by: Principal, change: AccessChange): Promise<Stored> {
+    this.refuseOnMirror();
     if (change.what === 'user' && hasLongSubject(change.name)) {
       const what = 'a user name with a space or more than 100 characters behind its "#"';
       requireFeature(this.#options.features, 'long-subjects', what);
     }
-    if (
-      change.what === 'role' &&
-      change.role.allow.some((rule) => 'cluster' in rule && rule.cluster.includes('feeds'))
-    ) {
-      requireFeature(this.#options.features, 'feeds', 'the right "feeds"');
+    for (const rule of change.what === 'role' ? change.role.allow : []) {
+      for (const right of 'cluster' in rule ? rule.cluster : []) {
+        const feature = FEATURES_OF_RIGHTS[right];
+        if (feature !== undefined) requireFeature(this.#options.features, feature, `the right "${right}"`);
+      }
     }
     if (change.what === 'enabled' && change.isEnabled) await this.#mustAllKnowUsers();
     const request = { kind: 'change', by: userField(by)!, roles: rolesField(by), change } as const;

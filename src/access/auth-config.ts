@@ -42,9 +42,20 @@ export interface SigningKey {
   readonly createdAtMs: number;
 }
 
+/** A key of another cluster whose tokens count here: of the source, or of an earlier source. */
+export interface TrustedKey {
+  readonly id: string;
+  /** `iss` of its tokens. */
+  readonly issuer: string;
+  /** 32 bytes in base64url. */
+  readonly publicKey: string;
+  /** When its last listed token has expired. It is set at the first rotation after a promotion. */
+  readonly untilMs?: number;
+}
+
 /** Who may do what in the cluster: a cluster setting. */
 export interface AuthConfig {
-  /** Rises by one with each change. */
+  /** Rises with each change. */
   readonly epoch: number;
   /** Requests need a token. */
   readonly isEnabled: boolean;
@@ -53,8 +64,10 @@ export interface AuthConfig {
   readonly tokens: readonly ListedToken[];
   /** Logins that were revoked before their end. */
   readonly revoked: readonly RevokedLogin[];
-  /** The newest at the end. */
+  /** The newest at the end. An edge has none. */
   readonly keys: readonly SigningKey[];
+  /** The member is absent unless the cluster is a mirror, or was one. */
+  readonly trusted?: readonly TrustedKey[];
 }
 
 /** One change. It names the state that is wanted, so that it is safe to repeat. */
@@ -208,7 +221,8 @@ function applied(set: AuthConfig, change: AccessChange, nowMs: number): AuthConf
     case 'key': {
       const { key, isOnly } = change;
       if (set.keys.some(({ id }) => id === key.id)) return null;
-      return { ...set, keys: [...(isOnly ? [] : keptKeys(set.keys, nowMs)), key] };
+      const keys = [...(isOnly ? [] : keptKeys(set.keys, nowMs)), key];
+      return { ...set, keys, ...(set.trusted && { trusted: isOnly ? [] : keptTrust(set.trusted, nowMs) }) };
     }
   }
 }
@@ -216,6 +230,10 @@ function applied(set: AuthConfig, change: AccessChange, nowMs: number): AuthConf
 /** A key is kept as long as a token may live that it has signed. */
 function keptKeys(keys: readonly SigningKey[], nowMs: number): readonly SigningKey[] {
   return keys.filter((_, i) => (keys[i + 1]?.createdAtMs ?? nowMs) + MAX_TOKEN_MS > nowMs);
+}
+
+function keptTrust(keys: readonly TrustedKey[], nowMs: number): readonly TrustedKey[] {
+  return keys.map((key) => ({ untilMs: nowMs + MAX_TOKEN_MS, ...key })).filter(({ untilMs }) => untilMs > nowMs);
 }
 
 function withAdministrator(
@@ -316,7 +334,9 @@ function byName<T extends { readonly name: string }>(all: readonly T[]): T[] {
 export const AUTH_CONFIG: SettingDefinition<AuthConfig> = defineSetting({
   name: 'access',
   expected: 'users, roles, tokens and keys',
-  isValid: ({ users, roles, tokens, revoked, keys }) => [users, roles, tokens, revoked, keys].every(Array.isArray),
+  isValid: ({ users, roles, tokens, revoked, keys, trusted = [] }) =>
+    [users, roles, tokens, revoked, keys, trusted].every(Array.isArray),
+  mirrorRefuses: 'a change of users, roles, tokens or keys',
   // Tokens and signing keys are never in a backup.
   backup: {
     members: (config) => ({

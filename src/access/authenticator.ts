@@ -12,6 +12,8 @@ import { Grants } from './grants.js';
 import { Identity, type FollowedWatch, type IdentitySource, type Proof } from './identity.js';
 import {
   ed25519Keys,
+  ed25519PublicKey,
+  issuerOf,
   parseToken,
   quoted,
   refusedToken,
@@ -46,6 +48,8 @@ export class Authenticator implements IdentitySource {
   readonly #options: AuthenticatorOptions;
   #set: AuthConfig | null = null;
   #keys: readonly Ed25519Keys[] = [];
+  /** The keys that verify the tokens of this cluster and of its sources. */
+  #verifying: readonly { readonly issuer: string; readonly key: VerifyingKey }[] = [];
   /** The keys of the external issuer at the last tick. */
   #externalKeys: readonly VerifyingKey[] | null = null;
   readonly #identities = new Map<string, Identity>();
@@ -125,6 +129,11 @@ export class Authenticator implements IdentitySource {
     this.#set = set;
     const known = new Map(this.#keys.map((keys) => [keys.verifying.id, keys]));
     this.#keys = set.keys.map(({ id, seed }) => known.get(id) ?? ed25519Keys(id, Buffer.from(seed, 'base64url')));
+    const own = issuerOf(this.#options.clusterId);
+    this.#verifying = [
+      ...this.#keys.map(({ verifying }) => ({ issuer: own, key: verifying })),
+      ...(set.trusted ?? []).map(({ id, issuer, publicKey }) => ({ issuer, key: ed25519PublicKey(id, publicKey) })),
+    ];
     this.#invalidate();
   }
 
@@ -214,11 +223,11 @@ export class Authenticator implements IdentitySource {
     const token = parseToken(text);
     const { iss, sub, jti: tokenId, exp, since } = token.claims;
     if (iss === foreign?.issuer) return new Identity(this, ...externalUser(foreign, token, this.nowMs));
-    if (iss !== issuerOf(clusterId)) {
+    const keys = this.#verifying.flatMap(({ issuer, key }) => (issuer === iss ? [key] : []));
+    if (keys.length === 0 && iss !== issuerOf(clusterId)) {
       const expected = `expected a token of this cluster${foreign === null ? '' : ' or of --jwt-issuer'}`;
       throw refusedToken(`${expected}, found one of ${iss.startsWith(issuerOf('')) ? 'another cluster' : quoted(iss)}`);
     }
-    const keys = this.#keys.map(({ verifying }) => verifying);
     const signer = signerOf(token, keys, true);
     if (signer === null || tokenId === undefined) {
       throw refusedToken(
@@ -308,10 +317,6 @@ export class Authenticator implements IdentitySource {
   }
 }
 
-function issuerOf(clusterId: string): string {
-  return `cairn:${clusterId}`;
-}
-
 function noUser(name: string, { roles }: Proof): CairnError {
   const claim =
     roles === undefined ? '' : `, and the token names none of its roles (--jwt-roles-claim): found ${quoted(roles)}`;
@@ -321,7 +326,7 @@ function noUser(name: string, { roles }: Proof): CairnError {
 /** Why a token that was verified does not count any more, or null. */
 function whyEnded(set: AuthConfig, user: User | undefined, { tokenId, since, keyId, isSigned }: Proof): string | null {
   if (isSigned?.() === false) return 'its issuer has withdrawn the key that signed it';
-  if (keyId !== undefined && !set.keys.some(({ id }) => id === keyId))
+  if (keyId !== undefined && ![...set.keys, ...(set.trusted ?? [])].some(({ id }) => id === keyId))
     return 'it was revoked, as the keys of the cluster were replaced';
   // An external issuer may choose any ids.
   if (keyId !== undefined && tokenId.startsWith(LISTED)) {

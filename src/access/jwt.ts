@@ -51,6 +51,20 @@ export function ed25519Keys(id: string, seed: Uint8Array): Ed25519Keys {
   return { signing, verifying: { id, algorithm: 'EdDSA', key: createPublicKey(signing) } };
 }
 
+/** The 32 bytes of an Ed25519 public key in base64url. */
+export function publicKeyText({ key }: VerifyingKey): string {
+  return key.export({ format: 'jwk' }).x!;
+}
+
+export function ed25519PublicKey(id: string, x: string): VerifyingKey {
+  return { id, algorithm: 'EdDSA', key: createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x }, format: 'jwk' }) };
+}
+
+/** `iss` of a cluster's own tokens. */
+export function issuerOf(clusterId: string): string {
+  return `cairn:${clusterId}`;
+}
+
 export function signToken({ signing, verifying }: Ed25519Keys, claims: Claims): string {
   const text = `${encode({ alg: 'EdDSA', kid: verifying.id })}.${encode(claims)}`;
   return `${text}.${sign(null, Buffer.from(text), signing).toString('base64url')}`;

@@ -46,7 +46,7 @@ const MAX_NAME_LENGTH = 301;
  * right, and are refused if those were wrong.
  */
 export class Logins {
-  readonly #access: Pick<Access, 'known' | 'randomText'>;
+  readonly #access: Pick<Access, 'known' | 'randomText' | 'refuseOnEdge'>;
   readonly #passwords: Passwords;
   readonly #clock: Clock;
   readonly #failures = new Map<string, Failures>();
@@ -58,7 +58,7 @@ export class Logins {
   /** Logins that wait for a free slot. Each resumes when a check has ended. */
   readonly #queued: (() => void)[] = [];
 
-  constructor(access: Pick<Access, 'known' | 'randomText'>, passwords: Passwords, clock: Clock) {
+  constructor(access: Pick<Access, 'known' | 'randomText' | 'refuseOnEdge'>, passwords: Passwords, clock: Clock) {
     this.#access = access;
     this.#passwords = passwords;
     this.#clock = clock;
@@ -66,7 +66,7 @@ export class Logins {
 
   /**
    * `address`: where the client is, as `networkOf` names it. Rejects with `unauthenticated`,
-   * `rate_limited` or `overloaded`.
+   * `rate_limited`, `overloaded` or `read_only`.
    */
   async login(name: string, password: string, address: string): Promise<Login> {
     const { since } = await this.check(name, password, address);
@@ -90,6 +90,7 @@ export class Logins {
 
   /** Resolves with the user as it was when the password was compared. It may have changed since. */
   async check(name: string, password: string, address: string): Promise<User> {
+    this.#access.refuseOnEdge();
     // Names are remembered, so long ones would fill the memory.
     if (name.length > MAX_NAME_LENGTH) throw wrongPassword();
     for (;;) {

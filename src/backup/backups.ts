@@ -2,6 +2,8 @@
 // the backup plan is a cluster setting, and the work is a singleton job: one node, the job owner,
 // runs a `BackupRun`. This file joins the two. It starts and stops the backup, reports its status
 // on any node, and has every node keep old versions until they are in the backup target.
+//
+// A mirror keeps no backup. The plan of a fenced source stays, and runs again after its promotion.
 import { CairnError } from '../base/errors.js';
 import { PLAIN, type KeyId } from '../base/key-id.js';
 import type { Revision } from '../base/times.js';
@@ -55,6 +57,11 @@ const POLL_INTERVAL_MS = 1000;
 const CALL_TIMEOUT_MS = 10_000;
 const ID_BYTES = 12;
 const STARTING = { state: 'starting', restorableUntilMs: null, copiedKeys: 0, trouble: null } as const;
+const SUSPENDED: BackupProgress = {
+  ...STARTING,
+  state: 'trouble',
+  trouble: 'this cluster is a mirror, so its backup waits for a promotion; start a backup on the source',
+};
 
 /** The backup of the cluster, as one node sees it. */
 export class Backups {
@@ -131,12 +138,12 @@ export class Backups {
   }
 
   get #wanted(): BackupPlan | null {
-    return this.plan?.address ? this.plan : null;
+    return this.plan?.address && !this.#options.settings.role.isMirror ? this.plan : null;
   }
 
   /** The key that every node needs for the backup. PLAIN if there is none. */
   get keyId(): KeyId {
-    return keyIdOf(this.#wanted ?? {});
+    return keyIdOf(this.plan?.address ? this.plan : {});
   }
 
   /** The progress of this node's run. It is null if another node owns the job. */
@@ -146,7 +153,10 @@ export class Backups {
 
   /** Resolves when the target was reached and the plan is stored. `address` '' ends the backup. */
   async set(options: BackupOptions): Promise<void> {
-    if (options.address !== '') this.#keys.requireChoice(options);
+    if (options.address !== '') {
+      this.#options.settings.refuseOnMirror('the start of a backup');
+      this.#keys.requireChoice(options);
+    }
     const plan = planAt(this.#options.features, options);
     await this.#plan.submit(this.#rpc, (epoch) => ({ kind: 'set', epoch, plan }) as const);
   }
@@ -239,7 +249,7 @@ export class Backups {
   }
 
   #statusHere(run: LeasedRun | null, lastError: string | null): BackupResponse {
-    const progress = run?.backup.progress ?? STARTING;
+    const progress = this.#options.settings.role.isMirror ? SUSPENDED : (run?.backup.progress ?? STARTING);
     const isFailing = lastError !== null && progress.state === 'starting';
     return {
       epoch: this.plan?.epoch ?? 0,

@@ -7,6 +7,7 @@
 //
 // A feature declares its setting with `defineSetting` and opens it with `Settings.open`. It is
 // then replicated, can be changed from any node with `update`, and is part of every backup.
+import { assert } from '../base/assert.js';
 import { CairnError, CorruptionError } from '../base/errors.js';
 import { failpoint } from '../base/failpoints.js';
 import { xxHash32 } from '../base/hash.js';
@@ -21,9 +22,10 @@ import type { Entry } from '../raft/entry.js';
 import type { Raft } from '../raft/raft.js';
 import type { ClusterContext } from './context.js';
 import { jsonRpc, RpcEndpoint, withLeader } from './leader-rpc.js';
+import { NO_MIRROR, type MirrorRole } from './mirror-role.js';
 
 export interface Versioned {
-  /** Rises by one with each change. A setting that was never written has epoch 0. */
+  /** Rises with each change, by one except in `copy`. A setting that was never written has epoch 0. */
   readonly epoch: number;
 }
 
@@ -41,6 +43,8 @@ export interface SettingSpec<T> {
   readonly defaults?: Partial<T>;
   /** The setting can't be written before the cluster version has this feature. */
   readonly feature?: Feature;
+  /** A mirror has this setting from its source, and refuses any other change. The text names one. */
+  readonly mirrorRefuses?: string;
   /**
    * By default a backup has the whole document, and a restore puts it back. `false` leaves it out.
    * `members` gives its own part of the backup's settings file, and needs its own code to restore.
@@ -83,6 +87,8 @@ const SWAP_TIMEOUT_MS = 2000;
 
 /** All settings that are open on this node. */
 export class Settings {
+  /** `mirror/` sets it before the node serves anybody. */
+  role: MirrorRole = NO_MIRROR;
   readonly #context: ClusterContext;
   readonly #byName = new Map<string, Setting<Versioned>>();
   readonly #endpoint: RpcEndpoint<SwapRequest, Versioned>;
@@ -103,7 +109,7 @@ export class Settings {
     definition: SettingDefinition<T>,
     onChanged?: (document: T) => void,
   ): Promise<Setting<T>> {
-    const setting = new Setting(this.#context, this.#endpoint, definition, onChanged);
+    const setting = new Setting(this.#context, this.#endpoint, this, definition, onChanged);
     this.#byName.set(definition.name, setting as unknown as Setting<Versioned>);
     await setting.refresh();
     return setting;
@@ -118,8 +124,23 @@ export class Settings {
     }
   }
 
+  /** Throws `read_only` on a mirror. `what` names the call. */
+  refuseOnMirror(what: string): void {
+    const refusal = this.role.changeRefusal(what);
+    if (refusal !== null) throw refusal;
+  }
+
+  /** Does what `Setting.copy` does, for a setting that is open. */
+  async copy<T extends Versioned>(
+    { name }: SettingDefinition<T>,
+    next: (current: T | null) => T | null,
+  ): Promise<void> {
+    await (this.#byName.get(name) as unknown as Setting<T>).copy(next);
+  }
+
   /** Replaces a setting by its document from a backup, and resolves with the new epoch. */
   async restore(name: string, document: unknown): Promise<number> {
+    this.refuseOnMirror('a restore of a setting');
     const setting = this.#byName.get(name);
     // The others have rules and rights of their own, which this would bypass.
     if (setting === undefined || setting.definition.backup !== undefined) {
@@ -144,23 +165,28 @@ export class Setting<T extends Versioned> {
   isUnreadable = false;
   readonly #context: ClusterContext;
   readonly #endpoint: RpcEndpoint<SwapRequest, Versioned>;
+  readonly #settings: Pick<Settings, 'role' | 'refuseOnMirror'>;
   readonly #onChanged: ((document: T) => void) | undefined;
   readonly #key: RowKey;
   #current: T | null = null;
   /** The revision of the row that was parsed last. */
   #revision: Revision = -1;
+  /** How many calls of `refresh` are under way. */
+  #refreshCount = 0;
   /** Changes run one after the other. */
   #changes: Promise<unknown> = Promise.resolve();
 
   constructor(
     context: ClusterContext,
     endpoint: RpcEndpoint<SwapRequest, Versioned>,
+    settings: Pick<Settings, 'role' | 'refuseOnMirror'>,
     definition: SettingDefinition<T>,
     onChanged?: (document: T) => void,
   ) {
     this.definition = definition;
     this.#context = context;
     this.#endpoint = endpoint;
+    this.#settings = settings;
     this.#onChanged = onChanged;
     const bytes = Buffer.from(definition.name);
     this.#key = { bytes, hash: xxHash32(bytes, 0, bytes.length) };
@@ -169,6 +195,11 @@ export class Setting<T extends Versioned> {
   /** The newest version that this node knows. Null if there is none, or it has not heard of it. */
   get current(): T | null {
     return this.#current;
+  }
+
+  /** On the leader of the meta group: `current` has every version that is in its log. */
+  get isSettled(): boolean {
+    return this.#refreshCount === 0 && !this.#context.host.meta.findUnapplied(CLUSTER_DATA, this.#key);
   }
 
   /** A linearizable read. It rejects while the meta group has no leader. */
@@ -190,6 +221,7 @@ export class Setting<T extends Versioned> {
   update(next: SettingChange<T>): Promise<void> {
     return withLeader(this.#context, this.#context.host.meta, async (leader) => {
       const current = await this.latest();
+      this.refuseOnMirror();
       const document = next(current);
       if (document === null) return;
       this.#requireFeature();
@@ -228,12 +260,42 @@ export class Setting<T extends Versioned> {
    * `unavailable` nothing was changed. Other errors mean the same as for a write.
    */
   change(next: SettingChange<T>): Promise<T | null> {
+    return this.#inTurn((current) => {
+      this.#mustBeSource();
+      const content = next(current);
+      return content && ({ ...content, epoch: (current?.epoch ?? 0) + 1 } as T);
+    });
+  }
+
+  /** A `change` by which a mirror takes the setting of its source. `next` chooses a higher epoch. */
+  copy(next: (current: T | null) => T | null): Promise<T | null> {
+    return this.#inTurn((current) => {
+      const document = next(current);
+      assert(document === null || document.epoch > (current?.epoch ?? 0), 'a copied setting needs a higher epoch');
+      return document;
+    });
+  }
+
+  /** Throws `read_only` if the cluster is a mirror, and has this setting from its source. */
+  refuseOnMirror(): void {
+    const { mirrorRefuses } = this.definition;
+    if (mirrorRefuses !== undefined) this.#settings.refuseOnMirror(mirrorRefuses);
+  }
+
+  /** A change behind the entry of a fence would be answered, and yet might not reach the successor. */
+  #mustBeSource(): void {
+    this.refuseOnMirror();
+    if (this.definition.mirrorRefuses === undefined || this.#settings.role.isSettled) return;
+    throw new CairnError('not_ready', 'the cluster may be turning into a mirror; retry');
+  }
+
+  #inTurn(next: (current: T | null) => T | null): Promise<T | null> {
     const change = this.#changes.then(() => this.#change(next));
     this.#changes = change.catch(() => undefined);
     return change;
   }
 
-  async #change(next: SettingChange<T>): Promise<T | null> {
+  async #change(next: (current: T | null) => T | null): Promise<T | null> {
     const { host } = this.#context;
     const { meta } = host;
     const refusal = host.refusalFor(meta);
@@ -246,10 +308,9 @@ export class Setting<T extends Versioned> {
     // From here on one synchronous step (rule evaluate-and-append-at-once): nobody else appends to
     // this row.
     if (!meta.isServing || meta.raft.term !== term) throw host.notServing(meta);
-    const content = next(this.#current);
-    if (content === null) return this.#current;
+    const document = next(this.#current);
+    if (document === null) return this.#current;
     this.#requireFeature();
-    const document = { ...content, epoch: (this.#current?.epoch ?? 0) + 1 } as T;
     await this.#append(this.#encode(document));
     return document;
   }
@@ -285,6 +346,7 @@ export class Setting<T extends Versioned> {
 
   /** Never rejects: a damaged setting must not keep the node from serving data. */
   async refresh(): Promise<void> {
+    this.#refreshCount++;
     try {
       await this.#load();
     } catch (error) {
@@ -293,6 +355,8 @@ export class Setting<T extends Versioned> {
         { document: this.definition.name, error: (error as Error).message },
         'cannot read a cluster setting; using the last version that was read',
       );
+    } finally {
+      this.#refreshCount--;
     }
   }
 

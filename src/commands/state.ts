@@ -64,6 +64,8 @@ export interface IndexUpkeep {
    * rows beyond `maxBytes`, it writes nothing and returns false.
    */
   build(rows: RowWriter, index: Index, key: Key, revision: Revision, maxBytes: number): boolean;
+  /** Writes one row of the value that `key` got at `revision`. The row must have no version from there on. */
+  buildRow(rows: RowWriter, row: Uint8Array, key: Uint8Array, expiresAt: Revision, revision: Revision): void;
   /** Deletes a row of an index that no longer exists. */
   remove(rows: RowWriter, row: Uint8Array): void;
 }

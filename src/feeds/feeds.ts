@@ -2,6 +2,8 @@
 // when any one node fails. So the definitions and the checkpoints are cluster settings, the
 // delivery is a singleton job, and every node holds the history behind each checkpoint. This file
 // joins them. Until the first feed exists, nothing here runs or has a timer.
+//
+// A mirror runs no feed. Those of a fenced source keep their checkpoints, and go on after its promotion.
 import type { Access } from '../access/access.js';
 import type { Identity } from '../access/identity.js';
 import { errorOrThrow } from '../base/errors.js';
@@ -22,6 +24,7 @@ import {
   type FeedDefinitions,
   type FeedRequest,
   type FeedStart,
+  type Halt,
 } from './definition.js';
 import { FeedEdits, noFeed, type FeedEditsOptions } from './feed-edits.js';
 import type { Sender } from './feed-run.js';
@@ -55,6 +58,10 @@ type Job = SingletonJob<Versioned, FeedRuns, FeedsResponse>;
 const PLAN: Versioned = { epoch: 1 };
 /** A status waits so long for the owner, and then shows what is stored. */
 const CALL_TIMEOUT_MS = 1000;
+const SUSPENDED: Halt = {
+  state: 'paused',
+  error: 'this cluster is a mirror, so its feeds wait for a promotion; create the feed on the source',
+};
 
 /** The feeds of the cluster, as one node sees them. `by` is the caller; null if it has no user. */
 export class Feeds {
@@ -100,7 +107,7 @@ export class Feeds {
     const feeds = new Feeds(options, definitions, await settings.open(FEED_CHECKPOINTS));
     feeds.job = await singletonJob<Versioned, FeedRuns, FeedsResponse>(options, settings, {
       name: 'feeds',
-      wanted: () => (feeds.#all.length > 0 ? PLAN : null),
+      wanted: () => (feeds.#all.length > 0 && !settings.role.isMirror ? PLAN : null),
       run: () => feeds.#run(),
       canRunHere: () => feeds.#mustBeAllowed(),
       status: (runs) => feeds.#report(runs),
@@ -135,6 +142,7 @@ export class Feeds {
 
   /** Creates a feed, or changes its sink and `maxBytes`. */
   async put(by: Identity | null, name: string, request: FeedRequest): Promise<PutFeed> {
+    this.#options.settings.refuseOnMirror('a feed');
     const { feed, isNew, secret } = await this.#edits.put(by, name, request);
     return { isNew, secret, status: await this.#status(feed) };
   }
@@ -145,6 +153,7 @@ export class Feeds {
 
   /** Goes on from the checkpoint. With `since` or `initial` it begins a new run instead. */
   async resume(by: Identity | null, name: string, start: FeedStart = {}): Promise<FeedStatus> {
+    this.#options.settings.refuseOnMirror('a feed');
     return this.#status(await this.#edits.resume(by, name, start));
   }
 
@@ -239,7 +248,9 @@ export class Feeds {
   }
 
   #statusOf(feed: Feed, owner: FeedsResponse | null): FeedStatus {
-    return statusOf(feed, this.#checkpoints.current?.feeds, owner, this.#options.host.now());
+    const { host, settings } = this.#options;
+    const shown = settings.role.isMirror ? { ...feed, halt: feed.halt ?? SUSPENDED } : feed;
+    return statusOf(shown, this.#checkpoints.current?.feeds, owner, host.now());
   }
 
   /** Null if the owner does not answer. */

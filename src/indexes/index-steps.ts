@@ -11,7 +11,7 @@ import { Step, type Evaluation } from '../writes/step.js';
  * A step ends near this size. The engine reserves the worst case for each row of an entry, so one with
  * thousands of rows would make it flush a small memtable long before that is full.
  */
-const MAX_STEP_BYTES = 32 << 10;
+export const MAX_STEP_BYTES = 32 << 10;
 
 /** What a step needs of the work that it is part of. */
 export interface StepOwner {

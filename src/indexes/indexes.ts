@@ -4,7 +4,7 @@ import type { Revision } from '../base/times.js';
 import { requireFeature } from '../base/versions.js';
 import type { ClusterContext } from '../cluster/context.js';
 import { RpcEndpoint } from '../cluster/leader-rpc.js';
-import type { Setting } from '../cluster/settings.js';
+import type { Setting, Settings } from '../cluster/settings.js';
 import type { Index, IndexDefinition } from '../commands/index-rows.js';
 import type { Group } from '../groups/group.js';
 import { indexNotFound, parseIndexDefinition } from '../schemas/index-definitions.js';
@@ -28,6 +28,7 @@ export interface IndexesOptions extends ClusterContext, IndexTuning {
   readonly writer: Writer;
   readonly records: OpenRecords;
   readonly locks: LeaderLocks;
+  readonly settings: Pick<Settings, 'role'>;
 }
 
 export interface IndexStats extends BuilderStats {
@@ -93,6 +94,7 @@ export class Indexes {
    */
   async create(name: string, definition: unknown): Promise<IndexJson> {
     const { features, setting } = this.#options;
+    setting.refuseOnMirror();
     const wanted = parseIndexDefinition(name, definition);
     // A node may hear of the cluster version later than the one that has raised it.
     if (!this.isAvailable) await setting.read();
@@ -123,6 +125,7 @@ export class Indexes {
   /** Deletes a definition, and leaves its rows to the background. */
   async remove(name: string): Promise<{ readonly name: string; readonly deleted: boolean }> {
     const { setting } = this.#options;
+    setting.refuseOnMirror();
     const id = indexNamed(await setting.read(), name)?.id;
     // A repeated attempt goes by the id, so it spares a later index of this name.
     if (id !== undefined) await setting.update((current) => withoutIndex(current, id));

@@ -8,12 +8,13 @@
 //   past. So a step waits for the locks of its keys.
 //
 // A scan only lists keys. The step reads their values when it is evaluated, so no write can come
-// between (rule rows-with-their-value).
+// between (rule rows-with-their-value). A mirror builds in another way: see mirror-build.ts.
 
 import { copyBytes } from '../base/bytes.js';
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
+import type { Settings } from '../cluster/settings.js';
 import { indexStart, type Index } from '../commands/index-rows.js';
 import { hashKey, type Key } from '../commands/key.js';
 import type { Engine } from '../engine/engine.js';
@@ -32,6 +33,7 @@ import type { OpenRecords } from '../transactions/open-records.js';
 import type { Step } from '../writes/step.js';
 import type { Writer } from '../writes/writer.js';
 import { BuildStep, RemovalStep, type IndexStep, type StepOwner } from './index-steps.js';
+import { MirrorBuildStep, MirrorPage } from './mirror-build.js';
 import type { Pacer } from './pacer.js';
 import type { ReplicaIndexes } from './replica-indexes.js';
 
@@ -51,13 +53,14 @@ export interface WorkCounts {
 
 export interface PartitionWorkOptions {
   readonly host: Pick<GroupHost, 'groups' | 'whenApplied'>;
-  readonly engine: Pick<Engine, 'scan' | 'pressure'>;
+  readonly engine: Pick<Engine, 'scan' | 'pressure' | 'read' | 'activeMemtable' | 'oldestMemtable'>;
   readonly clock: Clock;
   readonly known: Pick<SchemaCache, 'epoch' | 'indexes'>;
   readonly writer: Pick<Writer, 'execute'>;
   readonly records: Pick<OpenRecords, 'of' | 'isRead'>;
   readonly locks: Pick<LeaderLocks, 'isKeyLocked'>;
   readonly replicas: ReplicaIndexes;
+  readonly settings: Pick<Settings, 'role'>;
   readonly pacer: Pacer;
   readonly counts: WorkCounts;
   /** The most keys or rows of one step. */
@@ -84,12 +87,13 @@ function isFinished({ index, progress }: Task): boolean {
   return progress === null || (index !== null && progress.phase === 'ready');
 }
 
-/** The builds and removals of one partition, for one term of its leader and one set of indexes. */
+/** The builds and removals of one partition, for one term of its leader, one set of indexes and one role. */
 export class PartitionWork implements StepOwner {
   readonly #options: PartitionWorkOptions;
   readonly #group: Group;
   readonly #term: number;
   readonly #epoch: number;
+  readonly #isMirror: boolean;
   #tasks: Task[] = [];
   #isStopped = false;
 
@@ -98,11 +102,14 @@ export class PartitionWork implements StepOwner {
     this.#group = group;
     this.#term = group.raft.term;
     this.#epoch = options.known.epoch;
+    this.#isMirror = options.settings.role.isMirror;
   }
 
   get isCurrent(): boolean {
     const { isServing, raft } = this.#group;
-    return !this.#isStopped && isServing && raft.term === this.#term && this.#options.known.epoch === this.#epoch;
+    const { known, settings } = this.#options;
+    const isSameWork = known.epoch === this.#epoch && settings.role.isMirror === this.#isMirror;
+    return !this.#isStopped && isServing && raft.term === this.#term && isSameWork;
   }
 
   get buildCount(): number {
@@ -127,7 +134,7 @@ export class PartitionWork implements StepOwner {
 
   /** Resolves when nothing is left to do with this set. After a rejection it may be called again. */
   async run(): Promise<void> {
-    const { host, replicas, engine, pacer } = this.#options;
+    const { host, replicas, engine, pacer, settings } = this.#options;
     // A step whose outcome is unknown may still be in the log.
     await host.whenApplied(this.#group);
     const adopted = await replicas.adoptedEpoch(this.#group);
@@ -135,10 +142,14 @@ export class PartitionWork implements StepOwner {
     if (adopted > this.#epoch) return;
     if (adopted < this.#epoch) await this.#execute(new AdoptStep());
     this.#tasks = await this.#readTasks();
+    // An earlier leader may have written under a role that this node has not heard of.
+    const confirming = this.buildCount > 0 ? settings.role.confirm() : null;
+    if (confirming !== null) await confirming;
     while (this.#tasks.length > 0) {
       this.#checkCurrent();
       const task = engine.pressure === 'none' ? this.#tasks.find((each) => this.#mayGoOn(each)) : undefined;
       if (task === undefined) await pacer.sleep(POLL_MS);
+      else if (this.#isMirror && task.index !== null) await this.#advanceOnMirror(task, task.index);
       else await this.#advance(task);
       this.#tasks = this.#tasks.filter((each) => !isFinished(each));
     }
@@ -186,6 +197,30 @@ export class PartitionWork implements StepOwner {
     await this.#take(task, new BuildStep(this, task.index!, [this.#keyOf(task.listed[0]!)], isLast, MAX_LOCK_WAIT_MS));
   }
 
+  /** Does what `advance` does for a build on a mirror. Each step has a page of its own. */
+  async #advanceOnMirror(task: Task, index: Index): Promise<void> {
+    const { engine, settings, pacer, stepKeys } = this.#options;
+    const hasStep = await pacer.run(async () => {
+      const page = new MirrorPage(engine, index);
+      let bytes = 0;
+      const visit = (row: Cursor): boolean => {
+        if (page.values.length === stepKeys || page.isFull || bytes >= MAX_PAGE_BYTES) return false;
+        pacer.timed(() => page.add(row));
+        bytes += row.keyLength + row.valueLength;
+        return true;
+      };
+      // A value that has expired by this cluster's clock may be alive at the mark.
+      const isLast = await this.#scan(USER_DATA, startOf(task), endOfText(index.prefix), visit, 0);
+      await page.leaveOutStored(this.#group);
+      // Versions that were replaced before the scan came to them have no rows, and none is visible from here on.
+      const wholeFrom = isLast ? await settings.role.highestRevision(this.#group) : null;
+      if (wholeFrom === null && page.values.length === 0) return false;
+      await this.#take(task, new MirrorBuildStep(this, page, wholeFrom));
+      return true;
+    });
+    if (!hasStep) await pacer.sleep(POLL_MS);
+  }
+
   /** Returns null if the next key is locked. */
   #stepOf({ id, index, listed, isListedAll }: Task): IndexStep | null {
     if (index === null) return new RemovalStep(this, id, listed, isListedAll);
@@ -221,13 +256,10 @@ export class PartitionWork implements StepOwner {
   /** Lists the next page of keys or rows. */
   async #list(task: Task): Promise<void> {
     const { id, index } = task;
-    const { phase, last } = task.progress!;
-    const hasBegun = last.length > 0 && (phase === 'removing') === (index === null);
-    const start = hasBegun ? Buffer.concat([last, Uint8Array.of(0)]) : (index?.prefix ?? indexStart(id));
     const end = index === null ? indexStart(id + 1) : endOfText(index.prefix);
     const listed: Uint8Array[] = [];
     let bytes = 0;
-    task.isListedAll = await this.#scan(index === null ? INDEXES : USER_DATA, start, end, (row) => {
+    task.isListedAll = await this.#scan(index === null ? INDEXES : USER_DATA, startOf(task), end, (row) => {
       if (listed.length === this.#options.stepKeys || bytes >= MAX_PAGE_BYTES) return false;
       // A raw value has no rows.
       if ((row.value[row.valueStart]! & FLAG_CONTENT_TYPE) !== 0) return true;
@@ -240,19 +272,20 @@ export class PartitionWork implements StepOwner {
 
   /**
    * Shows the newest rows of a range until `visit` returns false. Resolves with whether it has shown
-   * all. What has expired by the applied revision is absent for every later entry, too.
+   * all. What has expired by the applied revision is absent for every later entry, too, so that is
+   * the default of `expiryAt`.
    */
   async #scan(
     namespace: number,
     startKey: Uint8Array,
     endKey: Uint8Array | null,
     visit: (row: Cursor) => boolean,
+    expiryAt: Revision = this.#group.appliedRevision,
   ): Promise<boolean> {
     this.#checkCurrent();
     const { engine, clock } = this.#options;
-    const { replicaId, appliedRevision } = this.#group;
-    const spaces = [spaceOf(replicaId, namespace)];
-    const cursor = engine.scan({ spaces, startKey, endKey, at: LATEST, expiryAt: appliedRevision });
+    const spaces = [spaceOf(this.#group.replicaId, namespace)];
+    const cursor = engine.scan({ spaces, startKey, endKey, at: LATEST, expiryAt });
     const slice = new Slice(clock);
     const load = async (): Promise<void> => {
       await cursor.load();
@@ -275,6 +308,13 @@ export class PartitionWork implements StepOwner {
     const refusal = this.refusal();
     if (refusal !== null) throw refusal;
   }
+}
+
+/** Where the next page of a task begins. */
+function startOf({ id, index, progress }: Task): Uint8Array {
+  const { phase, last } = progress!;
+  const hasBegun = last.length > 0 && (phase === 'removing') === (index === null);
+  return hasBegun ? Buffer.concat([last, Uint8Array.of(0)]) : (index?.prefix ?? indexStart(id));
 }
 
 /** The first key behind all that begin with this UTF-8 text, which has no byte 255. */

@@ -6,7 +6,7 @@ import { ABSENT, BLOCKED, type Engine } from '../engine/engine.js';
 import type { Group } from '../groups/group.js';
 import { isTombstone } from '../lsm/record.js';
 import { CLUSTER_DATA, INDEXES, LATEST, spaceOf } from '../lsm/row-key.js';
-import { progressKey, readProgress } from '../schemas/index-progress.js';
+import { progressKey, readProgress, wholeFrom } from '../schemas/index-progress.js';
 import { ADOPTED, epochOf, type SchemaCache } from '../schemas/schema-cache.js';
 
 /** What was read of one replica. It holds until the replica applies another adoption. */
@@ -65,11 +65,10 @@ export class ReplicaIndexes {
     return (
       readyAt.get(id) ??
       this.#read(replicaId, INDEXES, progressKey(id, group.partition), (row) => {
-        if (row === null || readProgress(row.bytes, row.recordStart, row.recordLength).phase !== 'ready') {
-          return Infinity;
-        }
-        readyAt.set(id, row.revision);
-        return row.revision;
+        if (row === null) return Infinity;
+        const revision = wholeFrom(readProgress(row.bytes, row.recordStart, row.recordLength), row.revision);
+        if (revision !== Infinity) readyAt.set(id, revision);
+        return revision;
       })
     );
   }

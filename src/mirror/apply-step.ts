@@ -16,9 +16,10 @@ import { applyChange, maxChangeBytes, staleRowsOf } from '../commands/apply-chan
 import type { Outcome } from '../commands/command.js';
 import { hashKey, keyName, systemKey, type Key } from '../commands/key.js';
 import { NOT_HERE, payloadOf, type NeedsFetch, type State, type ValueToStore } from '../commands/state.js';
+import type { Engine } from '../engine/engine.js';
 import type { Group } from '../groups/group.js';
 import { isTombstone, recordContentType, recordExpiresAt, recordPayloadStart } from '../lsm/record.js';
-import { CLUSTER_DATA } from '../lsm/row-key.js';
+import { CLUSTER_DATA, LATEST, spaceOf } from '../lsm/row-key.js';
 import { Step, type Evaluation } from '../writes/step.js';
 import { readRows } from './row-list.js';
 
@@ -63,6 +64,12 @@ export function readPartitionRow(state: State): { generation: number; highest: R
   if (row === null) return { generation: 0, highest: 0 };
   const payload = payloadOf(row);
   return { generation: readUint53(payload, 0), highest: readUint53(payload, 8) };
+}
+
+/** The highest source revision that a replica has applied. */
+export async function highestRevisionIn(engine: Pick<Engine, 'read'>, { replicaId }: Group): Promise<Revision> {
+  const found = await engine.read(spaceOf(replicaId, CLUSTER_DATA), PARTITION_ROW.bytes, PARTITION_ROW.hash, LATEST);
+  return found === null ? 0 : readUint53(found.record, recordPayloadStart(found.record, 0, found.record.length) + 8);
 }
 
 /** Decodes the rows that have a record. Throws a CorruptionError. */

@@ -12,6 +12,7 @@ import type { ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
 import type { RoutedService } from '../service/routing/routed-service.js';
 import type { Watches } from '../watch/watches.js';
 import { Contact } from './contact.js';
+import { CopiedSettings, type CopiedSettingsOptions } from './copied-settings.js';
 import { Follower } from './follower.js';
 import { Forwarding, noSource } from './forwarding.js';
 import { SourceLink, type MirrorFrom } from './link.js';
@@ -22,7 +23,7 @@ import { Source } from './source.js';
 import { Staleness } from './staleness.js';
 import type { MirrorState } from './state.js';
 
-export interface MirrorOptions extends PartitionsOptions {
+export interface MirrorOptions extends PartitionsOptions, CopiedSettingsOptions {
   readonly role: Role;
   readonly mirrorFrom?: MirrorFrom | undefined;
   readonly dataDir: string;
@@ -46,6 +47,7 @@ export class Mirror {
   readonly #options: MirrorOptions;
   readonly #staleness: Staleness;
   readonly #contact: Contact;
+  readonly #copied: CopiedSettings;
   #follower: { readonly term: number; readonly running: Follower } | null = null;
   #timers: readonly Timer[] = [];
   #isRunning = false;
@@ -62,6 +64,7 @@ export class Mirror {
     this.#staleness = staleness;
     this.role = role;
     this.link = link;
+    this.#copied = new CopiedSettings(options);
     this.partitions = new Partitions(options);
     this.#contact = new Contact({ ...options, staleness, follower: () => this.#followerHere() });
     this.source = new Source({
@@ -72,8 +75,7 @@ export class Mirror {
         timestamp.release();
         return timestamp.revision;
       },
-      // SETTINGS: CopiedSettings.export goes here.
-      exportSettings: async () => ({ tag: '', json: () => '' }),
+      exportSettings: (isStandby) => this.#copied.export(isStandby),
     });
     const forwarding = new Forwarding({ ...options, link });
     const maxStalenessMs = mirrorFrom?.maxStalenessMs ?? Infinity;
@@ -159,8 +161,8 @@ export class Mirror {
       this.#follower = null;
     }
     if (!isWanted || link === null || this.#follower !== null) return;
-    // SETTINGS: CopiedSettings.adopt goes here.
-    const adoptSettings = async (): Promise<void> => {};
+    const adoptSettings = (json: string, isCurrent: () => boolean): Promise<void> =>
+      this.#copied.adopt(json, role.state.isStandby, isCurrent);
     const running = new Follower({ ...this.#options, link, partitions, staleness: this.#staleness, adoptSettings });
     this.#follower = { term: meta.raft.term, running };
   }

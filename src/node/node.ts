@@ -25,6 +25,7 @@ import type { MirrorFrom } from '../mirror/link.js';
 import type { MirrorService } from '../mirror/mirror-service.js';
 import { Mirror } from '../mirror/mirror.js';
 import { Role } from '../mirror/role.js';
+import { shownRole } from '../mirror/shown-role.js';
 import type { PeerLimits } from '../peers/limits.js';
 import type { PeerTransport } from '../peers/transport.js';
 import type { Network } from '../ports/network.js';
@@ -225,6 +226,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   const { isJoining } = known;
   const access = await Access.open({ ...context, isJoining });
   const role = await Role.open({ ...context, writer, lacksSettings: () => isJoining && access.known.ageMs === null });
+  context.settings.role = shownRole(role, context.engine);
   const reads = openReads(context, transactions);
   const historyBegin = new HistoryBegin({ ...context, map: () => membership.map });
   const encryption = { status: (): EncryptionStatus => withBackupKey(local.encryption.status(), backups?.keyId) };
@@ -267,6 +269,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     ...context,
     ...reads,
     role,
+    schemas,
     writer,
     records,
     indexSet,

@@ -117,7 +117,7 @@ export function withDefinition(
 }
 
 /** `a.b` and `/a/b` are the same field. */
-function meaningOf({ prefix, fields }: IndexDefinitionJson): string {
+export function meaningOf({ prefix, fields }: IndexDefinitionJson): string {
   return JSON.stringify([
     prefix,
     fields.map((field) => [fieldPath(field, '').canonical, field.endsWith(ARRAY_SUFFIX)]),

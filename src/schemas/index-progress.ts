@@ -4,10 +4,13 @@
 //   key       0 u32 | id u32 | partition u32     big endian
 //   payload   phase u8 | the last key that was indexed, or the last row that was deleted
 //
+// A ready index has no last key. If a mirror has built it, it has a source revision there, as u64.
+//
 // The partition makes the keys of all partitions different, so one scan can read them together.
 
-import { copyBytes } from '../base/bytes.js';
+import { copyBytes, readUint53, writeUint53 } from '../base/bytes.js';
 import { CorruptionError } from '../base/errors.js';
+import type { Revision } from '../base/times.js';
 import { systemKey, type Key } from '../commands/key.js';
 import type { RowWriter } from '../groups/rows.js';
 import { recordPayloadStart } from '../lsm/record.js';
@@ -15,6 +18,7 @@ import { INDEXES, readSpace, writeSpace } from '../lsm/row-key.js';
 
 const PHASES = ['building', 'ready', 'removing'] as const;
 const KEY_BYTES = 12;
+const REVISION_BYTES = 8;
 
 export interface IndexProgress {
   readonly phase: (typeof PHASES)[number];
@@ -24,6 +28,19 @@ export interface IndexProgress {
 
 export const NOT_BEGUN: IndexProgress = { phase: 'building', last: new Uint8Array(0) };
 export const READY: IndexProgress = { phase: 'ready', last: new Uint8Array(0) };
+
+/** The progress of an index that is whole from this revision on, whichever its entry has. */
+export function readyFrom(revision: Revision): IndexProgress {
+  const last = new Uint8Array(REVISION_BYTES);
+  writeUint53(last, 0, revision);
+  return { phase: 'ready', last };
+}
+
+/** The revision from which the index is whole, or Infinity. `rowRevision` is that of the progress row. */
+export function wholeFrom({ phase, last }: IndexProgress, rowRevision: Revision): Revision {
+  if (phase !== 'ready') return Infinity;
+  return last.length === REVISION_BYTES ? readUint53(last, 0) : rowRevision;
+}
 
 export function progressKey(id: number, partition: number): Key {
   const bytes = new Uint8Array(KEY_BYTES);

@@ -59,12 +59,13 @@ export function ruleFor(rules: readonly PrefixRule[], key: Uint8Array): PrefixRu
 
 /** Takes unchanged rules from `known`, as they are compiled. */
 export function rulesOf(schemas: readonly PrefixSchema[], known: readonly PrefixRule[] = []): PrefixRule[] {
-  const rules = schemas.map(
-    (each) =>
-      known.find(({ source }) => source.prefix === each.prefix && source.version === each.version) ??
-      new PrefixRule(each),
-  );
+  const rules = schemas.map((each) => known.find(({ source }) => isSame(source, each)) ?? new PrefixRule(each));
   return rules.sort((a, b) => b.prefixBytes - a.prefixBytes);
+}
+
+/** A mirror may get one version from two sources, so the version alone proves nothing. */
+function isSame(a: PrefixSchema, b: PrefixSchema): boolean {
+  return a.prefix === b.prefix && a.version === b.version && a.mode === b.mode && a.schema === b.schema;
 }
 
 /** The error of a write whose value does not fit. `count`: of all violations that are known. */

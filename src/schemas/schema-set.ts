@@ -21,7 +21,7 @@ export interface PrefixSchema {
 
 /** All schemas and indexes of the cluster, a cluster setting. */
 export interface SchemaSet {
-  /** Rises by one with each change. */
+  /** Rises with each change. */
   readonly epoch: number;
   /** The schemas are sorted by prefix. */
   readonly schemas: readonly PrefixSchema[];
@@ -86,6 +86,7 @@ export const SCHEMA_SET: SettingDefinition<SchemaSet> = defineSetting({
   isValid: ({ schemas, indexes = [] }) =>
     schemas.every((each) => isPrefixSchema(each) && Number.isSafeInteger(each.version)) &&
     indexes.every(isIndexDefinition),
+  mirrorRefuses: 'a change of schemas or indexes',
   // A restore sets schemas one by one, in step with the values that they check, and indexes last.
   backup: { members: (set) => backupMembers(set ?? NO_SCHEMAS) },
 });

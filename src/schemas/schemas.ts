@@ -65,6 +65,11 @@ export class Schemas {
     this.#endpoint = new RpcEndpoint(options, SCHEMAS, ASK_MS, (request) => this.handle(request));
   }
 
+  /** The schemas and the indexes, as a linearizable read. */
+  latest(): Promise<SchemaSet | null> {
+    return this.#options.setting.read();
+  }
+
   /** All schemas, as they are now. */
   async list(): Promise<readonly PrefixSchema[]> {
     return (await this.#options.setting.read())?.schemas ?? [];
@@ -75,6 +80,7 @@ export class Schemas {
    * some can't be reached. It is safe to repeat. Rejects with `invalid_schema`.
    */
   async set(wanted: Omit<PrefixSchema, 'version'>): Promise<SchemaChange & { readonly unchecked: readonly string[] }> {
+    this.#options.setting.refuseOnMirror();
     const { unchecked } = await this.#compile(wanted.schema);
     const request = (epoch: number): SchemaRequest => ({ kind: 'set', ...wanted, epoch });
     const { epoch = 0, version = 0 } = await this.#options.setting.submit(this.#endpoint, request);
@@ -83,6 +89,7 @@ export class Schemas {
 
   /** Resolves as `set` does. `removed`: there was a schema. */
   async remove(prefix: string): Promise<SchemaChange & { readonly removed: boolean }> {
+    this.#options.setting.refuseOnMirror();
     const request = (epoch: number): SchemaRequest => ({ kind: 'remove', prefix, epoch });
     const { epoch = 0, removed = false } = await this.#options.setting.submit(this.#endpoint, request);
     // This also waits if there was no schema: a request whose response was lost may have removed

@@ -122,6 +122,11 @@ export class IndexChanges implements IndexUpkeep {
     return true;
   }
 
+  buildRow(rows: RowWriter, row: Uint8Array, key: Uint8Array, expiresAt: Revision, revision: Revision): void {
+    rows.putDerived(INDEXES, row, 0, row.length, indexRowPayload(key), expiresAt, revision);
+    this.rowCount++;
+  }
+
   remove(rows: RowWriter, row: Uint8Array): void {
     this.#delete(rows, row, 0, row.length, 0);
   }

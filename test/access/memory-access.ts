@@ -17,6 +17,7 @@ export const DIRECTORY_TOKEN = 'first-token';
 export const ADMIN_PASSWORD = 'correct horse';
 
 export interface MemoryAccess extends AccessCalls {
+  readonly access: AccessCalls['access'] & Pick<Access, 'refuseOnEdge'>;
   readonly known: Authenticator;
   readonly logins: Logins;
   readonly clock: Clock;
@@ -54,12 +55,14 @@ export function memoryAccess(options: Partial<AuthenticatorOptions> = {}): Memor
     return set;
   };
   const randomText = (length: number): string => randomFillSync(Buffer.alloc(length)).toString('base64url');
-  const access: Pick<Access, 'known' | 'change' | 'latest' | 'newKey' | 'randomText'> = {
+  const access: AccessCalls['access'] & Pick<Access, 'refuseOnEdge'> = {
     known,
     latest: async () => set,
     change: async (_by, change) => ({ epoch: apply(change)?.epoch ?? 0, pending: [] }),
     newKey: () => ({ id: randomText(6), seed: randomText(32), createdAtMs: memory.now }),
     randomText,
+    refuseOnMirror: () => undefined,
+    refuseOnEdge: () => undefined,
   };
   const recorded: RecordedChange[] = [];
   return Object.assign(memory, {

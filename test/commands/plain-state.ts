@@ -7,6 +7,7 @@ const NO_INDEXES: IndexUpkeep = {
   leaveOutAfter: () => undefined,
   worstChange: () => null,
   build: () => true,
+  buildRow: () => undefined,
   remove: () => undefined,
 };
 

@@ -67,7 +67,7 @@ export const INDEXES: HttpOperation = {
       responses: {
         200: ok('state says whether queries can use it', INDEX, LIST_HEADERS),
         400: problem('invalid_query, with the path of the mistake in the request; invalid_json'),
-        409: problem('index_refused: the name has another definition'),
+        409: problem('index_refused: the name has another definition; read_only: the cluster is a mirror'),
         413: problem('too_large: too many indexes'),
         501: problem('not_implemented: the cluster has an earlier version'),
         503: UNAVAILABLE,
@@ -87,6 +87,7 @@ export const INDEXES: HttpOperation = {
       description: 'Answers at once, and removes the rows in the background.',
       responses: {
         200: ok('deleted says whether there was one', object({ name: string, deleted: boolean }), LIST_HEADERS),
+        409: problem('read_only: the cluster is a mirror'),
         503: UNAVAILABLE,
       },
       handle: (target, request, _query, { indexes }) =>

@@ -43,6 +43,7 @@ export const LOGIN: HttpOperation = {
       responses: {
         200: described('the token is valid for 12 hours', object({ token: string, expiresAt: time }, ['expiresAt'])),
         401: problem('unauthenticated'),
+        409: problem('read_only: an edge has no passwords; log in at its source'),
         429: problem('rate_limited: too many wrong passwords; see Retry-After'),
       },
       requestBody: jsonBody(credentials),

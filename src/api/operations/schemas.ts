@@ -116,6 +116,7 @@ export const SCHEMAS: HttpOperation = {
         200: ok('in force; or the result of the dry run', { anyOf: [schemaChange, dryRun] }, LIST_HEADERS),
         202: ok('stored, and some partitions do not answer: pending lists them', schemaChange, LIST_HEADERS),
         400: problem('invalid_schema, with violations; invalid_request, invalid_json'),
+        409: problem('read_only: the cluster is a mirror'),
         413: problem('too_large'),
         503: problem('unavailable, overloaded; see Retry-After'),
       },
@@ -129,6 +130,7 @@ export const SCHEMAS: HttpOperation = {
       responses: {
         200: ok('deleted says whether there was one', schemaChange, LIST_HEADERS),
         202: ok('deleted, and some partitions do not answer', schemaChange, LIST_HEADERS),
+        409: problem('read_only: the cluster is a mirror'),
         503: problem('unavailable, overloaded; see Retry-After'),
       },
       handle: (target, request, _query, { schemas }) =>

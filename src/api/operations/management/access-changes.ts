@@ -21,7 +21,7 @@ export interface DirectoryToken {
 }
 
 export interface AccessCalls {
-  readonly access: Pick<Access, 'known' | 'change' | 'latest' | 'newKey' | 'randomText'>;
+  readonly access: Pick<Access, 'known' | 'change' | 'latest' | 'newKey' | 'randomText' | 'refuseOnMirror'>;
   readonly logins: Pick<Logins, 'check' | 'hash' | 'hasPassword' | 'knows' | 'login'>;
   readonly directoryToken: DirectoryToken;
   /** Keeps a record of each change. */
@@ -54,7 +54,7 @@ const REFUSED: Schema = {
   400: problem('invalid_request, invalid_json'),
   401: problem('unauthenticated'),
   403: problem('forbidden, with right'),
-  409: problem('access_refused: for example the last administrator can not be removed'),
+  409: problem('access_refused: for example the last administrator can not be removed; read_only: on a mirror'),
   503: problem('unavailable: the cluster map has no leader'),
 };
 export const NOT_FOUND: Schema = { 404: problem('name_not_found') };
@@ -85,6 +85,7 @@ export async function change(
   isInit = false,
 ): Promise<Stored> {
   const { identity, address, requestId } = target;
+  access.refuseOnMirror();
   // An anonymous request was admitted while there were no users. There may be one by now.
   const user = isInit ? '' : requireUser(identity).principal;
   const by = { user: identity?.user ?? null, address, requestId };

@@ -36,6 +36,7 @@ export const AUTH = managementOperation(
     responses: changes({ name: string, warning: string }, ['name']),
     body: accessBody({ user: string, password: string }),
     argument(request, { context }, { accessCalls }) {
+      accessCalls.access.refuseOnMirror();
       const token = tokenOf(request, context.guard);
       // Anonymous clients must not hold bodies back here: administrators need that memory.
       kindOf(accessCalls, token);
@@ -99,7 +100,7 @@ export const AUTH = managementOperation(
     operationId: 'canI',
     parameters: [
       parameter('user', 'without it: who asks', string),
-      parameter('right', 'read or write, with key or prefix; admin, backup, feeds or metrics', string),
+      parameter('right', 'read or write, with key or prefix; admin, backup, feeds, metrics, mirror or standby', string),
       parameter('key', 'one key', string),
       parameter('prefix', 'all keys that begin with this', string),
     ],

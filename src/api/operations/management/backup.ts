@@ -36,7 +36,7 @@ const responses: Schema = {
   200: described('the backup now', statusSchema),
   400: problem('invalid_request, invalid_json'),
   409: problem(
-    'backup_refused: the place can not be used, or has the backup of another cluster or key; a node lacks the key; an encrypted node got no key',
+    'backup_refused: the place can not be used, or has the backup of another cluster or key; a node lacks the key; an encrypted node got no key. read_only: the cluster is a mirror',
   ),
   501: problem('not_implemented: the cluster version is too low for a key or an addressing style'),
   503: problem('unavailable: the cluster map has no leader'),

@@ -64,7 +64,9 @@ export const FEEDS = managementOperation(
     responses: {
       200: described('the feed is stored', STORED_FEED),
       400: problem('invalid_request, invalid_json; invalid_query, with the path of the mistake in the filter'),
-      409: problem('feed_refused: --feed-allow lacks the sink, another member differs, or there are too many feeds'),
+      409: problem(
+        'feed_refused: --feed-allow lacks the sink, another member differs, or there are too many feeds; read_only',
+      ),
       ...GONE,
       ...PROBLEMS,
     },
@@ -106,7 +108,7 @@ export const FEEDS = managementOperation(
       200: described('the feed', FEED),
       400: problem('invalid_request, invalid_json'),
       ...NOT_FOUND,
-      409: problem('feed_refused: its user may not read its keys'),
+      409: problem('feed_refused: its user may not read its keys; read_only: the cluster is a mirror'),
       ...GONE,
       ...PROBLEMS,
     },

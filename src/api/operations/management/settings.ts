@@ -19,6 +19,7 @@ export const SETTINGS = managementOperation(
       200: described('the setting is stored', object({ epoch: integer })),
       400: problem('invalid_request: the document is not valid for this setting'),
       404: problem('name_not_found: no setting of this name can be restored as a whole'),
+      409: problem('read_only: the cluster is a mirror'),
     },
     answer: async ({ argument, members }, { settings }) => ({
       epoch: await settings.restore(argument, members.value('document')),

@@ -86,6 +86,7 @@ async function listTokens({ exchange }: JsonCall, { accessCalls }: ManagementCal
 
 async function makeToken({ exchange, members }: JsonCall, { accessCalls }: ManagementCalls): Promise<object> {
   const { access } = accessCalls;
+  access.refuseOnMirror();
   const user = members.optionalText('user') ?? requireUser(exchange.identity).user;
   const ttl = members.has('ttl') ? secondsOfJson(JSON.stringify(members.value('ttl'))) : DEFAULT_TOKEN_SECONDS;
   if (!(ttl >= 1 && ttl * 1000 <= MAX_TOKEN_MS)) {
@@ -100,6 +101,7 @@ async function makeToken({ exchange, members }: JsonCall, { accessCalls }: Manag
 }
 
 async function revokeToken({ exchange, argument: id }: JsonCall, { accessCalls }: ManagementCalls): Promise<object> {
+  accessCalls.access.refuseOnMirror();
   const identity = requireUser(exchange.identity);
   const isOwn = id === identity.proof.tokenId;
   const notOwn = id.startsWith(LISTED) || isOwn ? null : identity.clusterRefusal('admin');

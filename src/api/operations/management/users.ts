@@ -91,7 +91,8 @@ async function setUser(
   { exchange, argument: name, members }: JsonCall,
   { accessCalls }: ManagementCalls,
 ): Promise<object> {
-  const { logins } = accessCalls;
+  const { access, logins } = accessCalls;
+  access.refuseOnMirror();
   const identity = requireUser(exchange.identity);
   const storedHash = hashOf(members, identity);
   const password = storedHash === null ? members.optionalText('password') : undefined;

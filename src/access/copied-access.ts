@@ -1,0 +1,108 @@
+// A mirror checks tokens by itself, also offline, and yet whoever steals an edge must not be able to
+// sign one. So a source hands out its signing keys only as public keys, each with its issuer, and
+// password hashes only to a standby. A standby signs logins with a key of its own, which its
+// followers learn when it is promoted. So no seed ever leaves the cluster that made it, and tokens
+// outlive any number of promotions.
+import type { AuthConfig, SigningKey, TrustedKey, User } from './auth-config.js';
+import { ed25519Keys, issuerOf, publicKeyText } from './jwt.js';
+
+/** What a source tells its mirrors. `trusted` has its own keys too. */
+export type CopiedAccess = Required<Omit<AuthConfig, 'keys'>>;
+
+/** Stands for a hash that was not copied. It is no hash of any password. */
+const WITHHELD = '*';
+const PUBLIC_KEY = /^[\w-]{43}$/;
+
+export function exportAccess(config: AuthConfig, clusterId: string, isStandby: boolean): CopiedAccess {
+  const { epoch, isEnabled, users, roles, tokens, revoked, keys, trusted = [] } = config;
+  return {
+    epoch,
+    isEnabled,
+    users: isStandby ? users : users.map(withoutHash),
+    roles,
+    tokens,
+    revoked,
+    trusted: [...trusted, ...keys.map((key) => publicPartOf(key, clusterId))],
+  };
+}
+
+/**
+ * The setting of a mirror that has taken `copied`, or null if it has it already. `newKey` is given
+ * for a standby.
+ */
+export function adoptAccess(
+  current: AuthConfig | null,
+  copied: CopiedAccess,
+  clusterId: string,
+  newKey: (() => SigningKey) | null,
+): AuthConfig | null {
+  const { isEnabled, users, roles, tokens, revoked } = copied;
+  const keys = newKey === null || copied.trusted.length === 0 ? [] : ownKeys(current, copied, clusterId, newKey);
+  const own = new Set(keys.map((key) => publicPartOf(key, clusterId).publicKey));
+  const next: AuthConfig = {
+    // After a promotion each new `since` must lie above those that the source has given to logins.
+    epoch: Math.max(copied.epoch, current?.epoch ?? 1),
+    isEnabled,
+    users: newKey === null ? users.map(withoutHash) : users,
+    roles,
+    tokens,
+    revoked,
+    keys,
+    trusted: copied.trusted.filter(({ publicKey }) => !own.has(publicKey)),
+  };
+  if (current === null) return next;
+  return textOf(next) === textOf(current) ? null : { ...next, epoch: Math.max(copied.epoch, current.epoch + 1) };
+}
+
+/**
+ * A source that has none of the keys known here has replaced them all, which ends every token. The
+ * stolen key may be one of this cluster, so its seeds go too.
+ */
+function ownKeys(
+  current: AuthConfig | null,
+  copied: CopiedAccess,
+  clusterId: string,
+  newKey: () => SigningKey,
+): readonly SigningKey[] {
+  if (current === null || current.keys.length === 0) return [newKey()];
+  const known = new Set(exportAccess(current, clusterId, true).trusted.map(({ publicKey }) => publicKey));
+  return copied.trusted.some(({ publicKey }) => known.has(publicKey)) ? current.keys : [newKey()];
+}
+
+function textOf({ epoch, isEnabled, users, roles, tokens, revoked, keys, trusted = [] }: AuthConfig): string {
+  return JSON.stringify([epoch, isEnabled, users, roles, tokens, revoked, keys, trusted]);
+}
+
+function withoutHash({ name, password, roles, since }: User): User {
+  return { name, password: password === '' ? '' : WITHHELD, roles, since };
+}
+
+function publicPartOf({ id, seed }: SigningKey, clusterId: string): TrustedKey {
+  const { verifying } = ed25519Keys(id, Buffer.from(seed, 'base64url'));
+  return { id, issuer: issuerOf(clusterId), publicKey: publicKeyText(verifying) };
+}
+
+/**
+ * Checks parsed JSON, and may throw instead of returning false. Rights that this release does not
+ * know pass: they allow nothing here.
+ */
+export function isCopiedAccess({ epoch, isEnabled, users, roles, tokens, revoked, trusted }: CopiedAccess): boolean {
+  return (
+    Number.isSafeInteger(epoch) &&
+    typeof isEnabled === 'boolean' &&
+    users.every((user) => areTexts([user.name, user.password]) && areTexts(user.roles) && user.since <= epoch) &&
+    roles.every(({ name, allow, rateLimit = '' }) => areTexts([name, rateLimit]) && allow.every(isRule)) &&
+    tokens.every(({ id, user, ...times }) => areTexts([id, user]) && times.createdAtMs <= times.expiresAtMs) &&
+    revoked.every(({ id, expiresAtMs }) => typeof id === 'string' && Number.isFinite(expiresAtMs)) &&
+    trusted.every(({ id, issuer, publicKey }) => areTexts([id, issuer, publicKey]) && PUBLIC_KEY.test(publicKey))
+  );
+}
+
+function isRule(rule: AuthConfig['roles'][number]['allow'][number]): boolean {
+  if ('cluster' in rule) return areTexts(rule.cluster);
+  return typeof ('key' in rule ? rule.key : rule.prefix) === 'string' && areTexts(rule.rights);
+}
+
+function areTexts(list: unknown): boolean {
+  return Array.isArray(list) && list.every((each) => typeof each === 'string');
+}
