@@ -1,7 +1,8 @@
+import { createRequire } from 'node:module';
 import { getPriority } from 'node:os';
-import { setTimeout } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Worker } from 'node:worker_threads';
-import { Piscina } from 'piscina';
+import type { Piscina } from 'piscina';
 import { CairnError } from '../base/errors.js';
 import type { Executor, JobMap, JobPriority } from '../ports/executor.js';
 import { failureToError, type JobAnswer } from './job-errors.js';
@@ -17,6 +18,18 @@ export interface PiscinaExecutorOptions {
   readonly backgroundThreads: number;
   /** Default: as many as for background jobs. */
   readonly scanThreads?: number;
+  /**
+   * For a node that must be small: a pool starts with its first job, and ends when it has had none
+   * for this long. That job waits for the start of a thread. Default: the pools stay.
+   */
+  readonly idleMs?: number;
+}
+
+interface Pool {
+  readonly piscina: Piscina;
+  /** Those that run or wait. */
+  jobs: number;
+  idleTimer: NodeJS.Timeout | undefined;
 }
 
 export interface PoolWorkerData {
@@ -39,8 +52,8 @@ const MAX_NICENESS = 19;
 const MAX_LOADING_MS = 10_000;
 
 /**
- * Runs jobs on Piscina pools, one for each priority. Their threads live until `close`. Those for
- * scans start with the first long scan, as many nodes never get one.
+ * Runs jobs on Piscina pools, one for each priority. Their threads live until `close`, unless
+ * `idleMs` is given. Those for scans start with the first long scan, as many nodes never get one.
  */
 export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
   /**
@@ -50,11 +63,14 @@ export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
    */
   loaded: Promise<void> = Promise.resolve();
   readonly #options: PiscinaExecutorOptions;
-  readonly #pools: Partial<Record<JobPriority, Piscina>> = {};
+  readonly #pools = new Map<JobPriority, Pool>();
+  /** Resolves when the pools that were ended so far are gone. */
+  #ended: Promise<unknown> = Promise.resolve();
   #closed = false;
 
   constructor(options: PiscinaExecutorOptions) {
     this.#options = options;
+    if (options.idleMs !== undefined) return;
     this.#start('urgent');
     this.#start('background');
   }
@@ -67,8 +83,7 @@ export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
     if (this.#closed) throw new CairnError('unavailable', `job ${name}: the executor is closed`);
     let answer: JobAnswer;
     try {
-      const pool = this.#pools[priority] ?? this.#start(priority);
-      answer = (await pool.run({ input }, { name })) as JobAnswer;
+      answer = await this.#runOn(priority, name, input);
     } catch (cause) {
       // Jobs return their own errors, so this one is the pool's: the worker died, or the pool is
       // closing.
@@ -82,21 +97,47 @@ export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
   /** Running jobs finish; waiting jobs are rejected. */
   async close(): Promise<void> {
     this.#closed = true;
-    await this.loaded;
-    await Promise.all(Object.values(this.#pools).map((pool) => pool.close({ force: true })));
+    for (const [priority, pool] of this.#pools) this.#end(priority, pool);
+    await this.#ended;
   }
 
-  #start(priority: JobPriority): Piscina {
-    const { workerUrl, backgroundThreads, scanThreads = backgroundThreads } = this.#options;
+  async #runOn(priority: JobPriority, name: string, input: unknown): Promise<JobAnswer> {
+    const { idleMs } = this.#options;
+    const pool = this.#pools.get(priority) ?? this.#start(priority);
+    clearTimeout(pool.idleTimer);
+    pool.jobs++;
+    try {
+      return (await pool.piscina.run({ input }, { name })) as JobAnswer;
+    } finally {
+      if (--pool.jobs === 0 && idleMs !== undefined) {
+        pool.idleTimer = setTimeout(() => this.#end(priority, pool), idleMs).unref();
+      }
+    }
+  }
+
+  /** The next job of this priority starts a new pool. */
+  #end(priority: JobPriority, pool: Pool): void {
+    if (this.#pools.get(priority) !== pool) return;
+    this.#pools.delete(priority);
+    clearTimeout(pool.idleTimer);
+    const closed = this.loaded.then(() => pool.piscina.close({ force: true }));
+    this.#ended = Promise.all([this.#ended, closed]).then(() => undefined);
+  }
+
+  #start(priority: JobPriority): Pool {
+    const { workerUrl, backgroundThreads, scanThreads = backgroundThreads, idleMs } = this.#options;
     const scan = Math.min(MAX_NICENESS, getPriority() + SCAN_NICENESS_STEP);
     const niceness = { urgent: 0, background: BACKGROUND_NICENESS, scan }[priority];
     const threads = { urgent: 1, background: backgroundThreads, scan: scanThreads }[priority];
-    const pool = newPool(workerUrl, threads, niceness);
+    const piscina = newPool(workerUrl, threads, niceness);
+    const pool: Pool = { piscina, jobs: 0, idleTimer: undefined };
     // A busy node may have no descriptor or memory for a thread. Its scans go on without one.
-    if (priority === 'scan') pool.on('error', () => undefined);
-    this.#pools[priority] = pool;
-    const late = setTimeout(MAX_LOADING_MS, undefined, { ref: false });
-    const loading = Promise.race([Promise.all(pool.threads.map(whenLoaded)), late]);
+    if (priority === 'scan') piscina.on('error', () => undefined);
+    // Other jobs are rejected then, and their next attempt starts a new pool.
+    else if (idleMs !== undefined) piscina.on('error', () => this.#end(priority, pool));
+    this.#pools.set(priority, pool);
+    const late = sleep(MAX_LOADING_MS, undefined, { ref: false });
+    const loading = Promise.race([Promise.all(piscina.threads.map(whenLoaded)), late]);
     this.loaded = Promise.all([this.loaded, loading]).then(() => undefined);
     return pool;
   }
@@ -115,7 +156,9 @@ function whenLoaded(thread: Worker): Promise<void> {
 
 function newPool(workerUrl: URL, threads: number, niceness: number): Piscina {
   const workerData: PoolWorkerData = { niceness };
-  return new Piscina({
+  // A node that never starts a pool does not load the library.
+  const library = createRequire(import.meta.url)('piscina') as typeof import('piscina');
+  return new library.Piscina({
     filename: workerUrl.href,
     minThreads: threads,
     maxThreads: threads,

@@ -1,3 +1,4 @@
+import { threadId } from 'node:worker_threads';
 import { CairnError, CorruptionError } from '../../src/base/errors.js';
 import { answerOf, type JobAnswer } from '../../src/platform/job-errors.js';
 import { DiskError } from '../../src/ports/disk.js';
@@ -8,6 +9,7 @@ export type TestJobs = {
   /** Waits until the first word is not 0, then appends its own number to the list behind it. */
   append: { input: { readonly shared: SharedArrayBuffer; readonly number: number }; output: null };
   fail: { input: 'disk' | 'corruption' | 'cairn' | 'type'; output: null };
+  thread: { input: null; output: number };
   die: { input: null; output: null };
 };
 
@@ -33,6 +35,10 @@ export function fail({ input }: Task<'fail'>): JobAnswer {
     if (input === 'cairn') throw new CairnError('too_large', 'a message');
     throw new TypeError('a mistake');
   });
+}
+
+export function thread(_task: Task<'thread'>): JobAnswer {
+  return answerOf(() => threadId);
 }
 
 export function die(_task: Task<'die'>): JobAnswer {

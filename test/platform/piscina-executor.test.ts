@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { CairnError } from '../../src/base/errors.js';
 import { PiscinaExecutor } from '../../src/platform/piscina-executor.js';
 import { DiskError } from '../../src/ports/disk.js';
@@ -8,9 +9,9 @@ import type { TestJobs } from './executor-worker.js';
 const executors: PiscinaExecutor<TestJobs>[] = [];
 after(() => Promise.all(executors.map((executor) => executor.close())));
 
-function newExecutor(): PiscinaExecutor<TestJobs> {
+function newExecutor(options: { readonly idleMs?: number } = {}): PiscinaExecutor<TestJobs> {
   const workerUrl = new URL('./executor-worker.js', import.meta.url);
-  const executor = new PiscinaExecutor<TestJobs>({ workerUrl, backgroundThreads: 1 });
+  const executor = new PiscinaExecutor<TestJobs>({ workerUrl, backgroundThreads: 1, ...options });
   executors.push(executor);
   return executor;
 }
@@ -60,6 +61,22 @@ test('Rule shared-buffers-have-one-owner: a job whose worker dies is rejected as
   const executor = newExecutor();
   await assert.rejects(executor.run('die', null, 'background'), { code: 'unavailable' });
   assert.equal(await executor.run('echo', 'again', 'background'), 'again');
+});
+
+test('with idleMs a pool ends when it has no job, never under one, and the next job starts another', async () => {
+  const executor = newExecutor({ idleMs: 1 });
+  const first = await executor.run('thread', null, 'urgent');
+  const shared = new SharedArrayBuffer(64);
+  const held = executor.run('append', { shared, number: 1 }, 'urgent');
+  const behind = executor.run('thread', null, 'urgent');
+  // Timers fire in the order of their times, so that of the pool would have fired by then.
+  await sleep(2);
+  Atomics.store(new Int32Array(shared), 0, 1);
+  Atomics.notify(new Int32Array(shared), 0);
+  await held;
+  assert.equal(await behind, first);
+  await sleep(2);
+  assert.notEqual(await executor.run('thread', null, 'urgent'), first);
 });
 
 test('after close a job is rejected as unavailable', async () => {
