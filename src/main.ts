@@ -11,11 +11,12 @@ import type { Logger } from './base/logger.js';
 import type { KeyList } from './codec/encryption-keys.js';
 import type { Config } from './config/options.js';
 import { isOpenSinceFormat1, isReachable } from './config/checks.js';
-import { defaultSizes, LARGE_MACHINE, type Machine } from './config/default-sizes.js';
+import { defaultSizes, LARGE_MACHINE, MIN_MEMORY_SHARE, type Machine } from './config/default-sizes.js';
+import { EDGE_SIZES, isEdge } from './config/mirror.js';
 import { forgetFormat1 } from './cluster/members/node-identity.js';
 import { readPlace } from './node/claim-identity.js';
 import type { NodeJobs } from './node/node-jobs.js';
-import { openNode, type Node } from './node/node.js';
+import { openNode, type Node, type NodeOptions } from './node/node.js';
 import { Plugins } from './node/plugins/plugins.js';
 import { serveClients, type ClientListeners } from './node/serve-clients.js';
 import { GzipCompressor } from './platform/backup/compressor.js';
@@ -30,6 +31,7 @@ import { DescriptorReserve } from './platform/descriptor-reserve.js';
 import { chooseServer } from './platform/http/choose-server.js';
 import { NodeHttp } from './platform/http/node-http.js';
 import { LogThreadWriter } from './platform/log-thread-writer.js';
+import { openSourceAccess } from './platform/mirror-source.js';
 import { JwtKeys } from './platform/jwt-keys.js';
 import { keepTicksFast } from './platform/fast-ticks.js';
 import { NodeClock } from './platform/node-clock.js';
@@ -83,6 +85,8 @@ const VERSION = (
 const HAND_OVER_MS = 3000;
 /** How long the sockets may take to close when the disk hangs. */
 const CLOSING_MS = 500;
+/** An edge ends the threads of a pool that has had no job for this long. */
+const EDGE_IDLE_MS = 5000;
 const OPEN_SINCE_FORMAT_1 =
   'THIS NODE IS OPEN TO THE NETWORK: it has no TLS, and without users whoever reaches a port may read, change and ' +
   'delete all data. It starts so only because its data directory comes from format 1. Turn on TLS and users ' +
@@ -108,7 +112,7 @@ export async function startNode(
   const httpServer = chooseServer(config.httpServer, config.tlsCert !== '');
   await checkPorts(config);
   const keys = encryptionKeys ?? (await readNodeKeys(config, (text) => logger.warn({}, text)));
-  const options = { ...config, ...(keys && { encryptionKeys: keys }) };
+  const options = { ...config, mirrorFrom: await mirrorFromOf(config), ...(keys && { encryptionKeys: keys }) };
   const clock = new NodeClock();
   const tls = config.tlsCert === '' ? null : new NodeTls(config, logger, clock);
   const plugins = pluginsOf(config, tls, clock, logger);
@@ -132,6 +136,7 @@ export async function startNode(
       workerUrl: LSM_WORKER,
       backgroundThreads: config.workers,
       scanThreads: config.scanWorkers,
+      ...(isEdge(config) && { idleMs: EDGE_IDLE_MS }),
     });
     open.push(() => executor.close());
     const descriptors = new DescriptorReserve(logger);
@@ -145,15 +150,17 @@ export async function startNode(
     let clientPort = 0;
     const foreignKeys = config.jwtKeys === '' ? null : await JwtKeys.open(config.jwtKeys, logger, clock);
     if (foreignKeys !== null) open.push(() => foreignKeys.close());
+    // The block reader's thread would take as much memory as the whole cache of such an edge.
+    const isSmall = isEdge(config) && config.blockCacheSizeBytes <= EDGE_SIZES.blockCacheSizeBytes;
     const node = await openNode({
       ...options,
       ...ports,
       network: new NodeNetwork({ ...tls?.ofPeerPort(new Complaints(logger, clock)), descriptors }),
       executor,
       workers: config.scanWorkers,
-      memoryShare: defaultSizes(machine).memoryShare,
+      memoryShare: isSmall ? MIN_MEMORY_SHARE : defaultSizes(machine).memoryShare,
       logWriter: new LogThreadWriter(),
-      blockReaderThread: new NodeBlockReaderThread(),
+      ...(!isSmall && { blockReaderThread: new NodeBlockReaderThread() }),
       clientPort: () => clientPort,
       access: {
         isForced: !config.insecure && !isOpen && isReachable(config),
@@ -231,6 +238,14 @@ export async function startNode(
     await closeAll();
     throw error;
   }
+}
+
+/** Undefined without `--mirror-from`. Rejects with `configuration` if the token or the CA can't be read. */
+async function mirrorFromOf(config: Config): Promise<NodeOptions['mirrorFrom']> {
+  const { mirrorFrom: endpoints, mirrorPrefixes, standby, mirrorMaxStalenessMs: maxStalenessMs } = config;
+  if (endpoints.length === 0) return undefined;
+  const access = await openSourceAccess(config.mirrorTokenFile, config.mirrorCa);
+  return { endpoints, ...access, prefixes: mirrorPrefixes.length === 0 ? [''] : mirrorPrefixes, standby, maxStalenessMs };
 }
 
 /** Null without any. Throws CairnError 'configuration' if the module of one can't be found. */

@@ -4,6 +4,7 @@
 import { CairnError } from '../base/errors.js';
 import { hostName, isLoopback } from '../base/host-name.js';
 import { storedIdentity } from './earlier-reading.js';
+import { checkMirror } from './mirror.js';
 import { OPTIONS, type Config } from './options.js';
 
 /** Throws CairnError 'configuration' for options that contradict or need each other. */
@@ -13,6 +14,7 @@ export function checkConfig(config: Config): void {
   checkTls(config);
   checkAccess(config);
   checkEncryption(config);
+  checkMirror(config);
 }
 
 function checkEncryption({ encryptionKeyFile, encryptionKeyCommand }: Config): void {

@@ -2,6 +2,7 @@ const MEBIBYTE = 1 << 20;
 const MEMTABLE_MB = 100;
 const BLOCK_CACHE_MB = 256;
 const MIN_MEMTABLE_MB = 4;
+export const MIN_MEMORY_SHARE = MIN_MEMTABLE_MB / MEMTABLE_MB;
 /** The active one, and two that are frozen or spare. */
 const MEMTABLES = 3;
 /** What a busy node needs beside memtables and block cache. */
@@ -40,7 +41,7 @@ export const LARGE_MACHINE: Machine = { cores: Infinity, memoryBytes: Infinity }
 export function defaultSizes({ cores, hasQuota = false, memoryBytes }: Machine): DefaultSizes {
   const memoryMb = memoryBytes / MEBIBYTE;
   const fitting = (USABLE_SHARE * memoryMb - OTHER_MB) / (MEMTABLES * MEMTABLE_MB + BLOCK_CACHE_MB);
-  const memoryShare = Math.max(MIN_MEMTABLE_MB / MEMTABLE_MB, Math.min(1, fitting));
+  const memoryShare = Math.max(MIN_MEMORY_SHARE, Math.min(1, fitting));
   const threadsFor = (free: number): number =>
     Math.max(1, Math.min(free, Math.floor(memoryMb / MB_FOR_EACH_WORKER), MAX_WORKERS));
   const workers = threadsFor(Math.ceil(cores) - 1);

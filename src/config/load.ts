@@ -6,6 +6,7 @@ import { checkConfig } from './checks.js';
 import { readConfigFile, type ConfigFile, type FileValues } from './config-file.js';
 import { defaultSizes, LARGE_MACHINE, type Machine } from './default-sizes.js';
 import { chooseReading } from './earlier-reading.js';
+import { EDGE_SIZES, edgePartitions, isEdge, plainTokenWarning } from './mirror.js';
 import type { OptionDefinition } from './option-definition.js';
 import {
   environmentName,
@@ -46,6 +47,7 @@ export function loadConfig(sources: ConfigSources): Config {
   refuseUnknown(Object.keys(fileValues), `${fileName}: `);
   const sizes = defaultSizes(sources.machine ?? LARGE_MACHINE);
   const values: Partial<Record<OptionName, unknown>> = {};
+  const edgeSizes: { memtableSizeBytes?: number; blockCacheSizeBytes?: number } = {};
   for (const name of OPTION_NAMES) {
     const option: OptionDefinition = OPTIONS[name];
     const fromFlag = sources.flags[option.flag];
@@ -64,6 +66,7 @@ export function loadConfig(sources: ConfigSources): Config {
     }
     if (source === '' && (name === 'memtableSizeBytes' || name === 'blockCacheSizeBytes')) {
       values[name] = sizes[name];
+      edgeSizes[name] = Math.min(sizes[name], EDGE_SIZES[name]);
       continue;
     }
     try {
@@ -77,7 +80,9 @@ export function loadConfig(sources: ConfigSources): Config {
   if (values.workers === 0) values.workers = sizes.workers;
   const config = { ...values, scanWorkers } as unknown as Config;
   checkConfig(config);
-  return config;
+  if (!isEdge(config)) return config;
+  const partitions = config.partitions || edgePartitions(config.dataDir, config.join.length > 0);
+  return { ...config, ...edgeSizes, partitions };
 }
 
 function ownVariables({ environment, warn }: ConfigSources, plugins: PluginSettings): ReadEnvironment['values'] {
@@ -112,10 +117,11 @@ export function variableHints(environment: Environment): readonly string[] {
 }
 
 /** What does not stop a start, but is probably a mistake. */
-export function configWarnings({ corsOrigins }: Config, environment: Environment): string[] {
+export function configWarnings(config: Config, environment: Environment): string[] {
   const { values } = readEnvironment(environment, FLAGS);
   const foreign = OPTION_NAMES.map((name) => foreignValue(OPTIONS[name], values));
-  return [...foreign, ...corsOrigins.map(originWarning)].filter((warning) => warning !== null);
+  const ofMirror = config.insecure ? null : plainTokenWarning(config);
+  return [...foreign, ...config.corsOrigins.map(originWarning), ofMirror].filter((warning) => warning !== null);
 }
 
 /** The warning if the variable of an option is taken for that of another program, else null. */

@@ -4,6 +4,7 @@
 import { RateLimit } from '../access/rate-limits.js';
 import { commaList } from '../base/comma-list.js';
 import { parseAddresses, parseMembers } from '../cluster/members/members.js';
+import { parseMirrorPrefixes, parseSourceAddresses } from './mirror.js';
 import type { OptionDefinition } from './option-definition.js';
 import { normalOrigin } from './origins.js';
 import {
@@ -145,7 +146,7 @@ export const OPTIONS = {
     flag: 'partitions',
     placeholder: '<count>',
     defaultText: '',
-    help: 'slices of the key space, a power of two up to 256; fixed when the data directory is made (default: 64)',
+    help: 'slices of the key space, a power of two up to 256; fixed when the data directory is made (default: 64, on an edge 1)',
     parse: parsePartitionCount,
     unset: 0,
   },
@@ -161,14 +162,14 @@ export const OPTIONS = {
     flag: 'memtable-size-mb',
     placeholder: '<MiB>',
     defaultText: '100',
-    help: 'size of the writes kept in memory before they go to a table; the default shrinks below 1 GiB of memory',
+    help: 'size of the writes kept in memory before they go to a table; the default shrinks below 1 GiB of memory, and is 8 on an edge',
     parse: mebibytes(1, 1024),
   },
   blockCacheSizeBytes: {
     flag: 'block-cache-size-mb',
     placeholder: '<MiB>',
     defaultText: '256',
-    help: 'size of the table blocks kept in memory; the default shrinks below 1 GiB of memory',
+    help: 'size of the table blocks kept in memory; the default shrinks below 1 GiB of memory, and is 16 on an edge',
     parse: mebibytes(1, 65_536),
   },
   logSegmentSizeBytes: {
@@ -251,6 +252,50 @@ export const OPTIONS = {
     help: 'URLs, S3 prefixes and folders to which feeds may deliver, separated by commas; each allows the paths below it (default: none)',
     parse: (text: string) => commaList(text).map(checkAllowed),
     isList: true,
+  },
+  mirrorFrom: {
+    flag: 'mirror-from',
+    placeholder: '<addresses>',
+    defaultText: '',
+    help: 'client ports of the cluster to follow: host:9090,host:9090; a new data directory becomes an edge, or with --standby a standby',
+    parse: parseSourceAddresses,
+    isList: true,
+  },
+  mirrorTokenFile: optionalFile(
+    'mirror-token-file',
+    'token with which a mirror connects to its source; the file is read for each connection',
+  ),
+  mirrorPrefixes: {
+    flag: 'mirror-prefix',
+    placeholder: '<prefixes>',
+    defaultText: '',
+    help: 'prefixes that an edge follows, separated by commas, 100 at most; fixed when the data directory is made (default: all keys)',
+    parse: parseMirrorPrefixes,
+    isList: true,
+  },
+  mirrorCa: {
+    flag: 'mirror-ca',
+    placeholder: '<file>',
+    defaultText: '',
+    help: "connect to the source with TLS: certificate of the authority that has signed the source's (PEM)",
+    // An empty text, as from a variable that is not set, must not turn TLS off.
+    parse: matching(/\S/, 'a path'),
+    isPath: true,
+  },
+  mirrorMaxStalenessMs: {
+    flag: 'mirror-max-staleness',
+    placeholder: '<duration>',
+    defaultText: 'none',
+    help: 'a mirror answers stale reads and watches with 503 when its data may be older than this, 2s or more; none: no limit',
+    // A mirror hears from its source once a second, so a lower limit would refuse reads on a sound link.
+    parse: (text: string) => (text === 'none' ? Infinity : durationMs(2000)(text)),
+  },
+  standby: {
+    flag: 'standby',
+    placeholder: '<name>',
+    defaultText: '',
+    help: 'with --mirror-from: follow everything, as a standby that can be promoted; the source knows it by this name',
+    parse: matching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/, '1 to 63 letters, digits, dots, dashes or underscores'),
   },
   plugins: {
     flag: 'plugins',

@@ -1,4 +1,5 @@
-import { readTextFile } from './user-text.js';
+import { readFile } from 'node:fs/promises';
+import { decodeText, readTextFile } from './user-text.js';
 
 const MAX_TOKEN_BYTES = 16 << 10;
 
@@ -8,8 +9,27 @@ export function readTokenFile(file: string, option: string, expected?: string): 
   try {
     text = readTextFile(file);
   } catch (error) {
-    throw new Error(`${option}: can't read ${JSON.stringify(file)}: ${(error as Error).message}`, { cause: error });
+    throw unreadable(file, option, error);
   }
+  return tokenIn(text, file, option, expected);
+}
+
+/** As `readTokenFile`, for a running node, which a slow disk must not hold up. */
+export async function loadTokenFile(file: string, option: string): Promise<string> {
+  let text: string;
+  try {
+    text = decodeText(await readFile(file), file);
+  } catch (error) {
+    throw unreadable(file, option, error);
+  }
+  return tokenIn(text, file, option);
+}
+
+function unreadable(file: string, option: string, cause: unknown): Error {
+  return new Error(`${option}: can't read ${JSON.stringify(file)}: ${(cause as Error).message}`, { cause });
+}
+
+function tokenIn(text: string, file: string, option: string, expected?: string): string {
   const token = text.trim();
   if (isToken(token)) return token;
   throw new Error(`${option} ${file}: ${noToken(token, expected)}`);

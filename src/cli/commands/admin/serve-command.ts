@@ -50,6 +50,7 @@ Examples:
   cairn serve --host 10.0.0.1 --tls-cert node-n1.crt --tls-key node-n1.key --tls-ca ca.crt
   cairn serve --encryption-key-file /etc/cairn/keys
   cairn serve --plugin bank=./bank.mjs --plugin models
+  cairn serve --mirror-from eu1:9090 --mirror-ca ca.crt --mirror-token-file t --mirror-prefix config/
   CAIRN_HTTP_PORT=0 cairn serve        any free port; the ready line names it`,
     )
     .action((options: Readonly<Record<string, string | undefined>>) =>
