@@ -245,7 +245,13 @@ async function mirrorFromOf(config: Config): Promise<NodeOptions['mirrorFrom']> 
   const { mirrorFrom: endpoints, mirrorPrefixes, standby, mirrorMaxStalenessMs: maxStalenessMs } = config;
   if (endpoints.length === 0) return undefined;
   const access = await openSourceAccess(config.mirrorTokenFile, config.mirrorCa);
-  return { endpoints, ...access, prefixes: mirrorPrefixes.length === 0 ? [''] : mirrorPrefixes, standby, maxStalenessMs };
+  return {
+    endpoints,
+    ...access,
+    prefixes: mirrorPrefixes.length === 0 ? [''] : mirrorPrefixes,
+    standby,
+    maxStalenessMs,
+  };
 }
 
 /** Null without any. Throws CairnError 'configuration' if the module of one can't be found. */

@@ -8,7 +8,7 @@ import { Unavailable } from './row.js';
  * `RANGE`: a GET of 100 items. `BATCH`: 100 puts. `KEYED-PUT`: a PUT with an Idempotency-Key.
  * `ORDER-PUT`: a PUT whose value differs each time. These two need wrk.
  */
-export type Call = 'GET' | 'PUT' | 'KEYED-PUT' | 'ORDER-PUT' | 'RANGE' | 'BATCH';
+export type Call = 'GET' | 'STALE-GET' | 'PUT' | 'KEYED-PUT' | 'ORDER-PUT' | 'RANGE' | 'BATCH';
 
 export const PUTS_PER_BATCH = 100;
 
@@ -80,6 +80,7 @@ async function cannon(
 /** The same requests as in bench/wrk/. */
 const REQUESTS: Readonly<Record<Exclude<Call, 'KEYED-PUT' | 'ORDER-PUT'>, (i: number) => autocannon.Request>> = {
   GET: (i) => ({ method: 'GET', path: `/api/v1/kv/${keyOf(i)}` }),
+  'STALE-GET': (i) => ({ method: 'GET', path: `/api/v1/kv/${keyOf(i)}?consistency=stale` }),
   PUT: (i) => ({ method: 'PUT', path: `/api/v1/kv/${keyOf(i)}`, body: JSON.stringify({ value: valueOf(30) }) }),
   RANGE: (i) => {
     const prefix = `key:${String((i * 7919) % (KEY_COUNT / 1000)).padStart(9, '0')}`;

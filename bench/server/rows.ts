@@ -14,6 +14,8 @@ import { logSync } from './log-sync.js';
 import { longScans } from './long-scans.js';
 import { loopDelay } from './loop-delay.js';
 import { memory } from './memory.js';
+import { edgeRows } from './mirrors/edge.js';
+import { standbyRows } from './mirrors/standby.js';
 import { infer, predict } from './plugins/models.js';
 import { pluginRoute } from './plugins/plugin-route.js';
 import { againstMongo } from './queries/against-mongodb.js';
@@ -59,6 +61,8 @@ export const rows: readonly Row[] = [
   ...watch,
   backup,
   feeds,
+  ...edgeRows,
+  ...standbyRows,
   pluginRoute,
   infer,
   predict,

@@ -20,7 +20,10 @@ export async function openSourceAccess(tokenFile: string, caFile: string): Promi
   const token = async (): Promise<string> => (tokenFile === '' ? '' : loadTokenFile(tokenFile, '--mirror-token-file'));
   try {
     await token();
-    return { token, network: caFile === '' ? new NodeNetwork() : new SourceNetwork(caFile, { ca: await loadCa(caFile) }) };
+    return {
+      token,
+      network: caFile === '' ? new NodeNetwork() : new SourceNetwork(caFile, { ca: await loadCa(caFile) }),
+    };
   } catch (error) {
     throw new CairnError('configuration', (error as Error).message, { cause: error });
   }

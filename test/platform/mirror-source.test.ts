@@ -30,7 +30,10 @@ test('a file that is no token or no certificate stops the start, and its text is
     code: 'configuration',
     message: `--mirror-ca: expected a certificate (PEM), found something else in ${file}`,
   });
-  await assert.rejects(openSourceAccess('', `${file}.crt`), { code: 'configuration', message: /--mirror-ca: can't read/ });
+  await assert.rejects(openSourceAccess('', `${file}.crt`), {
+    code: 'configuration',
+    message: /--mirror-ca: can't read/,
+  });
 });
 
 test('only the authority that is in the file at the time of a connection is trusted, and only for its hosts', async (t) => {
