@@ -86,10 +86,16 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
     return this.service.triedPartition;
   }
 
-  tryGet(key: Uint8Array, start: number, length: number, isStale?: boolean): 'found' | 'absent' | 'blocked' {
+  tryGet(
+    key: Uint8Array,
+    start: number,
+    length: number,
+    isStale?: boolean,
+    minRevision?: number,
+  ): 'found' | 'absent' | 'blocked' {
     // `get` then rejects with the reason.
     if (this.identity.keyRefusal('read', key, start, length) !== null) return 'blocked';
-    return this.service.tryGet(key, start, length, isStale);
+    return this.service.tryGet(key, start, length, isStale, minRevision);
   }
 
   async openScan(options: ScanOptions): Promise<Scan> {

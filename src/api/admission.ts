@@ -100,6 +100,11 @@ export class Admission {
     return identity;
   }
 
+  /** The user for whom a mirror sends a write. Call it only if `needsUser`, and ask for its `refusal`. */
+  namedUser(user: Principal): Identity {
+    return this.#access!.ofUser(user);
+  }
+
   /**
    * Why a client that was admitted may not make the call now, or null. Tokens end, and rights
    * change.

@@ -8,6 +8,7 @@ import {
   HistoryGoneError,
   InvalidRequestError,
   LockHeldError,
+  MirrorError,
   QueryError,
   SchemaError,
   UnavailableError,
@@ -81,6 +82,7 @@ export function exitCodeOf(error: unknown): number {
   if (error instanceof NotFoundError) return EXIT_CODES.notFound;
   if (error instanceof ClientError && error.code === 'key_not_found') return EXIT_CODES.notFound;
   if (error instanceof QueryError) return QUERY_EXIT_CODES[error.code] ?? EXIT_CODES.error;
+  if (error instanceof MirrorError) return error.code === 'not_mirrored' ? EXIT_CODES.usage : EXIT_CODES.conflict;
   if (error instanceof ConflictError || error instanceof LockHeldError) return EXIT_CODES.conflict;
   if (error instanceof AuthError || error instanceof CredentialsError) return EXIT_CODES.auth;
   if (error instanceof SaidError) return error.exitCode;
@@ -96,6 +98,11 @@ export function violationLines(violations: readonly Violation[]): string[] {
   return violations.map(({ path, message }) => `  ${path || 'the value'}: ${message}`);
 }
 
+const MIRROR_HINTS: Readonly<Record<string, string>> = {
+  not_mirrored: 'Name keys within the prefixes of this edge, or ask a node of its source.',
+  read_only: 'Run the command against a node of the source.',
+};
+
 /** The error as text. Says so when the operation may have taken place although it failed. */
 export function messageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
@@ -106,6 +113,9 @@ export function messageOf(error: unknown): string {
   }
   if (error instanceof SchemaError && error.violations.length > 1) {
     return [`${error.code}: ${error.message}`, ...violationLines(error.violations)].join('\n');
+  }
+  if (error instanceof MirrorError && error.code in MIRROR_HINTS) {
+    return `${error.code}: ${error.message}\n${MIRROR_HINTS[error.code]}`;
   }
   if (error instanceof ClientError) {
     const doubt = error.outcome === 'unknown' ? ' (it may or may not have taken place)' : '';

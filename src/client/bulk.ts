@@ -33,6 +33,11 @@ export async function presentInstant(client: BinaryClient, prefix: string): Prom
   return instant;
 }
 
+/** The stale reads of this client show all changes up to the revision from now on. */
+export function demandRevision(client: BinaryClient, revision: number): void {
+  CALLS_OF.get(client)!.consistency.demand(revision);
+}
+
 /** Works like `batch`. The values must be JSON, and the keys must differ. */
 export async function putSpans(client: BinaryClient, puts: readonly PutSpans[]): Promise<BatchResult[]> {
   return sendPuts(CALLS_OF.get(client)!, puts);

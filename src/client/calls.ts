@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
-import { UnavailableError, atCaller, invalid } from './errors.js';
+import { ReadConsistency } from './consistency.js';
+import { ConflictError, UnavailableError, atCaller, invalid } from './errors.js';
 import { found } from './found.js';
 import { Leaders } from './leaders.js';
 import type { CallOptions, ClientOptions, Token } from './options.js';
@@ -28,6 +29,7 @@ export class Calls {
   readonly ports: ClientPorts;
   readonly #limits: { readonly deadlineMs: number; readonly maxAttempts: number };
   readonly isStrict: boolean;
+  readonly consistency: ReadConsistency;
   readonly #names: SessionSlots;
   readonly #underWay = new Set<Promise<unknown>>();
   isClosed = false;
@@ -41,6 +43,7 @@ export class Calls {
       maxBackoffMs = 2000,
     } = options;
     this.isStrict = options.strict === true;
+    this.consistency = new ReadConsistency(options.consistency === 'stale');
     this.#limits = { deadlineMs, maxAttempts: options.maxAttempts ?? Number.POSITIVE_INFINITY };
     this.ports = ports;
     this.#names = new SessionSlots(ports.random);
@@ -102,15 +105,34 @@ export class Calls {
   /** `goesOn`: while the client closes, it still releases locks, and finishes batches. */
   async unary<T>(options: CallOptions, way: Channels, request: UnaryRequest<T>, goesOn = false): Promise<T> {
     if (this.isClosed && !(goesOn && !this.pool.isClosed)) throw closedError();
-    const { promise } = new UnaryCall(request, this.limitsOf(options), way, this.ports, this.#names);
+    const isNoted = this.consistency.isStale && !request.isRead;
+    const { promise } = new UnaryCall(
+      isNoted ? this.#noting(request) : request,
+      this.limitsOf(options),
+      way,
+      this.ports,
+      this.#names,
+    );
     this.#underWay.add(promise);
     try {
       return await promise;
     } catch (error) {
+      // The caller reads again after a conflict, and must not get the value that has caused it.
+      if (isNoted && error instanceof ConflictError) this.consistency.demand(error.currentRevision);
       throw atCaller(error);
     } finally {
       this.#underWay.delete(promise);
     }
+  }
+
+  #noting<T>(write: UnaryRequest<T>): UnaryRequest<T> {
+    return {
+      ...write,
+      decode: (response, isUncertain) => {
+        this.consistency.wrote(response);
+        return write.decode(response, isUncertain);
+      },
+    };
   }
 
   /** Refuses new calls, and disconnects when `release` and the calls under way have ended. */

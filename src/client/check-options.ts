@@ -92,6 +92,7 @@ const READ: Rules<ReadOptions> = {
     isType: isText,
     isUsable: (value: string) => value === 'linearizable' || value === 'stale',
   },
+  minRevision: wholeNumber(0),
 };
 /**
  * For an absent key `ifRevision: entry?.revision` is undefined. That must not become a write
@@ -163,10 +164,9 @@ const LIST: Rule = { expected: 'an array', isType: Array.isArray, isUsable: any 
 const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null && !Array.isArray(value);
 const FILTER: Rule = { expected: 'an object, or its JSON text in a Uint8Array', isType: isObject, isUsable: any };
 const SELECTION: Rules<SelectionOptions> = {
-  ...CALL,
+  ...READ,
   prefix: TEXT,
   filter: FILTER,
-  at: READ.at,
   index: { expected: 'a name, true or false', isType: (value) => isText(value) || isFlag(value), isUsable: any },
   timeout: {
     expected: 'seconds above 0',
@@ -259,6 +259,7 @@ export const OPTIONS = {
     maxBackoffMs: MILLISECONDS,
     routing: FLAG,
     strict: FLAG,
+    consistency: READ.consistency,
   } satisfies Rules<ClientOptions>,
 } as const;
 

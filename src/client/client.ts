@@ -5,10 +5,11 @@
 
 import type { ExplanationJson, GroupsJson } from '../base/query-json.js';
 import { requestFrameBytes, writeGetFrame, writePutFrame, type WriteName } from '../codec/client-hot-codec.js';
-import { encodeRequestFrame, wire, type ResponseFields } from '../codec/client-protocol.js';
+import { encodeRequestFrame, type ResponseFields } from '../codec/client-protocol.js';
 import { sendBatch } from './batch.js';
 import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.js';
 import { OPTIONS, checkMembers, type RuleSet } from './check-options.js';
+import { LINEARIZABLE, understoodBy, type ConsistencyFields } from './consistency.js';
 import { atCaller, withNameOf } from './errors.js';
 import {
   BYTES_TYPE,
@@ -57,7 +58,7 @@ import type {
 import type { ClientPorts } from './client-ports.js';
 import type { AggregateOptions, KeyItem, QueryOptions, FilteredWatchOptions } from './query-types.js';
 import { filterText } from './filter-text.js';
-import { aggregateText, explanationOf, queryItems } from './query.js';
+import { aggregateAnswer, explanationOf, queryItems } from './query.js';
 import { deleteRange } from './range-deletion.js';
 import { listEntries, pagesOf, rangeItems } from './range-items.js';
 import type {
@@ -127,14 +128,24 @@ export class BinaryClient {
   #get(key: Key, given: ReadOptions): Promise<RawEntry | null> {
     const keyBytes = bytesOf(key, 'key', this.#calls.isStrict);
     const options = this.#calls.tolerated(given, TOLERANCES.read);
-    const read = readFields(options);
-    const isPlain = read.at === 0 && options.consistency !== 'stale';
-    // A stale read needs no leader: the connected node answers it.
-    const way = options.consistency === 'stale' ? this.#calls.pool : this.#calls.wayTo(keyBytes);
-    return this.#calls.unary(options, way, {
+    const { at = 0 } = options;
+    const consistency = this.#calls.consistency.fieldsOf(options);
+    if (consistency !== LINEARIZABLE) return this.#getStale(keyBytes, options, consistency);
+    return this.#calls.unary(options, this.#calls.wayTo(keyBytes), {
       isRead: true,
-      encode: (id) => (isPlain ? encodeGet(id, keyBytes) : encodeRequestFrame({ id, get: { key: keyBytes, ...read } })),
-      decode: (response) => rawEntry(wanted(response.get, response)),
+      encode: (id) => (at === 0 ? encodeGet(id, keyBytes) : encodeRequestFrame({ id, get: { key: keyBytes, at } })),
+      decode: entryOf,
+    });
+  }
+
+  /** A stale read needs no leader: the connected node answers it. */
+  #getStale(key: Uint8Array, options: ReadOptions, consistency: ConsistencyFields): Promise<RawEntry | null> {
+    let sent = consistency;
+    return this.#calls.unary(options, this.#calls.pool, {
+      isRead: true,
+      check: (channel) => void (sent = understoodBy(channel, consistency)),
+      encode: (id) => encodeRequestFrame({ id, get: { key, at: options.at ?? 0, ...sent } }),
+      decode: entryOf,
     });
   }
 
@@ -152,7 +163,7 @@ export class BinaryClient {
     keys: readonly Uint8Array[],
     { everywhere = false, ...options }: ReadOptions & { everywhere?: boolean },
   ): Promise<ReadEntries> {
-    const multiGet = { keys: [...keys], ...readFields(options), everywhere };
+    const multiGet = { keys: [...keys], at: options.at ?? 0, everywhere, ...this.#calls.consistency.fieldsOf(options) };
     return this.#calls.unary(options, this.#calls.pool, {
       isRead: true,
       encode: (id) => encodeRequestFrame({ id, multiGet }),
@@ -258,9 +269,10 @@ export class BinaryClient {
     if (typeof work !== 'function') throw new TypeError(`work: expected a function, found ${found(work)}`);
     const limits = { ...this.#calls.limitsOf(options), maxAttempts: options.maxAttempts };
     const calls = {
-      read: this.#readMany.bind(this),
+      read: (keys: readonly Uint8Array[], read: ReadOptions & { everywhere?: boolean }) =>
+        this.#readMany(keys, { ...read, consistency: 'linearizable' }),
       range: (range: RangeOptions, onTimestamp: (revision: number) => void) =>
-        rangeItems(this.#calls, range, false, onTimestamp),
+        rangeItems(this.#calls, { ...range, consistency: 'linearizable' }, false, onTimestamp),
       commit: this.#commit.bind(this),
     };
     return runTransaction(work, limits, calls, this.#transactionLines, this.#calls.ports);
@@ -322,14 +334,14 @@ export class BinaryClient {
   }
 
   /** How many keys there are at one read timestamp. The nodes count them, so no key is sent. */
-  async count(options: CountOptions = NO_OPTIONS): Promise<{ count: number; revision: number }> {
+  async count(options: CountOptions = NO_OPTIONS): Promise<{ count: number; revision: number; stalenessMs?: number }> {
     checkOptions(options, OPTIONS.count);
-    let [count, revision] = [0, 0];
+    let [count, revision, stalenessMs] = [0, 0, 0];
     for await (const page of pagesOf(this.#calls, options, { keysOnly: true, countOnly: true })) {
-      revision = page.revision;
+      ({ revision, stalenessMs } = page);
       for (const item of page.items) count += item.count || 1;
     }
-    return { count, revision };
+    return { count, revision, ...(stalenessMs > 0 && { stalenessMs }) };
   }
 
   /** With `keysOnly` the items of a query have no values. */
@@ -366,13 +378,14 @@ export class BinaryClient {
    * const { groups } = await cairn.aggregate({ prefix: 'order:', groupBy: ['status'], compute });
    * // [{ by: ['open'], count: 2, values: { revenue: 20.3 } }, ...]
    */
-  async aggregate(options: AggregateOptions): Promise<GroupsJson> {
-    return parseJson(await aggregateText(this.#calls, options)) as GroupsJson;
+  async aggregate(options: AggregateOptions): Promise<GroupsJson & { readonly stalenessMs?: number }> {
+    const { json, stalenessMs } = await aggregateAnswer(this.#calls, options);
+    return { ...(parseJson(json) as GroupsJson), ...(stalenessMs > 0 && { stalenessMs }) };
   }
 
   /** Works like `aggregate`, but returns the answer as JSON text, with every digit. */
   async aggregateRaw(options: AggregateOptions): Promise<Uint8Array> {
-    return aggregateText(this.#calls, options);
+    return Uint8Array.prototype.slice.call((await aggregateAnswer(this.#calls, options)).json);
   }
 
   /**
@@ -520,7 +533,7 @@ export class BinaryClient {
       lastKey: async (startKey, endKey) => {
         let revision = 0;
         let key: string | null = null;
-        const options = { startKey, endKey, reverse: true, limit: 1 };
+        const options = { startKey, endKey, reverse: true, limit: 1, consistency: 'linearizable' } as const;
         const items = rangeItems(this.#calls, options, true, (at) => (revision = at), false);
         for await (const { keyBytes } of items) key = Buffer.from(keyBytes).toString('utf8');
         return { key, revision };
@@ -602,6 +615,6 @@ function encodePlainPut(id: number, key: Uint8Array, value: Uint8Array, name: Wr
   return frame;
 }
 
-function readFields({ at = 0, consistency }: ReadOptions): { at: number; consistency: 0 | 1 } {
-  return { at, consistency: consistency === 'stale' ? wire.Consistency.STALE : wire.Consistency.LINEARIZABLE };
+function entryOf(response: ResponseFields): RawEntry | null {
+  return rawEntry(wanted(response.get, response));
 }

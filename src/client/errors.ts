@@ -103,6 +103,14 @@ export class AuthError extends ClientError {
   override readonly name = 'AuthError';
 }
 
+/**
+ * The node is a mirror that does not follow these keys (`not_mirrored`), takes no such change
+ * (`read_only`), or can't do this in its state (`mirror_refused`). Nothing was changed.
+ */
+export class MirrorError extends ClientError {
+  override readonly name = 'MirrorError';
+}
+
 /** The history that was asked for has been dropped. */
 export class HistoryGoneError extends ClientError {
   override readonly name = 'HistoryGoneError';
@@ -162,6 +170,9 @@ const CLASSES: Readonly<Record<string, ErrorClass>> = {
   unauthenticated: AuthError,
   forbidden: AuthError,
   rate_limited: UnavailableError,
+  not_mirrored: MirrorError,
+  read_only: MirrorError,
+  mirror_refused: MirrorError,
 };
 
 /** With these codes the server has executed nothing, so even a write may be sent again. */

@@ -113,6 +113,7 @@ export {
   InvalidRequestError,
   LockHeldError,
   LockLostError,
+  MirrorError,
   PatchError,
   QueryError,
   SchemaError,

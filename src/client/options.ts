@@ -52,6 +52,12 @@ export interface ClientOptions<GivenToken extends Token = any> {
    * `ttlSeconds: 0` or `ifRevision: undefined`. By default they cause one warning for each kind.
    */
   readonly strict?: boolean;
+  /**
+   * `stale`: reads are stale unless they say otherwise, so a mirror answers them without its source.
+   * They show the writes of this client all the same. Locks, transactions and `deleteRange` stay
+   * linearizable. Default: `linearizable`.
+   */
+  readonly consistency?: 'linearizable' | 'stale';
 }
 
 /** What the files hold. */
@@ -72,14 +78,22 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
 }
 
-export interface ReadOptions extends CallOptions {
-  /** A revision to read at, instead of the latest. */
-  readonly at?: number;
+export interface ConsistencyOptions {
   /**
    * `stale`: a node answers from its own data, which may lag by the `stalenessMs` of the entry.
-   * Default: `linearizable`.
+   * Default: that of the client.
    */
   readonly consistency?: 'linearizable' | 'stale';
+  /**
+   * A stale read shows all changes up to this revision, for example that of another client's write.
+   * With 0, a stale client does not wait for its own writes either.
+   */
+  readonly minRevision?: number;
+}
+
+export interface ReadOptions extends CallOptions, ConsistencyOptions {
+  /** A revision to read at, instead of the latest. */
+  readonly at?: number;
 }
 
 export interface WriteOptions extends CallOptions {

@@ -1,5 +1,5 @@
 import type { ComputeJson, Filter as JsonFilter, GroupByJson } from '../base/query-json.js';
-import type { CallOptions, WatchOptions } from './options.js';
+import type { CallOptions, ConsistencyOptions, WatchOptions } from './options.js';
 import type { RangeItem } from './results.js';
 
 /**
@@ -12,7 +12,7 @@ import type { RangeItem } from './results.js';
 export type Filter = JsonFilter<bigint | Date>;
 
 /** What a query and an aggregate have in common. */
-export interface SelectionOptions extends CallOptions {
+export interface SelectionOptions extends CallOptions, ConsistencyOptions {
   /** `''` selects all keys. */
   readonly prefix: string;
   /** A Uint8Array holds the filter as JSON text, which keeps every digit. Default: all JSON values. */

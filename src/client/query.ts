@@ -20,6 +20,11 @@ const FIRST_PAGE_ITEMS = 1000;
 const LATER_PAGE_ITEMS = 10_000;
 
 type Kind = 'FIND' | 'AGGREGATE';
+interface QueryAnswer {
+  /** A view of the connection's memory. */
+  readonly json: Uint8Array;
+  readonly stalenessMs: number;
+}
 /** The members of a request as JSON text. */
 type Members = readonly string[];
 
@@ -30,17 +35,17 @@ export async function* queryItems(calls: Calls, options: QueryOptions): AsyncGen
   while (left > 0) {
     const position = cursor === null ? [] : [`"cursor":${JSON.stringify(cursor)}`];
     const limit = Math.min(left, options.pageItems ?? (cursor === null ? FIRST_PAGE_ITEMS : LATER_PAGE_ITEMS));
-    const page = readQueryPage(await ask(calls, 'FIND', [...members, `"limit":${limit}`, ...position], options));
-    yield* page.items;
+    const { json, stalenessMs } = await ask(calls, 'FIND', [...members, `"limit":${limit}`, ...position], options);
+    const page = readQueryPage(json);
+    yield* stalenessMs === 0 ? page.items : page.items.map((item) => ({ stalenessMs, ...item }));
     left -= page.items.length;
     cursor = page.cursor;
     if (cursor === null) return;
   }
 }
 
-/** The JSON text of the answer. */
-export async function aggregateText(calls: Calls, options: AggregateOptions): Promise<Uint8Array> {
-  return Uint8Array.prototype.slice.call(await ask(calls, 'AGGREGATE', aggregateMembers(options), options));
+export async function aggregateAnswer(calls: Calls, options: AggregateOptions): Promise<QueryAnswer> {
+  return ask(calls, 'AGGREGATE', aggregateMembers(options), options);
 }
 
 /** The plan of a query is that of its first page. */
@@ -49,7 +54,7 @@ export async function explanationOf(calls: Calls, options: QueryOptions & Aggreg
   const members = isAggregate ? aggregateMembers(options) : queryMembers(options);
   const limit = Math.min(options.limit || Number.POSITIVE_INFINITY, options.pageItems ?? FIRST_PAGE_ITEMS);
   const all = [...members, ...(isAggregate ? [] : [`"limit":${limit}`]), '"explain":true'];
-  return parseJson(await ask(calls, isAggregate ? 'AGGREGATE' : 'FIND', all, options)) as ExplanationJson;
+  return parseJson((await ask(calls, isAggregate ? 'AGGREGATE' : 'FIND', all, options)).json) as ExplanationJson;
 }
 
 function queryMembers(options: QueryOptions): Members {
@@ -77,8 +82,9 @@ function givenMembers(members: Readonly<Record<string, unknown>>): Members {
   return given.map(([name, value]) => `"${name}":${exactJson(value, `options.${name}`)}`);
 }
 
-function ask(calls: Calls, kind: Kind, members: Members, options: SelectionOptions): Promise<Uint8Array> {
-  const query = { kind: wire.QueryKind[kind], json: Buffer.from(`{${members.join()}}`, 'utf8') };
+function ask(calls: Calls, kind: Kind, members: Members, options: SelectionOptions): Promise<QueryAnswer> {
+  const json = Buffer.from(`{${members.join()}}`, 'utf8');
+  const query = { kind: wire.QueryKind[kind], json, ...calls.consistency.fieldsOf(options) };
   const { timeout = 0, signal } = options;
   const deadlineMs = options.deadlineMs ?? Math.min(calls.limitsOf({}).deadlineMs + timeout * 1000, MAX_DELAY_MS);
   return calls.unary({ deadlineMs, ...(signal && { signal }) }, calls.pool, {
@@ -86,7 +92,10 @@ function ask(calls: Calls, kind: Kind, members: Members, options: SelectionOptio
     isStoppable: true,
     check: requireQueries,
     encode: (id) => encodeRequestFrame({ id, query }),
-    decode: (response) => wanted(response.query, response).json ?? NO_BYTES,
+    decode: (response) => {
+      const answer = wanted(response.query, response);
+      return { json: answer.json ?? NO_BYTES, stalenessMs: answer.stalenessMs ?? 0 };
+    },
   });
 }
 

@@ -132,7 +132,12 @@ class RangeDeletion {
 
   #read({ startKey, endKey }: KeyRange, sizes: RangeOptions): ReturnType<typeof pagesOf> {
     const options = { ...this.#call, ...sizes, startKey, ...(endKey !== null && { endKey }) };
-    return pagesOf(this.#calls, options, { keysOnly: true, everywhere: this.#everywhere });
+    // A stale page would miss keys that were written before the call.
+    return pagesOf(
+      this.#calls,
+      { ...options, consistency: 'linearizable' },
+      { keysOnly: true, everywhere: this.#everywhere },
+    );
   }
 }
 

@@ -19,9 +19,9 @@ export async function* rangeItems(
 ): AsyncGenerator<RawRangeItem, void, undefined> {
   options = calls.tolerated(options, TOLERANCES.range);
   if (options.limit === 0) return;
-  for await (const { revision, items } of pagesOf(calls, options, { keysOnly, everywhere })) {
+  for await (const { revision, items, stalenessMs } of pagesOf(calls, options, { keysOnly, everywhere })) {
     onTimestamp?.(revision);
-    for (const item of items) yield rangeItem(item);
+    for (const item of items) yield stalenessMs === 0 ? rangeItem(item) : { stalenessMs, ...rangeItem(item) };
   }
 }
 
@@ -65,7 +65,7 @@ export async function* pagesOf(
     keysOnly: false,
     everywhere: false,
     at: options.at ?? 0,
-    isStale: options.consistency === 'stale',
+    ...calls.consistency.fieldsOf(options),
     limit: options.limit ?? 0,
     pageItems: options.pageItems ?? 0,
     ...fields,

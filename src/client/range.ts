@@ -1,8 +1,9 @@
 import { compareBytes } from '../base/bytes.js';
 import type { KeyGroups } from '../base/key-groups.js';
 import { keyBehind, successorOfPrefix } from '../base/key-ranges.js';
-import { type ResponseFields, encodeRequestFrame, wire } from '../codec/client-protocol.js';
+import { type ResponseFields, encodeRequestFrame } from '../codec/client-protocol.js';
 import type { Channel } from './channel.js';
+import type { ConsistencyFields } from './consistency.js';
 import { DeadlineError, UnavailableError, mayHelpToLeave, retryAfterMs } from './errors.js';
 import { NO_BYTES } from './fields.js';
 import type { ClientPorts } from './client-ports.js';
@@ -10,7 +11,7 @@ import type { EndpointPool } from './pool.js';
 import { PageLimit, PageStream, type PagedRequest } from './stream.js';
 import type { CallLimits } from './unary-call.js';
 
-export interface RangeRequest {
+export interface RangeRequest extends ConsistencyFields {
   readonly startKey: Uint8Array;
   readonly endKey: Uint8Array | null;
   readonly reverse: boolean;
@@ -21,7 +22,6 @@ export interface RangeRequest {
   readonly lines?: boolean;
   readonly groups?: KeyGroups;
   readonly at: number;
-  readonly isStale: boolean;
   /** The read timestamp must hold for all partitions (MultiGet in proto/client.proto). */
   readonly everywhere: boolean;
   /** 0: all. */
@@ -43,6 +43,7 @@ export interface RangePart {
   readonly items: readonly WireItem[];
   readonly lines: Uint8Array;
   readonly lineCount: number;
+  readonly stalenessMs: number;
 }
 
 /**
@@ -70,7 +71,13 @@ export async function* rangePages(
         failures = 0;
         const { items, revision, lines, lineCount } = page;
         rest = remaining(rest, page);
-        yield { items: items ?? [], revision: revision ?? 0, lines: lines ?? NO_BYTES, lineCount: lineCount ?? 0 };
+        yield {
+          items: items ?? [],
+          revision: revision ?? 0,
+          lines: lines ?? NO_BYTES,
+          lineCount: lineCount ?? 0,
+          stalenessMs: page.stalenessMs ?? 0,
+        };
         if (page.done) return;
         stream.consumed();
         limit.startAgain();
@@ -93,11 +100,10 @@ export async function* rangePages(
 }
 
 function pagedRange(request: RangeRequest): PagedRequest<Page> {
-  const { startKey, endKey, isStale, groups, ...fields } = request;
-  const consistency = isStale ? wire.Consistency.STALE : wire.Consistency.LINEARIZABLE;
+  const { startKey, endKey, groups, ...fields } = request;
   const grouping = groups && { delimiter: groups.delimiter, groupFrom: groups.from };
   const credits = request.lines === true ? LINE_PAGES_AHEAD : PAGES_AHEAD;
-  const range = { ...fields, ...grouping, startKey, consistency, credits };
+  const range = { ...fields, ...grouping, startKey, credits };
   return {
     encode: (id) => encodeRequestFrame({ id, range: endKey === null ? range : { ...range, endKey } }),
     pageOf: ({ rangePage }) => rangePage,

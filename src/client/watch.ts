@@ -2,6 +2,7 @@ import { keyBehind } from '../base/key-ranges.js';
 import { wire, encodeRequestFrame, type ResponseFields } from '../codec/client-protocol.js';
 import type { Channel } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
+import { LINEARIZABLE } from './consistency.js';
 import { DeadlineError, mayHelpToLeave, retryAfterMs, UnavailableError } from './errors.js';
 import { NO_BYTES, parsed, rangeItem, rawEntry } from './fields.js';
 import type { EndpointPool } from './pool.js';
@@ -87,7 +88,7 @@ async function* state(
 ): AsyncGenerator<RawFilteredWatchEvent, number, undefined> {
   let at = 0;
   for (const range of ranges) {
-    const rest = { reverse: false, isStale: false, everywhere: at === 0 && ranges.length > 1, limit: 0, pageItems: 0 };
+    const rest = { reverse: false, ...LINEARIZABLE, everywhere: at === 0 && ranges.length > 1, limit: 0, pageItems: 0 };
     for await (const { revision, items } of rangePages({ ...range, ...rest, keysOnly, at }, limits, pool, ports)) {
       at = revision;
       for (const item of items) {

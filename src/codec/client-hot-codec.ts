@@ -28,6 +28,9 @@ export const SESSION_CLIENT_BYTES = 16;
 /** A slot takes two bytes of a row's key. A client gives no name to writes beyond these slots. */
 export const MAX_SESSION_SLOTS = 0x1_0000;
 const TAG_KEY = 0x0a;
+const TAG_GET_CONSISTENCY = 0x18;
+const STALE = 1;
+const TAG_GET_MIN_REVISION = 0x29;
 const TAG_PUT_VALUE = 0x12;
 const TAG_BATCH_OPERATION = 0x0a;
 const TAG_OPERATION_PUT = 0x0a;
@@ -35,6 +38,7 @@ const TAG_ANSWER_VALUE = 0x0a;
 const TAG_ANSWER_REVISION = 0x11;
 const TAG_ANSWER_EXPIRES_AT = 0x19;
 const TAG_ANSWER_CONTENT_TYPE = 0x22;
+const TAG_ANSWER_STALENESS = 0x28;
 const TAG_PUT_ANSWER_REVISION = 0x09;
 const TAG_WATCH_REVISION = 0x11;
 const TAG_PAGE_ITEM = 0x0a;
@@ -56,7 +60,7 @@ export const MAX_PROGRESS_FRAME_BYTES = MAX_PUT_ANSWER_FRAME_BYTES;
 
 /** The most bytes that `writeGetAnswerFrame` writes. */
 export function maxGetAnswerFrameBytes(valueBytes: number, contentTypeChars: number): number {
-  return MAX_ENVELOPE_BYTES + 6 + valueBytes + 2 * UINT64_FIELD_BYTES + 6 + contentTypeChars;
+  return MAX_ENVELOPE_BYTES + 6 + valueBytes + 2 * UINT64_FIELD_BYTES + 6 + contentTypeChars + 6;
 }
 
 function varintBytes(value: number): number {
@@ -136,8 +140,10 @@ export function writeGetAnswerFrame(
   revision: number,
   expiresAtMs: number,
   contentType: string,
+  stalenessMs = 0,
 ): number {
   const bodyBytes =
+    stalenessFieldBytes(stalenessMs) +
     bytesFieldBytes(valueLength) +
     (revision === 0 ? 0 : UINT64_FIELD_BYTES) +
     (expiresAtMs === 0 ? 0 : UINT64_FIELD_BYTES) +
@@ -146,12 +152,24 @@ export function writeGetAnswerFrame(
   at = writeBytesField(target, at, TAG_ANSWER_VALUE, value, valueStart, valueLength);
   at = writeUint53Field(target, at, TAG_ANSWER_REVISION, revision);
   at = writeUint53Field(target, at, TAG_ANSWER_EXPIRES_AT, expiresAtMs);
-  return writeAsciiField(target, at, TAG_ANSWER_CONTENT_TYPE, contentType);
+  at = writeAsciiField(target, at, TAG_ANSWER_CONTENT_TYPE, contentType);
+  return writeStalenessField(target, at, stalenessMs);
+}
+
+function stalenessFieldBytes(stalenessMs: number): number {
+  return stalenessMs === 0 ? 0 : 1 + varintBytes(stalenessMs);
+}
+
+function writeStalenessField(target: Uint8Array, offset: number, stalenessMs: number): number {
+  if (stalenessMs === 0) return offset;
+  target[offset] = TAG_ANSWER_STALENESS;
+  return writeVarint(target, offset + 1, stalenessMs);
 }
 
 /** Writes the answer to a Get of an absent key. */
-export function writeAbsentAnswerFrame(target: Uint8Array, offset: number, id: number): number {
-  return writeEnvelope(target, offset, id, TAG_RESPONSE_GET, 0);
+export function writeAbsentAnswerFrame(target: Uint8Array, offset: number, id: number, stalenessMs = 0): number {
+  const at = writeEnvelope(target, offset, id, TAG_RESPONSE_GET, stalenessFieldBytes(stalenessMs));
+  return writeStalenessField(target, at, stalenessMs);
 }
 
 export function writePutAnswerFrame(target: Uint8Array, offset: number, id: number, revision: number): number {
@@ -403,6 +421,9 @@ export class HotRequestReader extends HotReader {
   keyLength = 0;
   valueStart = 0;
   valueLength = 0;
+  /** These two belong to a Get. */
+  isStale = false;
+  minRevision = 0;
   /** Where the name of the client begins in a Put; -1 without a session. */
   clientStart = -1;
   slot = 0;
@@ -418,7 +439,10 @@ export class HotRequestReader extends HotReader {
     if (this.keyLength < 0) return 'other';
     this.keyStart = this.at;
     this.at += this.keyLength;
-    if (tag === TAG_REQUEST_GET) return this.at === end ? 'get' : 'other';
+    if (tag === TAG_REQUEST_GET) {
+      this.isStale = this.at !== end;
+      return !this.isStale || (bodyEnd === end && this.#staleGet(end)) ? 'get' : 'other';
+    }
     this.clientStart = -1;
     this.valueLength = this.bytesField(TAG_PUT_VALUE);
     if (this.valueLength < 0) return 'other';
@@ -426,6 +450,15 @@ export class HotRequestReader extends HotReader {
     this.at += this.valueLength;
     if (this.at !== bodyEnd) return 'other';
     return bodyEnd === end || this.#session(end) ? 'put' : 'other';
+  }
+
+  /** Reads the rest of a Get with the consistency STALE. */
+  #staleGet(end: number): boolean {
+    if (end - this.at < 2 || this.bytes[this.at] !== TAG_GET_CONSISTENCY || this.bytes[this.at + 1] !== STALE)
+      return false;
+    this.at += 2;
+    this.minRevision = this.at === end ? 0 : this.uint53(TAG_GET_MIN_REVISION);
+    return this.minRevision >= 0 && this.at === end;
   }
 
   /** Reads the session that fills the rest of the frame. */

@@ -11,6 +11,8 @@ export const PROTOCOL_MINOR = 10;
 export const MINOR_WITHOUT_SESSIONS = 4;
 /** The first one whose nodes answer queries, and filter watches. */
 export const MINOR_WITH_QUERIES = 9;
+/** The first one whose nodes obey `min_revision`. */
+export const MINOR_WITH_MIRRORS = 10;
 export const DEFAULT_MAX_FRAME_BYTES = 17 << 20;
 const WATCH_PART_BYTES = 4 << 20;
 /** A batch of 10,000 puts has up to 80,000. */

@@ -77,14 +77,26 @@ export class MirrorService implements Service {
     return this.#role.isSource ? this.#routed.triedPartition : this.#triedPartition;
   }
 
-  tryGet(key: Uint8Array, start: number, length: number, isStale?: boolean): 'found' | 'absent' | 'blocked' {
-    if (!this.#role.isSource) return this.#tryAtMark(key, start, length, isStale === true);
+  tryGet(
+    key: Uint8Array,
+    start: number,
+    length: number,
+    isStale?: boolean,
+    minRevision = 0,
+  ): 'found' | 'absent' | 'blocked' {
+    if (!this.#role.isSource) return this.#tryAtMark(key, start, length, isStale === true, minRevision);
     this.stalenessMs = 0;
     return this.#routed.tryGet(key, start, length);
   }
 
   /** The hot path of an edge. It needs no pin, as it ends within this step. `get` gives the reasons for 'blocked'. */
-  #tryAtMark(key: Uint8Array, start: number, length: number, isStale: boolean): 'found' | 'absent' | 'blocked' {
+  #tryAtMark(
+    key: Uint8Array,
+    start: number,
+    length: number,
+    isStale: boolean,
+    minRevision: Revision,
+  ): 'found' | 'absent' | 'blocked' {
     const { host, engine, staleness, maxStalenessMs } = this.#options;
     const { state, ranges, isKnown } = this.#role;
     const { mark } = state;
@@ -92,6 +104,7 @@ export class MirrorService implements Service {
     const partition = partitionOf(key, start, length, hash, host.groups.length);
     this.#triedPartition = partition;
     if (!isStale || !isKnown || mark === null || !isInRanges(ranges, key, start, length)) return 'blocked';
+    if (mark.revision < minRevision) return 'blocked';
     const group = host.groups[partition]!;
     if (group.appliedIndex < mark.indexes[partition]! || engine.keptFrom > mark.revision) return 'blocked';
     this.stalenessMs = staleness.ms;

@@ -33,9 +33,15 @@ export interface Service {
   /**
    * Linearizable point read that never waits. 'found' leaves the version in `found`, valid until
    * the current call stack returns to the event loop or calls the service again; 'blocked' means:
-   * use `get`. With `isStale` a mirror answers at its mark.
+   * use `get`. With `isStale` a mirror answers at its mark, if that has reached `minRevision`.
    */
-  tryGet(key: Uint8Array, start: number, length: number, isStale?: boolean): 'found' | 'absent' | 'blocked';
+  tryGet(
+    key: Uint8Array,
+    start: number,
+    length: number,
+    isStale?: boolean,
+    minRevision?: Revision,
+  ): 'found' | 'absent' | 'blocked';
   /** The age that the last answer of `tryGet` has at most. */
   readonly stalenessMs?: number;
   readonly found: VersionView;

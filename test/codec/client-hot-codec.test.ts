@@ -83,6 +83,40 @@ test('a Get is written as by the generated code, in the size foretold, and read 
   );
 });
 
+test('a stale Get is read in place, and one with other fields is left to the generated code', () => {
+  const reader = new HotRequestReader();
+  const read = (request: RequestFields): string => {
+    const frame = encodeRequestFrame(request);
+    return reader.read(frame, FRAME_HEADER_BYTES, frame.length);
+  };
+  fc.assert(
+    fc.property(ids, keys, uint53, (id, key, minRevision) => {
+      assert.equal(read({ id, get: { key, consistency: 1, minRevision } }), 'get');
+      assert.deepEqual([reader.isStale, reader.minRevision], [true, minRevision]);
+      assert.deepEqual([read({ id, get: { key } }), reader.isStale], ['get', false]);
+      assert.equal(read({ id, get: { key, consistency: 1, at: 5 } }), 'other');
+      assert.equal(read({ id, get: { key, consistency: 1 }, user: 'ann' }), 'other');
+      assert.equal(read({ id, get: { key, minRevision: 5 } }), 'other');
+    }),
+  );
+});
+
+test('the answer to a stale Get is written as by the generated code', () => {
+  fc.assert(
+    fc.property(ids, values, uint53, fc.integer({ min: 0, max: 0xffff_ffff }), (id, value, revision, stalenessMs) => {
+      const found = written(maxGetAnswerFrameBytes(value.length, 3), (target, offset) =>
+        writeGetAnswerFrame(target, offset, id, value, 0, value.length, revision, 9, 'a/b', stalenessMs),
+      );
+      const get = { value, revision, expiresAtMs: 9, contentType: 'a/b', stalenessMs };
+      assert.deepEqual(found, encodeResponseFrame({ id, get }));
+      const absent = written(maxGetAnswerFrameBytes(0, 0), (target, offset) =>
+        writeAbsentAnswerFrame(target, offset, id, stalenessMs),
+      );
+      assert.deepEqual(absent, encodeResponseFrame({ id, get: { stalenessMs } }));
+    }),
+  );
+});
+
 test('a Put is written as by the generated code, in the size foretold, and read back', () => {
   fc.assert(
     fc.property(ids, keys, values, (id, key, value) => {

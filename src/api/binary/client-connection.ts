@@ -3,7 +3,6 @@ import { AssertionFailure } from '../../base/assert.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import {
-  MAX_PUT_ANSWER_FRAME_BYTES,
   maxGetAnswerFrameBytes,
   maxPageFrameBytes,
   writeAbsentAnswerFrame,
@@ -26,7 +25,7 @@ import { OK, type RequestSeries } from '../../observability/request-metrics.js';
 import type { Connection } from '../../ports/network.js';
 import type { ReadOptions } from '../../reads/scan.js';
 import type { Service } from '../../service/service.js';
-import { FOR_KEYS, type AuditedCall } from '../admission.js';
+import { FOR_KEYS, type Admission, type AuditedCall } from '../admission.js';
 import type { BodyBudget } from '../body-budget.js';
 import { networkOf } from '../client-address.js';
 import { keyText, type Body, type Session } from '../operations/binary-request.js';
@@ -40,7 +39,7 @@ import type { TcpLimits } from './limits.js';
 import type { PageStream } from './page-stream.js';
 import type { RangePage } from './range-stream.js';
 import { RequestsUnderWay, type RequestObservers } from './requests-under-way.js';
-import { LATEST_READ } from './requests.js';
+import { LATEST_READ, stalenessField, staleRead } from './requests.js';
 import { answerTooLarge, type CallKind, type UnaryRequests } from './unary-requests.js';
 
 /** What the connections of one server share. */
@@ -132,6 +131,14 @@ export class ClientConnection implements Session {
 
   get limits(): TcpLimits {
     return this.#host.limits;
+  }
+
+  get admission(): Admission {
+    return this.#host.admission;
+  }
+
+  get readMs(): number {
+    return this.#underWay.readMs;
   }
 
   clusterMap(): ClusterMapFields {
@@ -273,7 +280,14 @@ export class ClientConnection implements Session {
     const { reader, putSeries } = this.#host;
     const { bytes } = this.#splitter;
     if (series === putSeries) this.requests.plainPut(this, bytes, reader);
-    else this.#get(reader.id, bytes, reader.keyStart, reader.keyLength, LATEST_READ);
+    else
+      this.#get(
+        reader.id,
+        bytes,
+        reader.keyStart,
+        reader.keyLength,
+        reader.isStale ? staleRead(0, reader.minRevision) : LATEST_READ,
+      );
   }
 
   #hello(request: Request): void {
@@ -327,16 +341,18 @@ export class ClientConnection implements Session {
     }
     const { writer } = this.#host;
     const service = this.service;
-    const outcome = service.tryGet(bytes, keyStart, keyLength);
+    const isStale = options.consistency === 'stale';
+    const outcome = service.tryGet(bytes, keyStart, keyLength, isStale, options.minRevision);
     if (outcome === 'blocked') {
       this.requests.get(this, id, bytes.subarray(keyStart, keyStart + keyLength), options);
       return;
     }
     this.#underWay.memoryGet();
     const found = service.found;
+    const stalenessMs = isStale ? stalenessField(service.stalenessMs) : 0;
     if (outcome === 'absent') {
-      writer.reserve(MAX_PUT_ANSWER_FRAME_BYTES);
-      writer.at = writeAbsentAnswerFrame(writer.bytes, writer.at, id);
+      writer.reserve(maxGetAnswerFrameBytes(0, 0));
+      writer.at = writeAbsentAnswerFrame(writer.bytes, writer.at, id, stalenessMs);
       return;
     }
     writer.reserve(maxGetAnswerFrameBytes(found.length, found.contentType.length));
@@ -350,6 +366,7 @@ export class ClientConnection implements Session {
       found.revision,
       found.expiresAtMs,
       found.contentType,
+      stalenessMs,
     );
   }
 

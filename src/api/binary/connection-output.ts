@@ -102,12 +102,12 @@ export class ConnectionOutput {
   /**
    * Null if there is room. A watch sends no more than its client reads, and a batch gets no values.
    */
-  #noRoomFor({ watch, batch, txn }: ResponseFields, bytes: number): CairnError | null {
+  #noRoomFor({ watch, batch, txn, mirror }: ResponseFields, bytes: number): CairnError | null {
     const { limits, unreadBytes } = this.#host;
     if (watch || batch || unreadBytes + bytes <= limits.maxUnreadBytes) return null;
     const problem = `${unreadBytes} bytes of answers wait for clients that read slowly; retry`;
     // A transaction has taken effect already, so its answer must not say that it was refused.
-    return new CairnError(txn ? 'deadline_exceeded' : 'overloaded', problem);
+    return new CairnError(txn || mirror?.written ? 'deadline_exceeded' : 'overloaded', problem);
   }
 
   /** `isComplete`: the connection has no more answers for now. */

@@ -1,8 +1,9 @@
 import type { ResponseFields } from '../../codec/client-protocol.js';
 import type { AnyRequest } from '../../json/query/request.js';
-import type { Caller } from '../../reads/scan.js';
+import type { Caller, ReadOptions } from '../../reads/scan.js';
 import type { Service } from '../../service/service.js';
 import { PageStream, type StreamOwner } from './page-stream.js';
+import { stalenessField } from './requests.js';
 
 export interface QueryOwner extends StreamOwner {
   readonly service: Service;
@@ -16,11 +17,13 @@ export interface QueryOwner extends StreamOwner {
 export class QueryStream extends PageStream implements Caller {
   readonly #owner: QueryOwner;
   readonly #request: AnyRequest;
+  readonly #consistency: Omit<ReadOptions, 'at'>;
 
-  constructor(id: number, request: AnyRequest, owner: QueryOwner) {
+  constructor(id: number, request: AnyRequest, { at: _, ...consistency }: ReadOptions, owner: QueryOwner) {
     super(id, 1, owner);
     this.#owner = owner;
     this.#request = request;
+    this.#consistency = consistency;
   }
 
   get isOpen(): boolean {
@@ -37,8 +40,10 @@ export class QueryStream extends PageStream implements Caller {
   }
 
   protected async sendPage(): Promise<boolean> {
-    const json = await this.#owner.service.query(this.#request, { caller: this });
-    if (this.isOpen) this.#owner.answer({ id: this.id, query: { json } });
+    let stalenessMs = 0;
+    const onStaleness = (ms: number): number => (stalenessMs = stalenessField(ms));
+    const json = await this.#owner.service.query(this.#request, { caller: this, onStaleness, ...this.#consistency });
+    if (this.isOpen) this.#owner.answer({ id: this.id, query: { json, stalenessMs } });
     return true;
   }
 

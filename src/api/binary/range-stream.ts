@@ -10,7 +10,7 @@ import { invalidRequest } from '../problem.js';
 import type { TcpLimits } from './limits.js';
 import { PageLines } from './page-lines.js';
 import { PageStream, type StreamOwner } from './page-stream.js';
-import { checkBounds, readOptionsOf } from './requests.js';
+import { checkBounds, readOptionsOf, stalenessField } from './requests.js';
 
 export type RangeFields = NonNullable<Request['range']>;
 
@@ -92,7 +92,8 @@ export class RangeStream extends PageStream {
     }
     if (this.isStopped) return false;
     this.#large = lines?.large ?? null;
-    const { revision, stalenessMs = 0 } = scan;
+    const { revision } = scan;
+    const stalenessMs = stalenessField(scan.stalenessMs);
     const done = (scan.done && this.#large === null) || this.#remaining <= 0;
     this.#rangeOwner.sendPage(this.id, { items: lines?.end() ?? writer.view(), revision, done, stalenessMs });
     return done;

@@ -32,6 +32,7 @@ export function ttlProblem(seconds: number, field: string): CairnError | null {
 export function readOptionsOf(fields: {
   readonly at?: number | null;
   readonly consistency?: number | null;
+  readonly minRevision?: number | null;
   readonly everywhere?: boolean | null;
 }): ReadOptions {
   const at = fields.at ?? 0;
@@ -40,10 +41,19 @@ export function readOptionsOf(fields: {
       if (fields.everywhere) return { at, everywhere: true };
       return at === 0 ? LATEST_READ : { at };
     case wire.Consistency.STALE:
-      return { at, consistency: 'stale' };
+      return staleRead(at, fields.minRevision ?? 0);
     default:
       throw invalidRequest(`expected consistency 0 or 1, found ${fields.consistency}`);
   }
+}
+
+/** An edge may be offline for longer than the 49 days that `staleness_ms` can hold. */
+export function stalenessField(stalenessMs = 0): number {
+  return Math.min(stalenessMs, 0xffff_ffff);
+}
+
+export function staleRead(at: number, minRevision: number): ReadOptions {
+  return minRevision === 0 ? { at, consistency: 'stale' } : { at, consistency: 'stale', minRevision };
 }
 
 /** Throws `invalid_request` if a bound of a watch, or a delimiter, is too long. */

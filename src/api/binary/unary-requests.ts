@@ -15,6 +15,7 @@ import {
   clientName,
   idempotent,
   slotProblem,
+  stalenessField,
   versionFields,
   type CheckedCommand,
   type CommandChecks,
@@ -114,7 +115,11 @@ export class UnaryRequests {
       return answerRead(sink, id, key.partition, read, (version) => ({ id, get: versionFields(version) }));
     }
     let stalenessMs = 0;
-    const read = this.service.get(key, { caller: sink, onStaleness: (ms) => (stalenessMs = ms), ...options });
+    const read = this.service.get(key, {
+      caller: sink,
+      onStaleness: (ms) => (stalenessMs = stalenessField(ms)),
+      ...options,
+    });
     answerRead(sink, id, key.partition, read, (version) => ({ id, get: { stalenessMs, ...versionFields(version) } }));
   }
 }

@@ -8,7 +8,7 @@ import { MAX_USER_KEY_BYTES } from '../../lsm/row-key.js';
 import type { Source } from '../../mirror/source.js';
 import type { RequestKind } from '../../observability/request-metrics.js';
 import type { Service } from '../../service/service.js';
-import type { AuditedCall } from '../admission.js';
+import type { Admission, AuditedCall } from '../admission.js';
 import type { ClusterMapFields } from '../binary/cluster-map-answer.js';
 import type { TcpLimits } from '../binary/limits.js';
 import type { PageStream } from '../binary/page-stream.js';
@@ -47,6 +47,9 @@ export interface Session extends AnswerSink, RangeOwner, WatchOwner {
   /** The service as this client may use it. */
   readonly service: Service;
   readonly limits: TcpLimits;
+  readonly admission: Admission;
+  /** When the last requests arrived, by the monotonic clock. */
+  readonly readMs: number;
   /** Serves the mirrors of this cluster. */
   readonly source: Source | null;
   clusterMap(): ClusterMapFields;

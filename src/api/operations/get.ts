@@ -7,12 +7,16 @@ import { Exchange } from '../http/exchange.js';
 import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
 import {
   booleanParameter,
-  isStaleRead,
-  stalenessHeader,
+  consistencyOf,
+  LINEARIZABLE,
+  STALE,
+  STALE_QUERY,
   timestampParameter,
+  type Consistency,
   type Query,
 } from '../http/request/query.js';
 import { writeProblem, type AnswerTarget } from '../http/response/answer.js';
+import { NOT_STALE } from '../http/response/revision-head.js';
 import { keyTextOf, writeVersion } from '../http/response/version-answer.js';
 import { ONE_KEY_REQUEST } from './binary-request.js';
 import {
@@ -26,6 +30,7 @@ import {
   inPath,
   json,
   LIMIT,
+  MIN_REVISION,
   object,
   parameter,
   READ_PROBLEMS,
@@ -76,7 +81,7 @@ export const GET: Operation<'get'> = {
       path: KEY_PATH,
       right: 'keys',
       operationId: 'get',
-      parameters: [AT, CONSISTENCY, WITH_VERSIONS, LIMIT, CURSOR, RAW, IF_NONE_MATCH],
+      parameters: [AT, CONSISTENCY, MIN_REVISION, WITH_VERSIONS, LIMIT, CURSOR, RAW, IF_NONE_MATCH],
       responses: {
         200: {
           description:
@@ -127,33 +132,35 @@ function handleGet(target: AnswerTarget, request: HttpRequest, query: Query): vo
     const { key, headers } = target.context;
     const { ifNoneMatch } = headers;
     key.decode(request.getUrl(), KEY_OFFSET);
-    let isStale = false;
+    let consistency = LINEARIZABLE;
     let isRaw = false;
-    if (query.size > 0) {
+    if (query === STALE_QUERY) consistency = STALE;
+    else if (query.size > 0) {
       if (isVersionsQuery(query)) {
         answerVersions(target, query);
         return;
       }
       isRaw = booleanParameter(query, 'raw');
-      isStale = isStaleRead(query);
+      consistency = consistencyOf(query);
       const at = timestampParameter(query, target.context.storeBegin());
       if (at !== 0) {
-        readLater(new Exchange(target), at, ifNoneMatch, isStale, isRaw);
+        readLater(new Exchange(target), at, ifNoneMatch, consistency, isRaw);
         return;
       }
     }
-    const outcome = service.tryGet(key.bytes, 0, key.length);
+    const isStale = consistency !== LINEARIZABLE;
+    const outcome = service.tryGet(key.bytes, 0, key.length, isStale, isStale ? consistency.minRevision : 0);
     target.partition = service.triedPartition;
+    const stalenessMs = isStale ? (service.stalenessMs ?? 0) : NOT_STALE;
     switch (outcome) {
       case 'found':
-        // What `tryGet` finds is the latest, so it is 0 ms old.
-        writeVersion(target, key, service.found, ifNoneMatch, stalenessHeader(isStale, 0), isRaw);
+        writeVersion(target, key, service.found, ifNoneMatch, stalenessMs, isRaw);
         return;
       case 'absent':
-        writeProblem(target, notFound(key.text(), isStale, 0));
+        writeProblem(target, notFound(key.text(), stalenessMs));
         return;
       case 'blocked':
-        readLater(new Exchange(target), 0, ifNoneMatch, isStale, isRaw);
+        readLater(new Exchange(target), 0, ifNoneMatch, consistency, isRaw);
         return;
     }
   } catch (error) {
@@ -162,31 +169,35 @@ function handleGet(target: AnswerTarget, request: HttpRequest, query: Query): vo
 }
 
 /** Reads the key in the context's decoder. The read may wait for the disk or for another node. */
-function readLater(exchange: Exchange, at: number, ifNoneMatch: string, isStale: boolean, isRaw: boolean): void {
+function readLater(
+  exchange: Exchange,
+  at: number,
+  ifNoneMatch: string,
+  consistency: Consistency,
+  isRaw: boolean,
+): void {
   const { context, service } = exchange;
   const key = context.key.hashed(context.partitionCount);
   const { partition } = key;
   exchange.partition = partition;
   const keyBytes = { bytes: key.bytes, length: key.bytes.length };
-  let stalenessMs = 0;
+  const isStale = consistency !== LINEARIZABLE;
+  let stalenessMs = isStale ? 0 : NOT_STALE;
   const answer = (version: StoredVersion | null): void => {
     if (version === null) {
-      exchange.fail(notFound(keyTextOf(keyBytes), isStale, stalenessMs));
+      exchange.fail(notFound(keyTextOf(keyBytes), stalenessMs));
       return;
     }
-    exchange.answerWith((target) => {
-      const staleness = stalenessHeader(isStale, stalenessMs);
-      writeVersion(target, keyBytes, viewOf(version), ifNoneMatch, staleness, isRaw);
-    });
+    exchange.answerWith((target) => writeVersion(target, keyBytes, viewOf(version), ifNoneMatch, stalenessMs, isRaw));
   };
   const options: ReadOptions = isStale
-    ? { at, consistency: 'stale', caller: exchange, onStaleness: (ms) => (stalenessMs = ms) }
+    ? { at, caller: exchange, onStaleness: (ms) => (stalenessMs = ms), ...consistency }
     : { at, caller: exchange };
   service.get(key, options).then(answer, (error: unknown) => exchange.fail(error));
 }
 
-function notFound(key: string, isStale: boolean, stalenessMs: number): CairnError {
-  const details = isStale ? { extra: { stalenessMs } } : {};
+function notFound(key: string, stalenessMs: number): CairnError {
+  const details = stalenessMs === NOT_STALE ? {} : { extra: { stalenessMs } };
   // The key "range" has the same path as ranges.
   const hint = key === 'range' ? '; to read a range, add a parameter such as "prefix=" (all keys)' : '';
   return new CairnError('key_not_found', `there is no key ${JSON.stringify(key)}${hint}`, details);

@@ -6,7 +6,8 @@ import { PAGE_KINDS } from '../../mirror/page-queue.js';
 import type { PageSource } from '../../mirror/page-source.js';
 import type { MirrorCaller, Source } from '../../mirror/source.js';
 import { PageStream } from '../binary/page-stream.js';
-import { NO_NAMES, type Session } from './binary-request.js';
+import { MirrorWrite } from '../forwarded/mirror-writes.js';
+import type { Session } from './binary-request.js';
 import type { Operation } from './operation.js';
 
 /** The stream of each connection, so that a beat can ask it for progress. */
@@ -17,13 +18,14 @@ export const MIRROR: Operation<'mirror'> = {
   traffic: 'other',
   routes: [],
   request: {
-    cost: ({ follow }) => (follow ? 1 : 0),
-    audited: NO_NAMES,
+    cost: ({ follow, write }) => (write ? (validWrite(write)?.cost ?? 1) : follow ? 1 : 0),
+    audited: ({ write }) => (write ? (validWrite(write)?.audited ?? {}) : {}),
     isForwarded: false,
     handle(session, { id }, fields) {
       const { source } = session;
       if (source === null) throw new CairnError('not_implemented', 'this node serves no mirrors');
       const caller = source.admit(session.identity, fields);
+      if (fields.write) return forward(source, session, id, caller, MirrorWrite.of(fields.write));
       if (fields.follow) {
         const stream = new MirrorStream(id, fields.follow.credits ?? 0, session);
         if (!session.addStream(stream)) return;
@@ -41,6 +43,30 @@ export const MIRROR: Operation<'mirror'> = {
   },
 };
 
+function validWrite(bytes: Uint8Array): MirrorWrite | null {
+  const write = MirrorWrite.of(bytes);
+  return write instanceof CairnError ? null : write;
+}
+
+/** A mirror of another history would compare revisions that mean something else here. */
+function forward(
+  source: Source,
+  session: Session,
+  id: number,
+  caller: MirrorCaller,
+  write: MirrorWrite | CairnError,
+): void {
+  if (write instanceof CairnError) throw write;
+  session.began('write', -1);
+  void source
+    .mustHaveHistory(caller)
+    .then(
+      () => write.run(session, id, caller.identity),
+      (error: unknown) => session.answerError(id, errorOrThrow(error)),
+    )
+    .finally(() => session.ended('write'));
+}
+
 async function answerOf(
   source: Source,
   session: Session,
@@ -52,8 +78,6 @@ async function answerOf(
     streams.get(session)?.hurry(answer.pulse!.instant!);
     return answer;
   }
-  // CALLS: a forwarded write is executed here.
-  if (fields.write) throw new CairnError('not_implemented', 'this source takes no writes of mirrors');
   // A request without a call asks whether this cluster is a source.
   await source.history();
   return {};

@@ -7,17 +7,34 @@ import { keyLengthProblem, tooManyKeys } from '../../commands/write-limits.js';
 import type { HttpRequest } from '../../ports/http.js';
 import type { MultiGetResult, ReadOptions } from '../../reads/scan.js';
 import type { Service } from '../../service/service.js';
-import { readOptionsOf, versionFields } from '../binary/requests.js';
+import { readOptionsOf, stalenessField, versionFields } from '../binary/requests.js';
 import { answerRead, answerTooLarge } from '../binary/unary-requests.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import { errorText, readKeys, type RequestedKey } from '../http/request/key-list.js';
 import { keyBytes } from '../http/request/key.js';
-import { isStaleRead, stalenessHeader, timestampParameter, type Query } from '../http/request/query.js';
+import {
+  consistencyOf,
+  LINEARIZABLE,
+  stalenessHeader,
+  timestampParameter,
+  type Consistency,
+  type Query,
+} from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { throwIf } from '../problem.js';
 import { NO_NAMES, type Session } from './binary-request.js';
-import { AT, CONSISTENCY, item, keyList, LIST_HEADERS, ok, READ_PROBLEMS, results } from './openapi-parts.js';
+import {
+  AT,
+  CONSISTENCY,
+  item,
+  keyList,
+  LIST_HEADERS,
+  MIN_REVISION,
+  ok,
+  READ_PROBLEMS,
+  results,
+} from './openapi-parts.js';
 import type { Operation } from './operation.js';
 
 /** Keys that are read at once. This bounds the memory for a batch of large values. */
@@ -33,7 +50,7 @@ export const MULTI_GET: Operation<'multiGet'> = {
       path: '/api/v1/kv/batch/get',
       right: 'keys',
       operationId: 'batchGet',
-      parameters: [AT, CONSISTENCY],
+      parameters: [AT, CONSISTENCY, MIN_REVISION],
       requestBody: keyList,
       responses: {
         200: ok('all read at one instant', results({ oneOf: [item, { type: 'null' }] }), LIST_HEADERS),
@@ -60,9 +77,9 @@ export const MULTI_GET: Operation<'multiGet'> = {
 
 function handleBatchGet(target: AnswerTarget, _request: HttpRequest, query: Query): void {
   const at = timestampParameter(query, target.context.storeBegin());
-  const isStale = isStaleRead(query);
+  const consistency = consistencyOf(query);
   receiveJson(target, (exchange, body) => {
-    exchange.failOn(read(exchange, readKeys(exchange.context, body), at, isStale));
+    exchange.failOn(read(exchange, readKeys(exchange.context, body), at, consistency));
   });
 }
 
@@ -71,14 +88,13 @@ async function read(
   exchange: Exchange,
   requested: readonly RequestedKey[],
   at: number,
-  isStale: boolean,
+  consistency: Consistency,
 ): Promise<void> {
   const { context } = exchange;
   exchange.allowance?.charge(requested.length);
   const keys = requested.filter(({ error }) => error === null).map(({ key }) => keyBytes(key));
   const writer = new ByteWriter(4096);
   writer.ascii('{"results":{');
-  const options = isStale ? ({ consistency: 'stale' } as const) : {};
   let stalenessMs: number | undefined;
   let timestamp = at;
   let versions: readonly (StoredVersion | null)[] = [];
@@ -95,7 +111,7 @@ async function read(
       continue;
     }
     if (next === versions.length) {
-      const result = await readChunk(exchange.service, keys, start, { ...options, at: timestamp });
+      const result = await readChunk(exchange.service, keys, start, { ...consistency, at: timestamp });
       if (!exchange.isOpen) return;
       if (start === 0) stalenessMs = result.stalenessMs;
       start += READ_CHUNK_KEYS;
@@ -118,7 +134,7 @@ async function read(
     }
   }
   writer.ascii('}}');
-  const staleness = stalenessHeader(isStale, stalenessMs);
+  const staleness = stalenessHeader(consistency !== LINEARIZABLE, stalenessMs);
   const headers = `application/json${context.dataHeaders(-1)}${staleness}`;
   exchange.answerValues(headers, writer.view(), 'overloaded', failed ? 207 : 200);
 }
@@ -134,7 +150,7 @@ async function readMany(
   const versions: (StoredVersion | null)[] = [];
   do {
     const result = await readChunk(service, keys, versions.length, { ...options, at: revision });
-    if (versions.length === 0) stalenessMs = result.stalenessMs ?? 0;
+    if (versions.length === 0) stalenessMs = stalenessField(result.stalenessMs);
     revision = result.revision;
     for (const version of result.versions) valueBytes += version?.value.length ?? 0;
     if (valueBytes > limits.maxFrameBytes) throw answerTooLarge(limits.maxFrameBytes);

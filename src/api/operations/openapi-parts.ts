@@ -71,6 +71,11 @@ export const CONSISTENCY = parameter('consistency', 'a stale answer has the head
   enum: ['linearizable', 'stale'],
   default: 'linearizable',
 });
+export const MIN_REVISION = parameter(
+  'minRevision',
+  'a stale answer shows all changes up to this revision: a mirror waits for them, and a source reads linearizably',
+  revision,
+);
 export const LIMIT = parameter('limit', 'items of a page', {
   type: 'integer',
   minimum: 1,
@@ -86,10 +91,12 @@ export const IF_NONE_MATCH = header(
   'on a write *: only when the key is absent; on a read of a key a revision: 304 when unchanged',
 );
 
+export const NOT_MIRRORED = problem('not_mirrored: this node is an edge that does not follow these keys');
 export const WRITE_PROBLEMS: Schema = {
   400: problem('invalid_request, invalid_key, invalid_json'),
   412: problem('precondition_failed, with currentRevision (0: absent)'),
   413: problem('too_large'),
+  421: NOT_MIRRORED,
   429: problem('rate_limited; see Retry-After'),
   503: problem('overloaded, unavailable, shutting_down; see Retry-After'),
   504: problem('deadline_exceeded: the outcome is unknown'),
@@ -101,6 +108,7 @@ export const READ_PROBLEMS: Schema = {
   400: problem('invalid_request, invalid_key'),
   404: problem('key_not_found'),
   410: problem('history_gone, with minRevision'),
+  421: NOT_MIRRORED,
 };
 
 export const time: Schema = { ...string, format: 'date-time' };

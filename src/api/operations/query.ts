@@ -5,10 +5,21 @@ import { parseAggregate, parseQuery } from '../../json/query/parse-request.js';
 import type { AnyRequest } from '../../json/query/request.js';
 import type { AuditedCall } from '../admission.js';
 import { QueryStream } from '../binary/query-stream.js';
+import { readOptionsOf } from '../binary/requests.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
+import { consistencyOf, LINEARIZABLE, stalenessHeader, type Consistency } from '../http/request/query.js';
 import { keyText, type FieldsOf } from './binary-request.js';
-import { jsonBody, LIST_HEADERS, ok, problem, type Schema } from './openapi-parts.js';
+import {
+  CONSISTENCY,
+  jsonBody,
+  LIST_HEADERS,
+  MIN_REVISION,
+  NOT_MIRRORED,
+  ok,
+  problem,
+  type Schema,
+} from './openapi-parts.js';
 import type { DataCalls, HttpOperation, Operation, Route } from './operation.js';
 import { AGGREGATE_BODY, EXPLANATION, GROUPS, QUERY_BODY, QUERY_PAGE } from './query-schemas.js';
 
@@ -25,6 +36,7 @@ const PROBLEMS: Schema = {
   409: problem('index_refused: the demanded index is not ready or does not fit'),
   410: problem('history_gone, with minRevision'),
   413: problem('too_large'),
+  421: NOT_MIRRORED,
   422: problem('query_too_slow, with suggestedIndex if one would help'),
   501: problem('not_implemented: the cluster has an earlier version'),
   503: problem('overloaded, unavailable; see Retry-After'),
@@ -52,7 +64,7 @@ export const QUERY: Operation<'query'> = {
     audited: auditedPrefix,
     isForwarded: false,
     handle(session, { id }, fields) {
-      const stream = new QueryStream(id, parseMessage(fields), session);
+      const stream = new QueryStream(id, parseMessage(fields), readOptionsOf(fields), session);
       if (session.addStream(stream)) stream.start();
     },
   },
@@ -74,20 +86,30 @@ export const AGGREGATE: HttpOperation = {
   ],
 };
 
-function readRoute(parse: Parse): Pick<Route<DataCalls>, 'method' | 'right' | 'isRead' | 'handle'> {
+function readRoute(parse: Parse): Pick<Route<DataCalls>, 'method' | 'right' | 'isRead' | 'parameters' | 'handle'> {
   return {
     method: 'post',
     right: 'keys',
     isRead: true,
-    handle: (target) =>
-      receiveJson(target, (exchange, body) => exchange.failOn(answer(exchange, parse(body))), MAX_QUERY_BYTES),
+    parameters: [CONSISTENCY, MIN_REVISION],
+    handle(target, _request, query) {
+      const consistency = consistencyOf(query);
+      receiveJson(
+        target,
+        (exchange, body) => exchange.failOn(answer(exchange, parse(body), consistency)),
+        MAX_QUERY_BYTES,
+      );
+    },
   };
 }
 
-async function answer(exchange: Exchange, request: AnyRequest): Promise<void> {
+async function answer(exchange: Exchange, request: AnyRequest, consistency: Consistency): Promise<void> {
   if (exchange.audited !== null) exchange.audited.names['prefix'] = request.prefix;
-  const json = await exchange.service.query(request, { caller: exchange });
-  exchange.answerValues(`application/json${exchange.context.dataHeaders(-1)}`, json, 'overloaded');
+  let stalenessMs = 0;
+  const onStaleness = (ms: number): number => (stalenessMs = ms);
+  const json = await exchange.service.query(request, { caller: exchange, onStaleness, ...consistency });
+  const staleness = stalenessHeader(consistency !== LINEARIZABLE, stalenessMs);
+  exchange.answerValues(`application/json${exchange.context.dataHeaders(-1)}${staleness}`, json, 'overloaded');
 }
 
 function parseMessage({ kind, json }: FieldsOf<'query'>): AnyRequest {

@@ -25,6 +25,8 @@ import {
   json,
   LIMIT,
   LIST_HEADERS,
+  MIN_REVISION,
+  NOT_MIRRORED,
   object,
   parameter,
   problem,
@@ -52,7 +54,7 @@ export const RANGE: Operation<'range'> = {
       right: 'keys',
       operationId: 'range',
       description:
-        '[startKey, endKey) in byte order at one instant. Without a parameter, or with "at" and "consistency" alone, this is the key "range".',
+        '[startKey, endKey) in byte order at one instant. Without a parameter, or with "at", "consistency" and "minRevision" alone, this is the key "range".',
       parameters: [
         parameter('startKey', 'first key', string),
         parameter('endKey', 'first key after the range', string),
@@ -63,6 +65,7 @@ export const RANGE: Operation<'range'> = {
         parameter('keysOnly', 'without values', boolean),
         AT,
         CONSISTENCY,
+        MIN_REVISION,
         parameter('download', 'as Accept: application/x-ndjson, and a browser saves it as a file', boolean),
         parameter('count', 'only count the keys; not with limit, cursor, reverse, keysOnly, delimiter and download', {
           ...boolean,
@@ -93,6 +96,7 @@ export const RANGE: Operation<'range'> = {
         },
         400: problem('invalid_request, invalid_cursor'),
         410: problem('history_gone, with minRevision'),
+        421: NOT_MIRRORED,
       },
       fallback: { operation: GET, applies: readsKey },
       handle: handleRange,
@@ -141,7 +145,7 @@ function handleRange(target: AnswerTarget, request: HttpRequest, query: Query): 
 function readsKey(queryText: string): boolean {
   const parts = queryText.split('&');
   if (parts.some((part) => /^versions(?:=|$)/.test(part))) return true;
-  return parts.every((part) => part === '' || /^(?:at|consistency|raw)(?:=|$)/.test(part));
+  return parts.every((part) => part === '' || /^(?:at|consistency|minRevision|raw)(?:=|$)/.test(part));
 }
 
 async function answerPage(exchange: Exchange, range: RangeRequest, scan: Scan, writer: ByteWriter): Promise<void> {

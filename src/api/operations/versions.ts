@@ -9,7 +9,7 @@ import { answerRead } from '../binary/unary-requests.js';
 import { answerLater, type Exchange } from '../http/exchange.js';
 import { decodeCursor, encodeCursor } from '../http/request/cursor-token.js';
 import { cursorParameters, limitParameter, MAX_PAGE_BYTES, nextPageHeader } from '../http/request/pages.js';
-import { booleanParameter, isStaleRead, type Query } from '../http/request/query.js';
+import { booleanParameter, consistencyOf, LINEARIZABLE, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { invalidRequest, throwIf } from '../problem.js';
 import { ONE_KEY_REQUEST } from './binary-request.js';
@@ -74,7 +74,7 @@ function readVersionsQuery({ context }: Exchange, query: Query): VersionsRequest
   if (booleanParameter(query, 'raw')) {
     throw invalidRequest('expected raw or versions, found both');
   }
-  if (isStaleRead(query)) {
+  if (consistencyOf(query) !== LINEARIZABLE) {
     throw invalidRequest('consistency: expected linearizable with versions, found "stale"');
   }
   const key = context.key.hashed(context.partitionCount);

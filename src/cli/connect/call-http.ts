@@ -1,6 +1,6 @@
 import type { Violation } from '../../base/errors.js';
 import { hostName, isLoopback } from '../../base/host-name.js';
-import { AuthError, ConflictError } from '../../client/errors.js';
+import { AuthError, ConflictError, MirrorError } from '../../client/errors.js';
 import { fetchNode, tlsOptionsOf } from './fetch-node.js';
 import { NotFoundError, NotServingError, UsageError, violationLines } from '../exit-code.js';
 import type { AccessOptions } from './token-option.js';
@@ -86,6 +86,8 @@ const REFUSED_CHANGES: ReadonlySet<string> = new Set([
   'too_many_versions',
 ]);
 
+const MIRROR_CODES: ReadonlySet<string> = new Set(['not_mirrored', 'read_only', 'mirror_refused']);
+
 /** The error of an answer, with the text of the node. */
 export async function errorOf(response: Response): Promise<Error> {
   const answer = (await response.json().catch(() => ({}))) as Problem;
@@ -96,6 +98,7 @@ export async function errorOf(response: Response): Promise<Error> {
   if (status === 401 || status === 403) return new AuthError(code, text, 'refused');
   if (status === 404 && code.endsWith('_not_found')) return new NotFoundError(text, code);
   if (REFUSED_CHANGES.has(code)) return new ConflictError(code, text, 'refused');
+  if (MIRROR_CODES.has(code)) return new MirrorError(code, text, 'refused');
   if (status === 503 || status === 429) return new NotServingError(text);
   if (status < 500) return new UsageError(text);
   return new Error(text);

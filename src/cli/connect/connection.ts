@@ -1,12 +1,14 @@
 import { setTimeout as after } from 'node:timers/promises';
+import { demandRevision } from '../../client/bulk.js';
 import { CairnClient, UnavailableError } from '../../client/index.js';
 import { clientTls } from './client-tls.js';
 import { fetchNode, tlsOptionsOf, type TlsOptions } from './fetch-node.js';
 import { nodeUrl } from './call-http.js';
 import type { ConnectionOptions } from './connection-options.js';
 import { messageOf, NotServingError, UsageError } from '../exit-code.js';
+import type { ConsistencyFlags } from '../input/consistency-options.js';
 
-export interface ClientOptions extends ConnectionOptions {
+export interface ClientOptions extends ConnectionOptions, ConsistencyFlags {
   /**
    * The command makes many calls. The client sends each to its leader, and retries while a node
    * restarts.
@@ -28,11 +30,13 @@ export async function withClient<T>(options: ClientOptions, work: (client: Cairn
     endpoints,
     ...(options.token === undefined ? {} : { token: options.token }),
     ...clientTls(options),
+    ...(options.consistency === undefined ? {} : { consistency: options.consistency }),
     clientName: 'cairn-cli',
     deadlineMs: options.timeoutMs,
     connectTimeoutMs: Math.min(options.timeoutMs, CONNECT_TIMEOUT_MS),
     ...(options.isBulk === true ? { routing: options.isMapped !== true } : { maxAttempts: 3, routing: false }),
   });
+  if (options.minRevision !== undefined) demandRevision(client, options.minRevision);
   try {
     await connect(client, endpoints, options);
     return await work(client);

@@ -9,6 +9,7 @@ const SELECTION = [
   ['where query find match $match selector', 'Conditions go into "filter", as in {"filter":{"status":"open"}}'],
   ['collection table from key startkey endkey', 'Choose the keys by "prefix"'],
   ['revision', 'Use "at" to read at a revision'],
+  ['consistency minrevision readpreference readconcern', 'Put it into the URL, as in ?consistency=stale&minRevision=7'],
   ['hint', 'Use "index" to demand an index'],
   ['maxtimems timeoutms', 'Use "timeout", in seconds'],
 ] as const;

@@ -1,9 +1,12 @@
 import { instantOfTime, timeToMs, type Revision } from '../../../base/times.js';
+import type { ReadOptions } from '../../../reads/scan.js';
 import { invalidRequest } from '../../problem.js';
 import { decodePercent } from './key.js';
 
 export type Query = ReadonlyMap<string, string>;
 export const EMPTY_QUERY: Query = new Map();
+/** Each GET at an edge has this query, so it is not parsed, and a handler knows it by its identity. */
+export const STALE_QUERY: Query = new Map([['consistency', 'stale']]);
 
 /**
  * Parses a query; `+` is a space. Throws `invalid_request` for an unknown name, and for one that
@@ -11,6 +14,7 @@ export const EMPTY_QUERY: Query = new Map();
  */
 export function parseQuery(text: string | undefined, known: ReadonlySet<string>, repeatable = ''): Query {
   if (text === undefined || text === '') return EMPTY_QUERY;
+  if (text === 'consistency=stale' && known.has('consistency')) return STALE_QUERY;
   const query = new Map<string, string>();
   for (const part of text.split('&')) {
     if (part === '') continue;
@@ -45,8 +49,24 @@ export function booleanParameter(query: Query, name: string): boolean {
   throw invalidRequest(`${name}: expected true or false, found "${value}"`);
 }
 
+/** How old the answer to a read may be. It is empty for a linearizable read. */
+export type Consistency = Pick<ReadOptions, 'consistency' | 'minRevision'>;
+export const LINEARIZABLE: Consistency = {};
+export const STALE: Consistency = { consistency: 'stale' };
+
+/** Reads `?consistency=` and `?minRevision=`. A linearizable read has every revision that was answered. */
+export function consistencyOf(query: Query): Consistency {
+  const text = query.get('minRevision') ?? '0';
+  const minRevision = /^\d+$/.test(text) ? Number(text) : Number.NaN;
+  if (!Number.isSafeInteger(minRevision)) {
+    throw invalidRequest(`minRevision: expected the revision of a write, found "${text}"`);
+  }
+  if (!isStaleRead(query)) return LINEARIZABLE;
+  return minRevision === 0 ? STALE : { consistency: 'stale', minRevision };
+}
+
 /** `?consistency=`: true for `stale`. */
-export function isStaleRead(query: Query): boolean {
+function isStaleRead(query: Query): boolean {
   const value = query.get('consistency');
   if (value === undefined || value === 'linearizable') return false;
   if (value === 'stale') return true;

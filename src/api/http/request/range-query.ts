@@ -7,7 +7,7 @@ import { invalidRequest } from '../../problem.js';
 import { decodeCursor } from './cursor-token.js';
 import { keyBytes } from './key.js';
 import { cursorParameters, limitParameter } from './pages.js';
-import { booleanParameter, isStaleRead, timestampParameter, type Query } from './query.js';
+import { booleanParameter, consistencyOf, LINEARIZABLE, timestampParameter, type Query } from './query.js';
 
 /** These parameters have no meaning for a count. */
 const NOT_WITH_COUNT = ['limit', 'cursor', 'reverse', 'keysOnly', 'delimiter', 'download'];
@@ -43,7 +43,7 @@ export function readRangeQuery(query: Query, storeBegin: number): RangeRequest {
   }
   const groups = query.has('delimiter') ? { from: prefix.length, delimiter: delimiterOf(query) } : undefined;
   const parameters = cursorParameters(query);
-  const isStale = isStaleRead(query);
+  const consistency = consistencyOf(query);
   let at = timestampParameter(query, storeBegin);
   const cursor = query.get('cursor');
   if (cursor !== undefined) {
@@ -63,11 +63,11 @@ export function readRangeQuery(query: Query, storeBegin: number): RangeRequest {
       keysOnly,
       at,
       expectedItems: limit,
-      ...(isStale ? { consistency: 'stale' } : {}),
+      ...consistency,
       ...(countOnly && { countOnly }),
       ...(groups && { groups }),
     },
-    isStale,
+    isStale: consistency !== LINEARIZABLE,
     limit,
     hasLimit: query.has('limit'),
     isDownload: booleanParameter(query, 'download'),

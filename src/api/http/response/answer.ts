@@ -11,6 +11,7 @@ import { asCairnError, PLUGIN_LABEL, problemObject, RETRY_AFTER_SECONDS, statusL
 import type { HttpContext } from '../context.js';
 import type { RequestId } from '../request/request-id.js';
 import { stalenessHeader } from '../request/query.js';
+import { NOT_STALE } from './revision-head.js';
 
 /**
  * What it takes to answer one request. A handler that answers at once uses this object; one that
@@ -72,14 +73,15 @@ export function writeAnswer(target: AnswerTarget, status: number, headers: strin
  * Answers 200 with the JSON in the context's writer, and the revision as ETag. Does what
  * `writeAnswer` does, without making a string.
  */
-export function writeRevisionAnswer(target: AnswerTarget, revision: Revision): void {
+export function writeRevisionAnswer(target: AnswerTarget, revision: Revision, stalenessMs = NOT_STALE): void {
   const { context, response } = target;
   const body = context.written.view();
   if (target.isLast || target.headOnly || context.draining) {
-    writeAnswer(target, 200, `${context.jsonHead(target.partition)}${revision}"`, body);
+    const staleness = stalenessHeader(stalenessMs !== NOT_STALE, stalenessMs);
+    writeAnswer(target, 200, `${context.jsonHead(target.partition)}${revision}"${staleness}`, body);
     return;
   }
-  response.writeStatus(context.revisionHead.of(target, revision));
+  response.writeStatus(context.revisionHead.of(target, revision, stalenessMs));
   sendBody(context, response, body);
   requestEnded(target, 200);
 }

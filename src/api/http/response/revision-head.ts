@@ -6,6 +6,9 @@ import { ShortViews } from './short-views.js';
 
 const HEAD_BYTES = 1024;
 const BEFORE_ID = '"\r\nX-Request-Id: ';
+const BEFORE_STALENESS = Buffer.from('\r\nX-Cairn-Staleness-Ms: ');
+/** Stands for the staleness of an answer that is not that of a stale read, and so has no such header. */
+export const NOT_STALE = -1;
 
 /**
  * The status and the headers of the usual answer to a GET or PUT: 200, JSON and an ETag. They are
@@ -27,7 +30,7 @@ export class RevisionHead {
   }
 
   /** The argument of `writeStatus`. It is valid until the next call. */
-  of({ partition, id, cors, allowance }: AnswerTarget, revision: Revision): Uint8Array {
+  of({ partition, id, cors, allowance }: AnswerTarget, revision: Revision, stalenessMs = NOT_STALE): Uint8Array {
     const writer = this.#writer;
     writer.reset();
     this.#append(this.#beginnings[partition + 1] ?? this.#beginningOf(partition));
@@ -38,6 +41,10 @@ export class RevisionHead {
     } else {
       writer.ascii(BEFORE_ID);
       writer.ascii(id);
+    }
+    if (stalenessMs !== NOT_STALE) {
+      this.#append(BEFORE_STALENESS);
+      writer.integer(stalenessMs);
     }
     if (cors !== '') writer.utf8(cors);
     if (allowance !== null) writer.utf8(allowance.headers);

@@ -2,7 +2,9 @@ import { isoTime } from '../../../base/times.js';
 import type { ByteWriter } from '../../../codec/items/byte-writer.js';
 import type { VersionView } from '../../../codec/versions.js';
 import { namesRevision } from '../request/conditions.js';
+import { stalenessHeader } from '../request/query.js';
 import { writeAnswer, writeRevisionAnswer, type AnswerTarget } from './answer.js';
+import { NOT_STALE } from './revision-head.js';
 
 /**
  * A stored page comes from the address of the node, so BrowserGuard lets it do everything. It may
@@ -34,8 +36,8 @@ export function beginWithKey(writer: ByteWriter, bytes: Uint8Array, length: numb
 }
 
 /**
- * Answers a GET or HEAD with the stored bytes, which are never parsed. `staleness` is
- * a header or ''. `isRaw`: the value alone, also if it is JSON. Must run inside
+ * Answers a GET or HEAD with the stored bytes, which are never parsed. `stalenessMs` may be
+ * `NOT_STALE`. `isRaw`: the value alone, also if it is JSON. Must run inside
  * the route handler or a cork.
  */
 export function writeVersion(
@@ -43,18 +45,20 @@ export function writeVersion(
   key: KeyBytes,
   version: VersionView,
   ifNoneMatch: string,
-  staleness: string,
+  stalenessMs: number,
   isRaw = false,
 ): void {
   const { context, partition } = target;
   const revision = version.revision;
   if (ifNoneMatch !== '' && namesRevision(ifNoneMatch, revision)) {
+    const staleness = stalenessHeader(stalenessMs !== NOT_STALE, stalenessMs);
     writeAnswer(target, 304, `${context.jsonHead(partition)}${revision}"${staleness}`, '');
     return;
   }
   const writer = context.writer;
   if (version.contentType !== '' || isRaw) {
     writer.reset();
+    const staleness = stalenessHeader(stalenessMs !== NOT_STALE, stalenessMs);
     const expiry = version.expiresAtMs === 0 ? '' : `\r\nX-Cairn-Expires-At: ${isoTime(version.expiresAtMs)}`;
     writer.bytes(version.bytes, version.start, version.length);
     writeAnswer(
@@ -72,6 +76,5 @@ export function writeVersion(
   writer.integer(revision);
   if (version.expiresAtMs !== 0) writer.ascii(`,"expiresAt":"${isoTime(version.expiresAtMs)}"`);
   writer.ascii('}');
-  if (staleness === '') writeRevisionAnswer(target, revision);
-  else writeAnswer(target, 200, `${context.jsonHead(partition)}${revision}"${staleness}`, writer.view());
+  writeRevisionAnswer(target, revision, stalenessMs);
 }

@@ -7,6 +7,7 @@ import type { PatchOptions, RawEntry } from '../../../client/index.js';
 import { NotTextError, utf8Bytes } from '../../../platform/user-text.js';
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
+import { addConsistencyOptions } from '../../input/consistency-options.js';
 import { readAll, sourceName } from '../../input/input.js';
 import { momentOption, readAt, type Moment } from '../../input/moment-option.js';
 import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
@@ -56,10 +57,11 @@ Examples:
   cairn get user:123 -o raw          {"name":"John"}
   cairn get user:123 --at 5m         as it was 5 minutes ago
   cairn get session:9 --ttl -o raw   3541
+  cairn get flags --consistency stale   at a mirror, also while it is offline
   cairn get logo.png -o raw > logo.png`,
     )
     .action((key: string, options: GetOptions) => runGet(terminal, key, options));
-  addPrintedKeyOptions(get);
+  addPrintedKeyOptions(addConsistencyOptions(get));
 }
 
 export function definePut(put: Command, terminal: Terminal): void {
@@ -203,7 +205,10 @@ async function runGet(terminal: Terminal, text: string, options: GetOptions): Pr
   } else if (options.output === 'table') {
     const row = [keyCell(key), String(entry.revision), entry.expiresAt?.toISOString() ?? '', valueCell(entry)];
     await write(terminal, table(['KEY', 'REVISION', 'EXPIRES', 'VALUE'], [row]));
-  } else await write(terminal, `${jsonObject({ ...keyMembers(key), ...entryMembers(entry) })}\n`);
+  } else {
+    const staleness = entry.stalenessMs === undefined ? {} : { stalenessMs: String(entry.stalenessMs) };
+    await write(terminal, `${jsonObject({ ...keyMembers(key), ...entryMembers(entry), ...staleness })}\n`);
+  }
 }
 
 async function writeTtl(

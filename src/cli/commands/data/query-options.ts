@@ -6,6 +6,7 @@ import type { SelectionOptions } from '../../../client/query-types.js';
 import { commandName } from '../../command-name.js';
 import type { ConnectionOptions, OutputOptions } from '../../connect/connection-options.js';
 import { withClient } from '../../connect/connection.js';
+import { addConsistencyOptions } from '../../input/consistency-options.js';
 import { filterArgument } from '../../input/filter-argument.js';
 import { readJson } from '../../input/json-input.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
@@ -24,7 +25,7 @@ export type SelectionFlags = ConnectionOptions &
   };
 
 export function addSelectionOptions(command: Command): Command {
-  return command
+  return addConsistencyOptions(command)
     .addOption(momentOption('--at', 'read the values as they were then'))
     .option('--index <name>', 'use this index, or fail')
     .addOption(new Option('--any-index', 'use some index, or fail').conflicts('index'))

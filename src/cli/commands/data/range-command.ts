@@ -8,6 +8,7 @@ import {
   type OutputOptions,
 } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
+import { addConsistencyOptions } from '../../input/consistency-options.js';
 import { momentOption, readAt, type Moment } from '../../input/moment-option.js';
 import { listGroups } from './list-groups.js';
 import { wholeNumber } from '../../input/numbers.js';
@@ -81,7 +82,8 @@ Examples:
 }
 
 export function defineList(ls: Command, terminal: Terminal): void {
-  ls.option('-d, --delimiter <text>', 'ends the name of a group', '/')
+  addConsistencyOptions(ls)
+    .option('-d, --delimiter <text>', 'ends the name of a group', '/')
     .option('--also <text>', 'a further delimiter; may be repeated', (text, more?: string[]) => [...(more ?? []), text])
     .option('--limit <count>', 'print at most this many lines', wholeNumber(1))
     .option('--reverse', 'print the list backward')
@@ -140,7 +142,7 @@ function listLine({ keyBytes, isGroup, revision }: ListEntry): Uint8Array {
 }
 
 export function addKeysOptions(command: Command): Command {
-  return command
+  return addConsistencyOptions(command)
     .option('--start-key <key>', 'first key of the range')
     .option('--end-key <key>', 'end of the range; this key is not part of it')
     .addOption(momentOption('--at', 'read the range as it was then'));

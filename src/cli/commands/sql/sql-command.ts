@@ -3,6 +3,7 @@ import { addConnectionOptions, type ConnectionOptions } from '../../connect/conn
 import { withClient } from '../../connect/connection.js';
 import { UsageError } from '../../exit-code.js';
 import { readText, sayIfTyped } from '../../input/input.js';
+import { addConsistencyOptions } from '../../input/consistency-options.js';
 import { type Moment, momentOption } from '../../input/moment-option.js';
 import { OUTPUT_FORMATS, type OutputFormat, type Terminal, warn } from '../../terminal/output.js';
 import { type Database, withDatabase } from './database.js';
@@ -45,7 +46,7 @@ Examples:
   cairn sql --table orders=order: --at 5m --to orders.parquet 'SELECT key, value.* FROM orders'`,
     )
     .action((sql: string | undefined, options: SqlOptions) => runSql(terminal, sql ?? '-', options));
-  addConnectionOptions(command);
+  addConnectionOptions(addConsistencyOptions(command));
 }
 
 function addTable(text: string, earlier: readonly Table[] = []): Table[] {

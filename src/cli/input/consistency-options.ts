@@ -1,0 +1,18 @@
+import { Option, type Command } from 'commander';
+import { wholeNumber } from './numbers.js';
+
+/** `withClient` gives them to the client, so they hold for all reads of a command. */
+export interface ConsistencyFlags {
+  readonly consistency?: 'linearizable' | 'stale';
+  readonly minRevision?: number;
+}
+
+export function addConsistencyOptions(command: Command): Command {
+  const consistency = 'stale: the node answers from its own data, so a mirror does not ask its source';
+  const minRevision = 'read stale, but show all changes up to this revision';
+  return command
+    .addOption(new Option('--consistency <level>', consistency).choices(['linearizable', 'stale']))
+    .addOption(
+      new Option('--min-revision <revision>', minRevision).argParser(wholeNumber(1)).implies({ consistency: 'stale' }),
+    );
+}

@@ -1,0 +1,47 @@
+// A mirror forwards a write to its source, and gets the change a moment after the answer. A stale
+// read in between would show the old value. So a client with `consistency: 'stale'` remembers the
+// highest revision that its writes were answered with, and each stale read demands it.
+
+import { MINOR_WITH_MIRRORS, wire, type ResponseFields } from '../codec/client-protocol.js';
+import type { Channel } from './channel.js';
+import type { ConsistencyOptions } from './options.js';
+
+/** The fields of a read in proto/client.proto. */
+export interface ConsistencyFields {
+  readonly consistency: 0 | 1;
+  readonly minRevision: number;
+}
+
+export const LINEARIZABLE: ConsistencyFields = { consistency: wire.Consistency.LINEARIZABLE, minRevision: 0 };
+
+/** Chooses the consistency of each read of one client. */
+export class ReadConsistency {
+  /** Reads are stale unless their options say otherwise. */
+  readonly isStale: boolean;
+  #minRevision = 0;
+
+  constructor(isStale: boolean) {
+    this.isStale = isStale;
+  }
+
+  fieldsOf({ consistency, minRevision }: ConsistencyOptions): ConsistencyFields {
+    if (consistency === undefined ? !this.isStale : consistency !== 'stale') return LINEARIZABLE;
+    const demanded = minRevision === 0 ? 0 : Math.max(minRevision ?? 0, this.#minRevision);
+    return { consistency: wire.Consistency.STALE, minRevision: demanded };
+  }
+
+  /** Later stale reads show all changes up to this revision. */
+  demand(revision: number | null | undefined): void {
+    if (revision && revision > this.#minRevision) this.#minRevision = revision;
+  }
+
+  wrote({ put, delete: deleted, txn, deleteUnchanged, batch }: ResponseFields): void {
+    this.demand((put ?? deleted ?? txn ?? deleteUnchanged)?.revision);
+    for (const { revision } of batch?.results ?? []) this.demand(revision);
+  }
+}
+
+/** An earlier node would ignore `minRevision` and answer with an older value, so it reads linearizably. */
+export function understoodBy({ server }: Channel, fields: ConsistencyFields): ConsistencyFields {
+  return fields.minRevision > 0 && (server.versionMinor ?? 0) < MINOR_WITH_MIRRORS ? LINEARIZABLE : fields;
+}

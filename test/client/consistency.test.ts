@@ -1,0 +1,119 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { CairnError } from '../../src/base/errors.js';
+import type { Channel } from '../../src/client/channel.js';
+import { LINEARIZABLE, understoodBy } from '../../src/client/consistency.js';
+import { CairnClient, ConflictError, InvalidRequestError, MirrorError } from '../../src/client/index.js';
+import type { ClientOptions } from '../../src/client/options.js';
+import type { ReadOptions } from '../../src/reads/scan.js';
+import { startServer } from '../api/binary/harness.js';
+import type { MemoryService } from '../service/memory-service.js';
+
+/** The revision that a stale read has demanded. */
+type Demand = number | 'linearizable';
+
+interface World {
+  readonly client: CairnClient;
+  readonly service: MemoryService;
+  /** The reads that have reached the service during a call. */
+  readonly readsOf: (call: () => Promise<unknown>) => Promise<Demand[]>;
+}
+
+async function world(t: TestContext, options: Partial<ClientOptions> = { consistency: 'stale' }): Promise<World> {
+  const { server, service } = await startServer(t);
+  service.blocked = true;
+  const client = new CairnClient({ endpoints: [`127.0.0.1:${server.port}`], strict: true, ...options });
+  t.after(() => client.close());
+  const spies = (['get', 'multiGet', 'openScan'] as const).map((name) => t.mock.method(service, name).mock);
+  const readsOf = async (call: () => Promise<unknown>): Promise<Demand[]> => {
+    for (const spy of spies) spy.resetCalls();
+    await call();
+    const reads = spies.flatMap(({ calls }) => calls.map((each) => each.arguments.at(-1) as ReadOptions));
+    return reads.map(({ consistency, minRevision = 0 }) => (consistency === 'stale' ? minRevision : 'linearizable'));
+  };
+  return { client, service, readsOf };
+}
+
+test('a stale client demands the revision of its last write, whatever kind that was', async (t) => {
+  const { client, readsOf } = await world(t);
+  assert.deepEqual(await readsOf(() => client.get('a')), [0]);
+  const writes: (() => Promise<{ revision?: number }>)[] = [
+    () => client.put('a', {}),
+    () => client.patch('a', { b: 1 }),
+    () => client.delete('a'),
+    () => client.txn({ success: [{ put: 'a', value: 1 }] }),
+    async () => (await client.batch([{ put: 'b', value: 1 }]))[0] as { revision: number },
+  ];
+  for (const write of writes) {
+    const { revision } = await write();
+    assert.deepEqual(await readsOf(() => client.get('a')), [revision]);
+  }
+});
+
+test('each kind of read demands it', async (t) => {
+  const { client, readsOf } = await world(t);
+  const { revision } = await client.put('a', 1);
+  const reads = [
+    () => client.getMany(['a']),
+    () => client.count(),
+    () => client.range({ limit: 1 }).next(),
+    () => client.list().next(),
+  ];
+  for (const read of reads) assert.deepEqual(await readsOf(read), [revision]);
+});
+
+test('after a conflict it demands the revision that has caused it', async (t) => {
+  const { client, service, readsOf } = await world(t);
+  const other = await world(t, {});
+  t.mock.method(other.service, 'write', service.write.bind(service));
+  const { revision } = await other.client.put('a', 1);
+  await assert.rejects(client.put('a', 2, { ifAbsent: true }), ConflictError);
+  assert.deepEqual(await readsOf(() => client.get('a')), [revision]);
+});
+
+test('the options of a call raise the demand, drop it, or make the read linearizable', async (t) => {
+  const { client, readsOf } = await world(t);
+  const { revision } = await client.put('a', 1);
+  assert.deepEqual(await readsOf(() => client.get('a', { minRevision: revision + 1 })), [revision + 1]);
+  assert.deepEqual(await readsOf(() => client.get('a', { minRevision: 1 })), [revision]);
+  assert.deepEqual(await readsOf(() => client.get('a', { minRevision: 0 })), [0]);
+  assert.deepEqual(await readsOf(() => client.get('a', { consistency: 'linearizable' })), ['linearizable']);
+  await assert.rejects(client.get('a', { minRevision: -1 }), InvalidRequestError);
+});
+
+test('a stale read of another client demands nothing, so it works without a majority', async (t) => {
+  const { client, readsOf } = await world(t, {});
+  await client.put('a', 1);
+  assert.deepEqual(await readsOf(() => client.get('a')), ['linearizable']);
+  assert.deepEqual(await readsOf(() => client.get('a', { consistency: 'stale' })), [0]);
+});
+
+test('transactions and range deletions of a stale client read linearizably', async (t) => {
+  const { client, readsOf } = await world(t);
+  await client.put('a', 1);
+  const calls = [
+    () => client.transaction((tx) => tx.get('a')),
+    () => client.transaction((tx) => tx.range({ prefix: 'a' })[Symbol.asyncIterator]().next()),
+    () => client.deleteRange({ prefix: 'a' }),
+  ];
+  for (const call of calls) assert.deepEqual(new Set(await readsOf(call)), new Set(['linearizable']));
+});
+
+test('a node that would ignore the demand is asked for a linearizable read', () => {
+  const node = (versionMinor: number): Channel => ({ server: { versionMinor } }) as Channel;
+  const [demanding, plain] = [7, 0].map((minRevision) => ({ consistency: 1, minRevision }) as const);
+  assert.equal(understoodBy(node(9), demanding!), LINEARIZABLE);
+  assert.equal(understoodBy(node(9), plain!), plain);
+  assert.equal(understoodBy(node(10), demanding!), demanding);
+});
+
+test('the refusals of a mirror are a MirrorError, and are not repeated', async (t) => {
+  const { client, service } = await world(t);
+  for (const code of ['not_mirrored', 'read_only', 'mirror_refused'] as const) {
+    const refuse: MemoryService['write'] = (_, done) => queueMicrotask(() => done(new CairnError(code, 'no')));
+    const { mock } = t.mock.method(service, 'write', refuse);
+    const error: unknown = await client.put('a', 1).catch((reason: unknown) => reason);
+    assert.ok(error instanceof MirrorError);
+    assert.deepEqual([error.code, error.outcome, mock.callCount()], [code, 'refused', 1]);
+  }
+});
