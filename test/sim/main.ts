@@ -9,6 +9,7 @@ const usage = (
   command: string,
 ): string => `${command} [--seeds N] [--first-seed K] [--minutes M] [--fault KIND] [--zones yes|no] [--queries yes|no] [--feeds yes|no] [--encryption yes|no] [--mutation NAME] [--json] [--verbose]
 ${command} --replay SEED [--faults 3,7] [--until MS] [--zones yes|no] [--queries yes|no] [--feeds yes|no] [--encryption yes|no] [--mutation NAME] [--json] [--verbose]
+${command} --mirrors yes [--seeds N | --replay SEED] [--mutation NAME]
 ${command} --list-mutations
 Runs whole clusters in this process: production code over a simulated clock, network, disk and
 thread pool. A seed decides the cluster, the clients, the faults and the order of all events, so the
@@ -23,6 +24,7 @@ the healing, that no acknowledged write is lost, and that each key's history is 
   --feeds yes|no    feeds in every run, which then has no zones, or in none (in one of four)
   --encryption yes|no
                     encryption and changes of keys in every run, which then has no zones, or in none (in one of four)
+  --mirrors yes|no  two clusters in every run: a source, and an edge or a standby (in none)
   --minutes M       stop after M minutes, and report what was done
   --replay SEED     run one seed and print its faults
   --seed SEED       the same as --replay; with --seeds the same as --first-seed
@@ -94,9 +96,10 @@ function read(parameters: readonly string[]) {
       queries: { type: 'string' },
       feeds: { type: 'string' },
       encryption: { type: 'string' },
+      mirrors: { type: 'string' },
       replay: { type: 'string' },
       faults: { type: 'string' },
-      until: { type: 'string', default: String(FAULTS_MS) },
+      until: { type: 'string' },
       shrink: { type: 'string', default: '30' },
       mutation: { type: 'string' },
       'list-mutations': { type: 'boolean' },
@@ -109,13 +112,18 @@ function read(parameters: readonly string[]) {
     const value = values[name];
     if (value !== undefined && !(Number(value) >= 0)) throw new Error(`--${name}: expected a number, found "${value}"`);
   }
-  for (const name of ['zones', 'queries', 'feeds', 'encryption'] as const) {
+  for (const name of ['zones', 'queries', 'feeds', 'encryption', 'mirrors'] as const) {
     const value = values[name] ?? 'no';
     if (value !== 'yes' && value !== 'no') throw new Error(`--${name}: expected yes or no, found "${value}"`);
   }
   for (const name of ['feeds', 'encryption'] as const) {
     if (values[name] === 'yes' && values.zones === 'yes') {
       throw new Error(`--${name}: runs with zones have no ${name}; leave out --zones yes`);
+    }
+  }
+  for (const name of ['zones', 'queries', 'feeds', 'encryption', 'fault'] as const) {
+    if (values.mirrors === 'yes' && values[name] !== undefined) {
+      throw new Error(`--${name}: it chooses among runs of one cluster; leave out --mirrors yes`);
     }
   }
   const { fault, mutation } = values;
@@ -140,7 +148,7 @@ async function runMany(values: Values, output: Output): Promise<number> {
   const { out, err, nowMs } = output;
   const startedMs = nowMs();
   const endMs = values.minutes === undefined ? Infinity : startedMs + Number(values.minutes) * 60_000;
-  const totals = new Totals();
+  const totals = new Totals(isYes(values.mirrors));
   const seeds = {
     first: Number(values['first-seed'] ?? values.seed ?? DEFAULT_FIRST_SEED),
     count: Number(values.seeds ?? DEFAULT_SEEDS),
@@ -149,6 +157,7 @@ async function runMany(values: Values, output: Output): Promise<number> {
     hasFeeds: isYes(values.feeds),
     hasEncryption: isYes(values.encryption),
     hasZones: isYes(values.zones),
+    hasMirrors: isYes(values.mirrors),
   };
   let saidMs = startedMs;
   const failed = await campaign(
@@ -204,7 +213,7 @@ async function tellFailure(
 }
 
 function replayCommand(seed: number, values: Values, command: string): string {
-  const given = (['zones', 'queries', 'feeds', 'encryption', 'mutation'] as const).filter(
+  const given = (['zones', 'queries', 'feeds', 'encryption', 'mirrors', 'mutation'] as const).filter(
     (name) => values[name] !== undefined,
   );
   return [`${command} --replay ${seed}`, ...given.map((name) => `--${name} ${values[name]}`)].join(' ');
@@ -232,7 +241,8 @@ async function replay(values: Values, seed: string, { command, out }: Output): P
   const result = await runSeed(
     {
       seed: Number(seed),
-      untilMs: Number(values.until),
+      ...(values.until !== undefined && { untilMs: Number(values.until) }),
+      hasMirrors: isYes(values.mirrors),
       hasQueries: isYes(values.queries),
       hasFeeds: isYes(values.feeds),
       hasEncryption: isYes(values.encryption),
@@ -250,6 +260,7 @@ async function replay(values: Values, seed: string, { command, out }: Output): P
   }
   out(`seed ${seed}: ${swarm.nodes} nodes, ${swarm.groups} groups, ${result.plan.length} faults\n${planText(result)}`);
   if (result.zones !== undefined) out(`${result.zones}\n`);
+  if (result.mirrors !== undefined) out(`${result.mirrors}\n`);
   if (values.verbose === true) out(`${result.reached.table()}\n`);
   out(`${seedLine(result)}\n`);
   if (result.failure === null) return 0;

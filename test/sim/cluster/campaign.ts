@@ -1,5 +1,6 @@
 import { DETOURS, FAILPOINTS } from '../../../src/base/failpoints.js';
 import { TROUBLES } from './feeds/receivers.js';
+import { MIRRORS_MUST_REACH, runMirrors } from './mirrors/run-mirrors.js';
 import { Reached } from './reached.js';
 import { isEncryptionSeed, isFeedSeed, runCluster, swarmOf, type RunOptions, type RunResult } from './run.js';
 import type { Fault } from './swarm.js';
@@ -159,11 +160,15 @@ const RARE: ReadonlySet<string> = new Set(['place raft-snapshot-matched', 'inter
 const MIN_ANSWERED_SHARE = 0.3;
 
 export class Totals {
-  readonly reached = new Reached(MUST_REACH);
+  readonly reached: Reached;
   seeds = 0;
   operations = 0;
   answered = 0;
   virtualMs = 0;
+
+  constructor(hasMirrors = false) {
+    this.reached = new Reached(hasMirrors ? MIRRORS_MUST_REACH : MUST_REACH);
+  }
 
   add({ reached, operations, answered, virtualMs }: RunResult): void {
     this.seeds++;
@@ -196,10 +201,12 @@ export interface Seeds {
   readonly hasFeeds: boolean | undefined;
   readonly hasEncryption: boolean | undefined;
   readonly hasZones: boolean | undefined;
+  readonly hasMirrors?: boolean | undefined;
 }
 
 /** Runs a seed with zones, or without them and perhaps with feeds and encryption. By default the seed decides. */
 export function runSeed(options: RunOptions, hasZones?: boolean): Promise<RunResult> {
+  if (options.hasMirrors === true) return runMirrors(options);
   const { seed, hasFeeds = isFeedSeed(seed), hasEncryption = isEncryptionSeed(seed) } = options;
   const isZoned = hasZones ?? (options.hasFeeds !== true && options.hasEncryption !== true && isZoneSeed(seed));
   return isZoned ? runZones(options) : runCluster({ ...options, hasFeeds, hasEncryption });
@@ -207,7 +214,7 @@ export function runSeed(options: RunOptions, hasZones?: boolean): Promise<RunRes
 
 /** Runs seeds in their order until one fails, all are done or `isOver`. */
 export async function campaign(
-  { first, count, fault, hasZones, hasQueries, hasFeeds, hasEncryption }: Seeds,
+  { first, count, fault, hasZones, hasQueries, hasFeeds, hasEncryption, hasMirrors }: Seeds,
   totals: Totals,
   isOver: () => boolean,
   onSeed: (result: RunResult) => void,
@@ -215,7 +222,7 @@ export async function campaign(
   for (let seed = first, done = 0; done < count && !isOver(); seed++) {
     if (fault !== undefined && !swarmOf(seed).faults.has(fault)) continue;
     done++;
-    const result = await runSeed({ seed, hasQueries, hasFeeds, hasEncryption }, hasZones);
+    const result = await runSeed({ seed, hasQueries, hasFeeds, hasEncryption, hasMirrors }, hasZones);
     totals.add(result);
     onSeed(result);
     if (result.failure !== null) return result;

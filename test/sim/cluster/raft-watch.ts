@@ -36,6 +36,9 @@ type OnNews = (news: News, nodeId: string) => void;
 /** Is told of each entry that a log gets, also several times. */
 export type OnEntry = (groupId: number, entry: Entry, previousTerm: number) => void;
 
+/** Is told of each entry that a replica applies while it runs. Such an entry is committed. */
+export type OnApplied = (groupId: number, index: number, term: number) => void;
+
 export interface Election {
   readonly node: string;
   readonly groupId: number;
@@ -84,9 +87,10 @@ export class RaftWatch {
   /** Called in the middle of the election. */
   onElection: (election: Election) => void = () => {};
   onEntry: OnEntry = () => {};
-  readonly #ceiling: ClockCeiling;
+  onApplied: OnApplied = () => {};
+  readonly #ceiling: ClockCeiling | null;
 
-  constructor(reached: Reached, ceiling: ClockCeiling, fail: (error: unknown) => void, onNews: OnNews) {
+  constructor(reached: Reached, ceiling: ClockCeiling | null, fail: (error: unknown) => void, onNews: OnNews) {
     this.#reached = reached;
     this.#ceiling = ceiling;
     this.#fail = fail;
@@ -123,6 +127,7 @@ export class RaftWatch {
       const { index, term, revision } = entry;
       const seen = this.#current.get(group);
       if (seen !== undefined) this.#check(() => this.#applied(seen, index, term, revision));
+      this.onApplied(group.groupId, index, term);
       applied(entry);
     };
   }
@@ -315,7 +320,7 @@ export class RaftWatch {
       this.#invariants.appended(group, name, entryAt(raft, index));
       this.onEntry(group, raft.entry(index), raft.termAt(index - 1));
       const { revision } = raft.entry(index);
-      if (raft.role === 'leader') this.#ceiling.check(revision, `group ${group}, ${name} appends: revision`);
+      if (raft.role === 'leader') this.#ceiling?.check(revision, `group ${group}, ${name} appends: revision`);
       if (raft.role === 'leader' && revision <= seen.lowestRevision) {
         const what = `revision ${revision} at ${index}, a read of an earlier term relied on ${seen.lowestRevision}`;
         throw new InvariantViolation('Rule revisions-only-rise', `group ${group}, ${name} appends: ${what}`);
@@ -346,7 +351,7 @@ export class RaftWatch {
     let clocks = this.#readClocks.get(group);
     if (clocks === undefined) this.#readClocks.set(group, (clocks = new Map()));
     for (const { clock } of reads) {
-      this.#ceiling.check(clock, `group ${group}, ${name} reads: instant`);
+      this.#ceiling?.check(clock, `group ${group}, ${name} reads: instant`);
       clocks.set(raft.term, Math.max(clock, clocks.get(raft.term) ?? 0));
     }
     for (const message of messages) {
@@ -376,7 +381,9 @@ export class RaftWatch {
         const { keyStart, keyLength, namespace } = rows;
         const key = Buffer.from(data.buffer, data.byteOffset + keyStart, keyLength).toString('latin1');
         // Each partition has system rows of its own, which may share their names.
-        keys.push(namespace === USER_DATA ? key : `${group} ${namespace} ${key}`);
+        const row = namespace === USER_DATA ? key : `${group} ${namespace} ${key}`;
+        // An entry of a mirror may have several versions of a key, each with a revision of its own.
+        if (rows.revision === 0 || !keys.includes(row)) keys.push(row);
       }
     }
     this.#invariants.applied(group, name, { index, term, revision, hash: hashOf(data), keys });

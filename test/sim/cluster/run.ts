@@ -116,6 +116,8 @@ export interface RunOptions {
   readonly hasFeeds?: boolean | undefined;
   /** Whether nodes encrypt and change their keys. By default not; in a campaign, `isEncryptionSeed` decides. */
   readonly hasEncryption?: boolean | undefined;
+  /** Whether it is a run of two clusters (mirrors/). No seed is by default. */
+  readonly hasMirrors?: boolean | undefined;
 }
 
 export interface RunResult {
@@ -128,6 +130,8 @@ export interface RunResult {
   readonly hasEncryption?: boolean;
   /** Describes the zones of a run that has some. */
   readonly zones?: string;
+  /** Describes the two clusters of a run with a mirror. */
+  readonly mirrors?: string;
   readonly plan: readonly PlannedFault[];
   readonly reached: Reached;
   /** Calls that clients made. */

@@ -1,4 +1,5 @@
 import { runSeed } from './campaign.js';
+import { MIRROR_FAULTS_MS } from './mirrors/run-mirrors.js';
 import { FAULTS_MS, type RunResult } from './run.js';
 
 export interface Shrunk {
@@ -15,13 +16,15 @@ export interface Shrunk {
  */
 export async function shrink(failed: RunResult, isOver: () => boolean): Promise<Shrunk> {
   let best = failed;
-  let untilMs = FAULTS_MS;
+  const hasMirrors = failed.mirrors !== undefined;
+  const wholeMs = hasMirrors ? MIRROR_FAULTS_MS : FAULTS_MS;
+  let untilMs = wholeMs;
   let runs = 0;
   const { seed, hasQueries, hasFeeds, hasEncryption } = failed;
   const attempt = async (plan: RunResult['plan'], until: number): Promise<boolean> => {
     runs++;
     const result = await runSeed(
-      { seed, hasQueries, hasFeeds, hasEncryption, only: numbers(plan), untilMs: until },
+      { seed, hasQueries, hasFeeds, hasEncryption, hasMirrors, only: numbers(plan), untilMs: until },
       failed.zones !== undefined,
     );
     if (result.failure === null) return false;
@@ -31,7 +34,7 @@ export async function shrink(failed: RunResult, isOver: () => boolean): Promise<
   };
   // Faults after the violation have no part in it, unless it was found only at the end.
   for (const share of [0.1, 0.25, 0.5, 0.75]) {
-    if (isOver() || (await attempt(best.plan, FAULTS_MS * share))) break;
+    if (isOver() || (await attempt(best.plan, wholeMs * share))) break;
   }
   if (best.plan.length > 0 && !isOver()) await attempt([], untilMs);
   for (

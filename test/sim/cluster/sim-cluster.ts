@@ -26,7 +26,7 @@ import type { DamagedTables } from './faults/damaged-tables.js';
 import type { Promises } from './faults/promises.js';
 import type { FlippedRecord } from './flipped-record.js';
 import type { ClientCalls } from './front-door.js';
-import { RaftWatch, type Election, type OnEntry } from './raft-watch.js';
+import { RaftWatch, type Election, type OnApplied, type OnEntry } from './raft-watch.js';
 import type { Reached } from './reached.js';
 import { BACKUP_TUNING } from './shared-target.js';
 import { SimClient } from './sim-client.js';
@@ -138,6 +138,19 @@ export interface ClusterKeys {
   explains(host: Host, error: unknown): boolean;
 }
 
+/** Makes a cluster one of several in a world (mirrors/). */
+export interface SiteSetup {
+  /** The names of its nodes begin with this instead of `n`. */
+  readonly name: string;
+  /** That of the first cluster, which makes its own. */
+  readonly network: ClusterNetwork | undefined;
+  /** How far all its wall clocks are ahead. */
+  readonly skewMs: number;
+  /** Changes the options of a process that starts. */
+  optionsOf(options: NodeOptions): NodeOptions;
+  onRunning(host: Host, running: Running): void;
+}
+
 export interface SimClusterOptions {
   readonly scheduler: Scheduler;
   readonly prng: Prng;
@@ -152,6 +165,7 @@ export interface SimClusterOptions {
   readonly queries?: QuerySetup;
   /** By default all nodes share a rack, and ticks are five times as fast as in production. */
   readonly zones?: ZoneLayout;
+  readonly site?: SiteSetup;
 }
 
 /**
@@ -191,6 +205,7 @@ export class SimCluster {
   readonly #backupTuning: BackupTuning;
   readonly #queries: QuerySetup | undefined;
   readonly #zones: ZoneLayout | undefined;
+  readonly #site: SiteSetup | undefined;
   /** Clients repeat their writes with an Idempotency-Key instead of a session. */
   usesIdempotencyKeys = false;
   /** Most scans are exports and counts, and workers read all but their first key. */
@@ -210,6 +225,7 @@ export class SimCluster {
     const { scheduler, prng, swarm, reached, ringBytes = 64 * 1024, backups, backupTuning } = options;
     this.#queries = options.queries;
     this.#zones = options.zones;
+    this.#site = options.site;
     this.#ringBytes = ringBytes;
     this.#backups = backups;
     this.#backupTuning = backupTuning ?? BACKUP_TUNING;
@@ -225,22 +241,24 @@ export class SimCluster {
     });
     this.#watch = new RaftWatch(
       reached,
-      this.clocks,
+      // Revisions of a site follow those of the other site, whatever its own clocks show.
+      options.site === undefined ? this.clocks : null,
       (error) => scheduler.fail(error),
       (news, node) => {
         if (news === 'elected') this.probe(node);
         else this.#lastReplaced = node;
       },
     );
-    this.#hosts = Array.from({ length: swarm.nodes }, (_, i) => this.#newHost(nameOf(i)));
+    this.#hosts = this.#founders.map((name) => this.#newHost(name));
     // A clock may be set back before anybody asks.
     this.clocks.look();
-    this.network = this.#makeNetwork();
+    this.network = options.site?.network ?? this.#makeNetwork();
   }
 
   #newHost(name: string): Host {
     const host = new Host(name, SimMachine.inWorld(this.#scheduler, this.#prng.fork()));
     if (this.#zones !== undefined && this.#zones.startsUnnamed !== true) host.zone = zoneOf(this.#zones, name);
+    host.machine.clock.jumpWall(this.#site?.skewMs ?? 0);
     return host;
   }
 
@@ -258,9 +276,9 @@ export class SimCluster {
    * follows the clocks of all nodes.
    */
   #clockVoters(): readonly (readonly string[])[] | number {
-    const { nodes, groups: partitions, replicationFactor, faults } = this.#swarm;
+    const { groups: partitions, replicationFactor, faults } = this.#swarm;
     if (faults.has('node-change') || this.#zones !== undefined) return Math.max(MIN_NODES, replicationFactor);
-    const members = Array.from({ length: nodes }, (_, i) => nameOf(i));
+    const members = this.#founders;
     if (replicationFactor === 1) return [members];
     return initialReplicas({ members, partitions, replicationFactor });
   }
@@ -308,6 +326,10 @@ export class SimCluster {
     this.#watch.onEntry = hear;
   }
 
+  watchApplied(hear: OnApplied): void {
+    this.#watch.onApplied = hear;
+  }
+
   /** Where a range of ordinary clients begins on the wire, if they ask for one from `startKey` on. */
   rangeStart(startKey: string): string {
     return startKey || (this.#queries?.firstOrdinaryKey ?? '');
@@ -327,7 +349,7 @@ export class SimCluster {
   }
 
   get #founders(): string[] {
-    return Array.from({ length: this.#swarm.nodes }, (_, i) => nameOf(i));
+    return Array.from({ length: this.#swarm.nodes }, (_, i) => `${this.#site?.name ?? 'n'}${i + 1}`);
   }
 
   async startAll(): Promise<void> {
@@ -359,7 +381,7 @@ export class SimCluster {
     // An answer fits in an empty queue, as those to other calls do.
     const pageBytes = Math.ceil(this.#maxEntryBytes / 4);
     const feeds = this.feeds?.(machine);
-    const node = await openNode({
+    const options: NodeOptions = {
       ...place,
       nodeId: name,
       zone: host.zone,
@@ -431,11 +453,13 @@ export class SimCluster {
         routed: { maxCalls: limits.requestsUnderWay },
         carry: (transport) => this.network.carry(machine, transport),
       },
-    });
+    };
+    const node = await openNode(this.#site?.optionsOf(options) ?? options);
     if (host.machine !== machine) return;
     void node.membership.start();
     host.isStarting = false;
     host.running = { machine, node };
+    this.#site?.onRunning(host, host.running);
   }
 
   /** The node's groups are open. Whoever was killed or removed meanwhile goes no further. */
@@ -703,10 +727,6 @@ export class SimCluster {
   get isWhole(): boolean {
     return Array.from({ length: this.#swarm.groups }, (_, partition) => this.leaderOf(partition)).every(Boolean);
   }
-}
-
-function nameOf(position: number): string {
-  return `n${position + 1}`;
 }
 
 /** A ring has room for two entries and what the log itself needs (log/log-options.ts). */

@@ -20,6 +20,11 @@ export class RowHistory {
     return [...this.#versions.keys()].filter((key) => key.startsWith(prefix));
   }
 
+  /** Oldest first. */
+  versionsOf(key: string): readonly Row[] {
+    return this.#versions.get(key) ?? [];
+  }
+
   /** The newest version at or below the revision, also if that is a tombstone or has expired. */
   newest(key: string, at: number): Row | undefined {
     return this.#versions.get(key)?.findLast(({ revision }) => revision <= at);

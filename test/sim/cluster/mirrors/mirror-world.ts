@@ -1,0 +1,293 @@
+// Two simulated clusters on one network: a source, and an edge or a standby that follows it over the
+// real binary protocol. The world has generators of its own, so it changes no seed of an ordinary run.
+//
+// Its own calls run the scheduler, so a test awaits them directly. Those of `clients`, `writers` and
+// of a site do not, and go through `run`.
+
+import assert from 'node:assert/strict';
+import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
+import { Prng } from '../../../../src/base/prng.js';
+import type { NodeOptions } from '../../../../src/node/node.js';
+import { MirrorChecker } from '../../checkers/mirrors/mirrors.js';
+import { RowHistory } from '../../checkers/queries/row-history.js';
+import { Scheduler } from '../../ports/scheduler.js';
+import { Reached } from '../reached.js';
+import { ROOMY } from '../staged-cluster.js';
+import { drawSwarm, type Swarm, type SwarmLimits } from '../swarm.js';
+import { Clients, type ClientWorld, type Wishes } from './clients.js';
+import { Site } from './site.js';
+import { Writers, type KeyWrite } from './writers.js';
+
+const LIMIT_MS = 120_000;
+const POLL_MS = 50;
+/** After the last fault, a mirror has everything within this time. */
+const CATCH_UP_MS = 30_000;
+export const ALL_PREFIXES = ['a/', 'b/', 'c/'] as const;
+const EDGE_PREFIXES = ['a/', 'c/'] as const;
+
+export interface WorldShape {
+  readonly seed?: number;
+  readonly kind?: 'edge' | 'standby';
+  readonly sourceNodes?: number;
+  readonly mirrorNodes?: number;
+  /** Of an edge. */
+  readonly prefixes?: readonly string[];
+  /** How far the clocks of `b` are ahead of those of `a`. */
+  readonly skewMs?: number;
+  readonly roundTripMs?: number;
+  readonly historyWindowMs?: number;
+  readonly maxStalenessMs?: number;
+  readonly limits?: Partial<SwarmLimits>;
+  readonly tuning?: NodeOptions['tuning'];
+}
+
+/** One site was the source up to this revision. */
+interface Era {
+  readonly site: Site;
+  readonly lastRevision: number;
+}
+
+export class MirrorWorld implements ClientWorld {
+  readonly scheduler: Scheduler;
+  readonly prng: Prng;
+  readonly reached = new Reached();
+  readonly checker = new MirrorChecker();
+  readonly clients: Clients = new Clients(this);
+  readonly writers: Writers = new Writers(this, this.clients);
+  readonly prefixes: readonly string[];
+  /** The shape of `a`. */
+  readonly swarm: Swarm;
+  /** The first source. */
+  readonly a: Site;
+  /** The first mirror. */
+  readonly b: Site;
+  readonly #isStandby: boolean;
+  readonly #pastEras: Era[] = [];
+
+  constructor(shape: WorldShape = {}) {
+    const { seed = 1, sourceNodes = 1, mirrorNodes = 1, skewMs = 0, historyWindowMs = 600_000, tuning } = shape;
+    const prng = (this.prng = new Prng(seed));
+    this.scheduler = new Scheduler(prng);
+    this.#isStandby = shape.kind === 'standby';
+    this.prefixes = this.#isStandby ? ALL_PREFIXES : (shape.prefixes ?? EDGE_PREFIXES);
+    const drawn = drawSwarm(prng.fork());
+    const swarmOf = (nodes: number, groups: number): Swarm => ({
+      ...drawn,
+      nodes,
+      groups,
+      replicationFactor: Math.min(3, nodes),
+      hasMessageFaults: false,
+      faults: new Set(),
+      limits: { ...ROOMY, historyWindowMs, ...shape.limits },
+      workload: { ...drawn.workload, longestValueBytes: 3000, longestBatch: 4 },
+    });
+    this.swarm = swarmOf(sourceNodes, 3);
+    const shared = { scheduler: this.scheduler, reached: this.reached, tuning };
+    this.a = new Site({ ...shared, name: 'a', prng: prng.fork(), swarm: this.swarm, skewMs: 0, network: undefined });
+    const swarm = swarmOf(mirrorNodes, this.#isStandby ? 2 : 1);
+    this.b = new Site({ ...shared, name: 'b', prng: prng.fork(), swarm, skewMs, network: this.a.cluster.network });
+    this.b.following = {
+      endpoints: this.a.endpoints,
+      prefixes: this.#isStandby ? [''] : this.prefixes,
+      standby: this.#isStandby ? 'b' : '',
+      maxStalenessMs: shape.maxStalenessMs ?? Infinity,
+    };
+    const { streams } = this.a.cluster.network;
+    for (const [from, to] of this.links) streams.link(from, to).distanceMs = (shape.roundTripMs ?? 10) / 2;
+  }
+
+  get source(): Site {
+    return this.#pastEras.length % 2 === 0 ? this.a : this.b;
+  }
+
+  get mirror(): Site {
+    return this.source === this.a ? this.b : this.a;
+  }
+
+  /** Each direction between a node of one site and a node of the other. */
+  get links(): (readonly [from: string, to: string])[] {
+    const pairs = this.a.cluster.names.flatMap((a) => this.b.cluster.names.map((b) => [a, b] as const));
+    return [...pairs, ...pairs.map(([a, b]) => [b, a] as const)];
+  }
+
+  /** Runs the simulated time until the promise is settled. */
+  run<T>(promise: Promise<T>): Promise<T> {
+    return this.scheduler.run(promise, LIMIT_MS);
+  }
+
+  pass(ms: number): Promise<void> {
+    return this.scheduler.runFor(ms);
+  }
+
+  async until(what: string, isSo: () => boolean, limitMs = LIMIT_MS): Promise<void> {
+    if (await this.scheduler.runUntil(isSo, limitMs)) return;
+    assert.fail(`liveness: expected within ${limitMs} ms that ${what}; ${this.#state}`);
+  }
+
+  async start(): Promise<void> {
+    await this.startSource();
+    await this.startMirror();
+  }
+
+  /** Beside a standby it then restarts with the options that let it follow after a promotion. */
+  async startSource(): Promise<void> {
+    await this.#up(this.a);
+    if (!this.#isStandby) return;
+    await this.run(this.#insist('the source serves', () => this.clients.get(this.a, 'a/first')));
+    this.a.following = { ...this.b.following!, endpoints: this.b.endpoints, standby: 'a' };
+    await this.restart(this.a);
+  }
+
+  /** Waits for the end of its first copy. */
+  async startMirror(): Promise<void> {
+    await this.#up(this.b);
+    await this.until('the first copy ends', () => this.b.mark > 0, CATCH_UP_MS);
+  }
+
+  async restart(site: Site, end: 'exit' | 'power-loss' = 'exit'): Promise<void> {
+    site.kill(end);
+    await this.#up(site);
+  }
+
+  cutLink(): void {
+    for (const [from, to] of this.links) this.a.cluster.network.cut(from, to);
+  }
+
+  healLink(): void {
+    for (const [from, to] of this.links) this.a.cluster.network.heal(from, to);
+  }
+
+  /** Makes the source forget all changes so far. The mirror must be away, and the history window short. */
+  async outlastHistory(): Promise<void> {
+    await this.pass(2 * this.swarm.limits.historyWindowMs);
+    await this.put('b/later', 0);
+    await this.run(this.source.compact());
+    // A node has recent changes in memory too.
+    await this.restart(this.source);
+  }
+
+  /** Resolves with the revision. */
+  put(key: string, value: unknown, { site = this.source, ttlSeconds = 0 } = {}): Promise<number> {
+    return this.#write(site, { key, value: JSON.stringify(value), ttlSeconds });
+  }
+
+  remove(key: string, { site = this.source } = {}): Promise<number> {
+    return this.#write(site, { key, value: null });
+  }
+
+  /** Resolves with the JSON value, or with null if the key is absent. Rejects with the refusal. */
+  async get(site: Site, key: string, wishes: Omit<Wishes, 'at'> = {}): Promise<unknown> {
+    const read = await this.#answer(() => this.clients.get(site, key, wishes));
+    return read.kind === 'get' && read.item !== null ? JSON.parse(read.item.value) : null;
+  }
+
+  /** Waits until each node of the mirror shows every answered write, and has heard of the source just now. */
+  async catchUp(): Promise<void> {
+    const read = await this.run(this.#insist('the source serves', () => this.clients.read(this.source, {}, '')));
+    const newest = Math.max(this.writers.newest, read.kind === 'snapshot' ? read.revision : 0);
+    const hasAll = (): boolean =>
+      this.mirror.nodes.every(({ mirror }) => mirror.status().revision >= newest) &&
+      this.mirror.status().state === 'following';
+    await this.until(`the mirror reaches ${newest}`, hasAll, CATCH_UP_MS);
+  }
+
+  /** The mirror has answered a promotion, so the sites change their roles. */
+  promoted({ revision, forced }: { readonly revision: number; readonly forced: boolean }): void {
+    this.#pastEras.push({ site: this.source, lastRevision: revision });
+    this.checker.promoted(forced);
+    if (forced) this.writers.newest = 0;
+  }
+
+  /** Reads all keys at both sites, and checks all answers so far. Nobody may write, and all nodes must be up. */
+  async check(): Promise<void> {
+    const { source, mirror, clients } = this;
+    // This also resolves the last intents, so the logs have all rows of committed transactions.
+    await this.run(this.#insist('the source serves', () => clients.read(source, {}, '')));
+    if (mirror.status().state === 'following') {
+      for (const prefix of this.prefixes) {
+        await this.run(this.#insist('the mirror serves', () => clients.read(mirror, {}, prefix)));
+        await this.run(this.#insist('the mirror serves', () => clients.read(mirror, { consistency: 'stale' }, prefix)));
+      }
+    }
+    this.checker.check(this.#history());
+  }
+
+  /** Switches all machines off, so that nothing keeps memory. */
+  end(): void {
+    for (const { cluster } of [this.a, this.b]) cluster.stopAll();
+  }
+
+  /** What each site has committed while it was the source. */
+  #history(): RowHistory {
+    const history = new RowHistory();
+    let after = 0;
+    for (const { site, lastRevision } of [...this.#pastEras, { site: this.source, lastRevision: Infinity }]) {
+      for (const row of site.committedRows())
+        if (row.revision > after && row.revision <= lastRevision) history.add(row);
+      after = lastRevision;
+    }
+    return history;
+  }
+
+  get #state(): string {
+    const nodes = [...this.a.nodes, ...this.b.nodes];
+    const states = nodes.map(({ service, mirror }) => `${service.nodeId} ${JSON.stringify(mirror.status())}`);
+    return `${states.join(', ')}; the last refusal: ${this.clients.refusal?.message ?? 'none'}`;
+  }
+
+  async #up(site: Site): Promise<void> {
+    await this.run(site.start());
+    await this.until(
+      `each group of ${site.name} has a leader`,
+      () => site.cluster.isWhole && site.metaLeader !== undefined,
+    );
+  }
+
+  async #write(site: Site, write: KeyWrite): Promise<number> {
+    return (await this.#answer(() => this.writers.write(site, 'single', [write]))).revision;
+  }
+
+  async #answer<T>(call: () => Promise<T | null>): Promise<T> {
+    this.clients.refusal = null;
+    const answer = await this.run(call());
+    if (answer === null) throw (this.clients.refusal as Error | null) ?? new Error('the call got no answer');
+    return answer;
+  }
+
+  async #insist<T>(what: string, call: () => Promise<T | null>): Promise<T> {
+    const endMs = this.scheduler.nowMs + CATCH_UP_MS;
+    while (this.scheduler.nowMs < endMs) {
+      const answer = await call();
+      if (answer !== null) return answer;
+      await this.scheduler.sleep(POLL_MS);
+    }
+    return assert.fail(`liveness: expected within ${CATCH_UP_MS} ms that ${what}; ${this.#state}`);
+  }
+}
+
+export type Story = (world: MirrorWorld) => Promise<void>;
+
+export interface Staging {
+  /** False: the story calls `startMirror`. */
+  readonly startsMirror?: boolean;
+  /** False: the story leaves a mirror that can't follow, such as a diverged one. */
+  readonly catchesUp?: boolean;
+  readonly bugs?: readonly Mutation[];
+}
+
+/** Runs a story in which only the test causes faults. Then the link heals, and all answers are checked. */
+export async function staged(shape: WorldShape, story: Story, staging: Staging = {}): Promise<void> {
+  const { startsMirror = true, catchesUp = true, bugs = [] } = staging;
+  plantMutations(bugs);
+  const world = new MirrorWorld(shape);
+  try {
+    await (startsMirror ? world.start() : world.startSource());
+    await story(world);
+    world.healLink();
+    if (catchesUp) await world.catchUp();
+    await world.check();
+  } finally {
+    plantMutations([]);
+    world.end();
+  }
+}
