@@ -468,14 +468,30 @@ export class BinaryClient {
   watchRaw(options: FilteredWatchOptions): AsyncGenerator<RawFilteredWatchEvent, void, undefined>;
   /** Works like `watch`, but yields the stored bytes. */
   watchRaw(options: WatchOptions): AsyncGenerator<RawWatchEvent, void, undefined>;
-  async *watchRaw(options: Partial<FilteredWatchOptions>): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
+  watchRaw(options: Partial<FilteredWatchOptions>): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
+    return this.#watch(options, this.#calls.consistency.fieldsOf(NO_OPTIONS));
+  }
+
+  async *#watch(
+    options: Partial<FilteredWatchOptions>,
+    consistency: ConsistencyFields,
+  ): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
     checkMembers(options, OPTIONS.watch, 'options');
     if (this.#calls.isClosed) throw closedError();
     const { since = 0, initial = false, previous = false, keysOnly = false, progress = false } = options;
     if (since > 0 && initial) throw new TypeError('options: expected since or initial, found both');
     if (previous && keysOnly) throw new TypeError('options: expected previous or keysOnly, found both');
     const filter = options.filter === undefined ? null : filterText(options.filter);
-    const request = { ranges: watchedRanges(options), since, initial, filter, previous, keysOnly, progress };
+    const request = {
+      ranges: watchedRanges(options),
+      since,
+      initial,
+      filter,
+      previous,
+      keysOnly,
+      progress,
+      consistency,
+    };
     try {
       yield* watchEvents(request, this.#calls.limitsOf(options), this.#calls.pool, this.#calls.ports);
     } catch (error) {
@@ -538,8 +554,13 @@ export class BinaryClient {
         for await (const { keyBytes } of items) key = Buffer.from(keyBytes).toString('utf8');
         return { key, revision };
       },
-      watch: (options) => this.watch(options),
+      watch: (options) => this.#watchForLock(options),
     };
+  }
+
+  async *#watchForLock(options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined> {
+    // Without a filter there is no event `leave`.
+    for await (const event of this.#watch(options, LINEARIZABLE)) yield parsedEvent(event) as WatchEvent;
   }
 
   /**

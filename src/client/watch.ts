@@ -2,7 +2,7 @@ import { keyBehind } from '../base/key-ranges.js';
 import { wire, encodeRequestFrame, type ResponseFields } from '../codec/client-protocol.js';
 import type { Channel } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
-import { LINEARIZABLE } from './consistency.js';
+import type { ConsistencyFields } from './consistency.js';
 import { DeadlineError, mayHelpToLeave, retryAfterMs, UnavailableError } from './errors.js';
 import { NO_BYTES, parsed, rangeItem, rawEntry } from './fields.js';
 import type { EndpointPool } from './pool.js';
@@ -32,6 +32,8 @@ export interface WatchRequest {
   readonly keysOnly: boolean;
   /** Tell also how far the watch is. */
   readonly progress: boolean;
+  /** That of the initial state. A mirror without its source has only a stale one. */
+  readonly consistency: ConsistencyFields;
 }
 
 /** Parts that the server may send ahead of the reader. */
@@ -81,14 +83,14 @@ export async function* watchEvents(
 
 /** The entries of all ranges at one read timestamp, which it returns. */
 async function* state(
-  { ranges, keysOnly }: WatchRequest,
+  { ranges, keysOnly, consistency }: WatchRequest,
   limits: CallLimits,
   pool: EndpointPool,
   ports: ClientPorts,
 ): AsyncGenerator<RawFilteredWatchEvent, number, undefined> {
   let at = 0;
   for (const range of ranges) {
-    const rest = { reverse: false, ...LINEARIZABLE, everywhere: at === 0 && ranges.length > 1, limit: 0, pageItems: 0 };
+    const rest = { reverse: false, ...consistency, everywhere: at === 0 && ranges.length > 1, limit: 0, pageItems: 0 };
     for await (const { revision, items } of rangePages({ ...range, ...rest, keysOnly, at }, limits, pool, ports)) {
       at = revision;
       for (const item of items) {

@@ -41,7 +41,7 @@ export function readOptionsOf(fields: {
       if (fields.everywhere) return { at, everywhere: true };
       return at === 0 ? LATEST_READ : { at };
     case wire.Consistency.STALE:
-      return staleRead(at, fields.minRevision ?? 0);
+      return { ...(fields.everywhere && { everywhere: true }), ...staleRead(at, fields.minRevision ?? 0) };
     default:
       throw invalidRequest(`expected consistency 0 or 1, found ${fields.consistency}`);
   }

@@ -9,6 +9,7 @@ import {
 import { withClient } from '../../connect/connection.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { EXIT_CODES, UsageError } from '../../exit-code.js';
+import { addConsistencyOptions } from '../../input/consistency-options.js';
 import { filterArgument } from '../../input/filter-argument.js';
 import { momentOption, pastRevision, type Moment } from '../../input/moment-option.js';
 import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
@@ -53,7 +54,7 @@ const NO_VALUE = Buffer.alloc(0);
 const LINE_FEED = Buffer.from('\n');
 
 export function defineWatch(watch: Command, terminal: Terminal): void {
-  watch
+  addConsistencyOptions(watch)
     .option('--key <key>', 'watch this key only, instead of a prefix')
     .option('--filter <json>', 'only values that match, as in cairn query; leave tells that one no longer does')
     .addOption(momentOption('--since', 'begin in the past'))
