@@ -54,6 +54,8 @@ export interface RunningNode {
   readonly peerPort: number;
   readonly service: NodeService;
   readonly settings: Node['settings'];
+  /** As readyz says. A mirror is ready after its first copy. */
+  readonly isReady: boolean;
   /**
    * A write to the log does not return. Such a process can only be killed, as process.exit waits
    * for the thread that hangs.
@@ -232,7 +234,7 @@ export async function startNode(
       open.push(() => tls.close());
     }
     await node.membership.start();
-    plugins?.start(clientPort, () => node.localService.readiness().ready);
+    plugins?.start(clientPort, () => node.service.readiness().ready);
     return runningNode(config, clock, node, served, audit, closeAll);
   } catch (error) {
     await closeAll();
@@ -303,6 +305,9 @@ function runningNode(
     clientPort: served.clientPort,
     service: node.localService,
     settings: node.settings,
+    get isReady() {
+      return node.service.readiness().ready;
+    },
     get isDiskHanging() {
       return node.isDiskHanging;
     },

@@ -211,8 +211,11 @@ test('an edge of a source with users and TLS', async (t) => {
   await t.test('follows only with the right to, and takes a new token without a restart', async () => {
     await until('the edge logs the refusal', () => edge.server.lines.some((line) => line.includes('bob')));
     assert.equal((await edge.manage('GET', '/readyz')).status, 503);
+    const hasLoggedReady = (): boolean => edge.server.lines.some((line) => line.includes('"msg":"ready"'));
+    assert.equal(hasLoggedReady(), false);
     writeFileSync(tokenFile, `${own}\n`);
-    await edge.ready();
+    await until('the edge logs that it is ready', hasLoggedReady);
+    assert.equal((await edge.manage('GET', '/readyz')).status, 200);
   });
 
   await t.test('lets each user do what the source would', async () => {

@@ -9,7 +9,7 @@ const ALL_ADDRESSES = /^(0\.0\.0\.0|::)$/;
 
 export interface AnnounceOptions {
   readonly config: Config;
-  readonly node: Pick<RunningNode, 'service' | 'httpPort' | 'managementPort' | 'clientPort' | 'peerPort'>;
+  readonly node: Pick<RunningNode, 'service' | 'isReady' | 'httpPort' | 'managementPort' | 'clientPort' | 'peerPort'>;
   readonly logger: Logger;
   /** The log goes to a terminal, so it is written for people. */
   readonly isTerminal: boolean;
@@ -17,19 +17,24 @@ export interface AnnounceOptions {
 
 /**
  * Logs `listening` now, as the ports answer, and `ready` when readyz says 200. A single node is
- * ready at once; a node of a new cluster first has to reach the others. Returns a function that
- * ends the wait.
+ * ready at once; a node of a new cluster first has to reach the others, and a mirror has to copy
+ * its source. Returns a function that ends the wait.
  */
 export function announce({ config, node, logger, isTerminal }: AnnounceOptions): () => void {
-  const isReady = (): boolean => node.service.readiness().ready;
+  const isReady = (): boolean => node.isReady;
   const { httpPort, managementPort, clientPort, peerPort } = node;
   const { nodeId, host, managementHost, dataDir, tlsCert, tlsCa, tlsServerCert } = config;
   const scheme = tlsCert === '' ? 'http' : 'https';
   if (isTerminal) {
     const url = `${scheme}://${addressText({ host: ALL_ADDRESSES.test(host) ? 'localhost' : host, port: httpPort })}`;
-    if (!isReady()) logger.info({}, `listening on ${url}, not ready: waiting for the other nodes`);
+    const isMirror = config.mirrorFrom.length > 0;
+    const awaited = isMirror ? 'a copy of its source; see `cairn mirror status`' : 'the other nodes';
+    if (!isReady()) logger.info({}, `listening on ${url}, not ready: waiting for ${awaited}`);
     const trust = tlsCa === '' || tlsServerCert !== '' ? '' : ` --cacert ${tlsCa}`;
-    const example = `curl${trust} -X PUT ${url}/api/v1/kv/hello -d '{"value": "world"}'`;
+    const prefix = encodeURIComponent(config.mirrorPrefixes[0] ?? '').replaceAll("'", '%27');
+    const example = isMirror
+      ? `curl${trust} '${url}/api/v1/kv/range?prefix=${prefix}&consistency=stale'`
+      : `curl${trust} -X PUT ${url}/api/v1/kv/hello -d '{"value": "world"}'`;
     return when(isReady, () => logger.info({}, `ready on ${url}. Try, in another terminal:\n  ${example}`));
   }
   const { version, httpLibrary } = node.service.status();
