@@ -2,30 +2,35 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CairnClient } from '../../../src/client/index.js';
 import { startCairn, type CairnNode } from '../../runner/cairn-node.js';
-import { preload, valueOf } from '../../runner/data-set.js';
+import { KEY_COUNT, preload, valueOf } from '../../runner/data-set.js';
 import { FarLink } from '../../runner/far-link.js';
-import { httpLoad, httpLoadTool } from '../../runner/http-load.js';
+import { httpLoad, httpLoadTool, sendLoad } from '../../runner/http-load.js';
 import { Unavailable, type Bench, type Figure, type Row } from '../../runner/row.js';
 import { interleave, percentile, ratioFigure } from '../../runner/statistics.js';
 import { catchUp, endpointOf, startMirror, stopNodes } from './mirror-node.js';
 import { HTTP_PUTS, MAX_ROUND_SECONDS, putCost } from './put-cost.js';
 
 const CONNECTIONS = 64;
+const WARM_UP_SECONDS = 5;
 const IDLE_KEYS = 10_000;
-/** V8 gives memory back about 8 s after a process has become idle. */
-const IDLE_MS = 15_000;
+/** An edge ends its threads and collects its garbage within this time. */
+const IDLE_MS = 20_000;
 const ROUND_TRIP_MS = 100;
 const CHANGES = 40;
 const EDGES = 50;
 const STARTS_AT_ONCE = 4;
 
 /** The source is the single node: it has the same keys, and its edges have nothing to follow. */
-async function staleGet({ folder, rounds, seconds, say }: Bench): Promise<readonly Figure[]> {
+async function staleGet({ folder, quick, rounds, seconds, say }: Bench): Promise<readonly Figure[]> {
   const source = await startCairn(path.join(folder, 'source'));
   await preload(source);
   const start = (name: string, ...flags: string[]): Promise<CairnNode> =>
     startMirror(path.join(folder, name), endpointOf(source), '--mirror-prefix=user:', ...flags);
   const [small, large] = await Promise.all([start('small'), start('large', '--memtable-size-mb=100')]);
+  // The small edge has most keys in tables, and its cache takes a block only after two misses in a short time.
+  for (let reads = 0; !quick && reads < KEY_COUNT; ) {
+    reads += (await sendLoad('STALE-GET', small.httpUrl, CONNECTIONS, WARM_UP_SECONDS)).requests;
+  }
   const [single = [], smallRates = [], largeRates = []] = await interleave(
     rounds,
     Math.min(seconds, MAX_ROUND_SECONDS),
