@@ -32,6 +32,7 @@ import { chooseServer } from './platform/http/choose-server.js';
 import { NodeHttp } from './platform/http/node-http.js';
 import { LogThreadWriter } from './platform/log-thread-writer.js';
 import { openSourceAccess } from './platform/mirror-source.js';
+import { collectWhenIdle } from './platform/idle-collection.js';
 import { JwtKeys } from './platform/jwt-keys.js';
 import { keepTicksFast } from './platform/fast-ticks.js';
 import { NodeClock } from './platform/node-clock.js';
@@ -202,6 +203,7 @@ export async function startNode(
     const directoryToken = new AdminToken(config.dataDir, keys !== undefined && keys.writingId !== PLAIN);
     directoryToken.open(node.access.known.hasUsers);
     descriptors.start();
+    if (isEdge(config)) open.push(collectWhenIdle());
     const httpOptions = { certificate: tls?.forClients ?? null, descriptors };
     const served = await serveClients(node, {
       ...config,

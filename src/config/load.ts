@@ -47,7 +47,12 @@ export function loadConfig(sources: ConfigSources): Config {
   refuseUnknown(Object.keys(fileValues), `${fileName}: `);
   const sizes = defaultSizes(sources.machine ?? LARGE_MACHINE);
   const values: Partial<Record<OptionName, unknown>> = {};
-  const edgeSizes: { memtableSizeBytes?: number; blockCacheSizeBytes?: number } = {};
+  const edgeSizes: {
+    memtableSizeBytes?: number;
+    blockCacheSizeBytes?: number;
+    workers?: number;
+    scanWorkers?: number;
+  } = {};
   for (const name of OPTION_NAMES) {
     const option: OptionDefinition = OPTIONS[name];
     const fromFlag = sources.flags[option.flag];
@@ -77,6 +82,7 @@ export function loadConfig(sources: ConfigSources): Config {
     }
   }
   const scanWorkers = values.workers === 0 ? sizes.scanWorkers : values.workers;
+  if (values.workers === 0) edgeSizes.workers = edgeSizes.scanWorkers = EDGE_SIZES.workers;
   if (values.workers === 0) values.workers = sizes.workers;
   const config = { ...values, scanWorkers } as unknown as Config;
   checkConfig(config);

@@ -198,7 +198,7 @@ export const OPTIONS = {
     flag: 'workers',
     placeholder: '<count>',
     defaultText: '0',
-    help: 'threads for compactions and backups, and as many for counts, exports and queries; 0: cores - 1 (for the latter all cores, unless a CPU quota limits them), from 1 to 4, within the limits of a container (flushes have one more thread)',
+    help: 'threads for compactions and backups, and as many for counts, exports and queries; 0: cores - 1 (for the latter all cores, unless a CPU quota limits them), from 1 to 4, within the limits of a container, and 1 on an edge (flushes have one more thread)',
     parse: integer(0, 64),
   },
   shutdownNoticeMs: {

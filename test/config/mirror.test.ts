@@ -20,6 +20,10 @@ function sizes({ partitions, memtableSizeBytes, blockCacheSizeBytes }: Config): 
 test('an edge is small by default, and a standby is not', () => {
   assert.deepEqual(sizes(load(FROM)), [1, 8, 16]);
   assert.deepEqual(sizes(load({ ...FROM, standby: 'us' })), [0, 100, 256]);
+  assert.deepEqual(
+    [load(FROM).workers, load(FROM).scanWorkers, load({ ...FROM, workers: '3' }).scanWorkers],
+    [1, 1, 3],
+  );
   assert.equal(load(FROM).mirrorMaxStalenessMs, Infinity);
 });
 

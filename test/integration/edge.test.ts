@@ -105,9 +105,19 @@ test('an edge follows its prefixes', async (t) => {
 
   await t.test('writes go to the source, and a change of schemas is refused', async () => {
     const revision = await put(edge, 'config/b', 'from the edge');
-    assert.deepEqual(json(await source.api('GET', 'kv/config/b')), { key: 'config/b', value: 'from the edge', revision });
+    assert.deepEqual(json(await source.api('GET', 'kv/config/b')), {
+      key: 'config/b',
+      value: 'from the edge',
+      revision,
+    });
     const compare = [{ key: 'config/b', revision }];
-    const txn = { compare, success: [{ op: 'increment', key: 'flags/count' }, { op: 'delete', key: 'config/b' }] };
+    const txn = {
+      compare,
+      success: [
+        { op: 'increment', key: 'flags/count' },
+        { op: 'delete', key: 'config/b' },
+      ],
+    };
     assert.equal(json(await edge.api('POST', 'kv/txn', txn))['succeeded'], true);
     assert.equal(json(await edge.api('POST', 'kv/txn', txn))['succeeded'], false);
     assert.equal(json(await source.api('GET', 'kv/flags/count'))['value'], 1);
@@ -121,7 +131,10 @@ test('an edge follows its prefixes', async (t) => {
     const later = await put(source, 'flags/x', 'later');
     await becomes(edge, 'offline');
     const refused = await Promise.all([edge.api('GET', 'kv/flags/x'), edge.api('PUT', 'kv/flags/lost', { value: 1 })]);
-    assert.deepEqual(refused.map(({ status: code }) => code), [503, 503]);
+    assert.deepEqual(
+      refused.map(({ status: code }) => code),
+      [503, 503],
+    );
     await edge.kill();
     await (await edge.start()).ready();
     assert.deepEqual(await items(edge, `prefix=flags/&${STALE}`), before);

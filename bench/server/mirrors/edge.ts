@@ -28,7 +28,7 @@ async function staleGet({ folder, quick, rounds, seconds, say }: Bench): Promise
     startMirror(path.join(folder, name), endpointOf(source), '--mirror-prefix=user:', ...flags);
   const [small, large] = await Promise.all([start('small'), start('large', '--memtable-size-mb=100')]);
   // The small edge has most keys in tables, and its cache takes a block only after two misses in a short time.
-  for (let reads = 0; !quick && reads < KEY_COUNT; ) {
+  for (let reads = 0; !quick && reads < KEY_COUNT;) {
     reads += (await sendLoad('STALE-GET', small.httpUrl, CONNECTIONS, WARM_UP_SECONDS)).requests;
   }
   const [single = [], smallRates = [], largeRates = []] = await interleave(
