@@ -13,6 +13,7 @@ import { PageStore } from './page-store.js';
 import type { Partitions } from './partitions.js';
 import type { Role } from './role.js';
 import type { Staleness } from './staleness.js';
+import type { Fencing } from './standby/stages.js';
 import type { History, MirrorState } from './state.js';
 import { whyDiverged } from './succession.js';
 
@@ -32,9 +33,15 @@ interface Pulse {
   readonly settingsTag: string;
   /** Empty if the mirror has them. */
   readonly settings: string;
+  /** The history for which the source is fenced, or ''. */
+  readonly successorId: string;
+  /** The beat has asked for the settings. */
+  readonly hasSettings: boolean;
 }
 
 const BEAT_MS = 1000;
+/** Nobody can write until a promotion has heard of the source's last revision. */
+const FENCING_BEAT_MS = 50;
 const PAUSES_MS = [100, 2000] as const;
 
 /** Follows until it is stopped. */
@@ -61,6 +68,10 @@ export class Follower {
     const session = this.#session;
     if (session?.hasBegun === true) return session.instant();
     return Promise.reject(new CairnError('not_ready', 'this mirror is connecting to its source; retry'));
+  }
+
+  beatNow(): void {
+    this.#session?.wake();
   }
 
   async #run(): Promise<void> {
@@ -93,6 +104,8 @@ export class Follower {
 class Session {
   /** The source has the mirror's history, and the mirror has its settings. */
   hasBegun = false;
+  /** Ends the pause between two beats. */
+  wake: () => void = () => {};
   readonly #options: FollowerOptions;
   readonly #connection: SourceConnection;
   #generation = 0;
@@ -140,21 +153,28 @@ class Session {
   async instant(): Promise<Revision> {
     const pulse = await this.#beat(true, false);
     await this.#take(pulse);
+    if (pulse.successorId !== '') {
+      throw new CairnError('not_ready', 'the source is fenced, as a standby takes over; retry');
+    }
     return pulse.instant;
   }
 
   async #keepBeating(): Promise<void> {
     try {
-      for (
-        await sleep(this.#options.clock, BEAT_MS);
-        this.#ending === null;
-        await sleep(this.#options.clock, BEAT_MS)
-      ) {
+      for (await this.#pause(); this.#ending === null; await this.#pause()) {
         await this.#take(await this.#beat(false, true));
       }
     } catch (error) {
       this.end(errorOrThrow(error));
     }
+  }
+
+  #pause(): Promise<void> {
+    const { clock, role } = this.#options;
+    return new Promise((resolve) => {
+      clock.setTimer(role.state.promotion?.stage === 'fencing' ? FENCING_BEAT_MS : BEAT_MS, resolve);
+      this.wake = resolve;
+    });
   }
 
   async #beat(isFresh: boolean, withSettings: boolean): Promise<Pulse> {
@@ -176,10 +196,12 @@ class Session {
       history: { id: pulse.historyId, beganAt: pulse.beganAt ?? 0, ancestors },
       settingsTag: pulse.settingsTag ?? '',
       settings: pulse.settings ?? '',
+      successorId: pulse.successorId ?? '',
+      hasSettings: withSettings,
     };
   }
 
-  async #take({ history, instant, asOfMs, settings, settingsTag }: Pulse): Promise<void> {
+  async #take({ history, instant, asOfMs, settings, settingsTag, successorId, hasSettings }: Pulse): Promise<void> {
     const { role, staleness, adoptSettings } = this.#options;
     if (this.#ending !== null) throw this.#ending;
     if (history.id !== role.state.history?.id)
@@ -188,7 +210,19 @@ class Session {
       await adoptSettings(settings, () => this.#isCurrent(role.state));
       this.#settingsTag = settingsTag;
     }
-    staleness.heard({ revision: instant, asOfMs });
+    if (successorId === '') staleness.heard({ revision: instant, asOfMs });
+    else if (hasSettings) await this.#noteEnd(successorId, instant);
+  }
+
+  /** Tells the promotion where the fenced source ends. The mirror has its last settings. */
+  async #noteEnd(successorId: string, lastRevision: Revision): Promise<void> {
+    const awaited = ({ promotion }: MirrorState): Fencing | null =>
+      promotion?.stage === 'fencing' && promotion.id === successorId && promotion.lastRevision === 0 ? promotion : null;
+    if (awaited(this.#options.role.state) === null) return;
+    await this.#change((state) => {
+      const fencing = awaited(state);
+      return fencing === null ? {} : { promotion: { ...fencing, lastRevision } };
+    });
   }
 
   /** Takes the history of a source that is new to this mirror, or stores that the two have diverged. */
@@ -205,7 +239,8 @@ class Session {
     const sealed = await partitions.seal(this.#generation);
     const highest = Math.max(...sealed.map((partition) => partition.highest));
     const divergence = whyDiverged(own, history, role.state.mark?.revision ?? 0, highest);
-    if (divergence === null) return this.#change(({ copy }) => ({ history, copy: copy && { ...copy, revision: 0 } }));
+    if (divergence === null)
+      return this.#change(({ copy }) => ({ history, fence: undefined, copy: copy && { ...copy, revision: 0 } }));
     this.#options.logger.error({ reason: divergence }, 'the mirror has diverged from its source');
     await this.#change(() => ({ divergence }));
     throw new CairnError('mirror_refused', divergence);

@@ -131,6 +131,20 @@ export class SourceLink {
     return (this.#connecting ??= this.#tryAll().finally(() => (this.#connecting = null)));
   }
 
+  /** Sends a call to every endpoint, over connections of its own, whether the node there is a source or not. */
+  callEach(fields: MirrorFields, timeoutMs: number): { endpoint: string; answer: Promise<MirrorAnswer> }[] {
+    return this.#from.endpoints.map((endpoint) => ({
+      endpoint: `${endpoint.host}:${endpoint.port}`,
+      answer: this.#open(endpoint, fields, timeoutMs).then(
+        ({ connection, answer }) => {
+          connection.end();
+          return answer;
+        },
+        (error: unknown) => Promise.reject(new CairnError('unavailable', (error as Error).message)),
+      ),
+    }));
+  }
+
   close(): void {
     this.#isClosed = true;
     for (const cancel of this.#attempts) cancel(new Error('the node shuts down'));
@@ -147,7 +161,7 @@ export class SourceLink {
       const turn = before;
       const attempt = turn.then(async () => {
         if (winner !== null) return winner;
-        const connection = await this.#open(endpoints[position]!);
+        const { connection } = await this.#open(endpoints[position]!, {}, CONNECT_MS);
         if (winner === null) this.#first = position + 1;
         else connection.end();
         return (winner ??= connection);
@@ -166,7 +180,12 @@ export class SourceLink {
     }
   }
 
-  async #open({ host, port }: Endpoint): Promise<SourceConnection> {
+  /** Resolves when the first call is answered. */
+  async #open(
+    { host, port }: Endpoint,
+    first: MirrorFields,
+    timeoutMs: number,
+  ): Promise<{ connection: SourceConnection; answer: MirrorAnswer }> {
     const { network, prefixes, standby } = this.#from;
     const clock = this.#clock;
     let connection: SourceConnection | null = null;
@@ -183,8 +202,7 @@ export class SourceLink {
         // A source with users wants to know its mirror, even while other clients need no token.
         const caller = { prefixes: [...prefixes], standby, ...(channel.server.hasUser !== true && { token }) };
         connection = new SourceConnection(channel, clock, caller);
-        await connection.call({}, CONNECT_MS);
-        return connection;
+        return { connection, answer: await connection.call(first, timeoutMs) };
       } finally {
         this.#attempts.delete(cancel);
       }

@@ -4,7 +4,9 @@
 import type { Access } from '../access/access.js';
 import { CairnError } from '../base/errors.js';
 import type { MirrorStateName, MirrorStatusJson } from '../base/mirror-json.js';
+import type { PromotionJson } from '../base/promotion-json.js';
 import { every, everyWhenIdle } from '../cluster/jobs.js';
+import type { PartitionMap } from '../cluster/partition-map.js';
 import type { Timer } from '../ports/clock.js';
 import type { HistoryBegin } from '../reads/history-begin.js';
 import { TimestampPins } from '../reads/timestamp-pins.js';
@@ -21,10 +23,15 @@ import { Partitions, type PartitionsOptions } from './partitions.js';
 import type { Role } from './role.js';
 import { Source } from './source.js';
 import { Staleness } from './staleness.js';
+import { isSealing } from './standby/stages.js';
+import type { StandbyList } from './standby/standby-list.js';
+import { Switchover } from './standby/switchover.js';
 import type { MirrorState } from './state.js';
 
 export interface MirrorOptions extends PartitionsOptions, CopiedSettingsOptions {
   readonly role: Role;
+  readonly standbys: StandbyList;
+  readonly map: PartitionMap;
   readonly mirrorFrom?: MirrorFrom | undefined;
   readonly dataDir: string;
   readonly access: Access;
@@ -48,6 +55,7 @@ export class Mirror {
   readonly #staleness: Staleness;
   readonly #contact: Contact;
   readonly #copied: CopiedSettings;
+  readonly #switchover: Switchover;
   #follower: { readonly term: number; readonly running: Follower } | null = null;
   #timers: readonly Timer[] = [];
   #isRunning = false;
@@ -67,8 +75,11 @@ export class Mirror {
     this.#copied = new CopiedSettings(options);
     this.partitions = new Partitions(options);
     this.#contact = new Contact({ ...options, staleness, follower: () => this.#followerHere() });
+    const beatNow = (): void => this.#follower?.running.beatNow();
+    this.#switchover = new Switchover({ ...options, link, partitions: this.partitions, beatNow });
     this.source = new Source({
       ...options,
+      fences: this.#switchover.fences,
       known: access.known,
       async takeInstant() {
         const timestamp = await pins.pin(0, allPartitions);
@@ -99,9 +110,9 @@ export class Mirror {
   }
 
   status(): MirrorStatusJson {
-    const { host, mirrorFrom } = this.#options;
+    const { host, mirrorFrom, standbys } = this.#options;
     const { isStandby, prefixes, mark, divergence } = this.role.state;
-    if (!this.role.isMirror) return { role: 'source', revision: host.now() };
+    if (!this.role.isMirror) return { role: 'source', revision: host.now(), standbys: standbys.status() };
     const error = divergence ?? this.#contact.error;
     return {
       role: isStandby ? 'standby' : 'edge',
@@ -111,6 +122,16 @@ export class Mirror {
       ...(isStandby ? mirrorFrom && { name: mirrorFrom.standby } : { prefixes }),
       ...(error !== null && { error }),
     };
+  }
+
+  /** Makes this standby the source. Rejects with `mirror_refused` if nothing was changed. */
+  promote({ force }: { readonly force: boolean }): Promise<PromotionJson> {
+    return this.#switchover.promote(force);
+  }
+
+  /** Ends the hold of a standby on this source's history. Rejects with `name_not_found`. */
+  forgetStandby(name: string): Promise<void> {
+    return this.#options.standbys.forget(name);
   }
 
   /** On a mirror, returns the refusal of a change that only the source can make. `what` names it. */
@@ -131,6 +152,7 @@ export class Mirror {
     this.#reconcileFollower();
     if (this.#follower !== null) return this.#follower.running;
     if (this.role.state.divergence !== null) return this.role.state.divergence;
+    if (this.role.isSource) return 'this cluster has just become the source';
     if (this.link === null) return noSource().message;
     throw new CairnError('not_ready', 'the role of this cluster is changing; retry');
   }
@@ -139,6 +161,7 @@ export class Mirror {
     const { clock, mirrorView, watches } = this.#options;
     this.#staleness.marked(mirrorView.position.isOn ? this.role.state.mark : null);
     this.#reconcileFollower();
+    this.#switchover.reconcile(this.#isRunning);
     const isTicking = this.#isRunning && this.role.isMirror;
     if (isTicking === this.#timers.length > 0) return;
     for (const timer of this.#timers) timer.cancel();
@@ -154,8 +177,10 @@ export class Mirror {
   #reconcileFollower(): void {
     const { meta } = this.#options.host;
     const { role, link, partitions } = this;
-    const { epoch, divergence } = role.state;
-    const isWanted = this.#isRunning && role.isMirror && epoch > 0 && divergence === null && meta.isServing;
+    const { epoch, divergence, fence, mark, promotion } = role.state;
+    const isSwitching = (fence !== undefined && mark === null) || isSealing(promotion);
+    const isWanted =
+      this.#isRunning && role.isMirror && epoch > 0 && divergence === null && !isSwitching && meta.isServing;
     if (this.#follower !== null && (!isWanted || this.#follower.term !== meta.raft.term)) {
       this.#follower.running.stop();
       this.#follower = null;

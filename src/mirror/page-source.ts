@@ -2,6 +2,7 @@
 // because an expiry in milliseconds would be rounded. Keys that expire by themselves are left out: the
 // mirror finds them by its own expiry rows.
 
+import { CairnError } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
 import { keyOf, type Change } from '../watch/change.js';
 import type { Watch } from '../watch/watch.js';
@@ -14,13 +15,15 @@ const PAGE_KEYS = 4000;
 export class PageSource {
   readonly #watch: Watch;
   readonly #valuesAbove: Revision;
+  readonly #isOfHistory: () => boolean;
   #isCopying: boolean;
   /** The changes of the last event that no page has taken yet. */
   #changes: readonly Change[] = [];
   #next = 0;
 
   /** `valuesAbove` is null without a copy. Otherwise the mirror has the values up to that revision. */
-  constructor(watch: Watch, valuesAbove: Revision | null) {
+  constructor(watch: Watch, valuesAbove: Revision | null, isOfHistory: () => boolean) {
+    this.#isOfHistory = isOfHistory;
     this.#watch = watch;
     this.#isCopying = valuesAbove !== null;
     this.#valuesAbove = valuesAbove ?? 0;
@@ -28,6 +31,13 @@ export class PageSource {
 
   /** Waits for the next page. Null after `close`. Rejects as `Watch.next` does. */
   async next(): Promise<Page | null> {
+    const page = await this.#nextPage();
+    // A watch goes on across a promotion. A mirror that took those changes for the old history's would diverge.
+    if (page === null || this.#isOfHistory()) return page;
+    throw new CairnError('unavailable', 'the source has begun a new history');
+  }
+
+  async #nextPage(): Promise<Page | null> {
     if (this.#isCopying) return this.#copyPage();
     while (this.#next === this.#changes.length) {
       const event = await this.#watch.next();

@@ -117,8 +117,9 @@ export class PageStore {
       const lists = pages.map(({ rows }) => rows);
       this.#note(await partitions.apply(generation(), lists), pages.at(-1)!.revision);
       this.#stored();
-      // Progress alone is worth an entry only when somebody has asked the source for its time.
-      const isAwaited = (staleness.newest?.revision ?? 0) > role.state.mark!.revision;
+      // Progress alone is worth an entry only when somebody has asked the source for its time, or for its end.
+      const { mark, promotion } = role.state;
+      const isAwaited = (staleness.newest?.revision ?? 0) > mark!.revision || promotion?.stage === 'fencing';
       if (this.#hasUnmarkedRows || isAwaited) this.#marking ??= this.#storeMarks();
     }
   }

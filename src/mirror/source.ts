@@ -5,16 +5,21 @@ import type { Authenticator } from '../access/authenticator.js';
 import type { Identity } from '../access/identity.js';
 import { copyBytes } from '../base/bytes.js';
 import { CairnError } from '../base/errors.js';
+import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
 import { requireFeature } from '../base/versions.js';
 import type { ClusterContext } from '../cluster/context.js';
 import { MAX_USER_KEY_BYTES } from '../lsm/row-key.js';
 import { randomHex } from '../ports/random.js';
 import type { HistoryBegin } from '../reads/history-begin.js';
+import type { MirrorView } from '../reads/mirror-view.js';
 import type { Service } from '../service/service.js';
 import type { MirrorAnswer, MirrorFields } from './link.js';
 import { PageSource } from './page-source.js';
 import type { Role } from './role.js';
+import type { Fences } from './standby/fence.js';
+import { isSealing } from './standby/stages.js';
+import type { StandbyList } from './standby/standby-list.js';
 import { MAX_PREFIXES, rangesOf, SOURCE, type History } from './state.js';
 
 /** The users and schemas of the source, as a mirror may have them. */
@@ -28,6 +33,9 @@ export interface SourceOptions extends ClusterContext {
   readonly role: Role;
   readonly known: Authenticator;
   readonly historyBegin: HistoryBegin;
+  readonly mirrorView: MirrorView;
+  readonly standbys: StandbyList;
+  readonly fences: Fences;
   /** The service of the whole cluster, whatever its role is. */
   readonly routed: Service;
   /** Takes a read timestamp of all partitions. */
@@ -100,10 +108,40 @@ export class Source {
     return role.state.history!;
   }
 
+  /** Rejects unless the caller can follow this cluster. */
+  async probe({ standby }: MirrorCaller): Promise<void> {
+    if (!this.#isFencedFor(standby)) await this.history();
+  }
+
+  fence(caller: MirrorCaller, fence: NonNullable<MirrorFields['fence']>): Promise<MirrorAnswer> {
+    return this.#options.fences.answer(caller, fence);
+  }
+
+  /** A source that a planned promotion has fenced serves its successor alone, up to its last revision. */
+  #isFencedFor(standby: string, historyId = this.#options.role.state.history?.id): boolean {
+    const { fence, history, promotion } = this.#options.role.state;
+    return fence?.successor === standby && !fence.isForced && history!.id === historyId && !isSealing(promotion);
+  }
+
+  async #lastBeat(caller: MirrorCaller, beat: NonNullable<MirrorFields['beat']>): Promise<MirrorAnswer> {
+    const { role, mirrorView, exportSettings } = this.#options;
+    await mirrorView.whenMarked(1);
+    // A shared read of the settings may be from before the fence.
+    const settings = beat.withSettings === true ? await exportSettings(true) : undefined;
+    if (!this.#isFencedFor(caller.standby, caller.historyId)) throw roleChanged();
+    const { fence, history } = role.state;
+    const last = { instant: fence!.lastRevision, successorId: fence!.successorId };
+    return { pulse: { ...last, ...pulseOf(history!, settings, beat) } };
+  }
+
   async beat(caller: MirrorCaller, beat: NonNullable<MirrorFields['beat']>): Promise<MirrorAnswer> {
-    const { clock, takeInstant, exportSettings } = this.#options;
+    const { clock, takeInstant, exportSettings, standbys } = this.#options;
+    if (this.#isFencedFor(caller.standby, caller.historyId)) return this.#lastBeat(caller, beat);
     const receivedMs = clock.monotonicMs();
     const before = await this.history();
+    if (caller.standby !== '' && (caller.historyId === before.id || caller.historyId === '')) {
+      await standbys.heard({ name: caller.standby, revision: beat.mark ?? 0, heldFrom: beat.neededFrom ?? 0 });
+    }
     const nowMs = clock.monotonicMs();
     const sinceMs = beat.isFresh === true ? Infinity : nowMs - SHARED_MS;
     const isStandby = caller.standby !== '';
@@ -111,24 +149,17 @@ export class Source {
     const shared = this.#settings[isStandby ? 'standby' : 'edge'];
     const exporting = beat.withSettings === true ? shared.since(sinceMs, nowMs, () => exportSettings(isStandby)) : null;
     const [revision, settings] = await Promise.all([instant.result, exporting?.result]);
-    const { id: historyId, beganAt, ancestors } = await this.history();
-    if (historyId !== before.id) throw new CairnError('unavailable', 'the role of this cluster has changed; retry');
-    return {
-      pulse: {
-        instant: revision,
-        ageMs: Math.max(0, Math.ceil(receivedMs - instant.beganMs)),
-        historyId,
-        beganAt,
-        ancestors: [...ancestors],
-        ...(settings && settings.tag !== beat.settingsTag && { settingsTag: settings.tag, settings: settings.json() }),
-      },
-    };
+    if (this.#isFencedFor(caller.standby, caller.historyId)) return this.#lastBeat(caller, beat);
+    const history = await this.history();
+    if (history.id !== before.id) throw roleChanged();
+    const ageMs = Math.max(0, Math.ceil(receivedMs - instant.beganMs));
+    return { pulse: { instant: revision, ageMs, ...pulseOf(history, settings, beat) } };
   }
 
   /** The caller must `close` the result. Rejects with `history_gone` if the mirror has to copy. */
   async follow(caller: MirrorCaller, follow: NonNullable<MirrorFields['follow']>): Promise<PageSource> {
     const stateFrom = copyBytes(follow.copyFrom ?? new Uint8Array(0));
-    await this.mustHaveHistory(caller);
+    if (!this.#isFencedFor(caller.standby, caller.historyId)) await this.mustHaveHistory(caller);
     const { identity, prefixes } = caller;
     const { routed, known } = this.#options;
     const isCopy = follow.isCopy === true;
@@ -147,15 +178,34 @@ export class Source {
         ? known.strangerRefusal(true)
         : identity.clusterRefusal('standby') && identity.clusterRefusal('mirror');
     known.follow({ watch, refusal });
-    return new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null);
+    const isOfHistory = (): boolean =>
+      this.#options.role.state.history?.id === caller.historyId || bugPlanted('stream-outlasts-history');
+    return new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfHistory);
   }
 
   /** Rejects unless this cluster is the source of the caller's history. */
-  async mustHaveHistory({ historyId }: MirrorCaller): Promise<void> {
+  async mustHaveHistory({ standby, historyId }: MirrorCaller): Promise<void> {
+    // After `read_only` the successor would end the connection on which it takes the last changes.
+    if (this.#isFencedFor(standby, historyId)) {
+      throw new CairnError('unavailable', 'the source is fenced, as a standby takes over; retry');
+    }
     const { id } = await this.history();
     if (id === historyId) return;
     throw new CairnError('mirror_refused', `expected a mirror of history ${id}, found one of ${historyId || 'none'}`);
   }
+}
+
+function pulseOf(
+  { id: historyId, beganAt, ancestors }: History,
+  settings: ExportedSettings | undefined,
+  { settingsTag }: NonNullable<MirrorFields['beat']>,
+): NonNullable<MirrorAnswer['pulse']> {
+  const changed = settings && settings.tag !== settingsTag && { settingsTag: settings.tag, settings: settings.json() };
+  return { historyId, beganAt, ancestors: [...ancestors], ...changed };
+}
+
+function roleChanged(): CairnError {
+  return new CairnError('unavailable', 'the role of this cluster has changed; retry');
 }
 
 function problemOf({ prefixes, standby }: MirrorCaller): CairnError | null {

@@ -5,6 +5,7 @@ import { disjoint, successorOfPrefix, type KeyRange } from '../base/key-ranges.j
 import type { Revision } from '../base/times.js';
 import { defineSetting, type SettingDefinition, type Versioned } from '../cluster/settings.js';
 import type { Mark } from '../reads/mirror-view.js';
+import type { Fence, Promotion } from './standby/stages.js';
 
 /** Names one sequence of changes. A source that is built again, or a promoted standby, begins another. */
 export interface History {
@@ -53,6 +54,10 @@ export interface MirrorState extends Versioned {
   readonly copy: Copy | null;
   /** Why the mirror can't follow its source any more, or null. */
   readonly divergence: string | null;
+  /** This mirror was the source of its history. */
+  readonly fence?: Fence | undefined;
+  /** The last promotion of this cluster, until it is fenced itself. */
+  readonly promotion?: Promotion | undefined;
 }
 
 /** A cluster that has never stored the setting, and was not founded as a mirror. */

@@ -26,6 +26,7 @@ import type { MirrorService } from '../mirror/mirror-service.js';
 import { Mirror } from '../mirror/mirror.js';
 import { Role } from '../mirror/role.js';
 import { shownRole } from '../mirror/shown-role.js';
+import { StandbyList } from '../mirror/standby/standby-list.js';
 import type { PeerLimits } from '../peers/limits.js';
 import type { PeerTransport } from '../peers/transport.js';
 import type { Network } from '../ports/network.js';
@@ -264,12 +265,15 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     onWrite: (partition) => host.writeOrigins.cameThrough(partition, nodeId),
     ...options.tuning?.routed,
   });
+  const consumers = new Consumers({ ...context, watches });
+  const standbys = await StandbyList.open({ ...context, consumers, historyId: () => role.state.history?.id ?? null });
   const indexSet = (): IndexSet => schemaCache.known.indexes;
   const mirror = new Mirror({
     ...context,
     ...reads,
     role,
     schemas,
+    standbys,
     writer,
     records,
     indexSet,
@@ -279,7 +283,6 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     watches,
   });
   const { service } = mirror;
-  const consumers = new Consumers({ ...context, watches });
   // Not over `service`: that ends what has no user when authentication is turned on.
   const backups =
     options.backups && (await Backups.open({ ...context, ...options.backups, service: localService, consumers }));

@@ -78,8 +78,9 @@ async function answerOf(
     streams.get(session)?.hurry(answer.pulse!.instant!);
     return answer;
   }
+  if (fields.fence) return source.fence(caller, fields.fence);
   // A request without a call asks whether this cluster is a source.
-  await source.history();
+  await source.probe(caller);
   return {};
 }
 

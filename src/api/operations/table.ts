@@ -26,6 +26,7 @@ import { HEALTH } from './management/health.js';
 import { RECENT_HISTORY } from './management/history.js';
 import { LEADER_ZONE } from './management/leader-zone.js';
 import { MIRROR_STATUS } from './management/mirror-status.js';
+import { PROMOTION } from './management/promotion.js';
 import { ROLES } from './management/roles.js';
 import { SETTINGS } from './management/settings.js';
 import { TOKEN_COOKIE } from './management/token-cookie.js';
@@ -83,6 +84,7 @@ const OPERATIONS = {
   console: CONSOLE,
   backup: BACKUP,
   feeds: FEEDS,
+  promotion: PROMOTION,
   mirrorStatus: MIRROR_STATUS,
   settings: SETTINGS,
   ports: PORTS,

@@ -32,7 +32,7 @@ export async function startMemoryManagement(
     accessCalls: memoryAccess(),
     backups: null,
     feeds: null,
-    mirror: { status: () => ({ role: 'source', revision: 0 }) },
+    mirror: { status: () => ({ role: 'source', revision: 0 }), promote: unexpected, forgetStandby: unexpected },
     settings: { restore: unexpected },
     upgrade: unexpected,
     askStatus: unexpected,

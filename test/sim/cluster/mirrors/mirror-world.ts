@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict';
 import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
 import { Prng } from '../../../../src/base/prng.js';
+import type { PromotionJson } from '../../../../src/base/promotion-json.js';
 import type { NodeOptions } from '../../../../src/node/node.js';
 import { MirrorChecker } from '../../checkers/mirrors/mirrors.js';
 import { RowHistory } from '../../checkers/queries/row-history.js';
@@ -189,6 +190,13 @@ export class MirrorWorld implements ClientWorld {
       this.mirror.nodes.every(({ mirror }) => mirror.status().revision >= newest) &&
       this.mirror.status().state === 'following';
     await this.until(`the mirror reaches ${newest}`, hasAll, CATCH_UP_MS);
+  }
+
+  /** Promotes the mirror. Rejects with the refusal. */
+  async promote({ force = false } = {}): Promise<PromotionJson> {
+    const promotion = await this.run(this.mirror.node.mirror.promote({ force }));
+    this.promoted(promotion);
+    return promotion;
   }
 
   /** The mirror has answered a promotion, so the sites change their roles. */

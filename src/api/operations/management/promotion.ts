@@ -1,0 +1,61 @@
+import { decodePercent } from '../../http/request/key.js';
+import { boolean, described, inPath, object, problem, revision, string, time } from '../openapi-parts.js';
+import { jsonRoute, managementOperation } from './json-route.js';
+
+const MAX_BODY_BYTES = 1024;
+
+const PROMOTION_ANSWER = object({
+  role: { const: 'source' },
+  forced: boolean,
+  revision: { ...revision, description: 'this cluster has all changes of the old source up to here' },
+  time,
+  firstRevision: { ...revision, description: 'all writes that this cluster takes have at least this revision' },
+});
+
+/** Makes a standby the source, and lets a source forget a standby. Both are in the node's log too. */
+export const PROMOTION = managementOperation(
+  jsonRoute({
+    right: 'admin',
+    method: 'post',
+    path: '/api/v1/mirror/promote',
+    operationId: 'promoteStandby',
+    description:
+      'Fences the source, takes its last changes, and makes this standby the source. With force it does not wait for the source: later changes of that are lost, and both clusters may take writes until it is fenced. A repeated call gets the same answer.',
+    body: { schema: object({ force: boolean }, []), maxBytes: MAX_BODY_BYTES, isOptional: true },
+    responses: {
+      200: described('this cluster is the source', PROMOTION_ANSWER),
+      400: problem('invalid_request, invalid_json'),
+      409: problem('mirror_refused: this is no standby with a whole copy, or the source does not confirm'),
+      503: problem('unavailable: the promotion may have begun, and then goes on by itself; repeat the call'),
+    },
+    answer({ members, exchange }, { mirror }) {
+      const force = members.has('force') && members.flag('force');
+      const { context, identity, address, requestId, audited } = exchange;
+      if (audited !== null) audited.names['force'] = String(force);
+      context.logger.info({ force, user: identity?.user ?? null, address, requestId }, 'a promotion was requested');
+      return mirror.promote({ force });
+    },
+  }),
+  jsonRoute({
+    right: 'admin',
+    method: 'delete',
+    path: '/api/v1/mirror/standbys/{name}',
+    operationId: 'forgetStandby',
+    description: 'The source keeps no more history for this standby. One that still runs is listed again at once.',
+    parameters: [inPath('name', string, 'the name that the standby has from --standby')],
+    argument: (request) => decodePercent(request.getParameter(0) ?? '', 'the name', 'invalid_request'),
+    responses: {
+      200: described('the standby is forgotten', object({ name: string })),
+      404: problem('name_not_found'),
+      503: problem('unavailable: the cluster map has no leader'),
+    },
+    async answer({ argument: name, exchange: { context, identity, address, requestId } }, { mirror }) {
+      await mirror.forgetStandby(name);
+      context.logger.info(
+        { standby: name, user: identity?.user ?? null, address, requestId },
+        'a standby was forgotten',
+      );
+      return { name };
+    },
+  }),
+);

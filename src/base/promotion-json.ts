@@ -1,0 +1,14 @@
+import type { Revision } from './times.js';
+
+/** The answer of `POST /api/v1/mirror/promote`. */
+export interface PromotionJson {
+  readonly role: 'source';
+  /** The old source was not fenced first, so what it wrote above `revision` is lost. */
+  readonly forced: boolean;
+  /** This cluster has all changes of the old source up to here. */
+  readonly revision: Revision;
+  /** The time of `revision`, by the clocks of the old source. */
+  readonly time: string;
+  /** All writes that this cluster takes have at least this revision. */
+  readonly firstRevision: Revision;
+}

@@ -1,0 +1,230 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CairnError } from '../../../../src/base/errors.js';
+import { TOMBSTONE_RECORD } from '../../../../src/lsm/record.js';
+import { RowList } from '../../../../src/mirror/row-list.js';
+import { FENCE_OUTCOMES } from '../../../../src/mirror/standby/fence-calls.js';
+import { staged, type MirrorWorld, type Story } from './mirror-world.js';
+import { assertRefused, DAY_MS, PAIR, promotedByItself, promoting, stateOf, thirdSite } from './promotion-stories.js';
+import type { Site } from './site.js';
+
+const ACCOUNTS = ['a/1', 'a/2', 'a/3', 'a/4', 'a/5', 'a/6'];
+
+/** Clients write pairs of accounts in transactions, and read, through both sites. The result ends them. */
+function transfers(world: MirrorWorld): () => Promise<void> {
+  const { prng, writers, clients, scheduler } = world;
+  let isOver = false;
+  const client = async (site: Site): Promise<void> => {
+    for (let amount = 1; !isOver; amount++) {
+      const from = prng.below(ACCOUNTS.length);
+      const to = (from + 1 + prng.below(ACCOUNTS.length - 1)) % ACCOUNTS.length;
+      const writes = [
+        { key: ACCOUNTS[from]!, value: String(-amount) },
+        { key: ACCOUNTS[to]!, value: String(amount) },
+      ];
+      await writers.write(site, 'txn', writes);
+      if (prng.chance(0.3)) await clients.read(site, {}, 'a/');
+      await scheduler.sleep(prng.below(40));
+    }
+  };
+  const running = Promise.all([world.a, world.a, world.b, world.b].map(client));
+  return async () => {
+    isOver = true;
+    await world.run(running);
+  };
+}
+
+for (const [clocks, skewMs] of Object.entries({ ahead: DAY_MS, behind: -DAY_MS })) {
+  test(`a switch there and back amid transactions loses nothing and copies nothing, with clocks a day ${clocks}`, () =>
+    staged({ ...PAIR, sourceNodes: 3, mirrorNodes: 3, skewMs }, async (world) => {
+      const floors = [world.a, world.b].map((site) => stateOf(site).historyFrom);
+      const stop = transfers(world);
+      for (const next of [world.b, world.a]) {
+        await world.pass(300);
+        const { forced, revision, firstRevision } = await world.promote();
+        assert.equal(forced, false);
+        assert.ok(firstRevision > revision);
+        assert.ok((await world.put('b/first', next.name)) >= firstRevision);
+        assert.deepEqual(
+          next.status().standbys?.map(({ name }) => name),
+          [world.mirror.name],
+        );
+      }
+      await stop();
+      await world.catchUp();
+      assert.deepEqual(
+        [world.a, world.b].map((site) => stateOf(site).historyFrom),
+        floors,
+      );
+    }));
+}
+
+const STAGES: Record<string, (world: MirrorWorld) => boolean> = {
+  'the promotion is stored': ({ b }) => stateOf(b).promotion !== undefined,
+  'the fence is stored': ({ a }) => stateOf(a).fence !== undefined,
+  'the last revision is chosen': ({ a }) => (stateOf(a).fence?.lastRevision ?? 0) > 0,
+  'the source is sealed': ({ a }) => stateOf(a).mark !== null,
+  'the standby stops following': ({ b }) => stateOf(b).promotion?.stage === 'closing',
+  'the standby is the source': ({ b }) => stateOf(b).role === 'source',
+};
+
+for (const [stage, isReached] of Object.entries(STAGES)) {
+  test(`a promotion ends by itself after a power cut on both sides when ${stage}`, () =>
+    staged(PAIR, async (world) => {
+      const stop = transfers(world);
+      await world.pass(100);
+      void promoting(world.b);
+      await world.until(stage, () => isReached(world));
+      for (const site of [world.a, world.b]) site.kill('power-loss');
+      await world.run(Promise.all([world.a.start(), world.b.start()]));
+      assert.equal((await promotedByItself(world, world.b)).forced, false);
+      await stop();
+    }));
+}
+
+/** The stream lags when the source is fenced, as the standby's rows can't commit. */
+const lastWriteIsLate: Story = async (world) => {
+  const { b } = world;
+  const apply = b.node.mirror.partitions.apply.bind(b.node.mirror.partitions);
+  const answer = promoting(b);
+  await world.until('the promotion is stored', () => stateOf(b).promotion !== undefined);
+  b.node.mirror.partitions.apply = (...args) => world.scheduler.sleep(2000).then(() => apply(...args));
+  await world.put('a/late', 1);
+  await world.run(answer);
+  await world.promote();
+  assert.equal(await world.get(b, 'a/late'), 1, 'the last write is lost');
+};
+
+test('a standby waits for the last changes of its fenced source', async () => {
+  const shape = { ...PAIR, roundTripMs: 100 };
+  await staged(shape, lastWriteIsLate);
+  await assert.rejects(staged(shape, lastWriteIsLate, { bugs: ['promotion-before-last-revision'] }), /write is lost/);
+});
+
+const nodeMissesFence: Story = async (world) => {
+  const { a, b } = world;
+  const answer = promoting(b);
+  await world.until('the promotion is stored', () => stateOf(b).promotion !== undefined);
+  const behind = a.cluster.hosts.find((host) => host !== a.metaLeader)!;
+  a.cluster.kill(behind, 'power-loss');
+  assertRefused(await world.run(answer), 'unavailable', /has begun, and goes on by itself/);
+  assert.equal(b.status().role, 'standby');
+  await world.run(a.start());
+  await promotedByItself(world, b);
+};
+
+test('a fence waits for a node of the source that fails after the check', async () => {
+  const shape = { ...PAIR, sourceNodes: 3 };
+  await staged(shape, nodeMissesFence);
+  await assert.rejects(staged(shape, nodeMissesFence, { bugs: ['fence-skips-silent-nodes'] }), /expected unavailable/);
+});
+
+test('a promotion that could not complete is refused, and the source goes on', () =>
+  staged({ ...PAIR, sourceNodes: 3 }, async (world) => {
+    const { a, b } = world;
+    assertRefused(await world.run(promoting(a, true)), 'mirror_refused', /is a source already/);
+    world.cutLink();
+    assertRefused(await world.run(promoting(b)), 'mirror_refused', /catch up.*Nothing was changed/);
+    world.healLink();
+    const down = a.cluster.hosts.find((host) => host !== a.metaLeader)!;
+    a.cluster.kill(down, 'exit');
+    await world.pass(2000);
+    await world.catchUp();
+    assertRefused(await world.run(promoting(b)), 'mirror_refused', new RegExp(`${down.name} has not`));
+    assert.equal(stateOf(b).promotion, undefined);
+    assert.equal(a.status().role, 'source');
+    await world.put('a/1', 1);
+    await world.run(a.start());
+  }));
+
+test('a standby without a copy is not promoted, not even by force', () =>
+  staged(
+    PAIR,
+    async (world) => {
+      world.cutLink();
+      await world.run(world.b.start());
+      assertRefused(await world.run(promoting(world.b, true)), 'mirror_refused', /no whole copy/);
+    },
+    { startsMirror: false },
+  ));
+
+const edgeOfBoth: Story = async (world) => {
+  const edge = await thirdSite(world, '');
+  const { historyFrom } = stateOf(edge);
+  assertRefused(await world.run(promoting(edge, true)), 'mirror_refused', /this is an edge/);
+  for (const value of [1, 2]) {
+    await world.promote();
+    const revision = await world.put('a/1', value);
+    const { id } = stateOf(world.source).history!;
+    const isThere = (): boolean => stateOf(edge).history!.id === id && edge.mark >= revision;
+    await world.until('the edge has the write', () => isThere() || stateOf(edge).divergence !== null);
+    assert.equal(stateOf(edge).divergence, null, 'the edge has diverged');
+    assert.equal(await world.get(edge, 'a/1', { consistency: 'stale' }), value);
+  }
+  assert.equal(stateOf(edge).historyFrom, historyFrom);
+  edge.cluster.stopAll();
+};
+
+test('an edge that lists both clusters follows each new source without a copy, and is not promoted itself', async () => {
+  await staged(PAIR, edgeOfBoth);
+  await assert.rejects(staged(PAIR, edgeOfBoth, { bugs: ['stream-outlasts-history'] }), /edge has diverged/);
+});
+
+const twoAtOnce: Story = async (world) => {
+  const { b } = world;
+  // Both have one name, so only their ids tell them apart. The nearer one comes first.
+  const other = await thirdSite(world, 'b');
+  const answer = promoting(b);
+  await world.until('the promotion is stored', () => stateOf(b).promotion !== undefined);
+  const [lost, won] = await world.run(Promise.all([answer, promoting(other)]));
+  assert.ok(!(won instanceof CairnError), 'the first standby is not promoted');
+  assertRefused(lost, 'mirror_refused', /fenced for the standby "b" already/);
+  assert.deepEqual(
+    [world.a, b, other].map((site) => site.status().role),
+    ['standby', 'standby', 'source'],
+  );
+  other.cluster.stopAll();
+  throw new Ended();
+};
+
+/** Ends a story whose source is neither of the world's sites, so that the world can't check it. */
+class Ended extends Error {}
+
+test('of two standbys that are promoted at once, only one becomes the source', async () => {
+  const shape = { ...PAIR, roundTripMs: 200 };
+  await assert.rejects(staged(shape, twoAtOnce), Ended);
+  await assert.rejects(staged(shape, twoAtOnce, { bugs: ['fence-for-two-successors'] }), /goes on by itself/);
+});
+
+const lateFence: Story = async (world) => {
+  const { a, b } = world;
+  const historyId = stateOf(a).history!.id;
+  await world.promote();
+  const successorId = stateOf(b).history!.id;
+  await world.promote();
+  const [call] = b.node.mirror.link!.callEach({ historyId, fence: { successorId } }, 1000);
+  assert.equal((await world.run(call!.answer)).fenced?.outcome, FENCE_OUTCOMES.superseded);
+  assert.equal(a.status().role, 'source', 'the late fence has struck');
+};
+
+test('a fence that arrives after the way back does nothing', async () => {
+  await staged(PAIR, lateFence);
+  await assert.rejects(staged(PAIR, lateFence, { bugs: ['fence-of-any-history'] }), /late fence has struck/);
+});
+
+const lateRows: Story = async (world) => {
+  const { b } = world;
+  const { generation } = stateOf(b);
+  await world.promote();
+  const rows = new RowList();
+  rows.add(Buffer.from('a/1'), (await world.put('a/1', 1)) + 1, TOMBSTONE_RECORD);
+  const answer = await world.run(
+    b.node.mirror.partitions.apply(generation, [rows.bytes]).catch((error: unknown) => error),
+  );
+  assertRefused(answer, 'mirror_refused', /expected generation/);
+};
+
+test('rows of an earlier follower do not reach the new source', async () => {
+  await staged(PAIR, lateRows);
+  await assert.rejects(staged(PAIR, lateRows, { bugs: ['promotion-unsealed'] }), /expected mirror_refused/);
+});
