@@ -62,6 +62,9 @@ test('a wrong option names the right ones, and --help lists the faults', async (
   const zones = await chaos(t, '--zones', '--round-trips', '30,60');
   assert.equal(zones.code, 2);
   assert.match(zones.output, /--round-trips: expected 3 numbers from 1 to 1000, found "30,60"/);
+  const standby = await chaos(t, '--standby', '--round-trip', '0');
+  assert.equal(standby.code, 2);
+  assert.match(standby.output, /--round-trip: expected a whole number from 1 to 1000, found "0"/);
   const help = await chaos(t, '--help');
   assert.equal(help.code, 0);
   assert.match(help.output, /flip-log +the same with a byte of its log/);

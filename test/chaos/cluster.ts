@@ -54,6 +54,8 @@ export class Cluster {
   mutation: string | null = null;
   /** The zone with which each node starts from now on. */
   readonly zones = new Map<string, string>();
+  /** Further flags with which each node starts from now on. They override the usual ones. */
+  flags: readonly string[] = [];
   /** Rejects with a node's last lines when it ends by itself. */
   readonly crashed: Promise<never>;
   #onCrash: (violation: ChaosViolation) => void = () => undefined;
@@ -238,6 +240,7 @@ export class Cluster {
       'peer-port': String(peerPort),
       ...(this.zones.has(name) && { zone: this.zones.get(name)! }),
     };
-    return [...Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]), ...this.#members.get(name)!];
+    const usual = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);
+    return [...usual, ...this.#members.get(name)!, ...this.flags];
   }
 }

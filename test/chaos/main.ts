@@ -12,6 +12,7 @@ import { Load } from './load.js';
 import { PartitionProbes } from './partition-probes.js';
 import { brokenReport, withSeconds, type Say } from './reporting.js';
 import { endWithStarter, isInside, runInside, sandboxObstacle } from './sandbox.js';
+import { standbyMain } from './standby/main.js';
 import { spread } from './system.js';
 import { ChaosViolation } from './violation.js';
 import { buildGrowing, buildWorld } from './world.js';
@@ -21,6 +22,7 @@ const USAGE = `npm run chaos -- [--minutes M | --seconds S] [--seed K] [--faults
 npm run chaos -- --failovers 50
 npm run chaos -- --grow
 npm run chaos -- --zones
+npm run chaos -- --standby
 
 Runs real nodes, one process each, and causes faults, while clients of both protocols read and write
 the same keys through all nodes. The simulator's checkers check every answer: each key's history is
@@ -40,6 +42,7 @@ partitions, the cluster must recover after each fault, and no node may end by it
   --failovers N   instead: kill a leading node N times, and measure how long its partitions take no writes
   --grow          instead: grow from one node to five and shrink to three, while nodes are killed and paused
   --zones         instead: lose whole zones that are 30 to 150 ms apart; --zones --help has its options
+  --standby       instead: switch between a source and its standby cluster; --standby --help has its options
 
 Faults:
 ${Object.entries(FAULTS)
@@ -67,6 +70,7 @@ const NEEDS_SMALL_DISK: FaultName = 'disk-full';
 /** Returns the exit code. */
 export async function main(parameters: readonly string[], out: Say): Promise<number> {
   if (parameters.includes('--zones')) return zonesMain(parameters, out);
+  if (parameters.includes('--standby')) return standbyMain(parameters, out);
   let wishes;
   try {
     wishes = read(parameters);

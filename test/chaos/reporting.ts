@@ -1,3 +1,4 @@
+import { availableParallelism, loadavg } from 'node:os';
 import { ChaosViolation } from './violation.js';
 
 export type Say = (text: string) => void;
@@ -6,6 +7,12 @@ export type Say = (text: string) => void;
 export function withSeconds(out: Say): Say {
   const startedMs = performance.now();
   return (line) => out(`${((performance.now() - startedMs) / 1000).toFixed(0).padStart(5)} s  ${line}\n`);
+}
+
+/** Says how busy the machine is, which decides how much the times of a run mean. */
+export function loadAverage(): string {
+  const [load1, load5] = loadavg().map((average) => average.toFixed(1));
+  return `load average of the last 1 and 5 minutes: ${load1} and ${load5}, on ${availableParallelism()} cores`;
 }
 
 /** The end of the output of a failed run. `flags` run it again. */

@@ -1,37 +1,18 @@
 import { mkdtempSync, rmSync } from 'node:fs';
-import { availableParallelism, loadavg, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Prng } from '../../../src/base/prng.js';
-import { brokenReport, withSeconds, type Say } from '../reporting.js';
-import { endWithStarter, isInside, runInside, sandboxObstacle } from '../sandbox.js';
+import { brokenReport, loadAverage, withSeconds, type Say } from '../reporting.js';
 import { isMissed, lineOf } from './figure.js';
 import { LINKS } from './geography.js';
-import { NETWORK_NEEDS } from './network.js';
+import { runInZones } from './launch.js';
 import { readOptions, USAGE, type ZoneOptions } from './options.js';
 import { Scenario } from './scenario.js';
 import { buildZoneWorld, type ZoneWorld } from './world.js';
 
 /** `npm run chaos -- --zones`. Returns the exit code. */
-export async function zonesMain(parameters: readonly string[], out: Say): Promise<number> {
-  let options;
-  try {
-    options = readOptions(parameters);
-  } catch (error) {
-    out(`${(error as Error).message}\n\n${USAGE}\n`);
-    return 2;
-  }
-  if (options === null) {
-    out(`${USAGE}\n`);
-    return 0;
-  }
-  if (isInside()) {
-    endWithStarter();
-    return runZones(options, parameters.join(' '), out);
-  }
-  const obstacle = sandboxObstacle(NETWORK_NEEDS);
-  if (obstacle === null) return runInside(parameters);
-  out(`--zones needs Linux with namespaces, iproute2, and netem or /dev/net/tun with perl. Found: ${obstacle}\n`);
-  return 2;
+export function zonesMain(parameters: readonly string[], out: Say): Promise<number> {
+  return runInZones({ flag: '--zones', usage: USAGE, readOptions, run: runZones }, parameters, out);
 }
 
 async function runZones(options: ZoneOptions, flags: string, out: Say): Promise<number> {
@@ -62,10 +43,9 @@ async function runZones(options: ZoneOptions, flags: string, out: Say): Promise<
 
 function summary({ figures, findings }: Scenario, { load }: ZoneWorld): string {
   const { tally, checked, undecided, operations, bank } = load;
-  const [load1, load5] = loadavg().map((average) => average.toFixed(1));
   return [
     ...figures.map(lineOf),
-    `load average of the last 1 and 5 minutes: ${load1} and ${load5}, on ${availableParallelism()} cores`,
+    loadAverage(),
     ...findings,
     `${operations} calls in ${checked} generations checked, ${undecided} undecided`,
     `${tally.ok} ok, ${tally.unknown} unknown, ${tally.failed} failed for sure`,
