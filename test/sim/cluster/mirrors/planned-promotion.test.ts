@@ -35,7 +35,7 @@ function transfers(world: MirrorWorld): () => Promise<void> {
 }
 
 for (const [clocks, skewMs] of Object.entries({ ahead: DAY_MS, behind: -DAY_MS })) {
-  test(`a switch there and back amid transactions loses nothing and copies nothing, with clocks a day ${clocks}`, () =>
+  test(`Rule planned-promotion-loses-nothing: a switch there and back amid transactions needs no copy, with clocks a day ${clocks}`, () =>
     staged({ ...PAIR, sourceNodes: 3, mirrorNodes: 3, skewMs }, async (world) => {
       const floors = [world.a, world.b].map((site) => stateOf(site).historyFrom);
       const stop = transfers(world);
