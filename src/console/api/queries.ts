@@ -1,5 +1,6 @@
 import type { ExplanationJson, IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
 import { elements, members } from '../json/text.js';
+import { readQuery } from './keys.js';
 import { ApiError, request } from './request.js';
 
 export const QUERY_PATHS = { find: '/api/v1/query', aggregate: '/api/v1/aggregate' } as const;
@@ -60,7 +61,7 @@ export async function readExplanation(path: string, body: string, signal: AbortS
 }
 
 async function post(path: string, body: string, signal: AbortSignal): Promise<string> {
-  return (await request('POST', path, { body, signal, isRead: true })).text();
+  return (await request('POST', path + readQuery({}), { body, signal, isRead: true })).text();
 }
 
 /** The index that would help a query that was too slow. */

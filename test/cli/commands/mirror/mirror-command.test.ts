@@ -52,7 +52,7 @@ test('an edge that is set up as edge.md says', async (t) => {
     const ofEdge = await (await manage(edge, admin, '/metrics')).text();
     assert.match(ofEdge, /^cairn_mirror_role\{role="edge"\} 1$/m);
     assert.match(ofEdge, /^cairn_mirror_state\{state="diverged"\} 0$/m);
-    assert.match(ofEdge, /^cairn_mirror_lag_seconds \d/m);
+    assert.match(ofEdge, /^cairn_mirror_lag_seconds\{.*\} \d/m);
     assert.doesNotMatch(await (await manage(source, admin, '/metrics')).text(), /^cairn_mirror_(?:state|lag)/m);
     assert.equal(await done(source, admin, 'mirror status'), 'role  source\n');
   });

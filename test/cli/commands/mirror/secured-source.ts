@@ -8,18 +8,13 @@ import { runCli, type Ran } from '../../run-cli.js';
 
 const PASSWORD = 'battery staple';
 
-export type Ports = Pick<RunningNode, 'httpPort' | 'managementPort' | 'clientPort'> & { readonly host?: string };
+export type Ports = Pick<RunningNode, 'httpPort' | 'managementPort'> & { readonly host?: string };
 
 /** Runs a command line against a node. Single quotes hold a word together, as in a shell. */
 export function cairn(node: Ports, token: string, line: string, input = ''): Promise<Ran> {
   const { host = '127.0.0.1' } = node;
   const words = Array.from(line.matchAll(/'([^']*)'|\S+/g), ([word, quoted]) => quoted ?? word);
-  return runCli(words, input, {
-    CAIRN_HTTP: `${host}:${node.httpPort}`,
-    CAIRN_MANAGEMENT: `${host}:${node.managementPort}`,
-    CAIRN_ENDPOINTS: `${host}:${node.clientPort}`,
-    ...(token !== '' && { CAIRN_TOKEN: token }),
-  });
+  return runCli([...words, '--url', `http://${host}:${node.httpPort}`], input, token === '' ? {} : { CAIRN_TOKEN: token });
 }
 
 /** The output of a command that must succeed. */
