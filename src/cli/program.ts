@@ -177,7 +177,7 @@ const COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'mirror',
-    summary: 'show the state and lag of an edge or a standby',
+    summary: 'show the lag of an edge or a standby; promote a standby',
     load: async () => (await import('./commands/mirror/mirror-command.js')).defineMirror,
   },
   {

@@ -21,7 +21,9 @@ export function observeMirror(metrics: Metrics, clusterId: string, status: () =>
   const lag = 'The most by which this node of a mirror is behind its source; absent while that is unknown';
   metrics.gauge('cairn_mirror_lag_seconds', lag, ['cluster_id'], () => {
     const { role, stalenessMs } = status();
-    return role === 'source' || stalenessMs === undefined ? [] : [{ labels: { cluster_id: clusterId }, value: stalenessMs / 1000 }];
+    return role === 'source' || stalenessMs === undefined
+      ? []
+      : [{ labels: { cluster_id: clusterId }, value: stalenessMs / 1000 }];
   });
   const standbyLag = 'Age of the revision up to which a standby has confirmed; from every node of its source';
   metrics.gauge('cairn_standby_lag_seconds', standbyLag, ['cluster_id', 'standby'], () =>

@@ -121,6 +121,7 @@ test('what a cluster under load tells Prometheus', async (t) => {
       'docs/operate/deploy.md',
       'docs/operate/zones.md',
       'docs/operate/edge.md',
+      'docs/operate/standby.md',
       'docs/guides/feeds.md',
     ]) {
       for (const [name] of readFileSync(join(root, text), 'utf8').matchAll(/\b(?:cairn|process)_[a-z_]+/g)) {

@@ -44,7 +44,8 @@ test('an administrator may make every call, and a user without roles none that h
     assert.ok(status !== 401 && status !== 403, `${call.name}: ${status}`);
   }
   // Of all calls, these are about what every user may see.
-  const forAll = /\/auth(?:\/can-i|\/cookie|\/tokens)?$|\/mirror$|\/schemas|^(?:GET|HEAD) \/api\/v1\/indexes|^HEAD \/api\/v1\/watch/;
+  const forAll =
+    /\/auth(?:\/can-i|\/cookie|\/tokens)?$|\/mirror$|\/schemas|^(?:GET|HEAD) \/api\/v1\/indexes|^HEAD \/api\/v1\/watch/;
   for (const call of guarded) {
     if (forAll.test(call.name)) continue;
     const { status, detail } = await send(call, bearing(ann));

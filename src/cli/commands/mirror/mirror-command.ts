@@ -1,12 +1,30 @@
 import type { Command } from 'commander';
 import type { MirrorStatusJson } from '../../../base/mirror-json.js';
+import type { PromotionJson } from '../../../base/promotion-json.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { UPGRADE_REMEDY } from '../../connect/index-calls.js';
-import { EXIT_CODES, NotFoundError, SaidError } from '../../exit-code.js';
-import { say, type Terminal } from '../../terminal/output.js';
+import { EXIT_CODES, NotFoundError, NotServingError, SaidError, UsageError } from '../../exit-code.js';
+import { printable, say, timeOf, write, type Terminal } from '../../terminal/output.js';
+import { confirm } from '../../terminal/questions.js';
 import { printStatus } from './print-mirror.js';
 
+type PromoteOptions = ManagementOptions & { readonly force?: true; readonly yes?: true };
+
 const PATH = '/api/v1/mirror';
+/** The standby may have to fetch the last changes from far away. */
+const PROMOTE_MS = 120_000;
+
+const PROMOTE_HELP = `
+Run it at the standby. It fences the source, takes its last changes and loses no write. The way back
+is the same command at the other cluster. The exit code is 4 if nothing was changed. After 6 the
+promotion may go on by itself: repeat the command.
+
+--force does not wait for the source. The writes that the standby lacks are lost, and both clusters
+may take writes until the old source is fenced.
+
+Examples:
+  cairn mirror promote --url https://us1.example:8080
+  cairn mirror promote --force               when the source is lost`;
 
 export function defineMirror(mirror: Command, terminal: Terminal): void {
   mirror.addHelpText(
@@ -16,12 +34,23 @@ A mirror follows another cluster, its source. An edge follows some prefixes, and
 everything. \`cairn serve --mirror-from\` starts one.
 
 Examples:
-  cairn mirror status                        role, state and lag`,
+  cairn mirror status                        role, state and lag; at a source its standbys
+  cairn mirror promote                       make this standby the source, without a loss
+  cairn mirror promote --force               when the source is lost
+  cairn mirror forget us                     at the source: keep no history for this standby`,
   );
   const add = (name: string, description: string, timeoutMs?: number): Command =>
     addManagementOptions(mirror.command(name).description(description), { timeoutMs });
   add('status', 'show role, state and lag; exit code 6 while offline, 1 if diverged').action(
     (options: ManagementOptions) => status(terminal, options),
+  );
+  add('promote', 'make this standby the source', PROMOTE_MS)
+    .option('--force', 'do not wait for the source, and lose the writes that the standby lacks')
+    .option('--yes', 'with --force: do not ask')
+    .addHelpText('after', PROMOTE_HELP)
+    .action((options: PromoteOptions) => promote(terminal, options));
+  add('forget <name>', 'make the source forget a standby; exit code 3 if it knows none').action(
+    (name: string, options: ManagementOptions) => forget(terminal, name, options),
   );
 }
 
@@ -32,6 +61,41 @@ async function status(terminal: Terminal, options: ManagementOptions): Promise<v
     say(terminal, 'to see standbys needs the right "metrics"');
   if (found.state === 'offline') throw new SaidError(EXIT_CODES.unavailable);
   if (found.state === 'diverged') throw new SaidError(EXIT_CODES.error);
+}
+
+async function promote(terminal: Terminal, options: PromoteOptions): Promise<void> {
+  const { role, revision } = await readStatus(options);
+  // Any other cluster refuses, or repeats the answer of its promotion, so there is nothing to ask.
+  const force = options.force === true && role === 'standby';
+  if (force) {
+    if (revision > 0)
+      say(terminal, `This standby has the data up to ${timeOf(revision)}. Later writes of the source are lost.`);
+    say(
+      terminal,
+      'Both clusters may take writes until the old source is fenced: stop it, or keep clients away from it.',
+    );
+    await confirm(terminal, options, 'Promote this standby without its source?');
+  }
+  const answer = await callManagement<PromotionJson>(options, 'POST', `${PATH}/promote`, { force }).catch(
+    (error: unknown) => {
+      if (!(error instanceof NotServingError)) throw error;
+      throw new NotServingError(`${error.message}\nThe promotion may have begun. The same command waits for its end.`);
+    },
+  );
+  if (options.output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
+  if (options.output === 'raw') await write(terminal, `${answer.revision}\n`);
+  const data = answer.forced
+    ? `the data up to ${answer.time}, revision ${answer.revision}`
+    : 'every write of the old source, which is fenced';
+  say(terminal, `This cluster is the source. It has ${data}.`);
+}
+
+async function forget(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
+  // A URL would lose such a segment, and the call would go to another route.
+  if (/^\.{0,2}$/.test(name)) throw new UsageError(`expected the name of a standby, found "${name}"`);
+  const answer = await callManagement(options, 'DELETE', `${PATH}/standbys/${encodeURIComponent(name)}`);
+  if (options.output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
+  say(terminal, `the source keeps no history for ${printable(name)}; a standby that still runs comes back`);
 }
 
 async function readStatus(options: ManagementOptions): Promise<MirrorStatusJson> {

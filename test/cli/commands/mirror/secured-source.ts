@@ -14,7 +14,11 @@ export type Ports = Pick<RunningNode, 'httpPort' | 'managementPort'> & { readonl
 export function cairn(node: Ports, token: string, line: string, input = ''): Promise<Ran> {
   const { host = '127.0.0.1' } = node;
   const words = Array.from(line.matchAll(/'([^']*)'|\S+/g), ([word, quoted]) => quoted ?? word);
-  return runCli([...words, '--url', `http://${host}:${node.httpPort}`], input, token === '' ? {} : { CAIRN_TOKEN: token });
+  return runCli(
+    [...words, '--url', `http://${host}:${node.httpPort}`],
+    input,
+    token === '' ? {} : { CAIRN_TOKEN: token },
+  );
 }
 
 /** The output of a command that must succeed. */

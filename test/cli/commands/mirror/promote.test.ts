@@ -1,0 +1,107 @@
+import assert from 'node:assert/strict';
+import path from 'node:path';
+import test from 'node:test';
+import { Loopback } from '../../../../bench/runner/loopback.js';
+import type { MirrorStatusJson } from '../../../../src/base/mirror-json.js';
+import type { RunningNode } from '../../../../src/main.js';
+import { afterwards, SMALL, temporaryDirectory, until } from '../../../integration/data-directory.js';
+import { startInProcess } from '../../../integration/node-in-process.js';
+import { cairn, done, ready, secure, setUpAsIn } from './secured-source.js';
+
+// Each step begins where the one before has ended.
+test('a standby that is set up as standby.md says', async (t) => {
+  const folder = temporaryDirectory(t);
+  const loopback = await Loopback.claim();
+  const { host } = loopback;
+  const first = await loopback.port(2);
+  const ports = { eu: first, us: first + 1 };
+  const running = new Map<string, RunningNode>();
+  afterwards(t, () => Promise.all([...running.values()].map((node) => node.stop())));
+  const start = async (name: 'eu' | 'us', tokenFile?: string): Promise<RunningNode & { host: string }> => {
+    const own = ['--host', host, '--management-host', host, '--client-port', `${ports[name]}`, '--partitions', '2'];
+    const other = `${host}:${ports[name === 'eu' ? 'us' : 'eu']}`;
+    const mirror =
+      tokenFile === undefined ? [] : ['--standby', name, '--mirror-from', other, '--mirror-token-file', tokenFile];
+    const node = await startInProcess(path.join(folder, name), [...SMALL, ...own, ...mirror]);
+    running.set(name, node);
+    return { ...node, host };
+  };
+  const stop = async (name: string): Promise<void> => {
+    const node = running.get(name)!;
+    running.delete(name);
+    await node.stop();
+  };
+  let eu = await start('eu');
+  const admin = await secure(eu, path.join(folder, 'eu'));
+  const tokenFile = await setUpAsIn('docs/operate/standby.md', eu, admin, folder);
+  await stop('eu');
+  eu = await start('eu', tokenFile);
+  let us = await start('us', tokenFile);
+  const reaches = (node: typeof us, what: string, holds: (status: MirrorStatusJson) => boolean): Promise<void> =>
+    until(what, async () => {
+      const { out } = await cairn(node, admin, 'mirror status -o json');
+      return out !== '' && holds(JSON.parse(out) as MirrorStatusJson);
+    });
+  const follows = (node: typeof us): Promise<void> => reaches(node, 'it follows', ({ state }) => state === 'following');
+  await Promise.all([ready(eu), ready(us)]);
+  await follows(us);
+
+  await t.test('is listed at its source, which can not be promoted', async () => {
+    await reaches(eu, 'the source knows a mark', ({ standbys = [] }) => (standbys[0]?.revision ?? 0) > 0);
+    assert.match(await done(eu, admin, 'mirror status'), /^role +source\n\nSTANDBY +LAG +MARK\nus +\d+ s +\d+ \(/);
+    const metrics = await fetch(`http://${host}:${eu.managementPort}/metrics`, {
+      headers: { Authorization: `Bearer ${admin}` },
+    });
+    assert.match(await metrics.text(), /^cairn_standby_lag_seconds\{cluster_id="\w+",standby="us"\} \d/m);
+    assert.equal((await cairn(eu, admin, 'mirror promote --force')).code, 4);
+  });
+
+  await t.test('is promoted with every write, and the same command switches back', async () => {
+    for (const [from, to] of [
+      [eu, us],
+      [us, eu],
+    ] as const) {
+      await done(from, admin, `put last ${from.clientPort}`);
+      const { code, err } = await cairn(to, admin, 'mirror promote');
+      assert.deepEqual(
+        [code, err],
+        [0, 'This cluster is the source. It has every write of the old source, which is fenced.\n'],
+      );
+      assert.equal((await done(to, admin, 'get last -o raw')).trim(), `${from.clientPort}`);
+      await follows(from);
+    }
+  });
+
+  await t.test('is forgotten by its source', async () => {
+    await stop('us');
+    await done(eu, admin, 'mirror forget us');
+    assert.equal(await done(eu, admin, 'mirror status'), 'role  source\n');
+    assert.equal((await cairn(eu, admin, 'mirror forget us')).code, 3);
+    assert.equal((await cairn(eu, admin, 'mirror forget ..')).code, 2);
+  });
+
+  let promotedAt = '';
+  await t.test('is forced only with consent, and says up to when it has the data', async () => {
+    await done(eu, admin, 'put lost 1');
+    await stop('eu');
+    us = await start('us', tokenFile);
+    await ready(us);
+    assert.equal((await cairn(us, admin, 'mirror promote')).code, 4);
+    const unasked = await cairn(us, admin, 'mirror promote --force');
+    assert.equal(unasked.code, 2);
+    assert.match(unasked.err, /has the data up to 20.*\nBoth clusters may take writes.*\n.*expected --yes/);
+    assert.match((await cairn(us, admin, 'mirror status')).out, /^role +standby/);
+    const forced = await cairn(us, admin, 'mirror promote --force --yes -o raw');
+    assert.equal(forced.code, 0, forced.err);
+    promotedAt = forced.out.trim();
+    assert.match(forced.err, new RegExp(`It has the data up to 20.*Z, revision ${promotedAt}\\.\\n$`));
+  });
+
+  await t.test('fences the old source when that returns, which then lists the lost write', async () => {
+    eu = await start('eu', tokenFile);
+    await reaches(eu, 'the old source has diverged', ({ state }) => state === 'diverged');
+    assert.equal((await cairn(eu, admin, 'mirror status')).code, 1);
+    assert.match(await done(eu, admin, `watch --since ${promotedAt} --limit 1`), /"key":"lost"/);
+    assert.equal((await cairn(us, admin, 'get lost')).code, 3);
+  });
+});
