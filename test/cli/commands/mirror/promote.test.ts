@@ -101,7 +101,7 @@ test('a standby that is set up as standby.md says', async (t) => {
     eu = await start('eu', tokenFile);
     await reaches(eu, 'the old source has diverged', ({ state }) => state === 'diverged');
     assert.equal((await cairn(eu, admin, 'mirror status')).code, 1);
-    assert.match(await done(eu, admin, `watch --since ${promotedAt} --limit 1`), /"key":"lost"/);
+    assert.match(await done(eu, admin, `watch --since ${promotedAt} --limit 1 -o json`), /"key":"lost"/);
     assert.equal((await cairn(us, admin, 'get lost')).code, 3);
   });
 });
