@@ -14,12 +14,14 @@ import { ownCommand, specOf } from '../commands/command-table.js';
 import type { Command, Done } from '../commands/command.js';
 import type { Key } from '../commands/key.js';
 import { ABSENT, BLOCKED } from '../engine/engine.js';
+import type { Group } from '../groups/group.js';
 import type { AnyRequest } from '../json/query/request.js';
 import { isAbsentAt } from '../lsm/record.js';
 import { spaceOf, USER_DATA } from '../lsm/row-key.js';
 import type { QueryOptions } from '../queries/query-options.js';
 import { rangeOf } from '../queries/replica-reads.js';
-import { noMark, type MirrorView } from '../reads/mirror-view.js';
+import { noMark, type Mark, type MirrorView } from '../reads/mirror-view.js';
+import { readVersion } from '../reads/read-version.js';
 import { RecordView } from '../reads/record-view.js';
 import type { MultiGetResult, ReadOptions, Scan, ScanOptions, VersionsOptions, VersionsPage } from '../reads/scan.js';
 import type { RoutedService } from '../service/routing/routed-service.js';
@@ -97,18 +99,14 @@ export class MirrorService implements Service {
     isStale: boolean,
     minRevision: Revision,
   ): 'found' | 'absent' | 'blocked' {
-    const { host, engine, staleness, maxStalenessMs } = this.#options;
-    const { state, ranges, isKnown } = this.#role;
-    const { mark } = state;
+    const { host, engine } = this.#options;
     const hash = xxHash32(key, start, length);
     const partition = partitionOf(key, start, length, hash, host.groups.length);
     this.#triedPartition = partition;
-    if (!isStale || !isKnown || mark === null || !isInRanges(ranges, key, start, length)) return 'blocked';
-    if (mark.revision < minRevision) return 'blocked';
     const group = host.groups[partition]!;
-    if (group.appliedIndex < mark.indexes[partition]! || engine.keptFrom > mark.revision) return 'blocked';
-    this.stalenessMs = staleness.ms;
-    if (this.stalenessMs > maxStalenessMs) return 'blocked';
+    const mark =
+      isStale && isInRanges(this.#role.ranges, key, start, length) ? this.#markHere(group, minRevision) : null;
+    if (mark === null) return 'blocked';
     const code = engine.lookup(spaceOf(group.replicaId, USER_DATA), key, start, length, hash, mark.revision);
     if (code === BLOCKED) return 'blocked';
     const { hit } = engine;
@@ -117,8 +115,29 @@ export class MirrorService implements Service {
     return 'found';
   }
 
+  /** Returns the mark if the replica here can serve a stale read at once, and sets `stalenessMs`. */
+  #markHere({ partition, appliedIndex }: Group, minRevision: Revision): Mark | null {
+    const { engine, staleness, maxStalenessMs } = this.#options;
+    const { mark } = this.#role.state;
+    if (!this.#role.isKnown || mark === null || mark.revision < minRevision) return null;
+    if (appliedIndex < mark.indexes[partition]! || engine.keptFrom > mark.revision) return null;
+    this.stalenessMs = staleness.ms;
+    return this.stalenessMs > maxStalenessMs ? null : mark;
+  }
+
   get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
     if (this.#role.isSource) return this.#routed.get(key, atSource(options));
+    const { host, engine } = this.#options;
+    const group = host.groups[key.partition]!;
+    const isPlain = options.consistency === 'stale' && options.at === 0 && this.#keyRefusal([key.bytes]) === null;
+    const mark = isPlain ? this.#markHere(group, options.minRevision ?? 0) : null;
+    if (mark === null) return this.#getAnywhere(key, options);
+    // This read has only missed the cache. It needs no pin, as it checks afterwards that the history was kept.
+    options.onStaleness?.(this.stalenessMs);
+    return readVersion(engine, group, key.bytes, mark.revision).catch(() => this.#getAnywhere(key, options));
+  }
+
+  #getAnywhere(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
     return this.multiGet([key.bytes], options).then(({ versions, stalenessMs = 0 }) => {
       options.onStaleness?.(stalenessMs);
       return versions[0]!;
