@@ -6,6 +6,7 @@ import { compareBytes } from '../base/bytes.js';
 import { CairnError, errorOrThrow } from '../base/errors.js';
 import { xxHash32 } from '../base/hash.js';
 import { without, type KeyRange } from '../base/key-ranges.js';
+import { bugPlanted } from '../base/mutations.js';
 import { partitionOf } from '../base/placement.js';
 import type { Revision } from '../base/times.js';
 import type { ClusterContext } from '../cluster/context.js';
@@ -17,7 +18,7 @@ import { ABSENT, BLOCKED } from '../engine/engine.js';
 import type { Group } from '../groups/group.js';
 import type { AnyRequest } from '../json/query/request.js';
 import { isAbsentAt } from '../lsm/record.js';
-import { spaceOf, USER_DATA } from '../lsm/row-key.js';
+import { LATEST, spaceOf, USER_DATA } from '../lsm/row-key.js';
 import type { QueryOptions } from '../queries/query-options.js';
 import { rangeOf } from '../queries/replica-reads.js';
 import { noMark, type Mark, type MirrorView } from '../reads/mirror-view.js';
@@ -107,10 +108,12 @@ export class MirrorService implements Service {
     const mark =
       isStale && isInRanges(this.#role.ranges, key, start, length) ? this.#markHere(group, minRevision) : null;
     if (mark === null) return 'blocked';
-    const code = engine.lookup(spaceOf(group.replicaId, USER_DATA), key, start, length, hash, mark.revision);
+    const at = bugPlanted('mirror-reads-above-mark') ? LATEST : mark.revision;
+    const code = engine.lookup(spaceOf(group.replicaId, USER_DATA), key, start, length, hash, at);
     if (code === BLOCKED) return 'blocked';
     const { hit } = engine;
-    if (code === ABSENT || isAbsentAt(hit.bytes, hit.start, mark.revision)) return 'absent';
+    const now = bugPlanted('mirror-expiry-by-own-clock') ? host.now() : mark.revision;
+    if (code === ABSENT || isAbsentAt(hit.bytes, hit.start, now)) return 'absent';
     this.#found.set(hit.bytes, hit.start, hit.length, hit.revision);
     return 'found';
   }

@@ -16,14 +16,16 @@ export class PageSource {
   readonly #watch: Watch;
   readonly #valuesAbove: Revision;
   readonly #isOfHistory: () => boolean;
+  readonly #pageBytes: number;
   #isCopying: boolean;
   /** The changes of the last event that no page has taken yet. */
   #changes: readonly Change[] = [];
   #next = 0;
 
   /** `valuesAbove` is null without a copy. Otherwise the mirror has the values up to that revision. */
-  constructor(watch: Watch, valuesAbove: Revision | null, isOfHistory: () => boolean) {
+  constructor(watch: Watch, valuesAbove: Revision | null, isOfHistory: () => boolean, pageBytes: number = PAGE_BYTES) {
     this.#isOfHistory = isOfHistory;
+    this.#pageBytes = pageBytes;
     this.#watch = watch;
     this.#isCopying = valuesAbove !== null;
     this.#valuesAbove = valuesAbove ?? 0;
@@ -60,7 +62,7 @@ export class PageSource {
   async #copyPage(): Promise<Page | null> {
     const { state, from } = this.#watch;
     const rows = new RowList();
-    await state?.read(PAGE_KEYS, PAGE_BYTES, ({ key, keyStart, keyLength, bytes, start, length, revision }) => {
+    await state?.read(PAGE_KEYS, this.#pageBytes, ({ key, keyStart, keyLength, bytes, start, length, revision }) => {
       const record = revision > this.#valuesAbove ? bytes.subarray(start, start + length) : NO_ROWS;
       rows.add(key.subarray(keyStart, keyStart + keyLength), revision, record);
     });
@@ -73,7 +75,7 @@ export class PageSource {
   #changesPage(): Page {
     const changes = this.#changes;
     const rows = new RowList();
-    while (this.#next < changes.length && rows.length < PAGE_BYTES) {
+    while (this.#next < changes.length && rows.length < this.#pageBytes) {
       const change = changes[this.#next++]!;
       const { bytes, recordStart, recordLength, revision, place } = change;
       if (place === null) rows.add(keyOf(change), revision, bytes.subarray(recordStart, recordStart + recordLength));

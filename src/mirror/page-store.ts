@@ -11,6 +11,7 @@
 import { copyBytes } from '../base/bytes.js';
 import { CairnError, errorOrThrow } from '../base/errors.js';
 import { keyBehind } from '../base/key-ranges.js';
+import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
 import type { ClusterContext } from '../cluster/context.js';
 import { sleep } from '../ports/backoff.js';
@@ -75,7 +76,7 @@ export class PageStore {
     const { change, partitions, generation } = this.#options;
     await change((state) => ({ generation: state.generation + 1, copy: { revision: 0, from: '', isComparing: true } }));
     const sealed = await partitions.seal(generation());
-    if (sealed.some(({ highest }) => highest > 0)) return;
+    if (sealed.some(({ highest }) => highest > 0) && !bugPlanted('mirror-copy-keeps-deleted')) return;
     await change(({ copy }) => ({ copy: { ...copy!, isComparing: false } }));
   }
 
@@ -84,7 +85,8 @@ export class PageStore {
     const { role, open, change, partitions, generation } = this.#options;
     const { mark, copy } = role.state;
     let from: Uint8Array = Buffer.from(copy!.from, 'base64');
-    const queue = open({ since: copy!.revision, isCopy: true, copyFrom: from, valuesAbove: mark?.revision ?? 0 });
+    const since = bugPlanted('mirror-copy-resumed-later') ? 0 : copy!.revision;
+    const queue = open({ since, isCopy: true, copyFrom: from, valuesAbove: mark?.revision ?? 0 });
     for (;;) {
       const pages = await queue.take();
       const { kind, revision } = pages.at(-1)!;
@@ -100,7 +102,8 @@ export class PageStore {
       if (endKey === null) {
         // An earlier follower may have stored a part of the copy, at indexes that this one does not know.
         const indexes = (await partitions.seal(generation())).map(({ index }) => index);
-        await change((state) => ({ copy: null, historyFrom: revision, mark: this.#markAt(revision, indexes, state) }));
+        const historyFrom = bugPlanted('mirror-copy-hides-gap') ? 0 : revision;
+        await change((state) => ({ copy: null, historyFrom, mark: this.#markAt(revision, indexes, state) }));
         return queue;
       }
       from = endKey;
@@ -125,7 +128,7 @@ export class PageStore {
   }
 
   #note(applied: readonly Applied[], revision: Revision): void {
-    for (const { partition, index } of applied) this.#indexes[partition] = Math.max(this.#indexes[partition]!, index);
+    for (const { partition, index } of bugPlanted('mirror-mark-without-indexes') ? [] : applied) this.#indexes[partition] = Math.max(this.#indexes[partition]!, index);
     this.#hasUnmarkedRows ||= applied.length > 0;
     this.#reached = Math.max(this.#reached, revision);
   }

@@ -40,6 +40,7 @@ export interface SourceOptions extends ClusterContext {
   readonly routed: Service;
   /** Takes a read timestamp of all partitions. */
   readonly takeInstant: () => Promise<Revision>;
+  readonly tuning?: { readonly mirror?: { readonly pageBytes: number } };
   readonly exportSettings: (isStandby: boolean) => Promise<ExportedSettings>;
 }
 
@@ -180,7 +181,8 @@ export class Source {
     known.follow({ watch, refusal });
     const isOfHistory = (): boolean =>
       this.#options.role.state.history?.id === caller.historyId || bugPlanted('stream-outlasts-history');
-    return new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfHistory);
+    const pageBytes = this.#options.tuning?.mirror?.pageBytes;
+    return new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfHistory, pageBytes);
   }
 
   /** Rejects unless this cluster is the source of the caller's history. */

@@ -200,7 +200,7 @@ export class MirrorWorld implements ClientWorld {
   }
 
   /** The mirror has answered a promotion, so the sites change their roles. */
-  promoted({ revision, forced }: { readonly revision: number; readonly forced: boolean }): void {
+  promoted({ revision, forced }: PromotionJson): void {
     this.#pastEras.push({ site: this.source, lastRevision: revision });
     this.checker.promoted(forced);
     if (forced) this.writers.newest = 0;

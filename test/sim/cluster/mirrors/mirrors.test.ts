@@ -1,9 +1,126 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Mutation } from '../../../../src/base/mutations.js';
+import { staged, type Story, type WorldShape } from './mirror-world.js';
 import { runMirrors } from './run-mirrors.js';
+import { Watcher } from './watcher.js';
 
-test('Rule mirrors-show-the-source: a seeded run of two clusters under faults', async () => {
+const DAY_MS = 86_400_000;
+const STALE = { consistency: 'stale' } as const;
+const SHORT_HISTORY = { historyWindowMs: 1000 };
+
+/** The story must pass, and fail with each of these bugs as its pattern says. */
+async function prove(shape: WorldShape, story: Story, bugs: Partial<Record<Mutation, RegExp>>): Promise<void> {
+  await staged(shape, story);
+  for (const [bug, found] of Object.entries(bugs)) {
+    await assert.rejects(staged(shape, story, { bugs: [bug as Mutation] }), found, bug);
+  }
+}
+
+test('Rule mirrors-show-the-source: a seeded run of an edge under faults', async () => {
   const { failure, answered } = await runMirrors({ seed: 6, untilMs: 5000 });
   assert.ifError(failure);
   assert.ok(answered > 100);
+});
+
+test('Rule planned-promotion-loses-nothing: a seeded run switches there and back under faults', async () => {
+  const { failure, reached } = await runMirrors({ seed: 4 }, { sourceNodes: 1, mirrorNodes: 1 });
+  assert.ifError(failure);
+  assert.ok(reached.get('planned promotions back') > 0);
+});
+
+test('Rule mirrors-show-the-source: a default read sees a write that was just answered far away', async () => {
+  const story: Story = async (world) => {
+    await world.put('a/1', 1);
+    await world.pass(1);
+    await world.get(world.b, 'a/1');
+  };
+  await prove({ roundTripMs: 100, skewMs: -DAY_MS }, story, { 'mirror-default-read-at-mark': /not linearizable/ });
+});
+
+test('Rule mirrors-show-the-source: a clock that is a day ahead lets no key expire', async () => {
+  const story: Story = async (world) => {
+    await world.put('a/1', 1, { ttlSeconds: 3600 });
+    await world.pass(3000);
+    assert.ok(await world.run(world.clients.quickGet(world.b, 'a/1', STALE)));
+  };
+  await prove({ skewMs: DAY_MS }, story, { 'mirror-expiry-by-own-clock': /above the mark/ });
+});
+
+test('Rule mirrors-show-the-source: a row above the mark is invisible, and comes again after a crash', async () => {
+  const story: Story = async (world) => {
+    world.b.kill('exit');
+    const first = await world.put('a/1', 1);
+    await world.put('a/1', 2);
+    await world.restart(world.b);
+    await world.until('the edge has both rows', () => world.b.committedRows().length === 2);
+    assert.ok(world.b.mark < first);
+    const reading = world.clients.quickGet(world.b, 'a/1', STALE);
+    world.b.kill('power-loss');
+    await world.run(reading);
+    await world.restart(world.b);
+  };
+  await prove({ roundTripMs: 100 }, story, {
+    'mirror-reads-above-mark': /above the mark/,
+  });
+});
+
+test('Rule mirrors-show-the-source: an edge that restarts offline admits the age of its mark', async () => {
+  const story: Story = async (world) => {
+    world.cutLink();
+    await world.put('a/1', 1);
+    await world.pass(1000);
+    await world.restart(world.b);
+    assert.equal(await world.get(world.b, 'a/1', STALE), null);
+  };
+  await prove({}, story, { 'mirror-age-from-start': /older than its bound/ });
+});
+
+test('Rule mirrors-show-the-source: a replica answers at a mark only when it has applied its rows', async () => {
+  const story: Story = async (world) => {
+    const { nodes } = world.b;
+    for (let i = 0; i < 6; i++) {
+      const minRevision = await world.put(`a/${i}`, i);
+      const reads = nodes.flatMap(() => [1, 2].map(() => world.clients.read(world.b, { ...STALE, minRevision }, 'a/')));
+      await world.run(Promise.all(reads));
+    }
+  };
+  await prove({ kind: 'standby', mirrorNodes: 3 }, story, { 'mirror-mark-without-indexes': /differs from the source/ });
+});
+
+test('Rule mirrors-show-the-source: a copy after a long absence deletes what is gone, and ends older watches', async () => {
+  const story: Story = async (world) => {
+    const watcher = new Watcher(world, world.clients, ['a/'], false);
+    await world.put('a/1', 1);
+    await world.catchUp();
+    await world.run(watcher.watch(world.b, 100));
+    world.b.kill('exit');
+    await world.remove('a/1');
+    await world.outlastHistory();
+    await world.restart(world.b);
+    await world.catchUp();
+    await world.run(watcher.watch(world.b, 1000));
+  };
+  await prove(SHORT_HISTORY, story, {
+    'mirror-copy-keeps-deleted': /expected a\/1 absent/,
+    'mirror-copy-hides-gap': /the source does not tell/,
+  });
+});
+
+test('Rule mirrors-show-the-source: an interrupted copy goes on at its revision', async () => {
+  const story: Story = async (world) => {
+    world.b.kill('exit');
+    for (let i = 100; i < 200; i += 20) {
+      const writes = Array.from({ length: 20 }, (_, j) => ({ key: `a/${i + j}`, value: '1' }));
+      await world.run(world.writers.write(world.a, 'batch', writes));
+    }
+    await world.outlastHistory();
+    await world.restart(world.b);
+    await world.until('a part of the copy is stored', () => (world.b.node.mirror.role.state.copy?.from ?? '') !== '');
+    world.b.kill('power-loss');
+    await world.put('a/100', 2);
+    await world.restart(world.b);
+  };
+  const shape = { ...SHORT_HISTORY, tuning: { mirror: { pageBytes: 1 } } };
+  await prove(shape, story, { 'mirror-copy-resumed-later': /expected a\/100 @/ });
 });

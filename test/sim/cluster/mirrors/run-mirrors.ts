@@ -8,6 +8,7 @@ import { shortened, type RunOptions, type RunResult } from '../run.js';
 import { drawMirrorFaults, Infliction, MIRROR_FAULTS, type MirrorFault } from './mirror-faults.js';
 import { drawWorkload, MirrorWorkload } from './mirror-workload.js';
 import { MirrorWorld, type WorldShape } from './mirror-world.js';
+import { drawSwitches, switchOver } from './switches.js';
 
 export const MIRROR_FAULTS_MS = 15_000;
 /** Seeds these runs apart from the others. */
@@ -32,6 +33,8 @@ export const MIRRORS_MUST_REACH = [
   'copies after an absence',
   'crashes amid a copy',
   'planned promotions',
+  'planned promotions back',
+  'promotions asked again after a crash',
 ];
 
 export async function runMirrors(options: RunOptions, changes: WorldShape = {}): Promise<RunResult> {
@@ -39,11 +42,13 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
   const prng = new Prng(MIRROR_SEEDS + seed);
   const shape = { ...drawShape(prng.fork()), ...changes };
   const plan = shortened(drawMirrorFaults(prng.fork(), MIRROR_FAULTS_MS), only, untilMs);
+  const switches = drawSwitches(prng.fork(), shape.kind === 'standby' ? MIRROR_FAULTS_MS : 0);
+  const switchPlan = shortened(switches, only, untilMs);
   const world = new MirrorWorld(shape);
   const workload = new MirrorWorkload(world, prng.fork(), drawWorkload(prng.fork()));
   let failure: Error | null = null;
   try {
-    await live(world, workload, plan, untilMs);
+    await live(world, workload, plan, switchPlan, untilMs);
   } catch (error) {
     failure = error instanceof Error ? error : new Error(String(error));
   }
@@ -51,7 +56,7 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
   const { scheduler, swarm, reached, clients } = world;
   const counts = { operations: clients.operations, answered: clients.answered, virtualMs: scheduler.nowMs };
   const digest = scheduler.trace.digest;
-  return { seed, digest, swarm, hasQueries: false, mirrors: describe(shape), plan, reached, ...counts, failure };
+  return { seed, digest, swarm, hasQueries: false, mirrors: describe(shape), plan: [...plan, ...switchPlan], reached, ...counts, failure };
 }
 
 function drawShape(prng: Prng): WorldShape {
@@ -65,6 +70,8 @@ function drawShape(prng: Prng): WorldShape {
     roundTripMs: prng.pick([2, 30, 100, 200]),
     historyWindowMs: prng.pick([1500, 3000, 600_000]),
     limits: { memtableSizeBytes: prng.pick([16, 64]) * 1024, snapshotAfterEntries: prng.pick([5, 10_000]) },
+    // A source holds the history of a standby for as long as that of a feed.
+    tuning: { mirror: { pageBytes: prng.pick([100, 2000, 256 << 10]) }, feeds: { historyMs: prng.pick([2000, DAY_MS]) } },
   };
 }
 
@@ -76,7 +83,7 @@ function describe({ kind, mirrorNodes, skewMs, roundTripMs, historyWindowMs }: W
 async function live(
   world: MirrorWorld,
   workload: MirrorWorkload,
-  plan: readonly PlannedFault<MirrorFault>[],
+  plan: readonly PlannedFault<MirrorFault>[], switches: readonly PlannedFault[],
   untilMs: number,
 ): Promise<void> {
   const { scheduler } = world;
@@ -85,12 +92,14 @@ async function live(
   const fail = (error: unknown): void => scheduler.fail(error);
   world.b.start().catch(fail);
   const working = workload.run().catch(fail);
+  const switching = switchOver(world, switches).catch(fail);
   watchMarks(world);
   await world.run(Promise.all([scheduler.sleep(untilMs), ...plan.map((fault) => new Infliction(world, fault).run())]));
   for (const { cluster } of [world.a, world.b]) cluster.healAll();
   await world.until('all nodes run', () =>
     [world.a, world.b].every(({ cluster, nodes }) => nodes.length === cluster.hosts.length),
   );
+  await world.run(switching);
   await world.catchUp();
   await world.pass(CALM_MS);
   workload.stop();

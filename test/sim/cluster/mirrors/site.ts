@@ -103,7 +103,8 @@ export class Site {
   get mark(): number {
     for (const node of this.nodes) {
       const { role, revision } = node.mirror.status();
-      if (role === 'source') continue;
+      // A source that was just fenced has no mark yet.
+      if (role === 'source' || revision === 0) continue;
       const before = this.#marks.get(node) ?? 0;
       if (revision < before) {
         const problem = `the mark of ${node.service.nodeId} has fallen from ${before} to ${revision}`;
