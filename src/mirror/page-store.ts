@@ -82,9 +82,10 @@ export class PageStore {
 
   /** Resolves with the stream when the copy has ended. The changes behind it follow there. */
   async #copy(): Promise<PageQueue> {
-    const { role, open, change, partitions, generation } = this.#options;
+    const { role, open, change, partitions, generation, clock } = this.#options;
     const { mark, copy } = role.state;
     let from: Uint8Array = Buffer.from(copy!.from, 'base64');
+    const currentAtMs = clock.wallMs();
     const since = bugPlanted('mirror-copy-resumed-later') ? 0 : copy!.revision;
     const queue = open({ since, isCopy: true, copyFrom: from, valuesAbove: mark?.revision ?? 0 });
     for (;;) {
@@ -93,7 +94,7 @@ export class PageStore {
       if (kind === 'changes' || revision < (mark?.revision ?? 0)) {
         throw new CairnError('protocol_error', `expected a copy above the mark, found ${kind} at revision ${revision}`);
       }
-      if (role.state.copy!.revision === 0) await change((state) => ({ copy: { ...state.copy!, revision } }));
+      if (role.state.copy!.revision === 0) await change((state) => ({ copy: { ...state.copy!, revision, currentAtMs } }));
       const lists = pages.map(({ rows }) => rows);
       const endKey = kind === 'copy-end' ? null : (keyBehindLast(pages) ?? from);
       if (copy!.isComparing) await partitions.replace(generation(), lists, { startKey: from, endKey }, revision);
@@ -156,11 +157,12 @@ export class PageStore {
     this.#marking = null;
   }
 
-  #markAt(revision: Revision, indexes: readonly number[], { mark }: MirrorState): StoredMark {
+  #markAt(revision: Revision, indexes: readonly number[], { mark, copy }: MirrorState): StoredMark {
     // The last mark of an earlier session may have been committed after this one began.
     if (mark !== null && mark.revision > revision) return mark;
     const { staleness, clock } = this.#options;
-    return { revision, indexes, currentAtMs: staleness.wallMsOf(revision) ?? mark?.currentAtMs ?? clock.wallMs() };
+    const currentAtMs = staleness.wallMsOf(revision) ?? copy?.currentAtMs ?? mark?.currentAtMs ?? clock.wallMs();
+    return { revision, indexes, currentAtMs };
   }
 }
 

@@ -33,6 +33,8 @@ export interface StoredMark extends Mark {
 export interface Copy {
   /** 0 until the source has named it. */
   readonly revision: Revision;
+  /** As in `StoredMark`, for `revision`. A follower that resumes the copy has heard of no instant that old. */
+  readonly currentAtMs?: number;
   /** The keys before this one are done. It is in base64. */
   readonly from: string;
   /** The mirror had keys before, so some may have to be deleted. */
