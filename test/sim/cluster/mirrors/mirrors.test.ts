@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Mutation } from '../../../../src/base/mutations.js';
-import { staged, type Story, type WorldShape } from './mirror-world.js';
+import { staged, type MirrorWorld, type Story, type WorldShape } from './mirror-world.js';
 import { runMirrors } from './run-mirrors.js';
 import { Watcher } from './watcher.js';
 
 const DAY_MS = 86_400_000;
 const STALE = { consistency: 'stale' } as const;
 const SHORT_HISTORY = { historyWindowMs: 1000 };
+const TINY_PAGES = { tuning: { mirror: { pageBytes: 1 } } };
 
 /** The story must pass, and fail with each of these bugs as its pattern says. */
 async function prove(shape: WorldShape, story: Story, bugs: Partial<Record<Mutation, RegExp>>): Promise<void> {
@@ -17,6 +18,19 @@ async function prove(shape: WorldShape, story: Story, bugs: Partial<Record<Mutat
   }
 }
 
+/** Writes a/100 to a/199. */
+async function putMany(world: MirrorWorld): Promise<void> {
+  for (let i = 100; i < 200; i += 20) {
+    const writes = Array.from({ length: 20 }, (_, j) => ({ key: `a/${i + j}`, value: '1' }));
+    await world.run(world.writers.write(world.a, 'batch', writes));
+  }
+}
+
+async function crashAmidCopy(world: MirrorWorld): Promise<void> {
+  await world.until('a part of the copy is stored', () => (world.b.node.mirror.role.state.copy?.from ?? '') !== '');
+  world.b.kill('power-loss');
+}
+
 test('Rule mirrors-show-the-source: a seeded run of an edge under faults', async () => {
   const { failure, answered } = await runMirrors({ seed: 6, untilMs: 5000 });
   assert.ifError(failure);
@@ -24,7 +38,7 @@ test('Rule mirrors-show-the-source: a seeded run of an edge under faults', async
 });
 
 test('Rule planned-promotion-loses-nothing: a seeded run switches there and back under faults', async () => {
-  const { failure, reached } = await runMirrors({ seed: 4 }, { sourceNodes: 1, mirrorNodes: 1 });
+  const { failure, reached } = await runMirrors({ seed: 5 }, { kind: 'standby', sourceNodes: 1, mirrorNodes: 1 });
   assert.ifError(failure);
   assert.ok(reached.get('planned promotions back') > 0);
 });
@@ -110,17 +124,26 @@ test('Rule mirrors-show-the-source: a copy after a long absence deletes what is 
 test('Rule mirrors-show-the-source: an interrupted copy goes on at its revision', async () => {
   const story: Story = async (world) => {
     world.b.kill('exit');
-    for (let i = 100; i < 200; i += 20) {
-      const writes = Array.from({ length: 20 }, (_, j) => ({ key: `a/${i + j}`, value: '1' }));
-      await world.run(world.writers.write(world.a, 'batch', writes));
-    }
+    await putMany(world);
     await world.outlastHistory();
     await world.restart(world.b);
-    await world.until('a part of the copy is stored', () => (world.b.node.mirror.role.state.copy?.from ?? '') !== '');
-    world.b.kill('power-loss');
+    await crashAmidCopy(world);
     await world.put('a/100', 2);
     await world.restart(world.b);
   };
-  const shape = { ...SHORT_HISTORY, tuning: { mirror: { pageBytes: 1 } } };
+  const shape = { ...SHORT_HISTORY, ...TINY_PAGES };
   await prove(shape, story, { 'mirror-copy-resumed-later': /expected a\/100 @/ });
+});
+
+test('Rule mirrors-show-the-source: a first copy that is resumed later is as old as its begin', async () => {
+  const story: Story = async (world) => {
+    await putMany(world);
+    await world.restart(world.b);
+    await crashAmidCopy(world);
+    await world.put('a/100', 2);
+    await world.pass(2000);
+    await world.startMirror();
+    assert.equal(await world.get(world.b, 'a/100', STALE), 1);
+  };
+  await staged(TINY_PAGES, story, { startsMirror: false });
 });
