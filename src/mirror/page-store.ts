@@ -94,7 +94,8 @@ export class PageStore {
       if (kind === 'changes' || revision < (mark?.revision ?? 0)) {
         throw new CairnError('protocol_error', `expected a copy above the mark, found ${kind} at revision ${revision}`);
       }
-      if (role.state.copy!.revision === 0) await change((state) => ({ copy: { ...state.copy!, revision, currentAtMs } }));
+      if (role.state.copy!.revision === 0)
+        await change((state) => ({ copy: { ...state.copy!, revision, currentAtMs } }));
       const lists = pages.map(({ rows }) => rows);
       const endKey = kind === 'copy-end' ? null : (keyBehindLast(pages) ?? from);
       if (copy!.isComparing) await partitions.replace(generation(), lists, { startKey: from, endKey }, revision);
@@ -129,7 +130,8 @@ export class PageStore {
   }
 
   #note(applied: readonly Applied[], revision: Revision): void {
-    for (const { partition, index } of bugPlanted('mirror-mark-without-indexes') ? [] : applied) this.#indexes[partition] = Math.max(this.#indexes[partition]!, index);
+    for (const { partition, index } of bugPlanted('mirror-mark-without-indexes') ? [] : applied)
+      this.#indexes[partition] = Math.max(this.#indexes[partition]!, index);
     this.#hasUnmarkedRows ||= applied.length > 0;
     this.#reached = Math.max(this.#reached, revision);
   }

@@ -151,7 +151,7 @@ export class Infliction {
 
   async #crashAmidCopy(): Promise<void> {
     const { scheduler, source, mirror, reached } = this.#world;
-    const isCopying = (): boolean => mirror.metaLeader?.running?.node.mirror.status().state === 'copying';
+    const isCopying = (): boolean => mirror.isCopying === true;
     for (let ms = 0; ms < COPY_BEGINS_MS && !isCopying(); ms += POLL_MS) await scheduler.sleep(POLL_MS);
     await scheduler.sleep(this.#prng.unit() * this.#prng.pick([20, 300]));
     if (!isCopying()) return;

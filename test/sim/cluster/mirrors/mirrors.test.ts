@@ -147,3 +147,23 @@ test('Rule mirrors-show-the-source: a first copy that is resumed later is as old
   };
   await staged(TINY_PAGES, story, { startsMirror: false });
 });
+
+test('Rule planned-promotion-loses-nothing: writes through the standby do not hold up its promotion', async () => {
+  const story: Story = async (world) => {
+    let isOver = false;
+    const write = async (key: string): Promise<void> => {
+      while (!isOver) {
+        await world.writers.write(world.b, 'single', [{ key, value: '1' }]);
+        await world.scheduler.sleep(world.prng.between(1, 20));
+      }
+    };
+    const writing = Promise.all(['a/1', 'a/2', 'a/3'].map(write));
+    const promotion = world.b.node.mirror.promote({ force: false });
+    await world.until('the source is fenced', () => world.a.node.mirror.role.isMirror);
+    await world.restart(world.a);
+    world.promoted(await world.run(promotion));
+    isOver = true;
+    await world.run(writing);
+  };
+  await staged({ kind: 'standby', roundTripMs: 100 }, story);
+});

@@ -56,7 +56,17 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
   const { scheduler, swarm, reached, clients } = world;
   const counts = { operations: clients.operations, answered: clients.answered, virtualMs: scheduler.nowMs };
   const digest = scheduler.trace.digest;
-  return { seed, digest, swarm, hasQueries: false, mirrors: describe(shape), plan: [...plan, ...switchPlan], reached, ...counts, failure };
+  return {
+    seed,
+    digest,
+    swarm,
+    hasQueries: false,
+    mirrors: describe(shape),
+    plan: [...plan, ...switchPlan],
+    reached,
+    ...counts,
+    failure,
+  };
 }
 
 function drawShape(prng: Prng): WorldShape {
@@ -71,7 +81,10 @@ function drawShape(prng: Prng): WorldShape {
     historyWindowMs: prng.pick([1500, 3000, 600_000]),
     limits: { memtableSizeBytes: prng.pick([16, 64]) * 1024, snapshotAfterEntries: prng.pick([5, 10_000]) },
     // A source holds the history of a standby for as long as that of a feed.
-    tuning: { mirror: { pageBytes: prng.pick([100, 2000, 256 << 10]) }, feeds: { historyMs: prng.pick([2000, DAY_MS]) } },
+    tuning: {
+      mirror: { pageBytes: prng.pick([100, 2000, 256 << 10]) },
+      feeds: { historyMs: prng.pick([2000, DAY_MS]) },
+    },
   };
 }
 
@@ -83,7 +96,8 @@ function describe({ kind, mirrorNodes, skewMs, roundTripMs, historyWindowMs }: W
 async function live(
   world: MirrorWorld,
   workload: MirrorWorkload,
-  plan: readonly PlannedFault<MirrorFault>[], switches: readonly PlannedFault[],
+  plan: readonly PlannedFault<MirrorFault>[],
+  switches: readonly PlannedFault[],
   untilMs: number,
 ): Promise<void> {
   const { scheduler } = world;
@@ -108,11 +122,9 @@ async function live(
   await world.check();
 }
 
-/** A site fails the run when it finds that a mark has fallen. */
+/** A site fails the run when a look finds that its mark has fallen. */
 function watchMarks(world: MirrorWorld, wasCopying = false): void {
-  const hasMarks = [world.a, world.b].map(({ mark }) => mark > 0);
-  const status = world.mirror.metaLeader?.running?.node.mirror.status();
-  const isCopying = status === undefined ? wasCopying : status.state === 'copying' && status.revision > 0;
-  if (isCopying && !wasCopying && hasMarks.includes(true)) world.reached.count('copies after an absence');
+  const { isCopying = wasCopying, mark } = world.mirror;
+  if (isCopying && !wasCopying && mark > 0) world.reached.count('copies after an absence');
   world.scheduler.schedule(LOOK_MS, () => watchMarks(world, isCopying));
 }

@@ -95,6 +95,12 @@ export class Site {
     return node;
   }
 
+  /** Undefined while the meta group has no leader. The status says `offline` until the first page has come. */
+  get isCopying(): boolean | undefined {
+    const state = this.metaLeader?.running?.node.mirror.role.state;
+    return state && state.copy !== null;
+  }
+
   status(): MirrorStatusJson {
     return this.node.mirror.status();
   }
