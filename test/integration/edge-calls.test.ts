@@ -3,8 +3,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { CairnClient, MirrorError } from '../../src/client/index.js';
-import { encodeRequestFrame, type RequestFields } from '../../src/codec/client-protocol.js';
+import { encodeRequestFrame, type RequestFields, type Response } from '../../src/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../src/codec/frame.js';
+import type { MirrorFields } from '../../src/mirror/link.js';
 import { bytes, RawClient } from '../api/binary/harness.js';
 import { runCli } from '../cli/run-cli.js';
 import { afterwards, temporaryDirectory, until } from './data-directory.js';
@@ -245,6 +246,28 @@ test('writes through an edge of a source with users', async (t) => {
     assert.equal(await codeOf({ user: 'root', put: { ...valid, key: bytes('a/closed') } }), 'forbidden');
     assert.equal((await source.api('GET', 'kv/a/open/raw')).status, 404);
     assert.equal(await codeOf({ user: 'ann', put: valid }), 'ok');
+  });
+
+  await t.test('are not drowned by beats: the audit log has only those that fail or fetch the users', async (own) => {
+    const mirror = await RawClient.open(own, source.server.clientPort, ann);
+    mirror.send({ id: 100, mirror: { prefixes: ['a/'], beat: {} } });
+    assert.equal((await mirror.next())!.error?.code, 'forbidden');
+    const allowed = await RawClient.open(own, source.server.clientPort, readFileSync(tokenFile, 'utf8'));
+    const call = async (id: number, fields: MirrorFields): Promise<Response> => {
+      allowed.send({ id, mirror: { prefixes: ['a/'], ...fields } });
+      return (await allowed.next())!;
+    };
+    const { settingsTag, historyId } = (await call(101, { beat: { withSettings: true } })).mirror!.pulse!;
+    assert.ok((await call(102, { beat: { withSettings: true, settingsTag: settingsTag! } })).mirror?.pulse);
+    assert.ok((await call(103, { beat: { isFresh: true } })).mirror?.pulse);
+    await call(104, { historyId: historyId!, follow: { isCopy: true, copyFrom: Buffer.alloc(1 << 20, 'a/') } });
+    const lines = (): string[] =>
+      readFileSync(auditLog, 'utf8')
+        .split('\n')
+        .filter((line) => /#10\d".*\}$/.test(line))
+        .map((line) => ['user', 'call', 'code'].map((name) => member(line, name)).join(' '));
+    await until('the audit log has the last one', () => lines().some((line) => line.includes('copy')));
+    assert.deepEqual(lines(), ['ann beat forbidden', 'edge beat ok', 'edge copy invalid_request']);
   });
 
   await t.test("count in the client's rate limit at the source", async () => {

@@ -398,6 +398,10 @@ export class ClientConnection implements Session {
     this.#stopStream(id);
   }
 
+  leaveUnrecorded(id: number): void {
+    this.#underWay.drop(id);
+  }
+
   #stopStream(id: number): void {
     this.#streams.get(id)?.stop();
     this.#streams.delete(id);

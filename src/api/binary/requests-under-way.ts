@@ -103,6 +103,11 @@ export class RequestsUnderWay {
     this.#series = null;
   }
 
+  /** The answer to this waiting request will not be counted. */
+  drop(id: number): void {
+    this.#waiting.take(id);
+  }
+
   /** The request that began last is a Get that memory has answered. It is counted by `written`. */
   memoryGet(): void {
     this.#memoryGets++;

@@ -57,6 +57,8 @@ export interface Session extends AnswerSink, RangeOwner, WatchOwner {
   addStream(stream: PageStream): boolean;
   continueStream(id: number, credits: number): void;
   endStream(id: number): void;
+  /** This request, which waits for its answer, is neither counted, timed nor audited. */
+  leaveUnrecorded(id: number): void;
   /** Answers with the error, and closes the connection. */
   fail(id: number, error: CairnError): void;
 }

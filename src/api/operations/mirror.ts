@@ -1,11 +1,13 @@
 // The door of a source for its mirrors: the request `Mirror` of the binary protocol.
 
-import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import type { MirrorAnswer, MirrorFields } from '../../mirror/link.js';
 import { PAGE_KINDS } from '../../mirror/page-queue.js';
 import type { PageSource } from '../../mirror/page-source.js';
 import type { MirrorCaller, Source } from '../../mirror/source.js';
+import { MAX_AUDITED_ID_LENGTH, type AuditedCall } from '../admission.js';
 import { PageStream } from '../binary/page-stream.js';
+import { checkBounds } from '../binary/requests.js';
 import { MirrorWrite } from '../forwarded/mirror-writes.js';
 import type { Session } from './binary-request.js';
 import type { Operation } from './operation.js';
@@ -19,7 +21,7 @@ export const MIRROR: Operation<'mirror'> = {
   routes: [],
   request: {
     cost: ({ follow, write }) => (write ? (validWrite(write)?.cost ?? 1) : follow ? 1 : 0),
-    audited: ({ write }) => (write ? (validWrite(write)?.audited ?? {}) : {}),
+    audited: auditedNames,
     isForwarded: false,
     handle(session, { id }, fields) {
       const { source } = session;
@@ -27,6 +29,7 @@ export const MIRROR: Operation<'mirror'> = {
       const caller = source.admit(session.identity, fields);
       if (fields.write) return forward(source, session, id, caller, MirrorWrite.of(fields.write));
       if (fields.follow) {
+        checkBounds(fields.follow.copyFrom);
         const stream = new MirrorStream(id, fields.follow.credits ?? 0, session);
         if (!session.addStream(stream)) return;
         streams.set(session, stream);
@@ -35,13 +38,30 @@ export const MIRROR: Operation<'mirror'> = {
       session.began('write', -1);
       void answerOf(source, session, caller, fields)
         .then(
-          (mirror) => session.answer({ id, mirror }),
-          (error: unknown) => session.answerError(id, errorOrThrow(error)),
+          (mirror) => {
+            // Each mirror beats once a second. Only a beat that hands out the users is worth a line.
+            if (mirror.pulse && !mirror.pulse.settings) session.leaveUnrecorded(id);
+            session.answer({ id, mirror });
+          },
+          (error: unknown) => answerFailure(session, id, error),
         )
         .finally(() => session.ended('write'));
     },
   },
 };
+
+function auditedNames({ write, follow, beat, fence, standby }: MirrorFields): AuditedCall['names'] {
+  if (write) return validWrite(write)?.audited ?? {};
+  const name = standby ? { standby: standby.slice(0, MAX_AUDITED_ID_LENGTH) } : {};
+  if (follow) return { call: follow.isCopy === true ? 'copy' : 'follow', ...name };
+  if (beat) return { call: 'beat', ...name };
+  if (!fence) return { call: 'probe', ...name };
+  return { call: fence.isCheck === true ? 'check' : 'fence', ...name, force: String(fence.isForced === true) };
+}
+
+function answerFailure(session: Session, id: number, error: unknown): void {
+  session.answerError(id, error instanceof CairnError ? error : session.unexpected(error, id));
+}
 
 function validWrite(bytes: Uint8Array): MirrorWrite | null {
   const write = MirrorWrite.of(bytes);
@@ -62,7 +82,7 @@ function forward(
     .mustHaveHistory(caller)
     .then(
       () => write.run(session, id, caller.identity),
-      (error: unknown) => session.answerError(id, errorOrThrow(error)),
+      (error: unknown) => answerFailure(session, id, error),
     )
     .finally(() => session.ended('write'));
 }
@@ -75,6 +95,8 @@ async function answerOf(
 ): Promise<MirrorAnswer> {
   if (fields.beat) {
     const answer = await source.beat(caller, fields.beat);
+    // The first user may have been made meanwhile, and the settings then have its hash.
+    if (answer.pulse!.settings) source.admit(session.identity, fields);
     streams.get(session)?.hurry(answer.pulse!.instant!);
     return answer;
   }
