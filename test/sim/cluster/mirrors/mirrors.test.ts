@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Mutation } from '../../../../src/base/mutations.js';
+import { hashKey } from '../../../../src/commands/key.js';
+import { META_GROUP } from '../../../../src/groups/group-ids.js';
+import type { RaftTransport } from '../../../../src/groups/host/raft-transport.js';
 import { staged, type MirrorWorld, type Story, type WorldShape } from './mirror-world.js';
 import { runMirrors } from './run-mirrors.js';
 import { Watcher } from './watcher.js';
@@ -91,15 +94,30 @@ test('Rule mirrors-show-the-source: an edge that restarts offline admits the age
 });
 
 test('Rule mirrors-show-the-source: a replica answers at a mark only when it has applied its rows', async () => {
+  /** This node gets the marks, but no entries of partitions. */
+  let behind = '';
+  const carry = (transport: RaftTransport): RaftTransport => ({
+    send(to, message) {
+      if (to.nodeId !== behind || message.type !== 'append' || message.group === META_GROUP)
+        transport.send(to, message);
+    },
+    flush: () => transport.flush(),
+    openBulk: (to, header) => transport.openBulk(to, header),
+  });
   const story: Story = async (world) => {
-    const { nodes } = world.b;
-    for (let i = 0; i < 6; i++) {
-      const minRevision = await world.put(`a/${i}`, i);
-      const reads = nodes.flatMap(() => [1, 2].map(() => world.clients.read(world.b, { ...STALE, minRevision }, 'a/')));
-      await world.run(Promise.all(reads));
-    }
+    const leader = world.b.cluster.leaderOf(hashKey(Buffer.from('a/1'), 2).partition);
+    behind = world.b.cluster.hosts.find((host) => host !== leader)!.name;
+    const minRevision = await world.put('a/1', 1);
+    await world.until('all nodes have the mark', () =>
+      world.b.nodes.every(({ mirror }) => mirror.status().revision >= minRevision),
+    );
+    // Each read goes to any node.
+    const reads = Array.from({ length: 20 }, () => world.clients.multiGet(world.b, ['a/1'], STALE));
+    await world.run(Promise.all(reads));
+    behind = '';
   };
-  await prove({ kind: 'standby', mirrorNodes: 3 }, story, { 'mirror-mark-without-indexes': /differs from the source/ });
+  const shape = { kind: 'standby', mirrorNodes: 3, tuning: { carry } } as const;
+  await prove(shape, story, { 'mirror-mark-without-indexes': /differs from the source/ });
 });
 
 test('Rule mirrors-show-the-source: a copy after a long absence deletes what is gone, and ends older watches', async () => {
