@@ -145,6 +145,7 @@ function example({ type, properties, enum: values, examples }: JsonSchema): unkn
     return Object.fromEntries(Object.entries(properties).map(([name, schema]) => [name, example(schema)]));
   }
   if (values !== undefined) return values[0];
+  if (type === 'boolean') return false;
   return type === 'array' ? ['a'] : type === 'string' ? 'a' : 1;
 }
 

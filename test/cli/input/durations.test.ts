@@ -36,8 +36,9 @@ test('every duration of a node takes 90, 10m and 30d, as a flag and as a variabl
   assert.ok(options.length >= 7);
   for (const [name, { flag }] of options) {
     const expected = [flag.endsWith('-ms') ? 90 : 90_000, 600_000, 2_592_000_000];
-    const ofFlag = TEXTS.map((text) => loadConfig({ flags: { [flag]: text }, environment: {} }));
-    const ofVariable = TEXTS.map((text) => loadConfig({ flags: {}, environment: { [environmentName(flag)]: text } }));
+    const flags = flag.startsWith('mirror-') ? { 'mirror-from': 'localhost:9190' } : {};
+    const ofFlag = TEXTS.map((text) => loadConfig({ flags: { ...flags, [flag]: text }, environment: {} }));
+    const ofVariable = TEXTS.map((text) => loadConfig({ flags, environment: { [environmentName(flag)]: text } }));
     assert.deepEqual(
       ofFlag.map((config) => config[name as keyof typeof OPTIONS]),
       expected,
