@@ -13,5 +13,7 @@ export function whyDiverged(own: History, found: History, mark: Revision, highes
   }
   if (highest <= ancestor.lastRevision && mark < ancestor.nextRevision) return null;
   const position = Math.max(highest, mark);
-  return `the source was promoted at revision ${ancestor.lastRevision}, and this mirror is at ${position}. ${remedy}`;
+  const { lastRevision } = ancestor;
+  const rescue = `Save the writes that the source lacks first: \`cairn watch --since ${lastRevision}\` lists them here`;
+  return `the source was promoted at revision ${lastRevision}, and this mirror is at ${position}. ${remedy}. ${rescue}`;
 }
