@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { lstatSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { lstatSync, mkdtempSync, readdirSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import type { Agent } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -39,7 +40,8 @@ export function afterwards(t: TestContext, cleanUp: () => unknown): void {
 /** Removed when the test ends. */
 export function temporaryDirectory(t: TestContext): string {
   const directory = mkdtempSync(join(tmpdir(), 'cairn-integration-'));
-  afterwards(t, () => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
+  // A large tree takes many seconds. If that blocked, nodes would close the idle connections of other tests.
+  afterwards(t, () => rm(directory, { recursive: true, force: true, maxRetries: 3 }));
   return directory;
 }
 
