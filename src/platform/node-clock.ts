@@ -4,6 +4,9 @@ import type { Clock, Timer } from '../ports/clock.js';
 /** The longest delay that `setTimeout` accepts. With a longer one Node fires after 1 ms. */
 const LONGEST_DELAY_MS = 2 ** 31 - 1;
 
+/** From this delay on, a timer takes a millisecond more. It would otherwise often wake the process twice. */
+const PADDED_DELAY_MS = 50;
+
 export class NodeClock implements Clock {
   readonly #keepsAlive: boolean;
 
@@ -39,7 +42,7 @@ class NodeTimer implements Timer {
     this.#keepsAlive = keepsAlive;
     this.#dueMs = performance.now() + delayMs;
     this.#callback = callback;
-    this.#handle = this.#start(delayMs);
+    this.#handle = this.#start(delayMs >= PADDED_DELAY_MS ? delayMs + 1 : delayMs);
   }
 
   cancel(): void {
