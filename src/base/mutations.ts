@@ -269,6 +269,7 @@ export const MUTATIONS = {
   'mirror-copy-keeps-deleted': 'a copy after a long absence keeps the keys that the source has deleted',
   'mirror-copy-hides-gap': 'a mirror serves watches across a copy, although it lacks those changes',
   'mirror-copy-resumed-later': 'an interrupted copy goes on behind its last key at a later revision',
+  'mirror-packed-page-whole': 'the first pages of a batch, which have only some partitions, name its last revision',
   'watch-skipped-change-unnoticed': 'a watch reads from memory where changes of its keys were not copied',
   'standby-history-not-held': 'a source holds no history for its standbys',
   'fence-skips-silent-nodes': 'a planned fence does not wait until all nodes of the source know it',

@@ -5,7 +5,7 @@ import type { ItemView } from './versions.js';
 
 /**
  * Hand-written encoders and decoders for the most frequent messages of proto/client.proto: plain
- * Gets and Puts, their answers, batches of Puts, pages of ranges, and the progress of watches. They
+ * Gets and Puts, their answers, batches of Puts, pages of ranges and mirrors, and the progress of watches. They
  * make no objects for fields, and write the same bytes as the generated code
  * (test/codec/client-hot-codec.test.ts compares them). The readers accept only the usual order of
  * fields; the generated code has to decode anything else.
@@ -18,7 +18,8 @@ const TAG_RESPONSE_GET = 0x22;
 const TAG_RESPONSE_PUT = 0x2a;
 const TAG_RESPONSE_RANGE_PAGE = 0x4a;
 const TAG_RESPONSE_WATCH = 0x6a;
-/** The tag of a session has two bytes. */
+/** These tags have two bytes. */
+const TAG_RESPONSE_MIRROR = [0xe2, 0x01] as const;
 const TAG_REQUEST_SESSION = [0xaa, 0x01] as const;
 const TAG_SESSION_CLIENT = 0x0a;
 const TAG_SESSION_SLOT = 0x10;
@@ -50,6 +51,10 @@ const TAG_ITEM_REVISION = 0x19;
 const TAG_ITEM_EXPIRES_AT = 0x21;
 const TAG_ITEM_CONTENT_TYPE = 0x2a;
 const TAG_ITEM_COUNT = 0x30;
+const TAG_MIRROR_PAGE = 0x12;
+const TAG_MIRROR_KIND = 0x08;
+const TAG_MIRROR_ROWS = 0x12;
+const TAG_MIRROR_REVISION = 0x19;
 const UINT64_FIELD_BYTES = 9;
 /** Length prefix, id, and the tag and length of the body. */
 const MAX_ENVELOPE_BYTES = FRAME_HEADER_BYTES + 6 + 6;
@@ -218,6 +223,42 @@ export function writePageItem(writer: ByteWriter, item: ItemView): void {
     at = writeVarint(target, at + 1, count);
   }
   writer.length = at;
+}
+
+/** The most bytes that `writeMirrorPageFrame` writes. */
+export function maxMirrorPageFrameBytes(rowsBytes: number): number {
+  return MAX_ENVELOPE_BYTES + 1 + 6 + 2 + 6 + rowsBytes + UINT64_FIELD_BYTES;
+}
+
+/** Returns the offset after the frame. `kind` is a MirrorPageKind. */
+export function writeMirrorPageFrame(
+  target: Uint8Array,
+  offset: number,
+  id: number,
+  kind: number,
+  rows: Uint8Array,
+  revision: number,
+): number {
+  const rowsBytes = rows.length === 0 ? 0 : 1 + varintBytes(rows.length) + rows.length;
+  const pageBytes = (kind === 0 ? 0 : 2) + rowsBytes + (revision === 0 ? 0 : UINT64_FIELD_BYTES);
+  target[offset + FRAME_HEADER_BYTES] = TAG_ID;
+  let at = writeVarint(target, offset + FRAME_HEADER_BYTES + 1, id);
+  target.set(TAG_RESPONSE_MIRROR, at);
+  at = writeVarint(target, at + TAG_RESPONSE_MIRROR.length, 1 + varintBytes(pageBytes) + pageBytes);
+  target[at] = TAG_MIRROR_PAGE;
+  at = writeVarint(target, at + 1, pageBytes);
+  if (kind !== 0) {
+    target[at++] = TAG_MIRROR_KIND;
+    target[at++] = kind;
+  }
+  if (rows.length > 0) {
+    target[at] = TAG_MIRROR_ROWS;
+    at = writeVarint(target, at + 1, rows.length);
+    target.set(rows, at);
+  }
+  const end = writeUint53Field(target, at + rows.length, TAG_MIRROR_REVISION, revision);
+  writeUint32(target, offset, end - offset - FRAME_HEADER_BYTES);
+  return end;
 }
 
 /** The most bytes that `writePageFrame` writes. */

@@ -116,8 +116,7 @@ export function decodeTxnFields(bytes: Uint8Array): cairn.client.v1.Txn {
 export function frame(writer: protobuf.Writer): Uint8Array {
   const frameBytes = new Uint8Array(FRAME_HEADER_BYTES + writer.len);
   writeFrameHeader(frameBytes, 0, writer.len);
-  frameBytes.set(writer.finish(), FRAME_HEADER_BYTES);
-  return frameBytes;
+  return writer.finishInto(frameBytes, FRAME_HEADER_BYTES);
 }
 
 /** A whole frame with its length in front. */

@@ -2,7 +2,7 @@ import { copyInto, readUint32, readUint53, writeUint32, writeUint53 } from '../b
 import { CorruptionError } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
 import { recordHeaderBytes, TOMBSTONE_RECORD, writeRecordHeader } from '../lsm/record.js';
-import { MAX_USER_KEY_BYTES } from '../lsm/row-key.js';
+import { MAX_USER_KEY_BYTES, USER_DATA } from '../lsm/row-key.js';
 import { PayloadSlabs } from '../base/payload-slabs.js';
 
 /**
@@ -21,8 +21,8 @@ import { PayloadSlabs } from '../base/payload-slabs.js';
  * may an entry have several versions of a key, the newest one last.
  */
 export const ROW_HEADER_BYTES = 7;
-export const REVISION_BYTES = 8;
-export const OWN_REVISION = 0x8000;
+const REVISION_BYTES = 8;
+const OWN_REVISION = 0x8000;
 /** When room runs out, at most so much more than needed is reserved. */
 const MAX_SPARE_BYTES = 64 << 10;
 /** In `RowWriter.keyHash`: the entry has several rows. */
@@ -37,6 +37,32 @@ export interface RowKey {
 
 /** The most bytes that a row has beside its key, value and content type. */
 export const ROW_OVERHEAD_BYTES = ROW_HEADER_BYTES + REVISION_BYTES + recordHeaderBytes(true, 1);
+
+/** The bytes before the key of a row that has a revision of its own. */
+export const OWN_HEAD_BYTES = ROW_HEADER_BYTES + REVISION_BYTES;
+
+/** Writes the head of a user's row that has a revision of its own. */
+export function writeOwnHead(
+  target: Uint8Array,
+  at: number,
+  keyLength: number,
+  recordLength: number,
+  revision: Revision,
+): void {
+  target[at] = USER_DATA;
+  target[at + 1] = keyLength;
+  target[at + 2] = (keyLength | OWN_REVISION) >>> 8;
+  writeUint32(target, at + 3, recordLength);
+  writeUint53(target, at + ROW_HEADER_BYTES, revision);
+}
+
+export function keyLengthOfRow(bytes: Uint8Array, at: number): number {
+  return (bytes[at + 1]! | (bytes[at + 2]! << 8)) & ~OWN_REVISION;
+}
+
+export function recordLengthOfRow(bytes: Uint8Array, at: number): number {
+  return readUint32(bytes, at + 3);
+}
 
 /**
  * Writes the rows of an entry straight into the memory that the entry will keep. One object serves
@@ -147,6 +173,19 @@ export class RowWriter {
     copyInto(this.#bytes, this.#copyKey(keyStart, keys, start, end), TOMBSTONE_RECORD);
   }
 
+  /** Adds `count` rows that are encoded already. They are never the only ones of their entry. */
+  putEncoded(rows: Uint8Array, count: number): void {
+    this.#makeRoom(rows.length);
+    this.#bytes.set(rows, this.#at);
+    this.#at += rows.length;
+    this.count += count;
+    this.keyHash = MANY_KEYS;
+  }
+
+  #makeRoom(length: number): void {
+    if (this.#at + length > this.#end) this.reserve(Math.max(length, Math.min(this.length, MAX_SPARE_BYTES)));
+  }
+
   /** Returns where the record goes. */
   #copyKey(keyStart: number, keys: Uint8Array, start: number, end: number): number {
     const target = this.#bytes;
@@ -166,7 +205,7 @@ export class RowWriter {
   #head(namespace: number, length: number, hash: number, recordLength: number, revision: Revision): number {
     const revisionBytes = revision === 0 ? 0 : REVISION_BYTES;
     const rowBytes = ROW_HEADER_BYTES + revisionBytes + length + recordLength;
-    if (this.#at + rowBytes > this.#end) this.reserve(Math.max(rowBytes, Math.min(this.length, MAX_SPARE_BYTES)));
+    this.#makeRoom(rowBytes);
     const target = this.#bytes;
     let at = this.#at;
     const keyLength = revision === 0 ? length : length | OWN_REVISION;

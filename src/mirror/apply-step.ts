@@ -14,16 +14,18 @@ import { CairnError } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
 import { applyChange, maxChangeBytes, staleRowsOf } from '../commands/apply-change.js';
 import type { Outcome } from '../commands/command.js';
+import type { IndexSet } from '../commands/index-set.js';
 import { hashKey, keyName, systemKey, type Key } from '../commands/key.js';
 import { NOT_HERE, payloadOf, type NeedsFetch, type State, type ValueToStore } from '../commands/state.js';
 import type { Engine } from '../engine/engine.js';
 import type { Group } from '../groups/group.js';
+import { RowReader, type RowWriter } from '../groups/rows.js';
 import { isTombstone, recordContentType, recordExpiresAt, recordPayloadStart } from '../lsm/record.js';
-import { CLUSTER_DATA, LATEST, spaceOf } from '../lsm/row-key.js';
+import { CLUSTER_DATA, LATEST, spaceOf, USER_DATA } from '../lsm/row-key.js';
 import { Step, type Evaluation } from '../writes/step.js';
 import { readRows } from './row-list.js';
 
-export interface SourceChange {
+interface SourceChange {
   readonly key: Key;
   readonly revision: Revision;
   /** Null deletes the key. */
@@ -33,8 +35,9 @@ export interface SourceChange {
 
 /** What the steps of one request have in common. */
 export interface Application {
-  /** The changes of one key are in the order of their revisions. */
-  readonly changes: readonly SourceChange[];
+  /** A list of rows (row-list.ts). The changes of one key are in the order of their revisions. */
+  readonly changes: Uint8Array;
+  readonly partitionCount: number;
   readonly generation: number;
   /** The entries get revisions above this one. */
   readonly above: Revision;
@@ -44,7 +47,7 @@ export interface Application {
   readonly term: number;
   /** The mirror has everything up to this revision, and compactions may have dropped tombstones there. */
   readonly doneUpTo: () => Revision;
-  readonly isIndexed: (key: Uint8Array) => boolean;
+  readonly indexSet: () => IndexSet;
 }
 
 /** The engine reserves the worst case for each row of an entry, so entries stay small. */
@@ -53,6 +56,8 @@ const MAX_STEP_BYTES = 256 << 10;
 const MAX_STEP_INDEX_ROWS = 2000;
 /** An entry keeps this much room for the partition's row, and for what the writer adds. */
 const SPARE_BYTES = 128;
+
+const reader = new RowReader();
 
 /** Its payload is the generation and the highest source revision, each u64 little endian. */
 const PARTITION_ROW = systemKey(Buffer.from('mirror'));
@@ -72,27 +77,39 @@ export async function highestRevisionIn(engine: Pick<Engine, 'read'>, { replicaI
   return found === null ? 0 : readUint53(found.record, recordPayloadStart(found.record, 0, found.record.length) + 8);
 }
 
-/** Decodes the rows that have a record. Throws a CorruptionError. */
-export function changesIn(bytes: Uint8Array, partitionCount: number): SourceChange[] {
-  const changes: SourceChange[] = [];
+/** Returns the highest revision of the rows that have a record. Throws a CorruptionError. */
+export function checkRows(bytes: Uint8Array): Revision {
+  let highest = 0;
   for (const rows = readRows(bytes); rows.next();) {
-    const { keyStart, keyLength, recordStart, recordLength, revision } = rows;
-    if (recordLength === 0) continue;
-    const payload = bytes.subarray(recordPayloadStart(bytes, recordStart, recordLength), recordStart + recordLength);
-    const contentType = recordContentType(bytes, recordStart);
-    changes.push({
-      key: hashKey(bytes.subarray(keyStart, keyStart + keyLength), partitionCount),
-      revision,
-      value: isTombstone(bytes, recordStart) ? null : { value: payload, contentType },
-      expiresAt: recordExpiresAt(bytes, recordStart),
-    });
+    if (rows.recordLength === 0) continue;
+    recordPayloadStart(bytes, rows.recordStart, rows.recordLength);
+    highest = Math.max(highest, rows.revision);
   }
-  return changes;
+  return highest;
+}
+
+function changeAt(row: RowReader, partitionCount: number): SourceChange {
+  const { bytes, keyStart, recordStart, recordLength, revision } = row;
+  const payload = bytes.subarray(recordPayloadStart(bytes, recordStart, recordLength), recordStart + recordLength);
+  const contentType = recordContentType(bytes, recordStart);
+  return {
+    key: hashKey(bytes.subarray(keyStart, recordStart), partitionCount),
+    revision,
+    value: isTombstone(bytes, recordStart) ? null : { value: payload, contentType },
+    expiresAt: recordExpiresAt(bytes, recordStart),
+  };
+}
+
+/** No other row follows from such a put, so it goes into the entry as it came. */
+function isPlainPut({ bytes, namespace, keyStart, recordStart, recordLength }: RowReader, indexes: IndexSet): boolean {
+  if (namespace !== USER_DATA || recordLength === 0) return false;
+  if (isTombstone(bytes, recordStart) || recordExpiresAt(bytes, recordStart) > 0) return false;
+  return indexes.all.length === 0 || indexes.covering(bytes.subarray(keyStart, recordStart)).length === 0;
 }
 
 /** Takes as many changes as fit one entry. Without changes it only begins the generation. */
 export class ApplyStep extends Step {
-  /** After the evaluation: the first change that it has left for the next step. */
+  /** After the evaluation: where the changes begin that it has left for the next step. */
   next: number;
   /** After the evaluation: the highest source revision in the partition. */
   highest: Revision = 0;
@@ -117,16 +134,18 @@ export class ApplyStep extends Step {
 
   evaluate(evaluation: Evaluation): Outcome | NeedsFetch {
     const { state, rows, limits, revision } = evaluation;
-    const { changes, generation } = this.#application;
+    const { generation } = this.#application;
     const stored = readPartitionRow(state);
     if (stored === 'needs-fetch') return stored;
     if (stored.generation > generation) {
       return new CairnError('mirror_refused', `expected generation ${stored.generation} or later, found ${generation}`);
     }
     // The size of index rows is known only when they are written.
-    for (let end = Math.min(changes.length, this.#first + MAX_STEP_CHANGES); ; end = this.next - 1) {
-      if (!this.#take(evaluation, end, stored.highest)) return 'needs-fetch';
-      if (rows.length + SPARE_BYTES <= limits.maxEntryBytes || this.next <= this.#first + 1) break;
+    for (let most = MAX_STEP_CHANGES; ;) {
+      const taken = this.#take(evaluation, most, stored.highest);
+      if (taken === 'needs-fetch') return taken;
+      if (rows.length + SPARE_BYTES <= limits.maxEntryBytes || taken <= 1) break;
+      most = taken - 1;
       rows.clear();
       state.indexes.dropped();
     }
@@ -137,31 +156,61 @@ export class ApplyStep extends Step {
     return { revision };
   }
 
-  /** Writes changes before `end`. Returns false if keys must be read from disk first. */
-  #take({ state, rows, limits }: Evaluation, end: number, storedHighest: Revision): boolean {
-    const { changes, isIndexed } = this.#application;
+  /** Writes at most so many changes, and returns how many it has passed. */
+  #take({ state, rows, limits }: Evaluation, most: number, storedHighest: Revision): number | NeedsFetch {
+    const { partitionCount } = this.#application;
+    const indexes = this.#application.indexSet();
     const doneUpTo = this.#application.doneUpTo();
     const maxBytes = Math.min(MAX_STEP_BYTES, limits.maxEntryBytes - SPARE_BYTES);
     // Index rows follow from the value before the entry, so an indexed key changes once in each.
     const indexed = new Set<string>();
     let isWhole = true;
+    let taken = 0;
     this.highest = Math.max(storedHighest, this.#application.highest);
-    for (this.next = this.#first; this.next < end; this.next++) {
-      const { key, revision, value, expiresAt } = changes[this.next]!;
-      if (revision <= doneUpTo) continue;
-      const isFull = rows.length + maxChangeBytes(key, value, expiresAt > 0) > maxBytes;
-      if (rows.count > 0 && (isFull || state.indexes.rowCount > MAX_STEP_INDEX_ROWS)) break;
-      if (isIndexed(key.bytes) && indexed.size === indexed.add(keyName(key.bytes)).size) break;
-      const mayBeOld = revision <= storedHighest;
-      // As on the source, a value that may replace one with an expiry looks for that in memory.
-      const version = mayBeOld || expiresAt > 0 || value === null ? state.read(key) : null;
-      if (mayBeOld && version === NOT_HERE) isWhole = false;
-      else if (!mayBeOld || state.lastChange < revision) {
-        applyChange(rows, state.indexes, key, value, expiresAt, staleRowsOf(key, version), revision, revision);
-        this.highest = Math.max(this.highest, revision);
+    for (this.next = this.#first; taken < most; taken++) {
+      taken += this.#copyPlainPuts(rows, most - taken, Math.max(doneUpTo, storedHighest), maxBytes);
+      const row = this.#rowsLeft();
+      if (taken === most || !row.next()) break;
+      if (row.recordLength > 0 && row.revision > doneUpTo) {
+        const { key, revision, value, expiresAt } = changeAt(row, partitionCount);
+        const isFull = rows.length + maxChangeBytes(key, value, expiresAt > 0) > maxBytes;
+        if (rows.count > 0 && (isFull || state.indexes.rowCount > MAX_STEP_INDEX_ROWS)) break;
+        const isIndexed = indexes.covering(key.bytes).length > 0;
+        if (isIndexed && indexed.size === indexed.add(keyName(key.bytes)).size) break;
+        const mayBeOld = revision <= storedHighest;
+        // As on the source, a value that may replace one with an expiry looks for that in memory.
+        const version = mayBeOld || expiresAt > 0 || value === null ? state.read(key) : null;
+        if (mayBeOld && version === NOT_HERE) isWhole = false;
+        else if (!mayBeOld || state.lastChange < revision) {
+          applyChange(rows, state.indexes, key, value, expiresAt, staleRowsOf(key, version), revision, revision);
+          this.highest = Math.max(this.highest, revision);
+        }
       }
+      this.next = row.recordStart + row.recordLength;
     }
-    return isWhole;
+    return isWhole ? taken : 'needs-fetch';
+  }
+
+  /** Copies the next changes in one piece, as long as they are plain puts above `newAbove`. Returns their number. */
+  #copyPlainPuts(rows: RowWriter, most: number, newAbove: Revision, maxBytes: number): number {
+    const indexes = this.#application.indexSet();
+    const start = this.next;
+    let count = 0;
+    for (const row = this.#rowsLeft(); count < most && row.next(); count++) {
+      const end = row.recordStart + row.recordLength;
+      if (row.revision <= newAbove || rows.length + end - start > maxBytes || !isPlainPut(row, indexes)) break;
+      this.highest = Math.max(this.highest, row.revision);
+      this.next = end;
+    }
+    if (count === 0) return 0;
+    rows.reserve(this.next - start + SPARE_BYTES);
+    rows.putEncoded(this.#application.changes.subarray(start, this.next), count);
+    return count;
+  }
+
+  #rowsLeft(): RowReader {
+    const { changes } = this.#application;
+    return reader.open(changes, this.next, changes.length - this.next, 0);
   }
 
   override appended(): void {

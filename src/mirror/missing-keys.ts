@@ -5,42 +5,40 @@ import { copyBytes } from '../base/bytes.js';
 import type { KeyRange } from '../base/key-ranges.js';
 import type { Revision } from '../base/times.js';
 import type { ClusterContext } from '../cluster/context.js';
-import { hashKey, keyName } from '../commands/key.js';
+import { keyName } from '../commands/key.js';
 import type { Group } from '../groups/group.js';
+import { TOMBSTONE_RECORD } from '../lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../lsm/row-key.js';
 import { Slice } from '../ports/slice.js';
-import type { SourceChange } from './apply-step.js';
-import { readRows } from './row-list.js';
+import { readRows, RowList } from './row-list.js';
 
-const MAX_AT_ONCE = 4096;
+const MAX_BYTES_AT_ONCE = 256 << 10;
 
 /**
  * Yields deletions at `revision` for the keys of the range that `rows` do not name. It looks at the
  * newest versions, as those above the mark will be visible after the copy. This node leads the group.
  */
 export async function* missingKeys(
-  { host, engine, clock }: Pick<ClusterContext, 'host' | 'engine' | 'clock'>,
+  { engine, clock }: Pick<ClusterContext, 'engine' | 'clock'>,
   group: Group,
   range: KeyRange,
   revision: Revision,
   rows: Uint8Array,
-): AsyncGenerator<readonly SourceChange[]> {
+): AsyncGenerator<Uint8Array> {
   const named = new Set<string>();
   for (const row = readRows(rows); row.next();) named.add(keyName(rows.subarray(row.keyStart, row.recordStart)));
   const spaces = [spaceOf(group.replicaId, USER_DATA)];
   const cursor = engine.scan({ spaces, ...range, at: LATEST, expiryAt: revision });
   const slice = new Slice(clock);
-  let deletions: SourceChange[] = [];
+  let deletions = new RowList();
   try {
     while (!cursor.seekToFirst()) await cursor.load();
     while (cursor.valid) {
       const key = copyBytes(cursor.key, cursor.keyStart, cursor.keyLength);
-      if (!named.has(keyName(key))) {
-        deletions.push({ key: hashKey(key, host.groups.length), revision, value: null, expiresAt: 0 });
-      }
-      if (deletions.length === MAX_AT_ONCE) {
-        yield deletions;
-        deletions = [];
+      if (!named.has(keyName(key))) deletions.add(key, revision, TOMBSTONE_RECORD);
+      if (deletions.length >= MAX_BYTES_AT_ONCE) {
+        yield deletions.bytes;
+        deletions = new RowList();
       }
       while (!cursor.next()) {
         await cursor.load();
@@ -51,5 +49,5 @@ export async function* missingKeys(
   } finally {
     cursor.close();
   }
-  if (deletions.length > 0) yield deletions;
+  if (deletions.length > 0) yield deletions.bytes;
 }

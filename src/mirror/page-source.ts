@@ -3,11 +3,12 @@
 // mirror finds them by its own expiry rows.
 
 import { CairnError } from '../base/errors.js';
+import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
 import { keyOf, type Change } from '../watch/change.js';
 import type { Watch } from '../watch/watch.js';
 import type { Page } from './page-queue.js';
-import { NO_ROWS, RowList } from './row-list.js';
+import { NO_ROWS, readRows, RowList } from './row-list.js';
 
 const PAGE_BYTES = 256 << 10;
 const PAGE_KEYS = 4000;
@@ -21,6 +22,8 @@ export class PageSource {
   /** The changes of the last event that no page has taken yet. */
   #changes: readonly Change[] = [];
   #next = 0;
+  /** The pages of the last packed changes that were not taken yet. */
+  #packed: Page[] = [];
 
   /** `valuesAbove` is null without a copy. Otherwise the mirror has the values up to that revision. */
   constructor(watch: Watch, valuesAbove: Revision | null, isOfHistory: () => boolean, pageBytes: number = PAGE_BYTES) {
@@ -31,7 +34,7 @@ export class PageSource {
     this.#valuesAbove = valuesAbove ?? 0;
   }
 
-  /** Waits for the next page. Null after `close`. Rejects as `Watch.next` does. */
+  /** Waits for the next page, whose rows last until the next call. Null after `close`. Rejects as `Watch.next` does. */
   async next(): Promise<Page | null> {
     const page = await this.#nextPage();
     // A watch goes on across a promotion. A mirror that took those changes for the old history's would diverge.
@@ -41,13 +44,29 @@ export class PageSource {
 
   async #nextPage(): Promise<Page | null> {
     if (this.#isCopying) return this.#copyPage();
-    while (this.#next === this.#changes.length) {
+    while (this.#next === this.#changes.length && this.#packed.length === 0) {
+      const before = this.#watch.deliveredRevision;
       const event = await this.#watch.next();
       if (event === null) return null;
-      if (event.kind === 'progress') return { kind: 'changes', rows: NO_ROWS, revision: event.revision };
+      if (event.kind === 'progress')
+        this.#packed = this.#pagesOf(event.packed?.rows ?? NO_ROWS, before, event.revision);
       if (event.kind === 'changes') [this.#changes, this.#next] = [event.changes, 0];
     }
-    return this.#changesPage();
+    return this.#packed.shift() ?? this.#changesPage();
+  }
+
+  /** The rows are in the order of their partitions, so no revision is whole before the last page. */
+  #pagesOf(bytes: Uint8Array, before: Revision, upTo: Revision): Page[] {
+    const pages: Page[] = [];
+    const revision = bugPlanted('mirror-packed-page-whole') ? upTo : before;
+    let start = 0;
+    for (const row = readRows(bytes); bytes.length - start > this.#pageBytes && row.next();) {
+      const end = row.recordStart + row.recordLength;
+      if (end - start < this.#pageBytes || end === bytes.length) continue;
+      pages.push({ kind: 'changes', rows: bytes.subarray(start, end), revision });
+      start = end;
+    }
+    return [...pages, { kind: 'changes', rows: bytes.subarray(start), revision: upTo }];
   }
 
   /** The mirror waits for this revision, so it hears at once when everything up to there was sent. */

@@ -23,7 +23,7 @@ import { readRows } from './row-list.js';
 import type { Staleness } from './staleness.js';
 import type { MirrorState, StoredMark } from './state.js';
 
-export interface PageStoreOptions extends Pick<ClusterContext, 'clock' | 'logger'> {
+export interface PageStoreOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger'> {
   readonly role: Role;
   readonly partitions: Partitions;
   readonly staleness: Staleness;
@@ -54,12 +54,12 @@ export class PageStore {
 
   /** Runs until the session ends, and rejects with the reason. */
   async run(): Promise<void> {
-    const { role, open, logger } = this.#options;
+    const { role, logger } = this.#options;
     for (let isHistoryGone = false; ; isHistoryGone = true) {
       try {
         const { mark, copy } = role.state;
         if (isHistoryGone || (copy === null ? mark === null : copy.revision === 0)) await this.#beginCopy();
-        const queue = role.state.copy === null ? open({ since: mark!.revision }) : await this.#copy();
+        const queue = role.state.copy === null ? this.#open({ since: mark!.revision }) : await this.#copy();
         await this.#follow(queue);
       } catch (error) {
         if (errorOrThrow(error).code !== 'history_gone') throw error;
@@ -72,6 +72,10 @@ export class PageStore {
     }
   }
 
+  #open(follow: NonNullable<MirrorFields['follow']>): PageQueue {
+    return this.#options.open({ ...follow, partitions: this.#options.host.groups.length });
+  }
+
   async #beginCopy(): Promise<void> {
     const { change, partitions, generation } = this.#options;
     await change((state) => ({ generation: state.generation + 1, copy: { revision: 0, from: '', isComparing: true } }));
@@ -82,12 +86,12 @@ export class PageStore {
 
   /** Resolves with the stream when the copy has ended. The changes behind it follow there. */
   async #copy(): Promise<PageQueue> {
-    const { role, open, change, partitions, generation, clock } = this.#options;
+    const { role, change, partitions, generation, clock } = this.#options;
     const { mark, copy } = role.state;
     let from: Uint8Array = Buffer.from(copy!.from, 'base64');
     const currentAtMs = clock.wallMs();
     const since = bugPlanted('mirror-copy-resumed-later') ? 0 : copy!.revision;
-    const queue = open({ since, isCopy: true, copyFrom: from, valuesAbove: mark?.revision ?? 0 });
+    const queue = this.#open({ since, isCopy: true, copyFrom: from, valuesAbove: mark?.revision ?? 0 });
     for (;;) {
       const pages = await queue.take();
       const { kind, revision } = pages.at(-1)!;

@@ -16,7 +16,7 @@ import { Backoff } from '../ports/backoff.js';
 import type { MirrorView } from '../reads/mirror-view.js';
 import type { OpenRecords } from '../transactions/open-records.js';
 import type { Writer } from '../writes/writer.js';
-import { ApplyStep, changesIn, type Application, type SourceChange } from './apply-step.js';
+import { ApplyStep, checkRows, type Application } from './apply-step.js';
 import { missingKeys } from './missing-keys.js';
 import { byPartition, NO_ROWS } from './row-list.js';
 
@@ -84,7 +84,7 @@ export class Partitions {
   /** Stores lists of rows. Resolves with the partitions that have got some. */
   apply(generation: number, lists: readonly Uint8Array[]): Promise<Applied[]> {
     const parts = byPartition(lists, this.#options.host.groups.length);
-    return this.#send(Array.from(parts, ([partition, { bytes }]) => ({ partition, generation, rows: bytes })));
+    return this.#send(Array.from(parts, ([partition, rows]) => ({ partition, generation, rows })));
   }
 
   /** Stores rows that name all keys of a range at `revision`, and deletes the range's other keys there. */
@@ -93,7 +93,7 @@ export class Partitions {
     const parts = byPartition(lists, groups.length);
     const whole = { revision, from: base64(range.startKey), to: range.endKey && base64(range.endKey) };
     return this.#send(
-      groups.map(({ partition }) => ({ partition, generation, whole, rows: parts.get(partition)?.bytes ?? NO_ROWS })),
+      groups.map(({ partition }) => ({ partition, generation, whole, rows: parts.get(partition) ?? NO_ROWS })),
     );
   }
 
@@ -146,22 +146,23 @@ export class Partitions {
         await this.#append(group, term, request, deletions);
       }
     }
-    return this.#append(group, term, request, changesIn(rows, host.groups.length));
+    return this.#append(group, term, request, rows);
   };
 
   /** Each step follows as soon as the one before is in the log, so all share one commit. */
-  async #append(group: Group, term: number, request: RowsRequest, changes: readonly SourceChange[]): Promise<Applied> {
-    const { writer, engine, mirrorView, indexSet } = this.#options;
+  async #append(group: Group, term: number, request: RowsRequest, changes: Uint8Array): Promise<Applied> {
+    const { host, writer, engine, mirrorView, indexSet } = this.#options;
     const { partition, generation, above = 0, highest = 0 } = request;
     const application: Application = {
       changes,
       generation,
-      above: changes.reduce((most, { revision }) => Math.max(most, revision), Math.max(above, highest)),
+      partitionCount: host.groups.length,
+      above: Math.max(checkRows(changes), above, highest),
       highest,
       term,
       // A snapshot may bring a floor above the mark that this node knows.
       doneUpTo: () => Math.max(mirrorView.revision, engine.historyFloor),
-      isIndexed: (key) => indexSet().covering(key).length > 0,
+      indexSet,
     };
     for (let next = 0; ;) {
       let appended!: () => void;

@@ -2,12 +2,10 @@
 // log entries (groups/rows.ts). Each row has its own revision, and its record as it is stored. In a
 // copy, a row without a record says that the key has a value that the mirror has already.
 
-import { writeUint32, writeUint53 } from '../base/bytes.js';
 import { xxHash32 } from '../base/hash.js';
 import { partitionOf } from '../base/placement.js';
 import type { Revision } from '../base/times.js';
-import { OWN_REVISION, REVISION_BYTES, ROW_HEADER_BYTES, RowReader } from '../groups/rows.js';
-import { USER_DATA } from '../lsm/row-key.js';
+import { OWN_HEAD_BYTES, RowReader, writeOwnHead } from '../groups/rows.js';
 
 const FIRST_BYTES = 1024;
 export const NO_ROWS: Uint8Array = new Uint8Array(0);
@@ -21,22 +19,10 @@ export class RowList {
   }
 
   add(key: Uint8Array, revision: Revision, record: Uint8Array): void {
-    const at = this.#reserve(ROW_HEADER_BYTES + REVISION_BYTES + key.length + record.length);
-    const bytes = this.#bytes;
-    const keyStart = at + ROW_HEADER_BYTES + REVISION_BYTES;
-    bytes[at] = USER_DATA;
-    bytes[at + 1] = key.length;
-    bytes[at + 2] = (key.length | OWN_REVISION) >>> 8;
-    writeUint32(bytes, at + 3, record.length);
-    writeUint53(bytes, at + ROW_HEADER_BYTES, revision);
-    bytes.set(key, keyStart);
-    bytes.set(record, keyStart + key.length);
-  }
-
-  /** Adds rows that are encoded already. */
-  addEncoded(rows: Uint8Array): void {
-    const at = this.#reserve(rows.length);
-    this.#bytes.set(rows, at);
+    const at = this.#reserve(OWN_HEAD_BYTES + key.length + record.length);
+    writeOwnHead(this.#bytes, at, key.length, record.length, revision);
+    this.#bytes.set(key, at + OWN_HEAD_BYTES);
+    this.#bytes.set(record, at + OWN_HEAD_BYTES + key.length);
   }
 
   #reserve(length: number): number {
@@ -55,18 +41,31 @@ export function readRows(bytes: Uint8Array): RowReader {
   return new RowReader().open(bytes, 0, bytes.length, 0);
 }
 
-/** Splits lists of rows by partition. The rows of each partition keep their order. */
-export function byPartition(lists: readonly Uint8Array[], partitionCount: number): Map<number, RowList> {
-  const parts = new Map<number, RowList>();
+function joined(lists: readonly Uint8Array[]): Uint8Array {
+  return lists.length > 1 ? Buffer.concat(lists) : (lists[0] ?? NO_ROWS);
+}
+
+/**
+ * Splits lists of rows by partition. The rows of each partition keep their order. Those that follow
+ * each other in a list are not copied one by one.
+ */
+export function byPartition(lists: readonly Uint8Array[], partitionCount: number): Map<number, Uint8Array> {
+  const runs = new Map<number, Uint8Array[]>();
   for (const bytes of lists) {
-    const rows = readRows(bytes);
-    for (let start = 0; rows.next(); start = rows.recordStart + rows.recordLength) {
+    let [start, end, last] = [0, 0, -1];
+    const endRun = (): void => {
+      if (end === start) return;
+      const run = new Uint8Array(bytes.buffer, bytes.byteOffset + start, end - start);
+      if (runs.get(last)?.push(run) === undefined) runs.set(last, [run]);
+      start = end;
+    };
+    for (const rows = readRows(bytes); rows.next(); end = rows.recordStart + rows.recordLength) {
       const { keyStart, keyLength } = rows;
       const partition = partitionOf(bytes, keyStart, keyLength, xxHash32(bytes, keyStart, keyLength), partitionCount);
-      let part = parts.get(partition);
-      if (part === undefined) parts.set(partition, (part = new RowList()));
-      part.addEncoded(bytes.subarray(start, rows.recordStart + rows.recordLength));
+      if (partition !== last) endRun();
+      last = partition;
     }
+    endRun();
   }
-  return parts;
+  return new Map(Array.from(runs, ([partition, own]) => [partition, joined(own)]));
 }

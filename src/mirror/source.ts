@@ -173,6 +173,7 @@ export class Source {
       withPrevious: false,
       consumer: `mirror/${++this.#streams}`,
       isPrompt: true,
+      isPacked: caller.standby !== '' && follow.partitions === routed.partitionCount,
     });
     const refusal = (): CairnError | null =>
       identity === null

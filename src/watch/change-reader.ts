@@ -91,6 +91,15 @@ export class ChangeReader {
     return mergeLists(await Promise.all(lists));
   }
 
+  /** The request is for all keys. Returns a packed list if its changes are all in memory here, or null. */
+  pack(request: ChangesRequest, indexOf: IndexOf, room: Uint8Array): ChangeList | null {
+    const { groups, recent } = this.#options;
+    const { partitions, after, within, upTo, recordedFrom } = request;
+    const isInMemory = (partition: number): boolean =>
+      groups[partition]!.appliedIndex >= indexOf(partition) && recent.hasAllAfter(partition, after, recordedFrom);
+    return within === null && partitions.every(isInMemory) ? recent.pack(partitions, after, upTo, room) : null;
+  }
+
   /**
    * A snapshot may replace the history here, or a replica may leave. Then another node may have it.
    */

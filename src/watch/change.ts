@@ -55,6 +55,18 @@ export interface ChangeList {
    * `to`, this is the expiry index key of the last one. Otherwise null.
    */
   readonly within: Uint8Array | null;
+  /** Only on request: the changes are here, and `changes` is empty. */
+  readonly packed?: PackedChanges;
+}
+
+/**
+ * What was written to all keys, without what has expired. The changes of one partition are together,
+ * and in the order of their revisions.
+ */
+export interface PackedChanges {
+  /** Each row has a revision of its own (groups/rows.ts). The watch's next list overwrites them. */
+  readonly rows: Uint8Array;
+  readonly count: number;
 }
 
 export interface ListRequest {

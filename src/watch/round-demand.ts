@@ -7,6 +7,8 @@ const PAUSE_MS_PER_CHANGE = 0.25;
 /** A shorter pause is skipped: rounds have a distance of their own. */
 const MIN_PAUSE_MS = 2;
 const MAX_PAUSE_MS = 25;
+/** A standby stores each batch with an entry in every partition, and a sync. */
+const MAX_PATIENT_PAUSE_MS = 100;
 
 /**
  * Decides when the changes of a prompt consumer are worth a round. A round and the delivery that
@@ -16,6 +18,7 @@ const MAX_PAUSE_MS = 25;
 export class RoundDemand {
   readonly #feed: Pick<ChangeFeed, 'want' | 'wantLater'>;
   readonly #clock: Clock;
+  readonly #maxPauseMs: number;
   /** The newest change of the consumer's keys. */
   #newest: Revision = 0;
   /** The changes since the consumer last began to wait. */
@@ -24,7 +27,8 @@ export class RoundDemand {
   #isOpen = false;
   #pause: Timer | null = null;
 
-  constructor(feed: Pick<ChangeFeed, 'want' | 'wantLater'>, clock: Clock) {
+  constructor(feed: Pick<ChangeFeed, 'want' | 'wantLater'>, clock: Clock, isPatient = false) {
+    this.#maxPauseMs = isPatient ? MAX_PATIENT_PAUSE_MS : MAX_PAUSE_MS;
     this.#feed = feed;
     this.#clock = clock;
   }
@@ -39,7 +43,7 @@ export class RoundDemand {
 
   /** The consumer has read all changes up to this revision, and waits for more. */
   waits(readUpTo: Revision): void {
-    const pauseMs = Math.min(MAX_PAUSE_MS, this.#changes * PAUSE_MS_PER_CHANGE);
+    const pauseMs = Math.min(this.#maxPauseMs, this.#changes * PAUSE_MS_PER_CHANGE);
     this.#changes = 0;
     this.close();
     if (pauseMs < MIN_PAUSE_MS) this.#demand(readUpTo);

@@ -34,6 +34,8 @@ export class Topic {
   consumedUpTo: Revision = 0;
   /** Only the topic of a prompt consumer has one. */
   demand: RoundDemand | null = null;
+  /** The memory for packed lists, if its one watch takes them. */
+  room: Uint8Array | null = null;
   /** Above this revision, `RecentChanges` has skipped no change of these keys. */
   recordedFrom: Revision = 0;
   watches = 0;

@@ -3,7 +3,7 @@ import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
 import { sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
-import type { Change, ChangeList } from './change.js';
+import type { Change, ChangeList, PackedChanges } from './change.js';
 import type { StateScan } from './state-scan.js';
 import type { Topic, Waiting } from './topic.js';
 import type { WatchFilter } from './watch-filters.js';
@@ -17,8 +17,8 @@ export type WatchEvent =
       /** False: more changes with the revision of the last one follow, unless a filter drops them. */
       readonly isWhole: boolean;
     }
-  /** Everything up to this revision was delivered. Comes once a second. */
-  | { readonly kind: 'progress'; readonly revision: Revision }
+  /** Everything up to this revision was delivered. Comes once a second, and with packed changes. */
+  | { readonly kind: 'progress'; readonly revision: Revision; readonly packed?: PackedChanges }
   /** Nothing can be delivered, because these partitions have no leader. */
   | { readonly kind: 'stalled'; readonly partitions: readonly number[] };
 
@@ -123,6 +123,7 @@ export class Watch implements Waiting {
     const topic = this.#topic;
     const { clock } = this.#host;
     while (!this.#isClosed) {
+      if (this.#list?.packed !== undefined) return this.#deliverPacked(this.#list.packed, this.#list.to);
       const part = this.#nextPart();
       if (part !== null && (this.#filter === null || this.#filtered !== null)) {
         const event = this.#deliver(part, this.#filtered ?? part);
@@ -306,7 +307,7 @@ export class Watch implements Waiting {
     this.#after = list.to;
     this.#within = list.within;
     this.#next = 0;
-    if (list.changes.length > 0) this.#list = list;
+    if (list.changes.length > 0 || list.packed !== undefined) this.#list = list;
     else this.#delivered = list.within === null ? list.to : list.to - 1;
   }
 
@@ -321,6 +322,13 @@ export class Watch implements Waiting {
     while (end < last && changes[end]!.previous !== undefined) end++;
     if (end === this.#next) return null;
     return end - this.#next === changes.length ? changes : changes.slice(this.#next, end);
+  }
+
+  #deliverPacked(packed: PackedChanges, revision: Revision): WatchEvent {
+    this.#list = null;
+    this.#delivered = revision;
+    this.#host.delivered(packed.count);
+    return { kind: 'progress', revision, packed };
   }
 
   /** Passes `part` of the list, of which the client gets `changes`. Null if these are none. */

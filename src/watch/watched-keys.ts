@@ -23,6 +23,8 @@ export class WatchedKeys<T extends HasRanges> {
   readonly #keys: ByHash<T> = new Map();
   /** The watches of prefixes, by the length of the prefix. */
   readonly #prefixes = new Map<number, ByHash<T>>();
+  /** The same as a list, as going through a map would allocate for each write. */
+  #byLength: readonly (readonly [number, ByHash<T>])[] = [];
   readonly #others = new Set<T>();
   /** The interval tree of `#others`; null until a change needs it. */
   #index: RangeIndex<T> | null = null;
@@ -46,15 +48,17 @@ export class WatchedKeys<T extends HasRanges> {
     for (const range of watch.ranges) {
       const byHash = this.#mapOf(range)!;
       removeFrom(byHash, range.startKey, watch);
-      if (byHash.size === 0 && byHash !== this.#keys) this.#prefixes.delete(range.startKey.length);
+      if (byHash.size > 0 || byHash === this.#keys) continue;
+      this.#prefixes.delete(range.startKey.length);
+      this.#byLength = [...this.#prefixes];
     }
   }
 
   /** Calls `found` for each watch of the key `bytes[start .. start + length)`. */
   find(bytes: Uint8Array, start: number, length: number, found: (watch: T) => void): void {
     if (this.#keys.size > 0) findIn(this.#keys, bytes, start, length, found);
-    for (const [prefixLength, byHash] of this.#prefixes) {
-      if (prefixLength <= length) findIn(byHash, bytes, start, prefixLength, found);
+    for (const each of this.#byLength) {
+      if (each[0] <= length) findIn(each[1], bytes, start, each[0], found);
     }
     if (this.#others.size > 0) (this.#index ??= new RangeIndex(this.#others)).find(bytes, start, length, found);
   }
@@ -67,7 +71,10 @@ export class WatchedKeys<T extends HasRanges> {
       endKey === null || prefixEnd === null ? endKey === prefixEnd : compareBytes(endKey, prefixEnd) === 0;
     if (!isPrefix) return null;
     let byHash = this.#prefixes.get(startKey.length);
-    if (byHash === undefined) this.#prefixes.set(startKey.length, (byHash = new Map()));
+    if (byHash === undefined) {
+      this.#prefixes.set(startKey.length, (byHash = new Map()));
+      this.#byLength = [...this.#prefixes];
+    }
     return byHash;
   }
 }

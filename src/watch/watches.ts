@@ -27,7 +27,7 @@ import type { PartReads } from '../reads/parts/part-reads.js';
 import type { Scan, ScanOptions } from '../reads/scan.js';
 import type { OpenRecords } from '../transactions/open-records.js';
 import { nextTurn } from '../ports/slice.js';
-import type { Change, ChangeList } from './change.js';
+import { LIST_BYTES, type Change, type ChangeList } from './change.js';
 import { ChangeFeed } from './change-feed.js';
 import { ChangeReader, type ChangesRequest, type IndexOf } from './change-reader.js';
 import { ChangesElsewhere } from './changes-elsewhere.js';
@@ -61,6 +61,11 @@ export interface WatchOptions {
   readonly consumer?: string;
   /** The consumer passes each change on at once, so it gets new ones as soon as it waits for them. */
   readonly isPrompt?: boolean;
+  /**
+   * The prompt consumer watches all keys, and passes rows on unread. It gets recent changes packed,
+   * with its progress, and in larger batches while many are written.
+   */
+  readonly isPacked?: boolean;
   /** The user for whom it is done. A node that it is forwarded to checks the rights again. */
   readonly user?: string;
 }
@@ -247,7 +252,8 @@ export class Watches implements WatchHost {
     return since;
   }
 
-  #join(ranges: readonly KeyRange[], withPrevious: boolean, { consumer = '', isPrompt }: WatchOptions): Topic {
+  #join(ranges: readonly KeyRange[], withPrevious: boolean, options: WatchOptions): Topic {
+    const { consumer = '', isPrompt, isPacked = false } = options;
     const name = `${withPrevious} ${consumer} ${ranges.map(nameOf).join(' ')}`;
     let topic = this.#topics.get(name);
     if (topic === undefined) {
@@ -261,7 +267,8 @@ export class Watches implements WatchHost {
       }
       this.#topics.set(name, topic);
       if (isConsumer) this.#consumerTopics.add(topic);
-      if (isConsumer && isPrompt === true) topic.demand = new RoundDemand(this.feed, this.clock);
+      if (isConsumer && isPrompt === true) topic.demand = new RoundDemand(this.feed, this.clock, isPacked);
+      if (isPacked) topic.room = Buffer.allocUnsafeSlow(LIST_BYTES);
       topic.recordedFrom = this.recent.newestSkipped;
     }
     if (topic.watches++ === 0) {
@@ -329,19 +336,20 @@ export class Watches implements WatchHost {
     topic.consumedUpTo = after;
     if (topic.demand !== null) {
       // A short list is read in the time that the consumer's destination needs for the one before.
-      return this.#readList({ ...request, maxBytes: PROMPT_BYTES, isShort: true }, this.#indexOf);
+      return this.#readList({ ...request, maxBytes: PROMPT_BYTES, isShort: true }, this.#indexOf, topic.room);
     }
     return sleep(this.clock, CONSUMER_PAUSE_MS).then(() =>
       this.#readList({ ...request, maxBytes: CONSUMER_BYTES, inSlices: true }, this.#indexOf),
     );
   }
 
-  #readList(request: ChangesRequest, indexOf: IndexOf): Promise<ChangeList> {
+  #readList(request: ChangesRequest, indexOf: IndexOf, room: Uint8Array | null = null): Promise<ChangeList> {
     if (this.#isClosed) return Promise.reject(new CairnError('shutting_down', 'the node is shutting down'));
     // Before that revision a mirror has gaps. Memory and other nodes may not know that yet.
     const historyFrom = this.#options.mirrorView?.position.historyFrom ?? 0;
     if (request.after < historyFrom) return Promise.reject(historyGone(request.after, historyFrom));
-    return this.reader.read(request, indexOf);
+    const packed = room === null ? null : this.reader.pack(request, indexOf, room);
+    return packed === null ? this.reader.read(request, indexOf) : Promise.resolve(packed);
   }
 
   async previous(changes: readonly Change[], from: number): Promise<readonly Change[]> {

@@ -8,12 +8,14 @@ import {
   MAX_PROGRESS_FRAME_BYTES,
   MAX_PUT_ANSWER_FRAME_BYTES,
   maxGetAnswerFrameBytes,
+  maxMirrorPageFrameBytes,
   maxPageFrameBytes,
   maxPageItemBytes,
   requestFrameBytes,
   writeAbsentAnswerFrame,
   writeGetAnswerFrame,
   writeGetFrame,
+  writeMirrorPageFrame,
   writePageFrame,
   writePageItem,
   writeProgressFrame,
@@ -239,6 +241,18 @@ test('a page of a range is written as by the generated code', () => {
         assert.deepEqual(frame, encodeResponseFrame({ id, rangePage: { items, revision, done, stalenessMs } }));
       },
     ),
+  );
+});
+
+test('the page of a mirror has the bytes of the generated code', () => {
+  const rows = fc.oneof(values, fc.constant(new Uint8Array(0)));
+  fc.assert(
+    fc.property(ids, fc.nat(2), rows, uint53, (id, kind, rows, revision) => {
+      const frame = written(maxMirrorPageFrameBytes(rows.length), (target, offset) =>
+        writeMirrorPageFrame(target, offset, id, kind, rows, revision),
+      );
+      assert.deepEqual(frame, encodeResponseFrame({ id, mirror: { page: { kind, rows, revision } } }));
+    }),
   );
 });
 

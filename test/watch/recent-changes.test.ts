@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { RowReader } from '../../src/groups/rows.js';
 import { TOMBSTONE_RECORD } from '../../src/lsm/record.js';
 import { LATEST } from '../../src/lsm/row-key.js';
 import type { Change } from '../../src/watch/change.js';
@@ -59,4 +60,63 @@ test('when there are too many changes, the oldest go, and it is known from where
   assert.deepEqual(changes.map(shown), expected);
   recent.end(0);
   assert.equal(recent.bytes, 0);
+});
+
+test('packed lists have the same changes by partition, also from slabs that were used before', () => {
+  const change = fc.record({ partition: fc.nat(2), ahead: fc.integer({ min: 1, max: 9 }), bytes: fc.nat(3000) });
+  const batches = fc.array(fc.array(change, { maxLength: 80, size: 'max' }), { maxLength: 5 });
+  fc.assert(
+    fc.property(batches, fc.integer({ min: 1, max: 100_000 }), (batches, roomBytes) => {
+      const recent = new RecentChanges();
+      for (const partition of PARTITIONS) recent.begin(partition, 0);
+      const room = new Uint8Array(roomBytes);
+      let waiting: { partition: number; revision: number; key: string }[] = [];
+      let after = 0;
+      for (const batch of batches) {
+        for (const { partition, ahead, bytes } of batch) {
+          waiting.push({ partition, revision: after + ahead, key: `${waiting.length}${'x'.repeat(bytes)}` });
+          add(recent, partition, after + ahead, waiting.at(-1)!.key);
+        }
+        for (const upTo = after + 6; after < upTo;) {
+          const list = recent.pack(PARTITIONS, after, upTo, room);
+          // The caller reads a revision that does not fit in another way.
+          const to = list?.to ?? after + 1;
+          assert.ok(to > after && to <= upTo);
+          const due = waiting.filter(({ revision }) => revision <= to);
+          due.sort((a, b) => a.partition - b.partition || a.revision - b.revision);
+          const expected = due.map(({ revision, key }) => `${revision} ${key}`);
+          if (list !== null) assert.deepEqual(unpacked(list.packed?.rows ?? new Uint8Array(0)), expected);
+          if (list !== null) assert.equal(list.packed?.count ?? 0, due.length);
+          waiting = waiting.filter(({ revision }) => revision > to);
+          after = to;
+          for (const partition of PARTITIONS) recent.dropUpTo(partition, after);
+        }
+      }
+    }),
+  );
+});
+
+function unpacked(bytes: Uint8Array): string[] {
+  const found: string[] = [];
+  for (const row = new RowReader().open(bytes, 0, bytes.length, 0); row.next();) {
+    assert.deepEqual(bytes.slice(row.recordStart, row.recordStart + row.recordLength), TOMBSTONE_RECORD);
+    found.push(`${row.revision} ${Buffer.from(bytes.subarray(row.keyStart, row.recordStart)).toString()}`);
+  }
+  return found;
+}
+
+test('changes that a watch has read stay as they are after they were dropped', () => {
+  const recent = new RecentChanges();
+  recent.begin(0, 0);
+  const addMany = (from: number): void => {
+    for (let revision = from; revision < from + 100; revision++) add(recent, 0, revision, `${revision}`.padEnd(500));
+  };
+  addMany(1);
+  const { changes } = recent.read([0], { ranges, after: 0, upTo: LATEST, maxChanges: 1000, maxBytes: 1 << 20 });
+  const before = changes.map(shown);
+  for (let from = 101; from < 500; from += 100) {
+    addMany(from);
+    recent.dropUpTo(0, from + 99);
+  }
+  assert.deepEqual(changes.map(shown), before);
 });

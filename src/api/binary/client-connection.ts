@@ -4,7 +4,6 @@ import { CairnError, errorOrThrow } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import {
   maxGetAnswerFrameBytes,
-  maxPageFrameBytes,
   writeAbsentAnswerFrame,
   writeGetAnswerFrame,
   type HotRequestReader,
@@ -36,8 +35,7 @@ import { ConnectionOutput, type OutputHost } from './connection-output.js';
 import { ConnectionTimeouts } from './connection-timeouts.js';
 import { authenticate, helloOf, helloResponse, type HandshakeHost } from './handshake.js';
 import type { TcpLimits } from './limits.js';
-import type { PageStream } from './page-stream.js';
-import type { RangePage } from './range-stream.js';
+import type { PageFrame, PageStream } from './page-stream.js';
 import { RequestsUnderWay, type RequestObservers } from './requests-under-way.js';
 import { LATEST_READ, stalenessField, staleRead } from './requests.js';
 import { answerTooLarge, type CallKind, type UnaryRequests } from './unary-requests.js';
@@ -431,13 +429,12 @@ export class ClientConnection implements Session {
     return this.#host.writers;
   }
 
-  sendPage(id: number, page: RangePage): void {
+  sendPage(id: number, page: PageFrame): void {
     if (this.#state === 'closed') return;
     const { limits } = this.#host;
-    const frameBytes = maxPageFrameBytes(page.items.length);
-    if (frameBytes > limits.maxFrameBytes) this.answerError(id, answerTooLarge(limits.maxFrameBytes));
-    else this.#output.addPage(id, page, frameBytes);
-    // The range reads on in the same turn, so `acceptsPages` must already count this page.
+    if (page.maxBytes > limits.maxFrameBytes) this.answerError(id, answerTooLarge(limits.maxFrameBytes));
+    else this.#output.addPage(page);
+    // The stream reads on in the same turn, so `acceptsPages` must already count this page.
     this.#output.flush();
   }
 

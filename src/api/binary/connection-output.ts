@@ -6,7 +6,6 @@ import { CairnError } from '../../base/errors.js';
 import {
   MAX_PROGRESS_FRAME_BYTES,
   MAX_PUT_ANSWER_FRAME_BYTES,
-  writePageFrame,
   writeProgressFrame,
   writePutAnswerFrame,
 } from '../../codec/client-hot-codec.js';
@@ -17,7 +16,7 @@ import type { Connection } from '../../ports/network.js';
 import type { AnswerWriter } from './answer-writer.js';
 import type { TcpLimits } from './limits.js';
 import { PageBuffers } from './page-buffers.js';
-import type { RangePage } from './range-stream.js';
+import type { PageFrame } from './page-stream.js';
 import type { RequestsUnderWay } from './requests-under-way.js';
 import { answerTooLarge } from './unary-requests.js';
 
@@ -65,16 +64,16 @@ export class ConnectionOutput {
     this.#progress.push(id, revision);
   }
 
-  /** The frame of the page has at most `frameBytes`. Call `flush` next. */
-  addPage(id: number, { items, revision, done, stalenessMs }: RangePage, frameBytes: number): void {
+  /** Call `flush` next. */
+  addPage({ maxBytes, write }: PageFrame): void {
     const { writer } = this.#host;
-    const buffer = this.#pageBuffers.lend(frameBytes);
+    const buffer = this.#pageBuffers.lend(maxBytes);
     if (buffer === null) {
-      writer.reserve(frameBytes);
-      writer.at = writePageFrame(writer.bytes, writer.at, id, items, revision, done, stalenessMs);
+      writer.reserve(maxBytes);
+      writer.at = write(writer.bytes, writer.at);
     } else {
       this.#write(writer.take());
-      this.#write(buffer.subarray(0, writePageFrame(buffer, 0, id, items, revision, done, stalenessMs)));
+      this.#write(buffer.subarray(0, write(buffer, 0)));
     }
   }
 

@@ -1,6 +1,13 @@
 import { CairnError } from '../../base/errors.js';
 import type { WriterPool } from '../writer-pool.js';
 
+/** A page that writes its frame into memory of the connection. */
+export interface PageFrame {
+  readonly maxBytes: number;
+  /** Returns the offset after the frame. */
+  readonly write: (target: Uint8Array, offset: number) => number;
+}
+
 /** The connection, as a stream sees it. */
 export interface StreamOwner {
   readonly writers: WriterPool;

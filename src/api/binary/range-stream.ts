@@ -1,4 +1,4 @@
-import { writePageItem } from '../../codec/client-hot-codec.js';
+import { maxPageFrameBytes, writePageFrame, writePageItem } from '../../codec/client-hot-codec.js';
 import type { Request } from '../../codec/client-protocol.js';
 import type { ByteWriter } from '../../codec/items/byte-writer.js';
 import type { ItemView, StoredItem } from '../../codec/versions.js';
@@ -9,21 +9,13 @@ import type { Service } from '../../service/service.js';
 import { invalidRequest } from '../problem.js';
 import type { TcpLimits } from './limits.js';
 import { PageLines } from './page-lines.js';
-import { PageStream, type StreamOwner } from './page-stream.js';
+import { PageStream, type PageFrame, type StreamOwner } from './page-stream.js';
 import { checkBounds, readOptionsOf, stalenessField } from './requests.js';
 
 export type RangeFields = NonNullable<Request['range']>;
 
-export interface RangePage {
-  /** Written by `writePageItem` or `PageLines`. Valid only during the call. */
-  readonly items: Uint8Array;
-  readonly revision: number;
-  readonly done: boolean;
-  readonly stalenessMs: number;
-}
-
 export interface RangeOwner extends StreamOwner {
-  sendPage(id: number, page: RangePage): void;
+  sendPage(id: number, page: PageFrame): void;
 }
 
 /** One range under way. */
@@ -95,7 +87,11 @@ export class RangeStream extends PageStream {
     const { revision } = scan;
     const stalenessMs = stalenessField(scan.stalenessMs);
     const done = (scan.done && this.#large === null) || this.#remaining <= 0;
-    this.#rangeOwner.sendPage(this.id, { items: lines?.end() ?? writer.view(), revision, done, stalenessMs });
+    const items = lines?.end() ?? writer.view();
+    this.#rangeOwner.sendPage(this.id, {
+      maxBytes: maxPageFrameBytes(items.length),
+      write: (target, offset) => writePageFrame(target, offset, this.id, items, revision, done, stalenessMs),
+    });
     return done;
   }
 

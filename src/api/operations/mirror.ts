@@ -1,6 +1,7 @@
 // The door of a source for its mirrors: the request `Mirror` of the binary protocol.
 
 import { CairnError } from '../../base/errors.js';
+import { maxMirrorPageFrameBytes, writeMirrorPageFrame } from '../../codec/client-hot-codec.js';
 import type { MirrorAnswer, MirrorFields } from '../../mirror/link.js';
 import { PAGE_KINDS } from '../../mirror/page-queue.js';
 import type { PageSource } from '../../mirror/page-source.js';
@@ -137,7 +138,11 @@ class MirrorStream extends PageStream {
     if (page === null || this.isStopped) return page === null;
     if (this.#session.isDraining)
       throw new CairnError('shutting_down', 'the node is shutting down; follow another one');
-    this.#session.answer({ id: this.id, mirror: { page: { ...page, kind: PAGE_KINDS[page.kind] } } });
+    const { kind, rows, revision } = page;
+    this.#session.sendPage(this.id, {
+      maxBytes: maxMirrorPageFrameBytes(rows.length),
+      write: (target, offset) => writeMirrorPageFrame(target, offset, this.id, PAGE_KINDS[kind], rows, revision),
+    });
     return false;
   }
 

@@ -31,6 +31,8 @@ export interface WorldShape {
   readonly kind?: 'edge' | 'standby';
   readonly sourceNodes?: number;
   readonly mirrorNodes?: number;
+  /** A standby with as many partitions as its source gets packed changes. Default: for even seeds. */
+  readonly hasSourcePartitions?: boolean;
   /** Of an edge. */
   readonly prefixes?: readonly string[];
   /** How far the clocks of `b` are ahead of those of `a`. */
@@ -85,7 +87,8 @@ export class MirrorWorld implements ClientWorld {
     this.swarm = swarmOf(sourceNodes, 3);
     const shared = { scheduler: this.scheduler, reached: this.reached, tuning };
     this.a = new Site({ ...shared, name: 'a', prng: prng.fork(), swarm: this.swarm, skewMs: 0, network: undefined });
-    const swarm = swarmOf(mirrorNodes, this.#isStandby ? 2 : 1);
+    const standbyPartitions = (shape.hasSourcePartitions ?? seed % 2 === 0) ? 3 : 2;
+    const swarm = swarmOf(mirrorNodes, this.#isStandby ? standbyPartitions : 1);
     this.b = new Site({ ...shared, name: 'b', prng: prng.fork(), swarm, skewMs, network: this.a.cluster.network });
     this.b.following = {
       endpoints: this.a.endpoints,
