@@ -9,6 +9,7 @@ import { CairnClient, type ClientOptions, type Token } from '../src/client/index
 import { NodeClock } from '../src/platform/node-clock.js';
 import { NodeRandom } from '../src/platform/node-random.js';
 import { channelToNode } from '../src/platform/plugin-channel.js';
+import { killGroup } from '../src/platform/process-group.js';
 import { readTokenFile } from '../src/platform/token-file.js';
 import { decodeAsciiFormat } from '../src/platform/user-text.js';
 import { SMALL_HEAP } from '../src/platform/worker-heap.js';
@@ -73,6 +74,12 @@ function exit(code: number): void {
   void channel.flush().then(() => process.exit(code));
 }
 
+/** A node that is gone can't end the processes that the plugin has started. */
+function exitWithoutNode(): void {
+  process.once('exit', () => killGroup(process.pid));
+  process.exit(1);
+}
+
 /** A line leaves at once. The last one before an endless loop or a crash is the one that people need. */
 function sendLine(message: LogMessage): void {
   channel.send(message);
@@ -108,10 +115,7 @@ preferForOomKiller();
 registerImportHook();
 
 let runtime: PluginRuntime | null = null;
-const channel = channelToNode(
-  (message) => {
-    if (message.type === 'start') runtime = run(message);
-    else runtime?.receive(message);
-  },
-  () => process.exit(1),
-);
+const channel = channelToNode((message) => {
+  if (message.type === 'start') runtime = run(message);
+  else runtime?.receive(message);
+}, exitWithoutNode);

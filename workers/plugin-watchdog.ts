@@ -4,6 +4,7 @@
 
 import { writeSync } from 'node:fs';
 import { workerData } from 'node:worker_threads';
+import { killGroup } from '../src/platform/process-group.js';
 
 export interface WatchdogJob {
   readonly nodePid: number;
@@ -52,5 +53,6 @@ try {
   watch(workerData as WatchdogJob);
 } finally {
   // `process.exit` would end only this thread.
+  killGroup(process.pid);
   process.kill(process.pid, 'SIGKILL');
 }

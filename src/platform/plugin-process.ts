@@ -1,5 +1,6 @@
 // The real processes of plugins. Each is Node.js with a heap limit, in a process group of its own,
-// so that Ctrl-C in a terminal reaches only the node, which then stops its plugins in order.
+// so that Ctrl-C in a terminal reaches only the node, which then stops its plugins in order. The
+// group ends with the process, or each restart would leave the plugin's own children behind.
 
 import { spawn, type ChildProcess } from 'node:child_process';
 import { isIPv6 } from 'node:net';
@@ -16,6 +17,7 @@ import { CHANNEL_FD, PluginChannel } from './plugin-channel.js';
 import { findPluginModule } from './plugin-module.js';
 import { PluginOutput } from './plugin-output.js';
 import { pluginTrust } from './plugin-trust.js';
+import { killGroup } from './process-group.js';
 
 /** It is not bundled, so that it shares the classes of the client with the plugins that import them. */
 const WORKER = fileURLToPath(new URL('../../workers/plugin-process.js', import.meta.url));
@@ -94,6 +96,7 @@ export class NodePluginProcesses implements PluginProcesses {
     child.stderr!.on('data', (chunk: Buffer) => (cause = fatalCause(chunk, plugin) ?? cause));
     child.on('error', (error) => logger.error({ plugin: plugin.name, err: error }, "a plugin can't be killed"));
     child.once('exit', (code, signal) => {
+      killGroup(child.pid!);
       const timer = clock.setTimer(LAST_OUTPUT_MS, () => {
         for (const pipe of child.stdio) pipe?.destroy();
       });

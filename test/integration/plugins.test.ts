@@ -12,11 +12,13 @@ const FLAGS = ['--partitions', '4', '--request-timeout', '60s'];
 
 /** Each call leaves its id in a file before anything can go wrong, so a repeated call would show. */
 const FAULTY = `
+import { spawn } from 'node:child_process';
 import { appendFileSync } from 'node:fs';
 
 const kept = [];
 const FAULTS = {
   none: () => process.pid,
+  spawns: () => spawn('sleep', ['600']).pid,
   throws() { throw new Error('a bug'); },
   throwsLater: () => new Promise(() => setImmediate(() => { throw new Error('a late bug'); })),
   exits: () => process.exit(3),
@@ -149,19 +151,25 @@ test('the processes of plugins', { concurrency: true }, async (all) => {
     },
   );
 
-  const orphans = all.test('the processes end after kill -9 of their node, also one that loops', async (t) => {
+  const orphans = all.test('a process ends with its children, also in a loop after kill -9 of its node', async (t) => {
     const faulty = { source: FAULTY, options: { calls: join(temporaryDirectory(t), 'calls') } };
-    const node = await startPluginNode({ plugins: { looping: faulty, idle: faulty }, flags: FLAGS });
+    const node = await startPluginNode({ plugins: { looping: faulty, idle: faulty, exiting: faulty }, flags: FLAGS });
     const children = childrenOf(node);
     const left = (): number[] => listProcesses().flatMap(({ pid }) => (children.includes(pid) ? [pid] : []));
     afterwards(t, () => left().forEach((pid) => process.kill(pid, 'SIGKILL')));
     afterwards(t, () => node.close());
-    assert.equal(children.length, 2);
+    assert.equal(children.length, 3);
+    for (const name of ['looping', 'idle', 'exiting']) {
+      children.push(Number((await node.call('POST', `/${name}/spawns/0`)).text));
+    }
+    assert.equal(left().length, 6);
+    await node.call('POST', '/exiting/exits/0');
+    await until('a process that exits takes its child along', () => left().length === 4);
     const lost = assert.rejects(node.call('POST', '/looping/loops/1'));
     await until('the loop runs', () => node.lines.some((line) => line.includes('the loop begins')));
     await node.stop('SIGKILL');
     await lost;
-    await until('both processes have ended', () => left().length === 0);
+    await until('all processes have ended', () => left().length === 0);
   });
 
   const wrongModules = all.test('a module that is wrong has failed with the cause, and its node serves', async (t) => {
