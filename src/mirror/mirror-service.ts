@@ -8,7 +8,7 @@ import { xxHash32 } from '../base/hash.js';
 import { without, type KeyRange } from '../base/key-ranges.js';
 import { bugPlanted } from '../base/mutations.js';
 import { partitionOf } from '../base/placement.js';
-import type { Revision } from '../base/times.js';
+import { revisionToMs, type Revision } from '../base/times.js';
 import type { ClusterContext } from '../cluster/context.js';
 import type { StoredVersion, VersionView } from '../codec/versions.js';
 import { ownCommand, specOf } from '../commands/command-table.js';
@@ -19,6 +19,7 @@ import type { Group } from '../groups/group.js';
 import type { AnyRequest } from '../json/query/request.js';
 import { isAbsentAt } from '../lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../lsm/row-key.js';
+import { decodeQueryCursor } from '../queries/query-cursor.js';
 import type { QueryOptions } from '../queries/query-options.js';
 import { rangeOf } from '../queries/replica-reads.js';
 import { noMark, type Mark, type MirrorView } from '../reads/mirror-view.js';
@@ -129,7 +130,9 @@ export class MirrorService implements Service {
   }
 
   get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
-    if (this.#role.isSource) return this.#routed.get(key, atSource(options));
+    if (this.#role.isSource) {
+      return isOfPast(options.at, options) ? this.#getPast(key, options) : this.#routed.get(key, atSource(options));
+    }
     const { host, engine } = this.#options;
     const group = host.groups[key.partition]!;
     const isPlain = options.consistency === 'stale' && options.at === 0 && this.#keyRefusal([key.bytes]) === null;
@@ -138,6 +141,11 @@ export class MirrorService implements Service {
     // This read has only missed the cache. It needs no pin, as it checks afterwards that the history was kept.
     options.onStaleness?.(this.stalenessMs);
     return readVersion(engine, group, key.bytes, mark.revision).catch(() => this.#getAnywhere(key, options));
+  }
+
+  #getPast(key: Key, { onStaleness, ...options }: ReadOptions): Promise<StoredVersion | null> {
+    onStaleness?.(this.#ageOf(options.at));
+    return this.#routed.get(key, atSource(options));
   }
 
   #getAnywhere(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
@@ -153,7 +161,7 @@ export class MirrorService implements Service {
   }
 
   multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
-    if (this.#role.isSource) return this.#routed.multiGet(keys, atSource(options));
+    if (this.#role.isSource && !isOfPast(options.at, options)) return this.#routed.multiGet(keys, atSource(options));
     // The keys are views that last only for this call.
     const own = keys.map((key) => Uint8Array.from(key));
     return this.#read(this.#keyRefusal(own), options.at, options, async (at, stale) => ({
@@ -163,7 +171,7 @@ export class MirrorService implements Service {
   }
 
   openScan(options: ScanOptions): Promise<Scan> {
-    if (this.#role.isSource) return this.#routed.openScan(atSource(options));
+    if (this.#role.isSource && !isOfPast(options.at, options)) return this.#routed.openScan(atSource(options));
     const { startKey, endKey, groups } = options;
     const own = {
       ...options,
@@ -177,11 +185,14 @@ export class MirrorService implements Service {
   }
 
   query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array> {
-    if (this.#role.isSource) return this.#routed.query(request, options);
-    const refusal = this.#rangeRefusal([rangeOf(request)]);
-    const hasTimestamp = request.at !== null || (request.kind === 'query' && request.cursor !== null);
-    if (hasTimestamp) return this.#admit(refusal).then(() => this.#routed.query(request, options));
-    return this.#read(refusal, 0, options, (instant, { stalenessMs }) => {
+    if (this.#role.isSource && options.consistency !== 'stale') return this.#routed.query(request, options);
+    return this.#query(request, options);
+  }
+
+  async #query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array> {
+    const cursor = request.kind === 'query' && request.cursor !== null && decodeQueryCursor(request.cursor, request);
+    const at = cursor ? cursor.revision : (request.at ?? 0);
+    return this.#read(this.#rangeRefusal([rangeOf(request)]), at, options, (instant, { stalenessMs }) => {
       if (stalenessMs !== undefined) options.onStaleness?.(stalenessMs);
       return this.#routed.query(request, { ...options, instant });
     });
@@ -238,8 +249,14 @@ export class MirrorService implements Service {
   ): Promise<T> {
     const { mirrorView, staleness } = this.#options;
     await this.#admit(refusal);
+    if (at !== 0) {
+      // The limit also bounds how long an offline mirror honours rights that were taken away.
+      const tooStale = this.#role.isSource ? null : this.stalenessRefusal();
+      if (tooStale !== null) throw tooStale;
+      return read(at, isOfPast(at, wishes) ? { stalenessMs: this.#ageOf(at) } : {});
+    }
     for (let attempt = 1; ; attempt++) {
-      if (at !== 0 || this.#role.isSource) return read(at, {});
+      if (this.#role.isSource) return read(0, {});
       try {
         if (wishes.consistency !== 'stale') return await read(await mirrorView.latest(), {});
         await this.#reach(wishes.minRevision ?? 0);
@@ -253,6 +270,13 @@ export class MirrorService implements Service {
         if (attempt === MAX_ATTEMPTS) throw new CairnError('unavailable', `${message}; retry`, { cause: error });
       }
     }
+  }
+
+  /** How far the state at a revision is behind the newest one. Revisions are times of the source. */
+  #ageOf(at: Revision): number {
+    const { host, mirrorView, staleness } = this.#options;
+    const [newest, lagMs] = this.#role.isSource ? [host.now(), 0] : [mirrorView.revision, staleness.ms];
+    return lagMs + Math.max(0, revisionToMs(newest) - revisionToMs(at));
   }
 
   async #reach(minRevision: Revision): Promise<void> {
@@ -289,6 +313,11 @@ export class MirrorService implements Service {
     const list = named.join(', ') + (prefixes.length > named.length ? ', ...' : '');
     return new CairnError('not_mirrored', `this edge has only the prefixes ${list}, found ${found}; ask its source`);
   }
+}
+
+/** A stale read that names its revision, as a later page does. It admits the age of that revision. */
+function isOfPast(at: Revision, { consistency }: Wishes): boolean {
+  return at !== 0 && consistency === 'stale';
 }
 
 /** A source has every revision, but a replica there may not. So it reads linearizably. */
