@@ -45,6 +45,8 @@ const MAX_TOKENS = 10_000;
 export class Authenticator implements IdentitySource {
   #version = 0;
   nowMs: number;
+  /** On a mirror, returns the time of its source, by which tokens expire there too. Otherwise null. */
+  sourceNowMs: () => number | null = () => null;
   readonly #options: AuthenticatorOptions;
   #set: AuthConfig | null = null;
   #keys: readonly Ed25519Keys[] = [];
@@ -153,7 +155,7 @@ export class Authenticator implements IdentitySource {
   /** Call it every second. Tokens end by this. */
   tick(): void {
     const { clock, foreign } = this.#options;
-    this.nowMs = clock.wallMs();
+    this.nowMs = this.sourceNowMs() ?? clock.wallMs();
     const externalKeys = foreign?.keys() ?? null;
     // Before authentication is turned on, every node knows that there are users.
     const isOld = this.#isBehind || this.#isOverdue;

@@ -67,6 +67,8 @@ export class Channel {
    * shutting down.
    */
   usable = true;
+  /** The bytes that have arrived, but for the answers to pings. */
+  receivedBytes = 0;
   readonly #stream: Connection;
   readonly #splitter: FrameSplitter;
   readonly #calls = new Map<number, Call>();
@@ -231,6 +233,7 @@ export class Channel {
 
   #receive(chunk: Uint8Array): void {
     this.#silence.heard();
+    this.receivedBytes += chunk.length;
     const splitter = this.#splitter;
     try {
       splitter.push(chunk);
@@ -246,6 +249,7 @@ export class Channel {
     const kind = reader.read(bytes, start, end);
     if (kind === 'other') {
       const response = decodeResponse(bytes, start, end);
+      if (response.ping) this.receivedBytes -= FRAME_HEADER_BYTES + end - start;
       if (response.id === CONNECTION_ID) this.#connectionError(errorFromWire(response.error ?? {}));
       else {
         if (response.error?.code === 'unauthenticated') this.end();

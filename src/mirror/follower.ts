@@ -7,10 +7,12 @@ import { CairnError, errorOrThrow } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
 import type { ClusterContext } from '../cluster/context.js';
 import { backOffMs, sleep } from '../ports/backoff.js';
+import { followingProblem } from './link-errors.js';
 import type { SourceConnection, SourceLink } from './link.js';
 import type { PageQueue } from './page-queue.js';
 import { PageStore } from './page-store.js';
 import type { Partitions } from './partitions.js';
+import { isBlankEdge, takePrefixes } from './prefix-change.js';
 import type { Role } from './role.js';
 import type { Staleness } from './staleness.js';
 import type { Fencing } from './standby/stages.js';
@@ -30,6 +32,8 @@ interface Pulse {
   readonly instant: Revision;
   readonly asOfMs: number;
   readonly history: History;
+  /** See `MirrorState.revisionsAheadMs`. */
+  readonly aheadMs: number;
   readonly settingsTag: string;
   /** Empty if the mirror has them. */
   readonly settings: string;
@@ -42,6 +46,8 @@ interface Pulse {
 const BEAT_MS = 1000;
 /** Nobody can write until a promotion has heard of the source's last revision. */
 const FENCING_BEAT_MS = 50;
+/** Revisions are a few seconds ahead after each crash of the source. That is not worth an entry. */
+const MIN_AHEAD_CHANGE_MS = 5000;
 const PAUSES_MS = [100, 2000] as const;
 
 /** Follows until it is stopped. */
@@ -75,15 +81,19 @@ export class Follower {
   }
 
   async #run(): Promise<void> {
-    const { link, clock, random, logger } = this.#options;
+    const { link, role, partitions, clock, random, logger } = this.#options;
     while (!this.#isStopped) {
       try {
+        if (!(await takePrefixes(role, partitions, link.prefixes))) {
+          const { prefixes } = role.state;
+          logger.warn({ prefixes }, 'this edge has begun to copy other prefixes than --mirror-prefix, and keeps them');
+        }
         const connection = await link.connect();
         if (this.#isStopped) return;
         this.#session = new Session(this.#options, connection);
         await this.#session.run(() => this.#connected(connection));
       } catch (error) {
-        const { message } = errorOrThrow(error);
+        const message = followingProblem(errorOrThrow(error), role.state.isStandby);
         if (this.#isStopped) return;
         if (this.error !== message) logger.warn({ reason: message }, 'the mirror does not follow its source');
         this.error = message;
@@ -183,7 +193,9 @@ class Session {
     const { history, mark, copy } = role.state;
     const neededFrom = copy?.revision || mark?.revision || 0;
     const beat = { isFresh, withSettings, settingsTag: this.#settingsTag, mark: mark?.revision ?? 0, neededFrom };
-    const { pulse } = await this.#connection.call({ historyId: history?.id ?? '', beat }, requestTimeoutMs);
+    // A beat without settings serves reads, whose clients do not wait. Its failure ends no session.
+    const isPatient = withSettings;
+    const { pulse } = await this.#connection.call({ historyId: history?.id ?? '', beat }, requestTimeoutMs, isPatient);
     if (!pulse?.historyId) throw new CairnError('protocol_error', 'expected the answer to a beat, found another');
     const ancestors = (pulse.ancestors ?? []).map(({ id, lastRevision, nextRevision }) => ({
       id: id ?? '',
@@ -194,6 +206,7 @@ class Session {
       instant: pulse.instant ?? 0,
       asOfMs: sentMs - (pulse.ageMs ?? 0),
       history: { id: pulse.historyId, beganAt: pulse.beganAt ?? 0, ancestors },
+      aheadMs: (pulse.aheadSeconds ?? 0) * 1000,
       settingsTag: pulse.settingsTag ?? '',
       settings: pulse.settings ?? '',
       successorId: pulse.successorId ?? '',
@@ -201,7 +214,8 @@ class Session {
     };
   }
 
-  async #take({ history, instant, asOfMs, settings, settingsTag, successorId, hasSettings }: Pulse): Promise<void> {
+  async #take(pulse: Pulse): Promise<void> {
+    const { history, instant, asOfMs, aheadMs, settings, settingsTag, successorId, hasSettings } = pulse;
     const { role, staleness, adoptSettings } = this.#options;
     if (this.#ending !== null) throw this.#ending;
     if (history.id !== role.state.history?.id)
@@ -210,6 +224,8 @@ class Session {
       await adoptSettings(settings, () => this.#isCurrent(role.state));
       this.#settingsTag = settingsTag;
     }
+    const isAheadNew = Math.abs(aheadMs - (role.state.revisionsAheadMs ?? 0)) >= MIN_AHEAD_CHANGE_MS;
+    if (isAheadNew && hasSettings && successorId === '') await this.#change(() => ({ revisionsAheadMs: aheadMs }));
     if (successorId === '') staleness.heard({ revision: instant, asOfMs });
     else if (hasSettings) await this.#noteEnd(successorId, instant);
   }
@@ -238,7 +254,9 @@ class Session {
     await this.#change(({ generation }) => ({ generation: generation + 1 }));
     const sealed = await partitions.seal(this.#generation);
     const highest = Math.max(...sealed.map((partition) => partition.highest));
-    const divergence = whyDiverged(own, history, role.state.mark?.revision ?? 0, highest);
+    // An edge that was first started with the address of another cluster has nothing to lose.
+    const isBlank = highest === 0 && isBlankEdge(role.state);
+    const divergence = isBlank ? null : whyDiverged(own, history, role.state.mark?.revision ?? 0, highest);
     if (divergence === null)
       return this.#change(({ copy }) => ({ history, fence: undefined, copy: copy && { ...copy, revision: 0 } }));
     this.#options.logger.error({ reason: divergence }, 'the mirror has diverged from its source');
@@ -259,8 +277,10 @@ class Session {
     this.#generation = stored!.generation;
   };
 
-  readonly #open = (follow: Parameters<SourceConnection['follow']>[1]): PageQueue => {
+  readonly #open = (follow: Parameters<SourceConnection['follow']>[2]): PageQueue => {
     if (this.#ending !== null) throw this.#ending;
-    return (this.#queue = this.#connection.follow(this.#options.role.state.history!.id, follow));
+    // The stored prefixes count, as the nodes of an edge may have been started with different ones.
+    const { history, prefixes } = this.#options.role.state;
+    return (this.#queue = this.#connection.follow(history!.id, prefixes, follow));
   };
 }

@@ -14,6 +14,7 @@ import {
 import { sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import type { Network } from '../ports/network.js';
+import { failureAt, noConnection } from './link-errors.js';
 import { PageQueue } from './page-queue.js';
 
 /** How a mirror reaches its source, and what it follows there. */
@@ -62,8 +63,12 @@ export class SourceConnection {
     return this.#channel.usable;
   }
 
-  /** Rejects with the source's error, with `unavailable` if nothing was executed, or with `deadline_exceeded`. */
-  call(fields: MirrorFields, timeoutMs: number): Promise<MirrorAnswer> {
+  /**
+   * Rejects with the source's error, with `unavailable` if nothing was executed, or with `deadline_exceeded`.
+   * On a slow link the answer may be behind megabytes of pages. With `isPatient` the timeout therefore
+   * begins again if anything has arrived meanwhile.
+   */
+  call(fields: MirrorFields, timeoutMs: number, isPatient = false): Promise<MirrorAnswer> {
     const channel = this.#channel;
     return new Promise((resolve, reject) => {
       if (!channel.usable) throw new CairnError('unavailable', `the connection to ${this.endpoint} has ended`);
@@ -78,14 +83,20 @@ export class SourceConnection {
         answered: ({ error, mirror }) => end(error ? errorFromWire(error) : (mirror ?? {})),
         lost: (executed, { message }) => end(lost(`the connection to ${this.endpoint} was lost: ${message}`, executed)),
       });
-      const late = (): void => end(lost(`${this.endpoint} has not answered within ${timeoutMs} ms`, 'unknown'));
-      const timer = this.#clock.setTimer(timeoutMs, late);
+      let { receivedBytes } = channel;
+      const late = (): void => {
+        if (!isPatient || channel.receivedBytes <= receivedBytes)
+          return end(lost(`${this.endpoint} has not answered within ${timeoutMs} ms`, 'unknown'));
+        ({ receivedBytes } = channel);
+        timer = this.#clock.setTimer(timeoutMs, late);
+      };
+      let timer = this.#clock.setTimer(timeoutMs, late);
     });
   }
 
   /** Opens a stream of pages. The caller must `stop` it. */
-  follow(historyId: string, follow: NonNullable<MirrorFields['follow']>): PageQueue {
-    return new PageQueue(this.#channel, { ...this.#caller, historyId, follow });
+  follow(historyId: string, prefixes: readonly string[], follow: NonNullable<MirrorFields['follow']>): PageQueue {
+    return new PageQueue(this.#channel, { ...this.#caller, historyId, prefixes: [...prefixes], follow });
   }
 
   /** Takes no more calls, and closes when those under way are answered. */
@@ -114,6 +125,11 @@ export class SourceLink {
     this.#from = from;
     this.#clock = clock;
     this.#clientName = `mirror ${from.standby || nodeId}`;
+  }
+
+  /** Those of `--mirror-prefix` on this node. */
+  get prefixes(): readonly string[] {
+    return this.#from.prefixes;
   }
 
   /** The connection, if it can be used at once. */
@@ -173,8 +189,7 @@ export class SourceLink {
     try {
       return (this.#connection = await Promise.any(attempts));
     } catch (failures) {
-      const reasons = ((failures as AggregateError).errors as Error[]).map(({ message }) => message).join('; ');
-      const error = new CairnError('unavailable', `this mirror can't reach its source: ${reasons}`);
+      const error = noConnection((failures as AggregateError).errors as Error[]);
       this.#failure = { error, untilMs: this.#clock.monotonicMs() + OFFLINE_MS };
       throw error;
     }
@@ -189,8 +204,9 @@ export class SourceLink {
     const { network, prefixes, standby } = this.#from;
     const clock = this.#clock;
     let connection: SourceConnection | null = null;
+    let token = '';
     try {
-      const token = await this.#from.token();
+      token = await this.#from.token();
       if (this.#isClosed) throw new Error('the node shuts down');
       const silence = { silenceMs: SILENCE_MS, isOnly: false, onSilence: () => {} };
       const names = { host, port, token, clientName: this.#clientName };
@@ -208,7 +224,7 @@ export class SourceLink {
       }
     } catch (error) {
       connection?.end();
-      throw new Error(`${host}:${port}: ${(error as Error).message}`, { cause: error });
+      throw failureAt(`${host}:${port}`, error as Error, token !== '');
     }
   }
 }

@@ -20,7 +20,9 @@ import { Forwarding, noSource } from './forwarding.js';
 import { SourceLink, type MirrorFrom } from './link.js';
 import { MirrorService } from './mirror-service.js';
 import { Partitions, type PartitionsOptions } from './partitions.js';
+import { isBlankEdge, prefixesText } from './prefix-change.js';
 import type { Role } from './role.js';
+import { SourceTime } from './source-time.js';
 import { Source } from './source.js';
 import { Staleness } from './staleness.js';
 import { isSealing } from './standby/stages.js';
@@ -92,7 +94,15 @@ export class Mirror {
     const maxStalenessMs = mirrorFrom?.maxStalenessMs ?? Infinity;
     this.service = new MirrorService({ ...options, staleness, forwarding, maxStalenessMs });
     mirrorView.askSource = () => this.#contact.instant();
-    role.onChanged = () => this.#reconcile();
+    const sourceTime = new SourceTime(clock, staleness);
+    access.known.sourceNowMs = () => sourceTime.nowMs(role.state);
+    let hadMark = role.state.mark !== null;
+    role.onChanged = () => {
+      this.#reconcile();
+      // A mirror is ready with its first mark, and must not judge its first requests by its own clock.
+      if (hadMark !== (role.state.mark !== null)) access.known.tick();
+      hadMark = role.state.mark !== null;
+    };
     this.#reconcile();
   }
 
@@ -195,13 +205,13 @@ export class Mirror {
 
 function mustFit({ prefixes, standby }: MirrorFrom, state: MirrorState, dataDir: string): void {
   const wrong = (text: string): CairnError => new CairnError('configuration', `${dataDir} ${text}`);
-  const list = (all: readonly string[]): string => JSON.stringify([...new Set(all)].sort((a, b) => (a < b ? -1 : 1)));
   if (standby === '' && state.role === 'source') {
     throw wrong('belongs to a cluster that is no mirror. An edge needs an empty --data-dir');
   }
   if (standby === '' && state.isStandby) throw wrong('belongs to a standby: start it with --standby');
   if (standby !== '' && !state.isStandby) throw wrong("belongs to an edge, which can't become a standby");
-  if (list(prefixes) === list(state.prefixes)) return;
+  const [stored, given] = [prefixesText(state.prefixes), prefixesText(prefixes)];
+  if (stored === given || isBlankEdge(state)) return;
   const remedy = 'Other prefixes need an empty --data-dir';
-  throw wrong(`follows the prefixes ${list(state.prefixes)}, found --mirror-prefix ${list(prefixes)}. ${remedy}`);
+  throw wrong(`has copied the prefixes ${stored}, found --mirror-prefix ${given}. ${remedy}`);
 }

@@ -6,7 +6,7 @@ import type { Identity } from '../access/identity.js';
 import { copyBytes } from '../base/bytes.js';
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
-import type { Revision } from '../base/times.js';
+import { revisionToMs, type Revision } from '../base/times.js';
 import { requireFeature } from '../base/versions.js';
 import type { ClusterContext } from '../cluster/context.js';
 import { MAX_USER_KEY_BYTES } from '../lsm/row-key.js';
@@ -14,6 +14,7 @@ import { randomHex } from '../ports/random.js';
 import type { HistoryBegin } from '../reads/history-begin.js';
 import type { MirrorView } from '../reads/mirror-view.js';
 import type { Service } from '../service/service.js';
+import type { WatchOptions } from '../watch/watches.js';
 import type { MirrorAnswer, MirrorFields } from './link.js';
 import { PageSource } from './page-source.js';
 import type { Role } from './role.js';
@@ -21,6 +22,7 @@ import type { Fences } from './standby/fence.js';
 import { isSealing } from './standby/stages.js';
 import type { StandbyList } from './standby/standby-list.js';
 import { MAX_PREFIXES, rangesOf, SOURCE, type History } from './state.js';
+import { StreamPlaces } from './stream-places.js';
 
 /** The users and schemas of the source, as a mirror may have them. */
 export interface ExportedSettings {
@@ -77,6 +79,7 @@ export class Source {
   readonly #options: SourceOptions;
   readonly #instant = new Shared<Revision>();
   readonly #settings = { edge: new Shared<ExportedSettings>(), standby: new Shared<ExportedSettings>() };
+  readonly #places = { edge: new StreamPlaces('edges'), standby: new StreamPlaces('standbys') };
   #streams = 0;
 
   constructor(options: SourceOptions) {
@@ -136,7 +139,7 @@ export class Source {
   }
 
   async beat(caller: MirrorCaller, beat: NonNullable<MirrorFields['beat']>): Promise<MirrorAnswer> {
-    const { clock, takeInstant, exportSettings, standbys } = this.#options;
+    const { clock, host, takeInstant, exportSettings, standbys } = this.#options;
     if (this.#isFencedFor(caller.standby, caller.historyId)) return this.#lastBeat(caller, beat);
     const receivedMs = clock.monotonicMs();
     const before = await this.history();
@@ -154,17 +157,18 @@ export class Source {
     const history = await this.history();
     if (history.id !== before.id) throw roleChanged();
     const ageMs = Math.max(0, Math.ceil(receivedMs - instant.beganMs));
-    return { pulse: { instant: revision, ageMs, ...pulseOf(history, settings, beat) } };
+    const aheadSeconds = Math.max(0, Math.floor((revisionToMs(revision) - host.clusterClocks.wallMs) / 1000));
+    return { pulse: { instant: revision, ageMs, aheadSeconds, ...pulseOf(history, settings, beat) } };
   }
 
-  /** The caller must `close` the result. Rejects with `history_gone` if the mirror has to copy. */
+  /** The caller must `close` the result. Rejects with `history_gone` if the mirror has to copy, or with `overloaded`. */
   async follow(caller: MirrorCaller, follow: NonNullable<MirrorFields['follow']>): Promise<PageSource> {
     const stateFrom = copyBytes(follow.copyFrom ?? new Uint8Array(0));
     if (!this.#isFencedFor(caller.standby, caller.historyId)) await this.mustHaveHistory(caller);
     const { identity, prefixes } = caller;
     const { routed, known } = this.#options;
     const isCopy = follow.isCopy === true;
-    const watch = await (identity?.over(routed) ?? routed).openWatch({
+    const options: WatchOptions = {
       ranges: rangesOf(prefixes),
       since: follow.since ?? 0,
       withState: isCopy,
@@ -174,7 +178,9 @@ export class Source {
       consumer: `mirror/${++this.#streams}`,
       isPrompt: true,
       isPacked: caller.standby !== '' && follow.partitions === routed.partitionCount,
-    });
+    };
+    const places = this.#places[caller.standby === '' ? 'edge' : 'standby'];
+    const watch = await places.take(() => (identity?.over(routed) ?? routed).openWatch(options));
     const refusal = (): CairnError | null =>
       identity === null
         ? known.strangerRefusal(true)

@@ -2,10 +2,12 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { revisionToMs } from '../../src/base/times.js';
 import { CairnClient, MirrorError } from '../../src/client/index.js';
 import { encodeRequestFrame, type RequestFields, type Response } from '../../src/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../src/codec/frame.js';
 import type { MirrorFields } from '../../src/mirror/link.js';
+import { MAX_EDGE_STREAMS } from '../../src/mirror/stream-places.js';
 import { bytes, RawClient } from '../api/binary/harness.js';
 import { runCli } from '../cli/run-cli.js';
 import { afterwards, temporaryDirectory, until } from './data-directory.js';
@@ -47,6 +49,35 @@ test('requests to an edge', async (t) => {
     for (const answer of await Promise.all(reads('consistency=stale&minRevision=-1'))) assert.equal(answer.status, 400);
     const ahead = await edge.api('GET', `kv/a/1?consistency=stale&minRevision=${revision + 2 ** 40}`);
     assert.deepEqual(problemOf(ahead), [503, 'unavailable']);
+  });
+
+  await t.test('a stale read with `at` or a cursor admits the age of its revision, at the source too', async () => {
+    const at = revisionOf(await source.api('PUT', 'kv/a/page/1', { value: 1 }));
+    await source.api('PUT', 'kv/a/page/2', { value: 2 });
+    const stale = 'consistency=stale';
+    const [range, query] = [`kv/range?prefix=a/page/&limit=1`, { prefix: 'a/page/', limit: 1 }];
+    const cursorOf = ({ body }: Answer): string => member(body, 'cursor') as string;
+    await edge.api('GET', 'kv/a/page/2');
+    const rangeCursor = cursorOf(await edge.api('GET', `${range}&${stale}`));
+    const queried = await edge.api('POST', 'query', query);
+    let later = 0;
+    await until('the pages are 100 ms old', async () => {
+      later = revisionOf(await source.api('PUT', 'kv/a/page/3', { value: 3 }));
+      return revisionToMs(later) >= revisionToMs(revisionOf(queried)) + 100;
+    });
+    await edge.api('GET', `kv/a/page/3?${stale}&minRevision=${later}`);
+    for (const node of [edge, source]) {
+      const answers = await Promise.all([
+        node.api('GET', `kv/a/page/1?${stale}&at=${at}`),
+        node.api('POST', `kv/batch/get?${stale}&at=${at}`, { keys: ['a/page/1'] }),
+        node.api('GET', `${range}&${stale}&at=${at}`),
+        node.api('GET', `${range}&${stale}&cursor=${rangeCursor}`),
+        node.api('POST', `query?${stale}`, { ...query, cursor: cursorOf(queried) }),
+        node.api('POST', `aggregate?${stale}`, { prefix: 'a/page/', at }),
+      ]);
+      for (const { headers, body } of answers) assert.ok(Number(headers['x-cairn-staleness-ms']) >= 100, body);
+      assert.ok(!('x-cairn-staleness-ms' in (await node.api('GET', `kv/a/page/1?at=${at}`)).headers));
+    }
   });
 
   await t.test('a write with an idempotency key takes effect once, whether edge or source gets it', async () => {
@@ -170,6 +201,47 @@ test('requests to an edge', async (t) => {
     link.heal();
     await until('writes work again', async () => (await edge.api('PUT', 'kv/a/online', { value: 1 })).status === 200);
     assert.equal((await source.api('GET', 'kv/a/offline')).status, 404);
+  });
+});
+
+test('a source bounds what mirrors ask of it', async (t) => {
+  const prefixes = ['a/'];
+  const source = new SingleNode(t, ['--partitions', '1', '--rate-limit', '1/m']);
+  const { clientPort } = (await (await source.start()).ready()).server;
+  /** How the calls end, if they are sent at once. */
+  const codesOf = async (mirror: RawClient, count: number, fields: MirrorFields): Promise<string[]> => {
+    mirror.send(...Array.from({ length: count }, (_, i) => ({ id: 2 + i, mirror: { prefixes, ...fields } })));
+    return (await mirror.take(count)).map(({ error }) => error?.code ?? 'ok');
+  };
+
+  await t.test('the beats of reads count in the rate limit, and starve no beat of a follower', async (own) => {
+    const mirror = await RawClient.open(own, clientPort);
+    assert.ok((await codesOf(mirror, 30, { beat: { isFresh: true } })).includes('rate_limited'));
+    assert.deepEqual(await codesOf(mirror, 1, { beat: { isFresh: true, withSettings: true } }), ['ok']);
+    const beat = { withSettings: true };
+    assert.deepEqual(await codesOf(mirror, 9, { beat }), Array(9).fill('ok'));
+    assert.ok((await codesOf(mirror, 100, { beat })).includes('rate_limited'));
+    await until('it may beat again', async () => (await codesOf(mirror, 1, { beat }))[0] === 'ok');
+    assert.deepEqual(await codesOf(await RawClient.open(own, clientPort), 1, { beat }), ['ok']);
+  });
+
+  await t.test('it refuses one edge too many, but no standby, and a place is free when an edge goes', async (own) => {
+    const first = await RawClient.open(own, clientPort);
+    first.send({ id: 2, mirror: { prefixes, beat: {} } });
+    const historyId = (await first.next())!.mirror!.pulse!.historyId!;
+    // With one credit a stream sends the end of its empty copy, and then waits.
+    const fields = { historyId, follow: { isCopy: true, credits: 1 } };
+    const edges: RawClient[] = [];
+    while (edges.length < MAX_EDGE_STREAMS / 10) edges.push(await RawClient.open(own, clientPort));
+    const codes = await Promise.all(edges.map((edge) => codesOf(edge, 10, fields)));
+    assert.deepEqual(new Set(codes.flat()), new Set(['ok']));
+    first.send({ id: 2, mirror: { prefixes, ...fields } });
+    const { error } = (await first.next())!;
+    assert.match(`${error?.code}: ${error?.message}`, /^overloaded: expected at most 2000 edges that follow one node/);
+    const standby = await RawClient.open(own, clientPort);
+    assert.deepEqual(await codesOf(standby, 1, { ...fields, prefixes: [''], standby: 'us' }), ['ok']);
+    edges[0]!.socket.destroy();
+    await until('the edge may follow', async () => (await codesOf(first, 1, fields))[0] === 'ok');
   });
 });
 

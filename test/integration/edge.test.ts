@@ -166,6 +166,7 @@ test('an edge that was away', async (t) => {
     await source.api('DELETE', 'kv/a/deleted');
     const missed = await put(source, 'a/added', 'new');
     await until('the edge is too stale', async () => (await edge.api('GET', `kv/a/kept?${STALE}`)).status === 503);
+    assert.equal((await edge.api('GET', `kv/a/kept?at=${mark}`)).status, 503);
     await until('the source has dropped the history', async () => {
       await put(source, 'other', 1);
       json(await source.manage('POST', '/api/v1/compact'));
@@ -214,15 +215,27 @@ test('an edge of a source with users and TLS', async (t) => {
   const own = await tokenOf('edge', [{ cluster: ['mirror'] }, { prefix: 'a/', rights: ['read', 'write'] }]);
   await put(source, 'a/secret', 1);
   const tokenFile = join(temporaryDirectory(t), 'token');
-  writeFileSync(tokenFile, bob);
-  const edge = await new SingleNode(t, [
-    ...['--mirror-from', source.endpoint, '--mirror-prefix', 'a/'],
-    ...['--mirror-ca', certificates.file('ca.crt'), '--mirror-token-file', tokenFile],
-  ]).start();
+  const edge = new SingleNode(t, ['--mirror-from', source.endpoint, '--mirror-ca', certificates.file('ca.crt')]);
   edge.token = source.token;
+  const logs = (reason: RegExp): Promise<void> =>
+    until(`the edge logs ${reason}`, () => edge.server.lines.some((line) => reason.test(line)));
 
-  await t.test('follows only with the right to, and takes a new token without a restart', async () => {
-    await until('the edge logs the refusal', () => edge.server.lines.some((line) => line.includes('bob')));
+  await t.test('names the option that its first start lacks', async () => {
+    await edge.start();
+    await logs(/the source refuses this mirror: [\d.:]+: expected a token, found none. Give --mirror-token-file/);
+    await edge.kill();
+    writeFileSync(tokenFile, 'no-token');
+    await edge.start(['--mirror-token-file', tokenFile]);
+    await logs(/the source refuses this mirror: [\d.:]+: the token of --mirror-token-file does not count/);
+    writeFileSync(tokenFile, own);
+    await logs(/the source refuses this mirror: user .* may not read all keys.* --mirror-prefix/);
+    await edge.kill();
+  });
+
+  await t.test('follows only with the right to, and takes other prefixes and a new token', async () => {
+    writeFileSync(tokenFile, bob);
+    await edge.start(['--mirror-token-file', tokenFile, '--mirror-prefix', 'a/']);
+    await logs(/the source refuses this mirror: .*bob.* the right \\"mirror\\". Add that right/);
     assert.equal((await edge.manage('GET', '/readyz')).status, 503);
     const hasLoggedReady = (): boolean => edge.server.lines.some((line) => line.includes('"msg":"ready"'));
     assert.equal(hasLoggedReady(), false);

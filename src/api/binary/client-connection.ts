@@ -253,17 +253,19 @@ export class ClientConnection implements Session {
   #isWithinLimit(id: number, request: Request | null): boolean {
     const allowance = this.#host.admission.allowance(this.identity, this.#network);
     if (allowance === null) return true;
-    const keys =
-      request === null
-        ? 1
-        : request.body === undefined
-          ? 0
-          : operationOf(request.body).request.cost(request[request.body]!);
+    const keys = request === null ? 1 : this.#costOf(request);
     if (keys === 0) return true;
     const refusal = allowance.take(this.#underWay.readMs);
     if (refusal === null) allowance.charge(keys);
     else this.answerError(id, refusal);
     return refusal === null;
+  }
+
+  #costOf(request: Request): number {
+    if (request.body === undefined) return 0;
+    const accounting = operationOf(request.body).request;
+    const fields = request[request.body]!;
+    return accounting.isExempt?.(fields, this) === true ? 0 : accounting.cost(fields);
   }
 
   #auditedNames(request: Request | null): AuditedCall['names'] {
@@ -398,6 +400,10 @@ export class ClientConnection implements Session {
 
   leaveUnrecorded(id: number): void {
     this.#underWay.drop(id);
+  }
+
+  allowSlowLink(): void {
+    this.#timeouts.isLinkSlow = true;
   }
 
   #stopStream(id: number): void {
@@ -590,8 +596,9 @@ export class ClientConnection implements Session {
     } else if (timeouts.isFrameStalled(nowMs, this.#splitter.inFrame && !this.#paused, this.#framesRead)) {
       this.refuse(new CairnError('protocol_error', `expected the rest of a frame within ${limits.frameTimeoutMs} ms`));
     } else {
+      const patienceMs = timeouts.streamPatienceMs(bufferedBytes);
       for (const range of this.#streams.values())
-        if (range.isAbandoned(nowMs, limits.rangeTimeoutMs)) this.#abandon(range);
+        if (range.isAbandoned(nowMs, patienceMs)) this.#abandon(range);
       if (timeouts.isIdleTooLong(nowMs, !this.#active && this.#isIdle)) this.#close();
       this.#active = false;
     }

@@ -23,6 +23,8 @@ class Stall {
 
 /** The timeouts of one connection. Each method also records the progress since its last call. */
 export class ConnectionTimeouts {
+  /** A socket shows progress only when a whole write is taken, which may have megabytes. */
+  isLinkSlow = false;
   readonly #limits: TcpLimits;
   readonly #openedMs: number;
   readonly #output: Stall;
@@ -43,9 +45,13 @@ export class ConnectionTimeouts {
   }
 
   isOutputStalled(nowMs: number, bufferedBytes: number, writtenBytes: number): boolean {
-    return (
-      this.#output.durationMs(nowMs, bufferedBytes > 0, writtenBytes - bufferedBytes) >= this.#limits.writeTimeoutMs
-    );
+    const timeoutMs = this.isLinkSlow ? this.#limits.mirrorWriteTimeoutMs : this.#limits.writeTimeoutMs;
+    return this.#output.durationMs(nowMs, bufferedBytes > 0, writtenBytes - bufferedBytes) >= timeoutMs;
+  }
+
+  /** How long a stream may wait for credits. A client on a slow link gives none before it has the pages. */
+  streamPatienceMs(bufferedBytes: number): number {
+    return this.isLinkSlow && bufferedBytes > 0 ? Infinity : this.#limits.rangeTimeoutMs;
   }
 
   isFrameStalled(nowMs: number, awaitsRest: boolean, framesRead: number): boolean {

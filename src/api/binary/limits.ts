@@ -26,6 +26,8 @@ export interface TcpLimits {
   readonly idleTimeoutMs: number;
   /** How long output may wait while the peer reads nothing. */
   readonly writeTimeoutMs: number;
+  /** The same for a mirror that follows this node. */
+  readonly mirrorWriteTimeoutMs: number;
   /** How long a frame may take, from its first byte to its last. */
   readonly frameTimeoutMs: number;
   /** A range without credits holds files on disk; after this long it ends with an error. */
@@ -52,6 +54,7 @@ export const DEFAULT_TCP_LIMITS: TcpLimits = {
   helloTimeoutMs: 5000,
   idleTimeoutMs: 600_000,
   writeTimeoutMs: 30_000,
+  mirrorWriteTimeoutMs: 600_000,
   frameTimeoutMs: 60_000,
   rangeTimeoutMs: 60_000,
   lingerMs: 2000,

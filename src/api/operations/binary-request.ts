@@ -27,6 +27,8 @@ interface Accounting<B extends Body> {
   readonly label?: string;
   /** The keys that a rate limit charges. With 0 the request is never limited. */
   cost(fields: FieldsOf<B>): number;
+  /** True if no rate limit counts this request after all. It is asked only while there is a limit. */
+  isExempt?(fields: FieldsOf<B>, session: Session): boolean;
   /** The key or range for the audit log. It never returns values. */
   audited(fields: FieldsOf<B>): AuditedCall['names'];
 }
@@ -59,6 +61,8 @@ export interface Session extends AnswerSink, RangeOwner, WatchOwner {
   endStream(id: number): void;
   /** This request, which waits for its answer, is neither counted, timed nor audited. */
   leaveUnrecorded(id: number): void;
+  /** The client is a mirror, which may take minutes to read what it is sent. */
+  allowSlowLink(): void;
   /** Answers with the error, and closes the connection. */
   fail(id: number, error: CairnError): void;
 }

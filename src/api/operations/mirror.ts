@@ -1,5 +1,6 @@
 // The door of a source for its mirrors: the request `Mirror` of the binary protocol.
 
+import { Allowance, RateLimit } from '../../access/rate-limits.js';
 import { CairnError } from '../../base/errors.js';
 import { maxMirrorPageFrameBytes, writeMirrorPageFrame } from '../../codec/client-hot-codec.js';
 import type { MirrorAnswer, MirrorFields } from '../../mirror/link.js';
@@ -15,13 +16,18 @@ import type { Operation } from './operation.js';
 
 /** The stream of each connection, so that a beat can ask it for progress. */
 const streams = new WeakMap<Session, MirrorStream>();
+/** What each connection may still send outside the rate limits. */
+const exemptions = new WeakMap<Session, Allowance>();
+/** A mirror beats once a second, and a standby 20 times while it is promoted. */
+const EXEMPT_CALLS = { edge: new RateLimit(2, 1), standby: new RateLimit(40, 1) };
 
 export const MIRROR: Operation<'mirror'> = {
   label: 'mirror',
   traffic: 'other',
   routes: [],
   request: {
-    cost: ({ follow, write }) => (write ? (validWrite(write)?.cost ?? 1) : follow ? 1 : 0),
+    cost: ({ write }) => (write ? (validWrite(write)?.cost ?? 1) : 1),
+    isExempt,
     audited: auditedNames,
     isForwarded: false,
     handle(session, { id }, fields) {
@@ -34,6 +40,7 @@ export const MIRROR: Operation<'mirror'> = {
         const stream = new MirrorStream(id, fields.follow.credits ?? 0, session);
         if (!session.addStream(stream)) return;
         streams.set(session, stream);
+        session.allowSlowLink();
         return stream.start(source.follow(caller, fields.follow));
       }
       session.began('write', -1);
@@ -50,6 +57,21 @@ export const MIRROR: Operation<'mirror'> = {
     },
   },
 };
+
+/**
+ * Hundreds of edges may share one user or address, and their clients may use up its rate limit. So the
+ * calls with which a mirror follows have an allowance for each connection. Writes, and the beats that
+ * linearizable reads cause, are the work of clients and do not touch it.
+ */
+function isExempt({ write, beat, standby }: MirrorFields, session: Session): boolean {
+  if (write || (beat?.isFresh === true && beat.withSettings !== true)) return false;
+  let allowance = exemptions.get(session);
+  if (allowance === undefined) {
+    allowance = new Allowance(EXEMPT_CALLS[standby ? 'standby' : 'edge']);
+    exemptions.set(session, allowance);
+  }
+  return allowance.take(session.readMs) === null;
+}
 
 function auditedNames({ write, follow, beat, fence, standby }: MirrorFields): AuditedCall['names'] {
   if (write) return validWrite(write)?.audited ?? {};

@@ -18,13 +18,14 @@ const HASH = `hash of ${PASSWORD}`;
 const CLERK: Role = { name: 'clerk', allow: [{ prefix: 'a/', rights: ['read'] }] };
 const SCHEMA = { prefix: 'b/', mode: 'enforce', schema: '{"type":"number"}' } as const;
 const READ_ONLY = { code: 'read_only' };
+const DAY_MS = 86_400_000;
 const LATE_MIRROR = { startsMirror: false };
 
 async function change(world: MirrorWorld, wanted: AccessChange): Promise<void> {
   await world.run(world.source.node.access.change('', wanted));
 }
 
-async function listedToken(world: MirrorWorld, user: string): Promise<string> {
+async function listedToken(world: MirrorWorld, user: string, lifeMs = 3_600_000): Promise<string> {
   const { access } = world.source.node;
   const createdAtMs = access.known.nowMs;
   const token = {
@@ -32,7 +33,7 @@ async function listedToken(world: MirrorWorld, user: string): Promise<string> {
     user,
     note: '',
     createdAtMs,
-    expiresAtMs: createdAtMs + 3_600_000,
+    expiresAtMs: createdAtMs + lifeMs,
   };
   await change(world, { what: 'token', token });
   return access.known.tokenFor(user, token.id, token.expiresAtMs);
@@ -111,6 +112,70 @@ test('rights hold at an edge, also offline and after a restart, and its disk has
       assert.deepEqual([verdict(world.b, token), verdict(world.b, token, 'c/1')], ['ok', 'forbidden']);
     world.healLink();
     await world.until('the tokens end', () => tokens.every((token) => verdict(world.b, token) === 'unauthenticated'));
+  };
+  await staged({}, story, LATE_MIRROR);
+});
+
+/** A token of 20 seconds counts at each node of the mirror, also after `meanwhile`, and ends on time. */
+async function expiresOnTime(world: MirrorWorld, meanwhile: () => unknown): Promise<void> {
+  world.healLink();
+  const endMs = world.scheduler.nowMs + 20_000;
+  const token = await listedToken(world, 'ann', 20_000);
+  await world.until('the mirror takes the token', () => verdict(world.b, token) === 'ok', 6000);
+  await meanwhile();
+  await world.pass(endMs - 5000 - world.scheduler.nowMs);
+  assert.equal(verdict(world.b, token), 'ok');
+  await world.pass(8000);
+  assert.equal(verdict(world.b, token), 'unauthenticated');
+}
+
+for (const skewMs of [DAY_MS, -DAY_MS]) {
+  const clock = `a day ${skewMs > 0 ? 'ahead' : 'behind'}`;
+  test(`tokens expire by the source's time at a mirror that is ${clock}, also offline and after a restart`, async () => {
+    const story: Story = async (world) => {
+      await startWithUsers(world);
+      assert.doesNotMatch(verdict(world.b, world.a.token), /unauthenticated/);
+      await expiresOnTime(world, () => undefined);
+      await expiresOnTime(world, () => world.cutLink());
+      await expiresOnTime(world, async () => {
+        world.cutLink();
+        world.b.kill('exit');
+        await world.pass(4000);
+        await world.restart(world.b);
+      });
+    };
+    await staged({ skewMs, mirrorNodes: skewMs > 0 ? 3 : 1 }, story, LATE_MIRROR);
+  });
+}
+
+test('tokens expire on time at a mirror whose source has revisions far ahead of its clock', async () => {
+  const story: Story = async (world) => {
+    const { clock } = world.a.metaLeader!.machine;
+    clock.jumpWall(DAY_MS);
+    await world.pass(100);
+    const revision = await world.put('a/1', 1);
+    clock.jumpWall(-DAY_MS);
+    await world.pass(2000);
+    assert.ok(revisionToMs(revision) > world.a.node.access.known.nowMs + DAY_MS / 2);
+    await startWithUsers(world);
+    await expiresOnTime(world, () => undefined);
+  };
+  await staged({}, story, LATE_MIRROR);
+});
+
+test('an offline edge counts the time for which it was suspended, and ignores a clock that is set back', async () => {
+  const story: Story = async (world) => {
+    await startWithUsers(world);
+    const { clock } = world.b.metaLeader!.machine;
+    await expiresOnTime(world, () => {
+      world.cutLink();
+      clock.jumpWall(-DAY_MS);
+    });
+    clock.jumpWall(3 * DAY_MS);
+    await world.pass(2000);
+    assert.equal(verdict(world.b, world.a.token), 'unauthenticated');
+    world.healLink();
+    await world.until('the token counts again', () => verdict(world.b, world.a.token) === 'ok', 15_000);
   };
   await staged({}, story, LATE_MIRROR);
 });
