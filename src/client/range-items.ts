@@ -31,14 +31,15 @@ export async function* listEntries(calls: Calls, options: ListOptions): AsyncGen
   const groups = { from, delimiter: bytesOf(delimiter, 'options.delimiter') };
   const grouped = new GroupedKeys(groups);
   let left = limit;
-  for await (const { items } of pagesOf(calls, range, { keysOnly: true, groups })) {
+  for await (const { items, stalenessMs } of pagesOf(calls, range, { keysOnly: true, groups })) {
+    const age = stalenessMs > 0 && { stalenessMs };
     for (const item of items) {
       const { keyBytes, revision } = rangeItem(item);
       const group = grouped.next(keyBytes);
       if (group === 'again') continue;
       const bytes = group ?? keyBytes;
       const key = Buffer.from(bytes).toString('utf8');
-      yield { key, keyBytes: bytes, isGroup: group !== null, ...(group === null && { revision }) };
+      yield { key, keyBytes: bytes, isGroup: group !== null, ...(group === null && { revision }), ...age };
       if (--left === 0) return;
     }
   }

@@ -51,6 +51,8 @@ export interface ListEntry {
   readonly isGroup: boolean;
   /** The revision of a key. A group has none. */
   readonly revision?: number;
+  /** For a stale read: the age of the list at most. It is missing if it is 0. */
+  readonly stalenessMs?: number;
 }
 
 /** The result of one operation: its revision, or its error. */

@@ -85,7 +85,8 @@ const READINGS: Tolerance['readings'] = {
     if (typeof value !== 'number') return nullOnly(value) ?? revisionText(value);
     return value < 0 || value > Number.MAX_SAFE_INTEGER ? null : doubtful(Math.trunc(value) || 0);
   },
-  consistency: ignored,
+  // If it were left out, a stale client would answer a call that asks for `strong` with a stale value.
+  consistency: (value) => nullOnly(value) ?? doubtful('linearizable'),
   ifRevision: (value) => (value === undefined ? { value, warning: 'CAIRN_NO_CONDITION' } : revisionText(value)),
   ifExists: flag,
   ifAbsent: flag,

@@ -81,6 +81,14 @@ test('the options of a call raise the demand, drop it, or make the read lineariz
   await assert.rejects(client.get('a', { minRevision: -1 }), InvalidRequestError);
 });
 
+test('a consistency that a stale client does not know makes the read linearizable', async (t) => {
+  const { client, readsOf } = await world(t, { consistency: 'stale', strict: false });
+  t.mock.method(process, 'emitWarning', () => undefined);
+  const options = { consistency: 'strong' as 'linearizable' };
+  assert.deepEqual(await readsOf(() => client.get('a', options)), ['linearizable']);
+  assert.deepEqual(await readsOf(() => client.range({ ...options, limit: 1 }).next()), ['linearizable']);
+});
+
 test('a stale read of another client demands nothing, so it works without a majority', async (t) => {
   const { client, readsOf } = await world(t, {});
   await client.put('a', 1);

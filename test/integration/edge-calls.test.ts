@@ -175,12 +175,13 @@ test('requests to an edge', async (t) => {
       ...(await client.getMany([prefix])),
       ...(await all(client.range({ prefix }))),
       ...(await all(client.query({ prefix }))),
+      ...(await all(client.list({ prefix }))),
       await client.count({ prefix }),
       await client.aggregate({ prefix }),
     ];
     assert.deepEqual(
       results.map((result) => result!.stalenessMs! > 0),
-      Array(6).fill(true),
+      Array(7).fill(true),
     );
     for await (const { type } of client.watch({ key: prefix, initial: true })) {
       assert.equal(type, 'state');
