@@ -597,8 +597,7 @@ export class ClientConnection implements Session {
       this.refuse(new CairnError('protocol_error', `expected the rest of a frame within ${limits.frameTimeoutMs} ms`));
     } else {
       const patienceMs = timeouts.streamPatienceMs(bufferedBytes);
-      for (const range of this.#streams.values())
-        if (range.isAbandoned(nowMs, patienceMs)) this.#abandon(range);
+      for (const range of this.#streams.values()) if (range.isAbandoned(nowMs, patienceMs)) this.#abandon(range);
       if (timeouts.isIdleTooLong(nowMs, !this.#active && this.#isIdle)) this.#close();
       this.#active = false;
     }

@@ -24,7 +24,11 @@ test('a copy over a slow link ends on its first connection, though each beat wai
     for (const [from, to] of world.links) streams.setLink(from, to, { bytesPerMs: Infinity });
   };
   // A segment has the size of the window, and arrives all at once.
-  await staged({ limits: { windowBytes: 8192, memtableSizeBytes: 4 << 20, logSegmentSizeBytes: 4 << 20 } }, story, LATE_MIRROR);
+  await staged(
+    { limits: { windowBytes: 8192, memtableSizeBytes: 4 << 20, logSegmentSizeBytes: 4 << 20 } },
+    story,
+    LATE_MIRROR,
+  );
 });
 
 test('an edge of three nodes takes other prefixes before its first copy', async () => {
