@@ -16,7 +16,7 @@ export interface MirrorRole {
   changeRefusal(what: string): CairnError | null;
   /**
    * On a mirror, no value or deletion that the leader of this partition has applied lies above this
-   * revision. Null while that is not known, as on a source whose fence has not ended.
+   * revision, nor does the mark. Null while that is not known, as on a source whose fence has not ended.
    */
   highestRevision(group: Group): Promise<Revision | null>;
 }

@@ -22,7 +22,9 @@ export function shownRole(role: Role, engine: Pick<Engine, 'read'>): MirrorRole 
     async highestRevision(group) {
       // A former source has rows that no step has counted. Its mark is stored after all partitions have learnt of them.
       const { mark, copy } = role.state;
-      return mark === null && copy === null ? null : highestRevisionIn(engine, group);
+      if (mark === null && copy === null) return null;
+      // A compaction here may have dropped values that expired before the mark, which other replicas still have.
+      return Math.max(await highestRevisionIn(engine, group), role.state.mark?.revision ?? 0);
     },
   };
 }
