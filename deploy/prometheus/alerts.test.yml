@@ -106,6 +106,9 @@ tests:
       - { series: 'cairn_standby_lag_seconds{instance="n1",cluster_id="c1",standby="near"}', values: '1x80' }
       - { series: 'cairn_standby_lag_seconds{instance="n2",cluster_id="c1",standby="near"}', values: '0+15x80' }
       - { series: 'cairn_standby_lag_seconds{instance="n1",cluster_id="c1",standby="gone"}', values: '0+15x80' }
+      - { series: 'cairn_mirror_unfenced_source{instance="n1",cluster_id="quick"}', values: '0x20 1x2 0x56' }
+      - { series: 'cairn_mirror_unfenced_source{instance="n1",cluster_id="split"}', values: '0x20 1x59' }
+      - { series: 'cairn_mirror_unfenced_source{instance="n2",cluster_id="split"}', values: '0x80' }
     promql_expr_test:
       - expr: count by (alertname, instance, standby) (count_over_time(ALERTS{alertstate="firing"}[20m]))
         eval_time: 20m
@@ -114,6 +117,7 @@ tests:
           - { labels: '{alertname="CairnMirrorBehind",instance="restarted"}', value: 1 }
           - { labels: '{alertname="CairnMirrorDiverged",instance="apart"}', value: 1 }
           - { labels: '{alertname="CairnStandbyBehind",standby="gone"}', value: 1 }
+          - { labels: '{alertname="CairnFormerSourceUnfenced"}', value: 1 }
 
   # A plugin that ends once, and a trigger whose old checkpoint is that of a node that is cut off, fire nothing.
   - interval: 15s

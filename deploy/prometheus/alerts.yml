@@ -186,7 +186,15 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} has another history than its source, and no longer follows it. Start it with an empty data directory.'
+          summary: '{{ $labels.instance }} has another history than its source, and no longer follows it. Save the writes that only it has, and start it with an empty data directory.'
+
+      # A source that can be reached is fenced within seconds.
+      - alert: CairnFormerSourceUnfenced
+        expr: max by (cluster_id) (cairn_mirror_unfenced_source) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Cluster {{ $labels.cluster_id }} was promoted by force, and has not fenced the old source. Both may take writes: keep clients away from the old one.'
 
       # A node of the source that is cut off has an old revision of the standby, so the lowest lag counts.
       - alert: CairnStandbyBehind

@@ -20,6 +20,8 @@ export interface MirrorStatusJson {
   readonly error?: string;
   /** The standbys for which a source keeps history. */
   readonly standbys?: readonly StandbyJson[];
+  /** The source that a forced promotion of this cluster has left behind may still take writes. Otherwise it is absent. */
+  readonly unfencedSource?: boolean;
 }
 
 export interface StandbyJson {

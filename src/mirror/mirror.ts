@@ -121,8 +121,9 @@ export class Mirror {
 
   status(): MirrorStatusJson {
     const { host, mirrorFrom, standbys } = this.#options;
-    const { isStandby, prefixes, mark, divergence } = this.role.state;
-    if (!this.role.isMirror) return { role: 'source', revision: host.now(), standbys: standbys.status() };
+    const { isStandby, prefixes, mark, divergence, unfenced } = this.role.state;
+    const former = unfenced && { unfencedSource: true };
+    if (!this.role.isMirror) return { role: 'source', revision: host.now(), standbys: standbys.status(), ...former };
     const error = divergence ?? this.#contact.error;
     return {
       role: isStandby ? 'standby' : 'edge',
@@ -131,6 +132,7 @@ export class Mirror {
       ...(mark !== null && { stalenessMs: this.#staleness.ms }),
       ...(isStandby ? mirrorFrom && { name: mirrorFrom.standby } : { prefixes }),
       ...(error !== null && { error }),
+      ...former,
     };
   }
 
@@ -142,6 +144,11 @@ export class Mirror {
   /** Ends the hold of a standby on this source's history. Rejects with `name_not_found`. */
   forgetStandby(name: string): Promise<void> {
     return this.#options.standbys.forget(name);
+  }
+
+  /** Ends the attempts to fence what a forced promotion has left behind. Rejects with `name_not_found`. */
+  forgetFormerSource(): Promise<void> {
+    return this.#switchover.formerSources.forget();
   }
 
   /** On a mirror, returns the refusal of a change that only the source can make. `what` names it. */

@@ -10,6 +10,7 @@ import { isSettingInTail, type Setting, type Settings } from '../cluster/setting
 import { sleep } from '../ports/backoff.js';
 import type { MirrorView } from '../reads/mirror-view.js';
 import type { Writer } from '../writes/writer.js';
+import type { MirrorFrom } from './link.js';
 import { MIRROR_STATE, rangesOf, SOURCE, type MirrorState } from './state.js';
 
 export interface RoleOptions extends ClusterContext {
@@ -18,6 +19,7 @@ export interface RoleOptions extends ClusterContext {
   readonly mirrorView: MirrorView;
   readonly writer: Pick<Writer, 'readOnly'>;
   readonly historyWindowMs: number;
+  readonly mirrorFrom?: MirrorFrom | undefined;
   /** The node has joined its cluster, and may not have received the settings yet. */
   readonly lacksSettings: () => boolean;
 }
@@ -30,7 +32,7 @@ export class Role {
   state: MirrorState;
   /** The keys that the mirror follows. */
   ranges: readonly KeyRange[];
-  /** False after a start, while the log has a change of the role that may or may not be committed. */
+  /** False after a start, while the log has a change of the role that may be committed, or the role may be lost. */
   isKnown = true;
   /** The cluster is known to be a source. Each request reads this. */
   isSource = false;
@@ -54,6 +56,9 @@ export class Role {
     role.#setting = setting;
     // A damaged log must not stop the writes of a cluster that has never had a mirror.
     role.isKnown = !isSettingInTail(meta, MIRROR_STATE) || (meta.raft.repairing && setting.current === null);
+    // A node of a former source that has lost the setting would take writes, and drop the history at the
+    // mark. Its snapshots would then take that history from the other replicas too.
+    if (options.mirrorFrom !== undefined && setting.current === null && !role.isMirror) role.isKnown = false;
     role.#take(role.state);
     return role;
   }

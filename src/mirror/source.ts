@@ -144,7 +144,10 @@ export class Source {
     const receivedMs = clock.monotonicMs();
     const before = await this.history();
     if (caller.standby !== '' && (caller.historyId === before.id || caller.historyId === '')) {
-      await standbys.heard({ name: caller.standby, revision: beat.mark ?? 0, heldFrom: beat.neededFrom ?? 0 });
+      await standbys.heard(
+        { name: caller.standby, revision: beat.mark ?? 0, heldFrom: beat.neededFrom ?? 0 },
+        takeInstant,
+      );
     }
     const nowMs = clock.monotonicMs();
     const sinceMs = beat.isFresh === true ? Infinity : nowMs - SHARED_MS;

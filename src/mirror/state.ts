@@ -5,7 +5,7 @@ import { disjoint, successorOfPrefix, type KeyRange } from '../base/key-ranges.j
 import type { Revision } from '../base/times.js';
 import { defineSetting, type SettingDefinition, type Versioned } from '../cluster/settings.js';
 import type { Mark } from '../reads/mirror-view.js';
-import type { Fence, Promotion } from './standby/stages.js';
+import type { Fence, FormerSource, Promotion } from './standby/stages.js';
 
 /** Names one sequence of changes. A source that is built again, or a promoted standby, begins another. */
 export interface History {
@@ -62,6 +62,8 @@ export interface MirrorState extends Versioned {
   readonly fence?: Fence | undefined;
   /** The last promotion of this cluster, until it is fenced itself. */
   readonly promotion?: Promotion | undefined;
+  /** This cluster tries to fence them, whichever role it has meanwhile. */
+  readonly unfenced?: readonly FormerSource[] | undefined;
 }
 
 /** A cluster that has never stored the setting, and was not founded as a mirror. */

@@ -25,6 +25,10 @@ export function observeMirror(metrics: Metrics, clusterId: string, status: () =>
       ? []
       : [{ labels: { cluster_id: clusterId }, value: stalenessMs / 1000 }];
   });
+  const unfenced = '1 after a forced promotion of this cluster, while the old source may still take writes';
+  metrics.gauge('cairn_mirror_unfenced_source', unfenced, ['cluster_id'], () => [
+    { labels: { cluster_id: clusterId }, value: Number(status().unfencedSource === true) },
+  ]);
   const standbyLag = 'Age of the revision up to which a standby has confirmed; from every node of its source';
   metrics.gauge('cairn_standby_lag_seconds', standbyLag, ['cluster_id', 'standby'], () =>
     (status().standbys ?? []).map(({ name, lagSeconds }) => ({

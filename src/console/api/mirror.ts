@@ -17,17 +17,17 @@ async function read(stopped: AbortSignal): Promise<MirrorStatusJson> {
 }
 
 function pauseMs(): number {
-  const { role, standbys = [] } = currentMirror.peek() ?? {};
-  return role === 'source' && standbys.length === 0 ? SOURCE_EVERY_MS : EVERY_MS;
+  const { role, standbys = [], unfencedSource = false } = currentMirror.peek() ?? {};
+  return role === 'source' && standbys.length === 0 && !unfencedSource ? SOURCE_EVERY_MS : EVERY_MS;
 }
 
 export const { value: currentMirror, follow: followMirror } = poller(read, pauseMs);
 
 function isCutOff(status: MirrorStatusJson | null): boolean {
-  return status?.state === 'offline' || status?.state === 'diverged';
+  return status?.state !== undefined && status.state !== 'following';
 }
 
-/** A mirror without its source answers only stale reads. */
+/** A mirror without its source answers only stale reads. So does one that copies, as its mark stands still. */
 export function consistency(): 'stale' | undefined {
   return isCutOff(currentMirror.peek()) ? 'stale' : undefined;
 }

@@ -13,7 +13,7 @@ const STATES = {
   offline: { level: 'warning', text: 'It does not reach its source, so it answers only stale reads and watches.' },
   diverged: {
     level: 'bad',
-    text: 'Its source has another history. It keeps its data until you start it with empty data directories.',
+    text: 'Its source has another history. Save the writes that only this cluster has, and then start it with empty data directories.',
   },
 } as const;
 
@@ -21,6 +21,32 @@ const STATES = {
 export function MirrorState(): JSX.Element | null {
   const status = currentMirror.value;
   if (status === null) return null;
+  return (
+    <>
+      {status.unfencedSource === true && <UnfencedSource />}
+      <RoleCard status={status} />
+    </>
+  );
+}
+
+function UnfencedSource(): JSX.Element {
+  return (
+    <section class="card" aria-labelledby="unfenced-title">
+      <h2 id="unfenced-title">
+        Old source <span class="label bad">not fenced</span>
+      </h2>
+      <p class="note warning">
+        This cluster was promoted by force, and has not reached the old source since. That may still take writes, which
+        will be lost: keep clients away from it.
+      </p>
+      <p class="note">
+        If it is gone for good, run <code>cairn mirror forget --former-source</code>.
+      </p>
+    </section>
+  );
+}
+
+function RoleCard({ status }: { readonly status: MirrorStatusJson }): JSX.Element | null {
   const { role, state, name, error, prefixes, standbys = [] } = status;
   if (role === 'source' || state === undefined) return standbys.length === 0 ? null : <Standbys standbys={standbys} />;
   return (
@@ -40,13 +66,17 @@ export function MirrorState(): JSX.Element | null {
   );
 }
 
-/** Warns on the other views that what they show may be old. */
+/** Warns on the other views that what they show may be old, or that there may be two sources. */
 export function MirrorLink(): JSX.Element | null {
-  const { role, state } = currentMirror.value ?? {};
-  if (state === undefined || state === 'following') return null;
-  const text = `This ${role} is ${state}`;
+  const { role, state, unfencedSource } = currentMirror.value ?? {};
+  if (state !== undefined && state !== 'following')
+    return <Warning level={STATES[state].level} text={`This ${role} is ${state}`} />;
+  return unfencedSource === true ? <Warning level="bad" text="The old source is not fenced" /> : null;
+}
+
+function Warning({ level, text }: { readonly level: string; readonly text: string }): JSX.Element {
   return (
-    <a class={`health-link ${STATES[state].level}`} href={addressOf({ view: 'cluster' })} aria-label={text}>
+    <a class={`health-link ${level}`} href={addressOf({ view: 'cluster' })} aria-label={text}>
       <span class="health-dot" aria-hidden="true" />
       <span>{text}</span>
     </a>

@@ -123,8 +123,14 @@ export function forced(state: MirrorState): MirrorState | null {
   return fence && !fence.isForced && mark === null ? { ...state, fence: { ...fence, isForced: true } } : null;
 }
 
-function outcomeOf({ role, history, fence }: MirrorState, historyId: string, successorId: string): FenceOutcome {
+function outcomeOf(
+  { role, history, fence, promotion }: MirrorState,
+  historyId: string,
+  successorId: string,
+): FenceOutcome {
   if (history?.id !== historyId) {
+    // This standby may still begin that history, so the caller must ask again.
+    if (promotion?.id === historyId && promotion.stage !== 'refused') return 'mirror';
     return history?.ancestors.some(({ id }) => id === historyId) === true ? 'superseded' : 'unrelated';
   }
   if (role === 'source') return 'ready';

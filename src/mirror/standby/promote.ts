@@ -37,6 +37,9 @@ const MAX_WAIT_MS = 15_000;
 const RECONNECT_MS = 3000;
 const PAUSES_MS = [5, 50] as const;
 const FORCE = '`cairn mirror promote --force` does without the source, and loses what this standby lacks';
+const TWO_SOURCES = 'A forced promotion would make two sources, unless that cluster is lost or stopped for good';
+const WAY_BACK =
+  'To switch back, save the writes that the source lacks, start this cluster with empty data directories, and promote it when it follows';
 
 /** Rejects with `mirror_refused` if nothing was changed. After `unavailable` the promotion may go on. */
 export async function promote(options: PromoteOptions, isForced: boolean): Promise<PromotionJson> {
@@ -47,10 +50,19 @@ export async function promote(options: PromoteOptions, isForced: boolean): Promi
     mustBeStandby(state);
     await (isForced ? beginForced(options) : beginPlanned(options, state));
   }
-  const { isForced: wasForced, lastRevision: revision, firstRevision } = await untilPromoted(options);
+  const promoted = await untilPromoted(options);
+  const { lastRevision: revision, firstRevision, inexactPartitions } = promoted;
   // The answer means that writes work through any node that runs.
   await rollCall.run();
-  return { role: 'source', forced: wasForced, revision, time: isoTime(revisionToMs(revision)), firstRevision };
+  const time = isoTime(revisionToMs(revision));
+  return {
+    role: 'source',
+    forced: promoted.isForced,
+    revision,
+    time,
+    firstRevision,
+    ...(inexactPartitions && { inexactPartitions }),
+  };
 }
 
 function mustBeStandby({ role, isStandby, mark, fence }: MirrorState): void {
@@ -66,11 +78,24 @@ async function beginPlanned(options: PromoteOptions, before: MirrorState): Promi
   const checked = await check(options, id).catch(errorOrThrow);
   // Another call may have begun one meanwhile, which makes these checks fail.
   if (isUnderWay(await role.latest())) return;
-  if (checked instanceof CairnError) throw refused(`${checked.message}. Nothing was changed. ${FORCE}`);
+  if (checked instanceof CairnError)
+    throw refused(`${checked.message}. Nothing was changed. ${adviceFor(role.state, checked)}`);
   await role.setting.update((state) => {
     if (isUnderWay(state!) || state!.promotion?.id === id) return null;
     return { ...state!, promotion: { stage: 'fencing', id, lastRevision: 0, ...checked } };
   });
+}
+
+/** The source has answered that it has another successor. */
+class OtherSuccessor extends CairnError {}
+
+/** `--force` is the way out only if no other cluster is known to have taken over. */
+function adviceFor({ divergence, fence }: MirrorState, refusal: CairnError): string {
+  if (divergence !== null) return `Another cluster is the source. ${TWO_SOURCES}. ${WAY_BACK}`;
+  if (refusal instanceof OtherSuccessor) return `Another standby has taken over. ${TWO_SOURCES}`;
+  if (fence === undefined) return FORCE;
+  const found = `This cluster is fenced for the standby ${JSON.stringify(fence.successor)}, which may be the source`;
+  return `${found}. ${TWO_SOURCES}. Only then run \`cairn mirror promote --force\``;
 }
 
 /** Rejects if a planned promotion could leave both clusters without writes for long. */
@@ -91,7 +116,12 @@ async function check(
   await partitions.seal(generation);
   const answers = await callFence(link, history!.id, { successorId: id, isCheck: true }, 2 * requestTimeoutMs);
   const ready = answerWith(answers, 'ready');
-  if (ready === null) throw refused(`the source does not confirm: ${reasonsOf(answers)}`);
+  if (ready === null) {
+    const text = `the source does not confirm: ${reasonsOf(answers)}`;
+    throw answerWith(answers, 'taken', 'superseded') === null
+      ? refused(text)
+      : new OtherSuccessor('mirror_refused', text);
+  }
   return { parentId: history!.id, standbys: ready.standbys };
 }
 

@@ -10,8 +10,8 @@ import type { SourceLink } from '../link.js';
 import type { Partitions } from '../partitions.js';
 import type { Role } from '../role.js';
 import type { MirrorState } from '../state.js';
-import { answerWith, callFence, isHistoryOver, reasonsOf } from './fence-calls.js';
-import type { Fencing, Promoted, Promotion, Sealing } from './stages.js';
+import { answerWith, callFence, reasonsOf } from './fence-calls.js';
+import type { Fencing, Promotion, Sealing } from './stages.js';
 import type { StandbyList } from './standby-list.js';
 import type { Undo } from './undo.js';
 
@@ -64,21 +64,27 @@ export class Promoter {
     const sealed = await partitions.seal(generation, { above: promotion.nextRevision });
     const revision = Math.max(...sealed.map(({ entryRevision }) => entryRevision)) + 1;
     const plan = { generation, mark: promotion.lastRevision, revision };
-    const keys = bugPlanted('promotion-keeps-rows-above-mark') ? 0 : await undo.run(plan, sealed);
+    const { keys, inexactPartitions } = await undo.run(
+      plan,
+      bugPlanted('promotion-keeps-rows-above-mark') ? [] : sealed,
+    );
     logger.info({ keys, mark: plan.mark }, 'the keys with changes above the mark have their value at the mark again');
+    const inexact = inexactPartitions.length > 0 && { inexactPartitions };
+    if (inexact)
+      logger.error(inexact, 'no replica has the history at the mark, so these partitions may keep later changes');
     // A new generation shuts out the late requests of this stage, which would undo the writes of users.
     await this.#advance(promotion, () => ({
       generation: generation + 1,
-      promotion: { ...promotion, stage: 'closing', firstRevision: Math.max(revision, historyFrom) + 1 },
+      promotion: { ...promotion, ...inexact, stage: 'closing', firstRevision: Math.max(revision, historyFrom) + 1 },
     }));
   }
 
   async close({ generation }: MirrorState, promotion: Sealing): Promise<void> {
     const { partitions, standbys, logger } = this.#options;
-    const { id, isForced, lastRevision, nextRevision, firstRevision, unfencedId } = promotion;
+    const { id, isForced, lastRevision, nextRevision, firstRevision, unfencedId, inexactPartitions } = promotion;
     if (!bugPlanted('promotion-unsealed')) await partitions.seal(generation, { above: firstRevision - 1 });
     await standbys.inherit(id, promotion.standbys);
-    await this.#advance(promotion, ({ history, historyFrom }) => {
+    await this.#advance(promotion, ({ history, historyFrom, unfenced = [] }) => {
       const ancestors = [...history!.ancestors, { id: history!.id, lastRevision, nextRevision }].slice(-MAX_ANCESTORS);
       return {
         role: 'source',
@@ -89,26 +95,13 @@ export class Promoter {
         copy: null,
         divergence: null,
         fence: undefined,
-        promotion: { stage: 'done', id, isForced, lastRevision, firstRevision, unfencedId },
+        promotion: { stage: 'done', id, isForced, lastRevision, firstRevision, inexactPartitions },
+        ...(unfencedId !== null && {
+          unfenced: [...unfenced, { historyId: unfencedId, successorId: id }].slice(-MAX_ANCESTORS),
+        }),
       };
     });
     logger.warn({ forced: isForced, revision: lastRevision }, 'this cluster is promoted, and takes writes');
-  }
-
-  /** Fences the source that a forced promotion has left behind. Rejects while that may still take writes. */
-  async fenceFormerSource(promotion: Promoted): Promise<void> {
-    const { link, requestTimeoutMs, logger } = this.#options;
-    const unfenced = (why: string): CairnError =>
-      new CairnError('unavailable', `the former source is not fenced, so both clusters may take writes: ${why}`);
-    if (link === null) throw unfenced('this node was started without --mirror-from');
-    const fence = { successorId: promotion.id, isForced: true };
-    const answers = await callFence(link, promotion.unfencedId!, fence, requestTimeoutMs);
-    const confirmed = answerWith(answers, 'fenced', 'taken');
-    if (confirmed === null && !isHistoryOver(answers)) throw unfenced(reasonsOf(answers));
-    await this.#advance(promotion, () => ({ promotion: { ...promotion, unfencedId: null } }));
-    if (confirmed?.outcome === 'fenced') logger.info({ endpoint: confirmed.endpoint }, 'the former source is fenced');
-    else
-      logger.warn({ reason: reasonsOf(answers) }, 'the former source is gone, and another cluster may take writes too');
   }
 
   async #advance({ id, stage }: Promotion, next: (state: MirrorState) => Partial<MirrorState>): Promise<void> {

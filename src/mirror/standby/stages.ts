@@ -16,6 +16,13 @@ export interface Fence {
   readonly lastRevision: Revision;
 }
 
+/** A source that a forced promotion of this cluster has left behind, and that may still take writes. */
+export interface FormerSource {
+  readonly historyId: string;
+  /** The history that the promotion has begun. */
+  readonly successorId: string;
+}
+
 export type Promotion = Fencing | Refused | Sealing | Promoted;
 
 interface Attempt {
@@ -46,8 +53,8 @@ interface Succession extends Attempt {
   readonly lastRevision: Revision;
   /** All users' writes get at least this revision. */
   readonly firstRevision: Revision;
-  /** The history of a source that may still take writes, or null. */
-  readonly unfencedId: string | null;
+  /** As in `Undone`. It is absent if there are none. */
+  readonly inexactPartitions?: readonly number[] | undefined;
 }
 
 /** Nothing follows any more. `undoing` puts back the values at the mark, and only `--force` needs it. */
@@ -55,6 +62,8 @@ export interface Sealing extends Succession {
   readonly stage: 'undoing' | 'closing';
   /** As in `Ancestor`. */
   readonly nextRevision: Revision;
+  /** The history of a source that may still take writes, or null. */
+  readonly unfencedId: string | null;
   readonly standbys: readonly ListedStandby[];
 }
 

@@ -18,6 +18,9 @@ const STORE_MS = 900;
 /** After a start the history of any age is held for this share of the limit, as for feeds. */
 const START_SHARE = 0.01;
 
+/** The clock of this node may be a little behind a mark that has come from another one. */
+const MAX_AHEAD_MS = 1000;
+
 type HoldLimits = Pick<FeedTuning, 'historyMs' | 'minFreeBytes' | 'historyPollMs' | 'warnMs'>;
 
 export interface ListedStandby {
@@ -95,10 +98,19 @@ export class StandbyList {
 
   /**
    * Notes the mark of a beat. It waits only for a standby that is not listed yet, and rejects with
-   * `mirror_refused` if the list is full.
+   * `mirror_refused` if the list is full. A listed revision never falls, so one that the source has not
+   * reached is `invalid_request`. `takeInstant` takes a read timestamp of all partitions.
    */
-  async heard(beat: ListedStandby): Promise<void> {
-    const { clock, logger } = this.#options;
+  async heard(claimed: ListedStandby, takeInstant: () => Promise<Revision>): Promise<void> {
+    const { host, clock, logger } = this.#options;
+    const highest = Math.max(claimed.revision, claimed.heldFrom);
+    const isAhead = (now: Revision): boolean => !(highest <= now + MAX_AHEAD_MS * REVISIONS_PER_MS);
+    if (isAhead(host.now())) {
+      const instant = await takeInstant();
+      const text = `expected a standby at a revision that this source has reached (${instant}), found ${highest}`;
+      if (isAhead(instant)) throw new CairnError('invalid_request', text);
+    }
+    const beat = this.#notAhead(claimed);
     const { name } = beat;
     const listed = this.all.find((each) => each.name === name);
     if (listed === undefined) return this.#store(beat);
@@ -126,6 +138,12 @@ export class StandbyList {
     await this.#setting.update((stored) =>
       others(stored).length === this.#valid(stored).length ? null : { ...stored!, standbys: others(stored) },
     );
+  }
+
+  /** A lower revision only holds more history. */
+  #notAhead({ name, revision, heldFrom }: ListedStandby): ListedStandby {
+    const now = this.#options.host.now();
+    return { name, revision: Math.min(revision, now), heldFrom: Math.min(heldFrom, now) };
   }
 
   #store(beat: ListedStandby): Promise<void> {

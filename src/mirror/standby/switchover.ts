@@ -1,17 +1,16 @@
 // Puts fences and promotions together on one node. While the setting `mirror` names unfinished work,
 // the leader of the meta group does its next step, and repeats one that has failed. Otherwise no timer runs.
 
-import { errorOrThrow } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { PromotionJson } from '../../base/promotion-json.js';
-import { every } from '../../cluster/jobs.js';
-import type { Timer } from '../../ports/clock.js';
 import type { MirrorState } from '../state.js';
 import { Fences, type FencesOptions } from './fence.js';
+import { FormerSources } from './former-sources.js';
 import { promote, type PromoteOptions } from './promote.js';
 import { Promoter, type PromoterOptions } from './promoter.js';
 import { RollCall, type RollCallOptions } from './roll-call.js';
 import { isSealing } from './stages.js';
+import { TaskRunner, type Task } from './task-runner.js';
 import { Undo, type UndoOptions } from './undo.js';
 
 export type SwitchoverOptions = Omit<
@@ -19,68 +18,44 @@ export type SwitchoverOptions = Omit<
   'rollCall' | 'undo' | 'failure'
 >;
 
-interface Task {
-  /** Tasks with one name do the same work. */
-  readonly name: string;
-  /** It begins again so long after its last begin, until the state asks for something else. */
-  readonly intervalMs: number;
-  readonly run: () => Promise<void>;
-}
-
-const TICK_MS = 100;
 const RETRY_MS = 200;
 const FENCE_AGAIN_MS = 1000;
 const FORMER_SOURCE_MS = 5000;
 
 export class Switchover {
   readonly fences: Fences;
+  readonly formerSources: FormerSources;
   readonly #options: SwitchoverOptions;
   readonly #promoter: Promoter;
   readonly #rollCall: RollCall;
-  #timer: Timer | null = null;
-  /** A task that still runs does not delay another one: it may wait for a source that is gone. */
-  #last: { readonly name: string; readonly againMs: number; isBusy: boolean; failure: string | null } | null = null;
+  readonly #steps: TaskRunner;
+  /** It has a runner of its own, as it goes on during later fences and promotions. */
+  readonly #fencing: TaskRunner;
 
   constructor(options: SwitchoverOptions) {
     this.#options = options;
     this.#rollCall = new RollCall(options);
     this.#promoter = new Promoter({ ...options, undo: new Undo(options) });
     this.fences = new Fences({ ...options, rollCall: this.#rollCall });
+    this.formerSources = new FormerSources(options);
+    this.#steps = new TaskRunner(options, () => this.#taskOf(options.role.state));
+    this.#fencing = new TaskRunner(options, () => this.#fencingOf(options.role.state));
   }
 
   promote(isForced: boolean): Promise<PromotionJson> {
-    return promote(
-      { ...this.#options, rollCall: this.#rollCall, failure: () => this.#last?.failure ?? null },
-      isForced,
-    );
+    return promote({ ...this.#options, rollCall: this.#rollCall, failure: () => this.#steps.failure }, isForced);
   }
 
   /** Call it after each change of the state, and when the node starts or stops. */
   reconcile(isRunning: boolean): void {
-    const { role, host, clock, logger } = this.#options;
-    const task = isRunning ? this.#taskOf(role.state) : null;
-    if (task === null) {
-      this.#timer?.cancel();
-      this.#timer = this.#last = null;
-      return;
-    }
-    this.#timer ??= every(clock, TICK_MS, () => this.reconcile(true));
-    const before = this.#last?.name === task.name ? this.#last : null;
-    const nowMs = clock.monotonicMs();
-    if (!host.meta.isServing || (before !== null && (before.isBusy || nowMs < before.againMs))) return;
-    const last = { name: task.name, againMs: nowMs + task.intervalMs, isBusy: true, failure: before?.failure ?? null };
-    this.#last = last;
-    const failed = (error: unknown): string => {
-      const reason = errorOrThrow(error).message;
-      if (reason !== last.failure && last === this.#last)
-        logger.warn({ reason }, 'a step of a promotion will be repeated');
-      return reason;
-    };
-    // The state changes within the apply of an entry, where nothing may be proposed.
-    void Promise.resolve()
-      .then(task.run)
-      .then(() => null, failed)
-      .then((failure) => Object.assign(last, { failure, isBusy: false }));
+    this.#steps.reconcile(isRunning);
+    this.#fencing.reconcile(isRunning);
+  }
+
+  #fencingOf({ unfenced }: MirrorState): Task | null {
+    if (unfenced === undefined) return null;
+    const name = `fence for ${unfenced.at(-1)?.successorId}`;
+    return { name, intervalMs: FORMER_SOURCE_MS, run: () => this.formerSources.fence(unfenced) };
   }
 
   #taskOf(state: MirrorState): Task | null {
@@ -93,11 +68,7 @@ export class Switchover {
     });
     if (fence && mark === null)
       return task(`seal ${fence.lastRevision} ${fence.isForced}`, () => this.fences.seal(state));
-    if (promotion === undefined || promotion.stage === 'refused') return null;
-    if (promotion.stage === 'done') {
-      if (promotion.unfencedId === null) return null;
-      return task('fence the former source', () => promoter.fenceFormerSource(promotion), FORMER_SOURCE_MS);
-    }
+    if (promotion === undefined || promotion.stage === 'refused' || promotion.stage === 'done') return null;
     if (isSealing(promotion)) {
       const step = promotion.stage === 'undoing' ? 'undo' : 'close';
       return task(step, () => promoter[step](state, promotion));

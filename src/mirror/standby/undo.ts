@@ -2,6 +2,10 @@
 // mirror hides them, but a source shows its newest rows. So a forced promotion writes the value at the
 // mark again for each such key, all at one revision above the rows, as if the source had done that.
 // Repeating this does no harm, as the values at the mark stay the same.
+//
+// This is the disaster path, so it must end. Each node holds the history at the mark (role.ts), and one
+// replica that has it is enough. If none has, a partition with rows above the mark goes back as far as
+// its history allows, and the promotion says so.
 
 import { compareRanges, copyBytes, equalRanges } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
@@ -15,7 +19,7 @@ import { peerWire } from '../../codec/peer-protocol.js';
 import { isAbsentAt, TOMBSTONE_RECORD } from '../../lsm/record.js';
 import { LATEST, makeRowKey, SPACE_BYTES, spaceOf, USER_DATA } from '../../lsm/row-key.js';
 import { Slice } from '../../ports/slice.js';
-import { mustBeKept, pinHistory } from '../../reads/history-gone.js';
+import { historyGone, mustBeKept } from '../../reads/history-gone.js';
 import type { Applied, Partitions } from '../partitions.js';
 import { NO_ROWS, RowList } from '../row-list.js';
 
@@ -31,6 +35,25 @@ export interface UndoPlan {
   readonly revision: Revision;
 }
 
+export interface Undone {
+  /** How many keys were written. */
+  readonly keys: number;
+  /** These may keep changes above the mark, as no replica had the history there. */
+  readonly inexactPartitions: readonly number[];
+}
+
+/** How far one partition has come. */
+interface Progress {
+  /** As in the request. It is null at the end. */
+  from: string | null;
+  keys: number;
+  /** The node that has answered last. It is asked first, so that a silent one delays only one page. */
+  node: string | null;
+  /** Since when no replica that answers has the history at the mark, by the monotonic clock. */
+  goneSinceMs: number | null;
+  isInexact: boolean;
+}
+
 interface UndoRequest extends UndoPlan {
   readonly kind: 'undo';
   readonly partition: number;
@@ -38,6 +61,8 @@ interface UndoRequest extends UndoPlan {
   readonly index: number;
   /** The first key to look at, in base64. */
   readonly from: string;
+  /** A replica without the history at the mark reads at its history floor. */
+  readonly isInexact: boolean;
 }
 
 interface UndoResponse {
@@ -56,10 +81,15 @@ const MAX_PAGE_KEYS = 512;
 const MAX_PAGE_VERSIONS = 100_000;
 const MAX_PAGE_BYTES = 1 << 20;
 const PARTITIONS_AT_ONCE = 8;
+/** A replica that does not answer may be the last one with the history at the mark. It gets so long to return. */
+const SILENT_REPLICA_MS = 30_000;
+const NOT_BEGUN: Readonly<Progress> = { from: '', keys: 0, node: null, goneSinceMs: null, isInexact: false };
 
 export class Undo {
   readonly #options: UndoOptions;
   readonly #endpoint: RpcEndpoint<UndoRequest, UndoResponse>;
+  /** A run that has failed leaves this to the next one. Otherwise a long undo might never end between two faults. */
+  #begun: { readonly generation: number; readonly partitions: Map<number, Progress> } | null = null;
 
   constructor(options: UndoOptions) {
     this.#options = options;
@@ -68,40 +98,70 @@ export class Undo {
     );
   }
 
-  /** Resolves with the number of keys that it has written. */
-  async run(plan: UndoPlan, sealed: readonly Applied[]): Promise<number> {
-    const left = [...sealed];
-    let keys = 0;
+  /** After a rejection it must be called again, and goes on where it was. No request is under way then. */
+  async run(plan: UndoPlan, sealed: readonly Applied[]): Promise<Undone> {
+    if (this.#begun?.generation !== plan.generation) {
+      this.#begun = { generation: plan.generation, partitions: new Map() };
+    }
+    const { partitions } = this.#begun;
+    // Any other partition shows the mark as it is, and needs no history.
+    const left = sealed.filter(({ highest }) => highest > plan.mark);
+    const failures: CairnError[] = [];
     const work = async (): Promise<void> => {
       for (let one = left.pop(); one !== undefined; one = left.pop()) {
-        for (let from: string | null = ''; from !== null;) {
-          const page = await this.#ask({ ...plan, kind: 'undo', partition: one.partition, index: one.index, from });
-          keys += page.keys;
-          from = page.next;
-        }
+        const progress = partitions.get(one.partition) ?? { ...NOT_BEGUN };
+        partitions.set(one.partition, progress);
+        await this.#undo(plan, one, progress).catch((error: unknown) => failures.push(errorOrThrow(error)));
       }
     };
     await Promise.all(Array.from({ length: PARTITIONS_AT_ONCE }, work));
-    return keys;
+    if (failures[0] !== undefined) throw failures[0];
+    const all = [...partitions];
+    return {
+      keys: all.reduce((sum, [, { keys }]) => sum + keys, 0),
+      inexactPartitions: all
+        .flatMap(([partition, { isInexact }]) => (isInexact ? partition : []))
+        .sort((a, b) => a - b),
+    };
   }
 
-  /** Any replica can answer. One that came by a snapshot may lack the history at the mark, so each is tried. */
-  async #ask(request: UndoRequest): Promise<UndoResponse> {
-    const { map, nodeId } = this.#options;
+  async #undo(plan: UndoPlan, { partition, index }: Applied, progress: Progress): Promise<void> {
+    while (progress.from !== null) {
+      const { from, isInexact } = progress;
+      const page = await this.#ask({ ...plan, kind: 'undo', partition, index, from, isInexact }, progress);
+      progress.keys += page.keys;
+      progress.from = page.next;
+      progress.goneSinceMs = null;
+    }
+  }
+
+  /** Any replica can answer, so each is tried. If they lack the history, the next request does without it. */
+  async #ask(request: UndoRequest, progress: Progress): Promise<UndoResponse> {
+    const { map, nodeId, clock } = this.#options;
     const { partition } = request;
-    let failure = new CairnError('unavailable', `no replica of partition ${partition} is known`);
-    for (const node of new Set([...(map.hasReplica(partition) ? [nodeId] : []), ...map.holdersOf(partition)])) {
+    const replicas = new Set([...(map.hasReplica(partition) ? [nodeId] : []), ...map.holdersOf(partition)]);
+    const failures: CairnError[] = [];
+    for (const node of new Set([...[...replicas].filter((each) => each === progress.node), ...replicas])) {
       try {
-        return await this.#endpoint.call(node, request);
+        const page = await this.#endpoint.call(node, request);
+        progress.node = node;
+        return page;
       } catch (error) {
-        failure = errorOrThrow(error);
-        if (failure.code === 'mirror_refused') break;
+        const failure = errorOrThrow(error);
+        if (failure.code === 'mirror_refused') throw failure;
+        failures.push(failure);
       }
     }
-    throw failure;
+    const other = failures.find(({ code }) => code !== 'history_gone');
+    if (failures.some(({ code }) => code === 'history_gone')) {
+      progress.goneSinceMs ??= clock.monotonicMs();
+      progress.isInexact ||= other === undefined || clock.monotonicMs() - progress.goneSinceMs >= SILENT_REPLICA_MS;
+    }
+    throw other ?? failures[0] ?? new CairnError('unavailable', `no replica of partition ${partition} is known`);
   }
 
-  async #page({ partition, index, generation, mark, revision, from }: UndoRequest): Promise<UndoResponse> {
+  async #page(request: UndoRequest): Promise<UndoResponse> {
+    const { partition, index, generation, mark, revision, from, isInexact } = request;
     const { host, engine, partitions } = this.#options;
     const group = host.groups[partition];
     if (group?.isCurrent !== true)
@@ -109,25 +169,28 @@ export class Undo {
     await host.whenReached(group, index);
     const { replicaId } = group;
     const space = spaceOf(replicaId, USER_DATA);
-    const pin = pinHistory(engine, mark);
+    if (engine.keptFrom > mark && !isInexact) throw historyGone(mark, engine.keptFrom);
+    // A floor that is only announced has dropped nothing yet.
+    const pin = engine.pinRevision(Math.max(mark, engine.historyFloor));
+    const at = engine.keptFrom > mark ? pin.revision : mark;
     const rows = new RowList();
     let count = 0;
     let next: Uint8Array | null;
     try {
-      const found = await this.#keysAbove(space, mark, Buffer.from(from, 'base64'));
+      const found = await this.#keysAbove(space, at, Buffer.from(from, 'base64'));
       next = found.next;
       for (const key of found.keys) {
         if (rows.length >= MAX_PAGE_BYTES) break;
-        const version = await engine.read(space, key, xxHash32(key, 0, key.length), mark);
+        const version = await engine.read(space, key, xxHash32(key, 0, key.length), at);
         rows.add(
           key,
           revision,
-          version === null || isAbsentAt(version.record, 0, mark) ? TOMBSTONE_RECORD : version.record,
+          version === null || isAbsentAt(version.record, 0, at) ? TOMBSTONE_RECORD : version.record,
         );
         count++;
       }
       next = found.keys[count] ?? next;
-      mustBeKept(engine, mark);
+      mustBeKept(engine, at);
     } finally {
       pin.release();
     }

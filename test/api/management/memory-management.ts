@@ -32,7 +32,12 @@ export async function startMemoryManagement(
     accessCalls: memoryAccess(),
     backups: null,
     feeds: null,
-    mirror: { status: () => ({ role: 'source', revision: 0 }), promote: unexpected, forgetStandby: unexpected },
+    mirror: {
+      status: () => ({ role: 'source', revision: 0 }),
+      promote: unexpected,
+      forgetStandby: unexpected,
+      forgetFormerSource: unexpected,
+    },
     settings: { restore: unexpected },
     upgrade: unexpected,
     askStatus: unexpected,

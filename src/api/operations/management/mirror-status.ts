@@ -1,6 +1,6 @@
 import type { MirrorStatusJson } from '../../../base/mirror-json.js';
 import type { PromotionJson } from '../../../base/promotion-json.js';
-import { array, described, integer, object, revision, string } from '../openapi-parts.js';
+import { array, boolean, described, integer, object, revision, string } from '../openapi-parts.js';
 import type { ManagementCalls } from './calls.js';
 import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
 
@@ -8,6 +8,7 @@ export interface MirrorCalls {
   status(): MirrorStatusJson;
   promote(options: { readonly force: boolean }): Promise<PromotionJson>;
   forgetStandby(name: string): Promise<void>;
+  forgetFormerSource(): Promise<void>;
 }
 
 const STANDBY = object({ name: string, revision, lagSeconds: { type: 'number', minimum: 0 } });
@@ -22,6 +23,10 @@ const STATUS = object(
     name: { ...string, description: 'of a standby' },
     error: { ...string, description: 'why the mirror does not follow; needs the right metrics' },
     standbys: { ...array(STANDBY), description: 'of a source; needs the right metrics' },
+    unfencedSource: {
+      ...boolean,
+      description: 'true after a forced promotion, while the old source may still take writes',
+    },
   },
   ['role', 'revision'],
 );

@@ -1,18 +1,33 @@
 import { decodePercent } from '../../http/request/key.js';
-import { boolean, described, inPath, object, problem, revision, string, time } from '../openapi-parts.js';
+import {
+  array,
+  boolean,
+  described,
+  inPath,
+  integer,
+  object,
+  problem,
+  revision,
+  string,
+  time,
+} from '../openapi-parts.js';
 import { jsonRoute, managementOperation } from './json-route.js';
 
 const MAX_BODY_BYTES = 1024;
 
-const PROMOTION_ANSWER = object({
-  role: { const: 'source' },
-  forced: boolean,
-  revision: { ...revision, description: 'this cluster has all changes of the old source up to here' },
-  time,
-  firstRevision: { ...revision, description: 'all writes that this cluster takes have at least this revision' },
-});
+const PROMOTION_ANSWER = object(
+  {
+    role: { const: 'source' },
+    forced: boolean,
+    revision: { ...revision, description: 'this cluster has all changes of the old source up to here' },
+    time,
+    firstRevision: { ...revision, description: 'all writes that this cluster takes have at least this revision' },
+    inexactPartitions: { ...array(integer), description: 'these may have later changes, as their history was lost' },
+  },
+  ['role', 'forced', 'revision', 'time', 'firstRevision'],
+);
 
-/** Makes a standby the source, and lets a source forget a standby. Both are in the node's log too. */
+/** Makes a standby the source, and lets a source forget a standby or its predecessor. All are in the node's log too. */
 export const PROMOTION = managementOperation(
   jsonRoute({
     right: 'admin',
@@ -56,6 +71,24 @@ export const PROMOTION = managementOperation(
         'a standby was forgotten',
       );
       return { name };
+    },
+  }),
+  jsonRoute({
+    right: 'admin',
+    method: 'delete',
+    path: '/api/v1/mirror/former-source',
+    operationId: 'forgetFormerSource',
+    description:
+      'Ends the attempts to fence the source that a forced promotion has left behind. If that source runs again, nothing keeps it from taking writes.',
+    responses: {
+      200: described('the former source is forgotten', object({ unfencedSource: { const: false } })),
+      404: problem('name_not_found: no former source is left to fence'),
+      503: problem('unavailable: the cluster map has no leader'),
+    },
+    async answer({ exchange: { context, identity, address, requestId } }, { mirror }) {
+      await mirror.forgetFormerSource();
+      context.logger.warn({ user: identity?.user ?? null, address, requestId }, 'the former source was forgotten');
+      return { unfencedSource: false };
     },
   }),
 );

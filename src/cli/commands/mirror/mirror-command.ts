@@ -10,6 +10,8 @@ import { printStatus } from './print-mirror.js';
 
 type PromoteOptions = ManagementOptions & { readonly force?: true; readonly yes?: true };
 
+type ForgetOptions = ManagementOptions & { readonly formerSource?: true };
+
 const PATH = '/api/v1/mirror';
 /** The standby may have to fetch the last changes from far away. */
 const PROMOTE_MS = 120_000;
@@ -37,7 +39,8 @@ Examples:
   cairn mirror status                        role, state and lag; at a source its standbys
   cairn mirror promote                       make this standby the source, without a loss
   cairn mirror promote --force               when the source is lost
-  cairn mirror forget us                     at the source: keep no history for this standby`,
+  cairn mirror forget us                     at the source: keep no history for this standby
+  cairn mirror forget --former-source        after --force: the old source is gone for good`,
   );
   const add = (name: string, description: string, timeoutMs?: number): Command =>
     addManagementOptions(mirror.command(name).description(description), { timeoutMs });
@@ -49,9 +52,13 @@ Examples:
     .option('--yes', 'with --force: do not ask')
     .addHelpText('after', PROMOTE_HELP)
     .action((options: PromoteOptions) => promote(terminal, options));
-  add('forget <name>', 'make the source forget a standby; exit code 3 if it knows none').action(
-    (name: string, options: ManagementOptions) => forget(terminal, name, options),
-  );
+  add('forget [name]', 'make the source forget a standby; exit code 3 if it knows none')
+    .option('--former-source', 'instead, stop trying to fence the source that `promote --force` has left behind')
+    .action((name: string | undefined, options: ForgetOptions) => {
+      if ((name === undefined) !== (options.formerSource === true))
+        throw new UsageError('expected either the name of a standby or --former-source');
+      return name === undefined ? forgetFormerSource(terminal, options) : forget(terminal, name, options);
+    });
 }
 
 async function status(terminal: Terminal, options: ManagementOptions): Promise<void> {
@@ -64,10 +71,14 @@ async function status(terminal: Terminal, options: ManagementOptions): Promise<v
 }
 
 async function promote(terminal: Terminal, options: PromoteOptions): Promise<void> {
-  const { role, revision } = await readStatus(options);
+  const { role, state, revision } = await readStatus(options);
   // Any other cluster refuses, or repeats the answer of its promotion, so there is nothing to ask.
   const force = options.force === true && role === 'standby';
-  if (force) {
+  if (force && state === 'diverged') {
+    say(terminal, `This cluster has diverged: another one is the source. It has the data up to ${timeOf(revision)}.`);
+    say(terminal, 'A forced promotion makes a second source, which lacks the writes of that cluster and may fence it.');
+    await confirm(terminal, options, 'Is the other cluster lost or stopped for good?');
+  } else if (force) {
     if (revision > 0)
       say(terminal, `This standby has the data up to ${timeOf(revision)}. Later writes of the source are lost.`);
     say(
@@ -88,6 +99,15 @@ async function promote(terminal: Terminal, options: PromoteOptions): Promise<voi
     ? `the data up to ${answer.time}, revision ${answer.revision}`
     : 'every write of the old source, which is fenced';
   say(terminal, `This cluster is the source. It has ${data}.`);
+  if (answer.inexactPartitions === undefined) return;
+  const lost = `The partitions ${answer.inexactPartitions.join(', ')} had lost their history at that revision.`;
+  say(terminal, `${lost} They may have later changes, also parts of transactions: check the data.`);
+}
+
+async function forgetFormerSource(terminal: Terminal, options: ManagementOptions): Promise<void> {
+  const answer = await callManagement(options, 'DELETE', `${PATH}/former-source`);
+  if (options.output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
+  say(terminal, 'nothing fences the old source any more: empty its data directories before it starts again');
 }
 
 async function forget(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {

@@ -1,12 +1,15 @@
 import type { MirrorStatusJson } from '../../../base/mirror-json.js';
 import { lagText, printable, table, timeOf, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
 
+const UNFENCED = 'the old source is not fenced yet, and may take writes: keep clients away from it';
+
 export function printStatus(terminal: Terminal, output: OutputFormat, status: MirrorStatusJson): Promise<void> {
   if (output === 'json') return write(terminal, `${JSON.stringify(status)}\n`);
   return write(terminal, output === 'raw' ? rawText(status) : factsText(status) + standbysText(status));
 }
 
-function factsText({ role, name, state, error, revision, stalenessMs, prefixes }: MirrorStatusJson): string {
+function factsText(status: MirrorStatusJson): string {
+  const { role, name, state, error, revision, stalenessMs, prefixes, unfencedSource } = status;
   const isMirror = role !== 'source';
   const facts = Object.entries({
     role,
@@ -16,6 +19,7 @@ function factsText({ role, name, state, error, revision, stalenessMs, prefixes }
     mark: isMirror ? markText(revision) : undefined,
     lag: isMirror ? stalenessText(stalenessMs) : undefined,
     prefixes: prefixes?.map((prefix) => JSON.stringify(prefix)).join(', '),
+    warning: unfencedSource === true ? UNFENCED : undefined,
   }).filter((fact): fact is [string, string] => fact[1] !== undefined);
   const width = Math.max(...facts.map(([label]) => label.length));
   return facts.map(([label, text]) => `${label.padEnd(width)}  ${printable(text)}\n`).join('');

@@ -56,6 +56,28 @@ test('a standby that is set up as standby.md says', async (t) => {
     assert.equal((await cairn(eu, admin, 'mirror promote --force')).code, 4);
   });
 
+  await t.test('is promoted and forgotten only by an administrator', async () => {
+    const allow =
+      '[{"cluster": ["mirror", "standby", "metrics", "backup", "feeds"]}, {"prefix": "", "rights": ["read", "write"]}]';
+    await done(eu, admin, `role set operator --allow '${allow}'`);
+    await done(eu, admin, 'user set olga --roles operator');
+    const olga = (await done(eu, admin, 'token create --user olga')).trim();
+    await until('the standby knows the token', async () => (await cairn(us, olga, 'mirror status')).code === 0);
+    for (const [node, method, route] of [
+      [us, 'POST', 'promote'],
+      [eu, 'DELETE', 'standbys/us'],
+      [eu, 'DELETE', 'former-source'],
+    ] as const) {
+      const address = `http://${host}:${node.managementPort}/api/v1/mirror/${route}`;
+      assert.equal((await fetch(address, { method })).status, 401, route);
+      const refusal = await fetch(address, { method, headers: { Authorization: `Bearer ${olga}` } });
+      assert.equal(refusal.status, 403, route);
+      assert.match(await refusal.text(), /admin/);
+    }
+    assert.equal((await cairn(us, olga, 'mirror promote --force --yes')).code, 5);
+    assert.match(await done(us, admin, 'mirror status'), /^role +standby/);
+  });
+
   await t.test('is promoted with every write, and the same command switches back', async () => {
     for (const [from, to] of [
       [eu, us],
@@ -78,6 +100,9 @@ test('a standby that is set up as standby.md says', async (t) => {
     assert.equal(await done(eu, admin, 'mirror status'), 'role  source\n');
     assert.equal((await cairn(eu, admin, 'mirror forget us')).code, 3);
     assert.equal((await cairn(eu, admin, 'mirror forget ..')).code, 2);
+    for (const words of ['', 'us --former-source'])
+      assert.equal((await cairn(eu, admin, `mirror forget ${words}`)).code, 2);
+    assert.equal((await cairn(eu, admin, 'mirror forget --former-source')).code, 3);
   });
 
   let promotedAt = '';
@@ -97,11 +122,35 @@ test('a standby that is set up as standby.md says', async (t) => {
     assert.match(forced.err, new RegExp(`It has the data up to 20.*Z, revision ${promotedAt}\\.\\n$`));
   });
 
+  const unfencedMetric = async (): Promise<string | undefined> => {
+    const metrics = await fetch(`http://${host}:${us.managementPort}/metrics`, {
+      headers: { Authorization: `Bearer ${admin}` },
+    });
+    return /^cairn_mirror_unfenced_source\{cluster_id="\w+"\} (\d)$/m.exec(await metrics.text())?.[1];
+  };
+  await t.test('says that the old source is not fenced', async () => {
+    assert.match(await done(us, admin, 'mirror status'), /^role +source\nwarning +the old source is not fenced yet/);
+    assert.match(await done(us, admin, 'mirror status -o raw'), /^unfencedSource\ttrue$/m);
+    assert.equal(await unfencedMetric(), '1');
+  });
+
   await t.test('fences the old source when that returns, which then lists the lost write', async () => {
     eu = await start('eu', tokenFile);
     await reaches(eu, 'the old source has diverged', ({ state }) => state === 'diverged');
     assert.equal((await cairn(eu, admin, 'mirror status')).code, 1);
     assert.match(await done(eu, admin, `watch --since ${promotedAt} --limit 1 -o json`), /"key":"lost"/);
     assert.equal((await cairn(us, admin, 'get lost')).code, 3);
+    await reaches(us, 'the new source knows of the fence', ({ unfencedSource }) => unfencedSource === undefined);
+    assert.equal(await unfencedMetric(), '0');
+  });
+
+  await t.test('is not replaced by the old source without a warning of two sources', async () => {
+    const planned = await cairn(eu, admin, 'mirror promote');
+    assert.equal(planned.code, 4);
+    assert.match(planned.err, /Another cluster is the source. A forced promotion would make two sources/);
+    assert.doesNotMatch(planned.err, /--force/);
+    const unasked = await cairn(eu, admin, 'mirror promote --force');
+    assert.equal(unasked.code, 2);
+    assert.match(unasked.err, /has diverged: another one is the source.*\nA forced promotion makes a second source/);
   });
 });

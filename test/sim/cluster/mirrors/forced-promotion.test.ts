@@ -50,7 +50,7 @@ const forcedAtMark: Story = async (world) => {
 
   world.healLink();
   await world.until('the old source has diverged', () => a.status().state === 'diverged', 15_000);
-  await world.until('the new source knows that', () => JSON.stringify(stateOf(b)).includes('"unfencedId":null'));
+  await world.until('the new source knows that', () => b.status().unfencedSource === undefined);
   const refusal = await world.put('a/new', 4, { site: a }).catch((error: unknown) => error);
   assert.ok(refusal instanceof CairnError);
   const options = { ranges: [rangeOf('a/')], since: mark, withState: false, withPrevious: false, consumer: 'lost' };
