@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import test from 'node:test';
 import { localPort } from '../../bench/runner/loopback.js';
 import { startReceiver } from '../api/webhook-receiver.js';
-import { afterwards, temporaryDirectory, until, valueOf } from '../integration/data-directory.js';
+import { afterwards, SMALL, temporaryDirectory, until, valueOf } from '../integration/data-directory.js';
 import { call, keepAliveAgent } from '../integration/http-call.js';
+import { startInProcess } from '../integration/node-in-process.js';
 import { projectRoot } from '../tidy/source-tree.js';
 import { DeployedCluster, NODES } from './deployed-cluster.js';
 import { metricComplaints } from './metric-rules.js';
@@ -139,7 +140,12 @@ test('what a cluster under load tells Prometheus', async (t) => {
     let config = readFileSync(file, 'utf8').replaceAll('10s', '1s');
     for (const [name, { host, management }] of cluster.ports)
       config = config.replace(`${name}:8081`, `${host}:${management}`);
-    writeFileSync(file, config);
+    // The panels of mirrors need a standby.
+    const { host, client } = cluster.ports.get('n1')!;
+    const following = ['--mirror-from', `${host}:${client}`, '--standby', 'us', '--partitions', '1'];
+    const standby = await startInProcess(join(directory, 'standby'), [...SMALL, ...following]);
+    afterwards(u, () => standby.stop());
+    writeFileSync(file, config.replace('targets: [', `targets: ['127.0.0.1:${standby.managementPort}', `));
     const ask = async (path: string): Promise<Answer> => {
       const { status, body } = await call(agent, port, 'GET', `/api/v1/${path}`);
       assert.equal(status, 200, body);
@@ -154,7 +160,7 @@ test('what a cluster under load tells Prometheus', async (t) => {
       u,
       'prometheus',
       flags,
-      async () => (await ask('query?query=up')).data.result.length === NODES.length,
+      async () => (await ask('query?query=up')).data.result.length === NODES.length + 1,
     );
 
     const { panels } = JSON.parse(readFileSync(join(root, DASHBOARD), 'utf8')) as { panels: readonly Panel[] };
