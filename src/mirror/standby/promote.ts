@@ -35,6 +35,8 @@ export interface PromoteOptions extends Pick<ClusterContext, 'host' | 'clock' | 
 const MAX_WAIT_MS = 15_000;
 /** A follower that has just lost or changed its source connects again within this time. */
 const RECONNECT_MS = 3000;
+/** A source that may be lost gets so long to say that it has another successor. */
+const SUCCESSOR_MS = 1000;
 const PAUSES_MS = [5, 50] as const;
 const FORCE = '`cairn mirror promote --force` does without the source, and loses what this standby lacks';
 const TWO_SOURCES = 'A forced promotion would make two sources, unless that cluster is lost or stopped for good';
@@ -106,22 +108,24 @@ async function check(
   if (role.state.divergence !== null) throw refused('this standby has diverged from its source');
   if (link === null) throw refused('this node was started without --mirror-from, so it knows no source');
   const caughtUp = await retry(new Backoff(clock, RECONNECT_MS, 100, 500), () => mirrorView.latest());
+  const { history, generation } = role.state;
+  const askSource = async (timeoutMs: number): ReturnType<typeof callFence> => {
+    const answers = await callFence(link, history!.id, { successorId: id, isCheck: true }, timeoutMs);
+    if (answerWith(answers, 'taken', 'superseded') === null || answerWith(answers, 'ready') !== null) return answers;
+    throw new OtherSuccessor('mirror_refused', `the source does not confirm: ${reasonsOf(answers)}`);
+  };
   if (caughtUp instanceof CairnError) {
+    // A source that has handed over to another standby can't be followed, but it is not lost.
+    if (role.state.fence === undefined) await askSource(SUCCESSOR_MS);
     throw refused(
       `expected this standby to catch up with its source: ${caughtUp.message.replace(/; (retry|a stale .*)$/, '')}`,
     );
   }
-  const { history, generation } = role.state;
   // An empty step shows that each partition here can commit.
   await partitions.seal(generation);
-  const answers = await callFence(link, history!.id, { successorId: id, isCheck: true }, 2 * requestTimeoutMs);
+  const answers = await askSource(2 * requestTimeoutMs);
   const ready = answerWith(answers, 'ready');
-  if (ready === null) {
-    const text = `the source does not confirm: ${reasonsOf(answers)}`;
-    throw answerWith(answers, 'taken', 'superseded') === null
-      ? refused(text)
-      : new OtherSuccessor('mirror_refused', text);
-  }
+  if (ready === null) throw refused(`the source does not confirm: ${reasonsOf(answers)}`);
   return { parentId: history!.id, standbys: ready.standbys };
 }
 

@@ -121,6 +121,17 @@ test('a fenced source that has not found its successor warns of two sources', ()
     await world.restart(a);
   }));
 
+test('a standby that knows only a source that has handed over to another one warns of two sources', () =>
+  staged(PAIR, async (world) => {
+    const c = await thirdSite(world, 'c');
+    c.following = { ...c.following!, endpoints: world.a.endpoints };
+    await world.restart(c);
+    await world.promote();
+    await world.catchUp();
+    await assertWarnsOfTwoSources(world, c, /Another standby has taken over/);
+    c.cluster.stopAll();
+  }));
+
 test('a standby that has only lost its source is told of --force', () =>
   staged(PAIR, async (world) => {
     world.cutLink();
