@@ -151,13 +151,6 @@ export class Mirror {
     return this.#switchover.formerSources.forget();
   }
 
-  /** On a mirror, returns the refusal of a change that only the source can make. `what` names it. */
-  changeRefusal(what: string): CairnError | null {
-    if (this.role.isSource) return null;
-    if (!this.role.isMirror) return new CairnError('unavailable', 'this node has just started; retry');
-    return new CairnError('read_only', `this cluster is a mirror, so ${what} must go to its source`);
-  }
-
   #stateName(): MirrorStateName {
     const { divergence, copy, mark } = this.role.state;
     if (divergence !== null) return 'diverged';

@@ -90,7 +90,7 @@ export class Ambushes implements FailpointWatcher {
       prng,
       strike: prng.pick(STRIKES),
       gapMs: prng.pick(GAPS_MS) * count,
-      untilMs: durationMs,
+      untilMs: this.#scheduler.nowMs + durationMs,
       nextMs: 0,
       passesLeft: 0,
     };

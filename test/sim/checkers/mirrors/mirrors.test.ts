@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RowHistory } from '../queries/row-history.js';
+import type { Branch, Standpoint } from './branches.js';
 import { MirrorChecker, type Call, type Read } from './mirrors.js';
 import type { Item, KeyEvent } from './source-history.js';
 
@@ -8,31 +9,45 @@ const X10: Item = { key: 'x', revision: 10, value: '1' };
 const X20: Item = { key: 'x', revision: 20, value: '2' };
 const Y20: Item = { key: 'y', revision: 20, value: '3' };
 
-/** A transaction writes x and y @20, and is answered at 100 ms. y expires @30. */
-function verdict(note: (checker: MirrorChecker) => void): string {
+const OLD: Standpoint = { history: null, mark: null };
+const NEW: Standpoint = { history: { id: 'new', beganAt: 0, ancestors: [] }, mark: null };
+
+function historyOf(...items: Item[]): RowHistory {
   const history = new RowHistory();
-  for (const { key, revision, value } of [X10, X20, Y20]) {
-    history.add({ namespace: 0, key, revision, payload: value, isJson: true, expiresAt: key === 'y' ? 30 : Infinity });
+  for (const { key, revision, value } of items) {
+    const payload = value === '' ? null : value;
+    history.add({ namespace: 0, key, revision, payload, isJson: true, expiresAt: key === 'y' ? 30 : Infinity });
   }
+  return history;
+}
+
+/** A promotion was forced at the mark 10, and shows these rows from 25 on. The empty value is a deletion. */
+function forcedWith(...rows: Item[]): Branch {
+  return { fork: { historyId: 'new', mark: 10, floor: 25, isExact: true }, history: historyOf(X10, ...rows) };
+}
+
+/** A transaction writes x and y @20, and is answered at 100 ms. y expires @30. */
+function verdict(note: (checker: MirrorChecker) => void, ...later: Branch[]): string {
   const checker = new MirrorChecker();
-  for (const item of [X20, Y20]) checker.written({ ...item, returnedMs: 100 });
+  for (const item of [X20, Y20]) checker.written({ ...item, standpoint: OLD, returnedMs: 100 });
   note(checker);
   try {
-    checker.check(history);
+    checker.check([{ fork: null, history: historyOf(X10, X20, Y20) }, ...later]);
     return 'passed';
   } catch (error) {
     return (error as Error).message;
   }
 }
 
-function verdictOf(read: Read, call: Partial<Call> = {}): string {
-  const plain = { what: 'the read', invokedMs: 150, returnedMs: 160, minRevision: 0, maxRevision: 25 };
-  return verdict((checker) => checker.answered({ ...plain, stalenessMs: 0, isLinearizable: true, ...call }, read));
+function verdictOf(read: Read, call: Partial<Call> = {}, ...later: Branch[]): string {
+  const times = { invokedMs: 150, returnedMs: 160, stalenessMs: 0, isLinearizable: true };
+  const plain: Call = { what: 'the read', span: [OLD, OLD], ...times, minRevision: 0, maxRevision: 25 };
+  return verdict((checker) => checker.answered({ ...plain, ...call }, read), ...later);
 }
 
 function verdictOfWatch(upTo: number, ...told: [kind: string, item: Item][]): string {
   const events = told.map(([kind, item]): KeyEvent => ({ ...item, kind, previous: undefined }));
-  return verdict((checker) => checker.watching({ what: 'the watch', covers: () => true, from: 10, upTo, events }));
+  return verdict((checker) => checker.watching({ what: 'the watch', covers: () => true, from: 10, upTo, events, span: [OLD, OLD] }));
 }
 
 test('a snapshot with half of a transaction is found', () => {
@@ -69,12 +84,30 @@ test('a watch that skips or repeats an event is found', () => {
   assert.match(verdictOfWatch(19, ['put', X20], ['put', X20]), /only once/);
 });
 
-test('an answered write that a planned promotion loses is found, and a forced one may lose it', () => {
-  const lose = (isForced: boolean): string =>
-    verdict((checker) => {
-      checker.written({ key: 'x', revision: 21, value: '4', returnedMs: 110 });
-      checker.promoted(isForced);
-    });
-  assert.match(lose(false), /^planned-promotion-loses-nothing/);
-  assert.equal(lose(true), 'passed');
+test('an answered write that a planned promotion loses is found', () => {
+  const lose = (checker: MirrorChecker): void => {
+    checker.written({ key: 'x', revision: 21, value: '4', standpoint: OLD, returnedMs: 110 });
+    checker.promoted();
+  };
+  assert.match(verdict(lose), /^planned-promotion-loses-nothing/);
+});
+
+test('a forced promotion may lose a transaction, but not keep a part of it', () => {
+  const begins = (...rows: Item[]): string => verdict(() => {}, forcedWith(...rows));
+  assert.equal(begins(), 'passed');
+  assert.equal(begins(X20, { ...X10, revision: 25 }), 'passed');
+  assert.match(begins(X20), /^forced-promotion-keeps-its-mark.*expected x as @10/);
+  assert.match(begins(Y20), /expected y absent/);
+  assert.match(begins({ key: 'x', revision: 25, value: '' }), /found it absent/);
+});
+
+test('an answer must fit the branch of its node as a whole, and at or above its floor', () => {
+  const read = (span: Call['span'], revision: number, ...items: Item[]): string =>
+    verdictOf({ kind: 'snapshot', revision, covers: () => true, items }, { span }, forcedWith());
+  assert.equal(read([NEW, NEW], 25, X10), 'passed');
+  assert.match(read([NEW, NEW], 25, X20), /differs from the source/);
+  assert.match(read([NEW, NEW], 10, X10), /below the floor/);
+  assert.equal(read([OLD, NEW], 25, X20, Y20), 'passed');
+  assert.equal(read([OLD, NEW], 25, X10), 'passed');
+  assert.match(read([OLD, NEW], 25, X10, Y20), /does not belong/);
 });

@@ -3,19 +3,24 @@
 // Clients do not learn the outcome of each write, and nodes drop old versions. So the answers are
 // only noted while a run lasts. At its end they are compared with the rows of the source's committed
 // entries. Revisions of different partitions need not follow real time, so freshness is judged for
-// each key alone.
+// each key alone. After a forced promotion there are two histories (branches.ts).
 
 import { InvariantViolation } from '../invariant-violation.js';
 import type { RowHistory } from '../queries/row-history.js';
+import { branchOf, checkFloor, checkForks, type Branch, type Standpoint } from './branches.js';
 import { eventsOf, lastChangeOf, type Item, type KeyEvent } from './source-history.js';
 
 export const SHOWS_THE_SOURCE = 'mirrors-show-the-source';
 const LOSES_NOTHING = 'planned-promotion-loses-nothing';
 
+/** The standpoints of a node at the begin and at the end of a call. */
+export type Span = readonly [first: Standpoint, last: Standpoint];
+
 /** What is known of any read. The times are those of the world, not of a node's clock. */
 export interface Call {
   /** Names the node and the call in a message. */
   readonly what: string;
+  readonly span: Span;
   readonly invokedMs: number;
   readonly returnedMs: number;
   /** The age that the answer admits. It is 0 for a linearizable read, and Infinity for one of the past. */
@@ -57,6 +62,8 @@ export interface AnsweredWrite {
   readonly revision: number;
   /** Null for a deletion. */
   readonly value: string | null;
+  /** Of its node, when it was called. */
+  readonly standpoint: Standpoint;
   readonly returnedMs: number;
 }
 
@@ -68,6 +75,8 @@ export interface Watched {
   readonly events: KeyEvent[];
   /** The client was told that it has everything up to here. */
   upTo: number;
+  /** It ends at the last news. */
+  span: Span;
 }
 
 type Noted = { readonly write: AnsweredWrite } | { readonly call: Call; readonly read: Read };
@@ -80,8 +89,8 @@ interface Sighting {
 
 export class MirrorChecker {
   /** In the order of the answers. */
-  #noted: Noted[] = [];
-  #watches: Watched[] = [];
+  readonly #noted: Noted[] = [];
+  readonly #watches: Watched[] = [];
   #promotions = 0;
 
   written(write: AnsweredWrite): void {
@@ -96,23 +105,50 @@ export class MirrorChecker {
     this.#watches.push(watch);
   }
 
-  /** A forced promotion may lose writes, so what clients have seen before it binds nobody. */
-  promoted(isForced: boolean): void {
+  promoted(): void {
     this.#promotions++;
-    if (!isForced) return;
-    this.#noted = [];
-    this.#watches = [];
   }
 
-  /** Throws an InvariantViolation. `history` must have the rows of all committed transactions. */
-  check(history: RowHistory): void {
-    const replay = new Replay(history);
+  /** Throws an InvariantViolation. */
+  check(branches: readonly Branch[]): void {
+    checkForks(branches);
+    const replays = branches.map(({ history }) => new Replay(history));
+    const rule = this.#promotions > 0 ? LOSES_NOTHING : 'durability';
+    const within = (span: Span, check: (branch: number) => void): void =>
+      mustFitOne(branchOf(branches, span[0]), branchOf(branches, span[1]), check);
     for (const noted of this.#noted) {
-      if ('call' in noted) replay.read(noted.call, noted.read);
-      else replay.write(noted.write, this.#promotions > 0 ? LOSES_NOTHING : 'durability');
+      if ('write' in noted) {
+        // A mirror may forward a write to a new source before it shows that history.
+        const first = branchOf(branches, noted.write.standpoint);
+        mustFitOne(first, branches.length - 1, (i) => replays[i]!.write(noted.write, rule));
+        continue;
+      }
+      const { call, read } = noted;
+      within(call.span, (i) => {
+        if (read.kind === 'snapshot') checkFloor(branches[i]!, call.what, read.revision);
+        replays[i]!.read(call, read);
+      });
     }
-    for (const watch of this.#watches) checkWatch(history, watch);
+    for (const watch of this.#watches) {
+      within(watch.span, (i) => {
+        // A watch may learn only with its first read that its history is gone.
+        if (watch.upTo > watch.from || watch.events.length > 0) checkFloor(branches[i]!, watch.what, watch.from);
+        checkWatch(branches[i]!.history, watch);
+      });
+    }
   }
+}
+
+/** Throws what the last branch has against an answer, unless it fits an earlier one. */
+function mustFitOne(first: number, last: number, check: (branch: number) => void): void {
+  for (let branch = first; branch < last; branch++) {
+    try {
+      return check(branch);
+    } catch (error) {
+      if (!(error instanceof InvariantViolation)) throw error;
+    }
+  }
+  check(last);
 }
 
 /** Goes through the answers in their order, and knows what clients had seen at each time. */
@@ -148,13 +184,16 @@ class Replay {
     if (shown.size < items.length) throw wrong(call, 'has a key twice');
     const stray = items.find(({ key }) => !covers(key) || this.#history.versionsOf(key).length === 0);
     if (stray !== undefined) throw wrong(call, `has ${stray.key}, which does not belong to it`);
-    for (const key of this.#keys.filter(covers)) {
+    const keys = this.#keys.filter(covers);
+    for (const key of keys) {
       const problem = this.#itemProblem(key, shown.get(key) ?? null, revision, matches);
       if (problem !== null) throw wrong(call, `differs from the source @${revision}: ${problem}`);
       const due = this.#due(call, key);
       if (revision < due) throw tooOld(call, key, due);
-      if (call.isLinearizable) this.#saw(key, lastChangeOf(this.#history, key, revision), call.returnedMs);
     }
+    // An answer that does not fit this branch must leave no trace in it.
+    for (const key of call.isLinearizable ? keys : [])
+      this.#saw(key, lastChangeOf(this.#history, key, revision), call.returnedMs);
   }
 
   /** Such an answer names no revision. So it must fit one between its bounds, and the earliest counts as seen. */

@@ -34,10 +34,13 @@ export class WrittenEntries {
   /** By group, index and term. */
   readonly #links = new Map<string, Link>();
 
-  add(group: number, { index, term, revision, kind, data }: Entry, previousTerm: number): void {
+  /** Returns the rows of an entry that is new here. */
+  add(group: number, { index, term, revision, kind, data }: Entry, previousTerm: number): readonly Row[] {
     const name = `${group} ${index} ${term}`;
-    if (this.#links.get(name)?.revision === revision) return;
-    this.#links.set(name, { term, revision, previousTerm, rows: kind === 'normal' ? rowsOf(data, revision) : [] });
+    if (this.#links.get(name)?.revision === revision) return [];
+    const rows = kind === 'normal' ? rowsOf(data, revision) : [];
+    this.#links.set(name, { term, revision, previousTerm, rows });
+    return rows;
   }
 
   /** The log that ends with this entry, oldest first. Logs that share an entry are equal up to it. */

@@ -31,6 +31,8 @@ export interface ClientWorld {
   readonly checker: MirrorChecker;
   /** Those that both sites have. */
   readonly prefixes: readonly string[];
+  /** A fault has damaged a disk, so a read may fail with `corruption`. */
+  readonly hasDamage: boolean;
 }
 
 export type Wishes = Partial<Pick<ReadOptions, 'at' | 'consistency' | 'minRevision'>>;
@@ -61,7 +63,7 @@ export class Clients {
     const answer = await new Promise<T | null>((resolve) => {
       const timer = scheduler.schedule(patienceMs, () => resolve(null));
       const refused = (error: unknown): void => {
-        if (error instanceof CairnError && !WRONG_CODES.has(error.code)) {
+        if (error instanceof CairnError && this.#isExplained(error)) {
           this.refusal = error;
           reached.count(`calls refused: ${error.code}`);
         } else if (!machine.disk.isOff) scheduler.fail(error);
@@ -172,6 +174,10 @@ export class Clients {
     });
   }
 
+  #isExplained({ code }: CairnError): boolean {
+    return !WRONG_CODES.has(code) || (code === 'corruption' && this.#world.hasDamage);
+  }
+
   #anyPrefix(): string {
     return this.#world.prng.pick(this.#world.prefixes);
   }
@@ -183,17 +189,22 @@ export class Clients {
     return this.ask(site, async ({ service, mirror }) => {
       const invokedMs = scheduler.nowMs;
       const wasMirror = mirror.status().role !== 'source';
+      const first = mirror.role.state;
       let stalenessMs = 0;
       const read = await reader(service, { ...wishes, at }, (ms = 0) => (stalenessMs = ms));
       const isMirror = wasMirror && mirror.status().role !== 'source';
       reached.count(`${kind} ${name} of a ${isMirror ? 'mirror' : 'source'}`);
+      // A mirror that restarts knows its age only by its wall clock. A source promises no age, but reads
+      // linearizably for a minRevision. That may be one of another branch, which it never reaches.
+      const ageMs = isMirror ? stalenessMs + site.setBackMs : minRevision > 0 && !wasMirror ? 0 : Infinity;
       const call = {
+        span: [first, mirror.role.state] as const,
         what: `the ${kind} ${name} of ${service.nodeId} at ${invokedMs.toFixed(0)} ms`,
         invokedMs,
         returnedMs: scheduler.nowMs,
-        stalenessMs: { past: Infinity, stale: stalenessMs, linearizable: 0 }[kind],
+        stalenessMs: { past: Infinity, stale: ageMs, linearizable: 0 }[kind],
         isLinearizable: kind === 'linearizable',
-        minRevision: at || minRevision,
+        minRevision: at || (isMirror ? minRevision : 0),
         maxRevision: isMirror ? site.mark : Infinity,
       };
       checker.answered(call, read);

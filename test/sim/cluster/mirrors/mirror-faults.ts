@@ -165,7 +165,8 @@ export class Infliction {
     const { scheduler, source, mirror, swarm } = this.#world;
     const away = async (): Promise<void> => {
       await scheduler.sleep(Math.min(swarm.limits.historyWindowMs, 3000) + 1500);
-      await Promise.race([source.compact(), scheduler.sleep(COMPACTION_MS)]);
+      // A full or damaged disk may refuse it.
+      await Promise.race([source.compact().catch(() => undefined), scheduler.sleep(COMPACTION_MS)]);
       // A node has recent changes in memory too.
       await this.#crash(source, source.cluster.hosts, () => scheduler.sleep(0));
     };

@@ -1,9 +1,9 @@
-import { CairnError } from '../../../../src/base/errors.js';
 import type { Prng } from '../../../../src/base/prng.js';
 import { revisionToMs } from '../../../../src/base/times.js';
 import { COLORS, type Wishes } from './clients.js';
 import { ALL_PREFIXES, type MirrorWorld } from './mirror-world.js';
 import type { Site } from './site.js';
+import { UserChanges } from './user-changes.js';
 import { Watcher } from './watcher.js';
 import type { KeyWrite, WriteForm } from './writers.js';
 
@@ -21,6 +21,7 @@ export interface MirrorWorkloadShape {
   readonly longestPadding: number;
   readonly ttlShare: number;
   readonly hasIndexes: boolean;
+  readonly hasUsers: boolean;
 }
 
 export function drawWorkload(prng: Prng): MirrorWorkloadShape {
@@ -30,11 +31,13 @@ export function drawWorkload(prng: Prng): MirrorWorkloadShape {
     longestPadding: prng.pick([0, 100, 900]),
     ttlShare: prng.pick([0, 0.2, 0.6]),
     hasIndexes: prng.chance(0.5),
+    hasUsers: prng.chance(0.4),
   };
 }
 
-/** Writers, readers and watchers at both sites, and an operator who creates and removes indexes. */
+/** Writers, readers and watchers at all sites, and operators who change indexes and users. */
 export class MirrorWorkload {
+  readonly users: UserChanges | null;
   readonly #world: MirrorWorld;
   readonly #prng: Prng;
   readonly #shape: MirrorWorkloadShape;
@@ -47,6 +50,7 @@ export class MirrorWorkload {
     this.#world = world;
     this.#prng = prng;
     this.#shape = shape;
+    this.users = shape.hasUsers ? new UserChanges(world, prng.fork()) : null;
   }
 
   /** Gives the first copy something to do. */
@@ -59,11 +63,13 @@ export class MirrorWorkload {
         'batch',
         keys.splice(0, FIRST_BATCH).map((key) => this.#putOf(key)),
       );
+    await this.users?.begin();
   }
 
   /** Resolves after `stop`, when no call is under way. */
   async run(): Promise<void> {
     const world = this.#world;
+    const { users } = this;
     const watchers = [
       new Watcher(world, world.clients, world.prefixes, false),
       new Watcher(world, world.clients, ['a/'], true),
@@ -77,6 +83,7 @@ export class MirrorWorkload {
         this.#repeat(() => watcher.watch(this.#anySite(0.8), this.#prng.between(300, 4000))),
       ),
       ...(this.#shape.hasIndexes ? [this.#repeat(() => this.#changeIndex(), 3000)] : []),
+      ...(users === null ? [] : [this.#repeat(() => users.change(), 1500)]),
     ]);
   }
 
@@ -114,8 +121,8 @@ export class MirrorWorkload {
 
   #read(kind: (typeof READERS)[number]): Promise<unknown> {
     const prng = this.#prng;
-    const { clients, prefixes, mirror } = this.#world;
-    const site = kind === 'linearizable' ? this.#anySite(0.7) : mirror;
+    const { clients, prefixes } = this.#world;
+    const site = kind === 'linearizable' ? this.#anySite(0.7) : this.#anyMirror();
     const wishes = this.#wishesOf(kind);
     const key = this.#someKeys(prefixes, 1)[0]!;
     switch (prng.pick(['get', 'get', 'keys', 'range', 'query', 'other'])) {
@@ -146,18 +153,17 @@ export class MirrorWorkload {
     const isRemoval = this.#prng.chance(0.25);
     await clients.ask(
       source,
-      async ({ indexes, mirror }) => {
-        // The operations of the API make this check.
-        const refusal = mirror.changeRefusal('indexes');
-        if (refusal instanceof CairnError) throw refusal;
-        return isRemoval ? indexes.remove(name) : indexes.create(name, { prefix, fields: ['color'] });
-      },
+      async ({ indexes }) => (isRemoval ? indexes.remove(name) : indexes.create(name, { prefix, fields: ['color'] })),
       INDEX_PATIENCE_MS,
     );
   }
 
   #anySite(mirrorShare: number): Site {
-    return this.#prng.chance(mirrorShare) ? this.#world.mirror : this.#world.source;
+    return this.#prng.chance(mirrorShare) ? this.#anyMirror() : this.#world.source;
+  }
+
+  #anyMirror(): Site {
+    return this.#prng.pick(this.#world.mirrors);
   }
 
   /** At most so many, and all different. */

@@ -9,6 +9,7 @@ import { plantMutations, type Mutation } from '../../../../src/base/mutations.js
 import { Prng } from '../../../../src/base/prng.js';
 import type { PromotionJson } from '../../../../src/base/promotion-json.js';
 import type { NodeOptions } from '../../../../src/node/node.js';
+import type { Branch, Fork } from '../../checkers/mirrors/branches.js';
 import { MirrorChecker } from '../../checkers/mirrors/mirrors.js';
 import { RowHistory } from '../../checkers/queries/row-history.js';
 import { Scheduler } from '../../ports/scheduler.js';
@@ -25,6 +26,7 @@ const POLL_MS = 50;
 const CATCH_UP_MS = 30_000;
 export const ALL_PREFIXES = ['a/', 'b/', 'c/'] as const;
 const EDGE_PREFIXES = ['a/', 'c/'] as const;
+const EDGE_ROUND_TRIP_MS = 50;
 
 export interface WorldShape {
   readonly seed?: number;
@@ -35,6 +37,8 @@ export interface WorldShape {
   readonly hasSourcePartitions?: boolean;
   /** Of an edge. */
   readonly prefixes?: readonly string[];
+  /** A third site is an edge that lists both others. Whoever asks for it starts it. */
+  readonly hasEdge?: boolean;
   /** How far the clocks of `b` are ahead of those of `a`. */
   readonly skewMs?: number;
   readonly roundTripMs?: number;
@@ -48,6 +52,8 @@ export interface WorldShape {
 interface Era {
   readonly site: Site;
   readonly lastRevision: number;
+  /** Null if a planned promotion has ended it. */
+  readonly fork: Fork | null;
 }
 
 export class MirrorWorld implements ClientWorld {
@@ -64,6 +70,7 @@ export class MirrorWorld implements ClientWorld {
   readonly a: Site;
   /** The first mirror. */
   readonly b: Site;
+  readonly edge: Site | null = null;
   readonly #isStandby: boolean;
   readonly #pastEras: Era[] = [];
 
@@ -98,6 +105,14 @@ export class MirrorWorld implements ClientWorld {
     };
     const { streams } = this.a.cluster.network;
     for (const [from, to] of this.links) streams.link(from, to).distanceMs = (shape.roundTripMs ?? 10) / 2;
+    if (shape.hasEdge !== true) return;
+    const own = { name: 'e', prng: prng.fork(), swarm: swarmOf(1, 1), skewMs: 0, network: this.a.cluster.network };
+    this.edge = new Site({ ...shared, ...own });
+    const endpoints = [...this.a.endpoints, ...this.b.endpoints];
+    this.edge.following = { ...this.b.following, endpoints, prefixes: this.prefixes, standby: '' };
+    for (const { host } of endpoints) {
+      streams.link(host, 'e1').distanceMs = streams.link('e1', host).distanceMs = EDGE_ROUND_TRIP_MS / 2;
+    }
   }
 
   get source(): Site {
@@ -106,6 +121,23 @@ export class MirrorWorld implements ClientWorld {
 
   get mirror(): Site {
     return this.source === this.a ? this.b : this.a;
+  }
+
+  get mirrors(): Site[] {
+    return this.edge === null ? [this.mirror] : [this.mirror, this.edge];
+  }
+
+  get sites(): Site[] {
+    return [this.source, ...this.mirrors];
+  }
+
+  /** Of the last forced promotion. */
+  get fork(): Fork | null {
+    return this.#pastEras.findLast(({ fork }) => fork !== null)?.fork ?? null;
+  }
+
+  get hasDamage(): boolean {
+    return this.sites.some(({ cluster }) => cluster.damaged !== null);
   }
 
   /** Each direction between a node of one site and a node of the other. */
@@ -185,14 +217,19 @@ export class MirrorWorld implements ClientWorld {
     return read.kind === 'get' && read.item !== null ? JSON.parse(read.item.value) : null;
   }
 
-  /** Waits until each node of the mirror shows every answered write, and has heard of the source just now. */
+  /**
+   * Waits until each node of each mirror shows every answered write, and has heard of the source just now.
+   * After a forced promotion a mirror may diverge instead, and the old source may have answered writes.
+   */
   async catchUp(): Promise<void> {
     const read = await this.run(this.#insist('the source serves', () => this.clients.read(this.source, {}, '')));
-    const newest = Math.max(this.writers.newest, read.kind === 'snapshot' ? read.revision : 0);
-    const hasAll = (): boolean =>
-      this.mirror.nodes.every(({ mirror }) => mirror.status().revision >= newest) &&
-      this.mirror.status().state === 'following';
-    await this.until(`the mirror reaches ${newest}`, hasAll, CATCH_UP_MS);
+    const isForked = this.fork !== null;
+    const newest = Math.max(isForked ? 0 : this.writers.newest, read.kind === 'snapshot' ? read.revision : 0);
+    const hasAll = (site: Site): boolean =>
+      site.nodes.every(({ mirror }) => mirror.role.isMirror && mirror.status().revision >= newest) &&
+      site.status().state === 'following';
+    const isDone = (site: Site): boolean => hasAll(site) || (isForked && site.hasDiverged);
+    await this.until(`the mirror reaches ${newest}`, () => this.mirrors.every(isDone), CATCH_UP_MS);
   }
 
   /** Promotes the mirror. Rejects with the refusal. */
@@ -203,45 +240,51 @@ export class MirrorWorld implements ClientWorld {
   }
 
   /** The mirror has answered a promotion, so the sites change their roles. */
-  promoted({ revision, forced }: PromotionJson): void {
-    this.#pastEras.push({ site: this.source, lastRevision: revision });
-    this.checker.promoted(forced);
-    if (forced) this.writers.newest = 0;
+  promoted({ revision, forced, firstRevision, inexactPartitions }: PromotionJson): void {
+    const promoted = this.mirror.nodes.find(({ mirror }) => mirror.role.isSource);
+    const historyId = promoted?.mirror.role.state.history?.id ?? '';
+    const isExact = inexactPartitions === undefined;
+    const fork = forced ? { historyId, mark: revision, floor: firstRevision - 1, isExact } : null;
+    this.#pastEras.push({ site: this.source, lastRevision: revision, fork });
+    this.checker.promoted();
   }
 
-  /** Reads all keys at both sites, and checks all answers so far. Nobody may write, and all nodes must be up. */
+  /** Reads all keys at all sites, and checks all answers so far. Nobody may write, and all nodes must be up. */
   async check(): Promise<void> {
-    const { source, mirror, clients } = this;
+    const { source, clients } = this;
     // This also resolves the last intents, so the logs have all rows of committed transactions.
     await this.run(this.#insist('the source serves', () => clients.read(source, {}, '')));
-    if (mirror.status().state === 'following') {
+    for (const mirror of this.mirrors) {
+      const { state, revision } = mirror.status();
+      const wishes: Wishes[] = state === 'following' ? [{}] : [];
+      if (state === 'following' || (state === 'diverged' && revision > 0)) wishes.push({ consistency: 'stale' });
       for (const prefix of this.prefixes) {
-        await this.run(this.#insist('the mirror serves', () => clients.read(mirror, {}, prefix)));
-        await this.run(this.#insist('the mirror serves', () => clients.read(mirror, { consistency: 'stale' }, prefix)));
+        for (const each of wishes) await this.run(this.#insist('the mirror serves', () => clients.read(mirror, each, prefix)));
       }
     }
-    this.checker.check(this.#history());
+    this.checker.check(this.#branches());
   }
 
   /** Switches all machines off, so that nothing keeps memory. */
   end(): void {
-    for (const { cluster } of [this.a, this.b]) cluster.stopAll();
+    for (const { cluster } of this.sites) cluster.stopAll();
   }
 
-  /** What each site has committed while it was the source. */
-  #history(): RowHistory {
-    const history = new RowHistory();
-    let after = 0;
-    for (const { site, lastRevision } of [...this.#pastEras, { site: this.source, lastRevision: Infinity }]) {
-      for (const row of site.committedRows())
-        if (row.revision > after && row.revision <= lastRevision) history.add(row);
-      after = lastRevision;
+  /** A branch ends with all that its last source has committed, also after another one was forced. */
+  #branches(): Branch[] {
+    const eras = [...this.#pastEras, { site: this.source, lastRevision: Infinity, fork: null }];
+    const branches: Branch[] = [];
+    let fork: Fork | null = null;
+    for (const [i, era] of eras.entries()) {
+      if (era.fork === null && i < eras.length - 1) continue;
+      branches.push({ fork, history: historyOf([...eras.slice(0, i), { ...era, lastRevision: Infinity }]) });
+      fork = era.fork;
     }
-    return history;
+    return branches;
   }
 
   get #state(): string {
-    const nodes = [...this.a.nodes, ...this.b.nodes];
+    const nodes = this.sites.flatMap((site) => site.nodes);
     const states = nodes.map(({ service, mirror }) => `${service.nodeId} ${JSON.stringify(mirror.status())}`);
     return `${states.join(', ')}; the last refusal: ${this.clients.refusal?.message ?? 'none'}`;
   }
@@ -274,6 +317,17 @@ export class MirrorWorld implements ClientWorld {
     }
     return assert.fail(`liveness: expected within ${CATCH_UP_MS} ms that ${what}; ${this.#state}`);
   }
+}
+
+/** What each site has committed while it was the source. */
+function historyOf(eras: readonly Era[]): RowHistory {
+  const history = new RowHistory();
+  let after = 0;
+  for (const { site, lastRevision } of eras) {
+    for (const row of site.committedRows()) if (row.revision > after && row.revision <= lastRevision) history.add(row);
+    after = lastRevision;
+  }
+  return history;
 }
 
 export type Story = (world: MirrorWorld) => Promise<void>;

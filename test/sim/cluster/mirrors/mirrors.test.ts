@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Mutation } from '../../../../src/base/mutations.js';
+import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
 import { hashKey } from '../../../../src/commands/key.js';
 import { META_GROUP } from '../../../../src/groups/group-ids.js';
 import type { RaftTransport } from '../../../../src/groups/host/raft-transport.js';
+import type { RunResult } from '../run.js';
 import { staged, type MirrorWorld, type Story, type WorldShape } from './mirror-world.js';
 import { runMirrors } from './run-mirrors.js';
 import { Watcher } from './watcher.js';
@@ -11,6 +12,9 @@ import { Watcher } from './watcher.js';
 const DAY_MS = 86_400_000;
 const STALE = { consistency: 'stale' } as const;
 const SHORT_HISTORY = { historyWindowMs: 1000 };
+const SMALL_PAIR = { kind: 'standby', sourceNodes: 1, mirrorNodes: 1 } as const;
+/** Each has a forced promotion in its first 6 seconds. */
+const FORCING_SEEDS = [2081, 2074, 2059, 2071, 2058];
 const TINY_PAGES = { tuning: { mirror: { pageBytes: 1 } } };
 
 /** The story must pass, and fail with each of these bugs as its pattern says. */
@@ -35,15 +39,35 @@ async function crashAmidCopy(world: MirrorWorld): Promise<void> {
 }
 
 test('Rule mirrors-show-the-source: a seeded run of an edge under faults', async () => {
-  const { failure, answered } = await runMirrors({ seed: 6, untilMs: 5000 });
+  const { failure, answered } = await runMirrors({ seed: 2060, untilMs: 5000 });
   assert.ifError(failure);
   assert.ok(answered > 100);
 });
 
 test('Rule planned-promotion-loses-nothing: a seeded run switches there and back under faults', async () => {
-  const { failure, reached } = await runMirrors({ seed: 5 }, { kind: 'standby', sourceNodes: 1, mirrorNodes: 1 });
+  const { failure, reached } = await runMirrors({ seed: 2079, untilMs: 5000 }, SMALL_PAIR);
   assert.ifError(failure);
   assert.ok(reached.get('planned promotions back') > 0);
+});
+
+test('Rule forced-promotion-keeps-its-mark: seeded runs pass, and find a promotion that keeps too much', async () => {
+  const run = (seed: number): Promise<RunResult> => runMirrors({ seed, untilMs: 6000 }, SMALL_PAIR);
+  let forced = 0;
+  for (const seed of FORCING_SEEDS) {
+    const { failure, reached } = await run(seed);
+    assert.ifError(failure);
+    forced = reached.get('forced promotions with rows above the mark');
+    if (forced > 0) break;
+  }
+  assert.equal(forced, 1);
+  plantMutations(['promotion-keeps-rows-above-mark']);
+  try {
+    let found: Error | null = null;
+    for (const seed of FORCING_SEEDS) found ??= (await run(seed)).failure;
+    assert.match(found?.message ?? 'no seed finds it', /^forced-promotion-keeps-its-mark/);
+  } finally {
+    plantMutations([]);
+  }
 });
 
 test('Rule mirrors-show-the-source: a default read sees a write that was just answered far away', async () => {

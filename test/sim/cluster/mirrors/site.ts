@@ -43,11 +43,14 @@ export class Site {
   token = '';
   /** Of the processes that start from now on. */
   moreOptions: Partial<NodeOptions> = {};
+  /** The highest revision of a user's row in any log, also in an entry that was never committed. */
+  highestRow = 0;
   readonly #scheduler: Scheduler;
   readonly #entries = new WrittenEntries();
   /** By group: the last entry that any replica has applied. */
   readonly #applied = new Map<number, { readonly index: number; readonly term: number }>();
   readonly #marks = new WeakMap<Node, number>();
+  readonly #beganAtMs: number;
   #mark = 0;
 
   constructor({ name, network, skewMs, tuning, ...shared }: SiteOptions) {
@@ -68,7 +71,12 @@ export class Site {
       queries: QUERIES,
       site: { name, network, skewMs, optionsOf, onRunning },
     });
-    this.cluster.watchEntries((group, entry, previousTerm) => this.#entries.add(group, entry, previousTerm));
+    this.#beganAtMs = this.cluster.hosts[0]!.machine.clock.wallMs() - this.#scheduler.nowMs;
+    this.cluster.watchEntries((group, entry, previousTerm) => {
+      for (const { namespace, revision } of this.#entries.add(group, entry, previousTerm)) {
+        if (namespace === USER_DATA) this.highestRow = Math.max(this.highestRow, revision);
+      }
+    });
     this.cluster.watchApplied((group, index, term) => {
       if (index > (this.#applied.get(group)?.index ?? 0)) this.#applied.set(group, { index, term });
     });
@@ -99,6 +107,17 @@ export class Site {
   get isCopying(): boolean | undefined {
     const state = this.metaLeader?.running?.node.mirror.role.state;
     return state && state.copy !== null;
+  }
+
+  get hasDiverged(): boolean {
+    const { nodes } = this;
+    return nodes.length > 0 && nodes.every(({ mirror }) => mirror.role.state.divergence !== null);
+  }
+
+  /** How far faults have set back the wall clock of any node. */
+  get setBackMs(): number {
+    const rightMs = this.#beganAtMs + this.#scheduler.nowMs;
+    return Math.max(0, ...this.cluster.hosts.map(({ machine }) => Math.trunc(rightMs - machine.clock.wallMs())));
   }
 
   status(): MirrorStatusJson {

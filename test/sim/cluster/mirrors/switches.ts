@@ -1,52 +1,129 @@
 // An operator promotes the standby while faults go on, and later the former source again (rule
-// planned-promotion-loses-nothing).
+// planned-promotion-loses-nothing). The last promotion of a run may be forced (rule
+// forced-promotion-keeps-its-mark).
 
 import assert from 'node:assert/strict';
 import { errorOrThrow } from '../../../../src/base/errors.js';
-import type { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../src/base/prng.js';
 import type { PromotionJson } from '../../../../src/base/promotion-json.js';
+import { KEEPS_ITS_MARK } from '../../checkers/mirrors/branches.js';
+import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import type { PlannedFault } from '../fault-plan.js';
+import { cutPairs } from '../faults/inflict.js';
+import { Infliction, type MirrorFault } from './mirror-faults.js';
 import type { MirrorWorld } from './mirror-world.js';
+
+export type Switch = PlannedFault<'planned-promotion' | 'forced-promotion'>;
 
 /** The switches have the numbers from here on in the plan. */
 const FIRST_NUMBER = 101;
 const POLL_MS = 100;
 /** Faults last for a part of this time, and a promotion must end in the rest. */
 const PROMOTION_MS = 60_000;
+const FORCED_SHARE = 0.6;
+/** Of the source, when its standby is promoted by force. */
+const LONGEST_LOSS_MS = 6000;
+const ROWS_WITHIN_MS = 2000;
+const EDGE_LAG_MS = 300;
+/** With the last one the source goes on serving, and the operator has forced by mistake. */
+const LOSSES: readonly (MirrorFault | null)[] = ['source-outage', 'source-outage', 'link-cut', null];
 
 /** None to three, in the first `durationMs` of a run. */
-export function drawSwitches(prng: Prng, durationMs: number): PlannedFault[] {
-  const times = Array.from({ length: durationMs > 0 ? prng.below(4) : 0 }, () => prng.unit() * durationMs);
+export function drawSwitches(prng: Prng, durationMs: number): Switch[] {
+  const times = Array.from({ length: durationMs > 0 ? prng.pick([0, 1, 1, 2, 2, 3]) : 0 }, () => prng.unit() * durationMs);
   return times
     .sort((a, b) => a - b)
-    .map((atMs, i) => ({ number: FIRST_NUMBER + i, atMs, fault: 'planned-promotion', durationMs: 0, dice: 0 }));
+    .map((atMs, i): Switch => {
+      const drawn = { number: FIRST_NUMBER + i, atMs, dice: prng.uint32() };
+      return i === times.length - 1 && prng.chance(FORCED_SHARE)
+        ? { ...drawn, fault: 'forced-promotion', durationMs: prng.unit() * LONGEST_LOSS_MS }
+        : { ...drawn, fault: 'planned-promotion', durationMs: 0 };
+    });
 }
 
 /** Each switch begins at its time, or when the one before has ended. */
-export async function switchOver(world: MirrorWorld, switches: readonly PlannedFault[]): Promise<void> {
-  const { scheduler, reached } = world;
+export async function switchOver(world: MirrorWorld, switches: readonly Switch[]): Promise<void> {
+  const { scheduler } = world;
   const beganMs = scheduler.nowMs;
-  for (const { atMs } of switches) {
-    await scheduler.sleep(Math.max(0, beganMs + atMs - scheduler.nowMs));
-    const endMs = scheduler.nowMs + PROMOTION_MS;
-    let answer = await askOnce(world);
-    while (typeof answer === 'string') {
-      assert.ok(scheduler.nowMs < endMs, `liveness: no promotion within ${PROMOTION_MS} ms: ${answer}`);
-      await scheduler.sleep(POLL_MS);
-      answer = await askOnce(world);
-    }
-    world.promoted(answer);
-    reached.count(world.source === world.a ? 'planned promotions back' : 'planned promotions');
+  for (const planned of switches) {
+    await scheduler.sleep(Math.max(0, beganMs + planned.atMs - scheduler.nowMs));
+    await (planned.fault === 'forced-promotion' ? loseSource(world, planned) : promote(world, false));
+  }
+}
+
+async function loseSource(world: MirrorWorld, planned: Switch): Promise<void> {
+  const { scheduler } = world;
+  const prng = new Prng(planned.dice);
+  const begun: Promise<unknown>[] = [];
+  const inflict = (fault: MirrorFault, durationMs: number): void =>
+    void begun.push(new Infliction(world, { ...planned, atMs: 0, fault, durationMs, dice: prng.uint32() }).run());
+  if (prng.chance(0.25)) {
+    begun.push(askOnce(world, false));
+    await scheduler.sleep(prng.unit() * prng.pick([100, 1000]));
+  }
+  // An edge can go on only if it is not ahead of the standby.
+  if (prng.chance(0.5)) {
+    begun.push(cutOffEdge(world, planned.durationMs + EDGE_LAG_MS));
+    await scheduler.sleep(EDGE_LAG_MS);
+  }
+  // Rows stay above the mark only if the follower ends between the two.
+  if (prng.chance(0.7)) {
+    await untilRowsAboveMark(world);
+    inflict(prng.pick(['mirror-crash', 'mirror-outage']), prng.unit() * 500);
+  }
+  const loss = prng.pick(LOSSES);
+  if (loss !== null) inflict(loss, planned.durationMs);
+  await scheduler.sleep(prng.unit() * prng.pick([5, 500]));
+  await Promise.all([promote(world, true), ...begun]);
+}
+
+async function cutOffEdge({ edge, source, scheduler }: MirrorWorld, durationMs: number): Promise<void> {
+  const heal = cutPairs(source.cluster, source.cluster.names, edge?.cluster.names ?? []);
+  await scheduler.sleep(durationMs);
+  heal();
+}
+
+async function untilRowsAboveMark({ mirror, scheduler }: MirrorWorld): Promise<void> {
+  const hasSome = (mark: number): boolean =>
+    mirror.highestRow > mark && mirror.committedRows().some(({ revision }) => revision > mark);
+  for (let ms = 0; ms < ROWS_WITHIN_MS && !hasSome(mirror.mark); ms++) await scheduler.sleep(1);
+}
+
+/** Repeats the call until it succeeds. A forced one may find that a planned one has ended meanwhile. */
+async function promote(world: MirrorWorld, force: boolean): Promise<void> {
+  const { scheduler, reached, mirror } = world;
+  const endMs = scheduler.nowMs + PROMOTION_MS;
+  let answer = await askOnce(world, force);
+  while (typeof answer === 'string') {
+    assert.ok(scheduler.nowMs < endMs, `liveness: no promotion within ${PROMOTION_MS} ms: ${answer}`);
+    await scheduler.sleep(POLL_MS);
+    answer = await askOnce(world, force);
+  }
+  const { forced, revision } = answer;
+  if (forced && revision < mirror.mark) {
+    throw new InvariantViolation(KEEPS_ITS_MARK, `the promotion is @${revision}, below the mark ${mirror.mark}`);
+  }
+  // At most one disk of a cluster loses data in these runs.
+  if (answer.inexactPartitions !== undefined) {
+    throw new InvariantViolation(KEEPS_ITS_MARK, `the partitions ${answer.inexactPartitions.join(', ')} are inexact`);
+  }
+  world.promoted(answer);
+  reached.count(`${forced ? 'forced' : 'planned'} promotions${world.source === world.a ? ' back' : ''}`);
+  if (forced && mirror.committedRows().some((row) => row.revision > revision && row.revision < answer.firstRevision)) {
+    reached.count('forced promotions with rows above the mark');
   }
 }
 
 /** Resolves when no node executes the call any more, with its answer or with the reason why it has none. */
-async function askOnce({ mirror, prng, scheduler, reached }: MirrorWorld): Promise<PromotionJson | string> {
+async function askOnce(
+  { mirror, prng, scheduler, reached }: MirrorWorld,
+  force: boolean,
+): Promise<PromotionJson | string> {
   const { running } = prng.pick(mirror.cluster.hosts);
   if (running === null || running.machine.events.isPaused) return 'the node is away';
   const { node, machine } = running;
   const asking = machine.events
-    .run(() => node.mirror.promote({ force: false }))
+    .run(() => node.mirror.promote({ force }))
     .catch((error: unknown) => (machine.disk.isOff ? null : errorOrThrow(error).message));
   while (!machine.disk.isOff) {
     const answer = await Promise.race([asking, scheduler.sleep(POLL_MS)]);
@@ -54,4 +131,29 @@ async function askOnce({ mirror, prng, scheduler, reached }: MirrorWorld): Promi
   }
   reached.count('promotions asked again after a crash');
   return 'the node has crashed';
+}
+
+/**
+ * Checks the mirrors after a forced promotion, when each follows or has diverged. The answers of those
+ * that follow are checked as all others are.
+ */
+export async function checkDiverged(world: MirrorWorld): Promise<void> {
+  const { fork, source, reached } = world;
+  if (fork === null) return;
+  const { ancestors } = source.node.mirror.role.state.history!;
+  for (const site of world.mirrors) {
+    const what = site === world.edge ? 'edges' : 'old sources';
+    reached.count(`${what} that ${site.hasDiverged ? 'diverged' : 'went on'} after a forced promotion`);
+    if (!site.hasDiverged) continue;
+    const isContinued = ancestors.some(({ id }) => id === site.node.mirror.role.state.history!.id);
+    if (isContinued && Math.max(site.mark, site.highestRow) <= fork.mark) {
+      throw new InvariantViolation(KEEPS_ITS_MARK, `${site.name} has diverged with nothing above ${fork.mark}`);
+    }
+    if (site !== world.edge && site.highestRow > fork.mark) reached.count('forced promotions that lost writes');
+    // Each write goes to any node.
+    const writes = ['a/0', 'a/1', 'b/0', 'b/1', 'c/0', 'c/1'].map((key) => world.writers.write(site, 'single', [{ key, value: '0' }]));
+    if ((await world.run(Promise.all(writes))).some((answer) => answer !== null)) {
+      throw new InvariantViolation(KEEPS_ITS_MARK, `${site.name} has diverged, and still takes writes`);
+    }
+  }
 }

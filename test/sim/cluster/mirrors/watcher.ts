@@ -3,7 +3,7 @@ import { recordPayloadStart } from '../../../../src/lsm/record.js';
 import type { Node } from '../../../../src/node/node.js';
 import type { Change } from '../../../../src/watch/change.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import { SHOWS_THE_SOURCE, type Watched } from '../../checkers/mirrors/mirrors.js';
+import { SHOWS_THE_SOURCE, type Span, type Watched } from '../../checkers/mirrors/mirrors.js';
 import type { KeyEvent } from '../../checkers/mirrors/source-history.js';
 import { rangeOf, readAll, textOf, type Clients, type ClientWorld } from './clients.js';
 import type { Site } from './site.js';
@@ -43,6 +43,8 @@ export class Watcher {
     const what = `the watch of ${service.nodeId} from ${invokedMs.toFixed(0)} ms`;
     const covers = (key: string): boolean => this.#prefixes.some((prefix) => key.startsWith(prefix));
     const ranges = this.#prefixes.map(rangeOf);
+    const first = mirror.role.state;
+    const span = (): Span => [first, mirror.role.state];
     const watch = await service.openWatch({ ranges, since, withState: since === 0, withPrevious: this.#withPrevious });
     const place = (): string => (mirror.status().role === 'source' ? 'source' : 'mirror');
     try {
@@ -50,16 +52,18 @@ export class Watcher {
         const items = await readAll(watch.state, 20);
         const times = { invokedMs, returnedMs: scheduler.nowMs, stalenessMs: Infinity, isLinearizable: false };
         const bounds = { minRevision: 0, maxRevision: place() === 'mirror' ? site.mark : Infinity };
-        checker.answered({ what, ...times, ...bounds }, { kind: 'snapshot', revision: watch.from, covers, items });
+        checker.answered({ what, span: span(), ...times, ...bounds }, { kind: 'snapshot', revision: watch.from, covers, items });
         reached.count(`states of a watch of a ${place()}`);
       }
-      const watched: Watched = { what, covers, from: since || watch.from, upTo: since || watch.from, events: [] };
+      const from = since || watch.from;
+      const watched: Watched = { what, covers, from, upTo: from, events: [], span: span() };
       checker.watching(watched);
       stop.addEventListener('abort', () => watch.close());
       while (!stop.aborted) {
         this.since = watched.upTo;
         const event = await watch.next();
         if (event === null) return;
+        watched.span = span();
         if (event.kind === 'progress') watched.upTo = Math.max(watched.upTo, event.revision);
         if (event.kind !== 'changes') continue;
         this.#take(watched, event.changes, event.isWhole);

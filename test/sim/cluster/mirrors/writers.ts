@@ -1,6 +1,7 @@
 import { CairnError } from '../../../../src/base/errors.js';
 import type { Answer, Command } from '../../../../src/commands/command.js';
 import { hashKey } from '../../../../src/commands/key.js';
+import type { Standpoint } from '../../checkers/mirrors/branches.js';
 import { putOf, write } from '../../writing.js';
 import type { Clients, ClientWorld } from './clients.js';
 import type { Site } from './site.js';
@@ -31,22 +32,23 @@ export class Writers {
   write(site: Site, form: WriteForm, writes: readonly KeyWrite[]): Promise<Answer | null> {
     return this.#clients.ask(site, async ({ service, mirror }) => {
       const isForwarded = mirror.status().role !== 'source';
+      const standpoint = mirror.role.state;
       const answer = await write(service, commandOf(form, writes, service.partitionCount));
       if (answer instanceof CairnError) throw answer;
       this.#world.reached.count(`${form} write ${isForwarded ? 'through a mirror' : 'at a source'}`);
-      this.#note(form, writes, answer);
+      this.#note(form, writes, answer, standpoint);
       return answer;
     });
   }
 
-  #note(form: WriteForm, writes: readonly KeyWrite[], answer: Answer): void {
+  #note(form: WriteForm, writes: readonly KeyWrite[], answer: Answer, standpoint: Standpoint): void {
     const { checker, scheduler } = this.#world;
     for (const [i, { key, value }] of writes.entries()) {
       const result = answer.results?.[i] ?? answer;
       if (result instanceof CairnError || (value === null && result.deleted !== true)) continue;
       const { revision } = form === 'txn' ? answer : result;
       this.newest = Math.max(this.newest, revision);
-      checker.written({ key, revision, value, returnedMs: scheduler.nowMs });
+      checker.written({ key, revision, value, standpoint, returnedMs: scheduler.nowMs });
     }
   }
 }
