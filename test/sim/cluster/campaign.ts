@@ -209,7 +209,7 @@ export function runSeed(options: RunOptions, hasZones?: boolean): Promise<RunRes
   if (options.hasMirrors === true) return runMirrors(options);
   const { seed, hasFeeds = isFeedSeed(seed), hasEncryption = isEncryptionSeed(seed) } = options;
   const isZoned = hasZones ?? (options.hasFeeds !== true && options.hasEncryption !== true && isZoneSeed(seed));
-  return isZoned ? runZones(options) : runCluster({ ...options, hasFeeds, hasEncryption });
+  return isZoned ? runZones(options) : runCluster({ ...options, hasFeeds, hasEncryption, hasSlowReaders: true });
 }
 
 /** Runs seeds in their order until one fails, all are done or `isOver`. */

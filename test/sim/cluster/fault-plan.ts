@@ -23,7 +23,11 @@ const SCALES_OF_MANY_MS = [SHORT_MS, 200, 1000];
 const LONGEST: Fault = 'long-pause';
 
 /** The faults in the first `durationMs` of a run, in order of time. All are undone by then. */
-export function drawFaultPlan(prng: Prng, { faults, faultEveryMs }: Pick<Swarm, 'faults' | 'faultEveryMs'>, durationMs: number): PlannedFault<Fault>[] {
+export function drawFaultPlan(
+  prng: Prng,
+  { faults, faultEveryMs }: Pick<Swarm, 'faults' | 'faultEveryMs'>,
+  durationMs: number,
+): PlannedFault<Fault>[] {
   const kinds = [...faults];
   const plan: PlannedFault<Fault>[] = [];
   if (kinds.length === 0) return plan;

@@ -13,6 +13,7 @@ import { drawKeyFaults, Encrypting, type KeyFault } from './encryption/encryptin
 import { drawFaultPlan, type PlannedFault } from './fault-plan.js';
 import { DAMAGES, inflict } from './faults.js';
 import { endOutage, outlastsHealing } from './faults/outage.js';
+import { drawSlowReaders } from './faults/slow-reader.js';
 import { Feeding } from './feeds/feeding.js';
 import { HotKeys } from './hot-keys.js';
 import { KeyReuse } from './key-reuse.js';
@@ -92,6 +93,8 @@ const BACKUP_BESIDE_FEEDS_SHARE = 0.4;
 const ENCRYPTION_SEEDS = 2 ** 50;
 const ENCRYPTION_SHARE = 0.25;
 const ENCRYPTED_BACKUP_SHARE = 0.7;
+/** The same for further slow readers. */
+const SLOW_READER_SEEDS = 2 ** 52;
 /** The same for clients that watch. */
 const WATCH_SEEDS = 2 ** 42;
 const WATCH_CLIENT = 2000;
@@ -116,6 +119,8 @@ export interface RunOptions {
   readonly hasFeeds?: boolean | undefined;
   /** Whether nodes encrypt and change their keys. By default not; in a campaign, `isEncryptionSeed` decides. */
   readonly hasEncryption?: boolean | undefined;
+  /** Whether it gets the faults of `drawSlowReaders`. By default not; in a campaign it does. */
+  readonly hasSlowReaders?: boolean;
   /** Whether it is a run of two clusters (mirrors/). No seed is by default. */
   readonly hasMirrors?: boolean | undefined;
 }
@@ -151,6 +156,7 @@ export async function runCluster({
   hasQueries,
   hasFeeds = false,
   hasEncryption = false,
+  hasSlowReaders = false,
 }: RunOptions): Promise<RunResult> {
   const prng = new Prng(seed);
   const swarm = swarmOf(seed, prng);
@@ -158,8 +164,10 @@ export async function runCluster({
   const ambushes = drawAmbushes(new Prng(AMBUSH_SEEDS + seed), faults.length + 1, FAULTS_MS);
   const keyDice = new Prng(ENCRYPTION_SEEDS + seed).fork();
   const keyFaults = hasEncryption ? drawKeyFaults(keyDice, faults.length + ambushes.length + 1, FAULTS_MS) : [];
+  const firstFree = faults.length + ambushes.length + keyFaults.length + 1;
+  const slowReaders = hasSlowReaders ? drawSlowReaders(new Prng(SLOW_READER_SEEDS + seed), swarm, firstFree) : [];
   const plan = {
-    faults: shortened(faults, only, untilMs),
+    faults: shortened([...faults, ...slowReaders], only, untilMs),
     ambushes: shortened(ambushes, only, untilMs),
     keyFaults: shortened(keyFaults, only, untilMs),
   };

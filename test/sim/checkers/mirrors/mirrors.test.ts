@@ -47,7 +47,9 @@ function verdictOf(read: Read, call: Partial<Call> = {}, ...later: Branch[]): st
 
 function verdictOfWatch(upTo: number, ...told: [kind: string, item: Item][]): string {
   const events = told.map(([kind, item]): KeyEvent => ({ ...item, kind, previous: undefined }));
-  return verdict((checker) => checker.watching({ what: 'the watch', covers: () => true, from: 10, upTo, events, span: [OLD, OLD] }));
+  return verdict((checker) =>
+    checker.watching({ what: 'the watch', covers: () => true, from: 10, upTo, events, span: [OLD, OLD] }),
+  );
 }
 
 test('a snapshot with half of a transaction is found', () => {

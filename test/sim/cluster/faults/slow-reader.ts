@@ -1,10 +1,13 @@
 import { CairnError } from '../../../../src/base/errors.js';
+import type { Prng } from '../../../../src/base/prng.js';
 import { collectItems } from '../../../../src/reads/scan-items.js';
 import type { Scan } from '../../../../src/reads/scan.js';
 import type { ScanItem } from '../../checkers/scan.js';
 import type { ScanRange } from '../cluster-client.js';
+import type { PlannedFault } from '../fault-plan.js';
 import { arriving } from '../sim-client.js';
 import { ADMINISTRATOR, type Running, type SimCluster } from '../sim-cluster.js';
+import { MIN_KEPT_ENTRIES, type Fault, type Swarm } from '../swarm.js';
 import { cutPairs, type Inflict } from './inflict.js';
 
 /** No other client has this number. */
@@ -13,6 +16,23 @@ const TIMEOUT_MS = 4000;
 const LONGEST_REST_MS = 3000;
 const MAX_BYTES = 1 << 20;
 const ALL: ScanRange = { startKey: '', endKey: null, at: null, pageLimit: 1 };
+const FURTHER_TIMES_MS = [1500, 3500, 5500];
+const FURTHER_CUT_MS = 1000;
+
+/**
+ * A range meets a snapshot only if logs keep few entries and the cut is long, which few drawn faults
+ * achieve. So each run with such logs gets three slow readers beside those that it draws.
+ */
+export function drawSlowReaders(
+  prng: Prng,
+  { nodes, replicationFactor, limits }: Swarm,
+  firstNumber: number,
+): PlannedFault<Fault>[] {
+  if (Math.min(nodes, replicationFactor) < 3 || limits.snapshotAfterEntries !== MIN_KEPT_ENTRIES) return [];
+  return FURTHER_TIMES_MS.map((atMs, i) => {
+    return { number: firstNumber + i, atMs, fault: 'slow-reader', durationMs: FURTHER_CUT_MS, dice: prng.uint32() };
+  });
+}
 
 /**
  * A client reads the first item of a range and then waits. Meanwhile the node is cut off, often for

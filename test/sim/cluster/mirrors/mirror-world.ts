@@ -259,7 +259,8 @@ export class MirrorWorld implements ClientWorld {
       const wishes: Wishes[] = state === 'following' ? [{}] : [];
       if (state === 'following' || (state === 'diverged' && revision > 0)) wishes.push({ consistency: 'stale' });
       for (const prefix of this.prefixes) {
-        for (const each of wishes) await this.run(this.#insist('the mirror serves', () => clients.read(mirror, each, prefix)));
+        for (const each of wishes)
+          await this.run(this.#insist('the mirror serves', () => clients.read(mirror, each, prefix)));
       }
     }
     this.checker.check(this.#branches());

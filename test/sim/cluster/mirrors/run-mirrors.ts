@@ -144,7 +144,9 @@ async function live(
   await world.run(Promise.all([scheduler.sleep(untilMs), inflictOnSites(world, ofSites), ...inflicted]));
   for (const { cluster } of world.sites) cluster.healAll();
   await world.run(switching);
-  await world.until('all nodes run', () => world.sites.every(({ cluster, nodes }) => nodes.length === cluster.hosts.length));
+  await world.until('all nodes run', () =>
+    world.sites.every(({ cluster, nodes }) => nodes.length === cluster.hosts.length),
+  );
   await world.catchUp();
   await world.pass(CALM_MS);
   workload.stop();

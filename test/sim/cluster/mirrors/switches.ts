@@ -30,7 +30,10 @@ const LOSSES: readonly (MirrorFault | null)[] = ['source-outage', 'source-outage
 
 /** None to three, in the first `durationMs` of a run. */
 export function drawSwitches(prng: Prng, durationMs: number): Switch[] {
-  const times = Array.from({ length: durationMs > 0 ? prng.pick([0, 1, 1, 2, 2, 3]) : 0 }, () => prng.unit() * durationMs);
+  const times = Array.from(
+    { length: durationMs > 0 ? prng.pick([0, 1, 1, 2, 2, 3]) : 0 },
+    () => prng.unit() * durationMs,
+  );
   return times
     .sort((a, b) => a - b)
     .map((atMs, i): Switch => {
@@ -151,7 +154,9 @@ export async function checkDiverged(world: MirrorWorld): Promise<void> {
     }
     if (site !== world.edge && site.highestRow > fork.mark) reached.count('forced promotions that lost writes');
     // Each write goes to any node.
-    const writes = ['a/0', 'a/1', 'b/0', 'b/1', 'c/0', 'c/1'].map((key) => world.writers.write(site, 'single', [{ key, value: '0' }]));
+    const writes = ['a/0', 'a/1', 'b/0', 'b/1', 'c/0', 'c/1'].map((key) =>
+      world.writers.write(site, 'single', [{ key, value: '0' }]),
+    );
     if ((await world.run(Promise.all(writes))).some((answer) => answer !== null)) {
       throw new InvariantViolation(KEEPS_ITS_MARK, `${site.name} has diverged, and still takes writes`);
     }

@@ -80,12 +80,15 @@ export class UserChanges {
     const { sites, source, fork } = this.#world;
     for (const node of sites.filter(({ hasDiverged }) => !hasDiverged).flatMap(({ nodes }) => nodes)) {
       const { nodeId } = node.service;
-      const [expected, found] = [source.node, node].map(({ access }) => access.known.set?.users.map(({ name }) => name).join());
+      const [expected, found] = [source.node, node].map(({ access }) =>
+        access.known.set?.users.map(({ name }) => name).join(),
+      );
       if (expected !== found) return `expected the users ${expected} on ${nodeId}, found ${found}`;
       for (const [name, user] of this.#users) {
         const wanted = user.isRemoved ? 'unauthenticated, unauthenticated' : 'ok, forbidden';
         const verdict = verdictOf(node, user.token);
-        if (user.fork === fork && verdict !== wanted) return `expected ${wanted} for ${name} on ${nodeId}, found ${verdict}`;
+        if (user.fork === fork && verdict !== wanted)
+          return `expected ${wanted} for ${name} on ${nodeId}, found ${verdict}`;
       }
     }
     return null;
@@ -94,7 +97,13 @@ export class UserChanges {
 
 async function newToken({ access }: Node, user: string): Promise<string> {
   const createdAtMs = access.known.nowMs;
-  const token = { id: LISTED + access.randomText(12), user, note: '', createdAtMs, expiresAtMs: createdAtMs + TOKEN_MS };
+  const token = {
+    id: LISTED + access.randomText(12),
+    user,
+    note: '',
+    createdAtMs,
+    expiresAtMs: createdAtMs + TOKEN_MS,
+  };
   await access.change(ADMINISTRATOR, { what: 'token', token });
   return access.known.tokenFor(user, token.id, token.expiresAtMs);
 }

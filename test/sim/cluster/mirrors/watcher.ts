@@ -52,7 +52,10 @@ export class Watcher {
         const items = await readAll(watch.state, 20);
         const times = { invokedMs, returnedMs: scheduler.nowMs, stalenessMs: Infinity, isLinearizable: false };
         const bounds = { minRevision: 0, maxRevision: place() === 'mirror' ? site.mark : Infinity };
-        checker.answered({ what, span: span(), ...times, ...bounds }, { kind: 'snapshot', revision: watch.from, covers, items });
+        checker.answered(
+          { what, span: span(), ...times, ...bounds },
+          { kind: 'snapshot', revision: watch.from, covers, items },
+        );
         reached.count(`states of a watch of a ${place()}`);
       }
       const from = since || watch.from;
