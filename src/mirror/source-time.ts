@@ -22,9 +22,12 @@ export class SourceTime {
     this.#staleness = staleness;
   }
 
-  /** The wall clock of the source. Null on a source, and on a mirror that has never heard of its source. */
-  nowMs({ role, mark, revisionsAheadMs = 0 }: MirrorState): number | null {
-    if (role !== 'mirror') return null;
+  /**
+   * The wall clock of the source. Null on a source, and on a mirror that has never heard of its source.
+   * That includes a fenced source: its mark is a revision of its own, which may be far from any clock.
+   */
+  nowMs({ role, mark, fence, revisionsAheadMs = 0 }: MirrorState): number | null {
+    if (role !== 'mirror' || fence !== undefined) return null;
     const { newest } = this.#staleness;
     // After a restart only the wall clock knows how long the node was down.
     if (newest === null) return mark && revisionToMs(mark.revision) - revisionsAheadMs + this.#staleness.ms;

@@ -57,7 +57,7 @@ export interface MirrorState extends Versioned {
   /** Why the mirror can't follow its source any more, or null. */
   readonly divergence: string | null;
   /** By this much the source's revisions are ahead of its wall clocks, because one of those was once wrong. */
-  readonly revisionsAheadMs?: number;
+  readonly revisionsAheadMs?: number | undefined;
   /** This mirror was the source of its history. */
   readonly fence?: Fence | undefined;
   /** The last promotion of this cluster, until it is fenced itself. */

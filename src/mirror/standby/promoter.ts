@@ -95,6 +95,7 @@ export class Promoter {
         copy: null,
         divergence: null,
         fence: undefined,
+        revisionsAheadMs: undefined,
         promotion: { stage: 'done', id, isForced, lastRevision, firstRevision, inexactPartitions },
         ...(unfencedId !== null && {
           unfenced: [...unfenced, { historyId: unfencedId, successorId: id }].slice(-MAX_ANCESTORS),

@@ -148,19 +148,40 @@ for (const skewMs of [DAY_MS, -DAY_MS]) {
   });
 }
 
+/** The clock of the source is wrong for one write. Its revisions then stay a day ahead. */
+async function putRevisionsAhead(world: MirrorWorld): Promise<void> {
+  const { clock } = world.a.metaLeader!.machine;
+  clock.jumpWall(DAY_MS);
+  await world.pass(100);
+  const revision = await world.put('a/1', 1);
+  clock.jumpWall(-DAY_MS);
+  await world.pass(2000);
+  assert.ok(revisionToMs(revision) > world.a.node.access.known.nowMs + DAY_MS / 2);
+}
+
 test('tokens expire on time at a mirror whose source has revisions far ahead of its clock', async () => {
   const story: Story = async (world) => {
-    const { clock } = world.a.metaLeader!.machine;
-    clock.jumpWall(DAY_MS);
-    await world.pass(100);
-    const revision = await world.put('a/1', 1);
-    clock.jumpWall(-DAY_MS);
-    await world.pass(2000);
-    assert.ok(revisionToMs(revision) > world.a.node.access.known.nowMs + DAY_MS / 2);
+    await putRevisionsAhead(world);
     await startWithUsers(world);
     await expiresOnTime(world, () => undefined);
   };
   await staged({}, story, LATE_MIRROR);
+});
+
+test('a fenced source judges tokens by its own clock, and a promoted standby forgets that of its source', async () => {
+  const story: Story = async (world) => {
+    const { a, b } = world;
+    await putRevisionsAhead(world);
+    await startWithUsers(world);
+    world.cutLink();
+    await world.promote({ force: true });
+    assert.equal(b.node.mirror.role.state.revisionsAheadMs, undefined);
+    world.healLink();
+    await world.until('the old source has diverged', () => a.status().state === 'diverged');
+    await world.pass(2000);
+    assert.equal(verdict(a, a.token), 'ok');
+  };
+  await staged({ kind: 'standby' }, story, { ...LATE_MIRROR, catchesUp: false });
 });
 
 test('an offline edge counts the time for which it was suspended, and ignores a clock that is set back', async () => {
