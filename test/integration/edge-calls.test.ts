@@ -226,6 +226,12 @@ test('a source bounds what mirrors ask of it', async (t) => {
     assert.deepEqual(await codesOf(await RawClient.open(own, clientPort), 1, { beat }), ['ok']);
   });
 
+  await t.test('an edge that once calls itself a standby keeps the allowance of an edge', async (own) => {
+    const mirror = await RawClient.open(own, clientPort);
+    assert.deepEqual(await codesOf(mirror, 1, { standby: 'us' }), ['invalid_request']);
+    assert.ok((await codesOf(mirror, 35, { beat: {} })).includes('rate_limited'));
+  });
+
   await t.test('it refuses one edge too many, but no standby, and a place is free when an edge goes', async (own) => {
     const first = await RawClient.open(own, clientPort);
     first.send({ id: 2, mirror: { prefixes, beat: {} } });

@@ -16,8 +16,8 @@ import type { Operation } from './operation.js';
 
 /** The stream of each connection, so that a beat can ask it for progress. */
 const streams = new WeakMap<Session, MirrorStream>();
-/** What each connection may still send outside the rate limits. */
-const exemptions = new WeakMap<Session, Allowance>();
+/** What each connection may still send outside the rate limits. Only a user with that right is served as a standby. */
+const exemptions = { edge: new WeakMap<Session, Allowance>(), standby: new WeakMap<Session, Allowance>() };
 /** A mirror beats once a second, and a standby 20 times while it is promoted. */
 const EXEMPT_CALLS = { edge: new RateLimit(2, 1), standby: new RateLimit(40, 1) };
 
@@ -65,10 +65,11 @@ export const MIRROR: Operation<'mirror'> = {
  */
 function isExempt({ write, beat, standby }: MirrorFields, session: Session): boolean {
   if (write || (beat?.isFresh === true && beat.withSettings !== true)) return false;
-  let allowance = exemptions.get(session);
+  const kind = standby ? 'standby' : 'edge';
+  let allowance = exemptions[kind].get(session);
   if (allowance === undefined) {
-    allowance = new Allowance(EXEMPT_CALLS[standby ? 'standby' : 'edge']);
-    exemptions.set(session, allowance);
+    allowance = new Allowance(EXEMPT_CALLS[kind]);
+    exemptions[kind].set(session, allowance);
   }
   return allowance.take(session.readMs) === null;
 }
