@@ -13,7 +13,7 @@ import { drawKeyFaults, Encrypting, type KeyFault } from './encryption/encryptin
 import { drawFaultPlan, type PlannedFault } from './fault-plan.js';
 import { DAMAGES, inflict } from './faults.js';
 import { endOutage, outlastsHealing } from './faults/outage.js';
-import { drawSlowReaders } from './faults/slow-reader.js';
+import { drawSlowReaders, perhapsWithShortLogs } from './faults/slow-reader.js';
 import { Feeding } from './feeds/feeding.js';
 import { HotKeys } from './hot-keys.js';
 import { KeyReuse } from './key-reuse.js';
@@ -159,13 +159,15 @@ export async function runCluster({
   hasSlowReaders = false,
 }: RunOptions): Promise<RunResult> {
   const prng = new Prng(seed);
-  const swarm = swarmOf(seed, prng);
-  const faults = drawFaultPlan(prng.fork(), swarm, FAULTS_MS);
+  const drawn = swarmOf(seed, prng);
+  const faults = drawFaultPlan(prng.fork(), drawn, FAULTS_MS);
   const ambushes = drawAmbushes(new Prng(AMBUSH_SEEDS + seed), faults.length + 1, FAULTS_MS);
+  const readerDice = new Prng(SLOW_READER_SEEDS + seed);
+  const swarm = hasSlowReaders && ambushes.length === 0 ? perhapsWithShortLogs(readerDice, drawn) : drawn;
   const keyDice = new Prng(ENCRYPTION_SEEDS + seed).fork();
   const keyFaults = hasEncryption ? drawKeyFaults(keyDice, faults.length + ambushes.length + 1, FAULTS_MS) : [];
   const firstFree = faults.length + ambushes.length + keyFaults.length + 1;
-  const slowReaders = hasSlowReaders ? drawSlowReaders(new Prng(SLOW_READER_SEEDS + seed), swarm, firstFree) : [];
+  const slowReaders = hasSlowReaders ? drawSlowReaders(readerDice, swarm, firstFree) : [];
   const plan = {
     faults: shortened([...faults, ...slowReaders], only, untilMs),
     ambushes: shortened(ambushes, only, untilMs),

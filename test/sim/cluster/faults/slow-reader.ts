@@ -18,6 +18,14 @@ const MAX_BYTES = 1 << 20;
 const ALL: ScanRange = { startKey: '', endKey: null, at: null, pageLimit: 1 };
 const FURTHER_TIMES_MS = [1500, 3500, 5500];
 const FURTHER_CUT_MS = 1000;
+/** A run is calm if its faults are at least this far apart. */
+const CALM_MS = 1000;
+
+/** Among many faults a range seldom opens at all. So most calm runs get logs that keep few entries. */
+export function perhapsWithShortLogs(prng: Prng, swarm: Swarm): Swarm {
+  if (swarm.faultEveryMs < CALM_MS || !prng.chance(0.7)) return swarm;
+  return { ...swarm, limits: { ...swarm.limits, snapshotAfterEntries: MIN_KEPT_ENTRIES } };
+}
 
 /**
  * A range meets a snapshot only if logs keep few entries and the cut is long, which few drawn faults
