@@ -8,8 +8,10 @@ import { Prng } from '../../../../src/base/prng.js';
 import type { PromotionJson } from '../../../../src/base/promotion-json.js';
 import { KEEPS_ITS_MARK } from '../../checkers/mirrors/branches.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
+import { never } from '../../ports/scheduler.js';
 import type { PlannedFault } from '../fault-plan.js';
-import { cutPairs } from '../faults/inflict.js';
+import { cutPairs, restart } from '../faults/inflict.js';
+import type { Host } from '../sim-cluster.js';
 import { Infliction, type MirrorFault } from './mirror-faults.js';
 import type { MirrorWorld } from './mirror-world.js';
 
@@ -69,10 +71,11 @@ async function loseSource(world: MirrorWorld, planned: Switch): Promise<void> {
     begun.push(cutOffEdge(world, planned.durationMs + EDGE_LAG_MS));
     await scheduler.sleep(EDGE_LAG_MS);
   }
-  // Rows stay above the mark only if the follower ends between the two.
-  if (prng.chance(0.7)) {
-    await untilRowsAboveMark(world);
-    inflict(prng.pick(['mirror-crash', 'mirror-outage']), prng.unit() * 500);
+  const follower = prng.chance(0.6) ? await stallBeforeMark(world) : undefined;
+  if (follower?.isDown === false) {
+    const { cluster } = world.mirror;
+    cluster.kill(follower, prng.pick(['exit', 'power-loss'] as const));
+    begun.push(scheduler.sleep(prng.unit() * 500).then(() => restart(cluster, follower)));
   }
   const loss = prng.pick(LOSSES);
   if (loss !== null) inflict(loss, planned.durationMs);
@@ -86,10 +89,24 @@ async function cutOffEdge({ edge, source, scheduler }: MirrorWorld, durationMs: 
   heal();
 }
 
-async function untilRowsAboveMark({ mirror, scheduler }: MirrorWorld): Promise<void> {
-  const hasSome = (mark: number): boolean =>
-    mirror.highestRow > mark && mirror.committedRows().some(({ revision }) => revision > mark);
-  for (let ms = 0; ms < ROWS_WITHIN_MS && !hasSome(mirror.mark); ms++) await scheduler.sleep(1);
+/**
+ * A mark follows its rows within a millisecond, which a crash would seldom hit. So the follower stops when its
+ * next rows are committed. Resolves with its host, which must be killed.
+ */
+async function stallBeforeMark({ mirror, scheduler }: MirrorWorld): Promise<Host | undefined> {
+  const host = mirror.metaLeader;
+  if (host === undefined) return undefined;
+  const { partitions } = host.running!.node.mirror;
+  const apply = partitions.apply.bind(partitions);
+  await new Promise<void>((resolve) => {
+    scheduler.schedule(ROWS_WITHIN_MS, resolve);
+    partitions.apply = async (...args) => {
+      if ((await apply(...args)).length === 0) return [];
+      scheduler.schedule(0, resolve);
+      return never();
+    };
+  });
+  return host;
 }
 
 /** Repeats the call until it succeeds. A forced one may find that a planned one has ended meanwhile. */

@@ -85,7 +85,7 @@ export class UserChanges {
       );
       if (expected !== found) return `expected the users ${expected} on ${nodeId}, found ${found}`;
       for (const [name, user] of this.#users) {
-        const wanted = user.isRemoved ? 'unauthenticated, unauthenticated' : 'ok, forbidden';
+        const wanted = user.isRemoved ? 'unauthenticated' : 'ok, forbidden';
         const verdict = verdictOf(node, user.token);
         if (user.fork === fork && verdict !== wanted)
           return `expected ${wanted} for ${name} on ${nodeId}, found ${verdict}`;
@@ -112,7 +112,8 @@ async function newToken({ access }: Node, user: string): Promise<string> {
 function verdictOf({ access }: Node, token: string): string {
   try {
     const identity = access.known.identify(token);
-    return ['a/1', 'c/1'].map((key) => identity.keyRefusal('read', Buffer.from(key))?.code ?? 'ok').join(', ');
+    const codes = ['a/1', 'c/1'].map((key) => identity.keyRefusal('read', Buffer.from(key))?.code ?? 'ok');
+    return [...new Set(codes)].join(', ');
   } catch (error) {
     return errorOrThrow(error).code;
   }
