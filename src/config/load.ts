@@ -50,6 +50,7 @@ export function loadConfig(sources: ConfigSources): Config {
   const edgeSizes: {
     memtableSizeBytes?: number;
     blockCacheSizeBytes?: number;
+    logSegmentSizeBytes?: number;
     workers?: number;
     scanWorkers?: number;
   } = {};
@@ -74,6 +75,7 @@ export function loadConfig(sources: ConfigSources): Config {
       edgeSizes[name] = Math.min(sizes[name], EDGE_SIZES[name]);
       continue;
     }
+    if (source === '' && name === 'logSegmentSizeBytes') edgeSizes[name] = EDGE_SIZES[name];
     try {
       values[name] = name === 'plugins' ? parsePlugins(text, pluginSettings) : option.parse(text);
     } catch (cause) {

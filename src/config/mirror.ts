@@ -13,7 +13,12 @@ const MAX_MIRROR_PREFIXES = 100;
 const MEBIBYTE = 1 << 20;
 const EDGE_PARTITIONS = 1;
 
-export const EDGE_SIZES = { memtableSizeBytes: 8 * MEBIBYTE, blockCacheSizeBytes: 16 * MEBIBYTE, workers: 1 } as const;
+export const EDGE_SIZES = {
+  memtableSizeBytes: 8 * MEBIBYTE,
+  blockCacheSizeBytes: 16 * MEBIBYTE,
+  logSegmentSizeBytes: 18 * MEBIBYTE,
+  workers: 1,
+} as const;
 
 /** The members of `Config` that concern a mirror. */
 export interface MirrorConfig {

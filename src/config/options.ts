@@ -176,7 +176,7 @@ export const OPTIONS = {
     flag: 'log-segment-size-mb',
     placeholder: '<MiB>',
     defaultText: '64',
-    help: 'size of each write-ahead log file, allocated ahead',
+    help: 'size of each write-ahead log file, allocated ahead; the default is 18 on an edge',
     // A segment must have room for the largest entry (17 MiB) and its headers.
     parse: mebibytes(18, 1024),
   },

@@ -24,6 +24,8 @@ test('an edge is small by default, and a standby is not', () => {
     [load(FROM).workers, load(FROM).scanWorkers, load({ ...FROM, workers: '3' }).scanWorkers],
     [1, 1, 3],
   );
+  const segmentMb = (flags: object): number => load({ ...FROM, ...flags }).logSegmentSizeBytes >> 20;
+  assert.deepEqual([{}, { standby: 'us' }, { 'log-segment-size-mb': '64' }].map(segmentMb), [18, 64, 64]);
   assert.equal(load(FROM).mirrorMaxStalenessMs, Infinity);
 });
 

@@ -126,8 +126,7 @@ async function manyEdges(bench: Bench): Promise<readonly Figure[]> {
   let started = 0;
   const startSome = async (): Promise<void> => {
     while (started < count) {
-      const flags = ['--mirror-prefix=config/', '--log-segment-size-mb=18'];
-      edges.push(await startMirror(at(`edge-${started++}`), endpointOf(source), ...flags));
+      edges.push(await startMirror(at(`edge-${started++}`), endpointOf(source), '--mirror-prefix=config/'));
     }
   };
   await Promise.all(Array.from({ length: STARTS_AT_ONCE }, startSome));
