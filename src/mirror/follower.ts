@@ -256,7 +256,7 @@ class Session {
     const highest = Math.max(...sealed.map((partition) => partition.highest));
     // An edge that was first started with the address of another cluster has nothing to lose.
     const isBlank = highest === 0 && isBlankEdge(role.state);
-    const divergence = isBlank ? null : whyDiverged(own, history, role.state.mark?.revision ?? 0, highest);
+    const divergence = isBlank ? null : whyDiverged(role.state, history, highest);
     if (divergence === null)
       return this.#change(({ copy }) => ({ history, fence: undefined, copy: copy && { ...copy, revision: 0 } }));
     this.#options.logger.error({ reason: divergence }, 'the mirror has diverged from its source');

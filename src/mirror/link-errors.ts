@@ -10,7 +10,11 @@ class Refusal extends Error {}
 export function failureAt(endpoint: string, cause: Error, hasToken: boolean): Error {
   const refusal = cause instanceof CairnError ? refusalText(cause, hasToken) : null;
   if (refusal !== null) return new Refusal(`${endpoint}: ${refusal}`, { cause });
-  return new Error(cause.message.includes(endpoint) ? cause.message : `${endpoint}: ${cause.message}`, { cause });
+  const message = cause.message.includes(endpoint) ? cause.message : `${endpoint}: ${cause.message}`;
+  const isUntrusted = /self-signed certificate|unable to (?:verify|get local issuer)|certificate signature/.test(
+    message,
+  );
+  return new Error(isUntrusted ? `${message} (--mirror-ca must be the CA of the source)` : message, { cause });
 }
 
 /** All nodes of a source know the same users, so one refusal says more than any other failure. */

@@ -4,6 +4,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { shellWord } from '../base/shell-word.js';
 
 const ROOT = path.resolve(fileURLToPath(new URL('../../..', import.meta.url)));
 
@@ -40,8 +41,4 @@ export function installRemedy(root: string, name: string, version: string): stri
   // Global packages are in PREFIX/lib/node_modules. The npm on the PATH may have another prefix, as under sudo or nvm.
   const prefix = path.basename(owner) === 'lib' ? ` --prefix ${shellWord(path.dirname(owner))}` : '';
   return `Install it beside Cairn:\n  npm install --global${prefix} ${wanted}`;
-}
-
-function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }

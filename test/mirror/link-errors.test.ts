@@ -20,3 +20,8 @@ test('a refusal is reported before nodes that are down', () => {
     'the source refuses this mirror: eu2:1: the token of --mirror-token-file does not count: it was revoked',
   );
 });
+
+test('a certificate that is not trusted names the option for the CA', () => {
+  const { message } = failureAt('eu1:1', new Error('self-signed certificate in certificate chain'), true);
+  assert.match(message, /chain \(--mirror-ca must be the CA of the source\)$/);
+});

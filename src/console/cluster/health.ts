@@ -148,7 +148,7 @@ export function healthOf({ nodes, partitions, waiting, moving, zones }: ClusterS
   if (unready.length > 0) {
     return {
       level: 'warning',
-      sentence: `${listed(unready)} can't serve yet`,
+      sentence: `${listed(unready)} ${unready.length === 1 ? 'is' : 'are'} not ready`,
       advice: 'GET /readyz?verbose on that node says why.',
     };
   }

@@ -1,6 +1,7 @@
 // What `cairn query` and `cairn aggregate` share.
 
 import { Option, type Command } from 'commander';
+import { shellWord } from '../../../base/shell-word.js';
 import { QueryError, type CairnClient, type Explanation, type IndexDefinition } from '../../../client/index.js';
 import type { SelectionOptions } from '../../../client/query-types.js';
 import { commandName } from '../../command-name.js';
@@ -94,8 +95,4 @@ function createCommand({ environment }: Terminal, { prefix, fields }: IndexDefin
   const given = [words.join('-').slice(0, 64), prefix, ...fields];
   const end = given.some((word) => word.startsWith('-')) ? ['--'] : [];
   return [commandName(environment), 'index create', ...end, ...given.map(shellWord)].join(' ');
-}
-
-function shellWord(word: string): string {
-  return /^[\w@%+:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }

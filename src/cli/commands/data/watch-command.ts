@@ -118,7 +118,8 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
       let reached = 0;
       for await (const event of watchSince(client, request, options.since, terminal)) {
         const { type, revision } = event;
-        if (revision > until && type !== 'state') return;
+        // The progress of an offline mirror may never pass `until`.
+        if (type === 'progress' ? revision >= until : revision > until && type !== 'state') return;
         if (type !== 'progress') {
           standstill.isPrinting = true;
           await write(terminal, lineOf(event, options, terminal));

@@ -18,7 +18,7 @@ function factsText(status: MirrorStatusJson): string {
     error,
     mark: isMirror ? markText(revision) : undefined,
     lag: isMirror ? stalenessText(stalenessMs) : undefined,
-    prefixes: prefixes?.map((prefix) => JSON.stringify(prefix)).join(', '),
+    prefixes: prefixes?.map((prefix) => (prefix === '' ? 'all keys' : JSON.stringify(prefix))).join(', '),
     warning: unfencedSource === true ? UNFENCED : undefined,
   }).filter((fact): fact is [string, string] => fact[1] !== undefined);
   const width = Math.max(...facts.map(([label]) => label.length));

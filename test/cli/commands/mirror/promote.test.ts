@@ -137,8 +137,10 @@ test('a standby that is set up as standby.md says', async (t) => {
   await t.test('fences the old source when that returns, which then lists the lost write', async () => {
     eu = await start('eu', tokenFile);
     await reaches(eu, 'the old source has diverged', ({ state }) => state === 'diverged');
-    assert.equal((await cairn(eu, admin, 'mirror status')).code, 1);
-    assert.match(await done(eu, admin, `watch --since ${promotedAt} --limit 1 -o json`), /"key":"lost"/);
+    const status = await cairn(eu, admin, 'mirror status -o raw');
+    assert.equal(status.code, 1);
+    const [, listing] = new RegExp(`cairn (watch --since ${promotedAt} --until \\d+)`).exec(status.out)!;
+    assert.match(await done(eu, admin, `${listing} -o json`), /"key":"lost"/);
     assert.equal((await cairn(us, admin, 'get lost')).code, 3);
     await reaches(us, 'the new source knows of the fence', ({ unfencedSource }) => unfencedSource === undefined);
     assert.equal(await unfencedMetric(), '0');
