@@ -205,7 +205,7 @@ export class Clients {
         stalenessMs: { past: Infinity, stale: ageMs, linearizable: 0 }[kind],
         isLinearizable: kind === 'linearizable',
         minRevision: at || (isMirror ? minRevision : 0),
-        maxRevision: isMirror ? site.mark : Infinity,
+        maxRevision: isMirror ? site.markFor(mirror) : Infinity,
       };
       checker.answered(call, read);
       return read;

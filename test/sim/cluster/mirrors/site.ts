@@ -141,6 +141,11 @@ export class Site {
     return this.#mark;
   }
 
+  /** No answer of this node may be above it. A strike may have ended the node in the step in which its mark rose. */
+  markFor(mirror: Node['mirror']): number {
+    return Math.max(this.mark, mirror.status().revision);
+  }
+
   /** The users' rows in the committed entries of all partitions. */
   committedRows(): Row[] {
     const groups = groupIds(this.cluster.groups).filter((group) => group !== META_GROUP);

@@ -51,7 +51,7 @@ export class Watcher {
       if (watch.state !== null) {
         const items = await readAll(watch.state, 20);
         const times = { invokedMs, returnedMs: scheduler.nowMs, stalenessMs: Infinity, isLinearizable: false };
-        const bounds = { minRevision: 0, maxRevision: place() === 'mirror' ? site.mark : Infinity };
+        const bounds = { minRevision: 0, maxRevision: place() === 'mirror' ? site.markFor(mirror) : Infinity };
         checker.answered(
           { what, span: span(), ...times, ...bounds },
           { kind: 'snapshot', revision: watch.from, covers, items },
