@@ -124,9 +124,11 @@ export class MirrorChecker {
         continue;
       }
       const { call, read } = noted;
+      // An absent key of one branch may fit a later deletion of the other by chance, so such an answer binds nobody.
+      const isCertain = branchOf(branches, call.span[0]) === branchOf(branches, call.span[1]);
       within(call.span, (i) => {
         if (read.kind === 'snapshot') checkFloor(branches[i]!, call.what, read.revision);
-        replays[i]!.read(call, read);
+        replays[i]!.read({ ...call, isLinearizable: call.isLinearizable && isCertain }, read);
       });
     }
     for (const watch of this.#watches) {
