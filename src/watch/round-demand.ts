@@ -47,7 +47,17 @@ export class RoundDemand {
     this.#changes = 0;
     this.close();
     if (pauseMs < MIN_PAUSE_MS) this.#demand(readUpTo);
-    else this.#pause = this.#clock.setTimer(pauseMs, () => this.#demand(readUpTo));
+    else this.#pauseFor(pauseMs, readUpTo);
+  }
+
+  /** A long pause has several steps. It ends after one without changes, as there is no more to gather. */
+  #pauseFor(leftMs: number, readUpTo: Revision): void {
+    const stepMs = Math.min(leftMs, MAX_PAUSE_MS);
+    const before = this.#changes;
+    this.#pause = this.#clock.setTimer(stepMs, () => {
+      if (leftMs > stepMs && this.#changes > before) this.#pauseFor(leftMs - stepMs, readUpTo);
+      else this.#demand(readUpTo);
+    });
   }
 
   close(): void {

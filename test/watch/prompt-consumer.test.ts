@@ -58,3 +58,23 @@ test('a consumer demands a round only while it waits, and later after many chang
   await scheduler.runFor(100);
   assert.deepEqual(wanted, [1, 2, 1000]);
 });
+
+test('a patient consumer waits longer only while changes keep coming', async () => {
+  const pauseMs = async (writingMs: number): Promise<number> => {
+    const scheduler = new Scheduler(new Prng(1));
+    let isWanted = false;
+    const demand = new RoundDemand(
+      { want: () => void (isWanted = true), wantLater() {} },
+      new SimClock(scheduler),
+      true,
+    );
+    for (let revision = 1; revision <= 1000; revision++) demand.changed(revision);
+    demand.waits(0);
+    for (let ms = 0; ; ms++) {
+      if (isWanted) return Math.round(ms / 25) * 25;
+      if (ms < writingMs) demand.changed(1001 + ms);
+      await scheduler.runFor(1);
+    }
+  };
+  assert.deepEqual([await pauseMs(0), await pauseMs(10), await pauseMs(1000)], [25, 50, 100]);
+});
