@@ -7,7 +7,7 @@ import type { Cursor } from '../../src/lsm/cursor.js';
 import { makeRowKey, SPACE_BYTES } from '../../src/lsm/row-key.js';
 import type { TableEncryption } from '../../src/lsm/table/block-codec.js';
 import { Block } from '../../src/lsm/table/block.js';
-import { BlockDirectory } from '../../src/lsm/table/block-directory.js';
+import { directoryOf } from '../../src/lsm/table/block-directory.js';
 import type { BlockSource } from '../../src/lsm/table/block-source.js';
 import { TableBuilder, type FinishedTable, type TableOptions } from '../../src/lsm/table/table-builder.js';
 import { parseTableMeta } from '../../src/lsm/table/table-meta.js';
@@ -60,7 +60,7 @@ export class MemorySource implements BlockSource {
       const stored = this.#bytes.subarray(handle.offset, handle.offset + handle.sizeBytes);
       block = readBlock(meta, handle, stored);
       // Blocks that stay in memory have one, others don't.
-      if (handle.offset % 2 === 0) block.directory = new BlockDirectory(block);
+      if (handle.offset % 2 === 0) block.directory = directoryOf(block);
       this.#blocks.set(handle.offset, block);
     }
     return block;

@@ -4,7 +4,7 @@ import { SILENT_LOGGER, type Logger } from '../../base/logger.js';
 import type { Revision } from '../../base/times.js';
 import { Keyring, type DirectoryKeys } from '../../codec/keyring.js';
 import { Block } from '../../lsm/table/block.js';
-import { BlockDirectory } from '../../lsm/table/block-directory.js';
+import { directoryOf } from '../../lsm/table/block-directory.js';
 import type { BlockSource } from '../../lsm/table/block-source.js';
 import { blockName, type BlockHandle } from '../../lsm/table/format.js';
 import { footerRange, metaRanges, parseMeta } from '../../lsm/table/table-meta.js';
@@ -195,7 +195,7 @@ export class TableStore implements BlockSource {
         decoded === null
           ? await this.#limiter.run(async () => readBlock(meta, handle, await readRange(table.file, handle)))
           : new Block(decoded, blockName(fileNumber, handle.offset));
-      block.directory = new BlockDirectory(block);
+      block.directory = directoryOf(block);
       this.#cache.add(fileNumber, index, block);
       return block;
     } finally {

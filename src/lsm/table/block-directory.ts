@@ -5,90 +5,87 @@ import { EntryHeader } from './entry-header.js';
 /** Scratch, used within one call. */
 const entry = new EntryHeader();
 
+/** The words of a directory before its common bytes. */
+const AT_COUNT = 0;
+const AT_COMMON = 1;
+const HEADER_WORDS = 2;
+
 /**
  * The offset and the head of each entry of a block. The head is the four key bytes after those that
  * all keys of the block share. A search reads these instead of the entries: each entry lies in
  * another cache line, and the cached blocks are larger than the processor's caches, so a search
- * among the entries would mostly wait for memory.
+ * among the entries would mostly wait for memory. It is one array, as an object around it would be
+ * one more wait: the number of entries, that of the common bytes, these bytes with four in a word,
+ * and then a head and an offset for each entry.
  */
-export class BlockDirectory {
-  readonly count: number;
-  /** Leading bytes that all row keys have in common. */
-  readonly #common: number;
-  /** The common bytes, four in an integer; then the heads; then the offsets. */
-  readonly #words: Int32Array;
-  /** Where the heads begin in `#words`. */
-  readonly #heads: number;
+export type BlockDirectory = Int32Array;
 
-  constructor(block: Block) {
-    const { bytes, entriesEnd } = block;
-    entry.read(block, 0);
-    const firstKey = entry.keyAt;
-    let common = entry.unshared;
-    let count = 0;
-    for (let at = 0; at < entriesEnd; at = entry.end) {
-      entry.read(block, at);
-      count++;
-      let shared = entry.shared;
-      // At a restart the key is whole.
-      if (shared === 0) while (shared < common && bytes[entry.keyAt + shared] === bytes[firstKey + shared]) shared++;
-      if (shared < common) common = shared;
+export function directoryOf(block: Block): BlockDirectory {
+  const { bytes, entriesEnd } = block;
+  entry.read(block, 0);
+  const firstKey = entry.keyAt;
+  let common = entry.unshared;
+  let count = 0;
+  for (let at = 0; at < entriesEnd; at = entry.end) {
+    entry.read(block, at);
+    count++;
+    let shared = entry.shared;
+    // At a restart the key is whole.
+    if (shared === 0) while (shared < common && bytes[entry.keyAt + shared] === bytes[firstKey + shared]) shared++;
+    if (shared < common) common = shared;
+  }
+  const commonWords = (common + 3) >>> 2;
+  const words = new Int32Array(HEADER_WORDS + commonWords + 2 * count);
+  words[AT_COUNT] = count;
+  words[AT_COMMON] = common;
+  for (let i = 0; i < commonWords; i++) words[HEADER_WORDS + i] = keyHead(bytes, firstKey + 4 * i, firstKey + common);
+  // Bytes that an entry shares with the one before stay as they are.
+  const head = new Uint8Array(4);
+  let place = HEADER_WORDS + commonWords;
+  for (let at = 0; at < entriesEnd; at = entry.end, place += 2) {
+    entry.read(block, at);
+    const length = entry.shared + entry.unshared - common;
+    for (let i = Math.max(0, entry.shared - common); i < 4; i++) {
+      head[i] = i < length ? bytes[entry.keyAt + common + i - entry.shared]! : 0;
     }
-    this.count = count;
-    this.#common = common;
-    this.#heads = (common + 3) >>> 2;
-    const words = new Int32Array(this.#heads + 2 * count);
-    for (let i = 0; i < this.#heads; i++) words[i] = keyHead(bytes, firstKey + 4 * i, firstKey + common);
-    // Bytes that an entry shares with the one before stay as they are.
-    const head = new Uint8Array(4);
-    let place = this.#heads;
-    for (let at = 0; at < entriesEnd; at = entry.end, place++) {
-      entry.read(block, at);
-      const length = entry.shared + entry.unshared - common;
-      for (let i = Math.max(0, entry.shared - common); i < 4; i++) {
-        head[i] = i < length ? bytes[entry.keyAt + common + i - entry.shared]! : 0;
-      }
-      words[place] = keyHead(head, 0, 4);
-      words[place + count] = at;
-    }
-    this.#words = words;
+    words[place] = keyHead(head, 0, 4);
+    words[place + 1] = at;
   }
+  return words;
+}
 
-  get sizeBytes(): number {
-    return this.#words.byteLength;
-  }
+/** All entries are before the key. */
+export const BEHIND_ALL = -1;
+/** More than so many entries may share the key's head, as the versions of a row do. The restarts are faster then. */
+export const LONG_ROW = -2;
+const LONG_ROW_ENTRIES = 16;
 
-  /**
-   * The number of entries whose common bytes and head sort before those of the key. Entries after
-   * them with an equal head may be before the key as well.
-   */
-  countBefore(key: Uint8Array, keyStart: number, keyLength: number): number {
-    const words = this.#words;
-    const heads = this.#heads;
-    const common = this.#common;
-    const keyEnd = keyStart + keyLength;
-    const commonEnd = keyStart + (common < keyLength ? common : keyLength);
-    for (let i = 0; i < heads; i++) {
-      const difference = keyHead(key, keyStart + 4 * i, commonEnd) - words[i]!;
-      if (difference !== 0) return difference < 0 ? 0 : this.count;
-    }
-    const head = keyHead(key, keyStart + common, keyEnd);
-    let low = heads;
-    let high = heads + this.count;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (words[middle]! < head) low = middle + 1;
-      else high = middle;
-    }
-    return low - heads;
+/**
+ * The offset of the first entry whose common bytes and head do not sort before those of the key, or
+ * one of the two codes above. Entries with an equal head may be before the key as well.
+ */
+export function firstCandidate(words: BlockDirectory, key: Uint8Array, keyStart: number, keyLength: number): number {
+  const count = words[AT_COUNT]!;
+  const common = words[AT_COMMON]!;
+  const commonWords = (common + 3) >>> 2;
+  const commonEnd = keyStart + (common < keyLength ? common : keyLength);
+  for (let i = 0; i < commonWords; i++) {
+    const difference = keyHead(key, keyStart + 4 * i, commonEnd) - words[HEADER_WORDS + i]!;
+    if (difference !== 0) return difference < 0 ? 0 : BEHIND_ALL;
   }
-
-  /** Whether the heads of two entries are equal. */
-  isTied(a: number, b: number): boolean {
-    return this.#words[this.#heads + a] === this.#words[this.#heads + b];
+  const head = keyHead(key, keyStart + common, keyStart + keyLength);
+  const first = HEADER_WORDS + commonWords;
+  let low = 0;
+  let high = count;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (words[first + 2 * middle]! < head) low = middle + 1;
+    else high = middle;
   }
-
-  offset(index: number): number {
-    return this.#words[this.#heads + this.count + index]!;
-  }
+  if (low === count) return BEHIND_ALL;
+  const at = first + 2 * low;
+  // Most rows have one version, which the next head shows without a further cache line.
+  const isLong =
+    low + LONG_ROW_ENTRIES < count && words[at] === words[at + 2] && words[at] === words[at + 2 * LONG_ROW_ENTRIES];
+  return isLong ? LONG_ROW : words[at + 1]!;
 }

@@ -1,13 +1,8 @@
 import { compareRanges } from '../../base/bytes.js';
 import type { Revision } from '../../base/times.js';
 import type { Block } from './block.js';
+import { BEHIND_ALL, firstCandidate, LONG_ROW } from './block-directory.js';
 import { EntryHeader } from './entry-header.js';
-
-/**
- * All versions of a row have the same head. With more versions than this, a binary search of the
- * restarts is faster.
- */
-const LONG_ROW = 16;
 
 /**
  * Finds the first entry of a block at or after (row key, revision), without rebuilding keys. An
@@ -87,10 +82,8 @@ export class BlockSearch {
   #start(block: Block, key: Uint8Array, keyStart: number, keyLength: number, revision: Revision): number {
     const { directory } = block;
     if (directory !== null) {
-      const before = directory.countBefore(key, keyStart, keyLength);
-      if (before === directory.count) return block.entriesEnd;
-      const isLongRow = before + LONG_ROW < directory.count && directory.isTied(before, before + LONG_ROW);
-      if (!isLongRow) return directory.offset(before);
+      const at = firstCandidate(directory, key, keyStart, keyLength);
+      if (at !== LONG_ROW) return at === BEHIND_ALL ? block.entriesEnd : at;
     }
     return block.restart(lastRestartBefore(block, this.entry, key, keyStart, keyLength, revision));
   }

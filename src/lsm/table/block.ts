@@ -33,7 +33,7 @@ export class Block {
   }
 
   get sizeBytes(): number {
-    return this.bytes.length + (this.directory?.sizeBytes ?? 0);
+    return this.bytes.length + (this.directory?.byteLength ?? 0);
   }
 
   /** Offset of the first entry of run `index`; its key is stored whole. */

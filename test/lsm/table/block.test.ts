@@ -5,7 +5,7 @@ import { compareBytes } from '../../../src/base/bytes.js';
 import { CorruptionError } from '../../../src/base/errors.js';
 import { Block } from '../../../src/lsm/table/block.js';
 import { BlockBuilder } from '../../../src/lsm/table/block-builder.js';
-import { BlockDirectory } from '../../../src/lsm/table/block-directory.js';
+import { directoryOf } from '../../../src/lsm/table/block-directory.js';
 import { BlockCursor } from '../../../src/lsm/table/block-cursor.js';
 import { BlockSearch } from '../../../src/lsm/table/block-search.js';
 import { compareEntries, entries, revisions, rowKeys, RUNS, type Entry } from '../table-fixtures.js';
@@ -15,7 +15,7 @@ function build(sorted: readonly Entry[], restartInterval: number): Block {
   const builder = new BlockBuilder(restartInterval, 8);
   for (const { key, revision, record } of sorted) builder.add(key, 0, key.length, revision, record, 0, record.length);
   const block = new Block(builder.finish().slice(), 'a block');
-  if (restartInterval % 2 === 0) block.directory = new BlockDirectory(block);
+  if (restartInterval % 2 === 0) block.directory = directoryOf(block);
   return block;
 }
 
