@@ -92,10 +92,11 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
     length: number,
     isStale?: boolean,
     minRevision?: number,
+    arrivedMs?: number,
   ): 'found' | 'absent' | 'blocked' {
     // `get` then rejects with the reason.
     if (this.identity.keyRefusal('read', key, start, length) !== null) return 'blocked';
-    return this.service.tryGet(key, start, length, isStale, minRevision);
+    return this.service.tryGet(key, start, length, isStale, minRevision, arrivedMs);
   }
 
   async openScan(options: ScanOptions): Promise<Scan> {

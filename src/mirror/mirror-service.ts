@@ -87,8 +87,9 @@ export class MirrorService implements Service {
     length: number,
     isStale?: boolean,
     minRevision = 0,
+    arrivedMs?: number,
   ): 'found' | 'absent' | 'blocked' {
-    if (!this.#role.isSource) return this.#tryAtMark(key, start, length, isStale === true, minRevision);
+    if (!this.#role.isSource) return this.#tryAtMark(key, start, length, isStale === true, minRevision, arrivedMs);
     this.stalenessMs = 0;
     return this.#routed.tryGet(key, start, length);
   }
@@ -100,6 +101,7 @@ export class MirrorService implements Service {
     length: number,
     isStale: boolean,
     minRevision: Revision,
+    arrivedMs: number | undefined,
   ): 'found' | 'absent' | 'blocked' {
     const { host, engine } = this.#options;
     const hash = xxHash32(key, start, length);
@@ -107,7 +109,9 @@ export class MirrorService implements Service {
     this.#triedPartition = partition;
     const group = host.groups[partition]!;
     const mark =
-      isStale && isInRanges(this.#role.ranges, key, start, length) ? this.#markHere(group, minRevision) : null;
+      isStale && isInRanges(this.#role.ranges, key, start, length)
+        ? this.#markHere(group, minRevision, arrivedMs)
+        : null;
     if (mark === null) return 'blocked';
     const at = bugPlanted('mirror-reads-above-mark') ? LATEST : mark.revision;
     const code = engine.lookup(spaceOf(group.replicaId, USER_DATA), key, start, length, hash, at);
@@ -120,12 +124,12 @@ export class MirrorService implements Service {
   }
 
   /** Returns the mark if the replica here can serve a stale read at once, and sets `stalenessMs`. */
-  #markHere({ partition, appliedIndex }: Group, minRevision: Revision): Mark | null {
+  #markHere({ partition, appliedIndex }: Group, minRevision: Revision, nowMs?: number): Mark | null {
     const { engine, staleness, maxStalenessMs } = this.#options;
     const { mark } = this.#role.state;
     if (!this.#role.isKnown || mark === null || mark.revision < minRevision) return null;
     if (appliedIndex < mark.indexes[partition]! || engine.keptFrom > mark.revision) return null;
-    this.stalenessMs = staleness.ms;
+    this.stalenessMs = nowMs === undefined ? staleness.ms : staleness.msAt(nowMs);
     return this.stalenessMs > maxStalenessMs ? null : mark;
   }
 

@@ -33,8 +33,13 @@ export class Staleness {
 
   /** The age of the mark. It is meaningless without one. */
   get ms(): number {
+    return this.msAt(this.#clock.monotonicMs());
+  }
+
+  /** The same at a time of the monotonic clock in this loop turn. */
+  msAt(nowMs: number): number {
     const { asOfMs } = this.#reached;
-    return Math.ceil(this.#clock.monotonicMs() - (asOfMs === -Infinity ? this.#estimatedMs : asOfMs));
+    return Math.ceil(nowMs - (asOfMs === -Infinity ? this.#estimatedMs : asOfMs));
   }
 
   /** The newest instant that the source has named. Null if there is none. */

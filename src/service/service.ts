@@ -34,6 +34,7 @@ export interface Service {
    * Linearizable point read that never waits. 'found' leaves the version in `found`, valid until
    * the current call stack returns to the event loop or calls the service again; 'blocked' means:
    * use `get`. With `isStale` a mirror answers at its mark, if that has reached `minRevision`.
+   * `arrivedMs`, by the monotonic clock, saves it a reading of the clock.
    */
   tryGet(
     key: Uint8Array,
@@ -41,6 +42,7 @@ export interface Service {
     length: number,
     isStale?: boolean,
     minRevision?: Revision,
+    arrivedMs?: number,
   ): 'found' | 'absent' | 'blocked';
   /** The age that the last answer of `tryGet` has at most. */
   readonly stalenessMs?: number;

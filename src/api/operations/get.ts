@@ -149,7 +149,8 @@ function handleGet(target: AnswerTarget, request: HttpRequest, query: Query): vo
       }
     }
     const isStale = consistency !== LINEARIZABLE;
-    const outcome = service.tryGet(key.bytes, 0, key.length, isStale, isStale ? consistency.minRevision : 0);
+    const minRevision = isStale ? consistency.minRevision : 0;
+    const outcome = service.tryGet(key.bytes, 0, key.length, isStale, minRevision, target.startedMs);
     target.partition = service.triedPartition;
     const stalenessMs = isStale ? (service.stalenessMs ?? 0) : NOT_STALE;
     switch (outcome) {
