@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { SETTINGS, settingsRevision } from '../../src/backup/format/names.js';
 import { revisionToMs } from '../../src/base/times.js';
 import { until } from '../integration/data-directory.js';
 import { TODAY } from './builds.js';
@@ -21,6 +22,22 @@ export async function startBackup(nodes: Nodes, address: string, key?: string): 
 export async function backUpTo(nodes: Nodes, revision: number): Promise<void> {
   await restorable(nodes, Math.floor(revisionToMs(revision)));
   await nodes.ask('management', 'DELETE', '/backup');
+}
+
+/**
+ * A backup looks for changes of its settings once a second, apart from the keys. Resolves when its
+ * newest file of settings, which must not be encrypted, has all these texts and can be restored.
+ */
+export async function backUpSettings(nodes: Nodes, address: string, texts: readonly string[]): Promise<void> {
+  let newest = '';
+  await until('the backup has the settings', () => {
+    const folder = join(address, SETTINGS);
+    const names = (fs.existsSync(folder) ? fs.readdirSync(folder) : []).filter((name) => /^\d+\.json$/.test(name));
+    newest = SETTINGS + (names.sort().at(-1) ?? '');
+    const text = names.length === 0 ? '' : fs.readFileSync(join(address, newest), 'utf8');
+    return texts.every((each) => text.includes(each));
+  });
+  await restorable(nodes, Math.floor(revisionToMs(settingsRevision(newest))));
 }
 
 function restorable(nodes: Nodes, beyondMs: number): Promise<void> {

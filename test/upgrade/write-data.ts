@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { featuresOf } from '../../src/base/versions.js';
 import type { BatchOperation, CairnClient } from '../../src/client/index.js';
 import { until, valueOf } from '../integration/data-directory.js';
-import { backUpTo, startBackup } from './backups.js';
+import { backUpSettings, backUpTo, startBackup } from './backups.js';
 import { clientUrl, type Build } from './builds.js';
 import { writeEdge } from './edge.js';
 import { FIXTURE_KEY_NAME, keyFlags, writeKeyFile } from './encryption.js';
@@ -111,6 +111,7 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
   const answers = await Promise.all(answered.map(async (write) => ({ ...write, answer: await send(nodes, write) })));
   const state = await readWritten(client);
   const backupRevision = hasBackup ? newestRevision(state) : null;
+  if (hasBackup && !isEncrypted) await backUpSettings(nodes, join(nodes.folder, 'backup'), ['log:user:', 'log:draft:']);
   if (backupRevision !== null) await backUpTo(nodes, backupRevision);
   const last = await dieInTransaction(nodes, client);
   const features = {
