@@ -121,6 +121,13 @@ const VERSIONS = {
      */
     'mirrors',
   ],
+  13: [
+    /**
+     * The setting `timelines`, by which a reader finds out that the data was put back to an older
+     * copy. An earlier release would start without beginning a timeline.
+     */
+    'timelines',
+  ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];
