@@ -88,6 +88,7 @@ export const MUTATIONS = {
   'membership-old-id-taken': 'a node takes an earlier member id again, with an empty log',
   'membership-any-directory': 'a member gets messages although its node has a new data directory',
   'replica-serves-before-own-entry': 'a new leader evaluates before its first entry is applied',
+  'store-fetched-outlives-write': 'a write is evaluated over a row from disk that another write has changed since',
   'replica-overlay-kept': 'conditions are evaluated over replaced writes of an earlier term',
   'replica-overlay-ignored': "conditions are evaluated without the leader's unapplied writes",
   'replica-replaced-answered': 'a write whose log entry was replaced is answered with success',

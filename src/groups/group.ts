@@ -9,6 +9,7 @@ import { NO_MEMBER, type Entry, type MemberId } from '../raft/entry.js';
 import type { Raft } from '../raft/raft.js';
 import type { RoleName } from '../raft/ready.js';
 import { MANY_KEYS, RowReader, type RowKey } from './rows.js';
+import { TrackedReads } from './tracked-reads.js';
 
 /**
  * Called once: with the answer after the entry was applied, or with an error that says what is
@@ -98,6 +99,8 @@ export class Group {
   heardCommit = 0;
   /** Whether the host will call `ready()` at the end of the turn. */
   isScheduled = false;
+  /** The rows that waiting writes have read from disk. */
+  readonly trackedReads = new TrackedReads();
   readonly #listeners: AppliedListener[] = [];
   /**
    * Hears of each entry with rows of the namespace TRANSACTIONS, when the rows are stored and
@@ -220,6 +223,7 @@ export class Group {
     this.appliedIndex = index;
     this.appliedTerm = term;
     this.appliedRevision = revision;
+    if (!this.trackedReads.isEmpty && entry.kind === 'normal') this.trackedReads.endChangedBy(entry);
     for (
       let head = this.#pending.peek();
       head !== undefined && (head.entry.index <= index || isReplaced(head.entry, term));
@@ -239,6 +243,7 @@ export class Group {
     this.appliedTerm = term;
     this.appliedRevision = revision;
     this.hasOpenTransactions = true;
+    this.trackedReads.endAll();
     this.#losePending();
     for (const listener of this.#listeners) listener.gap();
   }

@@ -1,7 +1,6 @@
 import type { CairnError } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
 import { ABSENT, BLOCKED, type Engine } from '../engine/engine.js';
-import type { FoundRecord } from '../engine/point-read.js';
 import { isAbsentAt, isTombstone } from '../lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../lsm/row-key.js';
 import type { Group } from '../groups/group.js';
@@ -9,20 +8,9 @@ import type { GroupHost } from '../groups/group-host.js';
 import type { ValueToStore } from '../commands/state.js';
 import { NOT_HERE, type State, type Version } from '../commands/state.js';
 import type { Key } from '../commands/key.js';
-import type { FetchedRows } from './fetched-rows.js';
+import type { Fetched } from './fetched.js';
 import { IndexChanges } from './index-changes.js';
 import type { ValueValidator } from './value-validator.js';
-
-/** What a write has waited for between its evaluations. */
-export interface Fetched {
-  /** Versions that were read from disk. They are valid while the group is at `lastRevision`. */
-  readonly versions: Map<Key, FoundRecord | null>;
-  lastRevision: Revision;
-  /** What `ValueValidator.checkInWorker` has found. */
-  checked: unknown;
-  /** The index rows of the values that it replaces. */
-  indexRows: FetchedRows | null;
-}
 
 interface MissingKey {
   readonly key: Key;
@@ -63,7 +51,7 @@ export class EvaluationState implements State {
   open(group: Group, timestamp: Revision, fetched: Fetched | null, maxCheckSteps: number): this {
     this.#group = group;
     this.#timestamp = timestamp;
-    this.#fetched = fetched !== null && fetched.lastRevision === group.lastRevision ? fetched : null;
+    this.#fetched = fetched;
     this.isUnapplied = false;
     this.#hasExpired = false;
     if (this.#missing.length > 0) this.#missing = [];
@@ -106,6 +94,10 @@ export class EvaluationState implements State {
       this.isUnapplied = true;
       return this.#show(group.foundBytes, group.foundStart, group.foundLength, group.foundRevision);
     }
+    // A look-up of a fetched row would keep its block in the cache, at the cost of blocks that the write still needs.
+    const found = this.#fetched?.version(namespace, key);
+    if (found === null) return null;
+    if (found !== undefined) return this.#show(found.record, 0, found.record.length, found.revision);
     const space = spaceOf(group.replicaId, namespace);
     const code = this.#engine.lookup(space, bytes, 0, bytes.length, hash, LATEST);
     if (code === ABSENT) return null;
@@ -113,12 +105,8 @@ export class EvaluationState implements State {
       const { hit } = this.#engine;
       return this.#show(hit.bytes, hit.start, hit.length, hit.revision);
     }
-    const found = this.#fetched?.versions.get(key);
-    if (found === undefined) {
-      this.#missing.push({ key, namespace });
-      return NOT_HERE;
-    }
-    return found === null ? null : this.#show(found.record, 0, found.record.length, found.revision);
+    this.#missing.push({ key, namespace });
+    return NOT_HERE;
   }
 
   #show(bytes: Uint8Array, recordStart: number, recordLength: number, revision: Revision): Version | null {

@@ -15,6 +15,7 @@ import { keyName, type Key } from '../commands/key.js';
 import type { IndexRowsSize } from '../commands/state.js';
 import { MAX_INDEX_ROWS } from '../commands/write-limits.js';
 import type { Engine } from '../engine/engine.js';
+import type { TrackedRead } from '../groups/tracked-reads.js';
 import { LATEST, spaceOf, USER_DATA } from '../lsm/row-key.js';
 import { sizeOf, StoredRows } from './stored-rows.js';
 
@@ -39,11 +40,7 @@ const after = new IndexRows();
 /** What a write keeps of the index rows of one value. */
 export class FetchedValue {
   readonly wanted: MissingValue;
-  /**
-   * The memtable that was active when the read began. While that is not flushed, every later write
-   * of the key is in memory. So writes of other keys force no second read.
-   */
-  readonly memtable: number;
+  readonly read: TrackedRead;
   readonly size: IndexRowsSize;
   readonly expiresAt: Revision;
   /** The rows that the successor lacks. */
@@ -51,13 +48,13 @@ export class FetchedValue {
   /** Has a 1 for each row of the successor that this value has too. */
   readonly #isShared: Uint8Array;
 
-  constructor(wanted: MissingValue, memtable: number, record: Uint8Array | null) {
+  constructor(wanted: MissingValue, read: TrackedRead, record: Uint8Array | null) {
     const { key, indexes, revision, successor } = wanted;
     if (record === null) before.clear();
     else before.read(indexes, key, record, 0, record.length, revision);
     const { rows } = before;
     this.wanted = wanted;
-    this.memtable = memtable;
+    this.read = read;
     this.size = sizeOf(rows, key);
     this.expiresAt = before.expiresAt;
     after.clear();
@@ -106,18 +103,18 @@ export class FetchedRows {
     this.#engine = engine;
   }
 
-  /** Reads the values in their order, until their rows are too many for one write. */
-  async fetch(missing: readonly MissingValue[]): Promise<void> {
+  /** Reads the values in their order, until their rows are too many for one write. `reads[i]` tracks `missing[i]`. */
+  async fetch(missing: readonly MissingValue[], reads: readonly TrackedRead[]): Promise<void> {
     const engine = this.#engine;
     let next = 0;
     let rowCount = 0;
     const readOn = async (): Promise<void> => {
       while (next < missing.length && rowCount <= MAX_INDEX_ROWS) {
+        const read = reads[next]!;
         const wanted = missing[next++]!;
         const { bytes, hash } = wanted.key;
-        const memtable = engine.activeMemtable;
         const found = await engine.read(spaceOf(wanted.replicaId, USER_DATA), bytes, hash, LATEST);
-        const value = new FetchedValue(wanted, memtable, found?.record ?? null);
+        const value = new FetchedValue(wanted, read, found?.record ?? null);
         this.#byName.set(keyName(bytes), value);
         rowCount += value.gone.count;
       }
@@ -129,6 +126,6 @@ export class FetchedRows {
   find({ key, replicaId, set, successor }: MissingValue): FetchedValue | null {
     const value = this.#byName.get(keyName(key.bytes));
     if (value?.wanted.set !== set || value.wanted.replicaId !== replicaId || !value.serves(successor)) return null;
-    return value.memtable >= this.#engine.oldestMemtable || bugPlanted('index-fetched-outlives-flush') ? value : null;
+    return value.read.isCurrent || bugPlanted('index-fetched-outlives-flush') ? value : null;
   }
 }

@@ -40,7 +40,7 @@ export abstract class Step {
   readonly kind = 'step';
   /** The keys that no other transaction may have locked. */
   readonly keys: readonly Key[] = [];
-  /** The part of a transaction that it evaluates, if it reads no other values of users. */
+  /** The part of a transaction that it evaluates. Of other users' keys, a step may read only the record's header. */
   readonly txn: Txn | null = null;
   /**
    * The age of its transaction: it waits for younger ones, and is refused for older ones. Without
@@ -90,7 +90,7 @@ const STEP: WorkSpec = {
   bytes: () => 0,
   own: (step) => step,
   validate: () => null,
-  readsValue: ({ txn }: Step, key) => txn === null || TXN.readsValue(txn, key),
+  readsValue: ({ txn }: Step, key) => txn !== null && TXN.readsValue(txn, key),
 };
 
 export function workSpecOf(work: Work): WorkSpec {

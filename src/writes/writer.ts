@@ -22,11 +22,12 @@ import type { Engine } from '../engine/engine.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { EntryDone, Group } from '../groups/group.js';
 import type { RowWriter } from '../groups/rows.js';
-import { LATEST, spaceOf } from '../lsm/row-key.js';
+import { LATEST, spaceOf, USER_DATA } from '../lsm/row-key.js';
 import type { Clock } from '../ports/clock.js';
 import { CheckTurns, type CheckTurn } from './check-turns.js';
-import { EvaluationState, type Fetched } from './evaluation-state.js';
+import { EvaluationState } from './evaluation-state.js';
 import { FetchedRows } from './fetched-rows.js';
+import { Fetched } from './fetched.js';
 import { Idempotency } from './idempotency/idempotency.js';
 import { keyLocked, type JoinedResolves, type LockTable } from './lock-table.js';
 import { neededRecord } from './needed-record.js';
@@ -34,8 +35,8 @@ import { PatchTurns } from './patch-turns.js';
 import { workSpecOf, type Work } from './step.js';
 import type { ValueValidator } from './value-validator.js';
 
-/** After this many reads from disk the command fails, so that it does not loop for ever. */
-const MAX_FETCHES = 16;
+/** A write fails after so many evaluations for which it has read no further row, so that it does not loop for ever. */
+const MAX_REPEATS = 16;
 
 export interface WriterOptions extends WriteLimits {
   readonly host: GroupHost;
@@ -226,10 +227,11 @@ export class Writer {
    */
   async #fetchAndEvaluate(group: Group, work: Work, done: Done, waitedSinceMs?: number): Promise<void> {
     const spec = workSpecOf(work);
-    const fetched: Fetched = { versions: new Map(), lastRevision: group.lastRevision, checked: null, indexRows: null };
+    const fetched = new Fetched(group.trackedReads);
     let turn: CheckTurn | null = null;
     try {
-      for (let fetches = 0; fetches <= MAX_FETCHES; fetches++) {
+      for (let fetches = 0, repeats = 0; repeats <= MAX_REPEATS; fetches++) {
+        const { rowCount } = fetched;
         try {
           const keys = fetches === 0 ? this.#checkTurns.keysInDemand(work) : this.#validator.uncheckedKeys;
           if (keys.length > 0) turn = this.#checkTurns.take(work, keys, turn);
@@ -248,11 +250,11 @@ export class Writer {
           if (failure !== null) done(failure);
           return;
         }
-        if (fetched.lastRevision !== group.lastRevision) fetched.versions.clear();
-        fetched.lastRevision = group.lastRevision;
+        if (fetched.rowCount === rowCount) repeats++;
       }
       done(new CairnError('overloaded', 'the keys change faster than they can be read from the disk; retry'));
     } finally {
+      fetched.close();
       this.#checkTurns.leave(turn);
     }
   }
@@ -266,16 +268,18 @@ export class Writer {
     const replaced = this.#state.indexes.takeMissing();
     if (this.#validator.uncheckedKeys.length > 0)
       fetched.checked = await this.#validator.checkInWorker(fetched.checked);
-    if (replaced.length > 0) await (fetched.indexRows ??= new FetchedRows(this.#engine)).fetch(replaced);
-    const found = await Promise.all(
-      missing.map(({ key, namespace }) =>
-        this.#engine
-          .read(spaceOf(group.replicaId, namespace), key.bytes, key.hash, LATEST)
-          .then((record) => neededRecord(work, key, namespace, record)),
-      ),
+    if (replaced.length > 0) {
+      const reads = replaced.map(({ key }) => fetched.track(USER_DATA, key));
+      await (fetched.indexRows ??= new FetchedRows(this.#engine)).fetch(replaced, reads);
+    }
+    await Promise.all(
+      missing.map(async ({ key, namespace }) => {
+        const read = fetched.track(namespace, key);
+        const found = await this.#engine.read(spaceOf(group.replicaId, namespace), key.bytes, key.hash, LATEST);
+        fetched.versions.set(read, neededRecord(work, key, namespace, found));
+      }),
     );
     failpoint('store-condition-read');
-    missing.forEach(({ key }, i) => fetched.versions.set(key, found[i]!));
   }
 
   /**

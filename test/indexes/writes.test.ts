@@ -149,7 +149,7 @@ test('keys that differ only behind their first 1,024 bytes have rows of their ow
   world.cluster.stopAll();
 });
 
-test('a put whose old value is on disk reads it again only if a newer one may have been flushed', () =>
+test('a put whose old value is on disk reads it again only if a newer one was written and flushed', () =>
   proves(async () => {
     const world = await IndexWorld.started(6);
     await world.build('n', 'n');
