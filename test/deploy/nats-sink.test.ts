@@ -3,7 +3,9 @@ import { createHash } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import net from 'node:net';
 import { join } from 'node:path';
+import { pipeline } from 'node:stream';
 import { test } from 'node:test';
+import tls from 'node:tls';
 import { connect } from '@nats-io/transport-node';
 import { SINK_TIMEOUT_MS, type NatsSpec } from '../../src/ports/sink.js';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
@@ -70,6 +72,25 @@ test('feeds to NATS', { skip }, async (suite) => {
       assert.match(await problem(t, nats(server.url, 'plain', token), Buffer.from(answer)), /found another answer/);
   });
 
+  await suite.test('a duplicate without a sequence number is no confirmation', async (t) => {
+    const connection = await connect({ servers: server.url, token, reconnect: false });
+    afterwards(t, () => connection.close());
+    const answer = '{"stream":"S","seq":0,"duplicate":true}';
+    connection.subscribe('staged', { callback: (_, message) => void message.respond(answer) });
+    await connection.flush();
+    assert.match(await problem(t, nats(server.url, 'staged', token)), /sequence number.*found 0.*duplicate window/);
+  });
+
+  await suite.test('a batch that found no stream, or too low a limit, is stored after the remedy', async (t) => {
+    const [sink, body] = [openSink(t, nats(server.url, 'late', token)), Buffer.alloc(300)];
+    assert.match((await failureOf(sink.send(body))).message, /if the stream exists, it has no leader.*stream add/);
+    await server.addStream('late', ['late'], { max_msg_size: 200 });
+    assert.match((await failureOf(sink.send(body))).message, /max_msg_size; raise it/);
+    await server.updateStream('late', { max_msg_size: 1000 });
+    await sink.send(body);
+    assert.equal((await server.messages('late')).length, 1);
+  });
+
   await suite.test('a sink outlives its server, and calls no address that the server names', async (t) => {
     await server.addStream('again', ['again']);
     const sink = openSink(t, nats(server.url, 'again', token));
@@ -110,6 +131,24 @@ test(
   },
 );
 
+test('tls:// reaches a server that wants the handshake first, and checks its certificate', { skip }, async (t) => {
+  const certificate = await privateCertificate(t);
+  const file = join(temporaryDirectory(t), 'server.pem');
+  writeFileSync(file, `${certificate.cert}\n${certificate.key}`);
+  const config = `tls { cert_file: "${file}", key_file: "${file}", timeout: 60 }\nallow_non_tls: true`;
+  const server = await NatsServer.start(t, { config });
+  // Servers before 2.10.4 have no `handshake_first`, so a proxy does the handshake.
+  const proxy = tls.createServer(certificate, (socket) =>
+    pipeline(socket, net.connect(server.port, '127.0.0.1'), socket, () => {}),
+  );
+  const { port } = await listen(t, proxy);
+  const specs = ['127.0.0.1', 'localhost'].map((host) => nats(`tls://${host}:${port}`, 'a'));
+  assert.match((await failureOf(openSink(t, specs[0]!).send(BODY))).message, /set NODE_EXTRA_CA_CERTS/);
+  const [reached, otherHost] = await sendTrusting(certificate, specs);
+  assert.match(reached!, /expected a stream for the subject a/);
+  assert.match(otherHost!, /a certificate for another host/);
+});
+
 test('a server that says nothing loses its connection after 15 s, and at close', async (t) => {
   const { port, sockets } = await listen(
     t,
@@ -118,7 +157,7 @@ test('a server that says nothing loses its connection after 15 s, and at close',
   const clock = new SinkClock();
   const sink = openSink(t, nats(`nats://127.0.0.1:${port}`, 'a'), { clock });
   for (const [at, end, expected] of [
-    [0, () => clock.advance(SINK_TIMEOUT_MS), /none within 15 s/],
+    [0, () => clock.advance(SINK_TIMEOUT_MS), /none within 15 s; if the server has handshake_first, use tls:/],
     [1, () => sink.close(), /the feed was stopped/],
   ] as const) {
     const failure = failureOf(sink.send(BODY));

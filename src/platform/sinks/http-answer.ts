@@ -7,6 +7,11 @@ export interface AnswerHead {
 /** Of an answer, with its head, no more is read than this. */
 export const MAX_ANSWER_BYTES = 64 << 10;
 const SWITCHING_PROTOCOLS = 101;
+/** A bare LF also ends a line of the head (RFC 9112, section 2.2). */
+const LINE_END = /\r?\n/;
+const HEAD_END = /\r?\n\r?\n/;
+/** A line that begins with white space continues the header before it (section 5.2). */
+const FOLD = /\r?\n[ \t]+/g;
 
 /**
  * Reads one answer of HTTP/1.1 (RFC 9112), and drops its body. The end of the body matters only
@@ -34,19 +39,19 @@ export class AnswerReader {
 
   /** Returns whether it has taken a head, which may be an interim one such as 100 Continue. */
   #readHead(): boolean {
-    const end = this.#text.indexOf('\r\n\r\n');
-    if (end === -1) {
+    const end = HEAD_END.exec(this.#text);
+    if (end === null) {
       if (!'HTTP/1.'.startsWith(this.#text.slice(0, 7))) this.state = 'spent';
       return false;
     }
-    const [first, ...lines] = this.#text.slice(0, end).split('\r\n');
+    const [first, ...lines] = this.#text.slice(0, end.index).replaceAll(FOLD, ' ').split(LINE_END);
     const [, minorVersion, code] = /^HTTP\/1\.([01]) ([1-9]\d\d)(?: |$)/.exec(first!) ?? [];
     const status = Number(code);
     if (code === undefined || status === SWITCHING_PROTOCOLS) {
       this.state = 'spent';
       return false;
     }
-    this.#text = this.#text.slice(end + 4);
+    this.#text = this.#text.slice(end.index + end[0].length);
     if (status < 200) return true;
     const headers = headersOf(lines);
     this.head = { status, headers };
@@ -82,7 +87,8 @@ function headersOf(lines: readonly string[]): Map<string, string> {
   const headers = new Map<string, string>();
   for (const line of lines) {
     const colon = line.indexOf(':');
-    const [name, value] = [line.slice(0, colon).toLowerCase(), line.slice(colon + 1).trim()];
+    if (colon === -1) continue;
+    const [name, value] = [line.slice(0, colon).trimEnd().toLowerCase(), line.slice(colon + 1).trim()];
     const earlier = headers.get(name);
     headers.set(name, earlier === undefined ? value : `${earlier}, ${value}`);
   }

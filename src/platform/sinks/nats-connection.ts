@@ -40,6 +40,13 @@ class AbortableTransport extends NodeTransport {
     });
   }
 
+  override async tlsFirst(): ReturnType<NodeTransport['tlsFirst']> {
+    this.socket = await this.dial();
+    return this.startTLS().catch((error: NodeJS.ErrnoException | undefined) => {
+      throw error === undefined || NO_HANDSHAKE.test(error.code ?? '') ? new GreetsFirst() : error;
+    });
+  }
+
   /** The library keeps all bytes until the first line ends, and copies them again for each chunk. */
   override peekInfo(): ReturnType<NodeTransport['peekInfo']> {
     const { socket } = this;
@@ -72,6 +79,11 @@ Parser.prototype.parse = function (this: Parser, bytes: Uint8Array): void {
 
 /** A failure that this file has found. Its message may be shown. */
 class NatsProblem extends Error {}
+/** The server has not answered a TLS handshake at the start of the connection. */
+class GreetsFirst extends Error {}
+
+/** The codes of a handshake that has met plain text. Errors of certificates have other codes. */
+const NO_HANDSHAKE = /^(?:ERR_SSL_(?:WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)|EPROTO|ECONNRESET|EPIPE)$/;
 
 /** The header with the id takes so much of the server's `max_payload`. */
 const HEADER_BYTES = 'NATS/1.0\r\nNats-Msg-Id: \r\n\r\n'.length;
@@ -88,7 +100,6 @@ export async function connectNats({ url, subject, token }: NatsSpec, signal: Abo
     servers: server.host,
     name: 'cairn',
     ...loginOf(new URL(url), token),
-    ...(server.protocol === 'tls:' && { tls: {} }),
     // A server must not send the node to other addresses, and the feed decides when to try again.
     ignoreClusterUpdates: true,
     reconnect: false,
@@ -97,7 +108,7 @@ export async function connectNats({ url, subject, token }: NatsSpec, signal: Abo
     timeout: LIBRARY_TIMEOUT_MS,
   };
   setTransportFactory({ factory: () => new AbortableTransport() });
-  const connection = await NatsConnectionImpl.connect(options);
+  const connection = await (server.protocol === 'tls:' ? connectWithTls(options) : NatsConnectionImpl.connect(options));
   const client = jetstream(connection, { timeout: LIBRARY_TIMEOUT_MS });
   return {
     get isClosed() {
@@ -112,8 +123,25 @@ export async function connectNats({ url, subject, token }: NatsSpec, signal: Abo
       const { stream, seq } = await client.publish(subject, body, { msgID: id });
       // Any subscriber may answer, and the library takes all JSON for a confirmation.
       if (typeof stream !== 'string' || typeof seq !== 'number') throw new NatsProblem(NO_CONFIRMATION);
+      // A replicated stream of nats-server 2.10 remembers the id of a message that it has not stored,
+      // and answers a retry with `{seq: 0, duplicate: true}`.
+      if (seq < 1)
+        throw new NatsProblem(`the sequence number of the stored batch, found ${seq}: ${ID_WITHOUT_MESSAGE}`);
     },
   };
+}
+
+/**
+ * Most servers greet in plain text and then start TLS. A server with `handshake_first` is silent until
+ * the handshake, and so looks like a slow one. The handshake is tried first, because it fails at once.
+ */
+async function connectWithTls(options: OwnOptions): ReturnType<typeof NatsConnectionImpl.connect> {
+  try {
+    return await NatsConnectionImpl.connect({ ...options, tls: { handshakeFirst: true } });
+  } catch (error) {
+    if (!(error instanceof GreetsFirst)) throw error;
+    return NatsConnectionImpl.connect({ ...options, tls: {} });
+  }
 }
 
 /** In a URL, a user without a password is a token, as for NATS' own tools. */
@@ -127,11 +155,15 @@ function loginOf(url: URL, token: string | undefined): Pick<ConnectionOptions, '
 
 const OTHER_PROTOCOL = 'a NATS server, found another protocol';
 const NO_CONFIRMATION = 'the confirmation of a stream, found another answer';
+const ID_WITHOUT_MESSAGE =
+  "the stream knows the batch's id, but has not stored the batch; a retry succeeds after the stream's duplicate window";
 const STREAM_ERRORS: Readonly<Record<number, string>> = {
   10_002: 'the account has no room left',
+  10_008: 'JetStream is temporarily unavailable',
   10_023: 'the server has no room left',
   10_054: "the batch exceeds the stream's max_msg_size; raise it, or lower maxBytes of the feed",
   10_077: 'the stream is full, or could not store it',
+  10_158: ID_WITHOUT_MESSAGE,
 };
 
 /** Says what was expected and what was found, without any text of the server. */
@@ -143,14 +175,16 @@ export function natsProblem(error: unknown, subject: string): string {
     code?: unknown;
     cause?: unknown;
   };
+  // This is the library's name for "no responders", whatever the cause is.
   if (name === 'JetStreamNotEnabled') {
-    const advice = `start the server with JetStream, and make one: nats stream add --subjects ${subject}`;
-    return `a stream for the subject ${subject}, found none; ${advice}`;
+    const wait = 'if the stream exists, it has no leader now, and the feed goes on when it has elected one';
+    const create = `enable JetStream and create it: nats stream add --subjects ${subject}`;
+    return `a stream for the subject ${subject}, found none that answers; ${wait}. If not, ${create}`;
   }
   if (name === 'JetStreamApiError' && typeof code === 'number')
     return `the stream to store the batch, found JetStream's error ${code}${code in STREAM_ERRORS ? `: ${STREAM_ERRORS[code]}` : ''}`;
   if (error instanceof errors.AuthorizationError || error instanceof errors.UserAuthenticationExpiredError)
-    return 'the server to accept the token or the credentials, found that it refuses them; `cairn feed update --nats-token-file` sets a token';
+    return 'the server to accept the token or the credentials, found that it refuses them; `cairn feed update --nats-token-file` sets a token, and `--to-file` a URL with credentials';
   if (error instanceof errors.PermissionViolationError || cause instanceof errors.PermissionViolationError)
     return `the permission to publish to ${subject} and to subscribe to _INBOX.>, found that it is missing`;
   if (message === "server does not support 'tls'") return 'a server with TLS, found one without';

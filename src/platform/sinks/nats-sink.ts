@@ -30,8 +30,9 @@ export class NatsSink implements MessageSink {
     if (this.#isClosed) throw this.#error(STOPPED);
     if (this.#connection?.isClosed === true) this.#disconnect();
     const timer = this.#clock.setTimer(SINK_TIMEOUT_MS, () => {
-      const advice = this.#connection === null ? '' : `; does a stream have the subject ${this.#spec.subject}?`;
-      this.#fail?.(`the confirmation of a stream, found none within ${SINK_TIMEOUT_MS / 1000} s${advice}`);
+      this.#fail?.(
+        `the confirmation of a stream, found none within ${SINK_TIMEOUT_MS / 1000} s${this.#timeoutAdvice()}`,
+      );
     });
     try {
       await new Promise<void>((resolve, reject) => {
@@ -77,6 +78,12 @@ export class NatsSink implements MessageSink {
       const advice = 'restart this node if Cairn was updated, or else install it again';
       throw this.#error(`the library of NATS to load, found ${code ?? name}; ${advice}`);
     }
+  }
+
+  #timeoutAdvice(): string {
+    const { url, subject } = this.#spec;
+    if (this.#connection !== null) return `; does a stream have the subject ${subject}, and a leader?`;
+    return /^nats:/i.test(url) ? '; if the server has handshake_first, use tls:// in the sink and in --feed-allow' : '';
   }
 
   #disconnect(): void {

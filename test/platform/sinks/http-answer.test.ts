@@ -61,3 +61,17 @@ test('other protocols and endless heads have no status', () => {
   for (let bytes = 0; bytes <= MAX_ANSWER_BYTES; bytes += interim.length) reader.add(interim);
   assert.deepEqual([reader.head, reader.state], [null, 'spent']);
 });
+
+test('a folded header is one header, and its second line is no header of its own', () => {
+  expectRead('HTTP/1.1 200 OK|Content-Length:| \t2||ab', 200, 'whole');
+  expectRead('HTTP/1.1 200 OK|Connection: upgrade,|\tclose|content-length: 0||', 200, 'spent');
+  expectRead('HTTP/1.1 200 OK|Note: a| content-length: 0||', 200, 'reading');
+  const reader = new AnswerReader();
+  reader.add('HTTP/1.1 503 Busy\r\nRetry-After: Mon, 28 Dec 2026\r\n  10:00:00 GMT\r\n\r\n');
+  assert.deepEqual([...reader.head!.headers], [['retry-after', 'Mon, 28 Dec 2026 10:00:00 GMT']]);
+});
+
+test('a head may have bare line feeds, a space before a colon, and lines that are no headers', () => {
+  expectRead('HTTP/1.1 200 OK\nContent-Length: 2\n\nab', 200, 'whole');
+  expectRead('HTTP/1.1 200 OK|Content-Length : 2|Content-Lengths||ab', 200, 'whole');
+});

@@ -78,6 +78,10 @@ export class NatsServer {
     await this.#manage((manager) => manager.streams.add({ ...more, name, subjects: [...subjects] }));
   }
 
+  async updateStream(name: string, changes: Partial<StreamConfig>): Promise<void> {
+    await this.#manage((manager) => manager.streams.update(name, changes));
+  }
+
   /** Resolves with all messages of the stream, in order. */
   messages(stream: string): Promise<StoredMessage[]> {
     return this.#manage(async ({ streams }) => {
