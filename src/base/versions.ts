@@ -127,6 +127,10 @@ const VERSIONS = {
      * copy. An earlier release would start without beginning a timeline.
      */
     'timelines',
+    /** The request `skip` of the RPC FEEDS. An earlier release would reject it as malformed. */
+    'feed-skip',
+    /** `headers` in the sink of a feed. An earlier release would send its batches without them. */
+    'webhook-headers',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
