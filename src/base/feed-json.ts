@@ -6,9 +6,12 @@ import type { Filter } from './query-json.js';
 export const FEED_STATES = ['running', 'retrying', 'paused', 'lost'] as const;
 export type FeedState = (typeof FEED_STATES)[number];
 
+/** Further headers of a webhook's requests. In an answer each value is `(hidden)`. */
+export type HeadersJson = Readonly<Record<string, string>>;
+
 /** A sink as a request names it. It may have secrets. */
 export type SinkJson =
-  | { readonly type: 'webhook'; readonly url: string; readonly secret?: string }
+  | { readonly type: 'webhook'; readonly url: string; readonly secret?: string; readonly headers?: HeadersJson }
   | { readonly type: 'nats'; readonly url: string; readonly subject: string; readonly token?: string }
   | ({ readonly type: 'files'; readonly address: string } & S3SettingsJson);
 
@@ -24,7 +27,7 @@ export interface S3SettingsJson {
 
 /** A sink as an answer shows it: without secrets, and without the credentials and the query of a URL. */
 export type ShownSinkJson =
-  | { readonly type: 'webhook'; readonly url: string }
+  | { readonly type: 'webhook'; readonly url: string; readonly headers?: HeadersJson }
   | { readonly type: 'nats'; readonly url: string; readonly subject: string }
   | ({ readonly type: 'files'; readonly address: string } & Pick<S3SettingsJson, 'endpoint' | 'region' | 'addressing'>);
 
@@ -47,6 +50,31 @@ export interface FeedDefinitionJson extends FeedStartJson {
   readonly maxBytes?: number;
 }
 
+/** The batch that a feed retries. */
+export interface FailedBatchJson {
+  /** Names the batch in a call of `skip`. */
+  readonly id: string;
+  readonly firstRevision: number;
+  readonly lastRevision: number;
+  readonly changes: number;
+  readonly bytes: number;
+  /** The keys of the first 10 changes. Empty for a caller who may not read the feed's prefix. */
+  readonly keys: readonly string[];
+}
+
+/** Describes a batch without its keys. */
+export function batchText({ id, firstRevision, lastRevision, changes, bytes }: FailedBatchJson): string {
+  const span =
+    firstRevision === lastRevision ? `revision ${firstRevision}` : `revisions ${firstRevision} to ${lastRevision}`;
+  return `${id} (${span}, ${changes} ${changes === 1 ? 'change' : 'changes'}, ${bytes} bytes)`;
+}
+
+export function batchKeysText({ keys, changes }: FailedBatchJson): string | undefined {
+  if (keys.length === 0) return undefined;
+  const more = changes > keys.length ? ` and ${changes - keys.length} more` : '';
+  return keys.map((key) => JSON.stringify(key)).join(', ') + more;
+}
+
 export interface FeedJson {
   readonly name: string;
   readonly state: FeedState;
@@ -56,6 +84,7 @@ export interface FeedJson {
   readonly lagSeconds: number;
   /** Why the feed does not run, unless a user has paused it. */
   readonly error?: string;
+  readonly failedBatch?: FailedBatchJson;
   /** It is 1 at first, and each replay raises it. */
   readonly run: number;
   readonly prefix: string;

@@ -7,6 +7,13 @@ import type { Change, ChangeKind } from '../watch/change.js';
 import { writeChange } from '../watch/change-json.js';
 import type { Feed } from './definition.js';
 
+/** A batch has the changes above `after` up to `revision`. `newest` is the revision of its last change. */
+export interface BatchSpan {
+  readonly after: Revision;
+  readonly revision: Revision;
+  readonly newest: Revision;
+}
+
 /** How changes become the body of a batch. */
 export interface BatchFormat {
   /** A body has at most so many bytes besides its changes. */
@@ -14,8 +21,8 @@ export interface BatchFormat {
   /** Whether a key that reaches its time to live is a change of its own. */
   readonly hasExpiries: boolean;
   write(writer: ByteWriter, change: Change): void;
-  /** Copies what was written into a body. `newest` is the revision of its last change. */
-  body(written: Uint8Array, revision: Revision, newest: Revision): Uint8Array;
+  /** Copies what was written into a body. */
+  body(written: Uint8Array, span: BatchSpan): Uint8Array;
 }
 
 const TYPE = new Literal(',{"type":');
@@ -30,15 +37,17 @@ const COMMA = 0x2c;
 const END = Buffer.from(']}}');
 
 /**
- * The message of a webhook or of NATS. It depends on no clock, so the same changes get the same id
- * from any owner, and a receiver that knows ids drops them.
+ * The message of a webhook or of NATS. Its id is a hash of its bytes, and receivers drop an id that
+ * they know. So the message depends on no clock, and a repeat has the same id from any owner. It has
+ * the feed's random id, so no other feed sends the same bytes, whatever its name and cluster are.
  */
-export function messageFormat({ name, run, keysOnly }: Pick<Feed, 'name' | 'run' | 'keysOnly'>): BatchFormat {
-  const head = (revision: Revision, newest: Revision): string =>
+export function messageFormat({ name, id, run, keysOnly }: Feed): BatchFormat {
+  const head = ({ after, revision, newest }: BatchSpan): string =>
     `{"type":"cairn.changes","timestamp":"${isoTime(revisionToMs(newest))}",` +
-    `"data":{"feed":"${name}","run":${run},"revision":${revision},"changes":[`;
+    `"data":{"feed":"${name}","feedId":"${id}","run":${run},"after":${after},"revision":${revision},"changes":[`;
   return {
-    frameBytes: head(Number.MAX_SAFE_INTEGER, 0).length + END.length,
+    frameBytes:
+      head({ after: Number.MAX_SAFE_INTEGER, revision: Number.MAX_SAFE_INTEGER, newest: 0 }).length + END.length,
     hasExpiries: true,
     write(writer, change) {
       const start = beginElement(writer, change.kind);
@@ -46,7 +55,7 @@ export function messageFormat({ name, run, keysOnly }: Pick<Feed, 'name' | 'run'
       joinMembers(writer, start);
     },
     // Each element begins with a comma, which the first must not have.
-    body: (written, revision, newest) => Buffer.concat([Buffer.from(head(revision, newest)), written.subarray(1), END]),
+    body: (written, span) => Buffer.concat([Buffer.from(head(span)), written.subarray(1), END]),
   };
 }
 

@@ -11,7 +11,7 @@ import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
 import { ByteWriter } from '../codec/items/byte-writer.js';
 import type { ItemView } from '../codec/versions.js';
-import type { Change } from '../watch/change.js';
+import { keyOf, type Change } from '../watch/change.js';
 import { LINES_FORMAT, messageFormat, writeStateElement, type BatchFormat } from './batch-formats.js';
 import type { Position } from './checkpoints.js';
 import type { Feed } from './definition.js';
@@ -19,13 +19,17 @@ import type { Feed } from './definition.js';
 export interface Batch {
   /** Null if there is nothing to send, and only the position advances. */
   readonly body: Uint8Array | null;
-  readonly changes: number;
+  /** The revision of each change. All keys of the first state count with the revision of the state. */
+  readonly revisions: readonly Revision[];
+  /** The keys of the first changes, by which the status names a batch that fails. */
+  readonly keys: readonly string[];
   /** Where the feed is when the sink has confirmed this batch. */
   readonly position: Position;
   /** It ends among the keys that expire at one instant. No position can name that place. */
   readonly isAmid: boolean;
 }
 
+const MAX_NAMED_KEYS = 10;
 const FIRST_BYTES = 4 << 10;
 
 export class Batches {
@@ -38,8 +42,8 @@ export class Batches {
   readonly #full = new Fifo<Batch>();
   /** The position behind the last batch that was made. */
   #position: Position;
-  /** The changes in the buffer, and the revision of the last one that was written. */
-  #changes = 0;
+  /** The revision of each change in the buffer, and of the last change that was written. */
+  readonly #revisions: Revision[] = [];
   #newest: Revision = 0;
   /** The same before the cut. */
   #cutBytes = 0;
@@ -47,6 +51,9 @@ export class Batches {
   #cutNewest: Revision = 0;
   /** All changes up to this revision lie before the cut. */
   #cutUpTo: Revision;
+  /** The first keys before the cut, and the first changes behind it. Only keys that a batch names are decoded. */
+  readonly #cutKeys: string[] = [];
+  readonly #uncut: Change[] = [];
 
   constructor(feed: Feed, position: Position, maxRevisionBytes: number) {
     this.#feed = feed;
@@ -72,11 +79,13 @@ export class Batches {
   addItem(item: ItemView): void {
     this.#cut(this.#cutUpTo);
     writeStateElement(this.#writer, item, this.#feed.keysOnly);
-    this.#changes++;
-    if (!this.#isOverfull) return;
-    const stateFrom = Buffer.from(item.key.subarray(item.keyStart, item.keyStart + item.keyLength)).toString('hex');
-    // The keys of the state have old revisions, so a receiver would skip the rest behind any other.
-    this.#full.push(this.#seal({ ...this.#position, stateFrom }, 0, this.#cutUpTo));
+    this.#revisions.push(this.#cutUpTo);
+    if (this.#isOverfull) {
+      const stateFrom = keyOfItem(item).toString('hex');
+      // The keys of the state have old revisions, so a receiver would skip the rest behind any other.
+      this.#full.push(this.#seal({ ...this.#position, stateFrom }, 0, this.#cutUpTo));
+    }
+    if (this.#cutKeys.length < MAX_NAMED_KEYS) this.#cutKeys.push(keyOfItem(item).toString());
   }
 
   /** The last batch of the state is sent also if it is empty: it says that the state is complete. */
@@ -92,7 +101,8 @@ export class Batches {
     // At one revision, what was written comes before what expires.
     if (revision > this.#newest || place !== null || bugPlanted('feed-transaction-split')) this.#cut(revision - 1);
     this.#format.write(this.#writer, change);
-    this.#changes++;
+    this.#revisions.push(revision);
+    if (this.#uncut.length < MAX_NAMED_KEYS) this.#uncut.push(change);
     this.#newest = revision;
     if (this.#isOverfull) this.#full.push(this.#sealChanges());
     if (this.#writer.length > this.#maxRevisionBytes) throw this.#tooLarge(revision);
@@ -110,7 +120,7 @@ export class Batches {
     if (this.#cutBytes > 0) return mayBeShort || this.#cutBytes >= this.#roomBytes ? this.#sealChanges() : null;
     if (this.#cutUpTo <= this.#position.revision) return null;
     this.#position = { ...this.#position, revision: this.#cutUpTo };
-    return { body: null, changes: 0, position: this.#position, isAmid: false };
+    return { body: null, revisions: [], keys: [], position: this.#position, isAmid: false };
   }
 
   get #isOverfull(): boolean {
@@ -119,7 +129,11 @@ export class Batches {
 
   #cut(upTo: Revision): void {
     this.#cutBytes = this.#writer.length;
-    this.#cutChanges = this.#changes;
+    this.#cutChanges = this.#revisions.length;
+    while (this.#uncut.length > 0) {
+      const change = this.#uncut.shift()!;
+      if (this.#cutKeys.length < MAX_NAMED_KEYS) this.#cutKeys.push(Buffer.from(keyOf(change)).toString());
+    }
     this.#cutNewest = this.#newest;
     if (upTo > this.#cutUpTo) this.#cutUpTo = upTo;
   }
@@ -133,13 +147,14 @@ export class Batches {
   #seal(position: Position, revision: Revision, newest: Revision): Batch {
     const writer = this.#writer;
     const written = writer.view();
-    const body = this.#format.body(written.subarray(0, this.#cutBytes), revision, newest);
-    const batch = { body, changes: this.#cutChanges, position, isAmid: newest > position.revision };
+    const after = this.#position.stateFrom === null ? this.#position.batchRevision : 0;
+    const body = this.#format.body(written.subarray(0, this.#cutBytes), { after, revision, newest });
+    const revisions = this.#revisions.splice(0, this.#cutChanges);
+    const batch = { body, revisions, keys: this.#cutKeys.splice(0), position, isAmid: newest > position.revision };
     const restBytes = written.length - this.#cutBytes;
     writer.reset();
     writer.room(restBytes).set(written.subarray(this.#cutBytes));
     writer.length = restBytes;
-    this.#changes -= this.#cutChanges;
     this.#cutBytes = this.#cutChanges = 0;
     this.#position = position;
     return batch;
@@ -149,4 +164,8 @@ export class Batches {
     const expected = `expected the changes of one revision to take at most ${this.#maxRevisionBytes} bytes`;
     return new CairnError('too_large', `${expected}, found more at ${revision}; to skip them, resume since it`);
   }
+}
+
+function keyOfItem({ key, keyStart, keyLength }: ItemView): Buffer {
+  return Buffer.from(key.subarray(keyStart, keyStart + keyLength));
 }

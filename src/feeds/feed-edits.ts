@@ -160,8 +160,9 @@ export class FeedEdits {
 
   /** The last step before a feed is stored, as it leaves a mark in a folder. */
   async #admit(feed: Feed): Promise<void> {
-    const { sinks, clusterId, definitions } = this.#options;
+    const { sinks, clusterId, definitions, features } = this.#options;
     const { name, sink } = feed;
+    if (sink.type === 'webhook' && sink.headers) requireFeature(features, 'webhook-headers', 'a header of a webhook');
     withinLimits(definitions.current, name, feed);
     await sinks.check(sink);
     if (sink.type === 'files') await claimFolder(sinks, sink, { clusterId, feed: name });
@@ -227,7 +228,8 @@ export function noFeed(name: string): CairnError {
   return new CairnError('name_not_found', `there is no feed ${JSON.stringify(name.slice(0, 100))}`);
 }
 
-function controlled(by: Identity | null, name: string, feed: Feed | null): Feed {
+/** Returns the feed if it exists and the caller may change it. */
+export function controlled(by: Identity | null, name: string, feed: Feed | null): Feed {
   if (feed === null) throw noFeed(name);
   mustControl(by, feed);
   return feed;

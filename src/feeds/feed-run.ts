@@ -1,12 +1,14 @@
 // Delivers one version of one feed, on the owner of the job.
 //
 // One batch is under way at a time. It is sent again, with the same bytes, until the sink confirms
-// it. Only then does the position pass it (rule feeds-skip-nothing). Each run has its own watch,
-// connection and pauses, so a sink that is slow or dead delays nothing but its own feed.
+// it or a user skips it. Only then does the position pass it (rule feeds-skip-nothing). Each run has
+// its own watch, connection and pauses, so a sink that is slow or dead delays only its own feed.
 import { errorOrThrow, type CairnError } from '../base/errors.js';
+import type { FailedBatchJson } from '../base/feed-json.js';
 import type { Logger } from '../base/logger.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
+import { crc32c } from '../codec/crc32c.js';
 import { backOffMs, succeedsWithin } from '../ports/backoff.js';
 import type { Random } from '../ports/random.js';
 import { SinkError, type MessageSink } from '../ports/sink.js';
@@ -53,6 +55,10 @@ export class FeedRun {
   #reader: BatchReader | null = null;
   #error: string | null = null;
   #failures = 0;
+  /** The batch that the position has to pass next, while it is being delivered. */
+  #pending: Batch | null = null;
+  /** Describes the pending batch from its first failure at the sink on. */
+  #failedBatch: FailedBatchJson | null = null;
   #isStopped = false;
   #endPause: (() => void) | null = null;
 
@@ -74,6 +80,20 @@ export class FeedRun {
   /** What the definition has to say after `fatal`. */
   get halt(): Halt | null {
     return this.fatal && haltFor(this.fatal, this.#position);
+  }
+
+  get failedBatch(): FailedBatchJson | null {
+    return this.#isStopped ? null : this.#failedBatch;
+  }
+
+  /** Passes the failed batch as if the sink had confirmed it. Returns false if that batch has another id. */
+  skip(batchId: string): boolean {
+    if (this.failedBatch?.id !== batchId) return false;
+    this.#options.logger.warn(this.#logFields, 'a user has skipped a batch of the feed');
+    this.#counters.skipped += this.failedBatch.changes;
+    this.#pass(this.#pending!);
+    this.#endPause?.();
+    return true;
   }
 
   /** A batch that is under way has `graceMs` to be confirmed, which saves its repetition. */
@@ -128,26 +148,34 @@ export class FeedRun {
     const from = this.#position.batchRevision;
     this.isIdle = false;
     if (bugPlanted('feed-checkpoint-before-confirm')) this.#position = batch.position;
-    while (!this.#isStopped) {
+    this.#pending = batch;
+    while (!this.#isStopped && this.#pending === batch) {
       try {
         const refusal = this.#options.refusal(this.feed);
         if (refusal !== null) throw refusal;
         await this.#sender.send(body, from, batch.position.batchRevision);
         this.#counters.batches++;
-        this.#counters.changes += batch.changes;
+        this.#counters.changes += batch.revisions.length;
         this.#counters.bytes += body.length;
         return this.#confirmed(batch);
       } catch (error) {
-        await this.#failed(errorOrThrow(error), batch);
+        const failure = errorOrThrow(error);
+        // A user may have skipped the batch during this attempt.
+        if (this.#pending === batch) await this.#failed(failure, batch);
         if (bugPlanted('feed-failed-batch-dropped')) return this.#confirmed(batch);
       }
     }
   }
 
-  #confirmed({ position, body }: Batch): void {
+  #confirmed(batch: Batch): void {
+    if (this.#failures > 0) this.#options.logger.info({ feed: this.feed.name }, 'the feed delivers again');
+    this.#pass(batch);
+  }
+
+  #pass({ position, body }: Batch): void {
     this.#position = position;
     this.isIdle = body === null;
-    if (this.#failures > 0) this.#options.logger.info({ feed: this.feed.name }, 'the feed delivers again');
+    this.#pending = this.#failedBatch = null;
     this.#failures = 0;
     this.#error = null;
   }
@@ -160,7 +188,11 @@ export class FeedRun {
     this.isIdle = false;
     if (haltFor(error, this.#position) !== null) return this.end(error);
     const reason = error.message.slice(0, MAX_ERROR_CHARACTERS);
-    if (this.#failures++ === 0) logger.warn({ feed: this.feed.name, reason }, 'the feed can not deliver, and retries');
+    const isFirstAtSink = batch !== null && error instanceof SinkError && this.#failedBatch === null;
+    if (isFirstAtSink) this.#failedBatch = describeBatch(batch);
+    if (this.#failures++ === 0 || isFirstAtSink) {
+      logger.warn({ ...this.#logFields, reason }, 'the feed can not deliver, and retries');
+    }
     this.#error = reason;
     // The jitter takes up to a half.
     const ownMs = backOffMs(random, 2 * tuning.firstRetryMs, tuning.lastRetryMs, this.#failures);
@@ -170,6 +202,12 @@ export class FeedRun {
     const isLong = this.#failures >= PATIENCE || pauseMs > PATIENCE * 2 * tuning.firstRetryMs;
     if (isLong && batch?.isAmid === false) this.#closeReader();
     await this.#pause(pauseMs);
+  }
+
+  /** The log has no keys, because its readers need no right to them. */
+  get #logFields(): Record<string, unknown> {
+    const { id, firstRevision, lastRevision, changes } = this.#failedBatch ?? {};
+    return { feed: this.feed.name, batch: id, firstRevision, lastRevision, changes };
   }
 
   #pause(pauseMs: number): Promise<void> {
@@ -186,6 +224,18 @@ export class FeedRun {
     this.#reader?.close();
     this.#reader = null;
   }
+}
+
+/** The id follows from the body, so it stays valid if another owner builds the same batch. */
+function describeBatch({ body, revisions, keys, position }: Batch): FailedBatchJson {
+  return {
+    id: crc32c(body!).toString(16).padStart(8, '0'),
+    firstRevision: revisions[0] ?? position.revision,
+    lastRevision: revisions.at(-1) ?? position.revision,
+    changes: revisions.length,
+    bytes: body!.length,
+    keys,
+  };
 }
 
 /** Null if a retry may help. */

@@ -4,6 +4,7 @@
 // All feeds share one singleton job, whose plan never changes. So a change of one feed restarts
 // only that feed's run, and one entry a second has the checkpoints of all.
 import type { Access } from '../access/access.js';
+import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { ClusterContext } from '../cluster/context.js';
 import { everyWhenIdle, type JobRun } from '../cluster/jobs.js';
@@ -12,7 +13,7 @@ import type { Timer } from '../ports/clock.js';
 import { checkpointOf, isAhead, lagMs, positionOf, withReports, type FeedCheckpoints } from './checkpoints.js';
 import { feedNamed, withFeed, type Feed, type FeedDefinitions, type Halt } from './definition.js';
 import { FeedRun, lostAt, type FeedRunOptions } from './feed-run.js';
-import type { FeedReport } from './requests.js';
+import type { FeedReport, SkipRequest } from './requests.js';
 import { isDenial } from './rights.js';
 
 export interface FeedRunsOptions extends FeedRunOptions, Pick<ClusterContext, 'host' | 'engine' | 'others'> {
@@ -38,10 +39,11 @@ export class FeedRuns implements JobRun {
   }
 
   get reports(): FeedReport[] {
-    return Array.from(this.#runs.values(), ({ checkpoint, isIdle, halt }) => ({
+    return Array.from(this.#runs.values(), ({ checkpoint, isIdle, halt, failedBatch }) => ({
       ...checkpoint,
       error: halt?.error ?? checkpoint.error,
       isIdle,
+      failedBatch,
     }));
   }
 
@@ -69,23 +71,45 @@ export class FeedRuns implements JobRun {
     }
   }
 
+  /** Resolves when the checkpoint behind the batch is stored, so that the next owner does not repeat the batch. */
+  async skip({ feedId, batchId }: SkipRequest): Promise<void> {
+    const run = this.#runs.get(feedId);
+    if (run?.skip(batchId) === true) return this.#storeCheckpoints();
+    const found = run?.failedBatch ? `the batch ${run.failedBatch.id}` : 'no failed batch';
+    const expected = `expected the feed to be retrying the batch ${JSON.stringify(batchId)}`;
+    throw new CairnError('feed_refused', `${expected}, found ${found}; \`cairn feed show\` has its current state`);
+  }
+
   #start(feed: Feed): void {
     const stored = this.#options.checkpoints.current?.feeds;
     this.#runs.set(feed.id, new FeedRun(this.#options, feed, stored, this.#runs.get(feed.id)));
   }
 
-  async #store(): Promise<void> {
+  async #storeCheckpoints(): Promise<void> {
     const { definitions, checkpoints } = this.#options;
-    for (const run of this.#runs.values()) run.checkRights();
     const next = (stored: FeedCheckpoints | null): ReturnType<typeof withReports> =>
       withReports(stored, definitions.current!, this.reports);
     if (next(checkpoints.current) !== null) await checkpoints.update(next);
+  }
+
+  async #store(): Promise<void> {
+    const { definitions, checkpoints } = this.#options;
+    for (const run of this.#runs.values()) run.checkRights();
+    await this.#storeCheckpoints();
     for (const feed of definitions.current!.feeds) {
       const run = this.#runs.get(feed.id);
       if (feed.halt?.state !== 'lost' && this.#isBeyondSaving(feed)) {
         await this.#halt(feed, lostAt(positionOf(feed, checkpoints.current?.feeds).revision));
       } else if (feed.halt === null && run?.fatal) await this.#settle(run);
+      else if (run?.failedBatch) this.#restartIfPassed(run);
     }
+  }
+
+  /** A new owner may start a run before it has read the checkpoint behind a batch that was skipped. */
+  #restartIfPassed(run: FeedRun): void {
+    if (!isAhead(positionOf(run.feed, this.#options.checkpoints.current?.feeds), run.checkpoint.position)) return;
+    run.stop();
+    this.#start(run.feed);
   }
 
   /** Halts the feed of a run that has ended, unless the run has only failed by what it did not know. */

@@ -6,7 +6,7 @@
 // A mirror runs no feed. Those of a fenced source keep their checkpoints, and go on after its promotion.
 import type { Access } from '../access/access.js';
 import type { Identity } from '../access/identity.js';
-import { errorOrThrow } from '../base/errors.js';
+import { CairnError, errorOrThrow } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { requireFeature } from '../base/versions.js';
 import { singletonJob, type SingletonJob } from '../cluster/jobs.js';
@@ -26,11 +26,11 @@ import {
   type FeedStart,
   type Halt,
 } from './definition.js';
-import { FeedEdits, noFeed, type FeedEditsOptions } from './feed-edits.js';
+import { controlled, FeedEdits, noFeed, type FeedEditsOptions } from './feed-edits.js';
 import type { Sender } from './feed-run.js';
 import { FeedRuns } from './feed-runs.js';
 import { Holds } from './holds.js';
-import { FEEDS, type FeedsResponse } from './requests.js';
+import { FEEDS, type FeedsRequest, type FeedsResponse } from './requests.js';
 import { readRefusal } from './rights.js';
 import { FileSender } from './sinks/file-sender.js';
 import { statusOf, type FeedCounters, type FeedStatus } from './status.js';
@@ -72,7 +72,7 @@ export class Feeds {
   readonly #checkpoints: Setting<FeedCheckpoints>;
   readonly #edits: FeedEdits;
   readonly #holds: Holds;
-  readonly #rpc: RpcEndpoint<Parameters<Job['handle']>[0], FeedsResponse>;
+  readonly #rpc: RpcEndpoint<FeedsRequest, FeedsResponse>;
   /** By the id of the feed. */
   readonly #counters = new Map<string, FeedCounters>();
   #phase: 'opened' | 'without feeds' | 'with job' | 'closed' = 'opened';
@@ -88,13 +88,7 @@ export class Feeds {
     this.#checkpoints = checkpoints;
     this.#edits = new FeedEdits({ ...options, definitions, checkpoints, known: options.access.known });
     this.#holds = new Holds({ ...options, checkpoints, tuning: this.#tuning });
-    const handle: Job['handle'] = (request) => this.job.handle(request);
-    this.#rpc = new RpcEndpoint(
-      options,
-      FEEDS,
-      CALL_TIMEOUT_MS,
-      async (request) => (await handle(request)) ?? this.#report(null),
-    );
+    this.#rpc = new RpcEndpoint(options, FEEDS, CALL_TIMEOUT_MS, (request) => this.#handle(request));
   }
 
   static async open(options: FeedsOptions): Promise<Feeds> {
@@ -157,6 +151,17 @@ export class Feeds {
     return this.#status(await this.#edits.resume(by, name, start));
   }
 
+  /** Passes the batch that the feed retries, if it has this id. Only the owner has the batch. */
+  async skip(by: Identity | null, name: string, batchId: string): Promise<FeedStatus> {
+    const { settings, features, requestTimeoutMs } = this.#options;
+    settings.refuseOnMirror('a feed');
+    requireFeature(features, 'feed-skip', 'skipping a batch');
+    const feed = controlled(by, name, feedNamed(await this.#definitions.read(), name));
+    if (this.#owner === null) throw noOwner();
+    const request = { kind: 'skip', feedId: feed.id, batchId } as const;
+    return this.#statusOf(feed, await this.#rpc.call(this.#owner, request, requestTimeoutMs));
+  }
+
   delete(by: Identity | null, name: string): Promise<void> {
     return this.#edits.delete(by, name);
   }
@@ -188,6 +193,19 @@ export class Feeds {
 
   get #all(): readonly Feed[] {
     return this.#definitions.current?.feeds ?? [];
+  }
+
+  get #owner(): string | null {
+    const { host } = this.#options;
+    return this.job.namedOwner ?? host.leaderOf(host.meta);
+  }
+
+  async #handle(request: FeedsRequest): Promise<FeedsResponse> {
+    if (request.kind !== 'skip') return (await this.job.handle(request)) ?? this.#report(null);
+    const runs = this.job.duty?.run;
+    if (!runs) throw noOwner();
+    await runs.skip(request);
+    return this.#report(runs);
   }
 
   /** Brings the holds and the job in line with the definitions. */
@@ -234,7 +252,7 @@ export class Feeds {
   }
 
   #countersOf({ id, name }: Feed): FeedCounters {
-    const counters = this.#counters.get(id) ?? { name, batches: 0, changes: 0, bytes: 0, failures: 0 };
+    const counters = this.#counters.get(id) ?? { name, batches: 0, changes: 0, bytes: 0, failures: 0, skipped: 0 };
     this.#counters.set(id, counters);
     return counters;
   }
@@ -255,12 +273,15 @@ export class Feeds {
 
   /** Null if the owner does not answer. */
   async #askOwner(): Promise<FeedsResponse | null> {
-    const { host } = this.#options;
-    const owner = this.job.namedOwner ?? host.leaderOf(host.meta);
+    const owner = this.#owner;
     if (owner === null) return null;
     return this.#rpc.call(owner, { kind: 'progress' }).catch((error: unknown) => {
       errorOrThrow(error);
       return null;
     });
   }
+}
+
+function noOwner(): CairnError {
+  return new CairnError('unavailable', 'no node delivers the feeds at this moment; retry');
 }

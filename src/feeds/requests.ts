@@ -1,3 +1,4 @@
+import type { FailedBatchJson } from '../base/feed-json.js';
 import type { JobRequest } from '../cluster/jobs.js';
 import { jsonRpc } from '../cluster/leader-rpc.js';
 import type { Versioned } from '../cluster/settings.js';
@@ -9,7 +10,17 @@ import { isCheckpoint, type Checkpoint } from './checkpoints.js';
 export interface FeedReport extends Checkpoint {
   /** The sink has confirmed all that the watch has found. */
   readonly isIdle: boolean;
+  /** Earlier releases neither send nor read it. */
+  readonly failedBatch?: FailedBatchJson | null;
 }
+
+export interface SkipRequest {
+  readonly kind: 'skip';
+  readonly feedId: string;
+  readonly batchId: string;
+}
+
+export type FeedsRequest = JobRequest<Versioned> | SkipRequest;
 
 export interface FeedsResponse {
   readonly node: string;
@@ -17,9 +28,13 @@ export interface FeedsResponse {
 }
 
 /** The requests of the job. They have no definitions, so no secrets: each node has its own copy. */
-export const FEEDS: Rpc<JobRequest<Versioned>, FeedsResponse> = jsonRpc<JobRequest<Versioned>, FeedsResponse>(
+export const FEEDS: Rpc<FeedsRequest, FeedsResponse> = jsonRpc<FeedsRequest, FeedsResponse>(
   peerWire.Rpc.FEEDS,
   'feeds',
-  { progress: () => true, find: () => true },
+  {
+    progress: () => true,
+    find: () => true,
+    skip: ({ feedId, batchId }) => typeof feedId === 'string' && typeof batchId === 'string',
+  },
   ({ node, feeds }) => typeof node === 'string' && Array.isArray(feeds) && feeds.every(isCheckpoint),
 );

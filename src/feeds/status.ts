@@ -1,8 +1,10 @@
+import type { Identity } from '../access/identity.js';
+import type { FailedBatchJson } from '../base/feed-json.js';
 import type { Revision } from '../base/times.js';
 import { checkpointOf, lagMs, positionOf, type Checkpoint } from './checkpoints.js';
 import type { Feed } from './definition.js';
 import type { FeedsResponse } from './requests.js';
-import { userOf } from './rights.js';
+import { prefixRefusal, userOf } from './rights.js';
 import { showSink } from './sinks/sink-spec.js';
 
 export type FeedState = 'running' | 'retrying' | 'paused' | 'lost';
@@ -15,6 +17,7 @@ export interface FeedStatus extends Pick<Feed, 'name' | 'run' | 'prefix' | 'prev
   /** No change that the sink lacks is older than this. */
   readonly lagSeconds: number;
   readonly error?: string;
+  readonly failedBatch?: FailedBatchJson;
   readonly sink: ReturnType<typeof showSink>;
   /** JSON text. */
   readonly filter?: string;
@@ -32,6 +35,8 @@ export interface FeedCounters {
   bytes: number;
   /** Attempts to read or to deliver that have failed. */
   failures: number;
+  /** Changes in the batches that users have skipped. */
+  skipped: number;
 }
 
 /** An idle watch advances in steps, which are no lag unless they are further apart than this. */
@@ -56,6 +61,7 @@ export function statusOf(
     revision: position.stateFrom === null ? position.revision : 0,
     lagSeconds: isCurrent ? 0 : Math.round(behindMs / 100) / 10,
     ...(error !== null && { error }),
+    ...(halt === null && report?.failedBatch && { failedBatch: report.failedBatch }),
     run,
     prefix,
     ...(filter !== null && { filter }),
@@ -66,4 +72,10 @@ export function statusOf(
     user: userOf(feed),
     node: owner?.node ?? null,
   };
+}
+
+/** The right `feeds` shows every feed, but keys need the right to read them. */
+export function shownTo(by: Identity | null, status: FeedStatus): FeedStatus {
+  if (by === null || status.failedBatch === undefined || prefixRefusal(by, status) === null) return status;
+  return { ...status, failedBatch: { ...status.failedBatch, keys: [] } };
 }

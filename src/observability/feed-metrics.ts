@@ -7,6 +7,7 @@
 
 import { FEED_STATES } from '../base/feed-json.js';
 import type { Feeds } from '../feeds/feeds.js';
+import type { FeedCounters } from '../feeds/status.js';
 import type { Metrics } from './metrics.js';
 
 const LABELS = ['cluster_id', 'feed'];
@@ -27,7 +28,7 @@ export function observeFeeds(metrics: Metrics, clusterId: string, feeds: Pick<Fe
   metrics.gauge('cairn_feed_failing', failing, LABELS, () =>
     feeds.known.map(({ name, error }) => ({ labels: labelsOf(name), value: Number(error !== undefined) })),
   );
-  const count = (name: string, help: string, counter: 'batches' | 'changes' | 'bytes' | 'failures'): void =>
+  const count = (name: string, help: string, counter: Exclude<keyof FeedCounters, 'name'>): void =>
     metrics.counter(name, help, LABELS, () =>
       feeds.counters.map((counts) => ({ labels: labelsOf(counts.name), value: counts[counter] })),
     );
@@ -35,4 +36,5 @@ export function observeFeeds(metrics: Metrics, clusterId: string, feeds: Pick<Fe
   count('cairn_feed_changes_total', 'Changes of a feed that this node has delivered', 'changes');
   count('cairn_feed_bytes_total', 'Bytes of a feed that this node has delivered, before compression', 'bytes');
   count('cairn_feed_failures_total', 'Attempts of this node to deliver a batch of a feed that failed', 'failures');
+  count('cairn_feed_skipped_changes_total', 'Changes of a feed that this node has skipped for a user', 'skipped');
 }

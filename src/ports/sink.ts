@@ -6,6 +6,8 @@ import type { BackupTarget, Compressor, TargetSettings } from './backup-target.j
 
 /** An attempt that the receiver has not confirmed within this time has failed. */
 export const SINK_TIMEOUT_MS = 15_000;
+export const LARGE_BATCH_REMEDY =
+  'or lower maxBytes of the feed. One revision is never split: `cairn feed skip` gives up such a batch';
 
 export interface WebhookSpec {
   readonly type: 'webhook';
@@ -15,6 +17,8 @@ export interface WebhookSpec {
   readonly secret: string;
   /** The secret before the last change. It signs too, until this time of the wall clock. */
   readonly previous?: { readonly secret: string; readonly untilMs: number };
+  /** Further headers of each request. The names are in lower case, and the values are secrets. */
+  readonly headers?: Readonly<Record<string, string>>;
 }
 
 export interface NatsSpec {

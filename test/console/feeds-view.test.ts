@@ -29,14 +29,16 @@ test('feeds in the console', { skip: NO_BROWSER }, async (t) => {
     await dialog.getByLabel('Filter').fill('{"n": 12345678901234567890}');
     await dialog.getByLabel('Sink').fill(`${receiver.origin}/orders?key=in-the-query`);
     assert.equal(await dialog.locator('.same-as-code').count(), 0, 'no code to copy has a secret');
+    await dialog.getByLabel('Header value').fill('Bearer in-a-header');
     await button('Create the feed', dialog).click();
     const secret = await dialog.getByText(/^whsec_/).innerText();
     await confirm('Done');
     await page.getByText('Prefix orders/ with {"n":12345678901234567890}').waitFor();
-    assert.doesNotMatch(await page.content(), /whsec_|in-the-query/);
+    assert.doesNotMatch(await page.content(), /whsec_|in-the-query|in-a-header/);
     await put('orders/1');
     const { body, headers } = await receiver.deliveryOf('orders/1');
     new Webhook(secret).verify(body, headers);
+    assert.equal(headers['authorization'], 'Bearer in-a-header');
   });
 
   await t.test('a feed is paused, resumed and replayed', async () => {
@@ -62,6 +64,18 @@ test('feeds in the console', { skip: NO_BROWSER }, async (t) => {
     await button('Delete gone').click();
     await confirm('Delete');
     await button('Delete gone').waitFor({ state: 'detached' });
+  });
+
+  await t.test('a refused batch is named and skipped', async () => {
+    const body = JSON.stringify({ prefix: 'large/', sink: { type: 'webhook', url: `${receiver.origin}/413` } });
+    await fetch(`${origin}/api/v1/feeds/large`, { method: 'PUT', body });
+    await put('large/1');
+    const named = page.getByText(/^Failed batch .* "large.1"$/);
+    await named.waitFor();
+    assert.deepEqual(await tooWide(page), []);
+    await button('Skip a batch of large').click();
+    await confirm('Skip');
+    await named.waitFor({ state: 'detached' });
   });
 
   await t.test('the page says what to do without --feed-allow and before an upgrade', async () => {

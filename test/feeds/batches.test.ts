@@ -51,9 +51,10 @@ function check(seed: number): void {
   takeAll();
 
   let sent = 0;
-  for (const { body, position, changes: count } of taken) {
+  let after = FROM;
+  for (const { body, position, revisions, keys: named } of taken) {
     const data = body && (JSON.parse(Buffer.from(body).toString()) as { data: SentBatch }).data;
-    const keys = changes.slice(sent, (sent += count)).map(({ bytes }) => bytes.toString());
+    const keys = changes.slice(sent, (sent += revisions.length)).map(({ bytes }) => bytes.toString());
     const next = changes[sent];
     assert.ok(position.revision < (next?.revision ?? Infinity), 'the position has passed a change');
     if (data === null) continue;
@@ -61,6 +62,9 @@ function check(seed: number): void {
       data.changes.map(({ key }) => key),
       keys,
     );
+    assert.deepEqual([named, revisions], [keys.slice(0, 10), data.changes.map((change) => change.revision)]);
+    assert.equal(data.after, after);
+    after = data.revision;
     const { revision: last } = data.changes.at(-1)!;
     assert.ok(next?.revision !== last || next.place !== null, 'a transaction is split');
     assert.ok(data.revision < (next?.revision ?? Infinity), 'a receiver would skip a change');
@@ -97,5 +101,5 @@ test('a revision beyond all bounds is refused, and what came before it can still
     },
     { code: 'too_large', message: /found more at 1002; to skip them, resume since it/ },
   );
-  assert.deepEqual([batches.take(true)?.changes, batches.take(true)], [1, null]);
+  assert.deepEqual([batches.take(true)?.revisions.length, batches.take(true)], [1, null]);
 });

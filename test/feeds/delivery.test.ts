@@ -28,7 +28,11 @@ test('a batch has the changes of the prefix as a watch shows them', async (t) =>
   );
   const { type, timestamp, data } = JSON.parse(full.attempts.at(-1)!.body) as Record<string, object>;
   assert.deepEqual([type, timestamp], ['cairn.changes', isoTime(revisionToMs(gone.revision))]);
-  assert.deepEqual({ ...data, changes: [] }, { feed: 'full', run: 1, revision: gone.revision, changes: [] });
+  const { feedId, after } = full.batches.at(-1)!;
+  assert.deepEqual(
+    { ...data, changes: [] },
+    { feed: 'full', feedId, run: 1, after, revision: gone.revision, changes: [] },
+  );
   const { batches, changes, bytes, failures } = world.feeds.counters[0]!;
   const sentBytes = full.attempts.reduce((sum, { body }) => sum + body.length, 0);
   assert.deepEqual([batches, changes, bytes, failures], [full.batches.length, 3, sentBytes, 0]);
@@ -139,4 +143,18 @@ test('files have the lines of a backup, and their names leave no gap over a quie
   const [first, ...others] = files.map(([name]) => Number(/(\d+)-/.exec(name)![1]));
   assert.ok(first! <= status.revision);
   assert.deepEqual([others, status.maxBytes], [[a, c], 4 << 20]);
+});
+
+test('a replay and a feed that is created again send the same change with other bytes, and so with another id', async (t) => {
+  const world = await FeedWorld.start(t);
+  const since = await world.write('k', 1);
+  const last = await world.write('k', 2);
+  for (let created = 0; created < 2; created++) {
+    await world.create('f', { since });
+    await world.delivered('f', last);
+    await world.run(world.feeds.resume(null, 'f', { since }));
+    await world.delivered('f', last);
+    await world.run(world.feeds.delete(null, 'f'));
+  }
+  assert.equal(new Set(world.receiver('f').attempts.map(({ body }) => body)).size, 4);
 });

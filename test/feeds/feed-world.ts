@@ -23,7 +23,9 @@ export interface SentChange {
 
 export interface SentBatch {
   readonly feed: string;
+  readonly feedId: string;
   readonly run: number;
+  readonly after: number;
   readonly revision: number;
   readonly changes: readonly SentChange[];
 }
@@ -31,7 +33,7 @@ export interface SentBatch {
 /** A webhook that follows the rule for receivers. */
 export class Receiver {
   /** What it answers. Null confirms. */
-  answer: () => SinkError | null = () => null;
+  answer: (body: string) => SinkError | null = () => null;
   /** Each request, also those that failed. */
   readonly attempts: { readonly atMs: number; readonly body: string; readonly spec: SinkSpec }[] = [];
   readonly batches: SentBatch[] = [];
@@ -47,13 +49,18 @@ export class Receiver {
     this.answer = () => new SinkError('the receiver has failed', advice);
   }
 
+  /** Fails only the batches whose body has this text. */
+  refuse(text: string): void {
+    this.answer = (body) => (body.includes(text) ? new SinkError('the receiver has refused it') : null);
+  }
+
   mend(): void {
     this.answer = () => null;
   }
 
   receive(attempt: Receiver['attempts'][number]): void {
     this.attempts.push(attempt);
-    const error = this.answer();
+    const error = this.answer(attempt.body);
     if (error !== null) throw error;
     const { data } = JSON.parse(attempt.body) as { data: SentBatch };
     const highest = this.#highest.get(data.run) ?? 0;

@@ -3,6 +3,7 @@ import { test, type TestContext } from 'node:test';
 import type { AccessChange } from '../../src/access/auth-config.js';
 import type { Identity } from '../../src/access/identity.js';
 import type { Mutation } from '../../src/base/mutations.js';
+import { shownTo } from '../../src/feeds/status.js';
 import { FeedWorld, sinkOf } from './feed-world.js';
 
 const ROLE = { name: 'shop', allow: [{ prefix: 'shop/', rights: ['read'] }, { cluster: ['feeds'] }] } as const;
@@ -76,4 +77,15 @@ test('a feed without a user pauses when authentication is turned on, until an ad
   await world.runFor(2000);
   const { state, user } = await world.run(world.feeds.get('f'));
   assert.deepEqual([state, user], ['running', 'root']);
+});
+
+test('only a reader of the prefix sees the keys of a failed batch, and another user may not skip it', async (t) => {
+  const { world, create, root, ann, receiver } = await withUsers(t);
+  await create(root, '');
+  receiver.fail();
+  await world.write('private', 1);
+  const status = await world.becomes('f', 'retrying');
+  assert.deepEqual(shownTo(root, status).failedBatch!.keys, ['private']);
+  assert.doesNotMatch(JSON.stringify(shownTo(ann, status)), /private/);
+  await assert.rejects(world.run(world.feeds.skip(ann, 'f', status.failedBatch!.id)), { code: 'forbidden' });
 });

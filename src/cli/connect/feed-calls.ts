@@ -49,6 +49,10 @@ export function resumeFeed(port: Port, name: string, body: string): Promise<Feed
   return call(port, 'POST', `${pathOf(name)}/resume`, body);
 }
 
+export function skipBatch(port: Port, name: string, batch: string): Promise<FeedAnswer> {
+  return call(port, 'POST', `${pathOf(name)}/skip`, JSON.stringify({ batch }));
+}
+
 export function deleteFeed(port: Port, name: string): Promise<Answer<{ readonly name: string }>> {
   return call(port, 'DELETE', pathOf(name));
 }

@@ -41,6 +41,10 @@ export async function resumeFeed(name: string, start: FeedStartJson = {}): Promi
   await request('POST', `${feedPath(name)}/resume`, { body: JSON.stringify(start) });
 }
 
+export async function skipBatch(name: string, batch: string): Promise<void> {
+  await request('POST', `${feedPath(name)}/skip`, { body: JSON.stringify({ batch }) });
+}
+
 export async function deleteFeed(name: string): Promise<void> {
   await request('DELETE', feedPath(name));
 }

@@ -34,6 +34,11 @@ export function resumeFeedSnippets(name: string, start: FeedStartJson = {}): Sni
   );
 }
 
+export function skipBatchSnippets(name: string, batch: string): Snippets {
+  const body = JSON.stringify({ batch });
+  return snippets({ method: 'POST', path: `${feedPath(name)}/skip`, body }, manage('feed skip', [name], { batch }));
+}
+
 export function deleteFeedSnippets(name: string): Snippets {
   return snippets({ method: 'DELETE', path: feedPath(name) }, manage('feed delete', [name]));
 }

@@ -1,8 +1,9 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { deleteFeed, resumeFeed, type Feed } from '../api/feeds.js';
+import { batchText } from '../../base/feed-json.js';
+import { deleteFeed, resumeFeed, skipBatch, type Feed } from '../api/feeds.js';
 import { clusterNow, timeOf } from '../api/instants.js';
-import { deleteFeedSnippets, resumeFeedSnippets } from '../code/feed-snippets.js';
+import { deleteFeedSnippets, resumeFeedSnippets, skipBatchSnippets } from '../code/feed-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { clockTime } from '../parts/text.js';
 import { say } from '../parts/toasts.js';
@@ -45,6 +46,27 @@ export function ReplayDialog({ feed, onChanged, onClose }: FeedDialogProps): JSX
         An earlier begin sends changes again. A later one skips changes for good.
       </p>
       <StartFields form={form} isFiles={isFiles} onChange={(change) => setForm((last) => ({ ...last, ...change }))} />
+    </Confirm>
+  );
+}
+
+export function SkipDialog({ feed: { name, failedBatch }, onChanged, onClose }: FeedDialogProps): JSX.Element {
+  // The list is refreshed while the dialog is open, and the user confirms the batch that was shown first.
+  const [batch] = useState(failedBatch!);
+  return (
+    <Confirm
+      title={`Skip a batch of the feed ${name}`}
+      action="Skip"
+      isDangerous
+      snippets={skipBatchSnippets(name, batch.id)}
+      onClose={onClose}
+      onConfirm={async () => {
+        await skipBatch(name, batch.id);
+        onChanged();
+        say(`The feed ${name} has skipped the batch`);
+      }}
+    >
+      <p>The feed gives up the batch {batchText(batch)}, and goes on with the next change.</p>
     </Confirm>
   );
 }

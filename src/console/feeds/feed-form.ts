@@ -15,6 +15,8 @@ export interface FeedForm extends StartForm {
   readonly filter: string;
   readonly content: 'values' | 'prev' | 'keysOnly';
   readonly to: string;
+  readonly headerName: string;
+  readonly headerValue: string;
   readonly subject: string;
   readonly token: string;
   readonly endpoint: string;
@@ -31,6 +33,8 @@ export const EMPTY_FORM: FeedForm = {
   start: 'now',
   since: '',
   to: '',
+  headerName: 'Authorization',
+  headerValue: '',
   subject: '',
   token: '',
   endpoint: '',
@@ -98,12 +102,14 @@ export function definitionOf(form: FeedForm): FeedDefinition {
 /** A URL may have a secret in front of its host or in its query. */
 export function hasSecret(sink: SinkJson): boolean {
   if (sink.type === 'files') return sink.secretAccessKey !== undefined || /[@?]/.test(sink.address + sink.endpoint);
-  return 'token' in sink || /[@?]/.test(sink.url);
+  return 'token' in sink || 'headers' in sink || /[@?]/.test(sink.url);
 }
 
-function sinkOf({ to, subject, token, endpoint, region, accessKeyId, secretAccessKey }: FeedForm): SinkJson {
+function sinkOf(form: FeedForm): SinkJson {
+  const { to, headerName, headerValue, subject, token, endpoint, region, accessKeyId, secretAccessKey } = form;
   const [address, kind] = [to.trim(), kindOf(to)];
-  if (kind === 'webhook') return { type: 'webhook', url: address };
+  const headers = filled({ [headerName.trim()]: headerValue });
+  if (kind === 'webhook') return { type: 'webhook', url: address, ...(headerValue !== '' && { headers }) };
   if (kind === 'nats') return { type: 'nats', url: address, subject: subject.trim(), ...filled({ token }) };
   return { type: 'files', address, ...(kind === 's3' && filled({ endpoint, region, accessKeyId, secretAccessKey })) };
 }

@@ -1,11 +1,11 @@
 import type { JSX } from 'preact';
-import type { FeedState } from '../../base/feed-json.js';
+import { batchKeysText, batchText, type FeedState } from '../../base/feed-json.js';
 import { pauseFeed, resumeFeed, type Feed } from '../api/feeds.js';
 import { Button } from '../parts/button.js';
 import { duration, visible } from '../parts/text.js';
 import { say, sayError } from '../parts/toasts.js';
 
-export type FeedAction = 'replay' | 'delete';
+export type FeedAction = 'replay' | 'skip' | 'delete';
 
 interface FeedRowProps {
   readonly feed: Feed;
@@ -24,7 +24,7 @@ const LEVELS: Readonly<Record<FeedState, string>> = {
 const UP_TO_DATE_SECONDS = 5;
 
 export function FeedRow({ feed, blocked, onChanged, onAsk }: FeedRowProps): JSX.Element {
-  const { name, state, lagSeconds, error } = feed;
+  const { name, state, lagSeconds, error, failedBatch } = feed;
   const isCurrent = state === 'running' && lagSeconds < UP_TO_DATE_SECONDS;
   const change = (call: (name: string) => Promise<void>, done: string): void =>
     void call(name)
@@ -40,6 +40,7 @@ export function FeedRow({ feed, blocked, onChanged, onAsk }: FeedRowProps): JSX.
         </div>
         <p>{visible(routeText(feed))}</p>
         <p class="note">{visible(factsText(feed))}</p>
+        {failedBatch && <p>{visible(`Failed batch ${batchText(failedBatch)} ${batchKeysText(failedBatch) ?? ''}`)}</p>}
       </div>
       <div class="actions">
         {state === 'paused' && (
@@ -57,6 +58,9 @@ export function FeedRow({ feed, blocked, onChanged, onAsk }: FeedRowProps): JSX.
             blocked={blocked}
             onClick={() => change(pauseFeed, `Paused ${name}. The nodes keep its changes for at most 24 hours`)}
           />
+        )}
+        {failedBatch && (
+          <Button icon="next" label={`Skip a batch of ${name}`} blocked={blocked} onClick={() => onAsk('skip')} />
         )}
         <Button icon="restore" label={`Replay ${name}`} blocked={blocked} onClick={() => onAsk('replay')} />
         <Button icon="trash" label={`Delete ${name}`} blocked={blocked} onClick={() => onAsk('delete')} />

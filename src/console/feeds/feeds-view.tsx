@@ -16,12 +16,12 @@ import { PageHead } from '../parts/page-head.js';
 import { Empty, Failure, Pending } from '../parts/states.js';
 import { usePolled } from '../state/poll.js';
 import { session, useAccessBlocked } from '../state/session.js';
-import { DeleteFeedDialog, ReplayDialog } from './feed-dialogs.js';
+import { DeleteFeedDialog, ReplayDialog, SkipDialog } from './feed-dialogs.js';
 import { FeedRow, type FeedAction } from './feed-row.js';
 import { NewFeedDialog } from './new-feed-dialog.js';
 
 const EVERY_MS = 2_000;
-const DIALOGS = { replay: ReplayDialog, delete: DeleteFeedDialog };
+const DIALOGS = { replay: ReplayDialog, skip: SkipDialog, delete: DeleteFeedDialog };
 
 export function FeedsView(): JSX.Element {
   const { value: list, error, again } = usePolled(readFeeds, EVERY_MS);

@@ -104,6 +104,14 @@ async function refuseExisting(name: string): Promise<void> {
 
 function SinkFields({ kind, field }: { readonly kind: SinkKind | null; readonly field: Bind }): JSX.Element | null {
   const stored = 'Optional. All nodes store it, in plain unless they encrypt their data.';
+  if (kind === 'webhook') {
+    return (
+      <>
+        <Field label="Header" {...field('headerName')} />
+        <Field label="Header value" type="password" {...field('headerValue')} placeholder="Bearer …" hint={stored} />
+      </>
+    );
+  }
   if (kind === 'nats') {
     return (
       <>

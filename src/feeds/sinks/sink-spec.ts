@@ -1,12 +1,12 @@
 // The JSON of a sink: how a request becomes what a feed stores, and what an answer may show of it.
 // No error repeats a value of the request that could be a secret.
 import { CairnError } from '../../base/errors.js';
-import { HIDDEN, parseSinkAddress, shownAddress, type SinkAddress } from '../../base/sink-address.js';
+import { credentialsOf, HIDDEN, parseSinkAddress, shownAddress, type SinkAddress } from '../../base/sink-address.js';
 import type { Random } from '../../ports/random.js';
 import type { FilesSpec, NatsSpec, SinkSpec, WebhookSpec } from '../../ports/sink.js';
 
 export type ShownSink =
-  | Pick<WebhookSpec, 'type' | 'url'>
+  | Pick<WebhookSpec, 'type' | 'url' | 'headers'>
   | Pick<NatsSpec, 'type' | 'url' | 'subject'>
   | (Pick<FilesSpec, 'type' | 'address'> & Readonly<Partial<Record<(typeof S3_LOCATION)[number], string>>>);
 
@@ -36,11 +36,17 @@ const SECRET = /^whsec_((?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]
 const SUBJECT = /^(?!\$)(?=.{1,255}$)[^\s.*>]+(?:\.[^\s.*>]+)*$/;
 /** A region becomes part of a host name. One that begins with `s3` would name another bucket there. */
 const REGION = /^(?!s3)[a-z0-9][\w-]{0,62}$/i;
+const MAX_HEADERS = 16;
+const MAX_HEADER_BYTES = 8 << 10;
+const HEADER_NAME = /^[a-z][\w.-]{0,63}$/;
+/** These headers address, frame or sign a request. */
+const RESERVED_HEADER =
+  /^(?:host|content-(?:length|encoding)|transfer-encoding|connection|keep-alive|expect|upgrade|te|trailer|webhook-.*)$/;
 
 const S3_LOCATION = ['endpoint', 'region', 'addressing'] as const;
 const S3_KEYS = ['accessKeyId', 'secretAccessKey', 'sessionToken'] as const;
 const MEMBERS: Readonly<Record<SinkSpec['type'], readonly string[]>> = {
-  webhook: ['type', 'url', 'secret'],
+  webhook: ['type', 'url', 'secret', 'headers'],
   nats: ['type', 'url', 'subject', 'token'],
   files: ['type', 'address', ...S3_LOCATION, ...S3_KEYS],
 };
@@ -69,10 +75,43 @@ function webhookOf(json: Json, before: WebhookSpec | null, { random, nowMs }: Si
     before === null || before.secret === secret
       ? before?.previous
       : { secret: before.secret, untilMs: nowMs + ROTATION_MS };
+  // Headers go only to the URL that they were given for.
+  const kept = url === before?.url ? before.headers : undefined;
+  const headers = json['headers'] === undefined ? kept : headersOf(json['headers'] ?? {}, kept);
+  if (headers?.['authorization'] !== undefined && credentialsOf(new URL(url)) !== null)
+    throw wrong('', 'an authorization header or credentials in the URL', 'both');
   return {
-    spec: { type: 'webhook', url, secret, ...(previous !== undefined && previous.untilMs > nowMs && { previous }) },
+    spec: {
+      type: 'webhook',
+      url,
+      secret,
+      ...(headers && { headers }),
+      ...(previous !== undefined && previous.untilMs > nowMs && { previous }),
+    },
     newSecret: given === undefined && before === null ? secret : null,
   };
+}
+
+/** A value as answers show it stands for the value in `kept`. Returns undefined for no headers. */
+function headersOf(json: unknown, kept: WebhookSpec['headers']): WebhookSpec['headers'] {
+  if (!isObject(json)) throw wrong('.headers', 'an object such as {"authorization":"Bearer ..."}', kindOf(json));
+  const headers = new Map<string, string>();
+  for (const [written, given] of Object.entries(json)) {
+    const name = written.toLowerCase();
+    if (!HEADER_NAME.test(name)) throw wrong('.headers', 'names of up to 64 letters, digits and "._-"', 'other text');
+    if (RESERVED_HEADER.test(name)) throw wrong('.headers', 'no header that frames or signs the request', name);
+    if (headers.has(name)) throw wrong('.headers', 'each name once', `${name} twice`);
+    const value = given === HIDDEN ? kept?.[name] : given;
+    if (value === undefined)
+      throw wrong(`.headers.${name}`, 'the value, as none is stored for this URL', `"${HIDDEN}"`);
+    if (typeof value !== 'string' || !/^[ -~]+$/.test(value))
+      throw wrong(`.headers.${name}`, 'one line of ASCII that is not empty', kindOf(value));
+    headers.set(name, value);
+  }
+  const bytes = [...headers].flat().join('').length;
+  if (headers.size > MAX_HEADERS || bytes > MAX_HEADER_BYTES)
+    throw wrong('.headers', `at most ${MAX_HEADERS} with ${MAX_HEADER_BYTES} bytes`, `${headers.size} with ${bytes}`);
+  return headers.size === 0 ? undefined : Object.fromEntries(headers);
 }
 
 function checkSecret(secret: string): void {
@@ -152,7 +191,10 @@ function checkStore(settings: Omit<FilesSpec, 'type' | 'address'>): void {
 
 /** Returns what an answer may show of a sink. */
 export function showSink(spec: SinkSpec): ShownSink {
-  if (spec.type === 'webhook') return { type: 'webhook', url: shownAddress(spec.url) };
+  if (spec.type === 'webhook') {
+    const headers = spec.headers && Object.fromEntries(Object.keys(spec.headers).map((name) => [name, HIDDEN]));
+    return { type: 'webhook', url: shownAddress(spec.url), ...(headers && { headers }) };
+  }
   if (spec.type === 'nats') return { type: 'nats', url: shownAddress(spec.url), subject: spec.subject };
   return { type: 'files', address: spec.address, ...textsOf({ ...spec }, S3_LOCATION) };
 }

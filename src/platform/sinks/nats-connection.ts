@@ -16,7 +16,7 @@ import {
 } from '@nats-io/transport-node';
 import { NodeTransport } from '@nats-io/transport-node/lib/node_transport.js';
 import { credentialsOf, hostOf, parseSinkAddress } from '../../base/sink-address.js';
-import { SINK_TIMEOUT_MS, type NatsSpec } from '../../ports/sink.js';
+import { LARGE_BATCH_REMEDY, SINK_TIMEOUT_MS, type NatsSpec } from '../../ports/sink.js';
 import { networkReason } from './network-reason.js';
 
 export interface NatsConnection {
@@ -117,7 +117,7 @@ export async function connectNats({ url, subject, token }: NatsSpec, signal: Abo
     async publish(id, body) {
       const [bytes, maxBytes] = [body.length + HEADER_BYTES + id.length, connection.info?.max_payload ?? Infinity];
       if (bytes > maxBytes) {
-        const advice = 'raise it on the server, or lower maxBytes of the feed (one revision is never split)';
+        const advice = `raise it on the server, ${LARGE_BATCH_REMEDY}`;
         throw new NatsProblem(`a max_payload of at least ${bytes} bytes, found ${maxBytes}; ${advice}`);
       }
       const { stream, seq } = await client.publish(subject, body, { msgID: id });
@@ -161,7 +161,7 @@ const STREAM_ERRORS: Readonly<Record<number, string>> = {
   10_002: 'the account has no room left',
   10_008: 'JetStream is temporarily unavailable',
   10_023: 'the server has no room left',
-  10_054: "the batch exceeds the stream's max_msg_size; raise it, or lower maxBytes of the feed",
+  10_054: `the batch exceeds the stream's max_msg_size; raise it, ${LARGE_BATCH_REMEDY}`,
   10_077: 'the stream is full, or could not store it',
   10_158: ID_WITHOUT_MESSAGE,
 };

@@ -1,6 +1,12 @@
 import { credentialsOf, shownAddress } from '../../base/sink-address.js';
 import type { Clock } from '../../ports/clock.js';
-import { SINK_TIMEOUT_MS, SinkError, type MessageSink, type WebhookSpec } from '../../ports/sink.js';
+import {
+  LARGE_BATCH_REMEDY,
+  SINK_TIMEOUT_MS,
+  SinkError,
+  type MessageSink,
+  type WebhookSpec,
+} from '../../ports/sink.js';
 import type { AnswerHead } from './http-answer.js';
 import { HttpConnection, isSuccess, type Outcome } from './http-connection.js';
 import { retryAfterMs } from './retry-after.js';
@@ -27,7 +33,7 @@ export class WebhookSink implements MessageSink {
     this.#name = shownAddress(spec.url);
     this.#clock = clock;
     this.#signer = new WebhookSigner(spec, clock);
-    this.#head = headOf(this.#url);
+    this.#head = headOf(this.#url, spec.headers);
   }
 
   async send(body: Uint8Array): Promise<void> {
@@ -63,9 +69,10 @@ export class WebhookSink implements MessageSink {
   #refusal({ status, headers }: AnswerHead): SinkError {
     let advice = '';
     if (status >= 300 && status < 400) advice = '; a feed follows no redirect, so give it the final URL';
-    if (UNAUTHORIZED.includes(status)) advice = '; check that the receiver has the secret of this feed';
+    if (UNAUTHORIZED.includes(status))
+      advice = '; check that the receiver has the secret of this feed; `cairn feed update --headers-file` sets a token';
     if (status === GONE) advice = '; the receiver wants no more, so delete the feed, or mend the receiver and resume';
-    if (status === TOO_LARGE) advice = '; lower maxBytes of the feed, or let the receiver take larger bodies';
+    if (status === TOO_LARGE) advice = `; let the receiver take larger bodies, ${LARGE_BATCH_REMEDY}`;
     return new SinkError(`${this.#name}: expected an answer with status 2xx, found ${status}${advice}`, {
       retryAfterMs: retryAfterMs(headers.get('retry-after'), headers.get('date'), this.#clock.wallMs()),
       isGone: status === GONE,
@@ -74,10 +81,11 @@ export class WebhookSink implements MessageSink {
 }
 
 /** A parsed URL has escaped all spaces, control characters and other bytes than ASCII. */
-function headOf(url: URL): string {
-  const lines = [`POST ${url.pathname}${url.search} HTTP/1.1`, `host: ${url.host}`, 'user-agent: cairn'];
+function headOf(url: URL, own: WebhookSpec['headers']): string {
+  const headers: Record<string, string> = { host: url.host, 'user-agent': 'cairn', 'content-type': 'application/json' };
   const credentials = credentialsOf(url);
   if (credentials !== null)
-    lines.push(`authorization: Basic ${Buffer.from(`${credentials.user}:${credentials.password}`).toString('base64')}`);
-  return `${lines.join('\r\n')}\r\ncontent-type: application/json\r\n`;
+    headers['authorization'] = `Basic ${Buffer.from(`${credentials.user}:${credentials.password}`).toString('base64')}`;
+  const lines = Object.entries({ ...headers, ...own }).map(([name, value]) => `${name}: ${value}\r\n`);
+  return `POST ${url.pathname}${url.search} HTTP/1.1\r\n${lines.join('')}`;
 }

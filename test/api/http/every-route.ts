@@ -87,6 +87,7 @@ export async function startApi(
       put: () => change('feed'),
       pause: () => change('feed'),
       resume: () => change('feed'),
+      skip: () => change('feed'),
       delete: () => change('feed'),
     },
     members: { map: null, moves: null, zones: null, request: () => change('request'), lead: () => change('lead') },

@@ -7,12 +7,16 @@ import { array, boolean, inPath, integer, object, revision, string, type Schema 
 export const FEED_NAME_PARAMETER = inPath('name', { ...string, pattern: FEED_NAME.source });
 
 const secret: Schema = { type: ['string', 'null'], writeOnly: true };
+const headers: Schema = { type: ['object', 'null'], additionalProperties: string, description: 'answers hide values' };
 
 const SINK: Schema = {
   description: 'answers have no secret, and neither the credentials nor the query of a URL',
   examples: [{ type: 'webhook', url: 'https://hooks.example/cairn' }],
   oneOf: [
-    object({ type: { const: 'webhook' }, url: string, secret: { ...string, writeOnly: true } }, ['type', 'url']),
+    object({ type: { const: 'webhook' }, url: string, secret: { ...string, writeOnly: true }, headers }, [
+      'type',
+      'url',
+    ]),
     object({ type: { const: 'nats' }, url: string, subject: string, token: secret }, ['type', 'url', 'subject']),
     object(
       {
@@ -62,14 +66,26 @@ const STATUS = {
   },
   lagSeconds: { type: 'number', minimum: 0, description: 'no change that the sink lacks is older' },
   error: { ...string, description: 'why the feed does not deliver, unless a user has paused it' },
+  failedBatch: {
+    ...object({
+      id: string,
+      firstRevision: revision,
+      lastRevision: revision,
+      changes: integer,
+      bytes: integer,
+      keys: array(string),
+    }),
+    description: 'the batch that the feed retries, with its first 10 keys if the caller may read the prefix',
+  },
   run: { ...integer, description: '1 at first; each replay raises it' },
   ...DEFINITION,
   user: { type: ['string', 'null'], description: 'the feed reads with the rights of this user' },
   node: { type: ['string', 'null'], description: 'the node that delivers' },
 };
-const ALWAYS = Object.keys(STATUS).filter((name) => name !== 'error' && name !== 'filter');
+const ALWAYS = Object.keys(STATUS).filter((name) => !['error', 'failedBatch', 'filter'].includes(name));
 
 export const FEED_START = object(START, []);
+export const FEED_SKIP = object({ batch: { ...string, description: 'the id of failedBatch' } });
 export const FEED_DEFINITION = {
   ...object({ ...DEFINITION, ...START }, []),
   description: 'a new feed needs prefix and sink; later, a missing member stays as it is',

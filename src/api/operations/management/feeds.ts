@@ -6,17 +6,28 @@ import { CairnError } from '../../../base/errors.js';
 import { instantOfTime, timeToMs, type Revision } from '../../../base/times.js';
 import type { FeedRequest, FeedStart } from '../../../feeds/definition.js';
 import type { Feeds } from '../../../feeds/feeds.js';
-import type { FeedStatus } from '../../../feeds/status.js';
+import { shownTo, type FeedStatus } from '../../../feeds/status.js';
 import { MAX_QUERY_BYTES } from '../../../json/filter/parse-filter.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import type { JsonMembers } from '../../http/request/json-members.js';
 import { decodePercent } from '../../http/request/key.js';
 import { described, object, problem, string, type Schema } from '../openapi-parts.js';
 import type { ManagementCalls } from './calls.js';
-import { FEED, FEED_DEFINITION, FEED_LIST, FEED_NAME_PARAMETER, FEED_START, STORED_FEED } from './feed-schemas.js';
+import {
+  FEED,
+  FEED_DEFINITION,
+  FEED_LIST,
+  FEED_NAME_PARAMETER,
+  FEED_SKIP,
+  FEED_START,
+  STORED_FEED,
+} from './feed-schemas.js';
 import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
 
-export type FeedCalls = Pick<Feeds, 'isAvailable' | 'allowed' | 'list' | 'get' | 'put' | 'pause' | 'resume' | 'delete'>;
+export type FeedCalls = Pick<
+  Feeds,
+  'isAvailable' | 'allowed' | 'list' | 'get' | 'put' | 'pause' | 'resume' | 'skip' | 'delete'
+>;
 
 const PATH = '/api/v1/feeds';
 /** The largest filter, and room for the prefix and the sink. */
@@ -45,14 +56,14 @@ export const FEEDS = managementOperation(
     right: 'feeds',
     operationId: 'listFeeds',
     responses: { 200: described('all feeds, by name', FEED_LIST), ...UNAVAILABLE },
-    answer: (_, calls) => listText(feedsOf(calls)),
+    answer: (call, calls) => listText(call, feedsOf(calls)),
   }),
   jsonRoute({
     ...ONE,
     method: 'get',
     operationId: 'getFeed',
     responses: { 200: described('the feed', FEED), ...NOT_FOUND, ...PROBLEMS },
-    answer: async ({ argument }, calls) => feedText(await feedsOf(calls).get(argument)),
+    answer: async (call, calls) => feedText(call, await feedsOf(calls).get(call.argument)),
   }),
   jsonRoute({
     ...CHANGE,
@@ -94,7 +105,7 @@ export const FEEDS = managementOperation(
     async answer(call, calls) {
       const status = await feedsOf(calls).pause(call.exchange.identity, call.argument);
       record(call, 'paused');
-      return feedText(status);
+      return feedText(call, status);
     },
   }),
   jsonRoute({
@@ -116,7 +127,28 @@ export const FEEDS = managementOperation(
       const start = startOf(call);
       const status = await feedsOf(calls).resume(call.exchange.identity, call.argument, start);
       record(call, 'resumed', startNames(start));
-      return feedText(status);
+      return feedText(call, status);
+    },
+  }),
+  jsonRoute({
+    ...CHANGE,
+    method: 'post',
+    path: `${ONE.path}/skip`,
+    operationId: 'skipFeedBatch',
+    description: 'Gives up the batch that the feed retries. The run goes on with the next change.',
+    body: { schema: FEED_SKIP, maxBytes: MAX_START_BYTES },
+    responses: {
+      200: described('the feed', FEED),
+      400: problem('invalid_request, invalid_json'),
+      ...NOT_FOUND,
+      409: problem('feed_refused: the feed is not retrying this batch; read_only: the cluster is a mirror'),
+      ...PROBLEMS,
+    },
+    async answer(call, calls) {
+      const batch = call.members.text('batch');
+      const status = await feedsOf(calls).skip(call.exchange.identity, call.argument, batch);
+      record(call, 'skipped', { batch });
+      return feedText(call, status);
     },
   }),
 );
@@ -132,7 +164,7 @@ async function put(call: JsonCall, feeds: FeedCalls): Promise<string> {
   const { prefix, sink } = status;
   const names = { prefix, sink: sink.type === 'files' ? sink.address : sink.url, ...(isNew && startNames(request)) };
   record(call, isNew ? 'created' : 'updated', names);
-  return feedText({ ...status, ...(secret !== null && { secret }) });
+  return feedText(call, { ...status, ...(secret !== null && { secret }) });
 }
 
 function requestOf(call: JsonCall): FeedRequest {
@@ -167,14 +199,15 @@ function optionalFlag(members: JsonMembers, name: string): boolean | undefined {
   return members.has(name) ? members.flag(name) : undefined;
 }
 
-async function listText(feeds: FeedCalls): Promise<string> {
-  const items = (await feeds.list()).map(feedText);
+async function listText(call: JsonCall, feeds: FeedCalls): Promise<string> {
+  const items = (await feeds.list()).map((feed) => feedText(call, feed));
   const upgrade = feeds.isAvailable ? '' : ',"needsUpgrade":true';
   return `{"items":[${items.join(',')}],"allowed":${JSON.stringify(feeds.allowed)}${upgrade}}`;
 }
 
 /** The filter stays the text that it is, which keeps every digit. Its line breaks are only space. */
-function feedText({ filter, ...status }: FeedStatus & { readonly secret?: string }): string {
+function feedText({ exchange }: JsonCall, feed: FeedStatus & { readonly secret?: string }): string {
+  const { filter, ...status } = shownTo(exchange.identity, feed);
   const text = JSON.stringify(status);
   return filter === undefined ? text : `${text.slice(0, -1)},"filter":${filter.replaceAll(/[\r\n]/g, ' ')}}`;
 }

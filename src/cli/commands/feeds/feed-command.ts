@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import type { SinkJson } from '../../../base/feed-json.js';
+import { batchText, type SinkJson } from '../../../base/feed-json.js';
 import { ConflictError } from '../../../client/errors.js';
 import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
 import {
@@ -9,17 +9,19 @@ import {
   pauseFeed,
   putFeed,
   resumeFeed,
+  skipBatch,
   type FeedAnswer,
 } from '../../connect/feed-calls.js';
 import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
 import { filterArgument } from '../../input/filter-argument.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
 import { wholeNumber } from '../../input/numbers.js';
-import { jsonObject, printable, say, timeOf, write, type Terminal } from '../../terminal/output.js';
+import { jsonObject, printable, say, timeOf, warn, write, type Terminal } from '../../terminal/output.js';
 import { printFeed, printList, sinkText } from './print-feeds.js';
 import { addSinkOptions, changesSink, hasSecret, sinkOf, type SinkOptions } from './sink-options.js';
 
 type StartOptions = ManagementOptions & { readonly since?: Moment; readonly initial?: true };
+type SkipOptions = ManagementOptions & { readonly batch?: string };
 type UpdateOptions = ManagementOptions & SinkOptions & { readonly maxBytes?: number };
 type CreateOptions = UpdateOptions &
   StartOptions & { readonly prefix: string; readonly filter?: string; readonly prev?: true; readonly keysOnly?: true };
@@ -57,6 +59,13 @@ Examples:
   cairn feed resume orders --since now       skip what was not delivered
   cairn feed resume orders --initial         send all keys as they are, then their changes`;
 
+const SKIP_HELP = `
+The feed gives up all changes of that batch. \`cairn feed show\` has its id, revisions and keys.
+To skip only one revision, first run \`cairn feed update NAME --max-bytes 1\`.
+
+Examples:
+  cairn feed skip orders --batch 5f0c19ae`;
+
 export function defineFeed(feed: Command, terminal: Terminal): void {
   feed.addHelpText(
     'after',
@@ -84,6 +93,7 @@ Examples:
   );
   addSinkOptions(add('update <name>', 'change the sink, its secret or the size of batches', PUT_MS))
     .addOption(new Option('--new-secret', 'make and print a new secret for a webhook').conflicts('secretFile'))
+    .addOption(new Option('--remove-headers', 'remove the headers of a webhook').conflicts('headersFile'))
     .addOption(maxBytesOption())
     .addHelpText('after', UPDATE_HELP)
     .action((name: string, options: UpdateOptions) => update(terminal, name, options));
@@ -93,6 +103,10 @@ Examples:
   addStartOptions(add('resume <name>', 'go on after a pause; replay or skip changes'))
     .addHelpText('after', RESUME_HELP)
     .action((name: string, options: StartOptions) => resume(terminal, name, options));
+  add('skip <name>', 'give up the batch that the feed retries; exit code 4 if there is none')
+    .option('--batch <id>', 'skip only if the batch has this id')
+    .addHelpText('after', SKIP_HELP)
+    .action((name: string, options: SkipOptions) => skip(terminal, name, options));
   add('delete <name>', 'delete a feed; exit code 3 if there is none').action(
     async (name: string, options: ManagementOptions) =>
       report(terminal, options, await deleteFeed(options, name), `deleted the feed ${name}`),
@@ -144,6 +158,9 @@ async function update(terminal: Terminal, name: string, options: UpdateOptions):
   const stored = await getFeed(options, name);
   const sink = changesSink(options) ? sinkOf(terminal, options, stored.json.sink) : undefined;
   const answer = await put(options, name, { sink, maxBytes: options.maxBytes });
+  if ('headers' in stored.json.sink && !('headers' in answer.json.sink) && !options.removeHeaders) {
+    warn(terminal, 'the new address does not get the headers of the old one; --headers-file sets them again');
+  }
   const made = options.newSecret && sink?.type === 'webhook' ? sink.secret : undefined;
   if (made === undefined) return reportStored(terminal, options, answer, answer.json.secret);
   const text = `${answer.text.slice(0, -1)},"secret":${JSON.stringify(made)}}`;
@@ -180,6 +197,16 @@ async function resume(terminal: Terminal, name: string, options: StartOptions): 
   const { run, revision } = answer.json;
   const begin = options.initial || revision === 0 ? 'with the state of its keys' : `after ${timeOf(revision)}`;
   await report(terminal, options, answer, `the feed ${name} goes on ${begin}, in run ${run}`);
+}
+
+async function skip(terminal: Terminal, name: string, options: SkipOptions): Promise<void> {
+  const { state, failedBatch } = (await getFeed(options, name)).json;
+  if (failedBatch === undefined) {
+    const text = `expected the feed ${name} to be retrying a batch, found it ${state} without a failed batch`;
+    throw new ConflictError('feed_refused', text, 'refused');
+  }
+  const answer = await skipBatch(options, name, options.batch ?? failedBatch.id);
+  await report(terminal, options, answer, `the feed ${name} has skipped the batch ${batchText(failedBatch)}`);
 }
 
 /** A time goes as a time, because one from before the store began is valid, and its revision is not. */

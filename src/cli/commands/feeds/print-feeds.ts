@@ -1,4 +1,10 @@
-import type { FeedJson, FeedListJson, ShownSinkJson } from '../../../base/feed-json.js';
+import {
+  batchKeysText,
+  batchText,
+  type FeedJson,
+  type FeedListJson,
+  type ShownSinkJson,
+} from '../../../base/feed-json.js';
 import { JsonScanner } from '../../../codec/json-scan.js';
 import type { Answer, FeedAnswer } from '../../connect/feed-calls.js';
 import { UPGRADE_REMEDY } from '../../connect/index-calls.js';
@@ -33,11 +39,14 @@ export async function printList(terminal: Terminal, output: OutputFormat, list: 
 
 export function printFeed(terminal: Terminal, output: OutputFormat, answer: FeedAnswer): Promise<void> {
   if (output === 'json') return write(terminal, `${answer.text}\n`);
-  const { name, state, error, revision, lagSeconds, run, prefix, sink, maxBytes, user, node } = answer.json;
+  const { name, state, error, failedBatch, revision, lagSeconds, run, prefix, sink, maxBytes, user, node } =
+    answer.json;
   const facts = Object.entries({
     name,
     state,
     error,
+    'failed batch': failedBatch && batchText(failedBatch),
+    'failed keys': failedBatch && batchKeysText(failedBatch),
     checkpoint: revision === 0 ? 'none until the sink has the first state' : `${revision} (${timeOf(revision)})`,
     lag: lagText(lagSeconds),
     run: String(run),
@@ -45,6 +54,7 @@ export function printFeed(terminal: Terminal, output: OutputFormat, answer: Feed
     filter: filterOf(answer),
     content: answer.json.keysOnly ? 'keys' : answer.json.prev ? 'values and previous values' : 'values',
     sink: sinkText(sink),
+    headers: sink.type === 'webhook' && sink.headers ? Object.keys(sink.headers).join(', ') : undefined,
     'max bytes': String(maxBytes),
     user,
     node,

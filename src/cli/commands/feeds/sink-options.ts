@@ -10,12 +10,15 @@ import { readToken } from '../../connect/token-option.js';
 import { UsageError } from '../../exit-code.js';
 import { warn, type Terminal } from '../../terminal/output.js';
 import { addTargetOptions, locationForNodes, type BackupTargetOptions } from '../backup/backup-target.js';
+import { readHeaders } from './headers-file.js';
 
 export interface SinkOptions extends BackupTargetOptions {
   readonly to?: string;
   readonly toFile?: string;
   readonly secretFile?: string;
   readonly newSecret?: true;
+  readonly headersFile?: string;
+  readonly removeHeaders?: true;
   readonly subject?: string;
   readonly natsTokenFile?: string;
   readonly accessKeyId?: string;
@@ -29,6 +32,8 @@ type SinkKind = keyof typeof SINK_NAMES;
 const OWN_OPTIONS: readonly (readonly [keyof SinkOptions, flag: string, SinkKind])[] = [
   ['secretFile', '--secret-file', 'webhook'],
   ['newSecret', '--new-secret', 'webhook'],
+  ['headersFile', '--headers-file', 'webhook'],
+  ['removeHeaders', '--remove-headers', 'webhook'],
   ['subject', '--subject', 'nats'],
   ['natsTokenFile', '--nats-token-file', 'nats'],
   ['s3Endpoint', '--s3-endpoint', 's3'],
@@ -47,6 +52,7 @@ export function addSinkOptions(command: Command): Command {
     .option('--to <target>', `the sink: ${FORMS}`)
     .addOption(new Option('--to-file <file>', 'file with the URL of the sink, if that has a secret').conflicts('to'))
     .option('--secret-file <file>', 'file with your own secret for a webhook; or put it into CAIRN_FEED_SECRET')
+    .option('--headers-file <file>', 'file with headers for a webhook, in lines such as "Authorization: Bearer TOKEN"')
     .option('--subject <subject>', 'for NATS: the subject, which a JetStream stream must take')
     .option('--nats-token-file <file>', 'file with the token of the NATS server; or put it into CAIRN_NATS_TOKEN');
   return addTargetOptions(command)
@@ -77,7 +83,8 @@ export function sinkOf(terminal: Terminal, options: SinkOptions, stored?: ShownS
     const secret = options.newSecret
       ? `whsec_${randomBytes(SECRET_BYTES).toString('base64')}`
       : secretOf(options.secretFile, '--secret-file', variables['CAIRN_FEED_SECRET']);
-    return { type: 'webhook', url: address, ...(secret !== undefined && { secret }) };
+    const headers = options.headersFile === undefined ? options.removeHeaders && {} : readHeaders(options.headersFile);
+    return { type: 'webhook', url: address, ...(secret !== undefined && { secret }), ...(headers && { headers }) };
   }
   if (kind === 'nats') {
     const subject = options.subject ?? (stored?.type === 'nats' ? stored.subject : undefined);

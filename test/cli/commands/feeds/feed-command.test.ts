@@ -166,6 +166,59 @@ test('list, show, doctor and the metrics tell of a sink that fails', async () =>
   assert.doesNotMatch(await metrics(), /feed="failing"/);
 });
 
+test('show names a refused batch, and skip gives it up', async () => {
+  await done(`create refused --prefix refused/ --to ${hook}/413`);
+  await fails('skip refused', 4, /found it running without a failed batch/);
+  const revision = await put('refused/1');
+  await until('the feed retries', async () => (await statusOf('refused')).state === 'retrying');
+  const { out } = await feed('show refused');
+  assert.match(out, new RegExp(`feed skip.*\nfailed batch .*revision ${revision}.*\nfailed keys +"refused/1"\n`));
+  await fails('skip refused --batch other', 4, /found the batch/);
+  await done('skip refused');
+  assert.equal((await statusOf('refused')).state, 'running');
+  assert.match(await metrics(), /^cairn_feed_skipped_changes_total\{.*feed="refused"\} 1$/m);
+});
+
+test('the headers of a webhook come from a file, go only to their URL, and their values are shown nowhere', async () => {
+  const file = path.join(folder, 'headers');
+  const create = `create headed --prefix headed/ --to ${hook}/headed --headers-file ${file} -o json`;
+  const shown: unknown[] = [];
+  for (const [text, reason] of [
+    ['', /found none/],
+    ['Bearer unshown', /"Name: value" in line 1/],
+    ['A: unshown\nA: unshown', /a repeat in line 2/],
+    ['A: unshown\na: unshown', /a twice/],
+    ['Content-Length: unshown', /found content-length/],
+    ['unshown/: 1', /expected names/],
+    ['A: unshowné', /ASCII/],
+    [`A: ${'unshown'.repeat(2000)}`, /at most 16 with 8192 bytes/],
+  ] as const) {
+    fs.writeFileSync(file, text);
+    const { err } = await feed(create);
+    assert.match(err, reason);
+    shown.push(err);
+  }
+  fs.writeFileSync(file, '\ufeff# the gateway\r\nAuthorization: Bearer unshown\r\n\r\nUser-Agent:a:b \r\n');
+  shown.push(await done(create), await done('update headed --new-secret'), await done('show headed'));
+  const { sink } = await statusOf('headed');
+  const putSink = async (change: object): Promise<number> =>
+    (await call('PUT', '/api/v1/feeds/headed', JSON.stringify({ sink: { ...sink, ...change } }))).status;
+  assert.equal(await putSink({}), 200);
+  assert.equal(await putSink({ url: `${hook}/other` }), 400);
+  assert.equal(await putSink({ headers: { a: 'b\r\nc: d' } }), 400);
+  assert.equal(await putSink({ url: hook.replace('//', '//a:b@'), headers: { Authorization: 'c' } }), 400);
+  await put('headed/1');
+  const { headers } = await receiver.deliveryOf('headed/1');
+  assert.deepEqual([headers['authorization'], headers['user-agent']], ['Bearer unshown', 'a:b']);
+
+  assert.match((await feed(`update headed --to ${hook}/other`)).err, /does not get the headers/);
+  await put('headed/2');
+  assert.equal((await receiver.deliveryOf('headed/2')).headers['authorization'], undefined);
+  assert.match(await done(`update headed --headers-file ${file} -o json`), /"authorization":"\(hidden\)"/);
+  assert.doesNotMatch(await done('update headed --remove-headers -o json'), /headers/);
+  assert.doesNotMatch(JSON.stringify([shown, logged, fs.readFileSync(auditLog, 'utf8'), await metrics()]), /unshown/);
+});
+
 test('doctor warns of a feed that is lost, far behind or paused for long', () => {
   const statusFor = (state: string, lagSeconds: number): string =>
     findingsOf([{ name: 'a', state, lagSeconds, sink: { type: 'webhook' } } as FeedJson])[0]!.status;
