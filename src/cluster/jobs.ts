@@ -88,8 +88,11 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
   readonly #spec: JobSpec<Plan, Run, Status>;
   #duty: Duty<Run> | null = null;
   #timers: readonly Timer[] = [];
-  /** On the leader: when it sent the first of the calls that the named owner has not answered. */
-  #silentSinceMs: number | null = null;
+  /**
+   * On the leader: when it sent the first of the calls that the named owner has not answered. The
+   * silence counts only in its term, because the owner may have answered another leader since then.
+   */
+  #silence: { readonly term: number; readonly sinceMs: number } | null = null;
   #nextProbeMs = -Infinity;
 
   constructor(context: ClusterContext, owner: Setting<JobOwner>, spec: JobSpec<Plan, Run, Status>) {
@@ -178,8 +181,9 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
 
   /** Runs on the leader of the meta group, which alone changes the owner. */
   async #supervise(): Promise<void> {
-    const { nodeId, clock, logger } = this.#context;
+    const { host, nodeId, clock, logger } = this.#context;
     const { namedOwner } = this;
+    const { term } = host.meta.raft;
     const epoch = this.#owner.current?.epoch ?? 0;
     const plan = this.#spec.wanted();
     if (plan === null) return namedOwner === null ? undefined : this.#assign(epoch, null);
@@ -189,12 +193,13 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
       status = await this.#spec.call(namedOwner ?? nodeId, { kind: 'progress' }, CALL_TIMEOUT_MS);
     } catch (error) {
       if (!(error instanceof CairnError) || namedOwner === null || bugPlanted('job-dead-owner-kept')) throw error;
-      if (clock.monotonicMs() - (this.#silentSinceMs ??= askedMs) < MAX_SILENCE_MS) return;
+      if (this.#silence?.term !== term) this.#silence = { term, sinceMs: askedMs };
+      if (term !== host.meta.raft.term || clock.monotonicMs() - this.#silence.sinceMs < MAX_SILENCE_MS) return;
       await this.#assign(epoch, null);
       const text = `the node that runs the ${this.#spec.name} does not answer, so this one takes over`;
       return logger.warn({ peer: namedOwner, reason: error.message }, text);
     }
-    this.#silentSinceMs = null;
+    this.#silence = null;
     if (!this.#spec.isFailing(status) || askedMs < this.#nextProbeMs) return;
     await this.#handOver(namedOwner ?? nodeId, epoch, plan).finally(() => {
       this.#nextProbeMs = clock.monotonicMs() + this.#spec.probeIntervalMs;
@@ -227,7 +232,7 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
 
   /** Rejects if the setting has changed since the leader looked at the owner. */
   async #assign(epoch: number, nodeId: string | null): Promise<void> {
-    this.#silentSinceMs = null;
+    this.#silence = null;
     await this.#owner.compareAndSwap(epoch, () => ({ nodeId }));
   }
 }

@@ -27,6 +27,8 @@ interface Status {
 class PickyJob {
   able: readonly string[];
   plan: Versioned | null = { epoch: 1 };
+  /** The next call of this node fails. */
+  failsOnce: Host | null = null;
   /** When runs were started, on any node. */
   readonly startsMs: number[] = [];
   readonly onNode = new Map<Host, SingletonJob<Versioned, JobRun, Status>>();
@@ -85,7 +87,11 @@ class PickyJob {
       canRunHere: async () => mustBeAble(),
       status: (run, lastError): Status => ({ node: host.name, lastError: run === null ? lastError : null }),
       isFailing: ({ lastError }) => lastError !== null,
-      call: (nodeId, request, timeoutMs) => endpoint.call(nodeId, request, timeoutMs),
+      call: (nodeId, request, timeoutMs) => {
+        if (this.failsOnce !== host) return endpoint.call(nodeId, request, timeoutMs);
+        this.failsOnce = null;
+        return Promise.reject(new CairnError('unavailable', 'the call was lost'));
+      },
       probeIntervalMs: 1000,
     });
     this.onNode.set(host, job);
@@ -182,6 +188,23 @@ test('a named owner keeps its run when the leader dies, and stops it when the jo
   job.plan = null;
   const isFree = (): boolean => job.runners.length === 0 && job.onNode.get(others[0])!.namedOwner === null;
   await world.until('the job has no owner', isFree, SETTLE_MS);
+});
+
+test('a named owner keeps its job when one call fails in each of two terms of a leader', async (t) => {
+  const { world, leader, others, job } = await handedOver(t);
+  const moveLeader = (from: Host, to: Host): Promise<void> => {
+    const { host } = from.running!.node;
+    host.leadership.give(host.meta, to.name);
+    return world.until('the leader has moved', () => world.metaLeader() === to, SETTLE_MS);
+  };
+  job.failsOnce = leader;
+  await world.until('the first call fails', () => job.failsOnce === null, SETTLE_MS);
+  await moveLeader(leader, others[1]);
+  await world.run(world.cluster.sleep(3000));
+  job.failsOnce = leader;
+  await moveLeader(others[1], leader);
+  await world.run(world.cluster.sleep(3000));
+  assert.deepEqual([job.failsOnce, job.runners], [null, [others[0].name]]);
 });
 
 test('below cluster version 6 a hand-over moves the leadership, and names no owner', async (t) => {
