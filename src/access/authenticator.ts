@@ -266,6 +266,12 @@ export class Authenticator implements IdentitySource {
     return new CairnError('unauthenticated', `${expected}; ${hint}`);
   }
 
+  /** Whether this node takes roles from the tokens of this user's issuer. */
+  takesClaimsOf(user: string): boolean {
+    const { foreign } = this.#options;
+    return foreign?.rolesClaim !== undefined && user.startsWith(`${foreign.issuer}#`);
+  }
+
   /** A user whom a certificate names. */
   ofCertificate(user: string, expiresAtMs: number): Identity {
     return new Identity(this, user, { tokenId: '', expiresAtMs });

@@ -53,6 +53,11 @@ export interface Feed {
   readonly sink: SinkSpec;
   /** As whom it reads. Null if it was made while the cluster had no users. */
   readonly user: Principal | null;
+  /**
+   * If `user` has roles from the claim of a token: that token, and whether the cluster stored the user
+   * at that time. Earlier releases keep this member and ignore it.
+   */
+  readonly claim?: { readonly tokenId: string; readonly wasUserStored: boolean } | undefined;
   /** What its first request said. A later one may repeat that. */
   readonly asked: { readonly since: Revision | null; readonly initial: boolean };
   /** Counts from 1, and rises with each replay. */

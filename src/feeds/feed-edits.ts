@@ -29,7 +29,7 @@ import {
   type FeedStart,
 } from './definition.js';
 import { checkFits, checkRequest, checkStart, checkUnchanged } from './feed-request.js';
-import { isDenial, mustControl, prefixRefusal, readRefusal, userAfter } from './rights.js';
+import { isDenial, mustControl, prefixRefusal, readRefusal, userAfter, userOf } from './rights.js';
 import { claimFolder } from './sinks/file-sender.js';
 import { parseSink } from './sinks/sink-spec.js';
 
@@ -83,16 +83,37 @@ export class FeedEdits {
     return feed;
   }
 
+  /**
+   * Also removes the roles that a token gave. The owner of the job would not notice the deletion of a
+   * user who had only such roles, or whose name is given to a new user at once.
+   */
+  async pauseOfDeletedUser(user: string): Promise<void> {
+    const { definitions, logger } = this.#options;
+    const paused = { state: 'paused', error: `its user "${user}" was deleted` } as const;
+    const feeds = (await definitions.read())?.feeds ?? [];
+    for (const { name } of feeds.filter((feed) => userOf(feed) === user)) {
+      await this.#edit(name, (feed) => {
+        if (feed === null || userOf(feed) !== user) return Promise.resolve({ feed });
+        const halt = feed.halt?.state === 'lost' ? feed.halt : paused;
+        return Promise.resolve({ feed: { ...feed, version: this.#newId(), user, claim: undefined, halt } });
+      });
+      logger.error({ feed: name, reason: paused.error }, 'the feed is paused');
+    }
+  }
+
   /** A feed that is not halted gets a new version too, which ends the pause before a retry. */
   async resume(by: Identity | null, name: string, start: FeedStart): Promise<Feed> {
     checkStart(start);
     const { since, initial = false } = start;
     const { feed } = await this.#edit(name, async (found, pin) => {
       const before = controlled(by, name, found);
-      const resumed = { ...before, version: this.#newId(), user: userAfter(by, before), halt: null };
+      const resumed = { ...before, version: this.#newId(), ...userAfter(this.#options.known, by, before), halt: null };
       const refusal = readRefusal(this.#options.known, resumed);
       if (refusal !== null && isDenial(refusal)) {
-        const remedy = 'give the right back, or delete the feed and create it again with since';
+        const { revision, stateFrom } = this.#positionOf(before);
+        const begin = stateFrom === null ? `since ${revision}` : 'initial';
+        // In the other order, nothing would hold the history between the two steps.
+        const remedy = `give the user a role that may read, or create another feed with ${begin} and then delete this one`;
         throw new CairnError('feed_refused', `the feed "${name}" can not read: ${refusal.message}; ${remedy}`);
       }
       checkFits(before, initial);
@@ -129,7 +150,7 @@ export class FeedEdits {
     const id = this.#newId();
     const feed: Feed = {
       ...{ name, id, version: id, prefix, filter, prev, keysOnly, maxBytes, sink },
-      user: by?.principal ?? null,
+      ...userAfter(this.#options.known, by, { user: null }),
       asked: { since: since ?? null, initial },
       run: 1,
       from: await pin(since),
@@ -144,7 +165,7 @@ export class FeedEdits {
     mustControl(by, before);
     checkUnchanged(before, request);
     const { maxBytes = before.maxBytes } = request;
-    const kept = { ...before, version: this.#newId(), user: userAfter(by, before), maxBytes };
+    const kept = { ...before, version: this.#newId(), ...userAfter(this.#options.known, by, before), maxBytes };
     if (request.sink === undefined) return { feed: kept, isNew: false, secret: null };
     const { spec: sink, newSecret: secret } = this.#parseSink(request.sink, before.sink);
     const feed = { ...kept, sink };

@@ -45,7 +45,8 @@ export function checkUnchanged({ name, prefix, filter, prev, keysOnly, asked }: 
   const members = Object.keys(fixed) as (keyof typeof fixed)[];
   const changed = members.find((member) => given[member] !== undefined && given[member] !== fixed[member]);
   if (changed === undefined) return;
-  const remedy = changed in asked ? 'to begin elsewhere, resume it' : 'delete it and create it again';
+  const remedy =
+    changed in asked ? 'to begin elsewhere, resume it with since or initial' : 'delete it and create it again';
   const expected = `the feed "${name}" exists, and only its sink and maxBytes can change`;
   throw new CairnError('feed_refused', `${expected}; found another ${changed}: ${remedy}`);
 }

@@ -79,7 +79,7 @@ export class FeedRun {
 
   /** What the definition has to say after `fatal`. */
   get halt(): Halt | null {
-    return this.fatal && haltFor(this.fatal, this.#position);
+    return this.fatal && haltFor(this.fatal, this.feed, this.#position);
   }
 
   get failedBatch(): FailedBatchJson | null {
@@ -186,7 +186,7 @@ export class FeedRun {
     const { random, logger, tuning } = this.#options;
     this.#counters.failures++;
     this.isIdle = false;
-    if (haltFor(error, this.#position) !== null) return this.end(error);
+    if (haltFor(error, this.feed, this.#position) !== null) return this.end(error);
     const reason = error.message.slice(0, MAX_ERROR_CHARACTERS);
     const isFirstAtSink = batch !== null && error instanceof SinkError && this.#failedBatch === null;
     if (isFirstAtSink) this.#failedBatch = describeBatch(batch);
@@ -239,17 +239,23 @@ function describeBatch({ body, revisions, keys, position }: Batch): FailedBatchJ
 }
 
 /** Null if a retry may help. */
-function haltFor(error: CairnError, { revision }: Position): Halt | null {
+function haltFor(error: CairnError, feed: Feed, { revision }: Position): Halt | null {
   const paused = (text: string): Halt => ({ state: 'paused', error: text.slice(0, MAX_ERROR_CHARACTERS) });
   if (error instanceof SinkError) return error.isGone ? paused(error.message) : null;
   if (isDenial(error) || error.code === 'too_large') return paused(error.message);
-  if (error.code === 'history_gone') return lostAt(revision);
+  if (error.code === 'history_gone') return lostAt(feed, revision);
   if (error.code !== 'query_too_slow') return null;
   // The error names a key, and whoever sees the status need not have the right to read it.
-  const remedy = 'a watch with the same filter shows which one; to skip it, resume since its revision';
+  const remedy = `a watch with the same filter shows its key; change or delete that value, then ${newRunRemedy(feed)}`;
   return paused(`the filter needs too many steps for a value from revision ${revision} on: ${remedy}`);
 }
 
-export function lostAt(revision: Revision): Halt {
-  return { state: 'lost', error: `the history behind revision ${revision} is gone; resume with since or initial` };
+export function lostAt(feed: Feed, revision: Revision): Halt {
+  return { state: 'lost', error: `the history behind revision ${revision} is gone; ${newRunRemedy(feed)}` };
+}
+
+/** Says how the sink gets the current keys after a gap. Files take no first state. */
+function newRunRemedy({ name, sink }: Feed): string {
+  if (sink.type !== 'files') return `send all keys again with \`cairn feed resume ${name} --initial\``;
+  return `run \`cairn feed resume ${name} --since now\`, and copy the keys with \`cairn export\``;
 }

@@ -99,7 +99,7 @@ export class FeedRuns implements JobRun {
     for (const feed of definitions.current!.feeds) {
       const run = this.#runs.get(feed.id);
       if (feed.halt?.state !== 'lost' && this.#isBeyondSaving(feed)) {
-        await this.#halt(feed, lostAt(positionOf(feed, checkpoints.current?.feeds).revision));
+        await this.#halt(feed, lostAt(feed, positionOf(feed, checkpoints.current?.feeds).revision));
       } else if (feed.halt === null && run?.fatal) await this.#settle(run);
       else if (run?.failedBatch) this.#restartIfPassed(run);
     }

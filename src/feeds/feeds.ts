@@ -145,6 +145,10 @@ export class Feeds {
     return this.#status(await this.#edits.pause(by, name));
   }
 
+  async pauseOfDeletedUser(user: string): Promise<void> {
+    if (this.isAvailable) await this.#edits.pauseOfDeletedUser(user);
+  }
+
   /** Goes on from the checkpoint. With `since` or `initial` it begins a new run instead. */
   async resume(by: Identity | null, name: string, start: FeedStart = {}): Promise<FeedStatus> {
     this.#options.settings.refuseOnMirror('a feed');

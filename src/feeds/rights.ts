@@ -2,19 +2,40 @@ import type { Authenticator } from '../access/authenticator.js';
 import type { Identity } from '../access/identity.js';
 import { CairnError } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
-import { userField } from '../base/principal.js';
+import { rolesField, userField } from '../base/principal.js';
 import { rangeOf, type Feed } from './definition.js';
+
+type FeedUser = Pick<Feed, 'user' | 'claim'>;
 
 /**
  * Why the feed may not deliver now, or null (rule feeds-read-as-their-user). `unavailable` means
  * that this node's rights may be stale.
  */
-export function readRefusal(known: Authenticator, feed: Pick<Feed, 'user' | 'prefix'>): CairnError | null {
+export function readRefusal(known: Authenticator, feed: Feed): CairnError | null {
   if (bugPlanted('feed-rights-unchecked')) return null;
-  if (feed.user !== null) return prefixRefusal(known.ofUser(feed.user), feed);
+  if (feed.user !== null) {
+    const ended = whyClaimEnded(known, feed);
+    const refusal = prefixRefusal(known.ofUser(ended === null ? feed.user : userOf(feed)!), feed);
+    if (ended === null || !isDenial(refusal)) return refusal;
+    const text = `the roles from the token of user "${userOf(feed)}" no longer count, as ${ended}`;
+    return new CairnError('unauthenticated', `${text}; resume the feed with a valid token of this user`);
+  }
   if (!known.isEnabled) return known.problem;
   const remedy = 'an administrator who resumes it becomes its user';
   return new CairnError('unauthenticated', `the feed has no user, and authentication was turned on; ${remedy}`);
+}
+
+/** A feed outlives the expiry of the token whose claim gave it roles, but not a withdrawal of that trust. */
+function whyClaimEnded(known: Authenticator, { user, claim }: Feed): string | null {
+  if (user === null || rolesField(user) === null) return null;
+  const name = userField(user)!;
+  if (!known.takesClaimsOf(name)) return 'this node has no --jwt-roles-claim for its issuer';
+  if (claim?.wasUserStored === true && !isStored(known, name)) return 'the user was deleted';
+  return known.set?.revoked.some(({ id }) => id === claim?.tokenId) ? 'the token was revoked' : null;
+}
+
+function isStored(known: Authenticator, user: string): boolean {
+  return known.set?.users.some(({ name }) => name === user) === true;
 }
 
 export function prefixRefusal(identity: Identity, feed: Pick<Feed, 'prefix'>): CairnError | null {
@@ -27,7 +48,7 @@ export function isDenial(error: CairnError | null): boolean {
   return error?.code === 'forbidden' || error?.code === 'unauthenticated';
 }
 
-export function userOf({ user }: Feed): string | null {
+export function userOf({ user }: FeedUser): string | null {
   return userField(user ?? undefined);
 }
 
@@ -47,6 +68,8 @@ export function mustControl(by: Identity | null, feed: Feed): void {
  * As whom the feed reads after this caller has changed it. Its own user brings the roles of a newer
  * token, and a feed without a user gets one.
  */
-export function userAfter(by: Identity | null, feed: Feed): Feed['user'] {
-  return by !== null && (feed.user === null || by.user === userOf(feed)) ? by.principal : feed.user;
+export function userAfter(known: Authenticator, by: Identity | null, feed: FeedUser): FeedUser {
+  if (by === null || (feed.user !== null && by.user !== userOf(feed))) return { user: feed.user, claim: feed.claim };
+  const claim = { tokenId: by.proof.tokenId, wasUserStored: isStored(known, by.user) };
+  return { user: by.principal, claim: rolesField(by.principal) === null ? undefined : claim };
 }

@@ -42,7 +42,7 @@ test('a feed that is far behind is warned of, then lost, and a resume needs a ne
   ]);
   await world.compact();
   await world.becomes('down', 'lost');
-  assert.match((await world.becomes('paused', 'lost')).error!, /resume with since or initial/);
+  assert.match((await world.becomes('paused', 'lost')).error!, /cairn feed resume paused --initial/);
   assert.equal((await world.run(world.feeds.pause(null, 'paused'))).state, 'lost');
   for (const start of [{}, { since: revision }]) {
     await assert.rejects(world.run(world.feeds.resume(null, 'paused', start)), { code: 'history_gone' });

@@ -87,6 +87,7 @@ export async function startApi(
       put: () => change('feed'),
       pause: () => change('feed'),
       resume: () => change('feed'),
+      pauseOfDeletedUser: async () => {},
       skip: () => change('feed'),
       delete: () => change('feed'),
     },

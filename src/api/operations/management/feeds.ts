@@ -26,7 +26,7 @@ import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
 
 export type FeedCalls = Pick<
   Feeds,
-  'isAvailable' | 'allowed' | 'list' | 'get' | 'put' | 'pause' | 'resume' | 'skip' | 'delete'
+  'isAvailable' | 'allowed' | 'list' | 'get' | 'put' | 'pause' | 'pauseOfDeletedUser' | 'resume' | 'skip' | 'delete'
 >;
 
 const PATH = '/api/v1/feeds';

@@ -78,8 +78,11 @@ export const USERS = managementOperation(
     method: 'delete',
     operationId: 'deleteUser',
     responses: changes({ name: string }),
-    answer: async ({ exchange, argument: name }, { accessCalls }) =>
-      stored(await change(accessCalls, exchange, { what: 'no-user', name }), { name }),
+    async answer({ exchange, argument: name }, { accessCalls, feeds }) {
+      const deleted = await change(accessCalls, exchange, { what: 'no-user', name });
+      await feeds?.pauseOfDeletedUser(name);
+      return stored(deleted, { name });
+    },
   }),
 );
 

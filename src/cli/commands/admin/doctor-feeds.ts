@@ -38,7 +38,9 @@ function needsCare({ state, error, lagSeconds }: FeedJson): boolean {
   return lagSeconds > (state === 'paused' ? LONG_PAUSE_SECONDS : FAR_BEHIND_SECONDS);
 }
 
-function remedyOf({ name, state, sink }: FeedJson): string {
+function remedyOf({ name, state, sink, error }: FeedJson): string {
+  // The error of an earlier release names no command.
+  if (error?.includes('cairn feed resume')) return '';
   if (state === 'lost' && sink.type === 'files')
     return `. \`cairn feed resume ${name} --since now\` skips the gap; then copy its keys with \`cairn export\``;
   if (state === 'lost') return `. \`cairn feed resume ${name} --initial\` sends all its keys again`;

@@ -179,6 +179,14 @@ test('show names a refused batch, and skip gives it up', async () => {
   assert.match(await metrics(), /^cairn_feed_skipped_changes_total\{.*feed="refused"\} 1$/m);
 });
 
+test('the batch that met a redirect arrives after an update to the final URL', async () => {
+  await done(`create redirected --prefix redirected/ --to ${hook}/308`);
+  await put('redirected/1');
+  await until('the feed names the remedy', async () => /final URL/.test((await statusOf('redirected')).error ?? ''));
+  await done(`update redirected --to ${hook}/final`);
+  await receiver.deliveryOf('redirected/1', ({ url }) => url === '/final');
+});
+
 test('the headers of a webhook come from a file, go only to their URL, and their values are shown nowhere', async () => {
   const file = path.join(folder, 'headers');
   const create = `create headed --prefix headed/ --to ${hook}/headed --headers-file ${file} -o json`;
