@@ -22,7 +22,9 @@ import type { FeedCounters } from './status.js';
 /** A sink of any type. */
 export interface Sender extends Pick<MessageSink, 'prepare'> {
   /** One attempt. The body has the changes above `from` up to `to`. Rejects with a SinkError. */
-  send(body: Uint8Array, from: Revision, to: Revision): Promise<void>;
+  send(body: Uint8Array, from: Revision, to: Revision, revisions: readonly Revision[]): Promise<void>;
+  /** The feed has no change above `from` up to `to`. Rejects with a SinkError if the sink has one. */
+  checkUnchanged?(from: Revision, to: Revision): Promise<void>;
   /** Aborts the attempt that is under way. */
   close(): void;
 }
@@ -133,6 +135,8 @@ export class FeedRun {
           this.#sender.prepare?.(body),
         );
         batch = await this.#reader.next();
+        if (batch?.body === null)
+          await this.#sender.checkUnchanged?.(batch.position.batchRevision, batch.position.revision);
       } catch (error) {
         this.#closeReader();
         await this.#failed(errorOrThrow(error), null);
@@ -153,7 +157,7 @@ export class FeedRun {
       try {
         const refusal = this.#options.refusal(this.feed);
         if (refusal !== null) throw refusal;
-        await this.#sender.send(body, from, batch.position.batchRevision);
+        await this.#sender.send(body, from, batch.position.batchRevision, batch.revisions);
         this.#counters.batches++;
         this.#counters.changes += batch.revisions.length;
         this.#counters.bytes += body.length;

@@ -245,9 +245,10 @@ export class Feeds {
     return access.known.ofUser(user).over(service).openWatch(options);
   }
 
-  #openSender({ name, sink }: Feed): Sender {
+  #openSender(feed: Feed): Sender {
+    const { name, sink } = feed;
     const { sinks, clusterId } = this.#options;
-    return sink.type === 'files' ? new FileSender(sinks, sink, { clusterId, feed: name }) : sinks.open(sink);
+    return sink.type === 'files' ? new FileSender(sinks, sink, { clusterId, feed: name }, feed) : sinks.open(sink);
   }
 
   /** Each node has its own allow list and mounts. The job moves only to one that has all sinks. */

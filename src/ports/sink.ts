@@ -76,7 +76,7 @@ export class SinkError extends CairnError {
   override readonly name: string = 'SinkError';
   /** The receiver has asked for this pause before the next attempt. */
   readonly retryAfterMs: number | null;
-  /** The receiver has answered 410: it wants no more. */
+  /** No retry can help, so the feed pauses. A webhook says this with the status 410. */
   readonly isGone: boolean;
 
   constructor(message: string, { retryAfterMs = null, isGone = false }: SinkAdvice = {}) {

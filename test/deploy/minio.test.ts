@@ -154,7 +154,12 @@ test('backups in MinIO', { skip }, async (suite) => {
         ({ type: 'files', address: `s3://${BUCKET}/lake/${prefix}`, endpoint, ...KEYS }) as const;
       const target = (prefix: string) => openTarget(at(prefix).address, {}, store);
       await claimFolder(sinks, at('a b+é'), owner);
-      await new FileSender(sinks, at('a b+é'), owner).send(Buffer.from('{"delete":"a","revision":2}\n'), 1, 2);
+      await new FileSender(sinks, at('a b+é'), owner, { prefix: '', filter: null }).send(
+        Buffer.from('{"delete":"a","revision":2}\n'),
+        1,
+        2,
+        [2],
+      );
       const file = await target('a b+é').read('changes/0000000000000001-0000000000000002.ndjson.gz');
       assert.equal(gunzipSync(file!).toString(), '{"delete":"a","revision":2}\n');
 

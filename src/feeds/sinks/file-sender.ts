@@ -9,6 +9,7 @@ import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { folderText, parseSinkAddress } from '../../base/sink-address.js';
 import type { Revision } from '../../base/times.js';
 import { SinkError, type FileSink, type FilesSpec, type Sinks } from '../../ports/sink.js';
+import { NewestChange, type Selection } from './newest-change.js';
 
 export interface FolderOwner {
   readonly clusterId: string;
@@ -65,23 +66,41 @@ export class FileSender {
   readonly #sink: FileSink;
   readonly #compressor: Sinks['compressor'];
   readonly #owner: FolderOwner;
+  readonly #newest: NewestChange;
+  #hasTriedFolder = false;
 
-  constructor(sinks: Sinks, spec: FilesSpec, owner: FolderOwner) {
+  constructor(sinks: Sinks, spec: FilesSpec, owner: FolderOwner, selection: Selection) {
     this.#sink = sinks.openFolder(spec);
     this.#compressor = sinks.compressor;
     this.#owner = owner;
+    this.#newest = new NewestChange(this.#sink, selection);
   }
 
   /**
    * Makes one attempt to store the lines of the changes above `from` up to `to`. Rejects with a
    * `SinkError`. The memory of `lines` may be reused when the call has ended.
    */
-  async send(lines: Uint8Array, from: Revision, to: Revision): Promise<void> {
-    await checkMarker(this.#sink, this.#owner);
+  async send(lines: Uint8Array, from: Revision, to: Revision, revisions: readonly Revision[]): Promise<void> {
+    await this.#readFolder();
+    this.#newest.check(from, to, revisions);
+    // The record comes first, so that a crash leaves no file that it does not cover.
+    await this.#newest.advance(to);
     await this.#sink.write(changesName(from, to), await this.#compressor.gzip(lines));
+  }
+
+  /** A folder that can't be read does not stop a feed without changes. The next `send` checks it. */
+  async checkUnchanged(from: Revision, to: Revision): Promise<void> {
+    if (!this.#hasTriedFolder) await this.#readFolder().catch(errorOrThrow);
+    this.#newest.check(from, to, []);
   }
 
   close(): void {
     this.#sink.close();
+  }
+
+  async #readFolder(): Promise<void> {
+    this.#hasTriedFolder = true;
+    await checkMarker(this.#sink, this.#owner);
+    await this.#newest.load();
   }
 }
