@@ -3,7 +3,7 @@
 
 import { ByteWriter } from '../codec/items/byte-writer.js';
 import type { ItemView } from '../codec/versions.js';
-import { Matcher } from '../json/filter/matcher.js';
+import { Matcher, withKey } from '../json/filter/matcher.js';
 import { MAX_ORDER_KEY_BYTES, writeSortKey } from '../json/filter/order-key.js';
 import { PathReader } from '../json/filter/path-reader.js';
 import type { PathValues } from '../json/filter/path-values.js';
@@ -23,8 +23,6 @@ export interface Task {
 }
 
 interface Collects extends Sink {
-  /** The keys that this node has read for it. */
-  examined: number;
   /** About the size of the partial result. */
   readonly bytes: number;
   /** All that it has, for `merge` of another collector of the task. It can't be used after that. */
@@ -187,6 +185,10 @@ export class GroupCollector implements Collects {
 }
 
 /** Raw values never match. */
-function matches(matcher: Matcher, { bytes, start, length, contentType }: ItemView): boolean {
-  return contentType === '' && matcher.matches(bytes, start, start + length);
+function matches(matcher: Matcher, item: ItemView): boolean {
+  try {
+    return item.contentType === '' && matcher.matches(item.bytes, item.start, item.start + item.length);
+  } catch (error) {
+    throw withKey(error, item.key.subarray(item.keyStart, item.keyStart + item.keyLength), item.revision);
+  }
 }

@@ -72,6 +72,8 @@ export interface PlanRead extends ReadReplicas {
 }
 
 export interface Sink {
+  /** The keys that this node has looked at: those that were offered, and index rows that were stepped over. */
+  examined: number;
   /**
    * Takes a key with its value at the read timestamp. False: the page is full, and no item behind
    * this one in the order gets in. Throws `query_too_slow` or `too_large`.

@@ -1,6 +1,6 @@
 import { CairnError } from '../base/errors.js';
 import type { ItemView } from '../codec/versions.js';
-import { Matcher } from '../json/filter/matcher.js';
+import { Matcher, withKey } from '../json/filter/matcher.js';
 import { parseFilterText } from '../json/filter/parse-filter.js';
 import { keyOf, type Change } from './change.js';
 import { filteredKind, isMatch } from './change-filter.js';
@@ -122,11 +122,4 @@ export class WatchFilter {
       this.#turns.add({ filter: this, step });
     });
   }
-}
-
-/** A watch that goes on from the same revision fails again, so the error says where. */
-function withKey(error: unknown, key: Uint8Array, revision: number): Error {
-  if (!(error instanceof CairnError)) return error as Error;
-  const where = `key ${JSON.stringify(Buffer.from(key).toString())} at revision ${revision}`;
-  return new CairnError(error.code, `${where}: ${error.message}`);
 }

@@ -3,6 +3,7 @@ import { afterEach, test } from 'node:test';
 import { watchFailpoints } from '../../src/base/failpoints.js';
 import { plantMutations } from '../../src/base/mutations.js';
 import { MAX_RUNNING_QUERIES } from '../../src/queries/queries.js';
+import { COSTLY_PATTERN, irregularText } from '../json/costly-pattern.js';
 import { peopledAccess } from '../access/memory-access.js';
 import { put, remove, write } from '../sim/writing.js';
 import { txnOf } from '../transactions/txn-world.js';
@@ -141,11 +142,13 @@ test('a query ends within its timeout although no worker answers', async () => {
   assert.equal((await world.run(aggregate(world.service, { ...ORDERS, timeout: 3 }))).groups[0]!.count, 200);
 });
 
-test('a value that a worker refuses fails the query with its own error', async () => {
+test('a value that a worker refuses fails the query with an error that names the key', async () => {
   const world = await nodeWith(40, { tuning: TINY });
-  await world.fill([[orderKey(35), JSON.stringify({ text: 'ab'.repeat(6000) })]]);
-  const filter = { text: { $regex: '(a|b){100}c' } };
-  await assert.rejects(world.run(query(world.service, { ...ORDERS, filter })), { message: /\$regex .* steps/ });
+  await world.fill([[orderKey(35), JSON.stringify({ text: irregularText(13_000) })]]);
+  const filter = { text: { $regex: COSTLY_PATTERN } };
+  const message = new RegExp(`key "${orderKey(35)}" .*regex .* steps`);
+  await assert.rejects(world.run(query(world.service, { ...ORDERS, filter })), { message });
+  await assert.rejects(world.run(aggregate(world.service, { ...ORDERS, filter })), { message });
 });
 
 test('a user needs the right to read the whole prefix, as long as the query runs', async () => {

@@ -4,6 +4,7 @@ import net from 'node:net';
 import { test } from 'node:test';
 import { QueryError, type FilteredWatchEvent } from '../../src/client/index.js';
 import { encodeResponseFrame, PROTOCOL_MAGIC } from '../../src/codec/client-protocol.js';
+import { COSTLY_PATTERN, irregularText } from '../json/costly-pattern.js';
 import { EventReader } from '../api/http/event-reader.js';
 import { runCli } from '../cli/run-cli.js';
 import { proxy } from '../client/proxy.js';
@@ -114,8 +115,8 @@ test('a wrong filter is refused, and one that is too slow for a value ends the w
   }
   const client = node.client(t);
   await assert.rejects(client.watch({ prefix: 'd:', filter: { a: { $size: -1 } } }).next(), QueryError);
-  const { revision } = await client.put('d:1', 'a'.repeat(100_000));
-  const slow = { prefix: 'd:', filter: { '': { $regex: 'a+b' } } };
+  const { revision } = await client.put('d:1', irregularText(100_000));
+  const slow = { prefix: 'd:', filter: { '': { $regex: COSTLY_PATTERN } } };
   const error = { code: 'query_too_slow', message: new RegExp(`key "d:1" at revision ${revision}`) };
   await assert.rejects(client.watch({ ...slow, since: revision - 1 }).next(), error);
   await assert.rejects(client.watch({ ...slow, initial: true }).next(), error);

@@ -11,8 +11,8 @@ import { StringSearch } from './string-search.js';
 import { compareStrings } from './strings.js';
 import { compareValues, kindAt, Rank, rankAt } from './values.js';
 
-/** The limit for all patterns of a filter in one value. */
-export const MAX_REGEX_STEPS = 200_000;
+/** The limit for all patterns of a filter in one value. A value above 1 MiB has so many for each MiB. */
+export const MAX_REGEX_STEPS = 1_500_000;
 /**
  * The limit for one value, as nothing interrupts a match: 100 conditions on an array of half a
  * million numbers would block the thread for seconds. A value above 1 MiB has so many for each MiB.
@@ -42,7 +42,7 @@ export class Matcher {
   readonly #test: Test;
   /** A string that each match has. Most values of a scan lack it, and need no walk. */
   readonly #required: StringSearch | null;
-  #regexSteps = 0;
+  #regexStepsLeft = 0;
   #comparisonsLeft = 0;
 
   /** Give it the reader of the request's other paths, and one pass serves them all. */
@@ -55,8 +55,9 @@ export class Matcher {
   /** The value must be valid JSON. If it matches, the reader has read it. Throws `query_too_slow`. */
   matches(bytes: Uint8Array, start: number, end: number): boolean {
     if (this.#required?.mayBeIn(bytes, wordsOf(bytes), start, end) === false) return false;
-    this.#regexSteps = 0;
-    this.#comparisonsLeft = end - start <= 1 << 20 ? MAX_COMPARISONS : ((end - start) / (1 << 20)) * MAX_COMPARISONS;
+    const scale = end - start <= 1 << 20 ? 1 : (end - start) / (1 << 20);
+    this.#regexStepsLeft = scale * MAX_REGEX_STEPS;
+    this.#comparisonsLeft = scale * MAX_COMPARISONS;
     this.#reader.read(bytes, start, end);
     return this.#test();
   }
@@ -157,9 +158,10 @@ export class Matcher {
     this.instructions += regex.instructions;
     return (bytes, start, end) => {
       if (rankAt(bytes, start) !== Rank.string) return false;
-      this.#regexSteps += regex.stepsFor(end - start - 2);
-      if (this.#regexSteps > MAX_REGEX_STEPS) throw tooManySteps(condition.pattern);
-      return regex.matches(bytes, start, end);
+      const { isMatch, steps } = regex.search(bytes, start, end, this.#regexStepsLeft);
+      if (isMatch === null) throw tooManySteps(condition.pattern);
+      this.#regexStepsLeft -= steps;
+      return isMatch;
     };
   }
 }
@@ -227,6 +229,13 @@ function isAmong(operands: readonly Operand[]): SpanTest {
   };
 }
 
+/** Adds to an error of `matches` which value has caused it. */
+export function withKey(error: unknown, key: Uint8Array, revision: number): Error {
+  if (!(error instanceof CairnError)) return error as Error;
+  const where = `key ${JSON.stringify(Buffer.from(key).toString())} at revision ${revision}`;
+  return new CairnError(error.code, `${where}: ${error.message}`);
+}
+
 function tooManyComparisons(): CairnError {
   const expected = `expected a filter to need at most ${MAX_COMPARISONS} comparisons for one value, found more`;
   return new CairnError('query_too_slow', `${expected}. Put fewer conditions on its long arrays`);
@@ -234,6 +243,6 @@ function tooManyComparisons(): CairnError {
 
 function tooManySteps(pattern: string): CairnError {
   const expected = `expected at most ${MAX_REGEX_STEPS} steps for one value, found a value that needs more`;
-  const remedy = 'Search shorter strings, or use a pattern of plain text, which takes no steps';
+  const remedy = 'Use fewer patterns, or * in place of a count such as {50}. A pattern of plain text takes no steps';
   return new CairnError('query_too_slow', `$regex ${shortened(pattern)}: ${expected}. ${remedy}`);
 }

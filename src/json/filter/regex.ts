@@ -1,6 +1,7 @@
 import { equalRanges } from '../../base/bytes.js';
 import { nameKey } from '../../base/chosen-names.js';
 import { errorOrThrow } from '../../base/errors.js';
+import type { Search } from '../schema/metered-dfa.js';
 import { Pattern } from '../schema/pattern.js';
 import { invalidQuery, queryTooLarge } from './refusal.js';
 import { hasEscapes, unescapeInto } from './strings.js';
@@ -22,9 +23,7 @@ const TOKEN = /\\[pPu]\{[^}]*\}|\\[^]|\[(?:\\[^]|[^\]\\])*\]?|\{(\d+)(?:,(\d*))?
 /** A `$regex`. Its spans are those of JSON strings, with their quotes. */
 export interface Regex {
   readonly instructions: number;
-  /** Estimates the cost of a match in a string of that length. */
-  stepsFor(bytes: number): number;
-  matches(bytes: Uint8Array, start: number, end: number): boolean;
+  search(bytes: Uint8Array, start: number, end: number, maxSteps: number): Search;
 }
 
 const cache = new Map<string, Regex>();
@@ -51,8 +50,7 @@ function compilePattern(source: string, where: string): Regex {
     const pattern = new Pattern(ignoresCase ? source.slice(IGNORE_CASE.length) : source, ignoresCase);
     return {
       instructions: pattern.instructions,
-      stepsFor: (bytes) => pattern.stepsFor(bytes),
-      matches: (bytes, start, end) => pattern.matches(stringAt(bytes, start, end)),
+      search: (bytes, start, end, maxSteps) => pattern.search(stringAt(bytes, start, end), maxSteps),
     };
   } catch (error) {
     throw invalidQuery(where, errorOrThrow(error).message);
@@ -88,11 +86,11 @@ class Literal implements Regex {
     this.#isAtEnd = isAtEnd;
   }
 
-  stepsFor(): number {
-    return 0;
+  search(bytes: Uint8Array, start: number, end: number): Search {
+    return { isMatch: this.#matches(bytes, start, end), steps: 0 };
   }
 
-  matches(bytes: Uint8Array, start: number, end: number): boolean {
+  #matches(bytes: Uint8Array, start: number, end: number): boolean {
     const length = end - start - 2;
     // At the start, one byte more than the text tells whether the string ends with it.
     const needed = this.#isAtStart ? Math.min(length, this.#text.length + 1) : length;

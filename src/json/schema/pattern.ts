@@ -3,6 +3,7 @@ import type { RE2JS } from 're2js';
 import { nameKey } from '../../base/chosen-names.js';
 import { CairnError } from '../../base/errors.js';
 import { shortened } from '../pointer.js';
+import { searchByDfa, type Search } from './metered-dfa.js';
 import { translatePattern } from './translate-pattern.js';
 
 /** The limit for all patterns of a schema. It takes some 15 ms to compile 1,000 instructions. */
@@ -67,12 +68,12 @@ export class Pattern {
     this.instructions = this.#expression.programSize();
   }
 
-  /** Estimates what a match costs, for `CheckRun.spend`. */
-  stepsFor(bytes: number): number {
-    return 20 + bytes * (8 + (this.instructions >> 3));
-  }
-
-  matches(text: string): boolean {
-    return this.#expression.matcher(text).find();
+  /** If the result is null, `steps` is above `maxSteps`. */
+  search(text: string, maxSteps: number): Search {
+    // A DFA with many states is slower than RE2's other engines, whose cost is known beforehand.
+    const steps = 20 + text.length * (8 + (this.instructions >> 3));
+    const byDfa = searchByDfa(this.#expression, text, Math.min(steps, maxSteps));
+    if (byDfa.isMatch !== null || steps > maxSteps) return byDfa;
+    return { isMatch: this.#expression.matcher(text).find(), steps };
   }
 }

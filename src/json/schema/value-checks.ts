@@ -143,8 +143,9 @@ function stringChecks(schema: SchemaObject): Check[] {
 
 /** Whether a string, or the name of a member, matches. */
 export function matches(run: CheckRun, pattern: Pattern, value: number): boolean {
-  run.spend(pattern.stepsFor(run.text.end(value) - run.text.start(value)));
-  return pattern.matches(run.text.string(value));
+  const { isMatch, steps } = pattern.search(run.text.string(value), run.stepsLeft);
+  run.spend(steps);
+  return isMatch === true;
 }
 
 /** Unicode characters, as JSON Schema counts them. */

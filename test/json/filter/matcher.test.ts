@@ -3,6 +3,7 @@ import test from 'node:test';
 import { Matcher } from '../../../src/json/filter/matcher.js';
 import { operandKey } from '../../../src/json/filter/order-key.js';
 import { parseFilterText } from '../../../src/json/filter/parse-filter.js';
+import { COSTLY_PATTERN, irregularText } from '../costly-pattern.js';
 
 function matches(filter: string, value: string): boolean {
   const bytes = Buffer.from(value);
@@ -42,13 +43,24 @@ test('a path reaches the deepest value', () => {
 });
 
 test('the steps of patterns count for each value, and plain text takes none', () => {
-  const matcher = new Matcher(parseFilterText('{"":{"$regex":"a+b"}}'));
-  const one = Buffer.from(`"${'c'.repeat(15_000)}"`);
-  const two = Buffer.from(`[${one.toString()},${one.toString()}]`);
-  assert.throws(() => matcher.matches(two, 0, two.length), { code: 'query_too_slow' });
-  for (let i = 0; i < 2; i++) assert.equal(matcher.matches(one, 0, one.length), false);
+  const anyOf = (count: number): string => JSON.stringify({ $or: Array(count).fill({ '': { $regex: '^a+b' } }) });
+  const matcher = new Matcher(parseFilterText(anyOf(8)));
+  const value = Buffer.from(`"${'c'.repeat(1_000_000)}"`);
+  for (let i = 0; i < 2; i++) assert.equal(matcher.matches(value, 0, value.length), false);
+  assert.throws(() => matches(anyOf(10), value.toString()), { code: 'query_too_slow' });
+  const costly = `{"":{"$regex":"${COSTLY_PATTERN}"}}`;
+  assert.throws(() => matches(costly, `"${irregularText(20_000)}"`), { code: 'query_too_slow' });
   for (const pattern of ['a\\\\.b', '^ccc', 'a\\\\.b$'])
     assert.equal(matches(`{"":{"$regex":"${pattern}"}}`, `"${'c'.repeat(500_000)}\\u0061.b"`), true);
+});
+
+test('ordinary patterns work on the largest values, in one string or in many', () => {
+  const text = `${'many words of a löng report,\n'.repeat(33_000)}Invoice ann@example.org 2026-10-30`;
+  const patterns = ['(?i)invoice', '\\b(Receipt|Invoice)\\b', '[\\w.]+@\\w+\\.[a-z]{2,}', '\\d{4}-\\d\\d-\\d\\d$'];
+  for (const value of [text, text.slice(250_000).split(' ')].map((each) => JSON.stringify(each))) {
+    for (const $regex of patterns) assert.equal(matches(JSON.stringify({ '': { $regex } }), value), true, $regex);
+  }
+  assert.equal(matches('{"":{"$regex":"(?i)^invoice"}}', JSON.stringify(text.repeat(10))), false);
 });
 
 test('many conditions on a huge array are too slow, and a few are not', () => {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { JsonText } from '../../../src/json/json-text.js';
 import { compileSchema } from '../../../src/json/schema/compile.js';
+import { COSTLY_PATTERN, irregularText } from '../costly-pattern.js';
 
 const STEPS = 1_000_000;
 
@@ -111,7 +112,8 @@ test('no schema and no value makes a check long', () => {
   const names = Array.from({ length: 3000 }, (_, i) => `"n${i}"`).join();
   const objects = JSON.stringify(Array(100_000).fill({}));
   assert.ok(violations(`{"items":{"not":{"required":[${names}]}}}`, objects) === null, 'schema times value');
-  assert.equal(violations('{"pattern":"^(a+)+$"}', `"${'a'.repeat(1_000_000)}b"`), null, 'a long text');
+  assert.equal(fits('{"pattern":"^(a+)+$"}', `"${'a'.repeat(1_000_000)}b"`), false, 'a long text');
+  assert.equal(violations(`{"pattern":"${COSTLY_PATTERN}"}`, `"${irregularText(20_000)}"`), null, 'many states');
   const digits = JSON.stringify(Array.from({ length: 100_000 }, (_, i) => String(i * 65_536)));
   assert.equal(violations('{"uniqueItems":true}', digits, 100_000), null, 'strings with the same hash');
   const deep = `${'{"c":'.repeat(127)}1${'}'.repeat(127)}`;
