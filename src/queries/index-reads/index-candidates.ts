@@ -227,11 +227,17 @@ export class IndexCandidates implements Candidates {
   /** The keys of other prefixes are not looked at, so no count tells of them. */
   #isWanted(cursor: Cursor, key: Uint8Array): boolean {
     const path = this.#path!;
+    const { sink } = this.#read;
+    if (this.#rows!.skipScan?.visit(cursor, sink.bound) === false) {
+      // Under a wider index, the number of steps before a seek depends on the rows of other prefixes.
+      if (!path.meetsOtherKeys) sink.examined++;
+      return false;
+    }
     if (path.meetsOtherKeys && !bugPlanted('query-foreign-keys-shown')) {
       const prefix = this.#read.range.startKey;
       if (key.length < prefix.length || !equalRanges(key, 0, prefix, 0, prefix.length)) return false;
     }
-    return !path.skipsRows || !this.#readsRegularRows() || path.admits(cursor.key, cursor.keyStart);
+    return true;
   }
 
   #readsRegularRows(): boolean {
@@ -258,7 +264,8 @@ export class IndexCandidates implements Candidates {
     const { sink, slice } = this.#read;
     for (const row of rows) {
       // How far the read is ahead of a full page depends on the rows of other prefixes, so it must not count.
-      if (row.record !== null && !this.#rows!.hasReached(sink.bound, row)) this.#offer(row, row.userKey, row.record);
+      const isLate = this.#rows!.hasReached(sink.bound, row) || this.#rows!.skipScan?.wants(row, sink.bound) === false;
+      if (row.record !== null && !isLate) this.#offer(row, row.userKey, row.record);
       this.#lastRow.keep(row);
       if (!slice.step()) continue;
       await slice.turn();

@@ -17,8 +17,31 @@ interface Zone {
   readonly side: 'before' | 'behind' | 'unknown' | 'same';
 }
 
+export interface Progress {
+  /** An edge up to which the range is read already. */
+  readonly from: Uint8Array | null;
+  readonly after: Rank | null;
+  readonly bound: Rank | null;
+}
+
+/** The part of a range that can still give an item of the page. Its end may lie before its start. */
+export function rowsLeft(
+  path: AccessPath,
+  range: RowRange,
+  { from, after, bound }: Progress,
+): { startKey: Uint8Array; endKey: Uint8Array } {
+  const firsts = [from, after === null ? null : edgeBehind(path, range, after)];
+  const lasts = [bound === null ? null : edgeBefore(path, range, bound)];
+  let { start: startKey, end: endKey } = range;
+  for (const edge of path.isBackward ? lasts : firsts)
+    if (edge !== null && compareBytes(edge, startKey) > 0) startKey = edge;
+  for (const edge of path.isBackward ? firsts : lasts)
+    if (edge !== null && compareBytes(edge, endKey) < 0) endKey = edge;
+  return { startKey, endKey };
+}
+
 /** The rows that are read before this edge have no item behind the rank. */
-export function edgeBehind(path: AccessPath, range: RowRange, rank: Rank): Uint8Array {
+function edgeBehind(path: AccessPath, range: RowRange, rank: Rank): Uint8Array {
   const { start, end, side } = zoneOf(path, range, rank);
   return (side === 'before' || side === 'same') === path.isBackward ? start : end;
 }

@@ -4,49 +4,46 @@ import type { Engine } from '../../engine/engine.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import type { AccessPath, RowRange } from '../planner/access-path.js';
 import type { Rank } from '../rank.js';
-import { edgeBefore, edgeBehind } from './rank-edges.js';
+import { edgeBefore, rowsLeft, type Progress } from './rank-edges.js';
+import { SkipScan } from './skip-scan.js';
 
 /** The rows of one range that can still give an item of the page, in the order of reading. */
 export class RowCursor {
   readonly cursor: Cursor;
+  /** Null if the filter allows all rows of the range. */
+  readonly skipScan: SkipScan | null;
   readonly #path: AccessPath;
   readonly #range: RowRange;
   #hasMoved = false;
   #bound: Rank | null = null;
   #until: Uint8Array | null = null;
 
-  private constructor(cursor: Cursor, path: AccessPath, range: RowRange) {
+  private constructor(cursor: Cursor, path: AccessPath, range: RowRange, skipScan: SkipScan | null) {
+    this.skipScan = skipScan;
     this.cursor = cursor;
     this.#path = path;
     this.#range = range;
   }
 
-  /** Null if no row can be left. `from` is an edge up to which the range is read already. */
+  /** Null if no row can be left. */
   static open(
     { engine, spaces, at }: { readonly engine: Engine; readonly spaces: readonly number[]; readonly at: Revision },
     path: AccessPath,
     range: RowRange,
-    {
-      from,
-      after,
-      bound,
-    }: { readonly from: Uint8Array | null; readonly after: Rank | null; readonly bound: Rank | null },
+    progress: Progress,
   ): RowCursor | null {
-    const firsts = [from, after === null ? null : edgeBehind(path, range, after)];
-    const lasts = [bound === null ? null : edgeBefore(path, range, bound)];
-    let { start: startKey, end: endKey } = range;
-    for (const edge of path.isBackward ? lasts : firsts)
-      if (edge !== null && compareBytes(edge, startKey) > 0) startKey = edge;
-    for (const edge of path.isBackward ? firsts : lasts)
-      if (edge !== null && compareBytes(edge, endKey) < 0) endKey = edge;
+    const { startKey, endKey } = rowsLeft(path, range, progress);
     if (compareBytes(startKey, endKey) >= 0) return null;
-    return new RowCursor(engine.scan({ spaces, startKey, endKey, at }), path, range);
+    const skipsRows = path.skipsRows && range.constants.length > 0;
+    const skipScan = skipsRows ? new SkipScan(path, spaces.length, progress.after) : null;
+    return new RowCursor(engine.scan({ spaces, startKey, endKey, at }), path, range, skipScan);
   }
 
   /** Moves to the next row, at first to the first. False: await `cursor.load()` and repeat it. */
   step(): boolean {
     const { cursor } = this;
     const { isBackward } = this.#path;
+    if (this.#hasMoved && this.skipScan !== null) return this.skipScan.move(cursor);
     if (this.#hasMoved) return isBackward ? cursor.previous() : cursor.next();
     return (this.#hasMoved = isBackward ? cursor.seekToLast() : cursor.seekToFirst());
   }

@@ -2,16 +2,24 @@
 // direction, and which of their rows are worth a look at the value. It follows from the definition,
 // the request and the order alone, so each node that reads a part derives the same one.
 
-import { compareRanges } from '../../base/bytes.js';
+import { copyBytes } from '../../base/bytes.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { MAX_INDEXED_KEY_BYTES, type Index } from '../../commands/index-rows.js';
 import { conjuncts, type FilterNode } from '../../json/filter/filter.js';
 import { orderKeyEnd } from '../../json/filter/order-key.js';
 import type { Path } from '../../json/filter/path.js';
 import type { Order } from '../rank.js';
-import { allows, behind, intersection, restrictionsOf, type AllowedKeys, type Restriction } from './allowed-keys.js';
+import {
+  allows,
+  behind,
+  endOfGap,
+  intersection,
+  restrictionsOf,
+  type AllowedKeys,
+  type Restriction,
+} from './allowed-keys.js';
 
-/** Each range costs a seek in every partition. A longer `$in` is read as one range. */
+/** Each range costs a seek in every partition. A longer `$in` is one range, with a subrange for each value. */
 export const MAX_RANGES = 16;
 
 /** What a query asks of any index. */
@@ -57,30 +65,44 @@ export class AccessPath {
   readonly skipsRows: boolean;
   /** The ranges may have rows of keys outside of the query's prefix. */
   readonly meetsOtherKeys: boolean;
-  /** The ranges express the whole filter, so nearly all their rows match. */
+  /** The ranges and subranges express the whole filter, so nearly all their rows match. */
   readonly isTight: boolean;
+  /** The number of combinations of the leading equalities. Each is a range or a subrange. */
+  readonly combinations: number;
+  readonly hasSubranges: boolean;
   readonly #isSorted: boolean;
+  readonly #prefix: Uint8Array;
+  /** So many leading fields have equalities. */
+  readonly #equalFields: number;
 
   /** The prefix of the query must begin with that of the index. */
   constructor(index: Index, { prefix, restrictions, conditions, order }: Wanted) {
     const used = index.paths.map((path, field) => restrictionsFor(restrictions, path, field === index.arrayField));
     const allowed = used.map((each) => (each.length === 0 ? null : each.map(({ keys }) => keys).reduce(intersection)));
     const { ranges, fixed } = regularRanges(index, allowed, prefix);
-    const isConstant = allowed.map((keys, field) => field < fixed || keys?.points?.length === 1);
+    const equalFields = [...allowed, null].findIndex((keys) => keys === null || keys.points === null);
+    const constantsOf = (count: number): boolean[] => allowed.map((keys, i) => i < count || keys?.points?.length === 1);
+    const isConstant = constantsOf(fixed);
+    this.#prefix = prefix;
+    this.#equalFields = equalFields;
+    this.combinations = allowed.slice(0, equalFields).reduce((product, keys) => product * keys!.points!.length, 1);
+    this.hasSubranges = equalFields > fixed;
     this.index = index;
     this.#isSorted = order !== null && order.length > 0;
     this.allowed = allowed;
-    this.order = order ?? ownOrder(index, allowed, fixed);
+    this.order = order ?? ownOrder(index, allowed, equalFields);
     this.orderFields = this.order.map(({ path }) => fieldOf(index, path));
     const leading = this.orderFields.findIndex((field) => isConstant[field] !== true);
     this.isBackward = this.order.at(leading)?.isDescending === true;
-    this.ordering = orderingOf(this, isConstant);
+    const ofSubranges = orderingOf(this, constantsOf(equalFields));
+    this.ordering = ofSubranges === 'none' ? orderingOf(this, isConstant) : ofSubranges;
     if (this.isBackward) ranges.reverse();
     this.ranges = bugPlanted('query-irregular-rows-skipped') ? ranges : [irregularRange(index, prefix), ...ranges];
     this.skipsRows = allowed.some((keys, field) => keys !== null && field >= fixed + (keys.points === null ? 1 : 0));
     const isNarrowed = fixed === allowed.length && prefix.length <= MAX_INDEXED_KEY_BYTES;
     this.meetsOtherKeys = prefix.length > index.prefix.length && !isNarrowed;
-    this.isTight = !this.skipsRows && used.reduce((sum, each) => sum + each.length, 0) === conditions;
+    const checksLaterFields = allowed.some((keys, field) => keys !== null && field > equalFields);
+    this.isTight = !checksLaterFields && used.reduce((sum, each) => sum + each.length, 0) === conditions;
   }
 
   /** Why the index is of no use, or null. */
@@ -96,10 +118,10 @@ export class AccessPath {
     return this.#isSorted ? `${reason}, and the sort does not begin with that field` : reason;
   }
 
-  /** Whether the filter allows each field of the regular row that begins at `start`. */
-  admits(row: Uint8Array, start: number): boolean {
-    let at = start + this.index.regularStart.length;
-    for (const keys of this.allowed) {
+  /** Whether the filter allows the first `fields` fields of the regular row that begins at `start`. */
+  admits(row: Uint8Array, start: number, fields: number = this.allowed.length): boolean {
+    for (let field = 0, at = start + this.index.regularStart.length; field < fields; field++) {
+      const keys = this.allowed[field] ?? null;
       const end = orderKeyEnd(row, at);
       if (keys !== null && !allows(keys, row, at, end - at)) return false;
       at = end;
@@ -107,13 +129,36 @@ export class AccessPath {
     return true;
   }
 
-  /** Whether a range has the row `bytes[at .. at + length)`. */
-  reaches(bytes: Uint8Array, at: number, length: number): boolean {
-    return this.ranges.some(
-      ({ start, end }) =>
-        compareRanges(bytes, at, length, start, 0, start.length) >= 0 &&
-        compareRanges(bytes, at, length, end, 0, end.length) < 0,
+  /** Whether a range has the regular row, and not in a gap between subranges. Its key must have the query's prefix. */
+  reaches(row: Uint8Array, start: number): boolean {
+    return this.admits(row, start, Math.min(this.#equalFields + 1, this.allowed.length));
+  }
+
+  /** No row is admitted from this row up to the returned edge, in the order of reading. Null if this row is admitted. */
+  edgeOfGap(row: Uint8Array, start: number): Uint8Array | null {
+    const fields = this.#fieldsOf(row, start);
+    const refused = this.allowed.findIndex(
+      (keys, i) => keys !== null && !allows(keys, fields[i]!, 0, fields[i]!.length),
     );
+    if (refused < 0) return null;
+    const head = joined([this.index.regularStart, ...fields.slice(0, refused)]);
+    const end = endOfGap(this.allowed[refused]!, fields[refused]!, this.isBackward);
+    if (end !== null) return joined([head, end]);
+    return this.isBackward ? head : behind(head);
+  }
+
+  /** The range in which an admitted row would lie if each combination had its own. */
+  subrangeOf(row: Uint8Array, start: number): RowRange {
+    return rangeOf(this.index, this.allowed, this.#prefix, this.#fieldsOf(row, start).slice(0, this.#equalFields));
+  }
+
+  #fieldsOf(row: Uint8Array, start: number): Uint8Array[] {
+    let at = start + this.index.regularStart.length;
+    return this.allowed.map(() => {
+      const key = copyBytes(row, at, orderKeyEnd(row, at) - at);
+      at += key.length;
+      return key;
+    });
   }
 }
 
@@ -146,17 +191,24 @@ function regularRanges(
     combinations = longer;
     fixed++;
   }
+  return { ranges: combinations.map((combination) => rangeOf(index, allowed, prefix, combination)), fixed };
+}
+
+function rangeOf(
+  index: Index,
+  allowed: AccessPath['allowed'],
+  prefix: Uint8Array,
+  combination: Uint8Array[],
+): RowRange {
+  const fixed = combination.length;
   const later = allowed.slice(fixed).map((keys) => (keys?.points?.length === 1 ? keys.points[0]! : null));
   const next = allowed[fixed] ?? null;
-  const ranges = combinations.map((combination): RowRange => {
-    const head = joined([index.regularStart, ...combination]);
-    const constants = [...combination, ...later];
-    if (next !== null)
-      return { start: joined([head, next.start]), end: joined([head, next.end]), head, fixed, constants };
-    const start = later.length === 0 ? withKey(head, prefix) : head;
-    return { start, end: behind(start), head, fixed, constants };
-  });
-  return { ranges, fixed };
+  const head = joined([index.regularStart, ...combination]);
+  const constants = [...combination, ...later];
+  if (next !== null)
+    return { start: joined([head, next.start]), end: joined([head, next.end]), head, fixed, constants };
+  const start = later.length === 0 ? withKey(head, prefix) : head;
+  return { start, end: behind(start), head, fixed, constants };
 }
 
 function irregularRange({ irregularStart: head }: Index, prefix: Uint8Array): RowRange {

@@ -89,12 +89,24 @@ export function allows({ start, end, points }: AllowedKeys, bytes: Uint8Array, a
       compareRanges(bytes, at, length, end, 0, end.length) < 0
     );
   }
-  for (let low = 0, high = points.length; low < high;) {
+  const point = points[countBelow(points, bytes, at, length)];
+  return point !== undefined && compareRanges(bytes, at, length, point, 0, point.length) === 0;
+}
+
+/** Where the gap of the set ends in which this order key lies. Null if no allowed key follows in that direction. */
+export function endOfGap({ start, end, points }: AllowedKeys, key: Uint8Array, isBackward: boolean): Uint8Array | null {
+  if (compareBytes(key, start) < 0) return isBackward ? null : start;
+  if (points === null || compareBytes(key, end) >= 0) return isBackward ? end : null;
+  const next = countBelow(points, key, 0, key.length);
+  return isBackward ? behind(points[next - 1]!) : points[next]!;
+}
+
+function countBelow(points: readonly Uint8Array[], bytes: Uint8Array, at: number, length: number): number {
+  let low = 0;
+  for (let high = points.length; low < high;) {
     const middle = (low + high) >>> 1;
-    const order = compareRanges(bytes, at, length, points[middle]!, 0, points[middle]!.length);
-    if (order === 0) return true;
-    if (order < 0) high = middle;
+    if (compareRanges(bytes, at, length, points[middle]!, 0, points[middle]!.length) <= 0) high = middle;
     else low = middle + 1;
   }
-  return false;
+  return low;
 }

@@ -71,9 +71,9 @@ export function priced(paths: readonly AccessPath[], counts: Counts, { limit, sc
   return plans.sort((a, b) => a.cost - b.cost || byPromise(a.path, b.path));
 }
 
-function shareOf({ ordering, ranges }: AccessPath, share: number): number {
+function shareOf({ ordering, combinations }: AccessPath, share: number): number {
   if (ordering === 'none') return 1;
-  const rangesFactor = Math.min(MAX_RANGES_FACTOR, Math.sqrt(Math.max(1, ranges.length - 1)));
+  const rangesFactor = Math.min(MAX_RANGES_FACTOR, Math.sqrt(Math.max(1, combinations)));
   return Math.min(1, share * rangesFactor * (ordering === 'partial' ? PARTIAL_ORDER_FACTOR : 1));
 }
 

@@ -117,7 +117,7 @@ export async function rowsOfValues(
     if (isIrregular) count.irregular++;
     for (let i = 0; i < rows && !isIrregular; i++) {
       const start = ownRows.start(i);
-      if (!path.reaches(bytes, start, ownRows.end(i) - start)) continue;
+      if (!path.reaches(bytes, start)) continue;
       count.regular++;
       if (path.admits(bytes, start)) count.admitted++;
     }

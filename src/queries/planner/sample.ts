@@ -13,12 +13,15 @@ import { INDEXES, spaceOf, USER_DATA } from '../../lsm/row-key.js';
 import { DiskError } from '../../ports/disk.js';
 import type { TimeSlice } from '../../ports/slice.js';
 import { RecordView } from '../../reads/record-view.js';
+import { SkipScan } from '../index-reads/skip-scan.js';
 import type { AccessPath } from './access-path.js';
 
 /** Copies of values end at this size. */
 const MAX_VALUE_BYTES = 512 << 10;
 /** So many rows are counted in less time than a few looks at the clock take. */
 const ROWS_PER_STEP = 32;
+/** A count may step over so many rows between subranges for each row of its limit. */
+const GAP_ROWS_PER_ROW = 16;
 
 export interface SampleOptions {
   readonly engine: Pick<Engine, 'scan'>;
@@ -82,15 +85,25 @@ export class Sample {
   /** The ranges must have no rows of other keys. */
   async countRows(path: AccessPath, max: number): Promise<RowCount> {
     const count = { irregular: 0, regular: 0, admitted: 0, isExact: true };
+    let gapRows = 0;
     for (const { start, end, constants } of path.ranges) {
-      await this.#walk(INDEXES, { startKey: start, endKey: end }, false, ({ key, keyStart }) => {
+      const skipScan = path.skipsRows && constants.length > 0 ? new SkipScan(path, this.#groups.length, null) : null;
+      const visit = (row: Cursor): boolean => {
         if (constants.length === 0) count.irregular++;
-        else {
+        else if (skipScan === null || skipScan.visit(row, null)) {
           count.regular++;
-          if (!path.skipsRows || path.admits(key, keyStart)) count.admitted++;
-        }
-        return (count.isExact = count.irregular + count.regular < max);
-      });
+          count.admitted++;
+        } else if (path.reaches(row.key, row.keyStart)) count.regular++;
+        else gapRows++;
+        return (count.isExact = count.irregular + count.regular < max && gapRows < GAP_ROWS_PER_ROW * max);
+      };
+      await this.#walk(
+        INDEXES,
+        { startKey: start, endKey: end },
+        skipScan !== null && path.isBackward,
+        visit,
+        skipScan,
+      );
       if (!count.isExact) break;
     }
     return count;
@@ -135,6 +148,7 @@ export class Sample {
     range: KeyRange,
     isBackward: boolean,
     visit: (cursor: Cursor) => boolean,
+    skipScan: SkipScan | null = null,
   ): Promise<void> {
     const { engine, revision, slice } = this.#options;
     if (this.#groups.length === 0) return;
@@ -142,7 +156,7 @@ export class Sample {
     const cursor = engine.scan({ spaces, startKey: range.startKey, endKey: range.endKey, at: revision });
     try {
       for (let count = 0; count === 0 || (cursor.valid && visit(cursor)); count++) {
-        while (!move(cursor, count === 0, isBackward)) {
+        while (!move(cursor, count === 0, isBackward, skipScan)) {
           await cursor.load();
           if (slice.step()) await slice.turn();
         }
@@ -157,7 +171,8 @@ export class Sample {
   }
 }
 
-function move(cursor: Cursor, isFirst: boolean, isBackward: boolean): boolean {
+function move(cursor: Cursor, isFirst: boolean, isBackward: boolean, skipScan: SkipScan | null): boolean {
   if (isFirst) return isBackward ? cursor.seekToLast() : cursor.seekToFirst();
+  if (skipScan !== null) return skipScan.move(cursor);
   return isBackward ? cursor.previous() : cursor.next();
 }

@@ -84,10 +84,32 @@ test('an index for the order loses where few keys match', async () => {
   assert.equal((await planOf({ filter: { total: { $gt: 100 } }, sort: ['n'], limit: 10 }))[0], 'n');
 });
 
-test('later fields and a long $in are checked in the rows, without a look at the values', async () => {
-  const $in = Array.from({ length: 20 }, (_, i) => 5 * i);
-  assert.deepEqual(await planOf({ filter: { n: { $in } } }), ['n', false, 20]);
-  assert.deepEqual(await planOf({ filter: { status: { $gt: 'a' }, n: 5 }, index: 'status' }), ['status', false, 1]);
+test('a condition on a later field seeks over the rows that it refuses', async () => {
+  const [index, , examined] = await planOf({ filter: { status: { $gt: 'a' }, n: 1005 }, index: 'status' });
+  assert.ok(index === 'status' && Number(examined) < 30, `${Number(examined)} keys`);
+});
+
+test('the cost of an $in grows with its values, and not with the rows between them', async () => {
+  for (const length of [16, 17, 100]) {
+    const $in = Array.from({ length }, (_, i) => Math.floor((i * COUNT) / length));
+    for (const sort of [[], ['n'], ['-n']]) {
+      const page = await world.run(query(world.service, { prefix, filter: { n: { $in } }, sort }));
+      assert.deepEqual([page.plan.index, page.items.length], ['n', length]);
+      assert.ok(page.plan.examined! <= 5 * length, `${page.plan.examined} keys for ${length} values`);
+      assert.equal(page.plan.examined! > length, length > 16, 'rows that were stepped over count as examined');
+    }
+  }
+});
+
+test('a long $in with a sort by the next field reads little more than each page', async () => {
+  const $in = ['done', 'open', ...Array.from({ length: 20 }, (_, i) => `other${i}`)];
+  for (const sort of [['n'], ['-n']]) {
+    const request = { prefix, filter: { status: { $in } }, sort, limit: 200 };
+    const pages = await world.pages(JSON.stringify({ ...request, index: 'status' }));
+    const keys = valuesOf(COUNT, order).map(([key]) => key);
+    assert.deepEqual(pages.flatMap(keysOf), sort[0] === 'n' ? keys : keys.reverse());
+    for (const { plan } of pages) assert.ok(!plan.sortsInMemory && plan.examined! < 450, JSON.stringify(plan));
+  }
 });
 
 test('explain gives a reason for each other index over the keys, and none of other prefixes', async () => {
