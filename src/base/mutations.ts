@@ -195,6 +195,7 @@ export const MUTATIONS = {
   'watch-gap-behind-state': 'the changes begin later than the state that was sent first',
   'watch-replaced-value-expires': 'a value that was replaced in time is told to expire',
   'watch-leave-forgotten': 'a watch with a filter says nothing when a put ends the match of a value',
+  'watch-spill-covers-later': 'a watch takes a spilled pass for complete beyond the revision at which the pass ended',
   'watch-lost-history-ignored': 'a watch reads changes from a history that is gone',
   'history-begin-ignored': 'a node takes a revision of a lost store for one of its own',
   'history-begin-not-awaited': 'a node without a cluster map takes every revision for one of its own store',

@@ -21,6 +21,7 @@ import { bytesOf, keyOf, kindOfRecord, type Change, type ChangeList } from './ch
 import { firstRangeFrom, isInRanges } from './range-index.js';
 import type { IndexedVersion, VersionIndex } from './version-index.js';
 import { VersionIndexes } from './version-indexes.js';
+import type { SpillOptions } from './version-spills.js';
 
 /** A list has at most one change for each of so many bytes that it may have. */
 const BYTES_OF_CHANGE = 256;
@@ -42,9 +43,10 @@ export interface StoredRequest {
   readonly maxChanges?: number;
 }
 
-export interface StoredChangesOptions {
+export interface StoredChangesOptions extends SpillOptions {
   readonly engine: Engine;
-  readonly clock: Clock;
+  /** The memory of all version indexes. */
+  readonly indexBytes?: number;
   /** The index is the partition. */
   readonly groups: readonly Group[];
 }
@@ -59,11 +61,12 @@ export class StoredChanges {
   readonly #groups: readonly Group[];
   #readers = 0;
 
-  constructor({ engine, clock, groups }: StoredChangesOptions) {
+  constructor(options: StoredChangesOptions) {
+    const { engine, clock, groups, indexBytes } = options;
     this.#engine = engine;
     this.#clock = clock;
     this.#groups = groups;
-    this.indexes = new VersionIndexes(clock);
+    this.indexes = new VersionIndexes(options, indexBytes);
   }
 
   /**
@@ -77,11 +80,11 @@ export class StoredChanges {
       const replicas = new Map(partitions.map((partition) => [partition, this.#groups[partition]!.replicaId]));
       const slice = this.#slice();
       const fill = async (empty: VersionIndex): Promise<void> => {
-        for (const partition of partitions) await this.#addVersions(partition, empty, slice, pin);
+        for (const partition of partitions) if (empty.to > after) await this.#addVersions(partition, empty, slice, pin);
       };
       const scope = { replicas, ranges, after, upTo };
       let index = await this.indexes.covering(scope, maxBytes, fill);
-      // The pass of another reader may have halved it meanwhile.
+      // The pass of another reader may have halved it meanwhile, or its spill has failed.
       while (index.to <= after) index = await this.indexes.covering(scope, maxBytes, fill);
       const { versions, to } = index.read(partitions, { ranges, after, upTo: listUpTo, maxChanges, maxBytes });
       await this.#complete(versions, slice, pin);
@@ -95,10 +98,6 @@ export class StoredChanges {
     const { endKey } = ranges.at(-1)!;
     const lower = makeRowKey(space, ranges[0]!.startKey);
     const upper = endKey === null ? makeRowKey(space + 1, EMPTY) : makeRowKey(space, endKey);
-    const endRun = (): void => {
-      index.endRun(partition);
-      this.indexes.fit();
-    };
     const cursor = this.#engine.cursor({ lower, upper, above: after });
     try {
       while (!cursor.seek(lower, LATEST)) await cursor.load();
@@ -112,7 +111,8 @@ export class StoredChanges {
           const next = makeRowKey(space, startKey);
           while (!cursor.seek(next, LATEST)) await cursor.load();
         } else {
-          if (revision > after && revision <= index.to && index.add(cursor)) endRun();
+          if (revision > after && revision <= index.to && index.add(cursor))
+            await this.indexes.endRun(index, partition);
           while (!cursor.next()) await cursor.load();
         }
         if (slice.step()) {
@@ -120,7 +120,7 @@ export class StoredChanges {
           this.#mustKeep(pin);
         }
       }
-      endRun();
+      await this.indexes.endRun(index, partition);
     } finally {
       cursor.close();
     }

@@ -37,7 +37,7 @@ export interface VersionScope {
 export type IndexedVersion = { -readonly [Member in keyof Change]: Change[Member] };
 
 /** Some versions of one partition, by revision. They are no objects, as there may be a million. */
-interface Run {
+export interface Run {
   readonly partition: number;
   readonly revisions: Float64Array;
   /** Where each version begins in `bytes`, and where the last one ends. */
@@ -73,10 +73,8 @@ export class VersionIndex {
   }
 
   /** Whether it has the first versions of that scope. */
-  covers({ replicas, ranges, after }: VersionScope): boolean {
-    if (after < this.scope.after || after >= this.to || !coversRanges(this.scope.ranges, ranges)) return false;
-    for (const [partition, id] of replicas) if (this.scope.replicas.get(partition) !== id) return false;
-    return true;
+  covers(wanted: VersionScope): boolean {
+    return coversScope(this.scope, this.to, wanted);
   }
 
   /** Adds the version at which the cursor stands. True if it is time for `endRun`. */
@@ -87,18 +85,33 @@ export class VersionIndex {
     const start = this.#starts.at(-1)!;
     const recordStart = start + HEAD_BYTES + keyLength - SPACE_BYTES;
     const end = recordStart + (isKept ? valueLength : 0);
-    if (end > this.#unsorted.length) {
-      const larger = new Uint8Array(2 * end);
-      larger.set(this.#unsorted);
-      this.#unsorted = larger;
-      this.#unsortedView = dataViewOf(larger);
-    }
+    this.#reserve(end);
     const bytes = this.#unsorted;
     writeUint32(bytes, start, keyLength - SPACE_BYTES);
     writeUint32(bytes, start + 4, valueLength);
     const view = this.#unsortedView;
     this.#copier.copy(bytes, view, start + HEAD_BYTES, key, keyStart + SPACE_BYTES, keyLength - SPACE_BYTES);
     if (isKept) this.#copier.copy(bytes, view, recordStart, value, valueStart, valueLength);
+    return this.#added(revision, end);
+  }
+
+  /** Does the same for a version with the bytes that it had in a run. */
+  addEncoded(revision: Revision, source: Uint8Array, sourceStart: number, length: number): boolean {
+    const start = this.#starts.at(-1)!;
+    this.#reserve(start + length);
+    this.#copier.copy(this.#unsorted, this.#unsortedView, start, source, sourceStart, length);
+    return this.#added(revision, start + length);
+  }
+
+  #reserve(end: number): void {
+    if (end <= this.#unsorted.length) return;
+    const larger = new Uint8Array(2 * end);
+    larger.set(this.#unsorted);
+    this.#unsorted = larger;
+    this.#unsortedView = dataViewOf(larger);
+  }
+
+  #added(revision: Revision, end: number): boolean {
     this.#starts.push(end);
     return this.#revisions.push(revision) >= RUN_VERSIONS || end >= RUN_BYTES;
   }
@@ -122,6 +135,13 @@ export class VersionIndex {
     this.#keep({ partition, revisions, starts, bytes });
     this.#revisions = [];
     this.#starts = [0];
+  }
+
+  /** Removes the run that was added first. */
+  takeRun(): Run | undefined {
+    const run = this.#runs.shift();
+    if (run !== undefined) this.bytes -= bytesOfRun(run);
+    return run;
   }
 
   /** Nothing more is added. */
@@ -192,8 +212,19 @@ export class VersionIndex {
 
   #keep(run: Run): void {
     this.#runs.push(run);
-    this.bytes += run.revisions.byteLength + run.starts.byteLength + run.bytes.length;
+    this.bytes += bytesOfRun(run);
   }
+}
+
+/** Whether the versions of `scope` up to `to` include the first versions of the other scope. */
+export function coversScope(scope: VersionScope, to: Revision, { replicas, ranges, after }: VersionScope): boolean {
+  if (after < scope.after || after >= to || !coversRanges(scope.ranges, ranges)) return false;
+  for (const [partition, id] of replicas) if (scope.replicas.get(partition) !== id) return false;
+  return true;
+}
+
+function bytesOfRun({ revisions, starts, bytes }: Run): number {
+  return revisions.byteLength + starts.byteLength + bytes.length;
 }
 
 /**

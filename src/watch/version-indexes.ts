@@ -1,10 +1,15 @@
 import type { Clock } from '../ports/clock.js';
-import { VersionIndex, type VersionScope } from './version-index.js';
+import { coversScope, VersionIndex, type VersionScope } from './version-index.js';
+import { VersionSpills, type SpillOptions } from './version-spills.js';
 
 /** All indexes together take at most so much memory. */
 const MAX_BYTES = 64 << 20;
 /** An index is not halved below this share. Otherwise it would save no pass. */
 const MIN_SHARE = 1 / 32;
+/** When the indexes take this share, a pass spills. */
+const SPILL_SHARE = 3 / 4;
+/** An index that is filled from a spill takes about this share. */
+const REFILL_SHARE = 1 / 4;
 const MAX_INDEXES = 1000;
 /** An index is dropped when nobody has read it for one to two of these times. */
 const IDLE_MS = 10_000;
@@ -17,18 +22,20 @@ interface Use {
 
 /**
  * The indexes of a node. They belong to no watch: whoever asks for changes that one of them covers
- * gets it, also another node. When they take too much memory, the largest one gives up its newer
- * half.
+ * gets it, also another node. When they take too much memory, a pass spills to disk, or the
+ * largest index gives up its newer half.
  */
 export class VersionIndexes {
+  readonly spills: VersionSpills;
   readonly #clock: Clock;
   readonly #maxBytes: number;
   /** The one that was read last comes last. */
   readonly #indexes = new Map<VersionIndex, Use>();
   #isSweepDue = false;
 
-  constructor(clock: Clock, maxBytes = MAX_BYTES) {
-    this.#clock = clock;
+  constructor(options: SpillOptions, maxBytes = MAX_BYTES) {
+    this.spills = new VersionSpills(options);
+    this.#clock = options.clock;
     this.#maxBytes = maxBytes;
   }
 
@@ -40,13 +47,15 @@ export class VersionIndexes {
 
   /**
    * An index that covers the scope. If there is none, `fill` makes the pass for a new one, and
-   * calls `fit`.
+   * calls `endRun`. The caller asks again if `to` of the result is not above `after`.
    */
   async covering(
     scope: VersionScope,
     recordBytes: number,
     fill: (index: VersionIndex) => Promise<void>,
   ): Promise<VersionIndex> {
+    // The spill must not expire while its reader is busy with one index.
+    this.spills.find(scope);
     for (const [index, use] of this.#indexes) {
       // A node whose request has timed out repeats it, and must not begin the pass anew each time.
       if (use.building !== null && index.scope.after === scope.after && index.covers(scope)) await use.building;
@@ -57,13 +66,21 @@ export class VersionIndexes {
         return index;
       }
       // The reader of this index has reached its end.
-      if (index.to === scope.after && index.scope.ranges === scope.ranges) this.#indexes.delete(index);
+      if (index.to === scope.after && coversScope(scope, Infinity, { ...index.scope, after: index.to }))
+        this.#indexes.delete(index);
     }
     return this.#build(new VersionIndex(scope, recordBytes), fill);
   }
 
-  /** Makes room after an index has grown. */
-  fit(): void {
+  /** Ends a run of a pass, and makes room for it. */
+  async endRun(index: VersionIndex, partition: number): Promise<void> {
+    index.endRun(partition);
+    const isTooLarge = index.bytes > MIN_SHARE * this.#maxBytes && this.bytes > SPILL_SHARE * this.#maxBytes;
+    if (isTooLarge || this.spills.isSpilling(index)) await this.spills.spill(index);
+    this.#fit();
+  }
+
+  #fit(): void {
     while (this.bytes > this.#maxBytes) {
       const largest = [...this.#indexes.keys()].reduce((a, b) => (b.bytes > a.bytes ? b : a));
       const isHalved = largest.bytes > MIN_SHARE * this.#maxBytes && largest.halve();
@@ -78,10 +95,16 @@ export class VersionIndexes {
     this.#indexes.set(index, use);
     if (!this.#isSweepDue) this.#sweepLater();
     try {
-      await fill(index);
+      let spill = this.spills.find(index.scope);
+      if (spill === null) {
+        await fill(index);
+        spill = this.spills.endPass(index, true);
+      }
+      if (spill !== null) await this.spills.fill(spill, index, REFILL_SHARE * this.#maxBytes, () => this.#fit());
       index.finish();
       return index;
     } catch (error) {
+      this.spills.endPass(index, false);
       this.#indexes.delete(index);
       throw error;
     } finally {

@@ -35,7 +35,7 @@ import { RecentChanges } from './recent-changes.js';
 import { RoundDemand } from './round-demand.js';
 import { SharedReads } from './shared-reads.js';
 import { StateScan } from './state-scan.js';
-import { StoredChanges } from './stored-changes.js';
+import { StoredChanges, type StoredChangesOptions } from './stored-changes.js';
 import { Topic } from './topic.js';
 import { Watch, type WatchHost } from './watch.js';
 import { WatchFilters } from './watch-filters.js';
@@ -70,7 +70,7 @@ export interface WatchOptions {
   readonly user?: string;
 }
 
-export interface WatchesOptions {
+export interface WatchesOptions extends Omit<StoredChangesOptions, 'groups'> {
   readonly host: GroupHost;
   readonly engine: Engine;
   readonly nodeId: string;
@@ -193,6 +193,7 @@ export class Watches implements WatchHost {
     this.#isClosed = true;
     this.#timer?.cancel();
     this.feed.close();
+    this.stored.indexes.spills.close();
     for (const topic of this.#topics.values()) topic.wake();
   }
 

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SILENT_LOGGER } from '../../src/base/logger.js';
+import { plantMutations } from '../../src/base/mutations.js';
 import { Prng } from '../../src/base/prng.js';
 import type { Cursor } from '../../src/lsm/cursor.js';
 import { makeRowKey } from '../../src/lsm/row-key.js';
@@ -9,21 +11,45 @@ import { VersionIndexes } from '../../src/watch/version-indexes.js';
 import { EVERYTHING } from '../sim/cluster/staged-watch.js';
 import { Scheduler } from '../sim/ports/scheduler.js';
 import { SimClock } from '../sim/ports/sim-clock.js';
+import { SimDisk } from '../sim/ports/sim-disk.js';
+import { SimRandom } from '../sim/ports/sim-random.js';
 
 const PARTITIONS = [0, 1, 2, 3];
-const COUNT = 4000;
+const COUNT = 16_000;
 /** Four versions have each revision, one in each partition. */
 const NEWEST = COUNT / 4;
 const VALUE = new Uint8Array(1000);
+const SMALL_BYTES = 160_000;
+
+const revisionOf = (i: number): number => 1 + ((i * 7919) % NEWEST);
 
 class World {
   readonly scheduler = new Scheduler(new Prng(1));
+  readonly disk = new SimDisk({ prng: new Prng(1), shortTransferProbability: 0.2 });
   readonly indexes: VersionIndexes;
   passes = 0;
   mostBytes = 0;
 
   constructor(maxBytes?: number) {
-    this.indexes = new VersionIndexes(new SimClock(this.scheduler), maxBytes);
+    this.disk.blocking.makeDirectory('/data');
+    const ports = { clock: new SimClock(this.scheduler), disk: this.disk, random: new SimRandom(1) };
+    this.indexes = new VersionIndexes({ ...ports, dataDir: '/data', logger: SILENT_LOGGER }, maxBytes);
+  }
+
+  /** Reads list after list, and asserts that each version comes once and in order. */
+  async readAll(): Promise<void> {
+    const found: string[] = [];
+    for (let after = 0; after < NEWEST;) {
+      const request = { ranges: EVERYTHING, after, upTo: NEWEST, maxChanges: 100, maxBytes: 1 << 20 };
+      const { versions, to } = (await this.covering({ after })).read(PARTITIONS, request);
+      found.push(...versions.map((each) => `${each.revision} ${Buffer.from(keyOf(each)).toString()}`));
+      this.mostBytes = Math.max(this.mostBytes, this.indexes.bytes);
+      after = to;
+    }
+    const numbers = Array.from({ length: NEWEST }, (_, i) => i).sort((a, b) => revisionOf(a) - revisionOf(b));
+    const expected = numbers.flatMap((i) => PARTITIONS.map((partition) => `${revisionOf(i)} ${partition}:${i}`));
+    assert.ok(found.join() === expected.join(), `${found.length} versions`);
+    assert.ok(this.mostBytes <= SMALL_BYTES, `${this.mostBytes} bytes`);
   }
 
   covering(scope: Partial<VersionScope> = {}): Promise<VersionIndex> {
@@ -36,33 +62,52 @@ class World {
     for (const partition of PARTITIONS) {
       for (let i = 0; i < NEWEST; i++) {
         const key = makeRowKey(1, Buffer.from(`${partition}:${i}`));
-        const revision = 1 + ((i * 7919) % NEWEST);
+        const revision = revisionOf(i);
         const row = { key, keyStart: 0, keyLength: key.length, value: VALUE, valueStart: 0, valueLength: VALUE.length };
         if (revision > index.scope.after && revision <= index.to) index.add({ ...row, revision } as unknown as Cursor);
       }
-      index.endRun(partition);
-      this.indexes.fit();
+      await this.indexes.endRun(index, partition);
       this.mostBytes = Math.max(this.mostBytes, this.indexes.bytes);
-      await Promise.resolve();
     }
   }
 }
 
-test('Rule watches-miss-nothing: versions that do not fit the memory of the indexes come with later passes', async () => {
-  const world = new World(40_000);
-  const revisions: number[] = [];
-  for (let after = 0; after < NEWEST;) {
-    const request = { ranges: EVERYTHING, after, upTo: NEWEST, maxChanges: 10, maxBytes: 1 << 20 };
-    const { versions, to } = (await world.covering({ after })).read(PARTITIONS, request);
-    revisions.push(...versions.map(({ revision }) => revision));
-    after = to;
+test('versions that do not fit the memory take one pass, and leave no file behind', async () => {
+  const world = new World(SMALL_BYTES);
+  await Promise.all([world.readAll(), world.readAll()]);
+  assert.equal(world.passes, 1);
+  assert.deepEqual(world.disk.paths(), []);
+  assert.ok(world.indexes.spills.bytes > SMALL_BYTES);
+  await world.scheduler.runFor(121_000);
+  assert.equal(world.indexes.spills.bytes, 0);
+});
+
+test('Rule watches-miss-nothing: a spill serves no revision beyond the end of its pass', async (t) => {
+  const readBeyond = async (): Promise<void> => {
+    const world = new World(SMALL_BYTES);
+    await world.covering({ upTo: NEWEST - 100 });
+    await world.readAll();
+  };
+  await readBeyond();
+  t.after(() => plantMutations([]));
+  plantMutations(['watch-spill-covers-later']);
+  await assert.rejects(readBeyond, assert.AssertionError);
+});
+
+test('Rule watches-miss-nothing: without a working scratch file, the versions come with later passes', async () => {
+  const faults: ((disk: SimDisk) => unknown)[] = [
+    (disk) => (disk.capacityBytes = 1 << 20),
+    (disk) => disk.inject({ operation: 'create', code: 'EMFILE' }),
+    (disk) => disk.inject({ operation: 'write', code: 'ENOSPC', nth: 3 }),
+    (disk) => disk.inject({ operation: 'read', code: 'EIO', nth: 11 }),
+  ];
+  for (const fault of faults) {
+    const world = new World(SMALL_BYTES);
+    fault(world.disk);
+    await world.readAll();
+    assert.ok(world.passes > 2 && world.passes < 10, `${world.passes} passes`);
+    assert.equal(world.indexes.spills.bytes, 0);
   }
-  assert.deepEqual(
-    revisions,
-    Array.from({ length: COUNT }, (_, i) => 1 + (i >> 2)),
-  );
-  assert.ok(world.mostBytes <= 40_000, `${world.mostBytes} bytes`);
-  assert.ok(world.passes > 2 && world.passes < 10, `${world.passes} passes`);
 });
 
 test('those who ask while a pass runs wait for it, but a new replica needs a pass of its own', async () => {
