@@ -12,6 +12,7 @@ import { exitCodeOf, messageOf, SaidError, UsageError } from './exit-code.js';
 import { commandInsteadOf, SUBCOMMAND_INSTEAD } from './foreign-commands.js';
 import { colour, say, warn, type Terminal } from './terminal/output.js';
 import { guardTerminal } from './terminal/terminal-guard.js';
+import { repeatedFlagWarnings, trackRepeatedFlags } from './input/repeated-flags.js';
 
 const MANIFEST = new URL('../../../package.json', import.meta.url);
 
@@ -256,6 +257,8 @@ export async function buildProgram(commandLine: readonly string[], terminal: Ter
     .showHelpAfterError('(see --help)')
     .exitOverride()
     .hook('preAction', async (_, command) => {
+      // `serve` warns in its log.
+      if (command.name() !== 'serve') for (const text of repeatedFlagWarnings(command)) warn(terminal, text);
       await checkVariables(command.name(), terminal);
       const { takeTarget } = await import('./connect/take-target.js');
       await takeTarget(command, terminal);
@@ -299,6 +302,7 @@ Examples:
     const command = program.command(usage).description(summary);
     if (commandLine.includes(command.name())) (await load())(command, terminal);
   }
+  trackRepeatedFlags(program);
   return program;
 }
 

@@ -85,14 +85,19 @@ export function entryMembers(entry: RawEntry): Record<string, string | undefined
 
 const LONGEST_CELL = 80;
 
-/** Text for one line or cell: a dot stands for each control character. */
+/** Text for one line or cell: a dot stands for each control character or line separator. */
 export function printable(text: string): string {
-  return text.replaceAll(/\p{Cc}/gu, '\u00b7');
+  return text.replaceAll(/[\p{Cc}\u2028\u2029]/gu, '\u00b7');
 }
 
-/** A key for `-o raw`: its bytes, or on a terminal one line of text. */
-export function rawKey({ stdout }: Terminal, key: Uint8Array): Uint8Array {
-  return stdout.isTTY === true ? Buffer.from(printable(keyCell(key))) : key;
+/** A cell of `-o raw`. Text that would end the cell or the row is written as a JSON string. */
+export function rawCell(text: string): string {
+  return /[\t\n\r]/.test(text) ? JSON.stringify(text) : text;
+}
+
+/** Lines of `-o raw`, with tabs between their cells. */
+export function rawRows(rows: readonly (readonly string[])[]): string {
+  return rows.map((row) => `${row.map(rawCell).join('\t')}\n`).join('');
 }
 
 /** Text that fits into a line of a terminal. */
@@ -103,7 +108,7 @@ export function cell(text: string): string {
 
 /** Text in left-aligned columns below a header. */
 export function table(header: readonly string[], rows: readonly (readonly string[])[]): string {
-  const lines = [header, ...rows.map((row) => row.map(cell))];
+  const lines = [header.map(printable), ...rows.map((row) => row.map(cell))];
   const widths = header.map((_, column) => Math.max(...lines.map((line) => line[column]?.length ?? 0)));
   const padded = lines.map((line) => line.map((text, i) => text.padEnd(widths[i]!)));
   return padded.map((line) => `${line.join('  ').trimEnd()}\n`).join('');
@@ -119,7 +124,7 @@ export function writeRows(
   answer: unknown,
   header: readonly string[],
   rows: readonly (readonly string[])[],
-  raw = rows.map((row) => `${row.join('\t')}\n`).join(''),
+  raw = rawRows(rows),
 ): Promise<void> {
   if (output === 'json') return write(terminal, `${JSON.stringify(answer)}\n`);
   return write(terminal, output === 'table' ? table(header, rows) : raw);

@@ -8,6 +8,7 @@ import type { KeyAndCertificate } from './make-certificate.js';
 import { UsageError } from '../../exit-code.js';
 import { days as parseDays } from '../../input/numbers.js';
 import { say, type Terminal } from '../../terminal/output.js';
+import { ListOption } from '../../input/repeated-flags.js';
 
 interface Options {
   readonly dir: string;
@@ -47,7 +48,9 @@ Examples:
       .option('--days <duration>', 'how long it is valid; a number is days', parseDays, days);
   add('ca', 'make the authority of a cluster', 3650).action((options: Options) => makeCa(terminal, options));
   add('node <node>', 'make the key and the certificate of a node', 365)
-    .option('--host <names>', 'names and addresses by which clients call the node, separated by commas')
+    .addOption(
+      new ListOption('--host <names>', 'names and addresses by which clients call the node, separated by commas'),
+    )
     .action((node: string, options: Options & { readonly host?: string }) => makeNode(terminal, node, options));
   add('client <user>', 'make the key and the certificate of a user', 365).action((user: string, options: Options) =>
     makeClient(terminal, user, options),

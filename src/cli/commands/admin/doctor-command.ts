@@ -15,8 +15,9 @@ import { clusterFindings, type Finding } from './doctor-cluster.js';
 import { feedFindings } from './doctor-feeds.js';
 import { format1Warning } from './doctor-format-1.js';
 import { portList, wholeNumber } from '../../input/numbers.js';
-import { colour, warn, writeRows, type Terminal } from '../../terminal/output.js';
+import { colour, rawRows, warn, writeRows, type Terminal } from '../../terminal/output.js';
 import { addAccessOptions, type AccessOptions } from '../../connect/token-option.js';
+import { ListOption } from '../../input/repeated-flags.js';
 
 type Options = OutputOptions &
   AccessOptions & {
@@ -43,9 +44,10 @@ export function defineDoctor(doctor: Command, terminal: Terminal): void {
     .addOption(dataDirOption('data directory of the node'))
     .option('--host <host>', 'address that the node listens on', '127.0.0.1')
     .addOption(
-      new Option('--ports <list>', 'ports of the node, separated by commas')
-        .default([8080, 8081, 9090, 9091], '8080,8081,9090,9091')
-        .argParser(portList),
+      new ListOption('--ports <list>', 'ports of the node, separated by commas', portList).default(
+        [8080, 8081, 9090, 9091],
+        '8080,8081,9090,9091',
+      ),
     )
     .option('--syncs <count>', 'synced writes to measure', wholeNumber(1), 200)
     .addOption(
@@ -97,7 +99,7 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
   const cluster = (await Promise.all(checks)).flat();
   const findings = [...machine, ...cluster];
   const rows = findings.map(({ check, status, detail }) => [check, status, detail]);
-  const raw = findings.map(({ check, status, detail }) => `${status}\t${check}\t${detail}\n`).join('');
+  const raw = rawRows(findings.map(({ check, status, detail }) => [status, check, detail]));
   await writeRows(terminal, options.output, findings, ['CHECK', 'STATUS', 'DETAIL'], rows, raw);
   const failed = findings.filter(({ status }) => status === 'fail');
   if (failed.length > 0)

@@ -5,7 +5,7 @@ import { parseKeyName } from '../../../base/key-id.js';
 import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
 import { NotServingError, UsageError } from '../../exit-code.js';
 import { positiveSeconds } from '../../input/numbers.js';
-import { printable, say, writeRows, type Terminal } from '../../terminal/output.js';
+import { printable, rawRows, say, writeRows, type Terminal } from '../../terminal/output.js';
 import { fetchOverview } from './cluster/fetch-status.js';
 import type { NodeView } from './cluster/overview.js';
 
@@ -63,10 +63,9 @@ async function runStatus(terminal: Terminal, options: Options): Promise<void> {
         ? [id, answered ? 'older release' : 'no answer', '-', '-']
         : [id, encryption.key, encryption.neededKeys.join(',') || '-', size(encryption.bytesLeft)],
     );
-  const raw = rows(String).map((row) => `${row.join('\t')}\n`);
   const header = ['NODE', 'KEY', 'NEEDED KEYS', 'BYTES LEFT'];
   const cells = rows((bytes) => bytes.toLocaleString('en'));
-  await writeRows(terminal, options.output, answer, header, cells, raw.join(''));
+  await writeRows(terminal, options.output, answer, header, cells, rawRows(rows(String)));
   if (options.wait !== undefined && !progress.isFinished) {
     throw new NotServingError(`not finished after ${options.wait} s. ${printable(progress.message)}`);
   }

@@ -16,6 +16,7 @@ import type { Terminal } from '../../terminal/output.js';
 import { announce } from './serve/announce.js';
 import { openNodeLog } from './serve/node-log.js';
 import { tellSizes } from './serve/tell-sizes.js';
+import { ListOption, repeatedFlagWarnings } from '../../input/repeated-flags.js';
 
 /**
  * The playground sets this variable for its nodes. They stop when their IPC channel to the
@@ -24,15 +25,19 @@ import { tellSizes } from './serve/tell-sizes.js';
 export const STOP_WITH_PARENT = 'CAIRN_STOP_WITH_PARENT';
 
 const DEFINITIONS: readonly OptionDefinition[] = Object.values(OPTIONS);
+/** Two such lists may name two clusters, so a repeated flag does not join them. */
+const CLUSTER_FLAGS = ['cluster', 'join', 'mirror-from'];
 
 export function defineServe(serve: Command, terminal: Terminal): void {
   serve.option('--config <file>', 'a YAML file with the options below, named as the flags [env: CAIRN_CONFIG]');
-  for (const { flag, repeatedFlag, placeholder, defaultText, help, isSwitch } of DEFINITIONS) {
+  for (const { flag, repeatedFlag, placeholder, defaultText, help, isSwitch, isList } of DEFINITIONS) {
     const shown = defaultText === '' || isSwitch ? '' : ` (default: ${defaultText})`;
     const usage = `--${repeatedFlag ?? flag} ${placeholder}`.trimEnd();
     const description = `${help}${shown} [env: ${environmentName(flag)}]`;
-    if (repeatedFlag === undefined) serve.option(usage, description);
-    else serve.option(usage, description, (value: string, before?: string) => (before ? `${before},${value}` : value));
+    if (repeatedFlag !== undefined)
+      serve.option(usage, description, (text, before?: string[]) => [...(before ?? []), text]);
+    else if (isList && !CLUSTER_FLAGS.includes(flag)) serve.addOption(new ListOption(usage, description));
+    else serve.option(usage, description);
   }
   serve
     .addHelpText(
@@ -54,7 +59,7 @@ Examples:
   CAIRN_HTTP_PORT=0 cairn serve        any free port; the ready line names it`,
     )
     .action((options: Readonly<Record<string, string | undefined>>) =>
-      runServe(terminal, options).finally(limitExitWait),
+      runServe(terminal, options, repeatedFlagWarnings(serve)).finally(limitExitWait),
     );
 }
 
@@ -63,7 +68,7 @@ function flagsOf(options: Readonly<Record<string, string | undefined>>): Record<
   return Object.fromEntries(
     DEFINITIONS.flatMap(({ flag, repeatedFlag = flag }) => {
       const value = options[repeatedFlag.replaceAll(/-([a-z])/g, (_, letter: string) => letter.toUpperCase())];
-      // A switch is `true`.
+      // A switch is `true`. A repeated flag is an array, which becomes a list with commas.
       return value === undefined ? [] : [[flag, String(value)]];
     }),
   );
@@ -92,9 +97,13 @@ function readConfig(
   }
 }
 
-async function runServe(terminal: Terminal, options: Readonly<Record<string, string | undefined>>): Promise<void> {
+async function runServe(
+  terminal: Terminal,
+  options: Readonly<Record<string, string | undefined>>,
+  flagWarnings: readonly string[],
+): Promise<void> {
   const machine = machineLimits();
-  const warnings: string[] = [];
+  const warnings = [...flagWarnings];
   const config = readConfig(terminal, options, machine, (text) => warnings.push(text));
   const { logger, output } = await openNodeLog(config.logLevel);
   tellSizes(config, machine, logger);

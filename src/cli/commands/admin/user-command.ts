@@ -7,6 +7,7 @@ import { commandName } from '../../command-name.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
 import { say, writeRows, type Terminal } from '../../terminal/output.js';
 import { readCurrentPassword, readNewPassword, tryPassword, type Password } from '../../terminal/questions.js';
+import { ListOption } from '../../input/repeated-flags.js';
 
 interface User {
   readonly name: string;
@@ -38,7 +39,7 @@ Examples:
     addManagementOptions(user.command(name).description(description));
   add('list', 'show all users and their roles').action((options: ManagementOptions) => list(terminal, options));
   add('set <name>', 'make a user, or change the roles of one')
-    .option('--roles <names>', 'all roles of the user, separated by commas', commaList)
+    .addOption(new ListOption('--roles <names>', 'all roles of the user, separated by commas', commaList))
     .option('--password-file <file>', 'file with a new password; - is standard input')
     .action((name: string, options: SetOptions) => set(terminal, name, options));
   add('password [name]', 'change a password, by default your own; its user has to log in again')

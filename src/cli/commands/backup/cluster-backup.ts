@@ -5,7 +5,7 @@ import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
 import { DEFAULT_KEEP } from '../../../backup/write/retention.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
-import { say, warn, write, type Terminal } from '../../terminal/output.js';
+import { printable, say, warn, write, type Terminal } from '../../terminal/output.js';
 import { readToken } from '../../connect/token-option.js';
 import { addTargetOptions, locationForNodes, targetText, type BackupTargetOptions } from './backup-target.js';
 
@@ -129,5 +129,5 @@ function describe(status: Status): string {
   const where = typeof node === 'string' ? ` on node ${node}` : '';
   const store = endpoint === undefined ? '' : `\nendpoint: ${endpoint}`;
   const encryption = key === 'plain' ? '' : `\nencrypted with key ${key}`;
-  return `${address}: ${reach}${work}${store}${encryption}${trouble === null ? '' : `\ntrouble${where}: ${trouble}`}`;
+  return `${address}: ${reach}${work}${store}${encryption}${trouble === null ? '' : `\ntrouble${where}: ${printable(trouble)}`}`;
 }

@@ -5,7 +5,7 @@ import { addConnectionOptions, addOutputOption } from '../../connect/connection-
 import { UsageError } from '../../exit-code.js';
 import { positiveNumber, wholeNumber } from '../../input/numbers.js';
 import { warnOfOddPaths } from '../../input/path-warnings.js';
-import { printable, table, textOf, write, type Terminal } from '../../terminal/output.js';
+import { table, textOf, write, type Terminal } from '../../terminal/output.js';
 import {
   addSelectionOptions,
   printExplanation,
@@ -33,13 +33,21 @@ export function defineAggregate(aggregate: Command, terminal: Terminal): void {
     .option('--filter <json>', 'only values that match, as the argument does; - is standard input')
     .option('--group-by <path>', 'a group for each value; also PATH:chars=7 and PATH:step=10', repeated(groupByOf));
   for (const [name, description] of Object.entries(FIGURES)) {
-    aggregate.option(`--${name} <path>`, description, (path) => {
-      compute[`${name}(${path})`] = { [`$${name}`]: path } as Compute;
-    });
+    aggregate.option(
+      `--${name} <path>`,
+      description,
+      repeated((path) => {
+        compute[`${name}(${path})`] = { [`$${name}`]: path } as Compute;
+      }),
+    );
   }
-  aggregate.option('--quantile <path:q>', 'a quantile, within 1 %: total:0.5 is the median', (text) => {
-    compute[`quantile(${text})`] = quantileOf(text);
-  });
+  aggregate.option(
+    '--quantile <path:q>',
+    'a quantile, within 1 %: total:0.5 is the median',
+    repeated((text) => {
+      compute[`quantile(${text})`] = quantileOf(text);
+    }),
+  );
   addSelectionOptions(aggregate)
     .addHelpText(
       'after',
@@ -89,7 +97,7 @@ function run(terminal: Terminal, prefix: string, compute: Record<string, Compute
     const rows = rowsOf(new JsonText(answer), names, output === 'raw');
     if (output === 'raw') return write(terminal, rows.map((row) => `${row.join('\t')}\n`).join(''));
     const header = [...groupPaths, 'count', ...names];
-    return write(terminal, table(header.map(printable), rows));
+    return write(terminal, table(header, rows));
   });
 }
 

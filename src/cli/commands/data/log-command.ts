@@ -6,6 +6,7 @@ import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input
 import { wholeNumber } from '../../input/numbers.js';
 import { entryMembers, jsonObject, keyMembers, say, timeOf, valueCell, type Terminal } from '../../terminal/output.js';
 import { printLines, printTable } from '../../terminal/streamed-output.js';
+import { rawValue } from '../../terminal/raw-lines.js';
 
 type Options = PrintedKeyOptions & { readonly limit?: number };
 
@@ -48,7 +49,10 @@ async function runLog(terminal: Terminal, text: string, options: Options): Promi
       minRevision = next.value;
     }
     if (output === 'table') await printTable(terminal, HEADER, versions(), rowOf);
-    else await printLines(terminal, versions(), output === 'raw' ? bytesOf : (version) => lineOf(key, version));
+    else
+      await printLines(terminal, versions(), (each) =>
+        output === 'raw' ? rawLine(terminal, each) : lineOf(key, each),
+      );
     if (count === 0) throw new NotFoundError(nothingSince(text, minRevision));
     const isWhole = minRevision === NO_FLOOR || limit !== undefined;
     if (output === 'table' && !isWhole) say(terminal, `The history begins at ${timeOf(minRevision)}.`);
@@ -68,8 +72,8 @@ function rowOf(version: RawKeyVersion): string[] {
 }
 
 /** A deleted version is an empty line. */
-function bytesOf(version: RawKeyVersion): Uint8Array {
-  return version.deleted ? new Uint8Array(0) : version.bytes;
+function rawLine(terminal: Terminal, version: RawKeyVersion): Uint8Array {
+  return version.deleted ? new Uint8Array(0) : rawValue(terminal, version);
 }
 
 function lineOf(key: Uint8Array, version: RawKeyVersion): Uint8Array {

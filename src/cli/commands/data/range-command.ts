@@ -17,13 +17,13 @@ import {
   jsonObject,
   keyCell,
   keyMembers,
-  rawKey,
   valueCell,
   writeRecord,
   type OutputFormat,
   type Terminal,
 } from '../../terminal/output.js';
 import { printLines, printTable } from '../../terminal/streamed-output.js';
+import { rawKey, rawValue } from '../../terminal/raw-lines.js';
 
 /** Which keys, and when. */
 export type KeysOptions = ConnectionOptions & {
@@ -195,8 +195,8 @@ async function* withoutValues(
   for await (const key of keys) yield { ...key, bytes: new Uint8Array(0), contentType: '' };
 }
 
-function line(item: RawRangeItem, output: 'json' | 'raw', keysOnly: boolean): Uint8Array {
-  if (output === 'raw') return keysOnly ? item.keyBytes : item.bytes;
+function line(terminal: Terminal, item: RawRangeItem, output: 'json' | 'raw', keysOnly: boolean): Uint8Array {
+  if (output === 'raw') return keysOnly ? rawKey(terminal, item.keyBytes) : rawValue(terminal, item);
   if (!keysOnly) return itemLine(item);
   return Buffer.from(jsonObject({ ...keyMembers(item.keyBytes), revision: String(item.revision) }));
 }
@@ -212,7 +212,7 @@ export function printItems(
   output: OutputFormat,
   keysOnly: boolean,
 ): Promise<void> {
-  if (output !== 'table') return printLines(terminal, items, (item) => line(item, output, keysOnly));
+  if (output !== 'table') return printLines(terminal, items, (item) => line(terminal, item, output, keysOnly));
   const header = keysOnly ? ['KEY', 'REVISION'] : ['KEY', 'REVISION', 'VALUE'];
   return printTable(terminal, header, items, (item) => {
     const row = [keyCell(item.keyBytes), String(item.revision)];

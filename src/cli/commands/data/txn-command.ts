@@ -25,6 +25,7 @@ import {
   write,
   type Terminal,
 } from '../../terminal/output.js';
+import { rawValue } from '../../terminal/raw-lines.js';
 
 type Options = ConnectionOptions & OutputOptions;
 
@@ -66,7 +67,7 @@ async function runTxn(terminal: Terminal, file: string, options: Options): Promi
   const operations = answer.succeeded ? txn.success : txn.failure;
   if (options.output === 'json') await write(terminal, `${answerJson(answer)}\n`);
   else if (options.output === 'table') await write(terminal, answerTable(operations, answer));
-  else await write(terminal, Buffer.concat(answer.results.flatMap((result) => [rawLine(result), LINE_FEED])));
+  else await write(terminal, Buffer.concat(answer.results.flatMap((result) => [rawLine(terminal, result), LINE_FEED])));
   if (answer.succeeded) return;
   say(terminal, 'a comparison does not hold, so "failure" was carried out');
   throw new SaidError(EXIT_CODES.conflict);
@@ -144,9 +145,9 @@ function resultCell(result: RawTxnResult): string {
 }
 
 /** What `get`, `put` and `del` print with -o raw. An empty line for an absent key. */
-function rawLine(result: RawTxnResult | null): Uint8Array {
+function rawLine(terminal: Terminal, result: RawTxnResult | null): Uint8Array {
   if (result === null) return Buffer.alloc(0);
-  return isEntry(result) ? result.bytes : Buffer.from(String(result.deleted ?? result.revision));
+  return isEntry(result) ? rawValue(terminal, result) : Buffer.from(String(result.deleted ?? result.revision));
 }
 
 function isEntry(result: RawTxnResult): result is RawTxnResult & RawEntry {

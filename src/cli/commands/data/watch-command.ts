@@ -29,6 +29,7 @@ import {
   type Terminal,
 } from '../../terminal/output.js';
 import { Standstill } from '../../process/standstill.js';
+import { rawKey, rawValue } from '../../terminal/raw-lines.js';
 
 type Options = PrintedKeyOptions & {
   readonly key?: string;
@@ -167,7 +168,7 @@ function lineOf(event: RawFilteredWatchEvent, { output, keysOnly }: Options, ter
   if (output === 'json') return `${jsonOf(event)}\n`;
   if (output === 'table') return rowOf(event, terminal);
   if (event.type === 'live') return '';
-  const printed = keysOnly === true ? event.keyBytes : event.entry?.bytes;
+  const printed = keysOnly === true ? rawKey(terminal, event.keyBytes) : event.entry && rawValue(terminal, event.entry);
   return Buffer.concat([printed ?? NO_VALUE, LINE_FEED]);
 }
 
@@ -184,7 +185,9 @@ function jsonOf({ type, keyBytes, revision, entry, previous }: RawFilteredWatchE
 
 function rowOf({ type, keyBytes, revision, entry, previous }: RawFilteredWatchEvent, terminal: Terminal): string {
   const name = colour(terminal, COLOURS[type as keyof typeof COLOURS], type.padEnd(TYPE_WIDTH), terminal.stdout);
-  const cells = [timeOf(revision), name, cell(keyCell(keyBytes))];
+  const key = cell(keyCell(keyBytes));
+  // These rows are not aligned, so two spaces in a key would look like the start of the value.
+  const cells = [timeOf(revision), name, /\s\s|^"/.test(key) ? JSON.stringify(key) : key];
   if (entry !== undefined) cells.push(cell(valueCell(entry)));
   if (previous) cells.push(`(before: ${cell(valueCell(previous))})`);
   return `${cells.join('  ').trimEnd()}\n`;

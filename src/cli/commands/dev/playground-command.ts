@@ -11,6 +11,7 @@ import { Playground, quoted, type PlaygroundNode } from './playground/playground
 import { admitAdministrator, makeCertificates, passwordIn, type Administrator } from './playground/secure.js';
 import { zoneList } from './playground/zones.js';
 import { asWrittenTo } from '../../terminal/terminal-guard.js';
+import { ListOption } from '../../input/repeated-flags.js';
 
 type Options = OutputOptions & {
   readonly nodes?: string;
@@ -33,7 +34,11 @@ export function definePlayground(playground: Command, terminal: Terminal): void 
         Array.from({ length: MAX_NODES }, (_, i) => String(i + 1)),
       ),
     )
-    .option('--zones <list>', 'zones that the nodes get in turn, such as a,b,c', (text) => zoneList(text, MAX_NODES))
+    .addOption(
+      new ListOption('--zones <list>', 'zones that the nodes get in turn, such as a,b,c', (text) =>
+        zoneList(text, MAX_NODES),
+      ),
+    )
     .option('--port <first>', 'first of the ports, four for each node; 0: any free ones', wholeNumber(0))
     .option('--dir <path>', 'keep data and logs here (default: a temporary directory, removed at the end)')
     .option('--keep', 'keep the temporary directory')

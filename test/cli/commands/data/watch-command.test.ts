@@ -50,7 +50,7 @@ test('with -o json each event is one object, with --previous what was there befo
   ]);
   const table = await cairnWatch('b:', '--since', since, '--limit', '2', '--previous');
   assert.match(table.out, / 2 bytes of application\/octet-stream {2}\(before: \{· "n": 1.10 \}\)\n$/);
-  assert.equal((await cairnWatch('b:', '--since', since, '--limit', '3', '-o', 'raw')).out, '{\n "n": 1.10 }\nhi\n\n');
+  assert.equal((await cairnWatch('b:', '--since', since, '--limit', '3', '-o', 'raw')).out, '{  "n": 1.10 }\nhi\n\n');
   const keys = await cairnWatch('b:', '--since', since, '--limit', '3', '-o', 'raw', '--keys-only');
   assert.equal(keys.out, 'b:1\nb:1\nb:1\n');
 });
