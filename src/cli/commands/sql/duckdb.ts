@@ -4,6 +4,8 @@ import { howToInstall } from '../../../platform/optional-package.js';
 import { messageOf } from '../../exit-code.js';
 
 const PACKAGE = '@duckdb/node-api';
+/** Earlier versions lack the setting `allowed_configs`, which `confine` needs. */
+const MIN_VERSION = 'v1.5.1';
 
 export interface ColumnType {
   /** `JSON` is another name of VARCHAR. */
@@ -22,6 +24,7 @@ export interface Result {
   readonly returnType: number;
   columnNames(): string[];
   columnTypes(): ColumnType[];
+  getRowsJson(): Promise<unknown[][]>;
   /** Yields up to 2,048 rows at a time. */
   yieldRowsJson(): AsyncIterable<unknown[][]>;
 }
@@ -42,10 +45,24 @@ export interface Instance {
 }
 
 export interface DuckDb {
+  /** Such as `v1.5.6`. */
+  version(): string;
   readonly DuckDBInstance: { create(file: string, settings: Readonly<Record<string, string>>): Promise<Instance> };
 }
 
 export async function loadDuckDb(): Promise<DuckDb> {
+  const duckDb = await importDuckDb();
+  const version = duckDb.version();
+  if (version.localeCompare(MIN_VERSION, 'en', { numeric: true }) >= 0) return duckDb;
+  throw new Error(`cairn sql needs DuckDB ${MIN_VERSION} or later, found ${version}. ${howToInstall(PACKAGE)}`);
+}
+
+export function unexplainedFailure(): Error {
+  const problem = 'the query failed after its first rows, so the result is incomplete';
+  return new Error(`${problem}. Only DuckDB 2 reports the cause, such as a failed cast. ${howToInstall(PACKAGE)}`);
+}
+
+async function importDuckDb(): Promise<DuckDb> {
   try {
     return (await import(PACKAGE)) as DuckDb;
   } catch (error) {

@@ -1,10 +1,10 @@
 import { rm } from 'node:fs/promises';
-import { nameKey } from '../../../base/chosen-names.js';
 import { shortened } from '../../../json/pointer.js';
 import { messageOf } from '../../exit-code.js';
 import type { Connection } from './duckdb.js';
 import type { TableFile } from './read-tables.js';
-import { sqlName, sqlString, typeSql } from './sql-text.js';
+import { sqlName, sqlString } from './sql-text.js';
+import { losslessType, narrowTypes } from './member-types.js';
 
 /** DuckDB's default. It reserves twice as much for each thread. */
 const LINE_BYTES = 16 << 20;
@@ -23,7 +23,7 @@ async function create(connection: Connection, table: TableFile, isJson: boolean)
   // The types of keys are given, or keys that resemble dates would become dates.
   const createWith = (valueType: string): Promise<unknown> => {
     const columns = `columns = {key: 'VARCHAR', value: ${sqlString(valueType)}, revision: 'BIGINT'}`;
-    return connection.run(`CREATE TABLE ${sqlName(table.name)} AS FROM ${readJson(table, columns)}`);
+    return connection.run(`CREATE OR REPLACE TABLE ${sqlName(table.name)} AS FROM ${readJson(table, columns)}`);
   };
   if (isJson || table.lines.count === 0) {
     // Every member of a NULL is NULL, and every function takes it. So any query works on an empty table.
@@ -31,28 +31,14 @@ async function create(connection: Connection, table: TableFile, isJson: boolean)
     return [];
   }
   try {
-    const { type, rounded } = await inferType(connection, table);
-    await createWith(type);
-    if (rounded === undefined) return [];
-    return [`DOUBLE rounds whole numbers such as ${shortened(rounded)}; --json keeps their digits`];
+    const empty = await connection.run(`SELECT value FROM ${readJson(table, 'sample_size = -1')} LIMIT 0`);
+    const guessed = empty.columnTypes()[0]!;
+    await createWith(losslessType(guessed, table));
+    return await narrowTypes(connection, guessed, table);
   } catch (error) {
     await createWith('JSON');
     return [`value is JSON, since DuckDB finds no type for it: ${causeOf(error)}. Write (value->>'total')::DOUBLE`];
   }
-}
-
-/** DuckDB's choice, but a string stays text unless it is a date or a timestamp of ISO 8601. */
-async function inferType(connection: Connection, table: TableFile): Promise<{ type: string; rounded?: string }> {
-  const result = await connection.run(`SELECT value FROM ${readJson(table, 'sample_size = -1')} LIMIT 0`);
-  const { oddDates, largeIntegers } = table.lines;
-  let rounded: string | undefined;
-  const type = typeSql(result.columnTypes()[0]!, (simple, member) => {
-    if (simple === 'DOUBLE')
-      rounded ??= member === null ? [...largeIntegers.values()][0] : largeIntegers.get(nameKey(member));
-    if (!/^(?:DATE|TIMESTAMP)/.test(simple)) return /^(?:TIME|UUID)/.test(simple) ? 'VARCHAR' : simple;
-    return (member === null ? oddDates.size > 0 : oddDates.has(nameKey(member))) ? 'VARCHAR' : simple;
-  });
-  return { type, ...(rounded !== undefined && { rounded }) };
 }
 
 function readJson({ file, lines }: TableFile, option: string): string {

@@ -1,16 +1,20 @@
-import { cell, type OutputFormat, printable, table, type Terminal, write } from '../../terminal/output.js';
+import { cell, printable, rawCell, table, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
 import { printLines, printTable } from '../../terminal/streamed-output.js';
 import type { Rows } from './script.js';
 
-export async function printRows(terminal: Terminal, { columns, rows }: Rows, output: OutputFormat): Promise<void> {
+export async function printRows(
+  terminal: Terminal,
+  { columns, rows, isPlan }: Rows,
+  output: OutputFormat,
+): Promise<void> {
   if (output === 'json') {
     const names = columns.map((name) => `${JSON.stringify(name)}:`);
     await printLines(terminal, rows, (row) => Buffer.from(`{${row.map((json, i) => names[i]! + json).join()}}`));
-  } else if (columns.join() === 'explain_key,explain_value') {
+  } else if (isPlan) {
     // The plan of EXPLAIN is a drawing of many lines.
     await printLines(terminal, rows, (row) => Buffer.from(textOfJson(row[1]!)));
   } else if (output === 'raw') {
-    const clean = terminal.stdout.isTTY === true ? printable : (text: string): string => text;
+    const clean = terminal.stdout.isTTY === true ? printable : rawCell;
     await printLines(terminal, rows, (row) => Buffer.from(row.map((json) => clean(textOfJson(json))).join('\t')));
   } else {
     const header = columns.map(cell);

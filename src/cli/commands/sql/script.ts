@@ -1,7 +1,7 @@
 // Runs the user's SQL. DuckDB itself writes each cell as JSON, so every type keeps all its digits.
 import { messageOf, UsageError } from '../../exit-code.js';
 import { confine, type Database } from './database.js';
-import type { Connection, Result } from './duckdb.js';
+import { type Connection, type Result, unexplainedFailure } from './duckdb.js';
 import { sqlName, sqlString, statementsOf, typeSql } from './sql-text.js';
 
 /** DuckDB's `ResultReturnType` of a statement that has rows, not only a count of changes. */
@@ -34,6 +34,8 @@ export interface Rows {
   readonly columns: readonly string[];
   /** Each cell is JSON text. */
   readonly rows: AsyncIterable<readonly string[]>;
+  /** The rows are the output of EXPLAIN, and no data. */
+  readonly isPlan?: boolean;
 }
 
 /** Statements of SQL, of which the last one gives the result. */
@@ -72,7 +74,9 @@ export class Script {
       return rowsOf(result, (cell) => finiteJson((cell as string | null) ?? 'null'));
     }
     const result = await explained(this.#connection.run(this.#statements.at(-1)!), 0);
-    return result.returnType === QUERY_RESULT ? rowsOf(result, (cell) => JSON.stringify(cell)) : null;
+    if (result.returnType !== QUERY_RESULT) return null;
+    const rows = rowsOf(result, (cell) => JSON.stringify(cell));
+    return { ...rows, isPlan: rows.columns.join() === 'explain_key,explain_value' };
   }
 
   /** The script must end in a query. */
@@ -113,6 +117,8 @@ function rowsOf(result: Result, jsonOf: (cell: unknown) => string): Rows {
     } catch (error) {
       throw sqlError(error, 1);
     }
+    // DuckDB 1.x ends the rows of a failed query as if they were complete. Only the type of the result changes.
+    if (result.returnType !== QUERY_RESULT) throw unexplainedFailure();
   }
   return { columns: result.columnNames(), rows: rows() };
 }

@@ -9,21 +9,32 @@ export function sqlString(text: string): string {
   return `'${text.replaceAll("'", "''")}'`;
 }
 
-/**
- * The SQL of a type in which `replace` has chosen each simple type. It is told the name of the
- * nearest member of a struct, or null below a map, whose names are data.
- */
+/** A place within the column `value`. */
+export interface Member {
+  /** The name in the nearest struct, or null below a map, whose names are data. */
+  readonly name: string | null;
+  /** Each step is an SQL expression that leads from a column `value` one level down. */
+  readonly steps: readonly string[];
+}
+
+/** The SQL of a type in which `replace` has chosen each simple type. */
 export function typeSql(
   type: ColumnType,
-  replace: (simple: string, member: string | null) => string,
-  member: string | null = '',
+  replace: (simple: string, member: Member) => string,
+  member: Member = { name: '', steps: [] },
 ): string {
+  const inner = (innerType: ColumnType, name: string | null, step: string): string =>
+    typeSql(innerType, replace, { name, steps: [...member.steps, step] });
   const { entryNames, entryTypes, keyType, valueType } = type;
   if (entryNames !== undefined && entryNames.some((name) => name !== '')) {
-    return `STRUCT(${entryNames.map((name, i) => `${sqlName(name)} ${typeSql(entryTypes![i]!, replace, name)}`).join(', ')})`;
+    const entries = entryNames.map(
+      (name, i) => `${sqlName(name)} ${inner(entryTypes![i]!, name, `value[${sqlString(name)}]`)}`,
+    );
+    return `STRUCT(${entries.join(', ')})`;
   }
-  if (keyType !== undefined) return `MAP(${keyType.toString()}, ${typeSql(valueType!, replace, null)})`;
-  if (valueType !== undefined) return `${typeSql(valueType, replace, member)}[]`;
+  if (keyType !== undefined)
+    return `MAP(${keyType.toString()}, ${inner(valueType!, null, 'unnest(map_values(value))')})`;
+  if (valueType !== undefined) return `${inner(valueType, member.name, 'unnest(value)')}[]`;
   const simple = type.alias ?? type.toString();
   return replace(simple === 'SQLNULL' ? '"NULL"' : simple, member);
 }

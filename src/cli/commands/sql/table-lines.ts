@@ -10,11 +10,8 @@ const BEFORE_RAW_VALUE = '","valueBase64":';
 const AFTER_VALUE = ',"revision":';
 const BINARY_KEY = '{"keyBase64":"';
 
-/** DuckDB takes `01-02-03` and `epoch` for dates, and guesses what they mean. */
-const ODD_DATE = String.raw`" *(?:\d{1,3}[-/. ]\d\d?[-/. ]\d|epoch|-?infinity)`;
-const IS_ODD_DATE = new RegExp(`^${ODD_DATE}`, 'i');
 /** Finds all values that need a closer look, and some more. A double keeps any 15 digits. */
-const MAY_BE_MISREAD = new RegExp(String.raw`[\d.]{16}|\de-\d{3}|${ODD_DATE}`, 'i');
+const MAY_BE_MISREAD = /[\d.]{16}|\de-\d{3}/i;
 const ESCAPE = /\\ud[89ab][\da-f]{2}\\ud[c-f][\da-f]{2}|(\\ud[89a-f][\da-f]{2})|\\./gi;
 /** More names than this are data, which DuckDB keeps in a map. Then one example is enough. */
 const MAX_NOTED_NAMES = 10_000;
@@ -30,8 +27,6 @@ export class TableLines {
   roundedFraction: string | null = null;
   /** For each `nameKey` of a member, a whole number there that no double has. */
   readonly largeIntegers = new Map<string, string>();
-  /** The `nameKey` of members with a string that only resembles an ISO 8601 date. */
-  readonly oddDates = new Set<string>();
 
   /** Takes whole lines, and returns what to write instead. */
   prepare(page: Uint8Array): Uint8Array {
@@ -71,8 +66,6 @@ export class TableLines {
       for (const name of text.children(value)) this.#note(text, name + 1, text.string(name));
     } else if (text.isNumber(value)) {
       this.#noteNumber(text.source(value), member);
-    } else if (this.oddDates.size < MAX_NOTED_NAMES && IS_ODD_DATE.test(text.source(value))) {
-      this.oddDates.add(nameKey(member));
     }
   }
 

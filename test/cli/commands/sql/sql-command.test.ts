@@ -269,3 +269,50 @@ test('the temporary folder is private, and is gone however the command ends', as
     assert.deepEqual(readdirSync(directory), []);
   }
 });
+
+test('no inferred type makes different values equal, at any depth', async (t) => {
+  const pairs = [
+    ['"4711-1-2"', '"4711-01-2"'],
+    ['"\\t2024-01-02"', '"2024-01-02"'],
+    ['"2024-01-02"', '"2024-01-02T00:00:00"'],
+    ['"2024-01-02T10:00:00+02:00"', '"2024-01-02T10:00:00+03:00"'],
+    ['"2024-01-02T10:00:00+02:00"', '"2024-01-02T08:00:00Z"'],
+    ['"2024-01-02T10:00:00.123456788Z"', '"2024-01-02T10:00:00.123456789Z"'],
+    ['123456789012345678901234567890', '123456789012345678901234567891'],
+  ];
+  const wide = `{${Array.from({ length: 210 }, (_, i) => `"m${i}":X`).join()}}`;
+  for (const shape of ['X', `{"it's":[{"value":X}],"on":"2024-01-02","no":null}`, '{"":X}', wide]) {
+    const names = pairs.map((_, i) => 'abcdefg'[i]!);
+    const values = pairs.flatMap((pair, i) =>
+      pair.map((json, row) => [names[i]! + row, shape.replaceAll('X', json)] as const),
+    );
+    const { sql } = await node(t, Object.fromEntries(values));
+    const counts = names.map((name) => `(SELECT count(DISTINCT value) FROM ${name})`);
+    const { out, err } = await sql(names.join(''), `SELECT [${counts.join()}]`, '-o', 'raw');
+    assert.equal(out, '[2,2,2,2,2,2,2]\n', `${shape}: ${err}`);
+    if (shape !== '{"":X}') assert.doesNotMatch(err, /finds no type/);
+  }
+});
+
+test('a member that stays text does not keep the others from becoming dates', async (t) => {
+  const { sql } = await node(t, { a: '{"sku":"4711-1-2","lines":[{"sku":"2024-01-02"}]}' });
+  assert.deepEqual(outcome(await sql('a', 'SELECT value.sku, typeof(value.lines[1].sku) FROM a', '-o', 'raw')), [
+    0,
+    '4711-1-2\tDATE\n',
+    '',
+  ]);
+});
+
+test('a query that fails after many rows fails, and leaves no file', async (t) => {
+  const late = "SELECT (CASE WHEN i < 300000 THEN i::VARCHAR ELSE 'x' END)::INT FROM range(310000) t(i)";
+  const folder = temporaryDirectory(t);
+  const { code, err } = await runCli(['sql', '--to', path.join(folder, 'late.csv'), late]);
+  assert.match(err, /Conversion Error|the result is incomplete/);
+  assert.deepEqual([code, readdirSync(folder)], [1, []]);
+});
+
+test('a cell cannot pass for a further row or cell, also under the column names of EXPLAIN', async () => {
+  const sql = String.raw`SELECT e'[\n1]'::JSON AS explain_key, e'a\tb\nc' AS explain_value`;
+  assert.equal((await runCli(['sql', '-o', 'raw', sql])).out, '[1]\t"a\\tb\\nc"\n');
+  assert.match((await runCli(['sql', '-o', 'json', sql])).out, /^.+\n$/);
+});

@@ -7,7 +7,7 @@ import { statementsOf } from '../../../../src/cli/commands/sql/sql-text.js';
 import { temporaryDirectory } from '../../../integration/data-directory.js';
 import { projectRoot } from '../../../tidy/source-tree.js';
 
-test('in a project without DuckDB the command says what to install, and where', (t) => {
+test('in a project without DuckDB, or with an old version, the command says what to install, and where', (t) => {
   const project = temporaryDirectory(t);
   const [from, to] = [projectRoot(), path.join(project, 'node_modules/cairn-kv')];
   for (const name of ['package.json', 'dist/src/cli/cairn.js']) cpSync(path.join(from, name), path.join(to, name));
@@ -22,6 +22,11 @@ test('in a project without DuckDB the command says what to install, and where', 
   const { status, stderr } = spawnSync(process.execPath, command, { encoding: 'utf8' });
   assert.match(stderr, /needs DuckDB, which is not installed.*\n {2}cd .* && npm install @duckdb\/node-api@\d\S+\n$/);
   assert.equal(status, 1);
+  const old = path.join(project, 'node_modules/@duckdb/node-api');
+  mkdirSync(old, { recursive: true });
+  writeFileSync(path.join(old, 'index.js'), "exports.version = () => 'v1.4.10';");
+  const refused = spawnSync(process.execPath, command, { encoding: 'utf8' });
+  assert.match(refused.stderr, /v1.5.1 or later, found v1.4.10.*\n.*npm install @duckdb\/node-api@\d/);
 });
 
 test('only the command sql has code that names DuckDB, so no node or worker loads it', () => {
