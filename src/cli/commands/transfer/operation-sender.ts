@@ -33,6 +33,7 @@ export interface SenderOptions {
 const RETRYABLE = new Set(['overloaded', 'rate_limited']);
 const TIMEOUT_MS = 600_000;
 const PAUSE_MS = 500;
+const LARGE_VALUE_REMEDY = "; raise --max-value-mb on all nodes, also on those of a mirror's source";
 /** So many requests of 500 lines give each of 64 partitions an entry of about 60 rows. */
 const MAX_REGROUPED_REQUESTS = 8;
 
@@ -220,7 +221,7 @@ export class OperationSender {
         this.isStopped = true;
         this.firstLeft = Math.min(this.firstLeft, line.number);
       }
-      const message = messageOf(error);
+      const message = messageOf(error) + ('maxValueBytes' in error.extra ? LARGE_VALUE_REMEDY : '');
       const failed = failures.get(message);
       if (failed === undefined) failures.set(message, [line]);
       else failed.push(line);

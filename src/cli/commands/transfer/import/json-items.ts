@@ -20,7 +20,7 @@ const OTHER_MEMBERS =
 
 /** The parser throws a UsageError that names the line. */
 export function itemParser(source: Source, { key, partial }: ReadOptions): ParseItem {
-  const parse = key !== undefined ? recordParser(key) : partial === true ? looseParser(source) : strictParser;
+  const parse = key !== undefined ? recordParser(key, source) : partial === true ? looseParser(source) : strictParser;
   return (piece) => {
     try {
       return parse(piece);
@@ -42,8 +42,8 @@ function looseParser({ warn }: Source): ParseItem {
     );
 }
 
-function recordParser(template: string): ParseItem {
-  const keyOf = recordKeys(template);
+function recordParser(template: string, source: Source): ParseItem {
+  const keyOf = recordKeys(template, source);
   return ({ text }) => ({ operation: jsonPut(keyOf(text), text), revision: 0 });
 }
 

@@ -1,5 +1,7 @@
 /** The key of a plain JSON record, from the members that `--key` names. */
 import { UsageError } from '../../../exit-code.js';
+import { dottedNameWarning } from './column-paths.js';
+import type { Source } from './format.js';
 import { excerpt, membersOf, stringOf } from './json-members.js';
 import { OPEN_BRACE, OPEN_BRACKET } from './json-stream.js';
 import { KeyTemplate, type KeyMember } from './key-template.js';
@@ -10,10 +12,13 @@ const UUID_SUBTYPE = '04';
 const MAX_NAMED_MEMBERS = 20;
 
 /** The function checks the record too. It throws a UsageError or a CairnError without a line. */
-export function recordKeys(text: string): (record: Buffer) => string {
+export function recordKeys(text: string, { warn }: Source): (record: Buffer) => string {
   const template = new KeyTemplate(text);
   return (record) => {
     const members = membersOf(record);
+    for (const { name, path } of template.members) {
+      if (path.length > 1 && members.has(name)) warn(`dotted ${name}`, dottedNameWarning(name));
+    }
     return template.keyOf((member) => textOf(member, find(members, member)));
   };
 }

@@ -11,6 +11,7 @@ import { EXPORT_COLUMNS, jsonOfCell, MEMBER_PREFIX, textOfCell, type ExportColum
 import { numberOf, type Decimal, type ToJson } from '../table/column-type.js';
 import { columnOf } from '../table/layout.js';
 import type { KeyTemplate } from './key-template.js';
+import { objectJson, type Path } from './column-paths.js';
 
 type Cells = readonly string[];
 type Put = Extract<BatchOperation, { readonly bytes: Uint8Array }>;
@@ -28,20 +29,22 @@ export interface RowReader {
   readonly with: (types: ReadonlyMap<number, ToJson>) => (cells: Cells) => Put;
 }
 
-export function recordReader(names: Cells, template: KeyTemplate): RowReader {
+function rowKeys(names: Cells, template: KeyTemplate, textOf: (cell: string) => string): (cells: Cells) => string {
   const columns = new Map(template.members.map((member) => [member, columnOf(names, member.name)]));
-  const keyOf = (cells: Cells): string => template.keyOf((member) => cells[columns.get(member)!]?.trim() ?? '');
-  const labels = names.map((name) => `${JSON.stringify(name)}:`);
+  return (cells) => template.keyOf((member) => textOf(cells[columns.get(member)!] ?? ''));
+}
+
+export function recordReader(names: Cells, paths: readonly Path[], template: KeyTemplate): RowReader {
+  const keyOf = rowKeys(names, template, (cell) => cell.trim());
   return {
     typed: [...names.keys()],
     unused: [],
     check: keyOf,
     with(types) {
-      const kept = [...types];
-      return (cells) => {
-        const members = kept.map(([column, toJson]) => labels[column] + toJson(cells[column] ?? ''));
-        return jsonPut(keyOf(cells), `{${members.join(',')}}`);
-      };
+      const jsonOf = objectJson(
+        [...types].map(([column, toJson]) => [paths[column]!, (cells) => toJson(cells[column] ?? '')]),
+      );
+      return (cells) => jsonPut(keyOf(cells), jsonOf(cells));
     },
   };
 }
@@ -72,7 +75,9 @@ export function isExport(names: Cells): boolean {
   return hasValues && names.includes('key') && names.includes('revision');
 }
 
-export function exportReader(names: Cells, decimal: Decimal | undefined): RowReader {
+/** With a template the values get new keys. */
+export function exportReader(names: Cells, decimal: Decimal | undefined, template: KeyTemplate | null): RowReader {
+  const newKeyOf = template === null ? null : rowKeys(names, template, textOfCell);
   const columns = new Map(EXPORT_COLUMNS.map((name) => [name, names.indexOf(name)]));
   const members = [...names.entries()]
     .filter(([, name]) => name.startsWith(MEMBER_PREFIX))
@@ -91,7 +96,7 @@ export function exportReader(names: Cells, decimal: Decimal | undefined): RowRea
     const text = (name: ExportColumn): string => textOfCell(cell(name));
     const bytesOf = (name: ExportColumn): Buffer => fromBase64(text(name)) ?? refuse(`base64 in ${name}`, cell(name));
     if ((cell('key') === '') === (cell('keyBase64') === '')) refuse('either key or keyBase64', cell('key'));
-    const put = cell('key') === '' ? bytesOf('keyBase64') : text('key');
+    const put = newKeyOf?.(cells) ?? (cell('key') === '' ? bytesOf('keyBase64') : text('key'));
     const found = members.flatMap(({ column, label }) => (cells[column] ? label + jsonOf(cells[column]) : []));
     const kinds = [found.length > 0, cell('value') !== '', cell('valueBase64') !== ''].filter(Boolean).length;
     if (kinds !== 1) {

@@ -6,12 +6,16 @@ import { UsageError } from '../../../exit-code.js';
 import { Spool } from '../spool.js';
 import { asText, ColumnType, type ToJson } from '../table/column-type.js';
 import { columnOf, findLayout, LAYOUT_BYTES, listOf, type Layout, type LayoutOptions } from '../table/layout.js';
-import { readRows, type Row } from '../table/rows.js';
+import { QUOTES_REMEDY, readRows, type Row } from '../table/rows.js';
 import type { Item, ReadOptions, Source } from './format.js';
 import { KeyTemplate } from './key-template.js';
 import { exportReader, hasKeyAndValue, isExport, keyValueReader, recordReader, type RowReader } from './table-rows.js';
+import { hasApostrophe } from '../table/cells.js';
+import { columnPaths } from './column-paths.js';
 
 type Text = () => AsyncIterable<Buffer>;
+
+const ONLY_ONCE = 'Further lines like it get no warning';
 
 export async function* readTable(source: Source, options: ReadOptions): AsyncGenerator<Item> {
   const template = options.key === undefined ? null : new KeyTemplate(options.key);
@@ -21,7 +25,7 @@ export async function* readTable(source: Source, options: ReadOptions): AsyncGen
     const text = source.again ?? (() => spool.items());
     const layout = await findLayout(await headOf(text), layoutOptions(template, options));
     if (layout === null) return await refuseUnlessEmpty(text, options);
-    const reader = readerOf(layout, template, options);
+    const reader = await readerOf(text, layout, template, source, options);
     const putOf = reader.with(await checkRows(text, layout, reader, source, options));
     // The progress of the import follows `source.chunks`.
     for await (const rows of dataRows(source.again === null ? text() : source.chunks, layout, source)) {
@@ -74,9 +78,44 @@ async function refuseUnlessEmpty(text: Text, options: ReadOptions): Promise<void
   }
 }
 
-function readerOf({ names }: Layout, template: KeyTemplate | null, { decimal }: ReadOptions): RowReader {
-  if (template !== null) return recordReader(names, template);
-  return isExport(names) ? exportReader(names, decimal) : keyValueReader(names);
+async function readerOf(
+  text: Text,
+  layout: Layout,
+  template: KeyTemplate | null,
+  source: Source,
+  options: ReadOptions,
+): Promise<RowReader> {
+  const { names } = layout;
+  if (template === null) return isExport(names) ? exportReader(names, options.decimal, null) : keyValueReader(names);
+  if (isExport(names)) {
+    const reader = exportReader(names, options.decimal, template);
+    const problem = options.text === undefined ? await exportProblem(text, layout, reader, source) : '--text is given';
+    if (problem === null) return reader;
+    source.warn('export', `whole rows are stored, since the table can't be read as an export: ${problem}`);
+  }
+  const typed = [
+    ...template.members.map(({ name }) => name),
+    ...textNames(names, options),
+    ...(options.columns === undefined ? [] : names),
+  ];
+  return recordReader(names, columnPaths(names, typed, source), template);
+}
+
+/** Other tables may have the columns of an export too, and --key accepts any table. Null for an export. */
+async function exportProblem(text: Text, layout: Layout, reader: RowReader, source: Source): Promise<string | null> {
+  const others = reader.unused.map((column) => layout.header[column]!).filter((name) => name !== '');
+  if (others.length > 0) return `it has the columns ${listOf(others)}`;
+  try {
+    for await (const rows of dataRows(text(), layout, source)) for (const row of rows) inRow(row, reader.check);
+    return null;
+  } catch (error) {
+    if (error instanceof UsageError) return error.message;
+    throw error;
+  }
+}
+
+function textNames(names: readonly string[], { text = [] }: ReadOptions): string[] {
+  return text.flatMap((list) => (columnOf(names, list) === -1 ? list.split(',') : list));
 }
 
 /** The first reading. Returns the types of the columns that are kept. */
@@ -88,8 +127,7 @@ async function checkRows(
   options: ReadOptions,
 ): Promise<Map<number, ToJson>> {
   const { names, header, titles, headerLine } = layout;
-  const textNames = options.text?.flatMap((list) => (columnOf(names, list) === -1 ? list.split(',') : list));
-  const textColumns = new Set(textNames?.map((name) => typedColumn(name, layout, reader)));
+  const textColumns = new Set(textNames(names, options).map((name) => typedColumn(name, layout, reader)));
   const columns = reader.typed.map((column) => ({ column, type: new ColumnType(names[column]!) }));
   if (titles.length > 0) {
     const first = JSON.stringify(titles[0]!.cells.join(layout.delimiter).slice(0, 60));
@@ -100,6 +138,7 @@ async function checkRows(
       // Lines that are left out count for the types, so an import that goes on reads as it began.
       for (const { column, type } of columns) type.see(row.cells[column] ?? '', row.line);
       if (row.line < options.fromLine) continue;
+      warnOfQuotes(row, reader, source);
       checkWidth(row, layout, source);
       inRow(row, reader.check);
     }
@@ -140,10 +179,25 @@ async function* dataRows(chunks: AsyncIterable<Buffer>, layout: Layout, { warn }
     // A table that was copied from Markdown ends with its fence.
     if (line <= headerLine || (cells.length === 1 && header.length > 1 && cells[0] === '```')) return false;
     if (!header.every((name, column) => cells[column]?.trim() === name)) return true;
-    warn('header', `line ${line} repeats the header, and is left out. Further lines like it get no warning`);
+    warn('header', `line ${line} repeats the header, and is left out. ${ONLY_ONCE}`);
     return false;
   };
   for await (const rows of readRows(chunks, layout)) yield rows.filter(isData);
+}
+
+function warnOfQuotes({ line, cells, hasStrayQuote }: Row, { typed }: RowReader, { warn }: Source): void {
+  if (hasStrayQuote) {
+    warn(
+      'quote',
+      `line ${line}: a stray quote may have moved text into the next column. ${QUOTES_REMEDY}. ${ONLY_ONCE}`,
+    );
+  }
+  if (typed.some((column) => hasApostrophe(cells[column] ?? ''))) {
+    warn(
+      'apostrophe',
+      `line ${line}: the apostrophe in front of a cell is stored, as this table is no export. ${ONLY_ONCE}`,
+    );
+  }
 }
 
 function checkWidth({ line, cells }: Row, { header, delimiter }: Layout, { warn }: Source): void {
@@ -153,8 +207,11 @@ function checkWidth({ line, cells }: Row, { header, delimiter }: Layout, { warn 
     const remedy = `A cell with ${JSON.stringify(delimiter)} needs quotes; --delimiter names another delimiter`;
     throw new UsageError(`${counts}. ${remedy}`);
   }
-  if (cells.length <= header.findLastIndex((name) => name !== '')) {
-    warn('short', `${counts}. The others count as empty. Further lines like it get no warning`);
+  if (cells.length > header.length) {
+    const risk = `A ${JSON.stringify(delimiter)} outside of quotes may have moved text into the next column`;
+    warn('long', `${counts}. ${risk}. ${ONLY_ONCE}`);
+  } else if (cells.length <= header.findLastIndex((name) => name !== '')) {
+    warn('short', `${counts}. The others count as empty. ${ONLY_ONCE}`);
   }
 }
 

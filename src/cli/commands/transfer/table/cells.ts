@@ -48,6 +48,11 @@ export function cellOfText(text: string): string {
   return NEEDS_APOSTROPHE.test(text) ? `'${text}` : text;
 }
 
+/** Whether a cell begins with an apostrophe as `cellOfText` adds it. */
+export function hasApostrophe(cell: string): boolean {
+  return cell.startsWith("'") && NEEDS_APOSTROPHE.test(cell.slice(1));
+}
+
 /** `json`: one valid value. */
 export function cellOfJson(json: string): string {
   const text = json.trim();

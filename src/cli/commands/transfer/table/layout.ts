@@ -108,10 +108,18 @@ function twoDelimiters(line: number, ...dialects: readonly Reading['dialect'][])
   return new UsageError(`line ${line}: expected one delimiter, found ${found}. Name it with --delimiter`);
 }
 
-/** The position of a column, or -1. Case counts only if two names differ in nothing else. */
-export function columnOf(names: readonly string[], name: string): number {
-  const exact = names.indexOf(name.trim());
-  return exact !== -1 ? exact : names.findIndex((each) => each.toLowerCase() === name.trim().toLowerCase());
+/**
+ * The position of a column, or -1. Case counts only if two names differ in nothing else. As in a
+ * query, the JSON pointer `/a.b` means the name `a.b`.
+ */
+export function columnOf(names: readonly string[], typed: string): number {
+  const name = typed.trim();
+  if (names.includes(name)) return names.indexOf(name);
+  return names.findIndex((each) => each.toLowerCase() === name.toLowerCase() || pointerTo(each) === name);
+}
+
+export function pointerTo(name: string): string {
+  return `/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`;
 }
 
 async function firstRows(head: Buffer, dialect: Dialect, afterLine: number): Promise<Row[]> {

@@ -15,6 +15,8 @@ export interface Row {
   /** The line in which it begins. */
   readonly line: number;
   readonly cells: readonly string[];
+  /** A cell begins or ends with a quote that does not enclose it, so it may be half of a cell. */
+  readonly hasStrayQuote: boolean;
 }
 
 /** The largest value that a node takes, 16 MiB, with every character doubled. */
@@ -22,7 +24,8 @@ const MAX_ROW_BYTES = 33 << 20;
 /** Bounds the rows that wait for their reader. */
 const SLICE_BYTES = 32 << 10;
 const LINE_END = /\r\n?|\n/g;
-const QUOTES_REMEDY = 'Within quotes a quote is written twice. If quotes have no meaning here, use --literal-quotes';
+export const QUOTES_REMEDY =
+  'Within quotes a quote is written twice. If quotes have no meaning here, use --literal-quotes';
 
 /**
  * The rows of a text in UTF-8, some at a time, without the empty ones. Throws a UsageError that
@@ -38,14 +41,17 @@ export async function* readRows(
   let bytesOfRow = 0;
   const take = ({ record: cells, raw }: { record: string[]; raw: string }): null => {
     let lines = 1;
-    for (const cell of raw.includes('"') ? cells : []) {
+    let hasStrayQuote = false;
+    const isEnclosed = (cell: string): boolean => raw.includes(`"${cell.replaceAll('"', '""')}"`);
+    for (const cell of hasQuotes && raw.includes('"') ? cells : []) {
       const ends = cell.match(LINE_END)?.length ?? 0;
       // The parser lets `"a" b` pass as it is. Over several lines, that is a quote which has
       // swallowed rows.
-      if (ends > 0 && !raw.includes(`"${cell.replaceAll('"', '""')}"`)) throw unclosedQuote(line);
+      if (ends > 0 && !isEnclosed(cell)) throw unclosedQuote(line);
+      hasStrayQuote ||= /^\s*"|"$/.test(cell) && !isEnclosed(cell);
       lines += ends;
     }
-    if (cells.some((cell) => cell.trim() !== '')) rows.push({ line, cells });
+    if (cells.some((cell) => cell.trim() !== '')) rows.push({ line, cells, hasStrayQuote });
     line += lines;
     bytesOfRow = 0;
     return null;

@@ -171,3 +171,8 @@ test('the command that goes on with an array has its options, and loses no item 
   assert.equal((await cairn(['import', '--key', 'u:{id}', '--from-line', line], input)).code, 0);
   assert.equal((await content()).length, 4);
 });
+
+test('a dry run names the limit that large values need, and fails on a value that no node accepts', async () => {
+  assert.match((await dryRun(`{"key":"a","value":"${'x'.repeat(1 << 20)}"}\n`)).err, /--max-value-mb 2/);
+  assert.equal((await dryRun('{"key":"a","valueBase64":"eA==","contentType":"application/json"}\n')).code, 2);
+});

@@ -175,3 +175,51 @@ test('an export that ends within a value is refused', async () => {
   assert.deepEqual([code, out], [2, '']);
   assert.match(err, /line 3: .* the export was cut off/);
 });
+
+test('an export keeps its values under the keys of --key', async () => {
+  const table = `key,value.zip,value.tags,value.on,revision\n'007,'01067,"[""new""]",true,5\n`;
+  const ran = await dryRun(table, '--key', '{value.zip}/{key}');
+  assert.deepEqual(pairsOf(ran), ['01067/007 {"zip":"01067","tags":["new"],"on":true}']);
+  assert.doesNotMatch(ran.err, /warning/);
+});
+
+test('a table that only resembles an export gives whole rows, with a warning', async () => {
+  for (const table of ['key,value,revision,note\na,1,5,x', 'key,value,revision\na,,5']) {
+    const ran = await dryRun(table, '--key', '{key}');
+    assert.match(pairsOf(ran)[0]!, /^a \{"key":"a"/);
+    assert.match(ran.err, /whole rows are stored/);
+  }
+  assert.match((await dryRun("id,zip\n1,'01067", ...KEY)).err, /line 2: the apostrophe/);
+});
+
+test('a row whose text may have moved into the next column is named', async () => {
+  for (const row of [
+    '"24" wide, black",Acme,',
+    '"24" wide, black",Acme',
+    '"24", black",Acme',
+    ' "a, b",Acme',
+    'a, b,Acme,',
+  ]) {
+    const { code, err } = await dryRun(`id,title,maker,note\n1,"""Cable""",5" Ltd,\n2,${row}\n`, ...KEY);
+    assert.match(err, /warning: line 3: .*next column/, row);
+    assert.equal(code, 0);
+  }
+});
+
+test('a path that is typed for a column leads to its cells, or a warning names the path that does', async () => {
+  const cases = [
+    ['a.b,n,a.c.d\nx,1,2', ['--key', '{a.b}'], '{"a":{"b":"x","c":{"d":2}},"n":1}', /within the object "a"/],
+    ['id,a.b\nx,1', ['--key', '{id}', '--text', 'a.b'], '{"id":"x","a":{"b":"1"}}', /within/],
+    ['x,1', ['--key', '{id}', '--columns', 'id,a.b'], '{"id":"x","a":{"b":1}}', /within/],
+    ['a.b,n\nx,1', ['--key', '{/a.b}'], '{"a.b":"x","n":1}', /^reading.*\ndry run/],
+    ['a.b,a\nx,1', ['--key', '{a.b}'], '{"a.b":"x","a":1}', /find it as \/a\.b/],
+    ['id,a.b\nx,1', ['--key', '{id}'], '{"id":"x","a.b":1}', /find it as \/a\.b/],
+    ['{"a.b":"x"}', ['--key', '{a.b}'], '{"a.b":"x"}', /find it as \/a\.b/],
+    ['ID,n\nx,1', ['--key', '{id}'], '{"ID":"x","n":1}', /"id" is stored as "ID"/],
+  ] as const;
+  for (const [input, words, value, message] of cases) {
+    const ran = await dryRun(input, ...words);
+    assert.deepEqual(pairsOf(ran), [`x ${value}`]);
+    assert.match(ran.err, message);
+  }
+});
