@@ -30,7 +30,7 @@ export interface CarefulOptions {
   /** A dry run only counts. */
   readonly isDry: boolean;
   /** Tells a dry run the error that a write would end with. */
-  readonly foresee?: ((put: Put) => Promise<ClientError | null>) | undefined;
+  readonly foresee?: ((operation: BatchOperation) => Promise<ClientError | null>) | undefined;
 }
 
 /** Writes what a backup has, unless others have changed the key since the restore began. */
@@ -79,6 +79,8 @@ export class CarefulWrites implements Pick<CairnClient, 'batch'> {
   async #carryOut(operation: BatchOperation, ifRevision: number): Promise<Kind> {
     const { isDry, foresee } = this.#options;
     if ('delete' in operation) {
+      const refusal = isDry && (await foresee?.(operation));
+      if (refusal) throw refusal;
       if (!isDry) await this.#client.delete(operation.delete, { ifRevision });
       return 'deleted';
     }
@@ -86,7 +88,7 @@ export class CarefulWrites implements Pick<CairnClient, 'batch'> {
     if (ifRevision !== 0 && isSameValue(await this.#client.getRaw(put), operation as Put)) return 'same';
     if (isDry) {
       if (ifRevision === 0 && (await this.#hasChanged(put))) return 'changed';
-      const refusal = await foresee?.(operation as Put);
+      const refusal = await foresee?.(operation);
       if (refusal) throw refusal;
       return 'written';
     }

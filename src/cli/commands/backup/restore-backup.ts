@@ -18,13 +18,16 @@ import { mayComeBack, retryingTarget } from './retrying-target.js';
 import { revisionNow, spanOf } from './present-keys.js';
 import { createIndexes, missingIndexes } from './restore-indexes.js';
 import { report, sayIfNoKeys } from './restore-report.js';
-import { checkRestoreRights } from './restore-rights.js';
+import { checkRestoreRights, type RestoreNeeds } from './restore-rights.js';
 import {
+  checkIsSource,
+  checkSchemaChange,
   checkSchemaPort,
   checkUsersPort,
   isAuthenticationOn,
   relaxOtherSchemas,
   removeLaterSchemas,
+  schemasOfToday,
   setOtherSettings,
   setSchemas,
   setUsers,
@@ -32,6 +35,7 @@ import {
 } from './restore-settings.js';
 import { SchemaGate } from './schema-gate.js';
 import { writePast, type Written } from './write-past.js';
+import { WriteProbe } from './write-probe.js';
 
 export type RestoreBackupOptions = OpenOptions &
   SettingsOptions & {
@@ -75,8 +79,6 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       const expected = 'expected --prefix, or --all, which also deletes the keys that did not exist then';
       throw new UsageError(`the cluster has keys; ${expected}`);
     }
-    if (hasSchemas && !isDry) await checkSchemaPort(options);
-    if (withUsers && !isDry) await checkUsersPort(options);
     const indexes = hasIndexes ? await missingIndexes(settings.indexes, options) : [];
     tell(`restoring ${targetText(source.target)} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`);
     const span = spanOf(prefix);
@@ -85,7 +87,16 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     const open = (keys: typeof span): Promise<PastState> => PastState.open(plan, { ...source, target }, keys);
     const isSameCluster = (await client.connect()).clusterId === source.clusterId;
     const changes = { setsSchemas: hasSchemas, createsIndexes: indexes.length > 0, others };
-    if (!isDry) await checkRestoreRights(client, { span, beganAt, isSameCluster, ...changes, open });
+    let obstacle: Error | null = null;
+    try {
+      await checkRestoreRights(client, { span, beganAt, isSameCluster, ...changes, open });
+      await checkSettings(settings, changes, options);
+    } catch (error) {
+      if (!isDry) throw error;
+      // A dry run fails too, but first shows what differs.
+      obstacle = error as Error;
+    }
+    const probe = obstacle === null ? new WriteProbe(client) : undefined;
     const past = await open(span);
     const total = past.span.endKey === null ? plan.fullCount + past.changed.size : 0;
     const progress = startProgress(terminal, 'restore', total);
@@ -102,7 +113,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     if (hasSchemas && !isDry && !isNew) await relaxOtherSchemas(settings, options, tell);
     let result: Written;
     try {
-      result = await writePast(client, past, { beganAt, isSameCluster, isDry, gate, progress, say: tell });
+      result = await writePast(client, past, { beganAt, isSameCluster, isDry, gate, probe, progress, say: tell });
       await gate.close();
       if (hasSchemas && !isDry) await setSchemas(settings, options);
       if (hasSchemas && !isDry && !isNew) await removeLaterSchemas(settings, options, tell);
@@ -135,8 +146,26 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       if (withUsers) tell('would make the users and roles that are missing, and leave authentication as it is');
     }
     if (prefix !== undefined) sayIfNoKeys(terminal, prefix, result);
-    await report(terminal, result, isDry, plan.revision);
+    await report(terminal, result, isDry, plan.revision, obstacle);
   });
+}
+
+/** Rejects if a step after the keys would be refused. */
+async function checkSettings(
+  settings: PastSettings,
+  { setsSchemas, createsIndexes, others }: Pick<RestoreNeeds, 'setsSchemas' | 'createsIndexes' | 'others'>,
+  options: RestoreBackupOptions,
+): Promise<void> {
+  if (setsSchemas) await checkSchemaPort(options);
+  const changesSchemas = setsSchemas && (settings.schemas.length > 0 || (await schemasOfToday(options)).length > 0);
+  if (changesSchemas || createsIndexes) {
+    await checkSchemaChange(options).catch((error: Error) => {
+      error.message += '. Nothing was written; --no-schemas --no-indexes restores only the keys';
+      throw error;
+    });
+  }
+  if (others.length > 0) await checkIsSource(options, `the settings ${others.join(', ')}`);
+  if (options.withUsers === true) await checkUsersPort(settings, options);
 }
 
 function gateOf(terminal: Terminal, { schemas, isKnown }: PastSettings, options: RestoreBackupOptions): SchemaGate {

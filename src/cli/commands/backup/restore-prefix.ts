@@ -12,10 +12,10 @@ import { HistoryGoneError, type CairnClient } from '../../../client/index.js';
 import { KeyCount } from './careful-writes.js';
 import { presentKeys, revisionNow, spanOf } from './present-keys.js';
 import { report, sayChanges, sayIfNoKeys, sayKeys } from './restore-report.js';
-import { bytesOf, writeDifferences, type Written } from './write-past.js';
+import { bytesOf, writeDifferences, type WriteOptions, type Written } from './write-past.js';
 import { commandName } from '../../command-name.js';
 import { withClient } from '../../connect/connection.js';
-import type { ConnectionOptions } from '../../connect/connection-options.js';
+import type { SettingsOptions } from './restore-settings.js';
 import { beforeEndBySignal } from '../../process/end-signals.js';
 import { EXIT_CODES, messageOf, NotServingError, SaidError } from '../../exit-code.js';
 import { missingRight } from '../../connect/missing-right.js';
@@ -23,8 +23,12 @@ import { keyCell, say, timeOf, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 import { agrees } from '../../terminal/questions.js';
 import { Spool } from '../transfer/spool.js';
+import { SchemaGate } from './schema-gate.js';
+import { WriteProbe } from './write-probe.js';
 
-export type RestorePrefixOptions = ConnectionOptions & {
+export type RestorePrefixOptions = SettingsOptions & {
+  /** The ports left at their default beside --endpoints. They could belong to another cluster. */
+  readonly unnamed: readonly string[];
   readonly prefix: string;
   readonly at: number;
   readonly dryRun?: true;
@@ -39,7 +43,8 @@ export async function restorePrefix(terminal: Terminal, options: RestorePrefixOp
       await restore.look();
       const plan = await restore.write(true);
       sayIfNoKeys(terminal, prefix, plan);
-      if (isDry || plan.written.count + plan.deleted.count === 0) return await report(terminal, plan, isDry, at);
+      if (isDry || plan.written.count + plan.deleted.count === 0)
+        return await report(terminal, plan, isDry, at, restore.obstacle);
       sayChanges(terminal, 'will', plan);
       if (terminal.stdin.isTTY === true && options.yes !== true && !(await agrees(terminal, 'Restore them?'))) {
         say(terminal, 'Nothing was changed.');
@@ -56,6 +61,8 @@ export async function restorePrefix(terminal: Terminal, options: RestorePrefixOp
 class PrefixRestore {
   /** What has a higher revision was written by others since, and stays. */
   readonly beganAt: number;
+  /** Why the restore would not begin. A dry run first shows what differs. */
+  obstacle: Error | null = null;
   readonly #terminal: Terminal;
   readonly #client: CairnClient;
   readonly #options: RestorePrefixOptions;
@@ -79,7 +86,7 @@ class PrefixRestore {
     const { prefix, at, dryRun } = this.#options;
     const span = spanOf(prefix);
     const { write } = await this.#client.rights();
-    const forbidden = dryRun === true ? [] : without(span, write);
+    const forbidden = without(span, write);
     const nowMs = Date.now();
     const expired = new KeyCount();
     const past = { changed: new Map(), unchanged: () => this.#pastItems(nowMs, expired), async *lastChanges() {} };
@@ -92,7 +99,10 @@ class PrefixRestore {
           this.#untouched++;
           continue;
         }
-        if (covers(forbidden, key)) throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))}`);
+        if (covers(forbidden, key)) {
+          this.obstacle ??= missingRight('write', `write the key ${JSON.stringify(keyCell(key))}`);
+          if (dryRun !== true) throw this.obstacle;
+        }
         this.#differing++;
         await this.#differences.add(difference, bytesOf(difference));
       }
@@ -115,7 +125,7 @@ class PrefixRestore {
       if (!isDry) tell(`stopped before the end. ${again}`);
     });
     try {
-      const options = { beganAt: this.beganAt, isSameCluster: true, isDry, progress, say: tell };
+      const options = { beganAt: this.beganAt, isSameCluster: true, isDry, progress, say: tell, ...this.#checks(tell) };
       const result = await writeDifferences(this.#client, this.#differences.items(), options);
       result.same.count += this.#untouched;
       return result;
@@ -130,6 +140,14 @@ class PrefixRestore {
 
   close(): Promise<void> {
     return this.#differences.close();
+  }
+
+  /** How --dry-run finds the keys that the nodes would refuse. */
+  #checks(tell: (text: string) => void): Pick<WriteOptions, 'gate' | 'probe'> {
+    if (this.#options.dryRun !== true || this.obstacle !== null) return {};
+    const http = this.#options.unnamed.includes('http') ? null : this.#options;
+    const gate = new SchemaGate({ past: [], scope: 'prefix', whyFixed: '--at changes no schema', http, say: tell });
+    return { gate, probe: new WriteProbe(this.#client) };
   }
 
   async *#pastItems(nowMs: number, expired: KeyCount): AsyncGenerator<PastItem, void, undefined> {

@@ -1,18 +1,25 @@
 import { EXIT_CODES, SaidError } from '../../exit-code.js';
-import { keyCell, say, write, type Terminal } from '../../terminal/output.js';
+import { keyCell, printable, say, write, type Terminal } from '../../terminal/output.js';
 import type { KeyCount } from './careful-writes.js';
 import type { Written } from './write-past.js';
 
 /**
  * Prints the counts of a restore to `revision`. Throws if keys have failed, or were left because of
- * others.
+ * others. A dry run also throws its `obstacle`: the error with which the restore would not begin.
  */
-export async function report(terminal: Terminal, result: Written, isDry: boolean, revision: number): Promise<void> {
+export async function report(
+  terminal: Terminal,
+  result: Written,
+  isDry: boolean,
+  revision: number,
+  obstacle: Error | null = null,
+): Promise<void> {
   const { written, deleted, same, changed, failed } = result;
   if (isDry) sayChanges(terminal, 'would', result);
   sayKeys(terminal, 'left as others have written them meanwhile:', changed);
   const counts = { written: written.count, deleted: deleted.count, same: same.count, changed: changed.count, failed };
   await write(terminal, `${JSON.stringify({ ...(isDry && { dryRun: true }), ...counts, revision })}\n`);
+  if (obstacle !== null) throw obstacle;
   if (failed > 0) throw new Error(`${failed} keys ${isDry ? 'would be refused' : 'could not be restored'}`);
   if (changed.count > 0) throw new SaidError(EXIT_CODES.conflict);
 }
@@ -33,6 +40,6 @@ export function sayChanges(terminal: Terminal, verb: 'would' | 'will', { written
 
 export function sayKeys(terminal: Terminal, what: string, { count, first }: KeyCount): void {
   if (count === 0) return;
-  const names = first.map(keyCell).join(', ');
+  const names = printable(first.map(keyCell).join(', '));
   say(terminal, `${what} ${count} ${count === 1 ? 'key' : 'keys'}: ${names}${count > first.length ? ', ...' : ''}`);
 }

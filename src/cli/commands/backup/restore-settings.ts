@@ -1,10 +1,13 @@
+import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { PastSettings } from '../../../backup/restore/past-settings.js';
+import type { MirrorStatusJson } from '../../../base/mirror-json.js';
+import { MirrorError } from '../../../client/errors.js';
 import { JsonText } from '../../../json/json-text.js';
 import { callHttp, type HttpCall } from '../../connect/call-http.js';
 import { callManagement, type ManagementCall } from '../../connect/call-management.js';
 import type { ConnectionOptions } from '../../connect/connection-options.js';
-import { UsageError } from '../../exit-code.js';
+import { NotFoundError, UsageError } from '../../exit-code.js';
 import { tlsOptionsOf } from '../../connect/fetch-node.js';
 
 export interface SettingsOptions extends ConnectionOptions {
@@ -30,6 +33,30 @@ export async function checkSchemaPort(options: SettingsOptions): Promise<void> {
     {},
     '; --http names the HTTP port of a node, --no-schemas leaves them out',
   );
+}
+
+/**
+ * Rejects if the HTTP port refuses changes of schemas and indexes, as a mirror does. To find out, it
+ * removes a schema that does not exist, which changes nothing.
+ */
+export async function checkSchemaChange(options: SettingsOptions): Promise<void> {
+  await callHttp(httpCall(options), pathOf(`restore-check-${randomUUID()}`), { method: 'DELETE' });
+}
+
+/** Rejects if the management port belongs to a mirror. `what` names the settings to restore. */
+export async function checkIsSource(options: SettingsOptions, what: string): Promise<void> {
+  try {
+    const { role } = await callManagement<MirrorStatusJson>(callOf(options), 'GET', '/api/v1/mirror');
+    if (role !== 'source')
+      throw new MirrorError(
+        'read_only',
+        `this cluster is a mirror, so ${what} must be restored at its source`,
+        'refused',
+      );
+  } catch (error) {
+    // A release without this route has no mirrors.
+    if (!(error instanceof NotFoundError)) throw error;
+  }
 }
 
 /**
@@ -99,26 +126,30 @@ function pathOf(prefix: string): string {
 }
 
 /** Rejects if users can't be made: better before the restore than after it. */
-export async function checkUsersPort(options: SettingsOptions): Promise<void> {
+export async function checkUsersPort({ users, roles }: PastSettings, options: SettingsOptions): Promise<void> {
   const call = callOf(options);
   const { items } = await callManagement<{ readonly items: readonly Named[] }>(call, 'GET', `${AUTH}/users`);
-  if (items.length > 0) return;
-  throw new UsageError(
-    '--with-users: expected a cluster with an administrator, found none; `cairn init` makes the first one',
-  );
+  if (items.length === 0) {
+    throw new UsageError(
+      '--with-users: expected a cluster with an administrator, found none; `cairn init` makes the first one',
+    );
+  }
+  const absent = [...(await missing(call, 'users', users)), ...(await missing(call, 'roles', roles))];
+  if (absent.length > 0) await checkIsSource(options, 'users and roles');
+}
+
+async function missing<T extends Named>(call: ManagementCall, kind: string, wanted: readonly T[]): Promise<T[]> {
+  const { items } = await callManagement<{ readonly items: readonly Named[] }>(call, 'GET', `${AUTH}/${kind}`);
+  return wanted.filter(({ name }) => !items.some((each) => each.name === name));
 }
 
 /** Makes the users and roles that are missing, with their passwords; others stay as they are. */
 export async function setUsers({ users, roles }: PastSettings, options: SettingsOptions): Promise<void> {
   const call = callOf(options);
-  const missing = async <T extends Named>(kind: string, wanted: readonly T[]): Promise<T[]> => {
-    const { items } = await callManagement<{ readonly items: readonly Named[] }>(call, 'GET', `${AUTH}/${kind}`);
-    return wanted.filter(({ name }) => !items.some((each) => each.name === name));
-  };
-  for (const { name, ...role } of await missing('roles', roles)) {
+  for (const { name, ...role } of await missing(call, 'roles', roles)) {
     await callManagement(call, 'PUT', `${AUTH}/roles/${encodeURIComponent(name)}`, role);
   }
-  for (const { name, password, roles: own } of await missing('users', users)) {
+  for (const { name, password, roles: own } of await missing(call, 'users', users)) {
     const wanted = { roles: own, ...(password !== '' && { password: { hash: password } }) };
     await callManagement(call, 'PUT', `${AUTH}/users/${encodeURIComponent(name)}`, wanted);
   }

@@ -7,7 +7,7 @@ import { schemaJobs } from '../../../json/schema/jobs.js';
 import { violationError } from '../../../schemas/prefix-rule.js';
 import { messageOf } from '../../exit-code.js';
 import type { Put } from './careful-writes.js';
-import { schemasOfToday, schemaText, setSchema, type SettingsOptions } from './restore-settings.js';
+import { checkSchemaChange, schemasOfToday, schemaText, setSchema, type SettingsOptions } from './restore-settings.js';
 
 type PastSchema = PastSettings['schemas'][number];
 type Writer = Pick<CairnClient, 'batch'>;
@@ -130,7 +130,7 @@ export class SchemaGate {
   async #open(prefix: string, isDry: boolean): Promise<boolean> {
     const { whyFixed, say } = this.#options;
     const why = whyFixed ?? (await this.#relax(prefix, isDry).catch(messageOf));
-    const found = `the backup has values that do not fit the schema of ${JSON.stringify(prefix)}`;
+    const found = `values of that time do not fit the schema of ${JSON.stringify(prefix)}`;
     if (why === null) say(`${found}: until the restore is done, it ${isDry ? 'would only warn' : 'only warns'}`);
     else say(`${found}, which stays as it is (${why}); \`cairn schema set --warn\` lets them pass`);
     return why === null;
@@ -144,7 +144,7 @@ export class SchemaGate {
     const isSame = earlier !== undefined && isDeepStrictEqual(JSON.parse(earlier.schema), JSON.parse(schema));
     const isReplaced = scope === 'all' || (scope === 'new' && earlier !== undefined);
     if (!isSame && !isReplaced) return 'it is not the schema of that time';
-    if (isDry) return null;
+    if (isDry) return checkSchemaChange(http!).then(() => null);
     if (this.#interruption !== null) return 'the restore stops';
     // A request that gets no answer may still have taken target.
     this.#relaxed.set(prefix, schema);
@@ -156,14 +156,14 @@ export class SchemaGate {
   }
 
   async #readToday(): Promise<readonly PastSchema[]> {
-    const { past, http, say } = this.#options;
+    const { http, say } = this.#options;
     let reason = '--http names the HTTP port of a node';
     try {
       if (http !== null) return await schemasWithText(http);
     } catch (error) {
       reason = messageOf(error);
     }
-    if (past.length > 0) say(`today's schemas were not looked at: ${reason}`);
+    say(`today's schemas were not looked at: ${reason}`);
     return [];
   }
 }

@@ -1,13 +1,15 @@
 import { differences, type Difference } from '../../../backup/restore/differences.js';
 import type { PastState } from '../../../backup/restore/past-state.js';
+import type { ClientError } from '../../../client/errors.js';
 import type { BatchOperation, CairnClient } from '../../../client/index.js';
 import { NotServingError } from '../../exit-code.js';
 import { OperationSender, type Line } from '../transfer/operation-sender.js';
-import { keyCell } from '../../terminal/output.js';
+import { keyCell, printable } from '../../terminal/output.js';
 import type { Progress } from '../../terminal/progress.js';
-import { CarefulWrites } from './careful-writes.js';
+import { CarefulWrites, type Put } from './careful-writes.js';
 import { presentKeys } from './present-keys.js';
 import type { SchemaGate } from './schema-gate.js';
+import type { WriteProbe } from './write-probe.js';
 
 const LIMITS = { batchSize: 500, parallel: 8, hasEachKeyOnce: true };
 /** About this much memory is needed for each key of a request, beside its bytes. */
@@ -24,6 +26,8 @@ export interface WriteOptions {
   readonly isDry: boolean;
   /** The gate is absent if the cluster has no schemas. */
   readonly gate?: Pick<SchemaGate, 'before' | 'foresee'>;
+  /** Asks the nodes in a dry run. */
+  readonly probe?: WriteProbe | undefined;
   readonly progress: Progress;
   readonly say: (text: string) => void;
 }
@@ -49,7 +53,7 @@ export async function writeDifferences(
   options: WriteOptions,
 ): Promise<Written> {
   const { beganAt, isSameCluster, isDry, gate, progress } = options;
-  const foresee = gate?.foresee.bind(gate);
+  const foresee = (operation: BatchOperation): Promise<ClientError | null> => refusalOf(operation, options);
   const careful = new CarefulWrites(client, { beganAt: beganAt ?? Infinity, isDry, foresee });
   const isPlain = beganAt === null && !isDry;
 
@@ -76,6 +80,12 @@ export async function writeDifferences(
   if (isPlain) careful.written.count = sender.written;
   const { written, deleted, same, changed } = careful;
   return { written, deleted, same, changed, failed: sender.failed };
+}
+
+/** The error that an operation would end with. A delete needs the same rights as an empty put. */
+async function refusalOf(operation: BatchOperation, { probe, gate }: WriteOptions): Promise<ClientError | null> {
+  if ('delete' in operation) return probe?.refusal({ put: operation.delete, bytes: new Uint8Array(0) }) ?? null;
+  return (await probe?.refusal(operation as Put)) ?? gate?.foresee(operation as Put) ?? null;
 }
 
 /** The first key that `writePast` would write or delete, or null. It changes nothing. */
@@ -115,6 +125,6 @@ export function bytesOf({ past: { key, value } }: Difference): number {
 
 function inWords(lines: readonly Line[]): string {
   const { operation } = lines[0]!;
-  const first = keyCell(Buffer.from('delete' in operation ? operation.delete : operation.put));
+  const first = printable(keyCell(Buffer.from('delete' in operation ? operation.delete : operation.put)));
   return lines.length === 1 ? `key ${first}` : `${lines.length} keys, the first is ${first}`;
 }
