@@ -24,7 +24,7 @@ test('no key, value or name begins a line, in any format', async (t) => {
     ['ls'],
     ['log', key],
     ['txn'],
-    ['aggregate', 'a', '--group-by', 'FORGED'],
+    ['aggregate', 'a', '--group-by', '/FORGED'],
     ['aggregate', 'a', '--group-by', '', '--sum', key],
     ['schema', 'get'],
     ['index', 'list'],
