@@ -11,6 +11,8 @@ import { stringAt } from './values.js';
 export const MAX_REGEX_INSTRUCTIONS = 2000;
 /** A request is parsed once and compiled on each thread, and clients repeat their patterns. */
 const MAX_CACHED_PATTERNS = 32;
+/** A match without a DFA can take several times its estimate, and filters run on the main thread. */
+const FALLBACK_WEIGHT = 5;
 /** In longer strings `Buffer.indexOf` is worth its call. */
 const MAX_SHORT_STRING_BYTES = 128;
 
@@ -50,7 +52,7 @@ function compilePattern(source: string, where: string): Regex {
     const pattern = new Pattern(ignoresCase ? source.slice(IGNORE_CASE.length) : source, ignoresCase);
     return {
       instructions: pattern.instructions,
-      search: (bytes, start, end, maxSteps) => pattern.search(stringAt(bytes, start, end), maxSteps),
+      search: (bytes, start, end, maxSteps) => pattern.search(stringAt(bytes, start, end), maxSteps, FALLBACK_WEIGHT),
     };
   } catch (error) {
     throw invalidQuery(where, errorOrThrow(error).message);

@@ -18,6 +18,11 @@ interface DfaState {
   readonly nextAnchored: readonly (DfaState | null)[] | null;
 }
 
+/** A formula over the strings that each match contains. */
+interface Prefilter {
+  eval(text: { hasString(wanted: { readonly str: string }): boolean; hasAnyString(): boolean }, at: number): boolean;
+}
+
 /** Constants of re2js. */
 const BEGIN_TEXT = 4;
 const END_OF_TEXT = -1;
@@ -29,6 +34,8 @@ const CHARACTERS_PER_STEP = 6;
 const STEPS_PER_TRANSITION = 30;
 const STEPS_PER_NFA_STATE = 2;
 const ALLOCATED_BYTES_PER_STEP = 64;
+/** So many searches for a plain string are not counted as steps. */
+const MAX_STRING_SEARCHES = 2;
 
 /** The limit for the DFAs of all patterns of a thread. Beyond it, all states are dropped. */
 const MAX_CACHED_BYTES = 16 << 20;
@@ -45,12 +52,16 @@ export interface Search {
 export function searchByDfa(expression: RE2JS, text: string, maxSteps: number): Search {
   let steps = STEPS_PER_TEXT + Math.floor(text.length / CHARACTERS_PER_STEP);
   if (steps > maxSteps) return { isMatch: null, steps };
+  if (lacksRequiredString(expression, text)) return { isMatch: false, steps };
   const dfa = dfaOf(expression);
+  const { latin1Class, numClasses } = dfa;
   const isAnchored = ((expression.re2().cond as number) & BEGIN_TEXT) !== 0;
   let state = dfa.start(AT_BEGINNING, 0) as DfaState;
   for (let at = 0; at <= text.length && !state.isMatch && state.nfaStates.length > 0;) {
     const character = at < text.length ? text.codePointAt(at)! : END_OF_TEXT;
-    const characterClass = character === END_OF_TEXT ? dfa.numClasses : dfa.runeClass(character);
+    let characterClass = numClasses;
+    if (character > 0xff) characterClass = dfa.runeClass(character);
+    else if (character !== END_OF_TEXT) characterClass = latin1Class[character]!;
     let next = (isAnchored ? state.nextAnchored : state.next)?.[characterClass] ?? null;
     if (next === null) {
       if (cachedBytes > MAX_CACHED_BYTES) state = dfaOf(expression).resetCache(state) as DfaState;
@@ -68,6 +79,15 @@ export function searchByDfa(expression: RE2JS, text: string, maxSteps: number): 
     at += character > 0xffff ? 2 : 1;
   }
   return { isMatch: state.isMatch, steps };
+}
+
+/** `includes` is many times as fast as the DFA, and most texts of a scan do not match. */
+function lacksRequiredString(expression: RE2JS, text: string): boolean {
+  const prefilter = expression.re2().prefilter as Prefilter | null;
+  let searches = 0;
+  const hasString = ({ str }: { readonly str: string }): boolean =>
+    ++searches > MAX_STRING_SEARCHES || text.includes(str);
+  return prefilter?.eval({ hasString, hasAnyString: () => true }, 0) === false;
 }
 
 /** Returns the DFA of a pattern, with room for more states. */

@@ -68,12 +68,15 @@ export class Pattern {
     this.instructions = this.#expression.programSize();
   }
 
-  /** If the result is null, `steps` is above `maxSteps`. */
-  search(text: string, maxSteps: number): Search {
-    // A DFA with many states is slower than RE2's other engines, whose cost is known beforehand.
-    const steps = 20 + text.length * (8 + (this.instructions >> 3));
-    const byDfa = searchByDfa(this.#expression, text, Math.min(steps, maxSteps));
-    if (byDfa.isMatch !== null || steps > maxSteps) return byDfa;
-    return { isMatch: this.#expression.matcher(text).find(), steps };
+  /**
+   * A DFA with many states is slower than RE2's other engines, so these are the fallback. Their steps
+   * are known beforehand, and count `fallbackWeight` times. If the result is null, `steps` is above `maxSteps`.
+   */
+  search(text: string, maxSteps: number, fallbackWeight = 1): Search {
+    const estimate = 20 + text.length * (8 + (this.instructions >> 3));
+    const steps = fallbackWeight * estimate;
+    if (steps > maxSteps) return searchByDfa(this.#expression, text, maxSteps);
+    const byDfa = searchByDfa(this.#expression, text, estimate);
+    return byDfa.isMatch === null ? { isMatch: this.#expression.matcher(text).find(), steps } : byDfa;
   }
 }
