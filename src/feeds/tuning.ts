@@ -1,3 +1,5 @@
+import { MIN_FREE_BYTES } from '../watch/version-spills.js';
+
 /** Times and sizes that users have no option for; the simulator makes them tiny. */
 export interface FeedTuning {
   /** The checkpoints of all feeds are stored so often, in one entry. */
@@ -31,7 +33,7 @@ export const DEFAULT_FEED_TUNING: FeedTuning = {
   fileMs: 5000,
   maxRevisionBytes: 256 << 20,
   historyMs: 86_400_000,
-  minFreeBytes: 5e9,
+  minFreeBytes: MIN_FREE_BYTES,
   historyPollMs: 5000,
   warnMs: 3_600_000,
   probeMs: 5000,

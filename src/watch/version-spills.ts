@@ -9,6 +9,8 @@ import { ScratchFile } from './scratch-file.js';
 import { coversScope, type VersionIndex, type VersionScope } from './version-index.js';
 import { VersionSpill } from './version-spill.js';
 
+/** Below so much free disk space the retention holds of consumers are suspended. A spill must not cause that. */
+export const MIN_FREE_BYTES = 5e9;
 /** The limits for all spills of a node. */
 const MAX_SPILLS = 64;
 const MAX_SPILLED_BYTES = 8 * 2 ** 30;
@@ -57,10 +59,9 @@ export class VersionSpills {
       clock.monotonicMs() >= this.#pausedUntilMs && this.#growing.size + this.#complete.size < MAX_SPILLS;
     if (!mayBegin && !this.isSpilling(index)) return;
     try {
-      const maxBytes = Math.min(
-        MAX_SPILLED_BYTES,
-        Math.floor(MAX_SHARE_OF_FREE_SPACE * (await disk.freeBytes(dataDir))),
-      );
+      const freeBytes = await disk.freeBytes(dataDir);
+      const spareBytes = freeBytes < MIN_FREE_BYTES ? freeBytes : freeBytes - MIN_FREE_BYTES;
+      const maxBytes = Math.min(MAX_SPILLED_BYTES, Math.floor(MAX_SHARE_OF_FREE_SPACE * spareBytes));
       if (this.bytes + index.bytes > maxBytes)
         throw new CairnError('too_large', `expected at most ${maxBytes} bytes of scratch files, found more`);
       const spill = this.#growing.get(index) ?? new VersionSpill(await ScratchFile.create(disk, dataDir, random));

@@ -1,3 +1,5 @@
+import { MIN_FREE_BYTES } from '../../watch/version-spills.js';
+
 /** Times and sizes that users have no option for; the simulator makes them tiny. */
 export interface BackupTuning {
   /** An incremental file has at most the changes of this time. */
@@ -48,7 +50,7 @@ export const DEFAULT_TUNING: BackupTuning = {
   pageItems: 1000,
   gentleMs: 3_600_000,
   historyMs: 86_400_000,
-  minFreeBytes: 5e9,
+  minFreeBytes: MIN_FREE_BYTES,
   historyPollMs: 10_000,
   pauseMs: 1000,
   stalledMs: 30_000,
